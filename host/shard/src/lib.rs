@@ -74,6 +74,9 @@ use zepto_transport::Transport;
 /// Time between two runs of retention. Each one visits only a few series, and a shard may have
 /// millions.
 const EXPIRE_EVERY: Duration = Duration::from_millis(10);
+/// Replicated ticks after which more copies note their settled ticks. By the clock alone, ticks at
+/// full speed would fill the memory before retention may drop them.
+const SETTLE_EVERY_TICKS: u64 = 1024;
 /// Pause after a round that found no surplus ticks to drop: replicas or a snapshot may need them.
 const SURPLUS_AGAIN_AFTER: Duration = Duration::from_millis(1);
 /// Time between two checks whether commit watermarks are still needed.
@@ -117,6 +120,8 @@ pub struct Shard<T: Transport, P: Transport = T> {
     expired: Nanos,
     /// When the last round found no surplus ticks to drop.
     no_surplus: Nanos,
+    /// The number of replicated ticks at the last step of [`SETTLE_EVERY_TICKS`].
+    settled_at: u64,
     watermarks_checked: Nanos,
 }
 
@@ -142,6 +147,7 @@ impl<T: Transport, P: Transport> Shard<T, P> {
             commands,
             expired: Nanos(0),
             no_surplus: Nanos(0),
+            settled_at: 0,
             watermarks_checked: Nanos(0),
         }
     }
@@ -158,6 +164,10 @@ impl<T: Transport, P: Transport> Shard<T, P> {
         work += self.settle(now);
         work += self.barriers.advance(&mut self.ledger, &mut self.replica_lanes);
         work += self.contents.advance(&self.ledger);
+        if self.ledger.counters.replicated - self.settled_at >= SETTLE_EVERY_TICKS {
+            self.settled_at = self.ledger.counters.replicated;
+            self.ledger.settle_copies();
+        }
         if now.since(self.no_surplus) >= SURPLUS_AGAIN_AFTER {
             match self.ledger.store.expire_surplus() {
                 0 => self.no_surplus = now,

@@ -18,6 +18,10 @@ use crate::{Retention, Store};
 
 /// About the bytes of a row in a segment.
 const ROW_BYTES: u64 = 48;
+/// Most series that one call sets aside because of their watermarks.
+const SET_ASIDE_MAX: usize = 1024;
+/// Most of them that one call tries again.
+const TRY_AGAIN_MAX: usize = SET_ASIDE_MAX / 4;
 
 /// The state of retention between two calls. No list is longer than the number of series.
 #[derive(Debug)]
@@ -28,6 +32,9 @@ pub(crate) struct Expiry {
     /// The oldest full segment of each series: its number, which is lower for older segments, and
     /// the series. Used only if bytes are limited.
     oldest: BTreeMap<u64, u32>,
+    /// Entries that left `oldest` because a watermark holds them up. At the replica of a quiet
+    /// owner that may last for hours, and they must not hide the segments behind them.
+    set_aside: VecDeque<(u64, u32)>,
     /// Series with a new segment, whose rows have to be counted. Used only if rows are limited.
     grown: VecDeque<u32>,
     /// The series at which the search for old ticks continues.
@@ -40,6 +47,7 @@ impl Expiry {
             retention,
             bytes: 0,
             oldest: BTreeMap::new(),
+            set_aside: VecDeque::new(),
             grown: VecDeque::new(),
             next_series: 0,
         }
@@ -82,6 +90,7 @@ impl Store {
     /// ticks it dropped. `now_ns` is the current time on the clock of the event times. Call this
     /// regularly: each call checks only some of the series.
     pub fn expire(&mut self, now_ns: u64) -> u64 {
+        self.try_again();
         let mut left = EXPIRE_SEGMENTS_MAX;
         let Retention { rows_per_series_max, bytes_max, age_max_ns } = self.expiry.retention;
         let by_count = rows_per_series_max.map_or(0, |max| self.by_count(max, &mut left));
@@ -102,12 +111,24 @@ impl Store {
     pub fn expire_surplus(&mut self) -> u64 {
         match self.expiry.retention.bytes_max {
             Some(bytes_max) if self.expiry.bytes > bytes_max => {
+                if self.expiry.oldest.is_empty() {
+                    self.try_again();
+                }
                 let rows = self.by_bytes(bytes_max, &mut { EXPIRE_SEGMENTS_MAX });
                 self.shared.counters.expired_by_bytes.add(rows);
                 rows
             }
             _ => 0,
         }
+    }
+
+    /// Returns some series that were set aside to their places among the oldest.
+    fn try_again(&mut self) {
+        let Expiry { set_aside, oldest, .. } = &mut self.expiry;
+        let is_current = |(number, index): &(u64, u32)| {
+            self.tails.get(*index as usize).is_some_and(|tail| tail.oldest == Some(*number))
+        };
+        oldest.extend(set_aside.drain(..set_aside.len().min(TRY_AGAIN_MAX)).filter(is_current));
     }
 
     fn by_count(&mut self, rows_max: u64, left: &mut usize) -> u64 {
@@ -132,17 +153,15 @@ impl Store {
 
     fn by_bytes(&mut self, bytes_max: u64, left: &mut usize) -> u64 {
         let mut rows = 0;
-        let mut from = 0;
-        for _ in 0..EXPIRE_SERIES_MAX {
+        for _ in 0..SET_ASIDE_MAX {
             if self.expiry.bytes <= bytes_max || *left == 0 {
                 break;
             }
-            let Some((number, index)) = self.expiry.oldest.range(from..).next() else { break };
+            let Some((number, index)) = self.expiry.oldest.first_key_value() else { break };
             let (number, index) = (*number, *index as usize);
             let dropped = self.drop_full(index, left, |segment| segment.number == number);
             if dropped.held_up {
-                // At the watermark: try the next oldest segment.
-                from = number + 1;
+                self.expiry.set_aside.extend(self.expiry.oldest.remove_entry(&number));
             }
             rows += dropped.rows;
         }
@@ -262,8 +281,39 @@ struct Dropped {
 
 #[cfg(test)]
 mod tests {
-    use crate::{Retention, StoreConfig, open};
+    use crate::{Retention, Store, StoreConfig, open};
     use zepto_abi::{Epoch, PartitionId, Tick};
+
+    #[test]
+    fn unsettled_series_do_not_hold_up_others() {
+        let retention = Retention { bytes_max: Some(3 << 20), ..Retention::default() };
+        let config = StoreConfig { partition_bits: 1, bytes_max: 5 << 20, retention };
+        let (mut store, reader) = open(config).unwrap();
+        let [quiet, busy] = [0, 1].map(PartitionId);
+        for partition in [quiet, busy] {
+            store.open_partition(partition, Epoch(1), 1).unwrap();
+        }
+        let series: Vec<_> =
+            (0..400).map(|symbol| store.create_series(0, symbol).unwrap()).collect();
+        let append = |store: &mut Store, to: PartitionId, rounds: u32| {
+            for _ in 0..rounds {
+                for index in &series {
+                    if store.partition_of(*index) == to {
+                        store.append(*index, &Tick::default()).unwrap();
+                    }
+                }
+                store.publish_where(|partition| partition == busy);
+                store.expire(0);
+            }
+        };
+        append(&mut store, quiet, 50);
+        append(&mut store, busy, 2_000);
+        let kept_from = store.kept_from(quiet);
+        assert!(kept_from <= Some(1) && reader.counters().expired_by_bytes > 0);
+        store.raise_watermark(quiet, u64::MAX).unwrap();
+        append(&mut store, busy, 500);
+        assert!(store.kept_from(quiet) > kept_from, "settled ticks are dropped");
+    }
 
     /// With full segments of 1,024 rows, these series would need sixteen times the budget.
     #[test]

@@ -205,8 +205,11 @@ impl Ledger {
         })
     }
 
-    /// Notes in some in-sync copies which of their ticks are settled, so that retention can drop
-    /// these. Each call visits the next partitions.
+    /// Lets retention drop those ticks of some in-sync copies that came more than a lap ago. Each
+    /// call visits the next partitions.
+    ///
+    /// Commit watermarks do not count here: an owner does not raise them while all goes well, so
+    /// they would hold all later ticks. They still say what a promoted copy sends to other copies.
     pub fn settle_copies(&mut self) {
         for _ in 0..self.roles.len().min(SETTLE_COPIES_MAX) {
             let partition = PartitionId((self.next_copy % self.roles.len()) as u32);
@@ -216,7 +219,7 @@ impl Ledger {
                 && !self.is_incoming(partition)
                 && let Some(end) = self.store.next_sequence(partition)
             {
-                self.raise(partition, self.watermark_if_promoted(partition, end));
+                self.raise(partition, self.lap_starts.unsettled(partition, end));
             }
         }
     }
