@@ -268,7 +268,7 @@ typedef struct zepto_account {
   uint64_t refused;
   // Sent, but neither acknowledged nor refused: they may be stored or not.
   uint64_t in_flight;
-  // Kept in this process until their partition has an owner.
+  // Kept in this process until their partition has an owner; an earlier owner may have them.
   uint64_t parked;
   // Refused ticks by reason.
   uint64_t refused_by[ZEPTO_REFUSALS];

@@ -132,6 +132,22 @@ fn queries_recover_without_an_operator() {
     }
 }
 
+/// Rows that wait for a new owner may be at the replica of the old owner already.
+#[test]
+fn stored_rows_never_count_as_not_sent() {
+    let _watchdog = Watchdog::new(LONG);
+    let mut cluster = Cluster::pair(&["--profile", "fast"]);
+    let feed = Feeder::start(cluster.get("a"));
+    cluster.get("b").process.signal(Signal::STOP);
+    cluster.wait_state("a", "b", "DEAD", SOON);
+    cluster.take("b").kill();
+    let fed = feed.interrupt(Signal::INT).code(130);
+    let unknown = fed.last_json()["unknown"].as_u64().expect("a number");
+    assert!(unknown > 0, "rows were in the lane to b: {}", fed.stdout);
+    let stored = cluster.get("a").status()["store"]["rows"].as_u64().expect("a number");
+    assert!(stored <= fed.acknowledged() + unknown, "{stored} rows are stored: {}", fed.stdout);
+}
+
 #[test]
 fn minority_acknowledges_no_tick() {
     let _watchdog = Watchdog::new(LONG);

@@ -28,7 +28,7 @@ pub struct zepto_account {
     pub refused: u64,
     /// Sent, but neither acknowledged nor refused: they may be stored or not.
     pub in_flight: u64,
-    /// Kept in this process until their partition has an owner.
+    /// Kept in this process until their partition has an owner; an earlier owner may have them.
     pub parked: u64,
     /// Refused ticks by reason.
     pub refused_by: [u64; ZEPTO_REFUSALS],

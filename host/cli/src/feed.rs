@@ -308,8 +308,8 @@ fn report(
             "sent": sent,
             "acked": account.settled,
             "refused": refused,
-            "unknown": account.in_flight,
-            "not_sent": account.parked,
+            "unknown": pumped.unknown(),
+            "not_sent": pumped.not_sent,
             "skipped": feed.skipped().total(),
             "notes": feed.notes().counts(),
             "ticks_per_s": speed,
@@ -367,23 +367,30 @@ mod tests {
 
     use super::*;
 
-    fn pumped(account: Account) -> Pumped {
-        Pumped { account, ids: Vec::new(), rows: 0, elapsed: Duration::from_secs(1), end: Ok(()) }
+    fn pumped(account: Account, not_sent: u64) -> Pumped {
+        Pumped {
+            account,
+            not_sent,
+            ids: Vec::new(),
+            rows: 0,
+            elapsed: Duration::from_secs(1),
+            end: Ok(()),
+        }
     }
 
     #[test]
     fn unacknowledged_rows_have_a_reason() {
         let all = Account { accepted: 5, settled: 5, ..Account::default() };
-        assert_eq!(unacknowledged(&pumped(all)), None);
+        assert_eq!(unacknowledged(&pumped(all, 0)), None);
         let some = Account {
             accepted: 2010,
             refused: BTreeMap::from([(Refusal::Overloaded, 2000)]),
-            in_flight: 7,
-            parked: 3,
+            in_flight: 5,
+            parked: 5,
             parked_for: Some(Refusal::NotOwner),
             settled: 0,
         };
-        let text = unacknowledged(&pumped(some)).unwrap();
+        let text = unacknowledged(&pumped(some, 3)).unwrap();
         assert!(text.starts_with("2,000 refused: overloaded, 7 unknown"), "{text}");
         assert!(text.ends_with("3 not sent: not the owner of the partition"), "{text}");
     }

@@ -234,6 +234,11 @@ impl TickProducer {
         self.producer.account()
     }
 
+    /// Number of parked ticks that were never in a lane, and so are certainly not stored.
+    pub fn never_sent(&self) -> u64 {
+        self.producer.never_sent()
+    }
+
     /// The view that the producer routes by.
     pub fn view(&self) -> &Arc<View> {
         self.producer.view()

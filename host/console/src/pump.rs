@@ -73,6 +73,8 @@ pub enum PumpError {
 pub struct Pumped {
     /// The outcome of every row that was sent.
     pub account: Account,
+    /// Parked rows that never left this process.
+    pub not_sent: u64,
     /// By index of the feed's names: the cluster's id.
     pub ids: Vec<u32>,
     /// Rows of the feed that are stored or were sent, by this feed or an earlier one.
@@ -111,7 +113,8 @@ pub fn pump(
     }
     let elapsed = sending.producer.now().since(first.unwrap_or(started));
     let account = sending.producer.account();
-    Pumped { account, ids, rows, elapsed, end: fed.and(settled.map_err(PumpError::from)) }
+    let not_sent = sending.producer.never_sent();
+    Pumped { account, not_sent, ids, rows, elapsed, end: fed.and(settled.map_err(PumpError::from)) }
 }
 
 fn keep_position(sending: &mut Sending<'_>, feed: &mut dyn Feed) {

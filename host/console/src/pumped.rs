@@ -4,6 +4,13 @@ use crate::format;
 use crate::pump::Pumped;
 use zepto_feed::Feed;
 
+impl Pumped {
+    /// Rows that were sent and have no outcome: they may be stored.
+    pub fn unknown(&self) -> u64 {
+        self.account.in_flight + self.account.parked - self.not_sent
+    }
+}
+
 /// Prints how many lines or records were skipped, and the notes of the feed, if there are any.
 pub fn report_skipped(feed: &dyn Feed) {
     if feed.skipped().total() > 0 {
@@ -22,12 +29,13 @@ pub fn unacknowledged(pumped: &Pumped) -> Option<String> {
         .iter()
         .map(|(why, rows)| format!("{} refused: {why}", format::count(*rows)))
         .collect();
-    if account.in_flight > 0 {
-        parts.push(format!("{} unknown, stored or not", format::count(account.in_flight)));
-    }
-    if account.parked > 0 {
-        let why = account.parked_for.map_or_else(|| "no lane".into(), |why| why.to_string());
-        parts.push(format!("{} not sent: {why}", format::count(account.parked)));
-    }
-    (!parts.is_empty()).then(|| parts.join(", "))
+    let open = [(pumped.unknown(), "unknown, stored or not"), (pumped.not_sent, "not sent")];
+    let open = open.into_iter().filter(|(rows, _)| *rows > 0);
+    parts.extend(open.map(|(rows, outcome)| format!("{} {outcome}", format::count(rows))));
+    let why = match account.parked_for {
+        _ if account.parked == 0 => String::new(),
+        Some(why) => format!(": {why}"),
+        None => ": no lane".to_owned(),
+    };
+    (!parts.is_empty()).then(|| parts.join(", ") + &why)
 }

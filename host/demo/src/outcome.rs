@@ -181,6 +181,7 @@ mod tests {
         let account = zepto_client::producer::Account::default();
         let pumped = Pumped {
             account,
+            not_sent: 0,
             ids: Vec::new(),
             rows: 0,
             elapsed: Duration::from_secs(1),

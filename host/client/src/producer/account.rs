@@ -14,7 +14,7 @@ pub struct Account {
     pub refused: BTreeMap<Refusal, u64>,
     /// In a lane and not settled. After a deadline, they may or may not be stored.
     pub in_flight: u64,
-    /// Waiting here for an owner, which has certainly not stored them.
+    /// Waiting here for an owner. Those that were sent to an earlier owner may be stored.
     pub parked: u64,
     /// Why ticks were parked most recently.
     pub parked_for: Option<Refusal>,

@@ -339,6 +339,11 @@ impl<L: Lanes> Producer<L> {
         account
     }
 
+    /// Number of parked ticks that were never in a lane, and so are certainly not stored.
+    pub fn never_sent(&self) -> u64 {
+        self.parked.values().map(|parked| parked.fresh.len() as u64).sum()
+    }
+
     /// Whether every accepted tick is acknowledged or refused.
     pub fn is_final(&self) -> bool {
         self.parked_count == 0 && self.windows.iter().flatten().all(|o| o.in_flight() == 0)
