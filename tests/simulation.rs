@@ -62,6 +62,7 @@ schedule_tests! {
     snapshots_are_exact_or_invisible: Snapshots,
     guarantees_survive_stuck_threads: Threads,
     answers_are_current_under_many_readers: Readers,
+    guarantees_survive_full_disks: Disks,
 }
 
 /// Schedules that once failed: the description of their file, the focus and the seed.

@@ -33,6 +33,9 @@ impl World {
                 let shard = usize::from(shard) % process.shards.len();
                 process.shards[shard].paused = now..now.saturating_add(for_ns);
             }
+            Fault::FullDisk { node, for_ns, has_log } => {
+                self.fill_disk(node as usize - 1, for_ns, has_log);
+            }
             Fault::Storm { node } => self.ask_everything(node as usize - 1),
             Fault::CrashNode { node, down_ns } => {
                 self.crash(node as usize - 1, down_ns);
@@ -124,6 +127,7 @@ impl World {
         self.blocked.clear();
         self.network.heal();
         self.end_hangs();
+        self.free_disks();
         // Pauses end without help, within a few milliseconds.
         for feeder in &mut self.feeders {
             feeder.idle = 0;

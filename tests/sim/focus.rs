@@ -42,6 +42,8 @@ pub enum Focus {
     Threads,
     /// Many readers ask for everything at once.
     Readers,
+    /// Disks of snapshots and of the control log are full.
+    Disks,
 }
 
 impl Focus {
@@ -66,6 +68,7 @@ impl Focus {
         Self::Snapshots,
         Self::Threads,
         Self::Readers,
+        Self::Disks,
     ];
 
     /// The name on the command line.
@@ -90,6 +93,7 @@ impl Focus {
             Self::Snapshots => "snapshots",
             Self::Threads => "threads",
             Self::Readers => "readers",
+            Self::Disks => "disks",
         }
     }
 

@@ -107,6 +107,10 @@ pub struct Machine {
     pub view: Arc<ArcSwap<View>>,
     /// The node is paused until this time.
     pub paused_until: u64,
+    /// The disk of the control log is full until this time.
+    pub log_full_until: u64,
+    /// The node could not write its log, and sends no heartbeats until this time.
+    pub failed_until: u64,
     /// Since when the node has sent no heartbeats.
     pub silent_since: Option<u64>,
     /// The node's clock.
@@ -127,6 +131,8 @@ impl Machine {
             process: None,
             view: empty_view(),
             paused_until: 0,
+            log_full_until: 0,
+            failed_until: 0,
             silent_since: None,
             clock,
             idle: 0,
@@ -188,7 +194,8 @@ impl Machine {
             true => shard.paused.start,
             false => now,
         };
-        let Some(process) = self.process.as_mut().filter(|_| self.paused_until <= now) else {
+        let silent_until = self.paused_until.max(self.failed_until.min(self.log_full_until));
+        let Some(process) = self.process.as_mut().filter(|_| silent_until <= now) else {
             return false;
         };
         process.progress.has_advanced(process.shards.iter().map(rounds).collect())

@@ -13,7 +13,7 @@
 //!   │                            ├─ jobs ───────── controllers::jobs
 //!   │                            ├─ snapshots ──── controllers::snapshot
 //!   │                            ├─ parts ──────── controllers::part, zepto_shard::cut
-//!   │                            └─ faults, lanes, feeds, readers
+//!   │                            └─ faults, disks, lanes, feeds, readers
 //! watch ── oracles: one file for each guarantee
 //! ```
 //!
@@ -26,6 +26,7 @@
 
 mod comparison;
 pub mod detection;
+mod disks;
 mod faults;
 pub mod feeder;
 mod feeds;

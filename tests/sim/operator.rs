@@ -8,6 +8,7 @@ use super::log::join;
 use super::machine::Machine;
 use super::transport::Party;
 use super::world::{Event, World};
+use std::sync::Arc;
 use zepto_core::controllers::membership::{Effect, Inputs};
 use zepto_core::detect::{Observed, Opinion};
 use zepto_core::time::Nanos;
@@ -45,13 +46,14 @@ impl World {
             let delay = self.delay();
             return self.at(paused_until + delay, Event::View(to, index));
         }
-        let view = self.log.view(index);
-        let published = match self.feeder_of(to) {
+        let feeder = self.feeder_of(to);
+        let published = Arc::clone(match feeder {
             Some(feeder) => &self.feeders[feeder].view,
             None => &self.machines[to as usize - 1].view,
-        };
-        if published.load().index() < index && !self.is_blocked(0, to) {
-            published.store(view.clone());
+        });
+        let is_new = published.load().index() < index && !self.is_blocked(0, to);
+        if is_new && (feeder.is_some() || self.writes_log(to as usize - 1)) {
+            published.store(Arc::clone(self.log.view(index)));
         }
     }
 

@@ -1,17 +1,17 @@
 //! What nodes do for snapshots: they prepare, tell how far they are, write and seal, and follow the
-//! log. Their disks survive crashes, and several nodes may share one.
+//! log.
 
 use super::lanes::send;
 use super::machine::{Machine, Process};
 use super::snapshots::{Reply, Request, Step};
 use super::world::{Event, World};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, TryRecvError, sync_channel};
 use zepto_core::controllers::part::{CleanUp, PartReport, PartStage, to_prepare};
 use zepto_core::partitions::Partitions;
 use zepto_core::topology::jobs::JobId;
-use zepto_core::topology::snapshots::{Snapshot, Stage};
+use zepto_core::topology::snapshots::Stage;
 use zepto_core::view::shard_of;
 use zepto_core::{Incarnation, NodeId, PartitionId, Tick};
 use zepto_shard::{ShardCommand, cut};
@@ -21,58 +21,6 @@ use zepto_store::{HeldSeries, Run, StoreReader};
 
 /// Time for a copy to receive the last ticks below the cut.
 const SHOW_WITHIN_NS: u64 = 5_000_000;
-
-/// The base directory of snapshots. It follows the rules of `zepto_snapshot::directory`.
-#[derive(Default)]
-pub struct Disk {
-    /// By name: snapshots that are being written.
-    pub hidden: BTreeMap<String, Directory>,
-    /// Complete snapshots.
-    pub visible: BTreeMap<String, Directory>,
-}
-
-/// The directory of a snapshot.
-#[derive(Default)]
-pub struct Directory {
-    folder: String,
-    /// By path: the ticks; `None` while the file is being written.
-    pub files: BTreeMap<String, Option<Vec<(PartitionId, Tick)>>>,
-    /// The manifest.
-    pub manifest: Option<Manifest>,
-}
-
-impl Disk {
-    fn begin(&mut self, name: &str, own: String) -> String {
-        let directory = self.hidden.entry(name.into()).or_default();
-        if directory.folder.is_empty() {
-            directory.folder = own;
-        }
-        directory.folder.clone()
-    }
-
-    fn seal(&mut self, manifest: Manifest) -> Result<(), String> {
-        let directory = self.hidden.get_mut(&manifest.name).ok_or("the directory is gone")?;
-        directory.manifest = Some(manifest);
-        Ok(())
-    }
-
-    /// Makes the directory of a snapshot visible, or removes it.
-    fn end(&mut self, name: &str, snapshot: Option<&Snapshot>) {
-        if !matches!(snapshot.map(|s| &s.stage), Some(Stage::Complete { .. })) {
-            self.hidden.remove(name);
-            self.visible.remove(name);
-            return;
-        }
-        let hidden = self.hidden.remove(name).unwrap_or_default();
-        if let (Some(manifest), false) = (&hidden.manifest, self.visible.contains_key(name)) {
-            let files = manifest.here().flat_map(|part| &part.files);
-            let known: BTreeSet<&String> = files.map(|file| &file.path).collect();
-            let (folder, manifest) = (hidden.folder, Some(manifest.clone()));
-            let files = hidden.files.into_iter().filter(|(path, _)| known.contains(path)).collect();
-            self.visible.insert(name.into(), Directory { folder, files, manifest });
-        }
-    }
-}
 
 /// The work of a node for a snapshot.
 pub struct Work {
@@ -107,12 +55,6 @@ enum Doing {
 }
 
 impl World {
-    /// The base directory of a node.
-    fn disk_of(&mut self, node: usize) -> &mut Disk {
-        let base = if self.plan.shares_folder { 0 } else { node };
-        self.snapshots.disks.entry(base).or_default()
-    }
-
     /// A request reaches a node, which answers it once it knows the entries that the request needs.
     pub(super) fn receive_request(
         &mut self,
@@ -164,9 +106,9 @@ impl World {
                 return Some(Reply::Part(Some(work.part.clone())));
             }
             let manifest = Manifest { folder: work.part.folder.clone(), ..(**manifest).clone() };
-            let sealed = self.disk_of(node).seal(manifest);
+            let sealed = self.disk_of(node).seal(manifest, now);
             let work = self.work_of(node, *id)?;
-            work.part.seal(sealed.map(|()| *round));
+            work.part.seal(*round, sealed);
             return Some(Reply::Part(Some(work.part.clone())));
         }
         let view = self.machines[node].view.load_full();
@@ -236,10 +178,14 @@ impl World {
         let known = Arc::clone(self.log.snapshots_at(index));
         let running = to_prepare(&known, id, has_earlier)?;
         let own = format!("{:016x}", self.rng.bits());
-        let folder = self.disk_of(node).begin(&running.name, own);
+        let now = self.now();
+        let (folder, stage) = match self.disk_of(node).begin(&running.name, own, now) {
+            Ok(folder) => (folder, PartStage::Ready),
+            Err(why) => (String::new(), PartStage::Failed(why)),
+        };
         let process = self.machines[node].process.as_mut()?;
-        let (name, part) =
-            (running.name.clone(), PartReport { files: digest_of(&[]), ..PartReport::new(folder) });
+        let name = running.name.clone();
+        let part = PartReport { files: digest_of(&[]), stage, ..PartReport::new(folder) };
         let (files, doing) = (Vec::new(), Doing::Nothing);
         process.snapshot = Some(Work {
             id,
@@ -275,6 +221,7 @@ impl World {
             return;
         }
         let now = self.now();
+        let room = self.disk_of(node).check_room(now);
         let Some(process) = &mut self.machines[node].process else { return };
         let Some(work) = &mut process.snapshot else { return };
         match core::mem::replace(&mut work.doing, Doing::Nothing) {
@@ -294,6 +241,9 @@ impl World {
                 work.doing = Doing::Confirming { question, ends, answers, until };
             }
             Doing::Writing(path, held) => {
+                if let Err(why) = room {
+                    return work.part.finish(Err(why));
+                }
                 let rows = read(held);
                 for (partition, _) in &rows {
                     *work.ticks.entry(*partition).or_default() += 1;
@@ -302,8 +252,7 @@ impl World {
                 let file =
                     FileEntry { path: path.clone(), checksum, rows: count, ..FileEntry::default() };
                 work.files.push(file);
-                work.part.files = digest_of(&work.files);
-                work.part.stage = PartStage::Written;
+                work.part.finish(Ok(digest_of(&work.files)));
                 let name = work.name.clone();
                 let disk = self.disk_of(node);
                 let directories = [disk.hidden.get_mut(&name), disk.visible.get_mut(&name)];

@@ -30,6 +30,15 @@ pub enum Fault {
         /// Length of the pause.
         for_ns: u64,
     },
+    /// The disk of a node's snapshots is full.
+    FullDisk {
+        /// The node.
+        node: u32,
+        /// Time until there is room again.
+        for_ns: u64,
+        /// The control log is on the same disk.
+        has_log: bool,
+    },
     /// Many readers ask a node about all its partitions.
     Storm {
         /// The node.
@@ -254,14 +263,16 @@ impl Plan {
             shards,
             upgrades: focus == Focus::Stops,
             version: match focus {
-                Focus::Drains | Focus::Jobs | Focus::Snapshots | Focus::Threads => Version::NEWEST,
+                Focus::Drains | Focus::Jobs | Focus::Snapshots | Focus::Threads | Focus::Disks => {
+                    Version::NEWEST
+                }
                 Focus::Stops => Version::FIRST,
                 // Half of the clusters still have the first version.
                 _ if heal_ns.is_multiple_of(2) => Version::NEWEST,
                 _ => Version::FIRST,
             },
             breaks_admissions: focus == Focus::Admissions,
-            has_snapshots: focus == Focus::Snapshots,
+            has_snapshots: matches!(focus, Focus::Snapshots | Focus::Disks),
             shares_folder: heal_ns.is_multiple_of(3),
             producers,
             replica_slots: match focus {
@@ -304,6 +315,11 @@ impl Plan {
             if let (Focus::Readers, Fault::PauseNode { node, for_ns }) = (focus, fault) {
                 // It answers when it wakes up, and may not be the owner any more.
                 self.faults.push((at + for_ns - 1, Fault::Storm { node }));
+            }
+            if let Fault::FullDisk { .. } = fault {
+                // The disk becomes full at any step of a snapshot.
+                let begun = at.saturating_sub(rng.log_within(MS, 30 * MS));
+                self.faults.push((begun, Fault::Snapshot { within_ns: SECOND }));
             }
         }
         if focus == Focus::Snapshots && self.copies > 2 && self.heal_ns.is_multiple_of(2) {
@@ -365,7 +381,7 @@ impl ProducerPlan {
             Focus::Refusals => (rng.within(1_500, 3_000), 2_000, 4096),
             Focus::Laggards => (rng.within(1_000, 3_000), 32, 256),
             // Ticks come in during the whole schedule.
-            Focus::Snapshots => (rng.within(300, 1_500), rng.log_within(2, 8), 128),
+            Focus::Snapshots | Focus::Disks => (rng.within(300, 1_500), rng.log_within(2, 8), 128),
             _ => (rng.log_within(30, 500), rng.log_within(2, 64), *rng.pick(&[16, 64, 128, 256])),
         };
         // Ticks that settle at once must overtake ticks that wait for a copy.
@@ -399,6 +415,7 @@ impl Fault {
         // Some threads hang for good.
         let hang_ns = if for_ns.is_multiple_of(3) { u64::MAX } else { for_ns };
         let pause_shard = Self::PauseShard { node, shard: other as u16, for_ns: hang_ns };
+        let full = |has_log| Self::FullDisk { node, for_ns, has_log };
         let storm = Self::Storm { node };
         let crash = Self::CrashNode { node, down_ns: rng.log_within(MS, 20 * MS) };
         let time_out = Self::TimeOut { node };
@@ -480,6 +497,7 @@ impl Fault {
             Focus::Readers => {
                 &[storm, storm, storm, storm, pause, pause, time_out, stall, sever, crash, pin]
             }
+            Focus::Disks => &[full(false), full(false), full(true), full(true), pin, crash, stall],
             Focus::Jobs => &[
                 plan, plan, plan, cancel_job, undo, limit, no_limit, hold, go_on, weigh, sever,
                 crash, pause, time_out, more, more, same, same,

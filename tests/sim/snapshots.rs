@@ -1,8 +1,8 @@
 //! The leader of the log leads snapshots to their end, with the controller of a real node. It may
 //! be paused, lost or replaced at any step, while its questions and requests are on their way.
 
+use super::disks::Disk;
 use super::oracle::{Oracle, Verdict, ensure};
-use super::parts::Disk;
 use super::world::{Event, World};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;

@@ -74,6 +74,10 @@ pub enum Defect {
     StuckNodeIsHeard,
     /// A node answers readers without asking the copies whether it still is the owner.
     AnswersUnconfirmed,
+    /// Files that a full disk has refused count as written.
+    RefusedFilesCount,
+    /// A manifest that a full disk has refused counts as written.
+    RefusedManifestCounts,
 }
 
 impl Defect {
@@ -113,6 +117,8 @@ impl Defect {
         Self::CutNotConfirmed,
         Self::StuckNodeIsHeard,
         Self::AnswersUnconfirmed,
+        Self::RefusedFilesCount,
+        Self::RefusedManifestCounts,
     ];
 
     /// Whether this defect is switched on in this thread.

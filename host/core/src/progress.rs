@@ -13,10 +13,8 @@ impl Progress {
     pub fn has_advanced(&mut self, rounds: Vec<u64>) -> bool {
         let mut pairs = rounds.iter().zip(&self.0);
         let stands = |(now, before): (&u64, &u64)| now == before;
-        let is_stuck = match Defect::StuckNodeIsHeard.planted() {
-            true => false,
-            false => rounds.len() == self.0.len() && pairs.any(stands),
-        };
+        let is_watched = rounds.len() == self.0.len() && !Defect::StuckNodeIsHeard.planted();
+        let is_stuck = is_watched && pairs.any(stands);
         if !is_stuck {
             self.0 = rounds;
         }

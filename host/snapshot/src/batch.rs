@@ -1,25 +1,20 @@
 //! Ticks on their way into a row group.
 
 use crate::SnapshotError;
+use crate::column::Column;
 use crate::file::ParquetFile;
 use crate::names;
-use crate::schema::{GROUP_ROWS, LONG_BYTES};
-use bytes::Bytes;
-use parquet::data_type::{
-    ByteArray, FixedLenByteArray, FixedLenByteArrayType, Int32Type, Int64Type,
-};
+use crate::schema::GROUP_ROWS;
+use parquet::data_type::ByteArray;
 use parquet::errors::Result;
-use parquet::file::writer::SerializedColumnWriter;
 use zepto_store::{Columns, Run};
-
-/// Values that are converted at a time.
-const CHUNK: usize = 1024;
 
 /// The columns of up to [`GROUP_ROWS`] ticks.
 #[derive(Default)]
 pub(crate) struct Batch {
-    /// Symbol, table, and the number of consecutive rows.
-    series: Vec<(ByteArray, u16, usize)>,
+    /// Each symbol, and the number of its rows.
+    symbols: Vec<(ByteArray, usize)>,
+    tables: Vec<u16>,
     times: Vec<i64>,
     kinds: Vec<u8>,
     prices: Vec<i64>,
@@ -85,9 +80,10 @@ impl Batch {
                 ticks.len()
             }
         };
-        match self.series.last_mut() {
-            Some((last, of, rows)) if *last == *name && *of == table => *rows += taken,
-            _ => self.series.push((name.clone(), table, taken)),
+        self.tables.resize(self.len(), table);
+        match self.symbols.last_mut() {
+            Some((last, rows)) if *last == *name => *rows += taken,
+            _ => self.symbols.push((name.clone(), taken)),
         }
         taken
     }
@@ -104,16 +100,18 @@ impl Batch {
         extend(&mut self.user[1], columns.user[1], rows);
     }
 
-    /// Writes the ticks as a row group, and forgets them.
+    /// Writes the ticks as a row group, and forgets them. Calls `give_way` after each chunk.
     pub(crate) fn flush(
         &mut self,
         file: &mut ParquetFile,
         is_long: bool,
+        give_way: &dyn Fn(),
     ) -> core::result::Result<(), SnapshotError> {
         let path = file.path().to_owned();
-        self.write(file, is_long).map_err(SnapshotError::parquet(&path))?;
-        let Self { series, times, kinds, prices, sizes, flags, received, user } = self;
-        series.clear();
+        self.write(file, is_long, give_way).map_err(SnapshotError::parquet(&path))?;
+        let Self { symbols, tables, times, kinds, prices, sizes, flags, received, user } = self;
+        symbols.clear();
+        tables.clear();
         times.clear();
         [kinds, flags].into_iter().for_each(Vec::clear);
         prices.clear();
@@ -122,97 +120,25 @@ impl Batch {
         Ok(())
     }
 
-    fn write(&self, file: &mut ParquetFile, is_long: bool) -> Result<()> {
+    fn write(&self, file: &mut ParquetFile, is_long: bool, give_way: &dyn Fn()) -> Result<()> {
         let symbols = file.writer.schema_descr().column(0);
         let mut group = file.writer.next_row_group()?;
-        names::write(&mut group, symbols, self.series.iter().map(|(name, _, rows)| (name, *rows)))?;
-        let mut number = 1;
-        while let Some(mut column) = group.next_column()? {
-            match number {
-                1 => {
-                    let tables = self.series.iter();
-                    let tables =
-                        tables.flat_map(|(_, table, rows)| core::iter::repeat_n(*table, *rows));
-                    write_small(&mut column, tables)?;
-                }
-                2 => drop(column.typed::<Int64Type>().write_batch(&self.times, None, None)?),
-                3 => write_small(&mut column, self.kinds.iter().copied())?,
-                4 if is_long => {
-                    write_long(&mut column, self.prices.iter().map(|price| i128::from(*price)))?
-                }
-                4 => drop(column.typed::<Int64Type>().write_batch(&self.prices, None, None)?),
-                5 if is_long => {
-                    write_long(&mut column, self.sizes.iter().map(|size| i128::from(*size)))?
-                }
-                5 => {
-                    let sizes = self.sizes.iter().map(|size| *size as i64);
-                    in_chunks(sizes, |chunk| {
-                        column.typed::<Int64Type>().write_batch(chunk, None, None)
-                    })?;
-                }
-                6 => write_small(&mut column, self.flags.iter().copied())?,
-                7 => write_optional(&mut column, &self.received)?,
-                8 => write_optional(&mut column, &self.user[0])?,
-                _ => write_optional(&mut column, &self.user[1])?,
-            }
-            column.close()?;
-            number += 1;
+        names::write(&mut group, symbols, self.symbols.iter().map(|(name, rows)| (name, *rows)))?;
+        Column::next(&mut group, give_way)?.int32(&self.tables)?;
+        Column::next(&mut group, give_way)?.int64(&self.times, |time| time)?;
+        Column::next(&mut group, give_way)?.int32(&self.kinds)?;
+        if is_long {
+            Column::next(&mut group, give_way)?.long_decimal(&self.prices)?;
+            Column::next(&mut group, give_way)?.long_decimal(&self.sizes)?;
+        } else {
+            Column::next(&mut group, give_way)?.int64(&self.prices, |price| price)?;
+            Column::next(&mut group, give_way)?.int64(&self.sizes, u64::cast_signed)?;
+        }
+        Column::next(&mut group, give_way)?.int32(&self.flags)?;
+        for words in [&self.received, &self.user[0], &self.user[1]] {
+            Column::next(&mut group, give_way)?.optional(words)?;
         }
         group.close()?;
         Ok(())
     }
-}
-
-fn write_small<T: Into<i32>>(
-    column: &mut SerializedColumnWriter<'_>,
-    values: impl Iterator<Item = T>,
-) -> Result<()> {
-    in_chunks(values.map(Into::into), |chunk| {
-        column.typed::<Int32Type>().write_batch(chunk, None, None)
-    })
-}
-
-/// Gives the values in chunks. One array for all of them would be new memory for each row group.
-fn in_chunks<T>(
-    mut values: impl Iterator<Item = T>,
-    mut write: impl FnMut(&[T]) -> Result<usize>,
-) -> Result<()> {
-    let mut chunk = Vec::with_capacity(CHUNK);
-    loop {
-        chunk.extend(values.by_ref().take(CHUNK));
-        if chunk.is_empty() {
-            return Ok(());
-        }
-        write(&chunk)?;
-        chunk.clear();
-    }
-}
-
-/// Numbers with up to 20 digits.
-fn write_long(
-    column: &mut SerializedColumnWriter<'_>,
-    values: impl ExactSizeIterator<Item = i128>,
-) -> Result<()> {
-    let rows = values.len();
-    let mut bytes = Vec::with_capacity(rows * LONG_BYTES);
-    values.for_each(|value| bytes.extend_from_slice(&value.to_be_bytes()[16 - LONG_BYTES..]));
-    let bytes = Bytes::from(bytes);
-    let value = |row: usize| bytes.slice(row * LONG_BYTES..(row + 1) * LONG_BYTES);
-    let values: Vec<FixedLenByteArray> =
-        (0..rows).map(|row| FixedLenByteArray::from(ByteArray::from(value(row)))).collect();
-    column.typed::<FixedLenByteArrayType>().write_batch(&values, None, None)?;
-    Ok(())
-}
-
-/// A zero is a missing value.
-fn write_optional(column: &mut SerializedColumnWriter<'_>, values: &[u64]) -> Result<()> {
-    let (mut levels, mut present) = (Vec::with_capacity(CHUNK), Vec::with_capacity(CHUNK));
-    for chunk in values.chunks(CHUNK) {
-        levels.extend(chunk.iter().map(|value| i16::from(*value != 0)));
-        present.extend(chunk.iter().filter(|value| **value != 0).map(|value| *value as i64));
-        column.typed::<Int64Type>().write_batch(&present, Some(&levels), None)?;
-        levels.clear();
-        present.clear();
-    }
-    Ok(())
 }

@@ -16,6 +16,7 @@
 #![forbid(unsafe_code)]
 
 mod batch;
+mod column;
 pub mod directory;
 mod error;
 mod file;

@@ -54,8 +54,9 @@ pub struct Written {
 /// How much was written so far: ticks, and bytes of files.
 pub type Progress = (u64, u64);
 
-/// Writes all ticks of some series, and syncs them. `step` is called again and again; its error
-/// stops the work. The memory of a series is free once all its ticks are written.
+/// Writes all ticks of some series, and syncs them. `step` is called after each row group; its
+/// error stops the work. `give_way` is called far more often, and may let other threads run. The
+/// memory of a series is free once all its ticks are written.
 ///
 /// # Errors
 /// The system refuses a write, or `step` has stopped the work. Files may be left.
@@ -63,6 +64,7 @@ pub fn write(
     target: Target<'_>,
     mut sources: Vec<Source>,
     step: &mut dyn FnMut(Progress) -> Result<(), String>,
+    give_way: &dyn Fn(),
 ) -> Result<Written, SnapshotError> {
     sources.sort_by(|a, b| (&a.symbol, a.held.table()).cmp(&(&b.symbol, b.held.table())));
     let mut series: Vec<Series> = sources.into_iter().map(Series::new).collect();
@@ -73,7 +75,7 @@ pub fn write(
             due.entry(first_ns / DAY_NS).or_default().push(index);
         }
     }
-    let mut writer = Writer { target, step, files: Vec::new(), ticks: 0, bytes: 0 };
+    let mut writer = Writer { target, step, give_way, files: Vec::new(), ticks: 0, bytes: 0 };
     while let Some((day, mut indexes)) = due.pop_first() {
         indexes.sort_unstable();
         let mut file = None;
@@ -164,6 +166,7 @@ impl Series {
 struct Writer<'a> {
     target: Target<'a>,
     step: &'a mut dyn FnMut(Progress) -> Result<(), String>,
+    give_way: &'a dyn Fn(),
     files: Vec<FileEntry>,
     ticks: u64,
     /// Bytes of complete files.
@@ -192,6 +195,7 @@ impl Writer<'_> {
         let mut taken = 0;
         while taken < rows {
             taken += batch.take(symbol, table, run, taken);
+            (self.give_way)();
             if batch.len() == GROUP_ROWS {
                 self.flush(day, batch, file)?;
             }
@@ -221,7 +225,7 @@ impl Writer<'_> {
         };
         self.ticks += batch.len() as u64;
         open.rows += batch.len() as u64;
-        batch.flush(open, is_long)?;
+        batch.flush(open, is_long, self.give_way)?;
         let bytes = open.bytes();
         (self.step)((self.ticks, self.bytes + bytes)).map_err(SnapshotError::Stopped)?;
         if bytes >= FILE_BYTES_MAX {

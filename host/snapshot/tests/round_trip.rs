@@ -63,7 +63,7 @@ fn sources(reader: &StoreReader, partitions: impl IntoIterator<Item = u32>) -> V
 fn written(base: &Path, prefix: &str, sources: Vec<Source>, is_long: bool) -> Written {
     let directory = directory::partial(base, "n");
     let target = Target { directory: &directory, prefix, is_long };
-    write(target, sources, &mut |_| Ok(())).expect("a writable directory")
+    write(target, sources, &mut |_| Ok(()), &|| ()).expect("a writable directory")
 }
 
 /// Completes a snapshot with one folder, and returns its directory.
@@ -230,6 +230,6 @@ fn stopped_write_says_why() {
     store.publish();
     let base = tempfile::tempdir().unwrap();
     let target = Target { directory: base.path(), prefix: "1-0", is_long: false };
-    let stopped = write(target, sources(&reader, 0..4), &mut |_| Err("cancelled".into()));
+    let stopped = write(target, sources(&reader, 0..4), &mut |_| Err("cancelled".into()), &|| ());
     assert_eq!(stopped.unwrap_err().to_string(), "cancelled");
 }

@@ -11,6 +11,7 @@ use zepto_core::limits::RANGE_ROWS_MAX;
 
 use crate::directory::Directory;
 use crate::query::{Position, Summary, TimeRange};
+use crate::row::is_long;
 use crate::series::{ReadView, Series};
 use crate::{range, scan};
 
@@ -89,16 +90,13 @@ impl HeldTicks {
         range::page(&self.0, range, None, 1).ticks.first().map(|tick| tick.event_time_ns)
     }
 
-    /// Whether a price or a size has more than 18 decimal digits.
+    /// Whether a price or a size has more than 18 decimal digits. Reads only segments with such
+    /// a number, which may belong to a later tick.
     pub fn has_long_numbers(&self) -> bool {
-        const MOST: u64 = 10u64.pow(18) - 1;
-        let is_long = |price: i64, size: u64| price.unsigned_abs().max(size) > MOST;
-        let mut found = self.0.staged().iter().any(|tick| is_long(tick.price, tick.size));
-        scan::each_run(&self.0, TimeRange::ALL, |rows| {
-            let largest = rows.prices.iter().map(|price| price.unsigned_abs()).max();
-            found |= largest.max(rows.sizes.iter().copied().max()).is_some_and(|most| most > MOST);
-        });
-        found
+        let marked = self.0.segments(0, u64::MAX).filter(|rows| rows.segment.has_long_number());
+        let moved = marked.flat_map(|rows| rows.prices.iter().zip(rows.sizes));
+        let staged = self.0.staged().iter().map(|tick| (&tick.price, &tick.size));
+        moved.chain(staged).any(|(price, size)| is_long(*price, *size))
     }
 
     /// Gives the ticks in a range of event time, in order of (event time, sequence).
@@ -221,6 +219,23 @@ mod tests {
         append(&mut store, 1, 10u64.pow(18));
         store.publish();
         assert!(hold(&reader, 3).ticks().has_long_numbers());
+    }
+
+    #[test]
+    fn long_numbers_are_found_in_columns() {
+        const LONG: i64 = 10i64.pow(18);
+        let short = (1 - LONG, LONG as u64 - 1);
+        for long in [(LONG, 1), (-LONG, 1), (i64::MIN, 1), (1, LONG as u64), (1, u64::MAX)] {
+            let (mut store, reader) = store(Retention::default());
+            let series = store.create_series(0, 1).unwrap();
+            for sequence in 1..=500 {
+                let (price, size) = if sequence == 100 { long } else { short };
+                store.append(series, &Tick { price, size, ..Tick::default() }).unwrap();
+            }
+            store.publish();
+            let found = [100, 101, 501].map(|end| hold(&reader, end).ticks().has_long_numbers());
+            assert_eq!(found, [false, true, true], "{long:?}");
+        }
     }
 
     proptest! {

@@ -13,6 +13,12 @@ pub(crate) const PRICE: usize = 4;
 pub(crate) const SIZE: usize = 5;
 pub(crate) const USER: [usize; 2] = [6, 7];
 
+/// Whether a price or a size has more than 18 decimal digits.
+#[inline(always)]
+pub(crate) fn is_long(price: i64, size: u64) -> bool {
+    price.unsigned_abs().max(size) >= 10u64.pow(18)
+}
+
 /// Packs a tick with the sequence that its partition gave it.
 #[inline(always)]
 pub(crate) fn pack(tick: &Tick, sequence: u64) -> Row {

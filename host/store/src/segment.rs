@@ -25,7 +25,7 @@ use zepto_core::limits::{SEGMENT_ROWS_MAX, SEGMENT_ROWS_MIN, STAGED_ROWS};
 use crate::StoreError;
 use crate::arena::Block;
 use crate::budget::Budget;
-use crate::row::{KIND_FLAGS, PRICE, RECEIVE_TIME, SEQUENCE, SIZE, TIME, USER};
+use crate::row::{KIND_FLAGS, PRICE, RECEIVE_TIME, SEQUENCE, SIZE, TIME, USER, is_long};
 use crate::rows::Rows;
 use crate::staging::Staging;
 
@@ -66,6 +66,8 @@ pub(crate) struct Segment {
     ordered: AtomicBool,
     /// Some trade has size 0. Set before its row is below `len`.
     trade_without_size: AtomicBool,
+    /// Some price or size [`is_long`]. Set before its row is below `len`.
+    long_number: AtomicBool,
     /// The memory at `start`. `None` only while the segment is dropped.
     block: Option<Block>,
     flags: OnceLock<Block>,
@@ -136,6 +138,7 @@ impl SegmentWriter {
             max_time_ns: AtomicU64::new(max_time_ns),
             ordered: AtomicBool::new(true),
             trade_without_size: AtomicBool::new(false),
+            long_number: AtomicBool::new(false),
             block: Some(block),
             flags: OnceLock::new(),
             words: Default::default(),
@@ -229,6 +232,9 @@ impl SegmentWriter {
         self.note_times(&pushed);
         if pushed.trade_without_size {
             self.segment.trade_without_size.store(true, Relaxed);
+        }
+        if pushed.long_number {
+            self.segment.long_number.store(true, Relaxed);
         }
         self.len += pushed.count as u32;
         self.segment.len.store(self.len, Release);
@@ -336,6 +342,8 @@ pub(crate) struct Pushed {
     optional: bool,
     /// Some trade has size 0.
     trade_without_size: bool,
+    /// Some price or size [`is_long`].
+    long_number: bool,
 }
 
 impl Pushed {
@@ -344,6 +352,7 @@ impl Pushed {
         let first = staging.word(rows.start, TIME);
         let (mut min, mut max, mut previous) = (first, first, first);
         let (mut disordered, mut bits, mut trade_without_size) = (false, 0, false);
+        let mut long_number = false;
         for row in rows.clone() {
             let time_ns = staging.word(row, TIME);
             disordered |= time_ns < previous;
@@ -354,6 +363,7 @@ impl Pushed {
             bits |= staging.word(row, USER[0]) | staging.word(row, USER[1]);
             let is_trade = staging.word(row, KIND_FLAGS) as u8 == Kind::TRADE;
             trade_without_size |= is_trade & (staging.word(row, SIZE) == 0);
+            long_number |= is_long(staging.word(row, PRICE) as i64, staging.word(row, SIZE));
         }
         Self {
             count: rows.len(),
@@ -362,6 +372,7 @@ impl Pushed {
             ordered: !disordered,
             optional: bits != 0,
             trade_without_size,
+            long_number,
         }
     }
 }
@@ -402,6 +413,11 @@ impl Segment {
     /// Whether some trade has size 0. The published rows must have been read before.
     pub(crate) fn has_trade_without_size(&self) -> bool {
         self.trade_without_size.load(Relaxed)
+    }
+
+    /// Whether some price or size [`is_long`]. The published rows must have been read before.
+    pub(crate) fn has_long_number(&self) -> bool {
+        self.long_number.load(Relaxed)
     }
 
     /// Earliest and latest event time. They may be wider while the writer adds rows. In an empty

@@ -78,6 +78,15 @@ impl PartReport {
         self.of += ticks;
     }
 
+    /// All files are on disk and have this digest, or the disk refused a file.
+    pub fn finish(&mut self, written: Result<u64, String>) {
+        match written {
+            Ok(files) => (self.stage, self.files) = (PartStage::Written, files),
+            Err(_) if Defect::RefusedFilesCount.planted() => self.stage = PartStage::Written,
+            Err(why) => self.stage = PartStage::Failed(why),
+        }
+    }
+
     /// Whether all files are written, so that a manifest may name them.
     pub fn is_written(&self) -> bool {
         matches!(self.stage, PartStage::Written | PartStage::Sealed(_))
@@ -85,9 +94,12 @@ impl PartReport {
 
     /// The manifest of a round is on disk, or the disk refused it. If the node has begun to write
     /// more meanwhile, the manifest does not cover everything.
-    pub fn seal(&mut self, sealed: Result<u64, String>) {
+    pub fn seal(&mut self, round: u64, sealed: Result<(), String>) {
         if self.is_written() {
-            self.stage = sealed.map_or_else(PartStage::Failed, PartStage::Sealed);
+            self.stage = match sealed {
+                Err(why) if !Defect::RefusedManifestCounts.planted() => PartStage::Failed(why),
+                _ => PartStage::Sealed(round),
+            };
         }
     }
 }
@@ -151,13 +163,13 @@ mod tests {
     fn late_manifest_seals_no_unfinished_part() {
         let mut part = PartReport::new("f".into());
         part.begin(&Partitions::all(1), 5);
-        part.seal(Ok(1));
+        part.seal(1, Ok(()));
         assert_eq!(part.stage, PartStage::Writing);
         part.stage = PartStage::Written;
-        part.seal(Ok(1));
+        part.seal(1, Ok(()));
         assert_eq!(part.stage, PartStage::Sealed(1));
-        part.seal(Err("no space left".into()));
-        part.seal(Ok(2));
+        part.seal(2, Err("no space left".into()));
+        part.seal(2, Ok(()));
         assert_eq!(part.stage, PartStage::Failed("no space left".into()));
     }
 

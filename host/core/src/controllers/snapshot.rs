@@ -140,12 +140,16 @@ pub fn next(
 
 /// What to do once the cut is fixed.
 fn write(placement: &Placement, cut: u64, parts: &BTreeMap<NodeId, &PartReport>) -> Vec<Effect> {
+    if let Some(partition) = placement.assignments.iter().position(|one| one.since.0 > cut) {
+        return vec![Effect::Abort(format!("partition {partition} has lost its ticks"))];
+    }
+    // This holds for most of the time, and the search for missing partitions takes milliseconds.
+    if parts.values().all(|part| part.stage == PartStage::Writing) {
+        return Vec::new();
+    }
     let mut missing: BTreeMap<NodeId, Vec<PartitionId>> = BTreeMap::new();
     let mut is_missing = false;
     for (partition, assignment) in (0u32..).map(PartitionId).zip(&placement.assignments) {
-        if assignment.since.0 > cut {
-            return vec![Effect::Abort(format!("partition {partition} has lost its ticks"))];
-        }
         let mut written = BTreeSet::new();
         for part in parts.values().filter(|part| part.partitions.contains(partition)) {
             if !written.insert(part.folder.as_str()) {

@@ -1,13 +1,19 @@
 //! How fast a node writes a snapshot: ticks have priority.
 
+use core::cell::Cell;
 use core::time::Duration;
 use thread_priority::{
     NormalThreadSchedulePolicy, ThreadPriority, ThreadSchedulePolicy,
     set_thread_priority_and_policy, thread_native_id,
 };
+use zepto_core::env::Env;
 
 /// Longest sleep between two looks whether the writer has to stop.
 const NAP: Duration = Duration::from_millis(50);
+/// Shortest time for which the writer keeps a core.
+const TURN_MIN: Duration = Duration::from_micros(100);
+/// A turn is at least this part of the wait for it, so that a writer on busy cores still advances.
+const WAIT_PER_TURN: u32 = 100;
 
 /// How fast a writer works.
 #[derive(Clone, Copy, Debug)]
@@ -28,6 +34,22 @@ impl Pace {
         let set = set_thread_priority_and_policy(thread_native_id(), ThreadPriority::Min, idle);
         if let Err(error) = set {
             tracing::debug!(?error, "the writer of a snapshot has ordinary priority");
+        }
+    }
+
+    /// A function that the writer calls often. At the end of each turn it yields the core.
+    ///
+    /// Idle priority alone is not enough. A shard without work yields its core instead of sleeping,
+    /// so no wakeup takes the core back, and the next tick would wait for milliseconds.
+    pub fn give_way(self, env: &dyn Env) -> impl Fn() {
+        let turn = Cell::new((env.now(), TURN_MIN));
+        move || {
+            let ((begun, length), now) = (turn.get(), env.now());
+            if matches!(self, Self::Idle { .. }) && now.since(begun) >= length {
+                std::thread::yield_now();
+                let back = env.now();
+                turn.set((back, TURN_MIN.max(back.since(now) / WAIT_PER_TURN)));
+            }
         }
     }
 

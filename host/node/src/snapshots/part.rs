@@ -163,7 +163,7 @@ impl Work {
             }
             Err(error) => Err(error.to_string()),
         };
-        self.done().part.seal(sealed.map(|()| round));
+        self.done().part.seal(round, sealed);
     }
 
     /// Stops writing, and waits until that has ended.
@@ -190,15 +190,12 @@ impl Work {
             let written = work.write(number, job);
             let mut done = work.done();
             done.before = (done.part.ticks, done.part.bytes);
-            match written {
-                Ok(written) => {
-                    done.files.extend(written.files);
-                    done.ticks.extend(written.ticks);
-                    done.part.files = digest_of(&done.files);
-                    done.part.stage = PartStage::Written;
-                }
-                Err(error) => done.part.stage = PartStage::Failed(explain(&error)),
-            }
+            let digest = written.map_err(|error| explain(&error)).map(|written| {
+                done.files.extend(written.files);
+                done.ticks.extend(written.ticks);
+                digest_of(&done.files)
+            });
+            done.part.finish(digest);
         });
         match spawned {
             Ok(thread) => {
@@ -224,7 +221,7 @@ impl Work {
             counters.map(|c| c.expired_by_age + c.expired_by_bytes + c.expired_by_count).sum()
         };
         let expired_before = expired(&shards);
-        write(target, sources, &mut |progress| {
+        let mut step = |progress: Progress| {
             self.done().progress(progress);
             loop {
                 if self.is_stopped.load(Ordering::Acquire) {
@@ -253,7 +250,8 @@ impl Work {
                     return Ok(());
                 }
             }
-        })
+        };
+        write(target, sources, &mut step, &pace.give_way(&*env))
     }
 }
 

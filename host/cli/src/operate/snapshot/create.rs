@@ -12,8 +12,10 @@ use zepto_console::failure::Failure;
 use zepto_console::format;
 use zepto_console::signal::Signals;
 
-/// Time between two looks at the progress.
-const LOOK_EVERY: Duration = Duration::from_millis(200);
+/// Pause before the first look at the progress. Each further pause is half as long again.
+const PAUSE_MIN: Duration = Duration::from_millis(150);
+/// Longest pause. For each look, all nodes read the manifests in their folders.
+const PAUSE_MAX: Duration = Duration::from_secs(1);
 
 pub(super) async fn create(args: CreateArgs) -> Result<(), Failure> {
     let CreateArgs { label, dir, timeout, cluster } = args;
@@ -24,10 +26,10 @@ pub(super) async fn create(args: CreateArgs) -> Result<(), Failure> {
     let id = cluster.operate("snapshot create", begin).await?;
     let bar = progress::bar(Some(0), "{human_pos}/{human_len} ticks");
     let doing = cluster.doing("snapshot create");
-    let mut looks = tokio::time::interval(LOOK_EVERY);
+    let mut pause = PAUSE_MIN;
     let report = loop {
         tokio::select! {
-            _ = looks.tick() => {}
+            () = tokio::time::sleep(pause) => pause = PAUSE_MAX.min(pause * 3 / 2),
             () = signals.next() => {
                 eprintln!(
                     "zepto-host: the snapshot goes on; `zepto-host snapshot cancel` gives it up"
