@@ -287,6 +287,10 @@ fn failover_replaces_isolated_machine() {
     }
     let more = data::make(world.directory.path(), 20_000);
     assert_eq!(world.feed(&more.file).code(0).acknowledged(), 20_000);
+    eventually("c shows that it is cut off", SOON, || {
+        let status = world.run_at("c", &["status"]).code(0).json();
+        (status["log"]["has_leader"] == false && status["not_ready"].is_string()).then_some(())
+    });
     minority.signal(Signal::INT);
     let fed = minority.wait(SOON).code(130);
     assert_eq!(fed.acknowledged(), 0, "no other node has a copy");

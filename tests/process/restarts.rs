@@ -31,6 +31,18 @@ fn restarted_only_copy_is_empty() {
     eventually("c answers with the ticks of the other nodes", SOON, || {
         (cluster.get("c").ticks() == 10_000 - held).then_some(())
     });
+    // Answers warn, unless their symbol has lost nothing.
+    let c = cluster.get("c");
+    c.run(&["query", "count"]).code(0).reports(&["may be incomplete", "lost their ticks"]);
+    for symbol in made.expected["symbols"].as_object().expect("symbols").keys() {
+        let answer = c.run(&["query", "count", symbol]).code(0);
+        assert_eq!(answer.stderr.contains("lost"), answer.stdout == "0\n", "{symbol}");
+    }
+    for command in [&["status"][..], &["member", "list"]] {
+        let text = c.run(command).code(0).stdout;
+        let first = text.lines().next().expect("a line");
+        assert!(first.starts_with("problem") && first.contains("lost their ticks"), "{text}");
+    }
     // Feeding the file again brings back what was lost, and nothing twice.
     assert_eq!(cluster.feed(&made.file, &[]).code(0).acknowledged(), held);
     for node in &cluster.nodes {

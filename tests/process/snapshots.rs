@@ -362,6 +362,12 @@ fn ticks_return_after_a_night_switched_off() {
             };
         }
         start_again(&mut cluster, &places, config);
+        // Until all ticks are back, each answer warns.
+        let answer = eventually("an answer without a warning", LONG, || {
+            let answer = cluster.get("a").run(&["query", "summary", "--json"]);
+            (answer.status.success() && answer.stderr.is_empty()).then(|| answer.json())
+        });
+        assert_eq!(answer, made.expected);
         data::assert_exact(&cluster.nodes, &made);
         // The feed knows that its rows are there.
         assert_eq!(cluster.feed(&made.file, &[]).code(0).acknowledged(), 0);

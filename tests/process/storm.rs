@@ -1,5 +1,6 @@
 //! Many clients ask for everything at once while ticks come in.
 
+use rustix::process::Signal;
 use serde_json::Value;
 use zepto_tests::harness::process::zepto_host;
 use zepto_tests::harness::{Cluster, Feeder, LONG, Process, Watchdog, data};
@@ -27,4 +28,25 @@ fn storm_of_summaries_delays_no_tick() {
     }
     let (fed, given) = feed.finish();
     assert_eq!(fed.code(0).acknowledged(), given);
+}
+
+/// Clients share no failure: each gets a partial answer or an error, as it has asked.
+#[test]
+fn storm_of_summaries_names_silent_owner() {
+    let _watchdog = Watchdog::new(LONG);
+    let cluster = Cluster::start(&["--copies", "1"]);
+    let made = data::make(cluster.path(), 1_000);
+    cluster.feed(&made.file, &[]).code(0);
+    cluster.get("c").process.signal(Signal::STOP);
+    let ask = |more: &[&str]| {
+        let at = &cluster.get("a").address;
+        let mut command = zepto_host(["query", "summary", "--json", "--at", at]);
+        command.args(more);
+        Process::spawn(command)
+    };
+    let storm: Vec<_> = (0..5).map(|_| (ask(&[]), ask(&["--partial"]))).collect();
+    for (whole, partial) in storm {
+        whole.wait(LONG).code(1).reports(&["node \"c\""]);
+        assert_eq!(partial.wait(LONG).code(0).json()["missing"][0]["node"], "c");
+    }
 }

@@ -5,6 +5,7 @@
 
 pub mod command;
 mod feed;
+mod gaps;
 mod loads;
 mod operate;
 pub mod plugin;

@@ -1,13 +1,14 @@
 //! What is wrong in a cluster, and which command helps: the first line of `status` and of `member
 //! list`.
 
-use zepto_client::message::{MemberStatus, Status};
+use crate::gaps;
+use zepto_client::message::{Gaps, MemberStatus, Status};
 use zepto_console::format;
 use zepto_core::topology::MemberState;
 
 /// The line, or nothing.
-pub(crate) fn line(status: &Status) -> String {
-    problem(status).map_or_else(String::new, |problem| format!("problem    {problem}\n"))
+pub(crate) fn line(status: &Status, gaps: &Gaps) -> String {
+    problem(status, gaps).map_or_else(String::new, |problem| format!("problem    {problem}\n"))
 }
 
 /// Why the cluster can decide nothing, if so.
@@ -34,7 +35,7 @@ pub(crate) fn no_majority(status: &Status) -> Option<String> {
 }
 
 /// The worst problem that the node sees.
-fn problem(status: &Status) -> Option<String> {
+fn problem(status: &Status, gaps: &Gaps) -> Option<String> {
     if let Some(problem) = no_majority(status) {
         return Some(problem);
     }
@@ -58,7 +59,15 @@ fn problem(status: &Status) -> Option<String> {
             are(status.short_of_copies)
         ));
     }
-    None
+    gaps::describe(gaps).or_else(|| {
+        (status.short_of_copies > 0).then(|| {
+            format!(
+                "{} short of copies, so the loss of another node may lose ticks; `zepto-host \
+                 rebalance status` shows how far the new copies are",
+                are(status.short_of_copies)
+            )
+        })
+    })
 }
 
 fn are(partitions: u32) -> String {

@@ -6,12 +6,14 @@ use clap::Args;
 use jiff::Timestamp;
 use serde::Serialize;
 use zepto_client::message::{
-    Emptied, MemberStatus, Request, Response, SnapshotAnswer, SnapshotList, SnapshotRequest, Status,
+    Emptied, Gaps, MemberStatus, Request, Response, SnapshotAnswer, SnapshotList, SnapshotRequest,
+    Status,
 };
 use zepto_client::{ask_once, unexpected};
 use zepto_core::limits::WEIGHT_DEFAULT;
 use zepto_core::version::Version;
 
+use crate::gaps;
 use crate::loads;
 use crate::plugin;
 use crate::problem;
@@ -71,8 +73,10 @@ pub async fn run(args: StatusArgs) -> Result<(), Failure> {
         // An older program does not know.
         _ => Vec::new(),
     };
+    let response = ask_once(&args.at, secret, &Request::Gaps { series: None }, ANSWER_WITHIN).await;
+    let gaps = gaps::of(response).map_err(|error| Failure::of_client(&doing, &error))?;
     if args.json {
-        let object = serde_json::to_string(&WithEmptied { status: &status, emptied });
+        let object = serde_json::to_string(&WithLosses { status: &status, emptied, gaps });
         let object = object.map_err(|error| Failure::failed(&doing, error))?;
         return format::print(&format!("{object}\n"));
     }
@@ -90,28 +94,28 @@ pub async fn run(args: StatusArgs) -> Result<(), Failure> {
         _ => SnapshotList::default(),
     };
     let lines = emptied_lines(&emptied) + &snapshots_line(&snapshots, Timestamp::now());
-    format::print(&text(&status, version, &lines))
+    format::print(&text(&status, &gaps, version, &lines))
 }
 
 /// The object that `--json` prints.
 #[derive(Serialize)]
-struct WithEmptied<'a> {
+struct WithLosses<'a> {
     #[serde(flatten)]
     status: &'a Status,
     emptied: Vec<Emptied>,
+    gaps: Gaps,
 }
 
 /// Which partitions have lost their ticks.
 fn emptied_lines(emptied: &[Emptied]) -> String {
     let line = |one: &Emptied| {
         let partitions = format::counted(one.partitions.into(), "partition");
-        let at = Timestamp::from_second((one.at_ms / 1000) as i64);
-        let at = at.map_or_else(|_| String::new(), |at| format!(" at {at}"));
+        let at = gaps::time(one);
         let ticks = match one.ticks {
             Some(ticks) => format!("their {}", format::counted(ticks, "tick")),
             None => "their ticks, which this node had not counted".to_owned(),
         };
-        format!("emptied    {partitions}{at}: only {} had {ticks}\n", one.node)
+        format!("emptied    {partitions} at {at}: only {} had {ticks}\n", one.node)
     };
     emptied.iter().map(line).collect()
 }
@@ -147,10 +151,10 @@ fn snapshots_line(list: &SnapshotList, now: Timestamp) -> String {
     text
 }
 
-fn text(status: &Status, version: Version, snapshots: &str) -> String {
+fn text(status: &Status, gaps: &Gaps, version: Version, snapshots: &str) -> String {
     let log = if status.leader { ", leads the control log" } else { "" };
     let (store, log_counters) = (&status.store, &status.log);
-    let mut text = problem::line(status);
+    let mut text = problem::line(status, gaps);
     text += &format!(
         "node       {} (id {}, incarnation {}){log}\n\
          cluster    {}, version {version}, {}, copies {}, {}\n\
@@ -461,7 +465,7 @@ pub(crate) mod tests {
 
     #[test]
     fn text_shows_members_and_shards() {
-        let text = text(&status(), Version::FIRST, "");
+        let text = text(&status(), &Gaps::default(), Version::FIRST, "");
         assert!(text.starts_with("problem    no majority of the 3 voters is there (b missing)"));
         assert!(text.contains("\nnode       a (id 1, incarnation 7), leads the control log\n"));
         assert!(text.contains("1,000,000 ticks, 3.0 MiB"), "{text}");
@@ -485,7 +489,7 @@ pub(crate) mod tests {
             let mut status = Status { short_of_copies: 0, ..status() };
             status.members[1].suspect = false;
             change(&mut status);
-            text(&status, Version::FIRST, "").lines().next().unwrap().to_owned()
+            text(&status, &Gaps::default(), Version::FIRST, "").lines().next().unwrap().to_owned()
         };
         assert!(first(&|status| status.offline = 0).starts_with("node "));
         assert!(first(&|_| ()).contains("5 partitions are offline"));
@@ -495,11 +499,14 @@ pub(crate) mod tests {
         });
         assert!(line.contains("9 partitions are short of copies"), "{line}");
         assert!(line.ends_with("`zepto-host copies 1`"), "{line}");
+        let line =
+            first(&|status| (status.copies, status.short_of_copies, status.offline) = (2, 9, 0));
+        assert!(line.contains("short of copies") && line.contains("rebalance status"), "{line}");
     }
 
     #[test]
     fn text_shows_traffic_with_peers() {
-        let text = text(&status(), Version::FIRST, "");
+        let text = text(&status(), &Gaps::default(), Version::FIRST, "");
         let peer = text.lines().find(|line| line.starts_with("127.0.0.1:9002")).unwrap();
         let peer: Vec<&str> = peer.split_whitespace().collect();
         assert_eq!(peer[..4], ["127.0.0.1:9002", "up", "1,500", "0"]);

@@ -34,8 +34,10 @@ impl Version {
     pub const COPIES: Self = Self(6);
     /// Since this version, a node can be told to decide alone, and reports emptied partitions.
     pub const RECOVERY: Self = Self(7);
+    /// Since this version, a node reports which ticks its answers may lack.
+    pub const GAPS: Self = Self(8);
     /// The newest version that this program knows.
-    pub const NEWEST: Self = Self::RECOVERY;
+    pub const NEWEST: Self = Self::GAPS;
 
     /// The version after this one.
     #[must_use]

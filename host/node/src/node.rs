@@ -22,7 +22,7 @@ use crate::observe::events::log_balance;
 use crate::observe::memory::log_refusals;
 use crate::observe::metrics;
 use crate::plugins;
-use crate::query::{Coordinator, Owner};
+use crate::query::{Coordinator, Owner, Queries};
 use crate::replication::Replication;
 use crate::service::{Joined, Service};
 use crate::shards::{self, Round, ShardPort, Started};
@@ -322,16 +322,18 @@ fn assemble(
     let replication =
         Replication { me, incarnation, log, shards, route, env, switches: switches.clone() };
     tasks.spawn(replication.run());
+    let owner = Arc::new(Owner { me, state, shards: ports.clone() });
+    let coordinator = Coordinator { log: entered.log.clone(), me, peers: service.peers.clone() };
     let joined = Joined {
         node: me,
         cluster: entered.cluster,
         log: entered.log.clone(),
-        shards: ports.clone(),
+        shards: ports,
         store_limit_bytes: config.memory.0,
         expected_lanes,
         opinions,
-        owner: Arc::new(Owner { me, state, shards: ports }),
-        coordinator: Coordinator { log: entered.log.clone(), me, peers: service.peers.clone() },
+        queries: Queries::new(coordinator, Arc::clone(&owner)),
+        owner,
         switches,
         snapshots: snapshots::Snapshots::new(config, entered.is_new, secret),
         counted: Counted::default(),

@@ -14,7 +14,7 @@ use crate::observe::condition::Condition;
 use crate::observe::emptied::EmptiedPartitions;
 use crate::operate::{decide_alone, operate};
 use crate::plugins::promise::Founding;
-use crate::query::{Coordinator, Owner, Summaries};
+use crate::query::{Owner, Queries};
 use crate::refusal::refused;
 use crate::shards::ShardPort;
 use crate::snapshots::Snapshots;
@@ -26,19 +26,16 @@ use prometheus_client::metrics::histogram::Histogram;
 use std::net::SocketAddr;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
-use tokio::sync::Semaphore;
-use tokio::task::spawn_blocking;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 use zepto_control::ControlLog;
 use zepto_core::env::Env;
-use zepto_core::limits::{CHANGES_MAX, LANE_SLOTS_MIN, QUERIES_MAX, RPC_LANE_SLOTS};
+use zepto_core::limits::{CHANGES_MAX, LANE_SLOTS_MIN, RPC_LANE_SLOTS};
 use zepto_core::version::Version;
 use zepto_core::{Incarnation, NodeId, Refusal};
 use zepto_plugin::plugins::Plugins;
 use zepto_protocol::lane::RingSink;
 use zepto_protocol::message::{
-    self, LaneOffer, LanePurpose, LaneRequest, PartialResult, PluginRequest, Query, Request,
-    Response, SubQuery,
+    self, LaneOffer, LanePurpose, LaneRequest, PluginRequest, Request, Response,
 };
 use zepto_protocol::real::random_128;
 use zepto_rpc::{
@@ -68,7 +65,7 @@ pub struct Joined {
     /// Answers this node's parts of queries.
     pub owner: Arc<Owner>,
     /// Answers queries.
-    pub coordinator: Coordinator<Log>,
+    pub queries: Arc<Queries>,
     /// For each partition that this node gave away, the seconds in which it took no ticks.
     pub switches: Histogram,
     /// Snapshots of the ticks.
@@ -111,8 +108,6 @@ pub struct Service {
     pub plugins: OnceLock<Plugins>,
     /// The founding state, until the node belongs to a cluster.
     pub(crate) founding: Founding,
-    queries: Semaphore,
-    summaries: Summaries,
 }
 
 type Answer = Result<Response, Failure>;
@@ -128,7 +123,6 @@ impl Service {
         env: Arc<dyn Env>,
         transports: Vec<AnyTransport>,
     ) -> Self {
-        let (queries, joined) = (Semaphore::new(QUERIES_MAX), OnceLock::new());
         let server = ServerTally::new(&zepto_rpc::Config::default());
         let (heartbeats, condition) = (Arc::default(), Condition::new(env.wall_ns()));
         Self {
@@ -145,11 +139,9 @@ impl Service {
             condition,
             emptied: Arc::default(),
             raft: OnceLock::new(),
-            joined,
+            joined: OnceLock::new(),
             plugins: OnceLock::new(),
             founding: Founding::default(),
-            queries,
-            summaries: Summaries::default(),
         }
     }
 
@@ -167,8 +159,9 @@ impl Service {
         self.raft.get().ok_or_else(|| refused(Refusal::NotReady, "the control log is not open yet"))
     }
 
-    async fn answer(&self, request: Request, deadline: Instant) -> Answer {
-        match request {
+    /// The encoded answer to a request.
+    async fn answer(&self, request: Request, deadline: Instant) -> Result<Vec<u8>, Failure> {
+        let response = match request {
             Request::Ping => Ok(Response::Pong {
                 node: self.joined.get().map_or(NodeId(0), |joined| joined.node),
                 incarnation: self.incarnation,
@@ -180,8 +173,10 @@ impl Service {
                 let ids = intern(&self.member()?.log, names, left).await?;
                 Ok(Response::Interned { ids })
             }
-            Request::Query(query) => self.query(query, deadline).await,
-            Request::SubQuery(part) => self.answer_part(part).await.map(Response::PartialResult),
+            Request::Query(query) => return self.member()?.queries.answer(query, deadline).await,
+            Request::SubQuery(part) => {
+                self.member()?.queries.answer_part(part).await.map(Response::PartialResult)
+            }
             Request::OpenLane(request) => self.expect_lane(request),
             Request::OfferLane(offer) => self.accept_offer(offer).await,
             Request::Join(request) => {
@@ -199,6 +194,7 @@ impl Service {
                 decide_alone(&self.member()?.log, lost, left).await
             }
             Request::Emptied => Ok(Response::Emptied(self.emptied.last())),
+            Request::Gaps { series } => Ok(Response::Gaps(self.gaps(self.member()?, series))),
             Request::SilenceOf { node, incarnation } => self.last_heard(node, incarnation),
             Request::Found { name, claims } => {
                 Ok(Response::FoundingState(self.founding.answer(&name, claims)))
@@ -247,7 +243,8 @@ impl Service {
                 let answer = self.snapshot_request(self.member()?, request).await;
                 answer.map(Response::Snapshot)
             }
-        }
+        };
+        Ok(response?.encode())
     }
 
     /// Handles an operator's request about plugins.
@@ -292,35 +289,6 @@ impl Service {
         }
         let placement = Box::new(view.placement().clone());
         Ok(Response::Placement { placement, symbols: state.symbols_len() })
-    }
-
-    async fn query(&self, query: Query, deadline: Instant) -> Answer {
-        let joined = self.member()?;
-        // Queries beyond the limit wait in turn, for up to half of their time.
-        let half = Instant::now() + deadline.saturating_duration_since(Instant::now()) / 2;
-        let Ok(Ok(_permit)) = timeout_at(half, self.queries.acquire()).await else {
-            let text = format!("{QUERIES_MAX} other queries are running; try again later");
-            return Err(refused(Refusal::Overloaded, &text));
-        };
-        let local = |part| self.answer_part(part);
-        joined.coordinator.answer(query, deadline, local).await.map(Response::Answer)
-    }
-
-    /// Answers this node's part of a query, on a thread that may block: large series take long.
-    async fn answer_part(&self, part: SubQuery) -> Result<PartialResult, Failure> {
-        let owner = Arc::clone(&self.member()?.owner);
-        let ownership = match &part {
-            SubQuery::Summary { ownership } => Some(*ownership),
-            SubQuery::Series { .. } => None,
-        };
-        let read = async move || match spawn_blocking(move || owner.answer(&part)).await {
-            Ok(part) => part.map_err(Failure::from),
-            Err(error) => Err(Failure::Unknown(error.to_string())),
-        };
-        match ownership {
-            Some(ownership) => self.summaries.answer(ownership, read).await,
-            None => read().await,
-        }
     }
 
     fn expect_lane(&self, request: LaneRequest) -> Answer {
@@ -428,7 +396,7 @@ impl Handler for Service {
     ) -> Result<Vec<u8>, Failure> {
         let request = message::decode::<Request>(&request)
             .map_err(|error| refused(Refusal::Malformed, &error.to_string()))?;
-        self.answer(request, deadline).await.map(|response| message::encode(&response))
+        self.answer(request, deadline).await
     }
 
     async fn open_lane(

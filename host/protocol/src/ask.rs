@@ -51,7 +51,7 @@ pub async fn ask(
         }
     }
     let answer = peers.call(address, message::encode(request), deadline).await?;
-    Ok(message::decode(&answer)?)
+    Ok(Response::decode(&answer)?)
 }
 
 /// Like [`ask`], but gives up a member that stops answering altogether. A stopped process or a lost

@@ -11,11 +11,11 @@ use zepto_core::topology::{Balancing, Command, FeedPosition, Topology};
 use zepto_core::version::Version;
 use zepto_core::{Epoch, Incarnation, NodeId, PartitionId, ProducerId};
 use zepto_protocol::message::{
-    Answer, AnswerBody, Emptied, FoundingState, JobReport, JobsReport, JoinRequest, LaneOffer,
-    LanePurpose, LaneRequest, MoveReport, NamedMove, NamedPlan, NodeLoad, Operation, PartialResult,
-    PartitionLoad, PluginRequest, Query, QueryKind, Request, Response, RestoreReport, SenderReport,
-    SeriesQuery, SnapshotAnswer, SnapshotList, SnapshotReport, SnapshotRequest, StoredSnapshot,
-    SubQuery, SymbolLoad, decode, encode,
+    Answer, AnswerBody, Emptied, FoundingState, Gaps, JobReport, JobsReport, JoinRequest,
+    LaneOffer, LanePurpose, LaneRequest, MoveReport, NamedMove, NamedPlan, NodeLoad, Operation,
+    PartialResult, PartitionLoad, PluginRequest, Query, QueryKind, Request, Response,
+    RestoreReport, SenderReport, SeriesQuery, SnapshotAnswer, SnapshotList, SnapshotReport,
+    SnapshotRequest, StoredSnapshot, SubQuery, SymbolLoad, decode, encode,
 };
 use zepto_store::query::{KindSet, TimeRange};
 
@@ -371,11 +371,15 @@ fn released_messages_keep_their_bytes() {
     add(&mut text, requests());
     add(&mut text, responses());
     let emptied = Emptied { at_ms: 300, node: "a".into(), partitions: 301, ticks: Some(302) };
+    let of_gaps = (
+        vec![Request::Gaps { series: Some((2, "a".into())) }],
+        vec![Response::Gaps(Gaps { lost: vec![emptied.clone()], returning: 303 })],
+    );
     let of_recovery = (
         vec![Request::DecideAlone { lost: vec!["a".into()] }, Request::Emptied],
         vec![Response::Emptied(vec![emptied])],
     );
-    for (requests, responses) in [newer(), of_jobs(), of_snapshots(), of_recovery] {
+    for (requests, responses) in [newer(), of_jobs(), of_snapshots(), of_recovery, of_gaps] {
         add(&mut text, requests);
         add(&mut text, responses);
     }

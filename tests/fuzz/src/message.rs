@@ -106,6 +106,7 @@ fn requests() -> Vec<Request> {
         Request::Operate(Operation::Weight { node: "a".into(), weight: 300 }),
         Request::Operate(Operation::Recover { partitions: 300 }),
         Request::Operate(Operation::CancelDrain { node: "a".into() }),
+        Request::Gaps { series: Some((0, "a".into())) },
         Request::DecideAlone { lost: vec!["a".into(), "b".into()] },
         Request::Join(JoinRequest {
             name: "c".into(),

@@ -4,6 +4,25 @@ use serde_json::Value;
 use zepto_tests::harness::{Cluster, LONG, SOON, Watchdog, data, eventually};
 
 #[test]
+fn five_nodes_shrink_to_two_without_an_operator() {
+    let _watchdog = Watchdog::new(3 * LONG);
+    let mut cluster = Cluster::of(&["a", "b", "c", "d", "e"], &["--profile", "fast"]);
+    let made = data::make(cluster.path(), 10_000);
+    cluster.feed(&made.file, &[]).code(0);
+    for name in ["a", "b", "c"] {
+        eventually("only running nodes vote", SOON, || {
+            let status = cluster.get("e").status();
+            let mut voters = status["members"].as_array()?.iter().filter(|m| m["votes"] == true);
+            voters.all(|member| member["state"] == "ACTIVE").then_some(())
+        });
+        cluster.take(name).kill();
+        cluster.wait_balanced(cluster.nodes.len());
+    }
+    data::assert_exact(&cluster.nodes, &made);
+    assert_eq!(cluster.feed(&made.file, &["--again"]).code(0).acknowledged(), 10_000);
+}
+
+#[test]
 fn last_node_goes_on_alone() {
     let _watchdog = Watchdog::new(2 * LONG);
     let mut cluster = Cluster::fast();

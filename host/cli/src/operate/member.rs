@@ -109,7 +109,7 @@ async fn list(cluster: &ClusterArgs) -> Result<(), Failure> {
     let leader = leader(cluster, &status).await;
     format::print(&format!(
         "{}{}{}",
-        problem::line(&status),
+        problem::line(&status, &cluster.gaps("member list").await?),
         table(&status.members),
         summary(&status, leader.as_deref())
     ))

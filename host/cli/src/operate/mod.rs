@@ -16,7 +16,7 @@ use core::time::Duration;
 use clap::Args;
 use jiff::Timestamp;
 use serde_json::{Value, json};
-use zepto_client::message::{Operation, PluginRequest, Request, Response, Status};
+use zepto_client::message::{Gaps, Operation, PluginRequest, Request, Response, Status};
 use zepto_client::{ClientError, ask_once, unexpected};
 use zepto_core::Refusal;
 use zepto_core::limits::WEIGHT_MAX;
@@ -82,6 +82,16 @@ impl ClusterArgs {
             Ok(other) => Err(Failure::of_client(&self.doing(what), &unexpected(&other))),
             Err(error) => Err(error.into_failure(&self.doing(what))),
         }
+    }
+
+    /// Asks a node which ticks the cluster lacks.
+    async fn gaps(&self, what: &str) -> Result<Gaps, Failure> {
+        let response = match self.ask(&Request::Gaps { series: None }, STATUS_WITHIN).await {
+            Ok(response) => Ok(response),
+            Err(AskError::Client(error)) => Err(error),
+            Err(AskError::Failure(failure)) => return Err(failure),
+        };
+        crate::gaps::of(response).map_err(|error| Failure::of_client(&self.doing(what), &error))
     }
 
     /// Carries out an operation. Returns the index of its entry in the control log.

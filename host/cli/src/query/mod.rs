@@ -21,6 +21,7 @@ use zepto_core::limits::RANGE_ROWS_MAX;
 use zepto_core::slot;
 use zepto_store::query::{KindSet, Summary, TimeRange};
 
+use crate::gaps;
 use calendar::{BarLength, Calendar, parse_bar_length};
 use show::MissingNodes;
 use zepto_console::argument::{
@@ -143,6 +144,7 @@ fn usage(text: &str) -> Failure {
 /// The arguments are invalid, no node answers, or an owner failed.
 pub async fn run(args: QueryArgs) -> Result<(), Failure> {
     check(&args)?;
+    warn_of_gaps(&args).await?;
     match (args.query, args.symbol.clone()) {
         (QueryName::Summary | QueryName::Count, None) => all_symbols(&args).await,
         (QueryName::Ohlcv, Some(symbol)) => bars::bars(&args, &symbol).await,
@@ -150,6 +152,19 @@ pub async fn run(args: QueryArgs) -> Result<(), Failure> {
         (_, Some(symbol)) => one_symbol(&args, &symbol).await,
         (_, None) => Err(usage("SYMBOL is missing")),
     }
+}
+
+/// Warns if the answer may lack acknowledged ticks. It asks before the query: ticks that have
+/// returned by then are in the answer.
+async fn warn_of_gaps(args: &QueryArgs) -> Result<(), Failure> {
+    let series = args.symbol.clone().map(|symbol| (args.table.table, symbol));
+    let request = Request::Gaps { series };
+    let response = ask_once(&args.at, args.secret.read()?, &request, args.timeout).await;
+    let gaps = gaps::of(response).map_err(|error| Failure::of_client(&doing(args), &error))?;
+    if let Some(text) = gaps::describe(&gaps) {
+        eprintln!("zepto-host: warning: the answer may be incomplete: {text}");
+    }
+    Ok(())
 }
 
 /// Refuses flags that the query would ignore.

@@ -99,19 +99,32 @@ impl Restores {
     /// Whether all ticks return of a partition that an entry of the log has emptied. They do from
     /// what nodes wrote when they stopped.
     pub fn has_all(&self, partition: PartitionId, emptied_at: u64) -> bool {
-        let later = self.0.iter().rev().take_while(|restore| restore.id.0 > emptied_at);
-        let mut parts = later.filter(|restore| !restore.is_foreign).flat_map(|one| &one.parts);
-        parts.any(|part| {
-            let is_whole = part.is_stop && !matches!(part.end, Some(RestoreEnd::Failed(_)));
-            is_whole && part.partitions.contains(partition)
-        })
+        self.parts_with(partition, emptied_at)
+            .any(|part| part.is_stop && !matches!(part.end, Some(RestoreEnd::Failed(_))))
     }
 
     /// Whether the ticks of a partition have returned after an entry of the log.
     pub fn has_returned(&self, partition: PartitionId, after: u64) -> bool {
-        let later = self.0.iter().rev().take_while(|restore| restore.id.0 > after);
-        let mut own = later.filter(|restore| !restore.is_foreign);
-        own.any(|restore| restore.parts.iter().any(|part| part.partitions.contains(partition)))
+        self.parts_with(partition, after).next().is_some()
+    }
+
+    /// Whether a node still sends ticks of a partition that an entry of the log has emptied.
+    pub fn is_returning(&self, partition: PartitionId, emptied_at: u64) -> bool {
+        // Another cluster had its symbols in other partitions.
+        self.after(emptied_at).any(|restore| restore.is_foreign && restore.is_running())
+            || self.parts_with(partition, emptied_at).any(|part| part.end.is_none())
+    }
+
+    /// The restores that began after an entry of the log.
+    fn after(&self, index: u64) -> impl Iterator<Item = &Restore> {
+        self.0.iter().rev().take_while(move |restore| restore.id.0 > index)
+    }
+
+    /// The parts that bring back this cluster's own ticks of a partition after an entry of the log.
+    fn parts_with(&self, partition: PartitionId, after: u64) -> impl Iterator<Item = &RestorePart> {
+        let own = self.after(after).filter(|restore| !restore.is_foreign);
+        let parts = own.flat_map(|restore| &restore.parts);
+        parts.filter(move |part| part.partitions.contains(partition))
     }
 }
 

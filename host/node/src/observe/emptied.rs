@@ -2,19 +2,22 @@
 //! many ticks they had.
 
 use crate::balance::loads;
-use crate::service::Service;
+use crate::service::{Joined, Service};
 use core::time::Duration;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::SystemTime;
 use tokio::time::MissedTickBehavior;
+use zepto_control::ControlLog;
 use zepto_core::topology::restores::Restores;
 use zepto_core::topology::{Event, Placement};
 use zepto_core::{Epoch, NodeId, PartitionId};
-use zepto_protocol::message::Emptied;
+use zepto_protocol::message::{Emptied, Gaps};
 
 /// Losses that a status shows.
 const KEPT: usize = 16;
+/// Time for which answers warn of a loss. A node does not learn when all ticks were fed again.
+const WARN_FOR_MS: u64 = 24 * 3_600_000;
 /// Time between two counts of the ticks of all partitions.
 const COUNT_EVERY: Duration = Duration::from_secs(10);
 
@@ -52,8 +55,7 @@ impl EmptiedPartitions {
         };
         let since = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
         let mut seen = self.seen();
-        let all = (0..).map(PartitionId).zip(&placement.assignments);
-        let emptied = all.filter(|(_, assignment)| assignment.since == Epoch(index));
+        let emptied = beginnings(placement).into_iter().filter(|(_, since)| *since == Epoch(index));
         let counted: Vec<u64> =
             emptied.filter_map(|(partition, _)| seen.counted.remove(&partition)).collect();
         let one = Emptied {
@@ -82,16 +84,52 @@ impl EmptiedPartitions {
     /// When partitions last lost ticks that do not return from what nodes wrote when they stopped:
     /// milliseconds since 1970, UTC. Zero if this node has seen no such loss.
     pub(crate) fn lost_ms(&self, placement: &Placement, restores: Option<&Restores>) -> u64 {
+        self.lost(&beginnings(placement), restores).first().map_or(0, |one| one.at_ms)
+    }
+
+    /// The losses of some partitions whose ticks do not all return, the newest first.
+    fn lost(&self, of: &[(PartitionId, Epoch)], restores: Option<&Restores>) -> Vec<Emptied> {
         let is_lost = |emptied_at: Epoch| {
-            let all = (0..).map(PartitionId).zip(&placement.assignments);
-            let mut emptied = all.filter(|(_, assignment)| assignment.since == emptied_at);
+            let mut emptied = of.iter().filter(|(_, since)| *since == emptied_at);
             emptied.any(|(partition, _)| {
-                !restores.is_some_and(|restores| restores.has_all(partition, emptied_at.0))
+                !restores.is_some_and(|restores| restores.has_all(*partition, emptied_at.0))
             })
         };
-        let seen = self.seen();
-        let lost = seen.last.iter().find(|(emptied_at, _)| is_lost(*emptied_at));
-        lost.map_or(0, |(_, one)| one.at_ms)
+        let last = self.seen().last.clone();
+        last.into_iter().filter(|(at, _)| is_lost(*at)).map(|(_, one)| one).collect()
+    }
+
+    /// The ticks that answers about some partitions may lack.
+    fn gaps(&self, of: &[(PartitionId, Epoch)], restores: Option<&Restores>, now_ms: u64) -> Gaps {
+        let mut lost = self.lost(of, restores);
+        lost.retain(|one| now_ms.saturating_sub(one.at_ms) < WARN_FOR_MS);
+        let returning = of.iter().filter(|(partition, since)| {
+            restores.is_some_and(|restores| restores.is_returning(*partition, since.0))
+        });
+        Gaps { lost, returning: returning.count() as u32 }
+    }
+}
+
+/// Each partition, and the epoch in which it was last empty.
+fn beginnings(placement: &Placement) -> Vec<(PartitionId, Epoch)> {
+    (0..).map(PartitionId).zip(placement.assignments.iter().map(|one| one.since)).collect()
+}
+
+impl Service {
+    /// The ticks that answers about a symbol of a table may lack, or answers about all symbols.
+    pub(crate) fn gaps(&self, joined: &Joined, series: Option<(u16, String)>) -> Gaps {
+        let state = joined.log.state();
+        let (view, snapshots) = (state.view(), state.snapshots());
+        let beginning = |(table, name): (u16, String)| {
+            let partition = view.route(table, state.symbol_id(&name)?).partition;
+            Some((partition, view.placement().assignment(partition)?.since))
+        };
+        let of = match series {
+            Some(series) => beginning(series).into_iter().collect(),
+            None => beginnings(view.placement()),
+        };
+        let restores = snapshots.as_ref().map(|snapshots| &snapshots.restores);
+        self.emptied.gaps(&of, restores, self.env.wall_ms())
     }
 }
 
@@ -150,5 +188,10 @@ mod tests {
         assert_eq!(ticks, [None, Some(11)], "the newest was not counted");
         let newest = emptied.last()[0].at_ms;
         assert_eq!(emptied.lost_ms(&topology.placement, None), newest, "nothing returns");
+        let all = beginnings(&topology.placement);
+        let warnings = |of, now_ms| emptied.gaps(of, None, now_ms).lost.len();
+        assert_eq!(warnings(&all, newest + WARN_FOR_MS - 1), 1);
+        assert_eq!(warnings(&all, newest + WARN_FOR_MS), 0);
+        assert_eq!(warnings(&[(PartitionId(0), Epoch(3))], newest), 0, "it was not emptied");
     }
 }

@@ -8,8 +8,9 @@
 mod coordinator;
 mod gather;
 mod owner;
+mod queue;
 mod summaries;
 
 pub use coordinator::Coordinator;
 pub use owner::Owner;
-pub use summaries::Summaries;
+pub use queue::Queries;

@@ -7,31 +7,39 @@ use core::future::Future;
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, Shared};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use zepto_protocol::message::PartialResult;
 use zepto_rpc::Failure;
 
-type Part = Result<PartialResult, Failure>;
+type Made<T> = Result<T, Failure>;
 /// A summary that has not begun yet, and the digest of the partitions that it is about.
-type Next = Option<(u64, Shared<BoxFuture<'static, Part>>)>;
+type Next<T> = Option<(u64, Shared<BoxFuture<'static, Made<T>>>)>;
 
-/// The summaries of this node.
-#[derive(Default)]
-pub struct Summaries {
-    next: Arc<Mutex<Next>>,
+/// The summaries that this node makes as an owner, or as a coordinator.
+pub struct Summaries<T> {
+    next: Arc<Mutex<Next<T>>>,
     /// Held while a summary is made.
     running: Arc<tokio::sync::Mutex<()>>,
 }
 
-fn lock(next: &Mutex<Next>) -> MutexGuard<'_, Next> {
+fn lock<T>(next: &Mutex<Next<T>>) -> MutexGuard<'_, Next<T>> {
     next.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-impl Summaries {
+impl<T> Default for Summaries<T> {
+    fn default() -> Self {
+        Self { next: Arc::default(), running: Arc::default() }
+    }
+}
+
+impl<T: Clone + Send + Sync + 'static> Summaries<T> {
     /// Returns a summary that begins after this call. `read` makes it, unless one that has not
     /// begun yet is about the same partitions.
-    pub async fn answer<F>(&self, ownership: u64, read: impl FnOnce() -> F + Send + 'static) -> Part
+    pub async fn answer<F>(
+        &self,
+        ownership: u64,
+        read: impl FnOnce() -> F + Send + 'static,
+    ) -> Made<T>
     where
-        F: Future<Output = Part> + Send + 'static,
+        F: Future<Output = Made<T>> + Send + 'static,
     {
         let answer = {
             let mut next = lock(&self.next);
@@ -64,6 +72,7 @@ mod tests {
     use core::time::Duration;
     use futures_util::future::join_all;
     use tokio::time::sleep;
+    use zepto_protocol::message::PartialResult;
     use zepto_store::query::Summary;
 
     #[tokio::test(start_paused = true)]

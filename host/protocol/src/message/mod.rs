@@ -21,7 +21,7 @@ pub use snapshots::{
     RestoreReport, SnapshotAnswer, SnapshotList, SnapshotReport, SnapshotRequest, StoredSnapshot,
 };
 pub use status::{
-    BudgetCounters, Emptied, HeartbeatCounters, LogCounters, MemberStatus, PeerCounters,
+    BudgetCounters, Emptied, Gaps, HeartbeatCounters, LogCounters, MemberStatus, PeerCounters,
     PluginStatus, ServerCounters, ShardCounters, Status,
 };
 
@@ -130,6 +130,11 @@ pub enum Request {
     },
     /// Partitions that began empty again since the node's start, because no copy was left.
     Emptied,
+    /// Which acknowledged ticks an answer may lack.
+    Gaps {
+        /// The table and the name of a symbol; `None` for all symbols.
+        series: Option<(u16, String)>,
+    },
 }
 
 impl Request {
@@ -146,6 +151,7 @@ impl Request {
             | Self::MakePlan { .. } => Version::JOBS,
             Self::Snapshot(_) => Version::SNAPSHOTS,
             Self::DecideAlone { .. } | Self::Emptied => Version::RECOVERY,
+            Self::Gaps { .. } => Version::GAPS,
             Self::Query(Query { ask: QueryKind::Series { of, .. }, .. })
             | Self::SubQuery(SubQuery::Series { of, .. }) => of.since(),
             Self::Operate(operation) => operation.since(),
@@ -279,6 +285,8 @@ pub enum Response {
     Snapshot(SnapshotAnswer),
     /// To [`Request::Emptied`]: the last ones, the newest first.
     Emptied(Vec<Emptied>),
+    /// To [`Request::Gaps`].
+    Gaps(Gaps),
 }
 
 /// A command of an operator about plugins.
@@ -532,6 +540,22 @@ pub fn decode<M: DeserializeOwned>(bytes: &[u8]) -> Result<M, MessageError> {
             Err(error) => Err(MessageError::Malformed(error.to_string())),
         },
         Some((&version, _)) => Err(MessageError::Version(version)),
+    }
+}
+
+// Generic code is compiled with its caller, and the crate of the node is hardly optimised. There,
+// a placement or a summary would take several times as long.
+impl Response {
+    /// Like [`encode`], but compiled in this crate.
+    #[inline(never)]
+    pub fn encode(&self) -> Vec<u8> {
+        encode(self)
+    }
+
+    /// Like [`decode`], but compiled in this crate.
+    #[inline(never)]
+    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, MessageError> {
+        decode(bytes)
     }
 }
 

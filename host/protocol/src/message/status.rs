@@ -191,3 +191,12 @@ pub struct Emptied {
     /// Their ticks when the reporting node last counted them, if it has.
     pub ticks: Option<u64>,
 }
+
+/// Acknowledged ticks that answers may lack, although all owners answer.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Gaps {
+    /// The losses of the last day whose ticks do not all return by themselves, the newest first.
+    pub lost: Vec<Emptied>,
+    /// Number of partitions whose ticks are still returning from snapshots.
+    pub returning: u32,
+}

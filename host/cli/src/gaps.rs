@@ -1,0 +1,62 @@
+//! Acknowledged ticks that answers may lack: lost ticks, and ticks that are still returning from
+//! snapshots. Queries, `status` and `member list` say this in the same words.
+
+use jiff::Timestamp;
+use zepto_client::message::{Emptied, Gaps, Response};
+use zepto_client::{ClientError, unexpected};
+use zepto_console::format;
+
+/// The gaps in the response of a node. An older program reports none.
+pub(crate) fn of(response: Result<Response, ClientError>) -> Result<Gaps, ClientError> {
+    match response {
+        Ok(Response::Gaps(gaps)) => Ok(gaps),
+        Ok(other) => Err(unexpected(&other)),
+        Err(ClientError::Unsupported(_)) => Ok(Gaps::default()),
+        Err(error) => Err(error),
+    }
+}
+
+/// What is missing and what helps, if anything is missing.
+pub(crate) fn describe(gaps: &Gaps) -> Option<String> {
+    if gaps.returning > 0 {
+        return Some(format!(
+            "ticks of {} are still returning from snapshots; wait until `zepto-host snapshot list` \
+             shows that they are complete",
+            format::counted(gaps.returning.into(), "partition")
+        ));
+    }
+    let at = time(gaps.lost.first()?);
+    let partitions = gaps.lost.iter().map(|one| u64::from(one.partitions)).sum();
+    let ticks = match gaps.lost.iter().map(|one| one.ticks).sum::<Option<u64>>() {
+        Some(ticks @ 1..) => format!(" ({} at the last count)", format::count(ticks)),
+        _ => String::new(),
+    };
+    Some(format!(
+        "{} lost their ticks{ticks}, noticed at {at}; to bring them back, repeat the feeds or run \
+         `zepto-host snapshot restore`",
+        format::counted(partitions, "partition")
+    ))
+}
+
+/// When the node noticed a loss.
+pub(crate) fn time(loss: &Emptied) -> Timestamp {
+    Timestamp::from_second((loss.at_ms / 1000) as i64).unwrap_or(Timestamp::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn gaps_have_partitions_time_and_ticks() {
+        let loss = |at_ms, ticks| Emptied { at_ms, node: "b".into(), partitions: 600, ticks };
+        let text = |lost, returning| describe(&Gaps { lost, returning }).unwrap_or_default();
+        assert_eq!(text(vec![], 0), "");
+        let both = text(vec![loss(61_000, Some(5)), loss(0, Some(6))], 0);
+        assert!(both.starts_with("1,200 partitions lost their ticks (11 at the last"), "{both}");
+        assert!(both.contains("1970-01-01T00:01:01Z"), "{both}");
+        let unknown = text(vec![loss(0, Some(5)), loss(0, None)], 0);
+        assert!(!unknown.contains("count"), "{unknown}");
+        assert!(text(vec![loss(0, None)], 7).starts_with("ticks of 7 partitions are still"));
+    }
+}
