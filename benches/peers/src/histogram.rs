@@ -1,7 +1,9 @@
 //! Latencies in buckets.
 
-/// Buckets of a histogram: eight for each power of two, in nanoseconds.
-const BUCKETS: usize = 320;
+/// Buckets for each power of two: a percentile is at most 2 % too high.
+const STEPS: u64 = 64;
+/// Buckets of a histogram, up to 2^40 nanoseconds.
+const BUCKETS: usize = 40 * STEPS as usize;
 
 /// Latencies.
 #[derive(Clone)]
@@ -19,8 +21,9 @@ impl Histogram {
 
     /// Adds a latency.
     pub fn add(&mut self, ns: u64) {
-        let log = ns.max(8).ilog2();
-        let bucket = (log * 8 + ((ns.max(8) >> (log - 3)) & 7) as u32) as usize;
+        let log = ns.max(STEPS).ilog2();
+        let step = (ns.max(STEPS) >> (log - STEPS.ilog2())) % STEPS;
+        let bucket = (u64::from(log) * STEPS + step) as usize;
         self.counts[bucket.min(BUCKETS - 1)] += 1;
         self.longest_ns = self.longest_ns.max(ns);
     }
@@ -40,7 +43,7 @@ impl Histogram {
             seen += u64::from(*count);
             seen > wanted
         });
-        let bucket = found.unwrap_or_default() as u32;
-        (8 + bucket % 8 + 1) as f64 * 2f64.powi(bucket as i32 / 8 - 3) / 1000.0
+        let bucket = found.unwrap_or_default() as u64;
+        ((STEPS + bucket % STEPS + 1) << (bucket / STEPS)) as f64 / STEPS as f64 / 1000.0
     }
 }

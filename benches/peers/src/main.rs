@@ -5,6 +5,7 @@
 //! machine needs two cores and should run nothing else.
 #![forbid(unsafe_code)]
 
+mod beside;
 mod cluster;
 mod compare;
 mod failover;
@@ -19,6 +20,7 @@ mod rpc;
 mod server;
 mod snapshots;
 mod store;
+mod storm;
 mod watch;
 
 use clap::{Parser, Subcommand};
@@ -57,6 +59,7 @@ enum Command {
     Failover(failover::FailoverArgs),
     Moves(moves::MovesArgs),
     Snapshots(snapshots::SnapshotsArgs),
+    Storm(storm::StormArgs),
     /// Run a server that ends with its parent
     #[command(hide = true)]
     Exec {
@@ -88,6 +91,7 @@ fn main() -> ExitCode {
         Command::Failover(args) => with_servers(|| failover::run(settings, args)),
         Command::Moves(args) => with_servers(|| moves::run(settings, args)),
         Command::Snapshots(args) => with_servers(|| snapshots::run(settings, args)),
+        Command::Storm(args) => with_servers(|| storm::run(settings, args)),
         operations => {
             compare_operations(settings, operations);
             Ok(())
