@@ -32,7 +32,7 @@
 #define ZEPTO_ABI_MAJOR 1
 
 // Minor version of the interface: adds functions and fields.
-#define ZEPTO_ABI_MINOR 3
+#define ZEPTO_ABI_MINOR 4
 
 // Success.
 #define ZEPTO_OK 0
@@ -372,6 +372,18 @@ typedef struct zepto_aggregate {
   // Start of a bar's interval, ns; otherwise 0.
   uint64_t start_ns;
 } zepto_aggregate;
+
+// Acknowledged ticks that answers may lack, although the queries succeed.
+typedef struct zepto_gaps {
+  // `sizeof` of this struct.
+  uint32_t struct_size;
+  // Number of partitions whose ticks are still returning from snapshots.
+  uint32_t returning_partitions;
+  // When the node last noticed that ticks were lost, ns since 1970; 0 if not within a day.
+  uint64_t lost_at_ns;
+  // Changes whenever a partition begins empty again; 0 for an unknown symbol.
+  uint64_t generation;
+} zepto_gaps;
 
 // Called with new ticks in the order in which their owner took them. Ticks arrive once the
 // declared number of copies have them. The array is valid only during the call. The function must
@@ -839,6 +851,19 @@ zepto_status zepto_bars_at(const struct zepto_bars *bars,
 // Requirements:
 // `bars` must be NULL or a valid handle, and must not be used afterwards.
 ZEPTO_API void zepto_bars_free(struct zepto_bars *bars);
+
+// Tells whether ticks of a series were lost, or are still returning from snapshots. With an empty
+// symbol, it tells this about all series. Only `table`, `symbol` and `timeout_ns` of the query
+// count. Fails with `ZEPTO_E_UNSUPPORTED` if the node runs an older program. Since 1.4.
+// [any thread] [not callback-safe]
+//
+// Requirements:
+// Same as `zepto_aggregate_get`.
+ZEPTO_API
+zepto_status zepto_gaps_get(const struct zepto_client *client,
+                            const struct zepto_query *query,
+                            struct zepto_gaps *out,
+                            struct zepto_error **error);
 
 // Returns a page of the ticks of a series: the page after `after`, or the first one if `after` is
 // NULL. If the query selects no kinds, all kinds are returned. [any thread] [not callback-safe]

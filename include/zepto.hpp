@@ -387,6 +387,16 @@ class client {
     detail::check(code, why);
     return count;
   }
+  // Whether ticks of the series were lost or are still returning; of all series without a symbol.
+  zepto_gaps gaps(const query &question) const {
+    const zepto_query q = question.raw();
+    zepto_gaps g{};
+    g.struct_size = sizeof g;
+    zepto_error *why = nullptr;
+    const zepto_status code = zepto_gaps_get(handle_.get(), &q, &g, &why);
+    detail::check(code, why);
+    return g;
+  }
   std::optional<tick> last(const query &question) const {
     const zepto_query q = question.raw();
     tick t{};

@@ -3,8 +3,9 @@
 use core::time::Duration;
 use rustix::process::Signal;
 use std::net::TcpListener;
+use zepto_tests::harness::process::zepto_host;
 use zepto_tests::harness::{
-    Cluster, Feeder, Host, LONG, SOON, Watchdog, data, eventually, pause, system,
+    Cluster, Feeder, Host, LONG, Process, SOON, Watchdog, data, eventually, pause, system,
 };
 
 #[test]
@@ -20,9 +21,13 @@ fn restarted_only_copy_is_empty() {
     // Nodes count all ticks every ten seconds, and a count may be five seconds old.
     pause(Duration::from_secs(20));
     old.kill();
+    // This query begins before the loss is known, and waits for an owner.
+    let early = Process::spawn(zepto_host(["query", "count", "--at", &cluster.get("a").address]));
     let new = cluster.node("b");
     assert!(new.incarnation > incarnation && new.address != address);
     cluster.nodes.push(new);
+    let early = early.wait(LONG);
+    assert!(!early.status.success() || early.stderr.contains("lost their ticks"), "{early:?}");
     cluster.wait_balanced(3);
     // With one copy, the ticks of the node are lost, and the log reports it.
     cluster.get("a").process.wait_for("DATA LOST", SOON);
@@ -48,6 +53,8 @@ fn restarted_only_copy_is_empty() {
     for node in &cluster.nodes {
         assert_eq!(node.summary(), made.expected, "asked through {}", node.name);
     }
+    // A new node reads of the loss in the log, and does not take it for a new loss.
+    assert_eq!(cluster.node("d").status()["emptied"], serde_json::json!([]));
 }
 
 #[test]

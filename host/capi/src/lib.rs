@@ -11,6 +11,7 @@ pub mod arrow;
 pub mod client;
 pub mod error;
 mod fork;
+pub mod gaps;
 mod handle;
 pub mod jobs;
 mod listener;

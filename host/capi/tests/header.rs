@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// The sources, in the order of the header.
-const SOURCES: [&str; 18] = [
+const SOURCES: [&str; 19] = [
     "version",
     "status",
     "text",
@@ -18,6 +18,7 @@ const SOURCES: [&str; 18] = [
     "members",
     "watch",
     "query",
+    "gaps",
     "ticks",
     "subscription",
     "arrow",

@@ -38,6 +38,14 @@ pub(crate) fn describe(gaps: &Gaps) -> Option<String> {
     ))
 }
 
+/// The same for an answer that was made between two reports.
+pub(crate) fn describe_between(before: &Gaps, after: &Gaps) -> Option<String> {
+    let was_emptied = before.generation != 0 && after.generation > before.generation;
+    let has_returned = was_emptied || describe(before).is_some();
+    let returned = || "ticks returned from snapshots during the query; repeat it".into();
+    describe(after).or_else(|| has_returned.then(returned))
+}
+
 /// When the node noticed a loss.
 pub(crate) fn time(loss: &Emptied) -> Timestamp {
     Timestamp::from_second((loss.at_ms / 1000) as i64).unwrap_or(Timestamp::MAX)
@@ -50,7 +58,9 @@ mod tests {
     #[test]
     fn gaps_have_partitions_time_and_ticks() {
         let loss = |at_ms, ticks| Emptied { at_ms, node: "b".into(), partitions: 600, ticks };
-        let text = |lost, returning| describe(&Gaps { lost, returning }).unwrap_or_default();
+        let text = |lost, returning| {
+            describe(&Gaps { lost, returning, generation: 1 }).unwrap_or_default()
+        };
         assert_eq!(text(vec![], 0), "");
         let both = text(vec![loss(61_000, Some(5)), loss(0, Some(6))], 0);
         assert!(both.starts_with("1,200 partitions lost their ticks (11 at the last"), "{both}");
@@ -58,5 +68,14 @@ mod tests {
         let unknown = text(vec![loss(0, Some(5)), loss(0, None)], 0);
         assert!(!unknown.contains("count"), "{unknown}");
         assert!(text(vec![loss(0, None)], 7).starts_with("ticks of 7 partitions are still"));
+    }
+
+    #[test]
+    fn ticks_that_return_during_a_query_are_reported() {
+        let gaps = |(returning, generation)| Gaps { lost: vec![], returning, generation };
+        let warns = |before, after| describe_between(&gaps(before), &gaps(after)).is_some();
+        assert!(warns((1, 5), (0, 5)) && warns((0, 5), (1, 9)) && warns((0, 5), (0, 9)));
+        assert!(!warns((0, 5), (0, 5)));
+        assert!(!warns((0, 0), (0, 5)), "the symbol is new");
     }
 }

@@ -7,7 +7,7 @@
 use crate::ClientError;
 use crate::connect::Connector;
 use crate::follow::{FOLLOWED, Followed, follow};
-use crate::message::{Answer, AnswerBody, PluginRequest, Query, Request, Response, Status};
+use crate::message::{Answer, AnswerBody, Gaps, PluginRequest, Query, Request, Response, Status};
 use crate::producer::Producer;
 use crate::real::{Real, random};
 use crate::ticks::{ProducerOptions, TickProducer};
@@ -223,6 +223,23 @@ impl Client {
         deadline: Duration,
     ) -> Result<Answer, ClientError> {
         into_answer(self.inner.ask(address, &Request::Query(query), deadline).await?)
+    }
+
+    /// The acknowledged ticks that answers about a symbol of a table may lack, or answers about all
+    /// symbols. Ask before and after a query; see [`Gaps::generation`].
+    ///
+    /// # Errors
+    /// No member answers, or [`ClientError::Unsupported`] if the member runs an older program.
+    pub async fn gaps(
+        &self,
+        series: Option<(u16, String)>,
+        deadline: Duration,
+    ) -> Result<Gaps, ClientError> {
+        let until = Instant::now() + deadline;
+        match self.inner.ask_any(&Request::Gaps { series }, deadline, until).await? {
+            Response::Gaps(gaps) => Ok(gaps),
+            other => Err(unexpected(&other)),
+        }
     }
 
     /// The placement of one member, once its index is above `after` or `wait` has passed.

@@ -373,7 +373,7 @@ fn released_messages_keep_their_bytes() {
     let emptied = Emptied { at_ms: 300, node: "a".into(), partitions: 301, ticks: Some(302) };
     let of_gaps = (
         vec![Request::Gaps { series: Some((2, "a".into())) }],
-        vec![Response::Gaps(Gaps { lost: vec![emptied.clone()], returning: 303 })],
+        vec![Response::Gaps(Gaps { lost: vec![emptied.clone()], returning: 303, generation: 304 })],
     );
     let of_recovery = (
         vec![Request::DecideAlone { lost: vec!["a".into()] }, Request::Emptied],

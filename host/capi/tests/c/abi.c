@@ -451,6 +451,12 @@ static void test_ingest_and_queries(void) {
 
   GIVES(ZEPTO_OK, zepto_count(client, &query, &count, &error));
   EXPECT(count == COUNT / 2);
+  {
+    zepto_gaps gaps = { .struct_size = sizeof gaps };
+    GIVES(ZEPTO_E_INVALID, zepto_gaps_get(client, &query, NULL, &error));
+    GIVES(ZEPTO_OK, zepto_gaps_get(client, &query, &gaps, &error));
+    EXPECT(gaps.returning_partitions == 0 && gaps.lost_at_ns == 0 && gaps.generation > 0);
+  }
   query.kinds[0] = 1u << ZEPTO_KIND_TRADE | 1u << ZEPTO_KIND_BID;
   GIVES(ZEPTO_OK, zepto_aggregate_get(client, &query, &all, &error));
   EXPECT(all.count == COUNT && all.has_vwap && all.open == 0 && all.close == (COUNT - 1) * 1000);

@@ -100,6 +100,12 @@ AT(zepto_aggregate, size_low, 72);
 AT(zepto_aggregate, size_high, 80);
 AT(zepto_aggregate, start_ns, 88);
 
+HOLDS(sizeof(zepto_gaps) == 24);
+AT(zepto_gaps, struct_size, 0);
+AT(zepto_gaps, returning_partitions, 4);
+AT(zepto_gaps, lost_at_ns, 8);
+AT(zepto_gaps, generation, 16);
+
 HOLDS(ZEPTO_OK == 0);
 HOLDS(ZEPTO_E_INVALID == -1);
 HOLDS(ZEPTO_E_UNSUPPORTED == -2);

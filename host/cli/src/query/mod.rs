@@ -14,7 +14,8 @@ use std::collections::BTreeMap;
 use clap::{Args, ValueEnum};
 use jiff::tz::TimeZone;
 use zepto_client::message::{
-    Answer, AnswerBody, Missing, PartialResult, Query, QueryKind, Request, Response, SeriesQuery,
+    Answer, AnswerBody, Gaps, Missing, PartialResult, Query, QueryKind, Request, Response,
+    SeriesQuery,
 };
 use zepto_client::{ask_once, unexpected};
 use zepto_core::limits::RANGE_ROWS_MAX;
@@ -144,27 +145,31 @@ fn usage(text: &str) -> Failure {
 /// The arguments are invalid, no node answers, or an owner failed.
 pub async fn run(args: QueryArgs) -> Result<(), Failure> {
     check(&args)?;
-    warn_of_gaps(&args).await?;
+    let before = ask_gaps(&args).await?;
     match (args.query, args.symbol.clone()) {
         (QueryName::Summary | QueryName::Count, None) => all_symbols(&args).await,
         (QueryName::Ohlcv, Some(symbol)) => bars::bars(&args, &symbol).await,
         (QueryName::Range, Some(symbol)) => range(&args, &symbol).await,
         (_, Some(symbol)) => one_symbol(&args, &symbol).await,
         (_, None) => Err(usage("SYMBOL is missing")),
-    }
-}
-
-/// Warns if the answer may lack acknowledged ticks. It asks before the query: ticks that have
-/// returned by then are in the answer.
-async fn warn_of_gaps(args: &QueryArgs) -> Result<(), Failure> {
-    let series = args.symbol.clone().map(|symbol| (args.table.table, symbol));
-    let request = Request::Gaps { series };
-    let response = ask_once(&args.at, args.secret.read()?, &request, args.timeout).await;
-    let gaps = gaps::of(response).map_err(|error| Failure::of_client(&doing(args), &error))?;
-    if let Some(text) = gaps::describe(&gaps) {
+    }?;
+    // A query waits for partitions without an owner, and these may come back empty.
+    let warning = match ask_gaps(&args).await {
+        Ok(after) => gaps::describe_between(&before, &after),
+        Err(failure) => Some(format!("the check for lost ticks failed: {failure}")),
+    };
+    if let Some(text) = warning {
         eprintln!("zepto-host: warning: the answer may be incomplete: {text}");
     }
     Ok(())
+}
+
+/// The acknowledged ticks that an answer would lack now.
+async fn ask_gaps(args: &QueryArgs) -> Result<Gaps, Failure> {
+    let series = args.symbol.clone().map(|symbol| (args.table.table, symbol));
+    let request = Request::Gaps { series };
+    let response = ask_once(&args.at, args.secret.read()?, &request, args.timeout).await;
+    gaps::of(response).map_err(|error| Failure::of_client(&doing(args), &error))
 }
 
 /// Refuses flags that the query would ignore.

@@ -100,6 +100,9 @@ pub(crate) async fn enter(
         why = failure.reason() => return Err(StartError::Failed(why)),
     };
     settings.applied();
+    if fresh {
+        service.emptied.forget_before(joined.index);
+    }
     let entered = confirm_membership(data_dir, &log, joined, founds).await?;
     Ok((entered, settings))
 }

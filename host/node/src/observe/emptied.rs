@@ -27,6 +27,8 @@ pub struct EmptiedPartitions(Mutex<Seen>);
 
 #[derive(Debug, Default)]
 struct Seen {
+    /// The first entry of the log that counts.
+    from: u64,
     partitions: u64,
     ticks: u64,
     /// The last losses, the newest first, with the epochs in which the partitions began again.
@@ -55,6 +57,9 @@ impl EmptiedPartitions {
         };
         let since = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
         let mut seen = self.seen();
+        if index < seen.from {
+            return;
+        }
         let emptied = beginnings(placement).into_iter().filter(|(_, since)| *since == Epoch(index));
         let counted: Vec<u64> =
             emptied.filter_map(|(partition, _)| seen.counted.remove(&partition)).collect();
@@ -68,6 +73,15 @@ impl EmptiedPartitions {
         seen.ticks += one.ticks.unwrap_or(0);
         seen.last.truncate(KEPT - 1);
         seen.last.push_front((Epoch(index), one));
+    }
+
+    /// Forgets the losses before an entry of the log. A new node reads all earlier entries at once,
+    /// and would report an old loss as a loss of today.
+    pub(crate) fn forget_before(&self, index: u64) {
+        let mut seen = self.seen();
+        seen.from = index;
+        seen.last.retain(|(at, _)| at.0 >= index);
+        seen.partitions = seen.last.iter().map(|(_, one)| u64::from(one.partitions)).sum();
     }
 
     /// The numbers of partitions, and of their ticks as far as they were counted.
@@ -106,7 +120,8 @@ impl EmptiedPartitions {
         let returning = of.iter().filter(|(partition, since)| {
             restores.is_some_and(|restores| restores.is_returning(*partition, since.0))
         });
-        Gaps { lost, returning: returning.count() as u32 }
+        let generation = of.iter().map(|(_, since)| since.0).max().unwrap_or(0);
+        Gaps { lost, returning: returning.count() as u32, generation }
     }
 }
 

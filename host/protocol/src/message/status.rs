@@ -199,4 +199,7 @@ pub struct Gaps {
     pub lost: Vec<Emptied>,
     /// Number of partitions whose ticks are still returning from snapshots.
     pub returning: u32,
+    /// Changes whenever a partition begins empty again; zero for an unknown symbol. If it changes
+    /// during a query, the answer may lack ticks, even if all have returned since.
+    pub generation: u64,
 }
