@@ -165,33 +165,12 @@ fn overload_stays_within_memory_limit() {
     assert!(0 < acked && acked < 3 * MEMORY / 32);
     for name in ["a", "b", "c"] {
         let node = cluster.get(name);
-        // 27 of the 96 MiB are histograms that openraft allocates at the start.
-        let most = MEMORY + MEMORY / 10 + (96 << 20);
+        // Each of the five feeds shares a lane of 4 MiB with the node.
+        let most = MEMORY + MEMORY / 10 + ((64 + 5 * 4) << 20);
         let peak = node.peak_bytes();
         assert!(peak <= most, "{name} took {peak} bytes of {most}");
     }
     assert_eq!(cluster.get("a").ticks(), acked, "acknowledged ticks are there");
-}
-
-/// Owners and replicas drop old ticks in time, also when ticks come at full speed.
-#[test]
-fn retention_makes_room_for_every_tick() {
-    const TICKS: u64 = 3_000_000;
-    let _watchdog = Watchdog::new(2 * LONG);
-    let config = tempfile::NamedTempFile::new().expect("a file");
-    fs::write(&config, "[retention]\nbytes = \"25MiB\"\n").expect("a temporary file");
-    let config = config.path().to_str().expect("a path");
-    let cluster = Cluster::start(&["--memory", "32MiB", "--config", config]);
-    let made = data::make(cluster.path(), TICKS);
-    assert_eq!(cluster.feed(&made.file, &[]).code(0).acknowledged(), TICKS);
-    let summary = cluster.get("b").summary();
-    assert!(summary["total_ticks"].as_u64() < Some(TICKS / 2), "{summary}");
-    for (name, symbol) in made.expected["symbols"].as_object().expect("symbols") {
-        assert_eq!(summary["symbols"][name]["last_ts_ns"], symbol["last_ts_ns"], "{name}");
-    }
-    for node in &cluster.nodes {
-        assert_eq!(node.status()["store"]["refused_full"], 0, "{}", node.name);
-    }
 }
 
 #[test]

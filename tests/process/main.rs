@@ -16,6 +16,7 @@ mod plugins;
 mod queries;
 mod rebalance;
 mod restarts;
+mod retention;
 mod secret;
 mod shutdown;
 mod snapshots;

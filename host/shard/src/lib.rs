@@ -164,7 +164,9 @@ impl<T: Transport, P: Transport> Shard<T, P> {
         work += self.settle(now);
         work += self.barriers.advance(&mut self.ledger, &mut self.replica_lanes);
         work += self.contents.advance(&self.ledger);
-        if self.ledger.counters.replicated - self.settled_at >= SETTLE_EVERY_TICKS {
+        if self.ledger.counters.replicated - self.settled_at >= SETTLE_EVERY_TICKS
+            && self.ledger.store.has_retention()
+        {
             self.settled_at = self.ledger.counters.replicated;
             self.ledger.settle_copies();
         }

@@ -23,7 +23,7 @@ const SET_ASIDE_MAX: usize = 1024;
 /// Most of them that one call tries again.
 const TRY_AGAIN_MAX: usize = SET_ASIDE_MAX / 4;
 
-/// The state of retention between two calls. No list is longer than the number of series.
+/// The state of retention between two calls. Its lists grow only with the number of series.
 #[derive(Debug)]
 pub(crate) struct Expiry {
     retention: Retention,
@@ -86,6 +86,11 @@ impl Expiry {
 }
 
 impl Store {
+    /// Whether [`Retention`] has any limit.
+    pub fn has_retention(&self) -> bool {
+        self.expiry.retention != Retention::default()
+    }
+
     /// Drops ticks beyond the limits of [`Retention`], at most 64 segments, and returns how many
     /// ticks it dropped. `now_ns` is the current time on the clock of the event times. Call this
     /// regularly: each call checks only some of the series.
