@@ -208,6 +208,20 @@ mod tests {
     }
 
     #[test]
+    fn kept_summaries_count_only_for_whole_segments() {
+        let (mut store, reader) = store(Retention::default());
+        for end in [3_000, 6_000] {
+            (end - 2_999..=end).for_each(|n| append(&mut store, n, n));
+            store.publish();
+            for (from_ns, last) in [(1, end), (1, end), (1_500, end), (1, 1_500), (1, end)] {
+                let range = TimeRange { from_ns, ..TimeRange::ALL };
+                let summary = hold(&reader, last + 1).ticks().summary(range);
+                assert_eq!((summary.ticks, summary.last_time_ns), (last + 1 - from_ns, Some(last)));
+            }
+        }
+    }
+
+    #[test]
     fn unpublished_ticks_cannot_be_held() {
         let (mut store, reader) = store(Retention::default());
         append(&mut store, 1, 1);

@@ -31,7 +31,7 @@ pub(crate) fn aggregate(view: &ReadView, range: TimeRange, kinds: &KindSet) -> A
 /// The summary of a view's ticks in a range of event time.
 pub(crate) fn summary(view: &ReadView, range: TimeRange) -> Summary {
     let mut whole = Summary::default();
-    each_run(view, range, |run| whole.merge(&run_summary(run)));
+    each_run(view, range, |run| whole.merge(&run.segment.summary(run.len(), || run_summary(run))));
     for tick in view.staged() {
         if range.contains(tick.event_time_ns) {
             whole.merge(&tick_summary(tick));

@@ -25,6 +25,7 @@ use zepto_core::limits::{SEGMENT_ROWS_MAX, SEGMENT_ROWS_MIN, STAGED_ROWS};
 use crate::StoreError;
 use crate::arena::Block;
 use crate::budget::Budget;
+use crate::query::Summary;
 use crate::row::{KIND_FLAGS, PRICE, RECEIVE_TIME, SEQUENCE, SIZE, TIME, USER, is_long};
 use crate::rows::Rows;
 use crate::staging::Staging;
@@ -47,6 +48,14 @@ const OPTIONAL_WORDS: [usize; 3] = [RECEIVE_TIME, USER[0], USER[1]];
 /// Charged for each segment besides its columns: its header with the counts of `Arc`, and two
 /// places in the directory, whose groups are half empty at worst.
 const OVERHEAD_BYTES: usize = size_of::<Segment>() + 16 + 2 * 16;
+
+/// Rows from which a full segment keeps its summary.
+const SUMMARY_ROWS_MIN: usize = 256;
+
+/// All that is charged for a segment besides its columns.
+const fn overhead(rows_max: usize) -> usize {
+    OVERHEAD_BYTES + if rows_max >= SUMMARY_ROWS_MIN { size_of::<Summary>() } else { 0 }
+}
 
 const _: () = assert!(SEGMENT_ROWS_MIN.is_multiple_of(16) && SEGMENT_ROWS_MAX < 1 << 20);
 
@@ -73,6 +82,8 @@ pub(crate) struct Segment {
     flags: OnceLock<Block>,
     /// As in `OPTIONAL_WORDS`.
     words: [OnceLock<Block>; 3],
+    /// Set by the first reader that sums up the full segment.
+    summary: OnceLock<Box<Summary>>,
     budget: Arc<Budget>,
 }
 
@@ -107,7 +118,7 @@ unsafe impl Sync for SegmentWriter {}
 pub(crate) const fn most_bytes(rows_max: usize) -> usize {
     let words = OPTIONAL_WORDS.len() * Block::bytes_for(size_of::<u64>() * rows_max);
     let flags = Block::bytes_for(rows_max);
-    OVERHEAD_BYTES + Block::bytes_for(BLOCK_ROW_BYTES * rows_max) + words + flags
+    overhead(rows_max) + Block::bytes_for(BLOCK_ROW_BYTES * rows_max) + words + flags
 }
 
 impl SegmentWriter {
@@ -121,11 +132,11 @@ impl SegmentWriter {
     ) -> Result<Self, StoreError> {
         assert!((SEGMENT_ROWS_MIN..=SEGMENT_ROWS_MAX).contains(&rows_max));
         assert!(rows_max.is_power_of_two());
-        budget.take(OVERHEAD_BYTES)?;
+        budget.take(overhead(rows_max))?;
         let block = budget
             .take_block(BLOCK_ROW_BYTES * rows_max)
-            .inspect_err(|_| budget.give_back(OVERHEAD_BYTES))?;
-        let (start, bytes) = (block.start(), OVERHEAD_BYTES + block.bytes());
+            .inspect_err(|_| budget.give_back(overhead(rows_max)))?;
+        let (start, bytes) = (block.start(), overhead(rows_max) + block.bytes());
         let rows_max = rows_max as u32;
         let (min_time_ns, max_time_ns) = (u64::MAX, 0);
         let segment = Segment {
@@ -142,6 +153,7 @@ impl SegmentWriter {
             block: Some(block),
             flags: OnceLock::new(),
             words: Default::default(),
+            summary: OnceLock::new(),
             budget: budget.clone(),
         };
         Ok(Self {
@@ -402,7 +414,17 @@ impl Segment {
     /// Bytes charged for the segment. They grow only while it is being filled, by optional columns.
     pub(crate) fn bytes(&self) -> usize {
         let optional = self.words.iter().chain([&self.flags]).filter_map(OnceLock::get);
-        OVERHEAD_BYTES + optional.chain(&self.block).map(Block::bytes).sum::<usize>()
+        overhead(self.rows_max as usize)
+            + optional.chain(&self.block).map(Block::bytes).sum::<usize>()
+    }
+
+    /// The summary of so many rows, which `make` computes. A large, full segment never changes and
+    /// keeps the summary of all its rows, so repeated summaries read only the newest ticks.
+    pub(crate) fn summary(&self, rows: usize, make: impl FnOnce() -> Summary) -> Summary {
+        if rows < SUMMARY_ROWS_MIN || rows != self.rows_max as usize {
+            return make();
+        }
+        Summary::clone(self.summary.get_or_init(|| Box::new(make())))
     }
 
     /// Number of published rows.
@@ -490,7 +512,7 @@ impl Drop for Segment {
     fn drop(&mut self) {
         let optional = self.words.iter_mut().chain([&mut self.flags]).filter_map(OnceLock::take);
         optional.chain(self.block.take()).for_each(|block| self.budget.give_back_block(block));
-        self.budget.give_back(OVERHEAD_BYTES);
+        self.budget.give_back(overhead(self.rows_max as usize));
     }
 }
 
