@@ -35,6 +35,7 @@ pub struct ShardPort {
     /// Rounds of work so far; a shard that hangs does none.
     rounds: Arc<AtomicU64>,
     counters: Arc<ArcSwap<ShardCounters>>,
+    takes_ticks: Arc<AtomicBool>,
     copies: Arc<ArcSwap<Vec<CopyProgress>>>,
     requests: watch::Receiver<Arc<ShardRequests>>,
 }
@@ -63,6 +64,11 @@ impl ShardPort {
     /// What the shard has counted, at most [`COUNT_EVERY`] old.
     pub fn counters(&self) -> ShardCounters {
         **self.counters.load()
+    }
+
+    /// Whether the shard stored ticks between its last two counts. Other work then gives way.
+    pub fn takes_ticks(&self) -> bool {
+        self.takes_ticks.load(Ordering::Relaxed)
     }
 
     /// The copies that the shard sends to other nodes, at most [`COUNT_EVERY`] old.
@@ -160,6 +166,7 @@ pub fn start(
             reader,
             rounds: Arc::default(),
             counters: Arc::new(ArcSwap::from_pointee(ShardCounters::default())),
+            takes_ticks: Arc::default(),
             copies: Arc::default(),
         };
         let mut runner = Runner {
@@ -224,7 +231,10 @@ impl Runner {
         }
         if now.since(*counted) >= COUNT_EVERY {
             *counted = now;
-            port.counters.store(Arc::new(agent.counters()));
+            let counters = agent.counters();
+            let before = port.counters.swap(Arc::new(counters));
+            let stored = |counters: &ShardCounters| counters.appended + counters.replicated;
+            port.takes_ticks.store(stored(&counters) != stored(&before), Ordering::Relaxed);
             let copies = agent.copies();
             if !copies.is_empty() || !port.copies.load().is_empty() {
                 port.copies.store(Arc::new(copies));

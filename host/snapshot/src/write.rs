@@ -71,6 +71,7 @@ pub fn write(
     // By day: the series that have ticks on it.
     let mut due: BTreeMap<u64, Vec<usize>> = BTreeMap::new();
     for (index, one) in series.iter().enumerate() {
+        give_way();
         if let Some(first_ns) = one.next_time(0) {
             due.entry(first_ns / DAY_NS).or_default().push(index);
         }

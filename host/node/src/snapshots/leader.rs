@@ -22,7 +22,7 @@ const PROPOSE_WITHIN: Duration = Duration::from_secs(5);
 const ANSWER_WITHIN: Duration = Duration::from_secs(2);
 /// Time for a node to prepare, to look at all its ticks, or to write a manifest.
 const WORK_WITHIN: Duration = Duration::from_secs(60);
-/// Pause between two looks at a running snapshot.
+/// Shortest pause between two looks at a running snapshot.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 /// Longest time between two looks whether one is due.
 const CHECK_EVERY: Duration = Duration::from_secs(1);
@@ -45,10 +45,7 @@ pub(crate) async fn run(service: Arc<Service>) {
             && let Some(snapshots) = state.snapshots()
         {
             match snapshots.running() {
-                Some(snapshot) => {
-                    advance(&service, joined, snapshot).await;
-                    pause = LOOK_EVERY;
-                }
+                Some(snapshot) => pause = advance(&service, joined, snapshot).await,
                 None => begin_if_due(&service, joined, &snapshots).await,
             }
         }
@@ -110,8 +107,8 @@ pub(super) async fn propose(joined: &Joined, step: SnapshotStep) -> bool {
     }
 }
 
-/// Does what is next for a running snapshot.
-async fn advance(service: &Service, joined: &Joined, snapshot: &Snapshot) {
+/// Does what is next for a running snapshot. Returns the pause before the next look.
+async fn advance(service: &Service, joined: &Joined, snapshot: &Snapshot) -> Duration {
     let view = joined.log.state().view();
     let placement = view.placement();
     let id = snapshot.id.0;
@@ -130,6 +127,24 @@ async fn advance(service: &Service, joined: &Joined, snapshot: &Snapshot) {
         .collect();
     let now_ms = service.env.wall_ms();
     let effects = next(placement, snapshot, &answers, now_ms);
+    if effects.is_empty() {
+        // Each look walks all partitions, so a long snapshot gets fewer looks.
+        let age = Duration::from_millis(now_ms.saturating_sub(snapshot.begun_ms));
+        return (age / 8).clamp(LOOK_EVERY, CHECK_EVERY / 2);
+    }
+    carry_out(service, joined, placement, snapshot, effects).await;
+    LOOK_EVERY
+}
+
+/// Sends the requests and proposes the steps that the controller has decided on.
+async fn carry_out(
+    service: &Service,
+    joined: &Joined,
+    placement: &Placement,
+    snapshot: &Snapshot,
+    effects: Vec<Effect>,
+) {
+    let (id, now_ms) = (snapshot.id.0, service.env.wall_ms());
     let mut requests = Vec::new();
     for effect in effects {
         match effect {
