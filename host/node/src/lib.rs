@@ -14,6 +14,7 @@ mod membership;
 mod node;
 mod observe;
 mod operate;
+mod placement;
 pub mod plugins;
 mod query;
 mod refusal;

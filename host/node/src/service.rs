@@ -13,6 +13,7 @@ use crate::membership::admit;
 use crate::observe::condition::Condition;
 use crate::observe::emptied::EmptiedPartitions;
 use crate::operate::{decide_alone, operate};
+use crate::placement::PlacementAnswers;
 use crate::plugins::promise::Founding;
 use crate::query::{Owner, Queries};
 use crate::refusal::refused;
@@ -21,7 +22,6 @@ use crate::snapshots::Snapshots;
 use crate::symbols::intern;
 use crate::transport::listener::ExpectedLanes;
 use crate::transport::{self, check_lane, check_owner};
-use core::time::Duration;
 use prometheus_client::metrics::histogram::Histogram;
 use std::net::SocketAddr;
 use std::sync::atomic::AtomicBool;
@@ -108,6 +108,7 @@ pub struct Service {
     pub plugins: OnceLock<Plugins>,
     /// The founding state, until the node belongs to a cluster.
     pub(crate) founding: Founding,
+    placements: PlacementAnswers,
 }
 
 type Answer = Result<Response, Failure>;
@@ -142,6 +143,7 @@ impl Service {
             joined: OnceLock::new(),
             plugins: OnceLock::new(),
             founding: Founding::default(),
+            placements: PlacementAnswers::default(),
         }
     }
 
@@ -167,7 +169,10 @@ impl Service {
                 incarnation: self.incarnation,
             }),
             Request::Status => Ok(Response::Status(Box::new(self.status(self.member()?)))),
-            Request::Placement { after, wait_ms } => self.placement(after, wait_ms, deadline).await,
+            Request::Placement { after, wait_ms } => {
+                let state = self.member()?.log.state();
+                return Ok(self.placements.answer(state, after, wait_ms, deadline).await);
+            }
             Request::Intern { names } => {
                 let left = deadline.saturating_duration_since(Instant::now());
                 let ids = intern(&self.member()?.log, names, left).await?;
@@ -270,25 +275,6 @@ impl Service {
     async fn consensus(&self, message: Vec<u8>) -> Answer {
         let answer = self.log()?.handle(message).await;
         answer.map(Response::Consensus).map_err(|error| Failure::Unknown(error.to_string()))
-    }
-
-    async fn placement(&self, after: u64, wait_ms: u32, deadline: Instant) -> Answer {
-        let state = self.member()?.log.state();
-        let left = deadline.saturating_duration_since(Instant::now());
-        let wait = Duration::from_millis(u64::from(wait_ms)).min(left * 3 / 4);
-        let until = Instant::now() + wait;
-        // Symbols change the index without a new view, so wait until the placement itself is newer.
-        // Read the index before the view, so that no view is missed.
-        let (mut index, mut view) = (state.index(), state.view());
-        while view.index() <= after && Instant::now() < until {
-            let left = until.saturating_duration_since(Instant::now());
-            if state.wait_for(index + 1, left).await.is_err() {
-                break;
-            }
-            (index, view) = (state.index(), state.view());
-        }
-        let placement = Box::new(view.placement().clone());
-        Ok(Response::Placement { placement, symbols: state.symbols_len() })
     }
 
     fn expect_lane(&self, request: LaneRequest) -> Answer {

@@ -10,6 +10,7 @@ mod gather;
 mod owner;
 mod queue;
 mod summaries;
+mod turns;
 
 pub use coordinator::Coordinator;
 pub use owner::Owner;

@@ -1,9 +1,11 @@
 //! How many queries run at a time, and which of them share their work.
 
 use super::summaries::Summaries;
+use super::turns::Turns;
 use super::{Coordinator, Owner};
 use crate::log::Log;
 use crate::refusal::refused;
+use crate::shards::ShardPort;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
@@ -24,7 +26,9 @@ pub struct Queries {
     /// Held by a summary that came while no other summary had it.
     first: Semaphore,
     /// The encoded answers to all further summaries.
-    shared: Summaries<Vec<u8>>,
+    shared: Summaries<Arc<Vec<u8>>>,
+    /// The clients whose shared answer is ready.
+    turns: Turns,
     /// This node's parts of summaries.
     parts: Summaries<PartialResult>,
 }
@@ -34,7 +38,9 @@ impl Queries {
     pub fn new(coordinator: Coordinator<Log>, owner: Arc<Owner>) -> Arc<Self> {
         let (running, first) = (Semaphore::new(QUERIES_MAX), Semaphore::new(1));
         let (shared, parts) = (Summaries::default(), Summaries::default());
-        Arc::new(Self { coordinator, owner, running, first, shared, parts })
+        let shards = owner.shards.clone();
+        let turns = Turns::new(move || shards.iter().any(ShardPort::takes_ticks));
+        Arc::new(Self { coordinator, owner, running, first, shared, turns, parts })
     }
 
     /// The encoded answer to a query. Clients that ask for a summary at once get the same bytes.
@@ -44,14 +50,21 @@ impl Queries {
         deadline: Instant,
     ) -> Result<Vec<u8>, Failure> {
         let first = (query.ask == QueryKind::Summary).then(|| self.first.try_acquire());
-        if let Some(Err(_)) = first {
+        if first.as_ref().is_some_and(|first| first.is_err() || !self.turns.is_empty()) {
             let (queries, whole) = (Arc::clone(self), Query { partial: false, ..query.clone() });
-            let make = async move || queries.run(whole, deadline).await;
+            let make = async move || {
+                // Clients that ask again and again would otherwise keep the owners busy.
+                queries.turns.pass().await;
+                queries.run(whole, deadline).await.map(Arc::new)
+            };
             // Only complete answers are shared. A failure depends on the deadline of the client,
             // and on whether it accepts a partial answer.
             let shared = timeout_at(halfway(deadline), self.shared.answer(WHOLE_CLUSTER, make));
             if let Ok(Ok(answer)) = shared.await {
-                return Ok(answer);
+                self.turns
+                    .wait(answer.len(), || Arc::strong_count(&answer), halfway(deadline))
+                    .await;
+                return Ok(Arc::unwrap_or_clone(answer));
             }
         }
         self.run(query, deadline).await
