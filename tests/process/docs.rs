@@ -17,7 +17,7 @@ const REFUSED: &[(&str, &str)] = &[
     ("recover --without", "leads the control log, so there is a majority"),
     ("plugin reload k8s", "this node has no plugins"),
     ("--plugin k8s.wasm", "outside a pod"),
-    ("812", "there is no job 812"),
+    (" 812 ", "there is no job 812"),
     ("--strategy migrate-load", "has no migration strategy"),
     ("snapshot verify", "is not a complete snapshot"),
     ("snapshot restore", "is not a complete snapshot"),
