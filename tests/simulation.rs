@@ -63,6 +63,7 @@ schedule_tests! {
     guarantees_survive_stuck_threads: Threads,
     answers_are_current_under_many_readers: Readers,
     guarantees_survive_full_disks: Disks,
+    retention_drops_only_oldest_ticks: Retention,
 }
 
 /// Schedules that once failed: the description of their file, the focus and the seed.

@@ -4,6 +4,7 @@
 use super::lanes::send;
 use super::world::World;
 use std::sync::mpsc::{Receiver, TryRecvError, sync_channel};
+use zepto_core::controllers::comparison::Outcome;
 use zepto_core::copying::{Contents, ContentsOf};
 use zepto_core::view::shard_of;
 use zepto_core::{Epoch, NodeId};
@@ -51,14 +52,14 @@ impl World {
 
     fn go_on(&mut self, node: usize, mut comparing: Comparing) {
         let told = match comparing.answer.try_recv() {
-            Ok(answers) => answers.first().copied().flatten(),
+            Ok(answers) => answers.first().copied(),
             Err(TryRecvError::Disconnected) => None,
             Err(TryRecvError::Empty) => {
                 let Some(process) = &mut self.machines[node].process else { return };
                 return process.comparing.push(comparing);
             }
         };
-        if let (None, Some(own)) = (comparing.own, told) {
+        if let (None, Some(Some(own))) = (comparing.own, told) {
             let of = ContentsOf { range: Some((own.from, own.to)), ..comparing.of };
             comparing.answer = self.ask(comparing.next_owner.0 as usize - 1, of);
             comparing.own = Some(own);
@@ -66,10 +67,10 @@ impl World {
             return process.comparing.push(comparing);
         }
         let Comparing { of, epoch, next_owner, own, .. } = comparing;
-        let is_equal = told.map(|told| Some(told) == own);
+        let outcome = own.zip(told).map_or(Outcome::Unknown, |(own, told)| Outcome::of(own, told));
         // No memory is damaged here, so a difference is a defect.
-        assert_ne!(is_equal, Some(false), "{of:?}: {next_owner} has {told:?}, not {own:?}");
+        assert_ne!(outcome, Outcome::Different, "{of:?}: {next_owner} has {told:?}, not {own:?}");
         let Some(process) = &mut self.machines[node].process else { return };
-        process.comparisons.end(of.partition, epoch, next_owner, is_equal);
+        process.comparisons.end(of.partition, epoch, next_owner, outcome);
     }
 }

@@ -10,7 +10,7 @@ use super::rng::Rng;
 use super::transport::{Party, SimTransport};
 use arc_swap::ArcSwap;
 use std::cell::RefCell;
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 use std::sync::Arc;
 use zepto_client::producer::{IngestError, Lanes, Producer};
@@ -75,6 +75,8 @@ pub struct Feeder {
     pub idle: u32,
     /// Ids of the ticks that this producer has accepted, in order.
     pub accepted: Vec<u64>,
+    /// By symbol: the ids of the ticks that were sent, in order.
+    pub series: BTreeMap<u32, Vec<u64>>,
     /// Number of ticks to send.
     pub goal: u64,
     /// Ticks sent or passed so far.
@@ -121,6 +123,7 @@ impl Feeder {
             clock: Clock::draw(&mut rng),
             idle: 0,
             accepted: Vec::new(),
+            series: BTreeMap::new(),
             goal: plan.ticks,
             sent: 0,
             rows: Vec::new(),
@@ -139,6 +142,7 @@ impl Feeder {
         let (number, id) = (self.number, position.feed);
         self.producer = producer(number, id, &self.view, &self.exchange, Some(position));
         self.accepted.clear();
+        self.series.clear();
         (self.sent, self.refused) = (0, None);
     }
 
@@ -172,6 +176,7 @@ impl Feeder {
             match self.send(&tick_of(id, symbol)) {
                 Ok(()) => {
                     self.sent += 1;
+                    self.series.entry(symbol).or_default().push(id);
                     if self.producer.last_ticket() > self.accepted.len() as u64 {
                         self.accepted.push(id);
                     }

@@ -44,6 +44,8 @@ pub enum Focus {
     Readers,
     /// Disks of snapshots and of the control log are full.
     Disks,
+    /// Retention drops ticks while copies are filled, repaired and compared.
+    Retention,
 }
 
 impl Focus {
@@ -69,6 +71,7 @@ impl Focus {
         Self::Threads,
         Self::Readers,
         Self::Disks,
+        Self::Retention,
     ];
 
     /// The name on the command line.
@@ -94,6 +97,7 @@ impl Focus {
             Self::Threads => "threads",
             Self::Readers => "readers",
             Self::Disks => "disks",
+            Self::Retention => "retention",
         }
     }
 

@@ -144,10 +144,12 @@ impl Machine {
     pub fn start(&mut self, plan: &Plan) {
         self.incarnation = Incarnation(self.incarnation.0 + 1);
         self.view = empty_view();
+        // Nodes of different sizes keep different ticks.
+        let bytes_max = plan.retention.bytes_max.map(|bytes| bytes << (self.id.0 % 3));
         let config = StoreConfig {
             partition_bits: plan.bits,
             bytes_max: plan.store_bytes,
-            retention: Retention::default(),
+            retention: Retention { bytes_max, ..plan.retention },
         };
         let handle = |shard| {
             let (store, reader) = zepto_store::open(config).expect("a store");

@@ -6,6 +6,7 @@ use super::rng::Rng;
 use super::transport::Latency;
 use zepto_core::topology::Balancing;
 use zepto_core::version::Version;
+use zepto_store::Retention;
 
 const US: u64 = 1_000;
 const MS: u64 = 1_000 * US;
@@ -223,6 +224,8 @@ pub struct Plan {
     pub times_out_paused: bool,
     /// Bytes of each store.
     pub store_bytes: u64,
+    /// The ticks that the smallest stores keep.
+    pub retention: Retention,
     /// Faults, ordered by time.
     pub faults: Vec<(u64, Fault)>,
     /// When the faults end.
@@ -244,7 +247,8 @@ impl Plan {
         };
         // At least one more node than copies, so that there is a node to backfill.
         let nodes = (copies as u32 + 1).max(*rng.pick(&[3, 3, 3, 4, 5, 7]));
-        let producers = 1 + rng.below(3);
+        // With a single producer, the oracle of retention knows the order of all ticks.
+        let producers = if focus == Focus::Retention { 1 } else { 1 + rng.below(3) };
         let producers = (0..producers).map(|_| ProducerPlan::draw(focus, rng)).collect();
         let max_ns = rng.log_within(2 * US, 400 * US);
         let latency = Latency { min_ns: 500, max_ns, slow_ppm: *rng.pick(&[0, 0, 20_000]) };
@@ -292,6 +296,7 @@ impl Plan {
             } else {
                 64 << 20
             },
+            retention: draw_retention(focus, rng),
             faults: Vec::new(),
             heal_ns,
         };
@@ -308,7 +313,10 @@ impl Plan {
             let at = rng.within(MS / 2, until);
             let fault = Fault::draw(focus, self.nodes, self.producers.len(), rng);
             self.faults.push((at, fault));
-            if let (Focus::Laggards | Focus::Snapshots, Fault::Stall { from, .. }) = (focus, fault)
+            if let (
+                Focus::Laggards | Focus::Snapshots | Focus::Retention,
+                Fault::Stall { from, .. },
+            ) = (focus, fault)
             {
                 self.follow_up(at, from, rng);
             }
@@ -375,11 +383,23 @@ impl Plan {
     }
 }
 
+fn draw_retention(focus: Focus, rng: &mut Rng) -> Retention {
+    let all = Retention::default();
+    match focus {
+        Focus::Retention if rng.chance(700_000) => {
+            Retention { bytes_max: Some(rng.log_within(2_000, 40_000)), ..all }
+        }
+        Focus::Retention => Retention { rows_per_series_max: Some(rng.log_within(4, 200)), ..all },
+        _ => all,
+    }
+}
+
 impl ProducerPlan {
     fn draw(focus: Focus, rng: &mut Rng) -> Self {
         let (ticks, burst_max, lane_slots) = match focus {
             Focus::Refusals => (rng.within(1_500, 3_000), 2_000, 4096),
             Focus::Laggards => (rng.within(1_000, 3_000), 32, 256),
+            Focus::Retention => (rng.within(2_000, 6_000), rng.log_within(8, 64), 256),
             // Ticks come in during the whole schedule.
             Focus::Snapshots | Focus::Disks => (rng.within(300, 1_500), rng.log_within(2, 8), 128),
             _ => (rng.log_within(30, 500), rng.log_within(2, 64), *rng.pick(&[16, 64, 128, 256])),
@@ -387,7 +407,7 @@ impl ProducerPlan {
         // Ticks that settle at once must overtake ticks that wait for a copy.
         let memory_only = match focus {
             Focus::Laggards | Focus::Snapshots => 500_000,
-            Focus::Feeds => 0,
+            Focus::Feeds | Focus::Retention => 0,
             _ => 200_000,
         };
         Self {
@@ -498,6 +518,7 @@ impl Fault {
                 &[storm, storm, storm, storm, pause, pause, time_out, stall, sever, crash, pin]
             }
             Focus::Disks => &[full(false), full(false), full(true), full(true), pin, crash, stall],
+            Focus::Retention => &[pin, pin, weigh, crash, stall, stall, sever, pause, time_out],
             Focus::Jobs => &[
                 plan, plan, plan, cancel_job, undo, limit, no_limit, hold, go_on, weigh, sever,
                 crash, pause, time_out, more, more, same, same,

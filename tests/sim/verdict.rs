@@ -3,13 +3,14 @@
 use super::machine::ShardHandle;
 use super::oracle::conservation::Conservation;
 use super::oracle::durability::partition_of;
-use super::oracle::{Content, Failure, Oracle, Verdict, duplicates, fence, order};
+use super::oracle::{Content, Failure, Oracle, Verdict, duplicates, fence, order, retention};
 use super::watch::Seen;
 use super::world::{Event, World};
 use std::sync::Arc;
 use zepto_core::PartitionId;
 use zepto_core::slot::Control;
 use zepto_core::view::{View, shard_of};
+use zepto_store::Retention;
 
 impl World {
     /// Passes to the oracles which slots the node has settled in its last step.
@@ -46,6 +47,11 @@ impl World {
                     if core::mem::take(&mut self.sever_next_backfill) =>
                 {
                     self.sever_backfill(node);
+                }
+                Seen::Control { node, control: Control::Expired { ticks, .. }, refused: false } => {
+                    let ids = retention::expired(ticks, &self.feeders[0].series, self.plan.bits);
+                    let incarnation = self.machines[node.0 as usize - 1].incarnation;
+                    self.durability.expired(node, incarnation, &ids);
                 }
                 Seen::Refused { .. } | Seen::Control { .. } => {}
             }
@@ -85,12 +91,23 @@ impl World {
     /// Checks all partitions of a node, as a reader sees them, for order and duplicates.
     pub(super) fn read(&mut self, node: usize) -> Verdict {
         for content in self.contents_of(node) {
-            duplicates::check(&content)?;
-            order::check(&content)?;
+            self.check_partition(&content)?;
         }
         let pause = self.rng.within(2_000_000, 8_000_000) + self.lull();
         self.after(pause, Event::Read(node));
         Ok(())
+    }
+
+    fn check_partition(&self, content: &Content) -> Verdict {
+        duplicates::check(content)?;
+        match self.has_retention() {
+            true => retention::check(content, &self.feeders[0].series),
+            false => order::check(content),
+        }
+    }
+
+    fn has_retention(&self) -> bool {
+        self.plan.retention != Retention::default()
     }
 
     fn contents_of(&self, node: usize) -> Vec<Content> {
@@ -155,11 +172,13 @@ impl World {
                 oracle: Oracle::Durability,
                 message: format!("owner {owner} has not opened partition {partition}"),
             })?;
-            duplicates::check(&content)?;
-            order::check(&content)?;
+            self.check_partition(&content)?;
             contents.push(content);
         }
-        self.durability.at_end(&contents, self.lost_data)?;
+        self.durability.at_end(&contents, self.lost_data || self.has_retention())?;
+        if self.has_retention() {
+            return retention::at_end(&contents, &self.feeders[0].series);
+        }
         self.check_snapshots()?;
         for feeder in self.feeders.iter().filter(|feeder| feeder.is_done()) {
             let lost = self.lost_data || (feeder.plan.memory_only && self.plan.copies > 1);

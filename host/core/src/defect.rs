@@ -78,6 +78,10 @@ pub enum Defect {
     RefusedFilesCount,
     /// A manifest that a full disk has refused counts as written.
     RefusedManifestCounts,
+    /// A copy keeps old ticks although retention has dropped later ones before they were sent.
+    CopyKeepsExpired,
+    /// A comparison is repeated with ticks that the next owner has dropped.
+    ComparesExpired,
 }
 
 impl Defect {
@@ -119,6 +123,8 @@ impl Defect {
         Self::AnswersUnconfirmed,
         Self::RefusedFilesCount,
         Self::RefusedManifestCounts,
+        Self::CopyKeepsExpired,
+        Self::ComparesExpired,
     ];
 
     /// Whether this defect is switched on in this thread.

@@ -9,6 +9,7 @@
 //! | begin fill | 3 | 0: partition, 1: epoch, 2: next sequence, 4: first unsettled, 5: keep |
 //! | accepted | 4 | 0: producer index, 1: partition, 2: its last sequence there |
 //! | rows | 5 | 0: partition, 1: number of rows, 2: digest |
+//! | expired | 5 | 0: partition, 1: zero, 4: table and symbol, 5: first sequence that is kept |
 //! | filled | 6 | 0: partition, 1: total number of rows |
 //! | unsettled | 7 | 0: partition, 1: first unsettled sequence |
 //! | continue | 8 | 0: producer index, 1: partition, 2: last sequence there, 4: since |
@@ -89,6 +90,14 @@ pub enum Control {
         /// The sum of their digests; see [`digest`].
         digest: u64,
     },
+    /// Retention has dropped ticks that were not sent yet. An older program reads this record as
+    /// no rows.
+    Expired {
+        /// The partition.
+        partition: PartitionId,
+        /// The ticks.
+        ticks: Expired,
+    },
     /// All earlier ticks were sent.
     Filled {
         /// The partition.
@@ -116,6 +125,18 @@ pub enum Control {
         /// The record is void if the partition began empty after this index: then it has lost them.
         since: Epoch,
     },
+}
+
+/// The oldest ticks of a series, which retention has dropped. A copy must drop those that it has,
+/// or its series would have a hole.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Expired {
+    /// The table.
+    pub table: u16,
+    /// The symbol.
+    pub symbol: u32,
+    /// The ticks below this sequence are gone. Not zero.
+    pub below: u64,
 }
 
 /// A control record that this version does not know.
@@ -181,6 +202,14 @@ pub fn control_of(slot: &Slot) -> Result<Control, UnknownControl> {
             partition: PartitionId(slot[1] as u32),
             last: slot[2],
         }),
+        ROWS if slot[1] == 0 && slot[5] != 0 => Ok(Control::Expired {
+            partition: PartitionId(slot[0] as u32),
+            ticks: Expired {
+                table: (slot[4] >> 32) as u16,
+                symbol: slot[4] as u32,
+                below: slot[5],
+            },
+        }),
         ROWS => Ok(Control::Rows {
             partition: PartitionId(slot[0] as u32),
             count: slot[1] as u32,
@@ -219,6 +248,9 @@ impl Control {
             Self::Rows { partition, count, digest } => {
                 (ROWS, [partition.0 as u64, count as u64, digest, 0, 0])
             }
+            Self::Expired { partition, ticks: Expired { table, symbol, below } } => {
+                (ROWS, [partition.0 as u64, 0, 0, (table as u64) << 32 | symbol as u64, below])
+            }
             Self::Filled { partition, rows } => (FILLED, [partition.0 as u64, rows, 0, 0, 0]),
             Self::Unsettled { partition, from } => (UNSETTLED, [partition.0 as u64, from, 0, 0, 0]),
             Self::Continue { index, partition, last, since } => {
@@ -236,6 +268,7 @@ impl Control {
             | Self::BeginFill { partition, .. }
             | Self::Accepted { partition, .. }
             | Self::Rows { partition, .. }
+            | Self::Expired { partition, .. }
             | Self::Filled { partition, .. }
             | Self::Unsettled { partition, .. }
             | Self::Continue { partition, .. } => Some(partition),
@@ -365,6 +398,10 @@ mod tests {
             },
             Control::Accepted { index: 3, partition: PartitionId(9), last: u64::MAX },
             Control::Rows { partition: PartitionId(9), count: u32::MAX, digest: 5 },
+            Control::Expired {
+                partition: PartitionId(9),
+                ticks: Expired { table: 3, symbol: u32::MAX, below: 1 },
+            },
             Control::Filled { partition: PartitionId(9), rows: 11 },
             Control::Unsettled { partition: PartitionId(9), from: 12 },
             Control::Continue {

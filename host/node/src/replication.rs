@@ -18,7 +18,7 @@ use tokio::task::{JoinError, JoinSet};
 use zepto_control::{Command as LogCommand, ControlLog, Outcome, Reason};
 use zepto_core::balance::Guide;
 use zepto_core::controllers::Decision;
-use zepto_core::controllers::comparison::Comparisons;
+use zepto_core::controllers::comparison::{self, Comparisons};
 use zepto_core::controllers::replication::{Effect, Event, Look, Replication as Controller};
 use zepto_core::env::Env;
 use zepto_core::limits::LANE_SLOTS;
@@ -74,14 +74,14 @@ impl Opening {
 fn note(comparisons: &mut Comparisons, compared: Result<Vec<Compared>, JoinError>) {
     match compared {
         Ok(compared) => {
-            for (partition, epoch, next_owner, is_equal) in compared {
-                if is_equal == Some(false) {
+            for (partition, epoch, next_owner, outcome) in compared {
+                if outcome == comparison::Outcome::Different {
                     tracing::error!(
                         %partition, node = %next_owner,
                         "the copy of the next owner differs; it is dropped and made again"
                     );
                 }
-                comparisons.end(partition, epoch, next_owner, is_equal);
+                comparisons.end(partition, epoch, next_owner, outcome);
             }
         }
         Err(error) => tracing::error!(%error, "a comparison of copies failed"),

@@ -463,15 +463,9 @@ impl<T: Transport> ReplicaLane<T> {
         let max = FILL_BATCH.min(room as usize - 2).min(allowed);
         let give = |tick: &zepto_core::Tick| rows.push(slot::slot_of(tick));
         let Some(job) = self.backfill.jobs.get_mut(&partition) else { return false };
-        let waits = match &mut job.stage {
-            Stage::Unsettled(copy, _) => {
-                copy.read(max, give);
-                true
-            }
-            Stage::Earlier(copy) => {
-                copy.read(max, give);
-                false
-            }
+        let (waits, expired) = match &mut job.stage {
+            Stage::Unsettled(copy, _) => (true, copy.read(max, give)),
+            Stage::Earlier(copy) => (false, copy.read(max, give)),
             Stage::Sent(_) | Stage::Complete => return false,
         };
         job.rows += rows.len() as u64;
@@ -491,6 +485,9 @@ impl<T: Transport> ReplicaLane<T> {
             let count = rows.len() as u32;
             self.push(&Control::Rows { partition, count, digest }.slot());
             rows.iter().for_each(|row| self.push(row));
+        }
+        if let Some(ticks) = expired {
+            self.push(&Control::Expired { partition, ticks }.slot());
         }
         let counts = self.advance_stage(partition);
         if counts {

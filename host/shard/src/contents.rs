@@ -57,7 +57,8 @@ impl ContentsQuestions {
             left -= (contents.ticks - before) as usize;
             if copy.is_done() {
                 // Retention may have dropped ticks of the range meanwhile.
-                let is_whole = ledger.has_all_from(of.partition, contents.from);
+                let is_whole = contents.from == contents.to
+                    || ledger.has_all_from(of.partition, contents.from);
                 question.answers.push(is_whole.then_some(*contents));
                 question.current = None;
             }

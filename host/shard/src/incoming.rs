@@ -28,13 +28,22 @@ pub(super) struct IncomingCopy {
     /// Last sequences of producers, by the shard's index. They apply once the copy is complete: it
     /// must not know ticks that it lacks.
     pub accepted: BTreeMap<u32, u64>,
+    /// By table and symbol: the owner has dropped the ticks below this sequence, and some of them
+    /// may wait here. This applies once the copy is complete, too.
+    pub expired: BTreeMap<(u16, u32), u64>,
 }
 
 impl IncomingCopy {
     /// A copy that a lane fills, with new ticks from `next` on.
     pub fn new(lane: u32, next: u64, kept: u64, unsettled: u64) -> Self {
-        let (waiting, accepted) = (Vec::new(), BTreeMap::new());
-        Self { lane, start: next, kept, unsettled, next, rows: 0, waiting, accepted }
+        let (waiting, accepted, expired) = (Vec::new(), BTreeMap::new(), BTreeMap::new());
+        Self { lane, start: next, kept, unsettled, next, rows: 0, waiting, accepted, expired }
+    }
+
+    /// Drops the waiting rows that the owner has dropped.
+    pub fn drop_expired(&mut self) {
+        let below = |row: &Slot| self.expired.get(&slot::series_of(row));
+        self.waiting.retain(|row| below(row).is_none_or(|below| row[0] >= *below));
     }
 
     /// Number of waiting rows, by table and symbol.

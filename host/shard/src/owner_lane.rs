@@ -218,6 +218,13 @@ impl<X: Transport> OwnerLane<X> {
                 }
                 known.map_or_else(|reason| self.refuse(partition, reason, ledger), |()| Step::Done)
             }
+            Control::Expired { partition, ticks } => {
+                let bound = self.binding_of(partition, ledger);
+                match bound.and_then(|_| ledger.expired(partition, self.from.number, ticks)) {
+                    Ok(()) => Step::Done,
+                    Err(reason) => self.refuse(partition, reason, ledger),
+                }
+            }
             Control::Unsettled { partition, from } => match self.binding_of(partition, ledger) {
                 Ok(_) => {
                     ledger.note_commit_watermark(partition, from);

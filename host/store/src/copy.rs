@@ -9,14 +9,16 @@ use std::sync::Arc;
 
 use zepto_abi::{PartitionId, Tick};
 use zepto_core::limits::{FIRST_SEQUENCE_MAX, STAGED_ROWS};
+use zepto_core::slot::Expired;
 
-use crate::row::{SEQUENCE, pack};
+use crate::row::pack;
 use crate::series::Series;
+use crate::since::first_from;
 use crate::store::Next;
 use crate::{Store, StoreError};
 
-/// A copy in progress. It excludes ticks that are appended after it began, and may miss ticks that
-/// retention drops meanwhile.
+/// A copy in progress. It excludes ticks that are appended after it began. It holds no ticks, so
+/// that retention goes on however slow the copy is.
 #[derive(Debug)]
 pub struct PartitionCopy {
     series: Vec<Arc<Series>>,
@@ -38,9 +40,17 @@ impl PartitionCopy {
 
     /// Passes up to `max` further rows to `give`: one series after another, each in order of
     /// sequence. Only the thread of the store may call it, between two appends.
-    pub fn read(&mut self, max: usize, mut give: impl FnMut(&Tick)) {
+    ///
+    /// Ends early if retention has dropped the next rows, and returns these.
+    pub fn read(&mut self, max: usize, mut give: impl FnMut(&Tick)) -> Option<Expired> {
         let mut left = max;
         while left > 0 && self.done < self.series.len() {
+            let series = &self.series[self.done];
+            let below = series.expired_below().min(self.end);
+            if below > self.from {
+                self.from = below;
+                return Some(Expired { table: series.table, symbol: series.symbol, below });
+            }
             let taken = self.read_series(left, &mut give);
             left -= taken;
             if left > 0 {
@@ -48,6 +58,7 @@ impl PartitionCopy {
                 self.from = self.begin;
             }
         }
+        None
     }
 
     /// Reads rows of the current series; fewer than `max` only at its end.
@@ -55,12 +66,8 @@ impl PartitionCopy {
         let series = &self.series[self.done];
         let view = series.view(self.end);
         let mut taken = 0;
-        for rows in view.segments(0, u64::MAX) {
-            if rows.len() == 0 || rows.sequence(rows.len() - 1) < self.from {
-                continue;
-            }
-            let first = (0..rows.len()).find(|row| rows.sequence(*row) >= self.from);
-            for row in first.unwrap_or(rows.len())..rows.len() {
+        for rows in view.segments_since(self.from) {
+            for row in first_from(rows, self.from)..rows.len() {
                 if taken == max {
                     return taken;
                 }
@@ -109,11 +116,7 @@ impl Store {
         }
         let cursor = &mut self.cursors[index];
         let Some(series) = &cursor.series else { return Err(StoreError::NotOpen) };
-        let lowest = match cursor.staged {
-            0 => series.staging.end(),
-            staged => series.staging.word(staged as usize - 1, SEQUENCE) + 1,
-        };
-        if tick.sequence < lowest || tick.sequence > FIRST_SEQUENCE_MAX {
+        if tick.sequence < series.end(cursor.staged) || tick.sequence > FIRST_SEQUENCE_MAX {
             return Err(StoreError::OutOfBounds);
         }
         series.staging.put(cursor.staged as usize, &pack(tick, tick.sequence));
@@ -123,6 +126,23 @@ impl Store {
             self.move_soon(index as u32);
         }
         Ok(())
+    }
+
+    /// Drops all rows of a series, because the source of the copy has dropped later ones.
+    pub fn drop_series(&mut self, table: u16, symbol: u32) {
+        if let Some(series) = self.series(table, symbol) {
+            let rows = self.drop_all(series.0 as usize);
+            self.shared.counters.appended.set(self.appended);
+            self.shared.counters.closed.add(rows);
+        }
+    }
+
+    /// Notes ticks that the source of the copy has dropped, so that further copies and
+    /// [`kept_from`](Self::kept_from) know of them. The series must exist and have none of them.
+    pub fn note_expired(&mut self, ticks: Expired) {
+        if let Some(series) = self.series(ticks.table, ticks.symbol) {
+            self.note_dropped(series.0 as usize, ticks.below);
+        }
     }
 
     /// Checks that there is memory to [`backfill`](Self::backfill) this number of rows to each
@@ -173,7 +193,10 @@ mod tests {
     const P: PartitionId = PartitionId(0);
 
     fn store() -> (Store, StoreReader) {
-        let retention = Retention::default();
+        store_with(Retention::default())
+    }
+
+    fn store_with(retention: Retention) -> (Store, StoreReader) {
         let config = StoreConfig { partition_bits: 1, bytes_max: 64 << 20, retention };
         let (mut store, reader) = crate::open(config).unwrap();
         store.open_partition(P, Epoch(1), 1).unwrap();
@@ -239,6 +262,30 @@ mod tests {
             source.publish();
             assert_eq!(contents(&copied), contents(&reader));
         }
+    }
+
+    #[test]
+    fn retention_leaves_no_hole_in_a_copy() {
+        let (mut source, reader) =
+            store_with(Retention { rows_per_series_max: Some(50), ..Retention::default() });
+        fill(&mut source, 1, 5_000);
+        source.publish();
+        let mut copy = source.copy_partition(P, 0..u64::MAX).unwrap();
+        let (mut target, copied) = store();
+        while !copy.is_done() {
+            if let Some(ticks) = copy.read(20, |tick| target.backfill(tick).unwrap()) {
+                target.drop_series(ticks.table, ticks.symbol);
+                target.create_series(ticks.table, ticks.symbol).unwrap();
+                target.note_expired(ticks);
+            }
+            while source.expire(0) > 0 {}
+        }
+        target.resume(P, 5_001).unwrap();
+        target.raise_watermark(P, 5_001).unwrap();
+        assert_eq!(contents(&copied), contents(&reader));
+        assert_eq!(copied.counters().rows, reader.counters().rows);
+        assert_eq!(copied.counters().appended, reader.counters().rows + 20);
+        assert_eq!(target.kept_from(P), source.kept_from(P));
     }
 
     #[test]

@@ -52,7 +52,7 @@ pub(crate) struct Counters {
     pub(crate) series: Counter,
     pub(crate) partitions: Counter,
     pub(crate) appended: Counter,
-    /// Ticks that were dropped because their partition was closed.
+    /// Ticks that were dropped because their partition was closed, or their owner had dropped them.
     pub(crate) closed: Counter,
     pub(crate) expired_by_count: Counter,
     pub(crate) expired_by_bytes: Counter,

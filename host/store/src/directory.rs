@@ -66,21 +66,17 @@ impl Directory {
         Self { groups }
     }
 
-    /// This directory with the segments that only an earlier one has; `None` if there are none.
-    pub(crate) fn with_dropped(&self, earlier: &Self) -> Option<Self> {
-        let first = self.segments().next().map(|segment| segment.number);
-        let is_dropped = |segment: &&Arc<Segment>| first.is_none_or(|first| segment.number < first);
-        let dropped: Vec<_> = earlier.segments().take_while(is_dropped).cloned().collect();
-        let (places, own) = (dropped.len(), self.groups.iter().cloned());
-        (places > 0).then(|| {
-            let groups = [Arc::new(Group::new(dropped, places))];
-            Self { groups: groups.into_iter().chain(own).collect() }
-        })
-    }
-
     /// All segments, oldest first.
     pub(crate) fn segments(&self) -> impl DoubleEndedIterator<Item = &Arc<Segment>> {
         self.groups.iter().flat_map(|group| group.segments())
+    }
+
+    /// The segments that have rows with this sequence or a higher one, oldest first.
+    pub(crate) fn since(&self, from: u64) -> impl Iterator<Item = &Arc<Segment>> {
+        let is_older = move |segment: &&Arc<Segment>| segment.end_sequence() <= from;
+        let ends = |group: &Arc<Group>| group.segments().next_back().as_ref().is_some_and(is_older);
+        let groups = &self.groups[self.groups.partition_point(ends)..];
+        groups.iter().flat_map(|group| group.segments()).skip_while(is_older)
     }
 
     /// The segments that may have event times from `from_ns` to `last_ns`, oldest first. If the

@@ -1,30 +1,21 @@
 //! Ticks that a reader holds: all that a partition has below a sequence, for snapshots and exports.
 //!
 //! Such a reader takes long, and appending and retention go on meanwhile. Retention drops whole
-//! segments, and those stay in memory until the reader lets go of them. Only staged ticks of a
-//! series that ages out completely are gone at once: then nobody can ask for them either.
-
-use std::sync::Arc;
+//! segments, and those stay in memory until the reader lets go of them. Staged ticks are copied.
 
 use zepto_abi::Tick;
 use zepto_core::limits::RANGE_ROWS_MAX;
 
-use crate::directory::Directory;
 use crate::query::{Position, Summary, TimeRange};
 use crate::row::is_long;
-use crate::series::{ReadView, Series};
+use crate::series::{KeptView, ReadView, Series};
 use crate::{range, scan};
 
 /// The ticks of one series below a sequence.
 #[derive(Debug)]
-pub struct HeldSeries {
-    series: Arc<Series>,
-    /// What the series had when it was held.
-    directory: Option<Arc<Directory>>,
-    end: u64,
-}
+pub struct HeldSeries(KeptView);
 
-/// The ticks of a [`HeldSeries`] as of one moment.
+/// The ticks of a [`HeldSeries`], ready to be read.
 #[derive(Debug)]
 pub struct HeldTicks(ReadView);
 
@@ -57,24 +48,23 @@ pub struct Columns<'a> {
 }
 
 impl HeldSeries {
-    pub(crate) fn new(series: Arc<Series>, end: u64) -> Self {
-        let directory = series.directory();
-        Self { series, directory, end }
+    pub(crate) fn new(series: &Series, end: u64) -> Self {
+        Self(series.view(end).keep())
     }
 
     /// The table.
     pub fn table(&self) -> u16 {
-        self.series.table
+        self.0.table
     }
 
     /// The id of the symbol.
     pub fn symbol(&self) -> u32 {
-        self.series.symbol
+        self.0.symbol
     }
 
     /// The ticks.
     pub fn ticks(&self) -> HeldTicks {
-        HeldTicks(self.series.view_with(self.end, self.directory.as_ref()))
+        HeldTicks(self.0.view())
     }
 }
 
@@ -205,6 +195,23 @@ mod tests {
         let before = reader.counters().bytes;
         drop((held, ticks));
         assert!(reader.counters().bytes < before, "the memory is free again");
+    }
+
+    #[test]
+    fn staged_ticks_are_held_too() {
+        for count in 1..300 {
+            let (mut store, reader) =
+                store(Retention { rows_per_series_max: Some(20), ..Retention::default() });
+            (1..=count).for_each(|n| append(&mut store, n, n));
+            store.publish();
+            let held = hold(&reader, count + 1);
+            for n in count + 1..1_000 {
+                store.expire(0);
+                append(&mut store, n, n);
+                store.publish();
+            }
+            assert_eq!(held.ticks().summary(TimeRange::ALL).ticks, count);
+        }
     }
 
     #[test]

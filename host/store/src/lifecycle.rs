@@ -87,8 +87,7 @@ impl Store {
     fn remove_series(&mut self, series: &Series) -> Tail {
         let index = series.index as usize;
         let mut tail = self.tails[index].clear();
-        self.expiry.bytes -= tail.bytes();
-        self.expiry.set_oldest(index, &mut tail, None);
+        self.expiry.forget(index, &mut tail);
         // The slots count as full, so that an append with a stale index leaves the hot path and is
         // refused.
         let cursor = &mut self.cursors[index];

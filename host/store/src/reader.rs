@@ -145,7 +145,7 @@ impl StoreReader {
     pub fn hold(&self, id: PartitionId, end: u64) -> Option<Vec<HeldSeries>> {
         let (partition, watermark) = self.0.partition(id)?;
         let series = || partition.all_series().into_iter();
-        (end <= watermark).then(|| series().map(|one| HeldSeries::new(one, end)).collect())
+        (end <= watermark).then(|| series().map(|one| HeldSeries::new(&one, end)).collect())
     }
 
     /// Bytes that the store may still use.

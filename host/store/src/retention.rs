@@ -73,8 +73,14 @@ impl Expiry {
         }
     }
 
+    /// Notes that all segments of a series are gone.
+    pub(crate) fn forget(&mut self, index: usize, tail: &mut Tail) {
+        self.bytes -= tail.bytes();
+        self.set_oldest(index, tail, None);
+    }
+
     /// Sets the oldest full segment of a series, or that there is none.
-    pub(crate) fn set_oldest(&mut self, index: usize, tail: &mut Tail, oldest: Option<u64>) {
+    fn set_oldest(&mut self, index: usize, tail: &mut Tail, oldest: Option<u64>) {
         if let Some(before) = tail.oldest {
             self.oldest.remove(&before);
         }
@@ -226,8 +232,7 @@ impl Store {
             tail.full_bytes -= bytes;
             self.expiry.bytes -= bytes;
             self.expiry.set_oldest(index, tail, oldest);
-            let local = &mut self.partitions[cursor.partition as usize];
-            local.kept_from = local.kept_from.max(end);
+            self.note_dropped(index, end);
         }
         dropped
     }
@@ -235,8 +240,7 @@ impl Store {
     /// Drops all rows of a series that no longer gets ticks: if only the segment being filled and
     /// staged rows are left, and all of them are older than `oldest_ns`.
     fn drop_rest(&mut self, index: usize, oldest_ns: u64) -> u64 {
-        let cursor = &mut self.cursors[index];
-        let tail = &mut self.tails[index];
+        let (cursor, tail) = (&self.cursors[index], &self.tails[index]);
         let Some(series) = &cursor.series else { return 0 };
         let mut rows = 0;
         let mut end = 0;
@@ -256,18 +260,35 @@ impl Store {
             rows += 1;
             end = staged.sequence + 1;
         }
-        if rows == 0 || end > self.shared.watermark(PartitionId(cursor.partition)) {
+        let partition = PartitionId(cursor.partition);
+        if rows == 0 || end > self.shared.watermark(partition) {
             return 0;
         }
-        series.drop_all(end);
-        self.expiry.bytes -= tail.bytes();
-        tail.clear();
-        cursor.staged = 0;
-        let partition = PartitionId(cursor.partition);
-        let local = &mut self.partitions[partition.0 as usize];
-        local.kept_from = local.kept_from.max(end);
+        self.drop_all(index);
         self.note_emptied(partition);
         rows
+    }
+
+    /// Drops all rows of a series, and returns how many.
+    pub(crate) fn drop_all(&mut self, index: usize) -> u64 {
+        let rows = self.tails[index].rows + u64::from(self.unmoved(index));
+        let cursor = &mut self.cursors[index];
+        let Some(series) = cursor.series.as_ref().filter(|_| rows > 0) else { return 0 };
+        let end = series.end(cursor.staged);
+        series.drop_all(end);
+        cursor.staged = 0;
+        let mut tail = self.tails[index].clear();
+        self.expiry.forget(index, &mut tail);
+        self.note_dropped(index, end);
+        rows
+    }
+
+    /// Notes that a series has no rows below a sequence any more.
+    pub(crate) fn note_dropped(&mut self, index: usize, below: u64) {
+        let cursor = &self.cursors[index];
+        cursor.series.iter().for_each(|series| series.note_expired(below));
+        let local = &mut self.partitions[cursor.partition as usize];
+        local.kept_from = local.kept_from.max(below);
     }
 
     /// Number of rows that are only staged.

@@ -5,8 +5,8 @@
 //! meanwhile. Only rows that retention dropped before the view was complete are missing.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 
 use arc_swap::ArcSwapOption;
 use zepto_abi::Tick;
@@ -16,7 +16,7 @@ use crate::StoreError;
 use crate::budget::Budget;
 use crate::directory::Directory;
 use crate::pause::pause;
-use crate::row::unpack;
+use crate::row::{SEQUENCE, unpack};
 use crate::rows::Rows;
 use crate::segment::Segment;
 use crate::staging::Staging;
@@ -28,6 +28,9 @@ pub(crate) struct Series {
     /// All rows in columns are in order of time. Cleared before staging notes the first row out of
     /// order as moved, and never set again.
     ordered: AtomicBool,
+    /// Retention has dropped all rows below this sequence, here or where they were copied from.
+    /// Zero if it has dropped none. Only the thread of the writer uses it.
+    expired_below: AtomicU64,
     pub(crate) table: u16,
     pub(crate) symbol: u32,
     /// The writer's index of this series.
@@ -51,6 +54,7 @@ impl Series {
             staging: Staging::new(first_sequence),
             directory: ArcSwapOption::empty(),
             ordered: AtomicBool::new(true),
+            expired_below: AtomicU64::new(0),
             table,
             symbol,
             index,
@@ -87,6 +91,22 @@ impl Series {
         self.directory.load_full()
     }
 
+    /// A sequence above those of all rows, if so many slots of staging are used (writer only).
+    pub(crate) fn end(&self, staged: u32) -> u64 {
+        match staged {
+            0 => self.staging.end(),
+            staged => self.staging.word(staged as usize - 1, SEQUENCE) + 1,
+        }
+    }
+
+    pub(crate) fn expired_below(&self) -> u64 {
+        self.expired_below.load(Relaxed)
+    }
+
+    pub(crate) fn note_expired(&self, below: u64) {
+        self.expired_below.fetch_max(below, Relaxed);
+    }
+
     pub(crate) fn set_disordered(&self) {
         self.ordered.store(false, Relaxed);
     }
@@ -111,17 +131,6 @@ impl Series {
             staged: ticks,
             staged_len: rows.len(),
         }
-    }
-
-    /// Like [`Self::view`], with the segments of an earlier directory that retention has dropped
-    /// since.
-    pub(crate) fn view_with(&self, watermark: u64, earlier: Option<&Arc<Directory>>) -> ReadView {
-        let mut view = self.view(watermark);
-        view.directory = match (view.directory.take(), earlier) {
-            (Some(now), Some(earlier)) => Some(now.with_dropped(earlier).map_or(now, Arc::new)),
-            (now, earlier) => now.or_else(|| earlier.cloned()),
-        };
-        view
     }
 }
 
@@ -160,8 +169,42 @@ impl ReadView {
         })
     }
 
+    /// The same from the first segment that has this sequence or a higher one.
+    pub(crate) fn segments_since(&self, from: u64) -> impl Iterator<Item = Rows<'_>> {
+        let segments = self.directory.iter().flat_map(move |directory| directory.since(from));
+        segments.map(|segment| segment.rows(self.below, self.ordered))
+    }
+
+    /// The view in the form that takes the least memory.
+    pub(crate) fn keep(self) -> KeptView {
+        let staged = self.staged().into();
+        let Self { table, symbol, below, ordered, directory, .. } = self;
+        KeptView { table, symbol, below, ordered, directory, staged }
+    }
+
     /// The rows not yet in columns, in order of sequence. Their sequences are above all others.
     pub(crate) fn staged(&self) -> &[Tick] {
         &self.staged[..self.staged_len]
+    }
+}
+
+/// A [`ReadView`] without its unused places for staged rows. A snapshot keeps one for each series.
+#[derive(Debug)]
+pub(crate) struct KeptView {
+    pub(crate) table: u16,
+    pub(crate) symbol: u32,
+    below: u64,
+    ordered: bool,
+    directory: Option<Arc<Directory>>,
+    staged: Box<[Tick]>,
+}
+
+impl KeptView {
+    pub(crate) fn view(&self) -> ReadView {
+        let Self { table, symbol, below, ordered, .. } = *self;
+        let (directory, staged_len) = (self.directory.clone(), self.staged.len());
+        let mut staged = [Tick::default(); STAGED_ROWS];
+        staged[..staged_len].copy_from_slice(&self.staged);
+        ReadView { table, symbol, below, ordered, directory, staged, staged_len }
     }
 }

@@ -44,7 +44,7 @@ pub(crate) fn count(view: &ReadView, from: u64) -> u64 {
 }
 
 /// The first row with a sequence of `from` or more.
-fn first_from(rows: Rows<'_>, from: u64) -> usize {
+pub(crate) fn first_from(rows: Rows<'_>, from: u64) -> usize {
     let (mut low, mut high) = (0, rows.len());
     while low < high {
         let middle = low.midpoint(high);

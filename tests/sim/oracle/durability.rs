@@ -27,6 +27,11 @@ impl Durability {
         self.held.insert((slot[6], node, incarnation));
     }
 
+    /// Records that a node need not have some ticks, because retention has dropped them.
+    pub fn expired(&mut self, node: NodeId, incarnation: Incarnation, ids: &[u64]) {
+        self.held.extend(ids.iter().map(|id| (*id, node, incarnation)));
+    }
+
     /// Records the owner of a partition.
     pub fn owner(&mut self, node: NodeId, incarnation: Incarnation, partition: PartitionId) {
         self.owners.insert((node, incarnation, partition));

@@ -9,6 +9,7 @@ pub mod duplicates;
 pub mod durability;
 pub mod fence;
 pub mod order;
+pub mod retention;
 pub mod snapshots;
 pub mod writer;
 
@@ -39,6 +40,8 @@ pub enum Oracle {
     Assertion,
     /// Snapshots are complete and exact, or invisible.
     Snapshots,
+    /// Retention drops only the oldest ticks of a series.
+    Retention,
     /// The failure detector finds crashes in time, and has no false timeouts.
     Detection,
 }

@@ -1,11 +1,12 @@
 //! Which copies a node has to compare before another member becomes the owner of a partition.
 //!
 //! Both members tell count and checksum of the ticks that are certainly settled. If they differ,
-//! the copy is dropped, and the partition stays.
+//! the copy is dropped, and the partition stays. If retention has dropped some of these ticks from
+//! the copy, the members compare newer ones.
 
 use super::replication::Compared;
 use crate::balance;
-use crate::copying::ContentsOf;
+use crate::copying::{Contents, ContentsOf};
 use crate::defect::Defect;
 use crate::topology::{AssignmentChange, ChangeKind, MemberState, Placement};
 use std::collections::BTreeMap;
@@ -27,6 +28,30 @@ pub struct Question {
     pub epochs: Vec<Epoch>,
 }
 
+/// The result of a comparison.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Outcome {
+    /// Both members have the same ticks.
+    Equal,
+    /// They have different ticks.
+    Different,
+    /// The next owner does not have all of so many newest ticks: it is repeated with fewer.
+    TooMany(u64),
+    /// A member did not answer, or the owner could not tell: it is repeated.
+    Unknown,
+}
+
+impl Outcome {
+    /// Compares the contents of the owner with the answer of the next owner.
+    pub fn of(own: Contents, theirs: Option<Contents>) -> Self {
+        match theirs {
+            Some(theirs) if theirs == own => Self::Equal,
+            Some(_) => Self::Different,
+            None => Self::TooMany(own.to - own.from),
+        }
+    }
+}
+
 /// The controller of one node.
 #[derive(Debug, Default)]
 pub struct Comparisons {
@@ -34,6 +59,8 @@ pub struct Comparisons {
     begun: BTreeMap<PartitionId, Epoch>,
     equal: Compared,
     different: BTreeMap<PartitionId, (Epoch, NodeId)>,
+    /// Most ticks for the next attempt.
+    newest: BTreeMap<PartitionId, (Epoch, u64)>,
 }
 
 impl Comparisons {
@@ -45,6 +72,7 @@ impl Comparisons {
         self.begun.retain(|partition, epoch| is_current(partition, *epoch));
         self.equal.retain(|partition, epoch| is_current(partition, *epoch));
         self.different.retain(|partition, (epoch, _)| is_current(partition, *epoch));
+        self.newest.retain(|partition, (epoch, _)| is_current(partition, *epoch));
         if Defect::SwitchWithoutComparison.planted() {
             return Vec::new();
         }
@@ -59,6 +87,7 @@ impl Comparisons {
             let has_room = |question: &&mut Question| {
                 question.next_owner == next_owner && question.partitions.len() < PARTITIONS_MAX
             };
+            let newest = self.newest.get(&partition).map_or(newest, |(_, most)| newest.min(*most));
             let of = ContentsOf { partition, range: None, newest };
             match questions.iter_mut().find(has_room) {
                 Some(question) => {
@@ -75,25 +104,29 @@ impl Comparisons {
         questions
     }
 
-    /// A comparison has ended. `None` if one of the members could not tell: it is repeated.
+    /// A comparison has ended.
     pub fn end(
         &mut self,
         partition: PartitionId,
         epoch: Epoch,
         next_owner: NodeId,
-        is_equal: Option<bool>,
+        outcome: Outcome,
     ) {
         if self.begun.get(&partition) != Some(&epoch) {
             return;
         }
-        match is_equal {
-            Some(true) => {
+        match outcome {
+            Outcome::Equal => {
                 self.equal.insert(partition, epoch);
             }
-            Some(false) => {
+            Outcome::Different => {
                 self.different.insert(partition, (epoch, next_owner));
             }
-            None => {
+            Outcome::TooMany(ticks) if !Defect::ComparesExpired.planted() => {
+                self.newest.insert(partition, (epoch, ticks / 2));
+                self.begun.remove(&partition);
+            }
+            Outcome::TooMany(_) | Outcome::Unknown => {
                 self.begun.remove(&partition);
             }
         }

@@ -3,7 +3,7 @@
 use crate::shards::ShardPort;
 use core::time::Duration;
 use std::sync::mpsc::sync_channel;
-use zepto_core::controllers::comparison::Question;
+use zepto_core::controllers::comparison::{Outcome, Question};
 use zepto_core::copying::{Contents, ContentsOf};
 use zepto_core::view::shard_of;
 use zepto_core::{Epoch, NodeId, PartitionId};
@@ -40,8 +40,8 @@ pub(crate) async fn read(shards: &[ShardPort], of: &[ContentsOf]) -> Vec<Option<
     told
 }
 
-/// The result of a comparison: whether both nodes hold the same, if both could tell.
-pub(crate) type Compared = (PartitionId, Epoch, NodeId, Option<bool>);
+/// The result of a comparison with a next owner.
+pub(crate) type Compared = (PartitionId, Epoch, NodeId, Outcome);
 
 /// Compares partitions of this node with the copies of their next owner.
 pub(crate) async fn compare(
@@ -64,14 +64,14 @@ pub(crate) async fn compare(
             Vec::new().into_iter()
         }
     };
-    let same = own.into_iter().map(|own| {
-        let (own, theirs) = (own?, theirs.next()??);
-        Some(own == theirs)
+    let outcomes = own.into_iter().map(|own| {
+        own.and_then(|own| Some(Outcome::of(own, theirs.next()?))).unwrap_or(Outcome::Unknown)
     });
-    let compared = partitions.iter().zip(epochs).zip(same);
+    let compared = partitions.iter().zip(epochs).zip(outcomes);
     let compared: Vec<Compared> =
-        compared.map(|((of, epoch), same)| (of.partition, epoch, next_owner, same)).collect();
-    if compared.iter().any(|(.., same)| same.is_none()) {
+        compared.map(|((of, epoch), outcome)| (of.partition, epoch, next_owner, outcome)).collect();
+    if compared.iter().any(|(.., outcome)| !matches!(outcome, Outcome::Equal | Outcome::Different))
+    {
         tokio::time::sleep(AGAIN_AFTER).await;
     }
     compared

@@ -7,7 +7,7 @@ use super::super::terms::LaneOrigin;
 use super::{Ledger, refusal};
 use zepto_core::defect::Defect;
 use zepto_core::limits::FIRST_SEQUENCE_MAX;
-use zepto_core::slot::{self, Slot};
+use zepto_core::slot::{self, Expired, Slot};
 use zepto_core::{Incarnation, NodeId, PartitionId, Refusal};
 
 impl Ledger {
@@ -149,6 +149,31 @@ impl Ledger {
         self.store.backfill(&slot::tick_of(&row)).map_err(|error| refusal(&error))
     }
 
+    /// The owner has dropped ticks before it sent them. The older ticks of their series must go too.
+    pub fn expired(
+        &mut self,
+        partition: PartitionId,
+        lane: u32,
+        ticks: Expired,
+    ) -> Result<(), Refusal> {
+        self.is_filled_by(partition, lane)?;
+        let Expired { table, symbol, below } = ticks;
+        let series = self.store.create_series(table, symbol).map_err(|error| refusal(&error))?;
+        let Some(fill) = self.incoming.get_mut(partition) else { return Err(Refusal::StaleEpoch) };
+        if self.store.partition_of(series) != partition || below > fill.start {
+            return Err(Refusal::Malformed);
+        }
+        if fill.kept == 0 && below <= fill.unsettled {
+            if !Defect::CopyKeepsExpired.planted() {
+                self.store.drop_series(table, symbol);
+            }
+            self.store.note_expired(ticks);
+        } else if below > fill.kept {
+            fill.expired.insert((table, symbol), below);
+        }
+        Ok(())
+    }
+
     /// All rows have arrived. The waiting ticks are stored behind them.
     pub fn end_fill(
         &mut self,
@@ -163,6 +188,10 @@ impl Ledger {
             return Err(Refusal::OutOfOrder);
         }
         let Some(mut fill) = self.incoming.end(partition) else { return Err(Refusal::StaleEpoch) };
+        fill.drop_expired();
+        for (table, symbol) in fill.expired.keys() {
+            self.store.drop_series(*table, *symbol);
+        }
         if fill.kept > 0 {
             // A copy that may be in sync takes all ticks or none: half of them cannot be removed
             // again, and without the old ones, settled ticks would have one copy less.
@@ -177,6 +206,9 @@ impl Ledger {
             }
         }
         self.store.resume(partition, fill.next).map_err(|error| refusal(&error))?;
+        for ((table, symbol), below) in fill.expired {
+            self.store.note_expired(Expired { table, symbol, below });
+        }
         for (producer, last) in fill.accepted {
             if let Some(sequences) = self.producers.get_mut(producer) {
                 sequences.accept(partition, last);
