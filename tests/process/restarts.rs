@@ -21,7 +21,8 @@ fn restarted_only_copy_is_empty() {
     // Nodes count all ticks every ten seconds, and a count may be five seconds old.
     pause(Duration::from_secs(20));
     old.kill();
-    // This query begins before the loss is known, and waits for an owner.
+    // This query begins before the loss is known. It may fail, but never gives a short answer
+    // without a warning.
     let early = Process::spawn(zepto_host(["query", "count", "--at", &cluster.get("a").address]));
     let new = cluster.node("b");
     assert!(new.incarnation > incarnation && new.address != address);

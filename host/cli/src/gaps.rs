@@ -38,12 +38,11 @@ pub(crate) fn describe(gaps: &Gaps) -> Option<String> {
     ))
 }
 
-/// The same for an answer that was made between two reports.
+/// The same for an answer that was made between two reports, the first without a gap.
 pub(crate) fn describe_between(before: &Gaps, after: &Gaps) -> Option<String> {
     let was_emptied = before.generation != 0 && after.generation > before.generation;
-    let has_returned = was_emptied || describe(before).is_some();
     let returned = || "ticks returned from snapshots during the query; repeat it".into();
-    describe(after).or_else(|| has_returned.then(returned))
+    describe(after).or_else(|| was_emptied.then(returned))
 }
 
 /// When the node noticed a loss.
@@ -74,7 +73,7 @@ mod tests {
     fn ticks_that_return_during_a_query_are_reported() {
         let gaps = |(returning, generation)| Gaps { lost: vec![], returning, generation };
         let warns = |before, after| describe_between(&gaps(before), &gaps(after)).is_some();
-        assert!(warns((1, 5), (0, 5)) && warns((0, 5), (1, 9)) && warns((0, 5), (0, 9)));
+        assert!(warns((0, 5), (1, 9)) && warns((0, 5), (0, 9)));
         assert!(!warns((0, 5), (0, 5)));
         assert!(!warns((0, 0), (0, 5)), "the symbol is new");
     }

@@ -146,6 +146,9 @@ fn usage(text: &str) -> Failure {
 pub async fn run(args: QueryArgs) -> Result<(), Failure> {
     check(&args)?;
     let before = ask_gaps(&args).await?;
+    let warn = |text: &str| eprintln!("zepto-host: warning: the answer may be incomplete: {text}");
+    // A known gap comes first, because the output may end early.
+    let known = gaps::describe(&before).inspect(|text| warn(text));
     match (args.query, args.symbol.clone()) {
         (QueryName::Summary | QueryName::Count, None) => all_symbols(&args).await,
         (QueryName::Ohlcv, Some(symbol)) => bars::bars(&args, &symbol).await,
@@ -153,13 +156,12 @@ pub async fn run(args: QueryArgs) -> Result<(), Failure> {
         (_, Some(symbol)) => one_symbol(&args, &symbol).await,
         (_, None) => Err(usage("SYMBOL is missing")),
     }?;
-    // A query waits for partitions without an owner, and these may come back empty.
-    let warning = match ask_gaps(&args).await {
-        Ok(after) => gaps::describe_between(&before, &after),
-        Err(failure) => Some(format!("the check for lost ticks failed: {failure}")),
-    };
-    if let Some(text) = warning {
-        eprintln!("zepto-host: warning: the answer may be incomplete: {text}");
+    if known.is_none() {
+        // Partitions may have come back empty meanwhile.
+        match ask_gaps(&args).await {
+            Ok(after) => gaps::describe_between(&before, &after).iter().for_each(|text| warn(text)),
+            Err(failure) => warn(&format!("the check for lost ticks failed: {failure}")),
+        }
     }
     Ok(())
 }
