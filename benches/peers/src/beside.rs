@@ -21,8 +21,6 @@ const MEMORY: u64 = 6 << 30;
 const SYMBOLS: u32 = 1_000;
 /// Time of the first tick.
 const START_NS: u64 = 1_700_000_000_000_000_000;
-/// A measurement ends with the other work, or after this many ticks.
-const PHASE_TICKS_MAX: u64 = 10_000_000;
 /// Pause of a producer with a fixed rate between two batches.
 const PAUSE: Duration = Duration::from_micros(100);
 /// Ticks of a batch at full speed.
@@ -37,6 +35,9 @@ pub struct LoadArgs {
     /// Ticks per second of the producer in each measurement; 0 is full speed
     #[arg(long, value_name = "N,...", value_delimiter = ',', default_value = "100000,1000000,0")]
     rate: Vec<u64>,
+    /// A measurement under load ends with the other work, or after this many ticks
+    #[arg(long, value_name = "N", default_value_t = 10_000_000)]
+    window: u64,
     /// Path of zepto-host; without it, a program beside this one is used, or built
     #[arg(long, value_name = "ZEPTO-HOST")]
     nodes: Option<PathBuf>,
@@ -74,14 +75,14 @@ impl LoadArgs {
         let (nodes, mut load) = start()?;
         let (beside, has_ended) = std::thread::scope(|scope| {
             let work = scope.spawn(|| work(&nodes));
-            let beside = load.phase(rate, |_| !work.is_finished());
+            let beside = load.phase(rate, self.window, |_| !work.is_finished());
             let has_ended = work.is_finished();
             work.join().unwrap_or_else(|_| fail("the work beside the producer panicked"))?;
             beside.map(|beside| (beside, has_ended))
         })?;
         drop((load, nodes));
         let (_nodes, mut load) = start()?;
-        let alone = load.phase(rate, |time| time.as_secs_f64() < beside.seconds)?;
+        let alone = load.phase(rate, self.window, |time| time.as_secs_f64() < beside.seconds)?;
         Ok(Round { alone, beside, has_ended })
     }
 }
@@ -157,7 +158,13 @@ impl Load {
     }
 
     /// Sends `rate` ticks a second, or as many as possible, while `goes_on` accepts the time.
-    fn phase(&mut self, rate: Option<u64>, goes_on: impl Fn(Duration) -> bool) -> Result<Phase> {
+    /// Ends after `most` ticks.
+    fn phase(
+        &mut self,
+        rate: Option<u64>,
+        most: u64,
+        goes_on: impl Fn(Duration) -> bool,
+    ) -> Result<Phase> {
         let (begun, latencies) = (Instant::now(), Arc::new(Mutex::new(Histogram::new())));
         let observed = Arc::clone(&latencies);
         self.producer.observe(Box::new(move |tick| {
@@ -165,7 +172,7 @@ impl Load {
             observed.lock().unwrap_or_else(PoisonError::into_inner).add(latency);
         }));
         let mut ticks = 0;
-        while ticks < PHASE_TICKS_MAX && goes_on(begun.elapsed()) {
+        while ticks < most && goes_on(begun.elapsed()) {
             check_interrupted()?;
             let now = begun.elapsed();
             let due = rate.map_or(BATCH, |rate| (now.as_secs_f64() * rate as f64) as u64 - ticks);
