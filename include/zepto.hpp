@@ -365,13 +365,7 @@ class client {
   }
 
   zepto_aggregate aggregate(const query &question) const {
-    const zepto_query q = question.raw();
-    zepto_aggregate a{};
-    a.struct_size = sizeof a;
-    zepto_error *why = nullptr;
-    const zepto_status code = zepto_aggregate_get(handle_.get(), &q, &a, &why);
-    detail::check(code, why);
-    return a;
+    return get<zepto_aggregate>(zepto_aggregate_get, question);
   }
   // In units of 1e-9.  Returns nothing if there was no volume.
   std::optional<int64_t> vwap(std::string_view symbol, uint64_t from_ns = 0,
@@ -388,15 +382,7 @@ class client {
     return count;
   }
   // Whether ticks of the series were lost or are still returning; of all series without a symbol.
-  zepto_gaps gaps(const query &question) const {
-    const zepto_query q = question.raw();
-    zepto_gaps g{};
-    g.struct_size = sizeof g;
-    zepto_error *why = nullptr;
-    const zepto_status code = zepto_gaps_get(handle_.get(), &q, &g, &why);
-    detail::check(code, why);
-    return g;
-  }
+  zepto_gaps gaps(const query &question) const { return get<zepto_gaps>(zepto_gaps_get, question); }
   std::optional<tick> last(const query &question) const {
     const zepto_query q = question.raw();
     tick t{};
@@ -470,6 +456,16 @@ class client {
  private:
   friend class node;
   explicit client(zepto_client *handle) : handle_(handle) {}
+  template <class Answer, class Function>
+  Answer get(Function function, const query &question) const {
+    const zepto_query q = question.raw();
+    Answer answer{};
+    answer.struct_size = sizeof answer;
+    zepto_error *why = nullptr;
+    const zepto_status code = function(handle_.get(), &q, &answer, &why);
+    detail::check(code, why);
+    return answer;
+  }
   detail::owned<zepto_client, zepto_client_free> handle_;
 };
 

@@ -7,11 +7,11 @@ use zepto_control::State;
 use zepto_protocol::message::Response;
 
 /// The index of a view, and the number of symbols.
-type Version = (u64, u32);
+type Key = (u64, u32);
 
 /// The last encoded answer.
 #[derive(Default)]
-pub(crate) struct PlacementAnswers(Mutex<(Option<Version>, Vec<u8>)>);
+pub(crate) struct PlacementAnswers(Mutex<(Option<Key>, Vec<u8>)>);
 
 impl PlacementAnswers {
     /// The encoded placement, once its index is above `after` or `wait_ms` has passed.
@@ -36,11 +36,11 @@ impl PlacementAnswers {
             (index, view) = (state.index(), state.view());
         }
         let symbols = state.symbols_len();
-        let version = Some((view.index(), symbols));
+        let key = Some((view.index(), symbols));
         let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if last.0 != version {
+        if last.0 != key {
             let placement = Box::new(view.placement().clone());
-            *last = (version, Response::Placement { placement, symbols }.encode());
+            *last = (key, Response::Placement { placement, symbols }.encode());
         }
         last.1.clone()
     }

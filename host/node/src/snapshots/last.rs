@@ -78,7 +78,7 @@ impl Service {
         let ends = show(&state, &joined.shards, &wanted, |_| None).await;
         let (holding, shards, shown) = (Arc::clone(&state), joined.shards.clone(), ends.clone());
         let held = tokio::task::spawn_blocking(move || {
-            let (held, sources, ticks) = hold(&holding, &shards, &shown, &|| ());
+            let (held, sources, ticks) = hold(&holding, &shards, &shown);
             let is_long = sources.iter().any(|source| source.held.ticks().has_long_numbers());
             (held, sources, ticks, is_long)
         });

@@ -21,8 +21,6 @@ const REST_PER_TURN: u32 = 24;
 /// Turns with a rest after another thread took the core. A writer that does not rest drives the
 /// other threads to the remaining cores, and then finds its own core free.
 const BUSY_TURNS: u32 = 16;
-/// Time for which a step before the writing gives way.
-const BRIEF_MS: u64 = 200;
 
 /// How fast a writer works.
 #[derive(Clone, Copy, Debug)]
@@ -42,11 +40,6 @@ impl Pace {
     /// Gives way to other threads for half of the time until the deadline.
     pub fn background(bytes_per_s: Option<u64>, now_ms: u64, deadline_ms: u64) -> Self {
         Self::Background { bytes_per_s, hurry_ms: now_ms.midpoint(deadline_ms) }
-    }
-
-    /// For a step that the leader waits for: it gives way only briefly.
-    pub fn brief(now_ms: u64) -> Self {
-        Self::Background { bytes_per_s: None, hurry_ms: now_ms + BRIEF_MS }
     }
 
     /// A function that the writer calls often. At the end of each turn it yields the core.

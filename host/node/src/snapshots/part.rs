@@ -360,15 +360,14 @@ impl Service {
         if state.wait_for(id, APPLY_WITHIN).await.is_err() {
             return none;
         }
-        let (view, owner, env) = (state.view(), Arc::clone(&joined.owner), Arc::clone(&self.env));
+        let (view, owner) = (state.view(), Arc::clone(&joined.owner));
         let told = tokio::task::spawn_blocking(move || {
-            let give_way = Pace::brief(env.wall_ms()).give_way(&*env, &owner.shards);
-            let reader_of = reader_of(&owner.shards, &give_way);
+            let reader_of = reader_of(&owner.shards);
             let ends = cut::ends(&view, owner.me, &reader_of);
             // Without the confirmation, the leader asks again.
             owner.confirm(&view, &cut::to_confirm(&ends)).ok()?;
             let held = cut::hold(&ends.iter().copied().collect(), reader_of);
-            let mut series = held.values().flatten().inspect(|_| give_way());
+            let mut series = held.values().flatten();
             let is_long = series.any(|series| series.ticks().has_long_numbers());
             Some(SnapshotAnswer::Ends { ends, is_long })
         });
@@ -395,10 +394,8 @@ impl Service {
         if shown.is_empty() {
             return Some(work.report());
         }
-        let (shards, env) = (joined.shards.clone(), Arc::clone(&self.env));
-        let job = tokio::task::spawn_blocking(move || {
-            hold(&state, &shards, &shown, &Pace::brief(env.wall_ms()).give_way(&*env, &shards))
-        });
+        let shards = joined.shards.clone();
+        let job = tokio::task::spawn_blocking(move || hold(&state, &shards, &shown));
         let (held, sources, of) = job.await.ok()?;
         let pace = Pace::background(snapshots.bytes_per_s, self.env.wall_ms(), work.deadline_ms);
         let job = WriteJob::new(self, joined, sources, cut.is_long, pace);
@@ -451,9 +448,8 @@ pub(super) fn hold(
     state: &State,
     shards: &[ShardPort],
     ends: &BTreeMap<PartitionId, u64>,
-    give_way: &dyn Fn(),
 ) -> (Partitions, Vec<Source>, u64) {
-    let reader_of = reader_of(shards, give_way);
+    let reader_of = reader_of(shards);
     let held = cut::hold(ends, &reader_of);
     let load = |partition: &PartitionId| reader_of(*partition).load(*partition, 0, 0);
     let ticks = held.keys().filter_map(load).map(|load| load.ticks).sum();
@@ -469,13 +465,7 @@ pub(super) fn hold(
     (partitions, sources, ticks)
 }
 
-/// The reader of the shard that has a partition. Calls `give_way` before each partition.
-fn reader_of<'a>(
-    shards: &'a [ShardPort],
-    give_way: &dyn Fn(),
-) -> impl Fn(PartitionId) -> &'a StoreReader {
-    move |partition| {
-        give_way();
-        shards[usize::from(shard_of(partition, shards.len() as u16))].reader()
-    }
+/// The reader of the shard that has a partition.
+fn reader_of<'a>(shards: &'a [ShardPort]) -> impl Fn(PartitionId) -> &'a StoreReader {
+    move |partition| shards[usize::from(shard_of(partition, shards.len() as u16))].reader()
 }
