@@ -149,7 +149,7 @@ impl Ledger {
         self.store.backfill(&slot::tick_of(&row)).map_err(|error| refusal(&error))
     }
 
-    /// The owner has dropped ticks before it sent them. The older ticks of their series must go too.
+    /// The owner has dropped ticks before it sent them. Older ticks of their series must go too.
     pub fn expired(
         &mut self,
         partition: PartitionId,
