@@ -160,6 +160,10 @@ pub fn publish(base: &Path, name: &str) -> Result<bool, SnapshotError> {
 pub fn remove(base: &Path, name: &str) -> Result<bool, SnapshotError> {
     let (visible, hidden) = (base.join(name), partial(base, name));
     let existed = visible.exists();
+    if !existed && !hidden.exists() {
+        // A base directory that is read-only, or is a file, refuses even to rename a missing name.
+        return Ok(false);
+    }
     // A snapshot that is half removed must not look complete.
     ignore_missing(fs::rename(&visible, &hidden)).map_err(SnapshotError::file(&visible))?;
     remove_hidden(&hidden)?;
@@ -227,6 +231,14 @@ mod tests {
         }
         assert!(is_valid_name(&name_of(u64::MAX, "v1.2_x")));
         assert_eq!((label_of(&name_of(0, "a-b")), label_of(&name_of(0, ""))), ("a-b", ""));
+    }
+
+    /// Nodes look in every base directory that a command has named, even by mistake.
+    #[test]
+    fn unusable_base_has_nothing_to_remove() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        assert!(begin(file.path(), "n", "aa").is_err());
+        assert!(!remove(file.path(), "n").unwrap());
     }
 
     #[test]
