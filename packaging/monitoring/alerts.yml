@@ -45,6 +45,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} refuses ticks, because its memory is full"
           description: Raise `--memory`, add a node, or set `[retention]`.
+      - alert: ZeptoTooManyClients
+        expr: increase(zepto_rpc_connections_turned_away_total{reason="full"}[5m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} refuses new clients"
+          description: A node takes 1,024 clients. Spread them over more nodes.
       - alert: ZeptoNodeNotReady
         expr: zepto_node_ready == 0
         for: 10m

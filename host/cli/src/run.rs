@@ -2,6 +2,7 @@
 
 use crate::args::RunArgs;
 use crate::ucx;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::sync::oneshot;
 use zepto_console::failure::Failure;
 use zepto_console::format;
@@ -19,7 +20,17 @@ pub async fn run(args: RunArgs) -> Result<(), Failure> {
     if config.transport == "ucx" {
         ucx::prepare()?;
     }
+    raise_descriptor_limit();
     serve(args, config).await
+}
+
+/// Each client takes a file descriptor. With the usual soft limit of 1,024, clients could take
+/// those that other nodes and snapshots need.
+fn raise_descriptor_limit() {
+    let maximum = getrlimit(Resource::Nofile).maximum;
+    if let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }) {
+        tracing::warn!(%error, "cannot raise the limit of open files; set it with `ulimit -n`");
+    }
 }
 
 async fn serve(args: RunArgs, config: Config) -> Result<(), Failure> {

@@ -131,8 +131,10 @@ pub const PARKED_TICKS_MAX: usize = 1 << 16;
 /// Ticks whose outcomes one producer remembers if asked to, a power of two.
 pub const TICKETS_KEPT: usize = 1 << 20;
 
-/// Connections of an RPC server.
-pub const CONNECTIONS_MAX: usize = 1024;
+/// Connections of clients to one RPC server.
+pub const CLIENTS_MAX: usize = 1024;
+/// All connections of an RPC server. Each member has two, however many clients there are.
+pub const CONNECTIONS_MAX: usize = CLIENTS_MAX + 2 * MEMBERS_MAX;
 /// Payload bytes of one frame, checked before memory is allocated.
 pub const PAYLOAD_BYTES_MAX: u32 = 64 << 20;
 /// Payload bytes of one HELLO: the most memory that an unknown peer can occupy.
@@ -259,7 +261,7 @@ pub const AGENT_STUCK_MS: u64 = 5_000;
 pub const RANGE_ROWS_MAX: usize = 1 << 16;
 /// Bars in one answer.
 pub const BARS_MAX: usize = 1 << 16;
-/// Queries that run at the same time in one node.
+/// Queries that run at the same time in one node. As many more may ask for the newest ticks.
 pub const QUERIES_MAX: usize = 64;
 
 /// Rows in the first segment of a new series.

@@ -19,7 +19,7 @@ use crate::membership::watch::{Membership, resolve};
 use crate::observe::admin::Admin;
 use crate::observe::emptied;
 use crate::observe::events::log_balance;
-use crate::observe::memory::log_refusals;
+use crate::observe::limits::log_refusals;
 use crate::observe::metrics;
 use crate::plugins;
 use crate::query::{Coordinator, Owner, Queries};
@@ -310,7 +310,6 @@ fn assemble(
     let log = entered.log.clone();
     tasks.spawn(async move { log.tend_voters().await });
     tasks.spawn(log_balance(entered.log.clone()));
-    tasks.spawn(log_refusals(ports.clone()));
     tasks.spawn(upgrade::run(me, entered.log.clone(), service.peers.clone()));
     if let Some(nodes) = service.plugins.get().and_then(Plugins::nodes) {
         tasks.spawn(plugins::forget_unlisted(entered.log.clone(), nodes));
@@ -341,6 +340,7 @@ fn assemble(
     if service.joined.set(joined).is_err() {
         return Err(StartError::Join("joined twice".into()));
     }
+    tasks.spawn(log_refusals(Arc::clone(service)));
     tasks.spawn(leader::run(Arc::clone(service)));
     tasks.spawn(emptied::count(Arc::clone(service)));
     tasks.spawn(snapshots::leader::run(Arc::clone(service)));

@@ -103,6 +103,7 @@ impl PayloadBudget for ClientRole {
 impl Role for ClientRole {
     const READS_BEFORE_COMMIT: bool = true;
     const MAY_PAUSE: bool = false;
+    const PING_AFTER_PERCENT: u32 = 100;
 
     fn frame(&mut self, frame: Frame, _: Instant) -> Result<(), CloseReason> {
         let Header { id, kind, .. } = frame.header;

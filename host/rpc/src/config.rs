@@ -14,11 +14,14 @@ use crate::secure::ClusterSecret;
 pub struct Config {
     /// Connections of a server, including those that have not sent a HELLO yet.
     pub connections_max: usize,
+    /// Connections of clients among them. The rest is kept for nodes.
+    pub clients_max: usize,
     /// Requests in flight on one connection.
     pub requests_per_connection_max: usize,
-    /// Bytes of requests in flight in one server.
+    /// Bytes of requests in flight in one server. Nodes may exceed this by one payload.
     pub request_bytes_max: usize,
-    /// Bytes of responses in one server that their peers have not taken yet.
+    /// Bytes of responses in one server that their peers have not taken yet. Nodes may exceed this
+    /// by one payload.
     pub answer_bytes_max: usize,
     /// Bytes of one request or response.
     pub payload_bytes_max: u32,
@@ -60,6 +63,7 @@ impl Default for Config {
         let ms = Duration::from_millis;
         Config {
             connections_max: limits::CONNECTIONS_MAX,
+            clients_max: limits::CLIENTS_MAX,
             requests_per_connection_max: limits::REQUESTS_PER_CONNECTION_MAX,
             request_bytes_max: limits::REQUEST_BYTES_MAX,
             answer_bytes_max: limits::ANSWER_BYTES_MAX,
@@ -96,7 +100,11 @@ impl Config {
         let rules = [
             (
                 (1..=limits::CONNECTIONS_MAX).contains(&self.connections_max),
-                "connections_max must be 1 to 1,024",
+                "connections_max must be 1 to 3,072",
+            ),
+            (
+                (1..=limits::CLIENTS_MAX).contains(&self.clients_max),
+                "clients_max must be 1 to 1,024",
             ),
             (
                 (1..=limits::REQUESTS_PER_CONNECTION_MAX)

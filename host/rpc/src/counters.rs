@@ -300,11 +300,12 @@ pub struct ServerTally {
 impl ServerTally {
     /// Counts for a server of this configuration, all zero.
     pub fn new(config: &Config) -> Arc<ServerTally> {
+        let reserve_bytes = config.payload_bytes_max as usize;
         Arc::new(ServerTally {
             traffic: Traffic::default(),
             load: Load::default(),
-            request_budget: ByteBudget::new(config.request_bytes_max),
-            answer_budget: ByteBudget::new(config.answer_bytes_max),
+            request_budget: ByteBudget::new(config.request_bytes_max, reserve_bytes),
+            answer_budget: ByteBudget::new(config.answer_bytes_max, reserve_bytes),
             connections: AtomicU64::new(0),
             accepted: Count::default(),
             turned_away: Default::default(),

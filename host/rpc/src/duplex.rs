@@ -42,6 +42,9 @@ pub(crate) trait Role: PayloadBudget + Send {
     const READS_BEFORE_COMMIT: bool;
     /// Stop reading while the outbox is congested. If both sides did this, both could wait forever.
     const MAY_PAUSE: bool;
+    /// The silence before a ping, in percent of the configured one. The sides differ, so that
+    /// one ping and its answer serve both.
+    const PING_AFTER_PERCENT: u32;
 
     /// Handles a complete frame; an error closes the connection. Not called for pings.
     fn frame(&mut self, frame: Frame, now: Instant) -> Result<(), CloseReason>;
@@ -400,7 +403,8 @@ impl<R: Role> Duplex<R> {
     /// A ping is due after a silence, and at intervals to measure the round trip.
     fn next_ping(&self) -> Instant {
         let silent = self.last_received.min(self.last_sent).max(self.last_ping);
-        (silent + self.config.ping_after).min(self.last_ping + MEASURE_EVERY)
+        let after = self.config.ping_after * R::PING_AFTER_PERCENT / 100;
+        (silent + after).min(self.last_ping + MEASURE_EVERY)
     }
 
     /// Sets the timer for the next deadline. A timer that fires early enough is left alone, so that

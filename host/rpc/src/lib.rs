@@ -6,6 +6,7 @@
 
 #![forbid(unsafe_code)]
 
+mod backoff;
 mod batch;
 mod bind;
 mod budget;
@@ -32,6 +33,7 @@ mod server_role;
 mod session;
 mod wire;
 
+pub use backoff::Backoff;
 pub use bind::{BindError, Bound, bind, bind_tcp};
 pub use call::{CallError, NotSent, Unknown};
 pub use client::Connection;

@@ -16,6 +16,7 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 use zepto_core::hash::mix;
 use zepto_core::limits::PEERS_MAX;
 
+use crate::backoff::Backoff;
 use crate::call::{CallError, NotSent};
 use crate::client::Connection;
 use crate::config::Config;
@@ -249,13 +250,10 @@ impl Pool {
         state.paused = Some((Instant::now() + pause, error));
     }
 
-    /// The pause doubles with every failure up to the maximum; jitter shortens it by up to half.
     fn pause_after(&self, failures: u32) -> Duration {
-        let factor = 1 << failures.min(16);
-        let longest = (self.config.reconnect_min * factor).min(self.config.reconnect_max);
+        let Config { reconnect_min: first, reconnect_max: longest, .. } = *self.config;
         let draw = mix(self.seed ^ self.draws.fetch_add(1, Ordering::Relaxed));
-        let half_ns = u64::try_from(longest.as_nanos() / 2).unwrap_or(u64::MAX);
-        longest - Duration::from_nanos(draw % half_ns.max(1))
+        Backoff { first, longest }.pause(failures, draw)
     }
 
     fn peers(&self) -> MutexGuard<'_, BTreeMap<String, Arc<Peer>>> {

@@ -1,9 +1,10 @@
 //! The server: accepts a limited number of connections, and stops in five phases.
 //!
-//! A connection above the limit gets a reason and is closed. When the process has no file
-//! descriptors left, the server pauses accepting, logs this once, and resumes by itself; open
-//! connections are not affected. The server starts no threads and has no global state, so a process
-//! can run several servers.
+//! A connection above the limit gets a reason and is closed. Clients have a lower limit than all
+//! peers together, so nodes can always connect. When the process has no file descriptors left, the
+//! server pauses accepting, logs this once, and resumes by itself; open connections are not
+//! affected. The server starts no threads and has no global state, so a process can run several
+//! servers.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -14,6 +15,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 use zepto_core::limits::REFUSING_MAX;
@@ -25,7 +27,7 @@ use crate::duplex::Duplex;
 use crate::frame::{FrameReader, Kind, encode_frame};
 use crate::handler::{Handler, PeerInfo};
 use crate::handshake::{receive_hello, refuse};
-use crate::hello::{Hello, HelloRefusal, HelloReply, common_protocol};
+use crate::hello::{Hello, HelloRefusal, HelloReply, Role, common_protocol};
 use crate::server_role::ServerRole;
 use crate::session::{Session, Stage};
 use crate::wire::Wire;
@@ -42,6 +44,8 @@ pub(crate) struct Shared<H: Handler> {
     pub config: Arc<Config>,
     pub tally: Arc<ServerTally>,
     sessions: Mutex<BTreeMap<u64, Arc<Session<H>>>>,
+    /// One permit for each connection of a client.
+    clients: Arc<Semaphore>,
     stage: AtomicU8,
 }
 
@@ -113,6 +117,7 @@ impl Server {
             handler,
             tally,
             sessions: Mutex::default(),
+            clients: Arc::new(Semaphore::new(config.clients_max)),
             stage: AtomicU8::new(Stage::Serving as u8),
             config: Arc::new(config),
         });
@@ -178,10 +183,7 @@ impl<H: Handler> AcceptLoop<H> {
         let refusal = if self.shared.stage() > Stage::Serving {
             Some((HelloRefusal::Draining, STOPPING.to_owned()))
         } else if self.sessions.len() >= connections_max {
-            let text = format!(
-                "this node has reached its limit of {connections_max} connections; try later"
-            );
-            Some((HelloRefusal::Full, text))
+            Some(full(connections_max, "connections"))
         } else {
             None
         };
@@ -270,6 +272,12 @@ impl<H: Handler> AcceptLoop<H> {
     }
 }
 
+/// The refusal at a limit.
+fn full(limit: usize, of: &str) -> (HelloRefusal, String) {
+    let advice = "use another node, or try again in a few seconds";
+    (HelloRefusal::Full, format!("this node has reached its limit of {limit} {of}; {advice}"))
+}
+
 fn log_panic(ended: Result<(), tokio::task::JoinError>) {
     if let Err(error) = ended
         && error.is_panic()
@@ -295,7 +303,7 @@ async fn serve_connection<H: Handler>(
         id,
     };
     match Box::pin(connection.handshake(&shared)).await {
-        Ok(peer) => {
+        Ok((peer, _client)) => {
             let session = Arc::new(Session::new(Arc::clone(&shared), peer));
             shared.register(id, &session);
             let registered = Registered(Arc::clone(&session));
@@ -324,11 +332,12 @@ struct NewConnection {
 }
 
 impl NewConnection {
-    /// Reads the HELLO and replies. An error has the refusal that is still to be sent, if any.
+    /// Reads the HELLO and replies. A client holds the permit while it is connected. An error has
+    /// the refusal that is still to be sent, if any.
     async fn handshake<H: Handler>(
         &mut self,
         shared: &Shared<H>,
-    ) -> Result<Arc<PeerInfo>, Option<(HelloRefusal, String)>> {
+    ) -> Result<(Arc<PeerInfo>, Option<OwnedSemaphorePermit>), Option<(HelloRefusal, String)>> {
         let (config, tally, address) = (&shared.config, &shared.tally, self.address);
         let until = Instant::now() + config.hello_timeout;
         let secret = config.secret.as_ref();
@@ -352,6 +361,13 @@ impl NewConnection {
                 return Err(None);
             }
         };
+        let is_client = hello.identity.role == Role::Client;
+        let permit = is_client.then(|| Arc::clone(&shared.clients).try_acquire_owned());
+        let Ok(permit) = permit.transpose() else {
+            // No log line: there may be thousands of these.
+            tally.turned_away(TurnedAway::Refused(HelloRefusal::Full));
+            return Err(Some(full(config.clients_max, "clients")));
+        };
         let payload = answer_hello(shared, &hello, address).map_err(|(reason, text)| {
             tracing::info!(%address, %text, "peer refused");
             tally.turned_away(TurnedAway::Refused(reason));
@@ -363,7 +379,7 @@ impl NewConnection {
             tracing::debug!(%address, "cannot send the reply to a HELLO");
             return Err(None);
         }
-        Ok(Arc::new(PeerInfo { connection: self.id, address, hello, authentication }))
+        Ok((Arc::new(PeerInfo { connection: self.id, address, hello, authentication }), permit))
     }
 }
 

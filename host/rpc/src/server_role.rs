@@ -196,7 +196,8 @@ impl<H: Handler> PayloadBudget for ServerRole<H> {
             let granted = match &mut self.charge {
                 Some(charge) => charge.raise_to(capacity_bytes),
                 None => {
-                    self.charge = self.session.server.tally.request_budget.charge(capacity_bytes);
+                    let budget = &self.session.server.tally.request_budget;
+                    self.charge = budget.charge(capacity_bytes, self.session.role());
                     self.charge.is_some()
                 }
             };
@@ -214,6 +215,7 @@ impl<H: Handler> PayloadBudget for ServerRole<H> {
 impl<H: Handler> Role for ServerRole<H> {
     const READS_BEFORE_COMMIT: bool = false;
     const MAY_PAUSE: bool = true;
+    const PING_AFTER_PERCENT: u32 = 150;
 
     fn frame(&mut self, frame: Frame, now: Instant) -> Result<(), CloseReason> {
         let header = frame.header;

@@ -16,6 +16,7 @@ use zepto_core::limits::CONNECTION_QUEUE_FRAMES_MAX;
 use crate::budget::Charge;
 use crate::frame::{Kind, encode_reason};
 use crate::handler::{Failure, Handler, PeerInfo};
+use crate::hello::Role;
 use crate::lane::LaneEnd;
 use crate::lane::receiver::LaneReceiver;
 use crate::outbox::{Class, Hold, OutFrame, Outbox, Rejected};
@@ -74,6 +75,11 @@ impl<H: Handler> Session<H> {
             lanes: Mutex::default(),
             stage: AtomicU8::new(Stage::Serving as u8),
         }
+    }
+
+    /// Whether the peer is a node or a client.
+    pub(crate) fn role(&self) -> Role {
+        self.peer.hello.identity.role
     }
 
     /// Raises the stage. It is never lowered.
@@ -191,7 +197,7 @@ impl<H: Handler> CallSlot<H> {
             let text = format!("executed, but the response of {bytes} bytes exceeds {bytes_max}");
             return self.unknown(&text);
         }
-        let Some(charge) = server.tally.answer_budget.charge(bytes) else {
+        let Some(charge) = server.tally.answer_budget.charge(bytes, self.session.role()) else {
             return self.unknown("executed, but too many bytes of responses wait on the server");
         };
         let mut frame = OutFrame::new(Kind::Response, self.id, payload);

@@ -4,7 +4,7 @@ pub(crate) mod admin;
 pub(crate) mod condition;
 pub(crate) mod emptied;
 pub(crate) mod events;
-pub(crate) mod memory;
+pub(crate) mod limits;
 pub(crate) mod metrics;
 mod readiness;
 mod status;

@@ -7,7 +7,7 @@ use crate::common::*;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use zepto_rpc::frame::{Body, Header, Kind, decode_reason, encode_frame};
-use zepto_rpc::{Config, HelloRefusal, HelloReply};
+use zepto_rpc::{Config, HelloRefusal, HelloReply, Role};
 
 /// The refusal that a server sends.
 async fn refusal(raw: &mut Raw) -> (HelloRefusal, String) {
@@ -27,7 +27,7 @@ async fn raw(address: &str) -> Raw {
 /// The peer gets a reason. A freed place can be used again.
 #[tokio::test]
 async fn connection_above_limit_is_refused() {
-    let config = Config { hello_timeout: LONG, ..Config::default() };
+    let config = Config { connections_max: 1024, hello_timeout: LONG, ..Config::default() };
     let node = Node::start(config).await;
     let mut silent = Vec::new();
     let connection = node.connect().await;
@@ -37,7 +37,8 @@ async fn connection_above_limit_is_refused() {
     let mut extra = raw(&node.address).await;
     let (reason, text) = refusal(&mut extra).await;
     assert_eq!(reason, HelloRefusal::Full);
-    assert_eq!(text, "this node has reached its limit of 1024 connections; try later");
+    let advice = "use another node, or try again in a few seconds";
+    assert_eq!(text, format!("this node has reached its limit of 1024 connections; {advice}"));
     assert!(extra.frame().await.is_none(), "and then closed");
     assert!(connection.call(vec![ECHO], LONG).await.is_ok(), "the others are untouched");
 
@@ -55,6 +56,30 @@ async fn connection_above_limit_is_refused() {
     };
     assert!(again.call(vec![ECHO], LONG).await.is_ok());
     drop((connection, again, silent));
+    node.stopped().await;
+}
+
+#[tokio::test]
+async fn nodes_connect_beyond_the_limit_of_clients() {
+    let node = Node::start(Config { clients_max: 2, ..Config::default() }).await;
+    let connect = async |role| {
+        let (mut hello, config) = (hello(), std::sync::Arc::new(Config::default()));
+        hello.identity.role = role;
+        zepto_rpc::Connection::connect(&node.address, &hello, config, LONG).await
+    };
+    let clients = [node.connect().await, node.connect().await];
+    let refused = connect(Role::Client).await.expect_err("no room").to_string();
+    assert!(refused.contains("limit of 2 clients") && refused.contains("try again"), "{refused}");
+    let member = connect(Role::Node).await.expect("room for nodes");
+    assert!(member.call(vec![ECHO], LONG).await.is_ok());
+    drop(clients);
+    let again = async {
+        while connect(Role::Client).await.is_err() {
+            tokio::time::sleep(ms(5)).await;
+        }
+    };
+    tokio::time::timeout(LONG, again).await.expect("a freed place is used again");
+    drop(member);
     node.stopped().await;
 }
 
