@@ -26,7 +26,7 @@ use zepto_core::topology::{FeedPosition, MemberState, Placement, Topology};
 use zepto_core::view::View;
 use zepto_core::{Epoch, ProducerId, Refusal};
 use zepto_protocol::{ask, ask_living, config, host, unexpected};
-use zepto_rpc::{ClusterSecret, Hello, Identity, Peers};
+use zepto_rpc::{Backoff, ClusterSecret, Hello, Identity, Peers};
 
 /// Time for a member to answer with something that it knows, after the wait that was asked for.
 const ANSWER_WITHIN: Duration = Duration::from_secs(5);
@@ -37,8 +37,9 @@ const LOG_TRY: Duration = Duration::from_millis(700);
 const FIRST_WITHIN: Duration = Duration::from_secs(60);
 /// Remaining time below which no other member is asked.
 const TIME_FOR_ANOTHER: Duration = Duration::from_millis(200);
-/// Pause between two attempts.
-const TRY_PAUSE: Duration = Duration::from_millis(50);
+/// Pauses between attempts.
+pub(crate) const TRY_PAUSES: Backoff =
+    Backoff { first: Duration::from_millis(50), longest: Duration::from_secs(1) };
 
 /// How to reach the cluster, and who connects.
 #[derive(Clone, Debug)]
@@ -100,6 +101,7 @@ impl Client {
             Ok(Err(error)) => return Err(error),
             Err(_) => return Err(ClientError::Unreachable("the deadline passed".into())),
         }
+        client.inner.begin_to_follow();
         for task in 0..FOLLOWED {
             tokio::spawn(follow(Arc::downgrade(&client.inner), task));
         }
@@ -414,11 +416,15 @@ impl Inner {
         each: Duration,
         until: Instant,
     ) -> Result<Response, ClientError> {
+        let mut failures = 0;
         loop {
-            match self.ask_any(request, each, until).await {
-                Err(error) if error.is_passing() && Instant::now() + TRY_PAUSE < until => {
+            let asked = self.ask_any(request, each, until).await;
+            let left = until.saturating_duration_since(Instant::now());
+            match asked {
+                Err(error) if error.is_passing() && left > TRY_PAUSES.first => {
                     tracing::debug!(%error, "asking again");
-                    tokio::time::sleep(TRY_PAUSE).await;
+                    tokio::time::sleep(TRY_PAUSES.pause(failures, random()).min(left / 2)).await;
+                    failures += 1;
                 }
                 done => return done,
             }
@@ -445,12 +451,22 @@ impl Inner {
         }
     }
 
-    /// Active members, then the seeds.
-    pub(crate) fn addresses(&self) -> Vec<String> {
+    fn begin_to_follow(&self) {
+        let answered = self.answered.lock().unwrap_or_else(PoisonError::into_inner);
+        self.followed.begin(self.active_members(), &answered, random());
+    }
+
+    /// The addresses of the active members.
+    fn active_members(&self) -> Vec<String> {
         let view = self.views.load();
         let members = view.placement().members.iter();
         let active = members.filter(|member| member.state == MemberState::Active);
-        let mut addresses: Vec<String> = active.map(|member| member.address.clone()).collect();
+        active.map(|member| member.address.clone()).collect()
+    }
+
+    /// Active members, then the seeds.
+    pub(crate) fn addresses(&self) -> Vec<String> {
+        let mut addresses = self.active_members();
         for seed in &self.seeds {
             if !addresses.contains(seed) {
                 addresses.push(seed.clone());
@@ -461,19 +477,19 @@ impl Inner {
 
     /// Gets the placement from any member.
     async fn poll_any(&self) -> Result<(), ClientError> {
-        let request = self.placement_after(Duration::ZERO);
+        let request = Request::Placement { after: 0, wait_ms: 0 };
         let until = Instant::now() + FIRST_WITHIN;
         self.take(self.ask_any(&request, ANSWER_WITHIN, until).await?)
     }
 
     /// Gets the placement from one member, once it is newer or `wait` has passed.
     pub(crate) async fn poll_at(&self, address: &str, wait: Duration) -> Result<(), ClientError> {
-        let request = self.placement_after(wait);
-        self.take(ask_living(&self.peers, address, &request, wait + ANSWER_WITHIN).await?)
-    }
-
-    fn placement_after(&self, wait: Duration) -> Request {
-        Request::Placement { after: *self.index.borrow(), wait_ms: wait.as_millis() as u32 }
+        let (after, wait_ms) = (*self.index.borrow(), wait.as_millis() as u32);
+        let poll = async |request| self.ask(address, &request, wait + ANSWER_WITHIN).await;
+        self.take(match poll(Request::PlacementNews { after, wait_ms }).await {
+            Err(ClientError::Unsupported(_)) => poll(Request::Placement { after, wait_ms }).await?,
+            polled => polled?,
+        })
     }
 
     fn take(&self, response: Response) -> Result<(), ClientError> {
@@ -481,6 +497,11 @@ impl Inner {
             Response::Placement { placement, symbols } => {
                 self.symbols.fetch_max(symbols, Ordering::AcqRel);
                 self.install(*placement)
+            }
+            Response::SamePlacement { cluster, symbols } => {
+                self.check_cluster(cluster)?;
+                self.symbols.fetch_max(symbols, Ordering::AcqRel);
+                Ok(())
             }
             other => Err(unexpected(&other)),
         }
@@ -493,16 +514,19 @@ impl Inner {
         self.peers.keep_only(|address| current.contains(address));
     }
 
-    /// Installs a placement, unless it is from another cluster or older than the current one.
-    fn install(&self, placement: Placement) -> Result<(), ClientError> {
-        let view = self.views.load();
-        let ours = view.placement().cluster;
-        if ours != 0 && placement.cluster != ours {
-            let theirs = placement.cluster;
+    fn check_cluster(&self, theirs: u128) -> Result<(), ClientError> {
+        let ours = self.views.load().placement().cluster;
+        if ours != 0 && theirs != ours {
             let text = format!("the member is in cluster {theirs:032x}, not {ours:032x}");
             return Err(ClientError::Protocol(text));
         }
-        if placement.index <= view.index() {
+        Ok(())
+    }
+
+    /// Installs a placement, unless it is from another cluster or older than the current one.
+    fn install(&self, placement: Placement) -> Result<(), ClientError> {
+        self.check_cluster(placement.cluster)?;
+        if placement.index <= self.views.load().index() {
             return Ok(());
         }
         if let Err(violation) = placement.check() {
@@ -574,7 +598,7 @@ mod tests {
         };
         inner.install(placement(&[GONE])).unwrap();
         for address in [GONE, SEED] {
-            assert!(inner.peers.get(address, TRY_PAUSE).await.is_err());
+            assert!(inner.peers.get(address, TRY_PAUSES.first).await.is_err());
         }
         assert_eq!(known(), [GONE, SEED]);
         inner.install(placement(&[GONE, NEW])).unwrap();

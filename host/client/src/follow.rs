@@ -2,9 +2,11 @@
 //!
 //! A member may hang, be stopped, or be cut off from the cluster without knowing it. A client that
 //! followed only this member would miss every change. With two members, each change comes from the
-//! faster one.
+//! faster one. A client begins with the member that it is connected to and with a random other one,
+//! so that many clients spread over all members.
 
-use crate::client::Inner;
+use crate::client::{Inner, TRY_PAUSES};
+use crate::real::random;
 use core::time::Duration;
 use std::sync::{Mutex, PoisonError, Weak};
 
@@ -12,14 +14,24 @@ use std::sync::{Mutex, PoisonError, Weak};
 pub(crate) const FOLLOWED: usize = 2;
 /// How long a member may wait before it answers a poll.
 const POLL_WAIT: Duration = Duration::from_secs(5);
-/// Pause after a failed poll, and while there is no other member to follow.
-const PAUSE: Duration = Duration::from_millis(100);
 
 /// The address that each task follows.
 #[derive(Default)]
 pub(crate) struct Followed(Mutex<[Option<String>; FOLLOWED]>);
 
 impl Followed {
+    /// Lets the tasks begin with the `connected` address if a member has it, and with members that
+    /// the random number `draw` selects.
+    pub fn begin(&self, mut members: Vec<String>, connected: &str, draw: u64) {
+        let first = members.iter().position(|member| member == connected);
+        let first = first.map(|place| members.remove(place));
+        let start = draw as usize % members.len().max(1);
+        members.rotate_left(start);
+        let mut chosen = first.into_iter().chain(members);
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) =
+            core::array::from_fn(|_| chosen.next());
+    }
+
     /// Chooses a member that no other task follows: the current one, or the next one if that
     /// failed.
     fn choose(&self, task: usize, addresses: &[String], failed: bool) -> Option<String> {
@@ -47,16 +59,18 @@ fn next<'a>(
 
 /// Follows one member at a time, until the last client handle is dropped.
 pub(crate) async fn follow(client: Weak<Inner>, task: usize) {
-    let mut failed = false;
+    let mut failures = 0;
     while let Some(inner) = client.upgrade() {
-        let chosen = inner.followed.choose(task, &inner.addresses(), failed);
-        failed = match &chosen {
-            Some(address) => inner.poll_at(address, POLL_WAIT).await.is_err(),
-            None => true,
+        let polled = match inner.followed.choose(task, &inner.addresses(), failures > 0) {
+            Some(address) => inner.poll_at(&address, POLL_WAIT).await.is_ok(),
+            None => false,
         };
-        if failed {
-            drop(inner);
-            tokio::time::sleep(PAUSE).await;
+        drop(inner);
+        if polled {
+            failures = 0;
+        } else {
+            tokio::time::sleep(TRY_PAUSES.pause(failures, random())).await;
+            failures = failures.saturating_add(1);
         }
     }
 }
@@ -83,6 +97,18 @@ mod tests {
         );
         let without_a = addresses(&["b", "c"]);
         assert_eq!(followed.choose(0, &without_a, false).unwrap(), "c");
+    }
+
+    #[test]
+    fn clients_spread_over_all_members() {
+        let all = addresses(&["a", "b", "c"]);
+        let first = |connected, draw| {
+            let followed = Followed::default();
+            followed.begin(all.clone(), connected, draw);
+            [0, 1].map(|task| followed.choose(task, &all, false).unwrap()).concat()
+        };
+        assert_eq!([0, 1].map(|draw| first("c", draw)), ["ca", "cb"]);
+        assert_eq!([0, 1, 2].map(|draw| first("a name of c", draw)), ["ab", "bc", "ca"]);
     }
 
     #[test]

@@ -32,6 +32,7 @@ struct Member {
     /// Index of its placement.
     index: AtomicU64,
     asked: AtomicU64,
+    pinged: AtomicU64,
 }
 
 fn placement(index: u64) -> Placement {
@@ -61,8 +62,11 @@ impl Handler for Member {
             return Err(Failure::Refused(Refusal::NotReady, "not joined yet".into()));
         }
         let response = match message::decode(&request).expect("a request") {
-            Request::Ping => Response::Pong { node: NodeId(1), incarnation: Incarnation(1) },
-            Request::Placement { after, wait_ms } => {
+            Request::Ping => {
+                self.pinged.fetch_add(1, Ordering::AcqRel);
+                Response::Pong { node: NodeId(1), incarnation: Incarnation(1) }
+            }
+            Request::Placement { after, wait_ms } | Request::PlacementNews { after, wait_ms } => {
                 let until = Instant::now() + Duration::from_millis(wait_ms.into());
                 let until = until.min(deadline);
                 while self.index.load(Ordering::Acquire) <= after && Instant::now() < until {
@@ -179,6 +183,20 @@ async fn symbols_wait_for_election() {
     });
     let (issued, ()) = tokio::join!(interning, elected);
     assert_eq!(issued.expect("ids"), [1, 2]);
+}
+
+#[tokio::test]
+async fn waiting_client_asks_less_and_less_often() {
+    let ((refusing, a), (slow, b), (_other, c)) = (member().await, member().await, member().await);
+    refusing.leaderless.store(true, Ordering::Release);
+    let (refused, waiting) = (connect(&[&a]).await, connect(&[&b, &c]).await);
+    let (names, within) = (["A".to_owned()], Duration::from_secs(4));
+    let query = Query { ask: QueryKind::Summary, partial: false };
+    let (ids, answer) = tokio::join!(refused.intern(&names, within), waiting.query(query, within));
+    assert!(ids.is_err() && answer.is_err());
+    let (asked, pinged) =
+        (refusing.asked.load(Ordering::Acquire), slow.pinged.load(Ordering::Acquire));
+    assert!((2..20).contains(&asked) && pinged <= 2, "{asked} requests, {pinged} pings");
 }
 
 #[tokio::test]

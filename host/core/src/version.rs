@@ -36,8 +36,10 @@ impl Version {
     pub const RECOVERY: Self = Self(7);
     /// Since this version, a node reports which ticks its answers may lack.
     pub const GAPS: Self = Self(8);
+    /// Since this version, a node can tell a client that the placement has not changed.
+    pub const PLACEMENT_NEWS: Self = Self(9);
     /// The newest version that this program knows.
-    pub const NEWEST: Self = Self::GAPS;
+    pub const NEWEST: Self = Self::PLACEMENT_NEWS;
 
     /// The version after this one.
     #[must_use]

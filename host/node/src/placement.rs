@@ -14,28 +14,9 @@ type Key = (u64, u32);
 pub(crate) struct PlacementAnswers(Mutex<(Option<Key>, Vec<u8>)>);
 
 impl PlacementAnswers {
-    /// The encoded placement, once its index is above `after` or `wait_ms` has passed.
-    pub async fn answer(
-        &self,
-        state: &State,
-        after: u64,
-        wait_ms: u32,
-        deadline: Instant,
-    ) -> Vec<u8> {
-        let left = deadline.saturating_duration_since(Instant::now());
-        let wait = Duration::from_millis(u64::from(wait_ms)).min(left * 3 / 4);
-        let until = Instant::now() + wait;
-        // Symbols change the index without a new view, so wait until the placement itself is newer.
-        // Read the index before the view, so that no view is missed.
-        let (mut index, mut view) = (state.index(), state.view());
-        while view.index() <= after && Instant::now() < until {
-            let left = until.saturating_duration_since(Instant::now());
-            if state.wait_for(index + 1, left).await.is_err() {
-                break;
-            }
-            (index, view) = (state.index(), state.view());
-        }
-        let symbols = state.symbols_len();
+    /// The encoded placement.
+    pub fn whole(&self, state: &State) -> Vec<u8> {
+        let (view, symbols) = (state.view(), state.symbols_len());
         let key = Some((view.index(), symbols));
         let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if last.0 != key {
@@ -43,5 +24,32 @@ impl PlacementAnswers {
             *last = (key, Response::Placement { placement, symbols }.encode());
         }
         last.1.clone()
+    }
+
+    /// The encoded placement if its index is above `after`, else a few bytes.
+    pub fn news(&self, state: &State, after: u64) -> Vec<u8> {
+        let view = state.view();
+        if view.index() > after {
+            return self.whole(state);
+        }
+        let (cluster, symbols) = (view.placement().cluster, state.symbols_len());
+        Response::SamePlacement { cluster, symbols }.encode()
+    }
+}
+
+/// Waits until the index of the placement is above `after`, or `wait_ms` has passed.
+pub(crate) async fn wait(state: &State, after: u64, wait_ms: u32, deadline: Instant) {
+    let left = deadline.saturating_duration_since(Instant::now());
+    let until = Instant::now() + Duration::from_millis(u64::from(wait_ms)).min(left * 3 / 4);
+    // Symbols change the index without a new view, so wait until the placement itself is newer.
+    // Read the index before the view, so that no view is missed.
+    let mut index = state.index();
+    while state.view().index() <= after && Instant::now() < until {
+        let left = until.saturating_duration_since(Instant::now());
+        if state.wait_for(index + 1, left).await.is_err() {
+            // A log that has ended must not make clients ask in a loop.
+            return tokio::time::sleep_until(until).await;
+        }
+        index = state.index();
     }
 }

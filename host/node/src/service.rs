@@ -13,7 +13,7 @@ use crate::membership::admit;
 use crate::observe::condition::Condition;
 use crate::observe::emptied::EmptiedPartitions;
 use crate::operate::{decide_alone, operate};
-use crate::placement::PlacementAnswers;
+use crate::placement::{self, PlacementAnswers};
 use crate::plugins::promise::Founding;
 use crate::query::{Owner, Queries};
 use crate::refusal::refused;
@@ -171,7 +171,13 @@ impl Service {
             Request::Status => Ok(Response::Status(Box::new(self.status(self.member()?)))),
             Request::Placement { after, wait_ms } => {
                 let state = self.member()?.log.state();
-                return Ok(self.placements.answer(state, after, wait_ms, deadline).await);
+                placement::wait(state, after, wait_ms, deadline).await;
+                return Ok(self.placements.whole(state));
+            }
+            Request::PlacementNews { after, wait_ms } => {
+                let state = self.member()?.log.state();
+                placement::wait(state, after, wait_ms, deadline).await;
+                return Ok(self.placements.news(state, after));
             }
             Request::Intern { names } => {
                 let left = deadline.saturating_duration_since(Instant::now());

@@ -8,8 +8,11 @@ use core::time::Duration;
 use zepto_core::version::Version;
 use zepto_rpc::{CallError, ClusterSecret, Config, Hello, Identity, NotSent, Peers, Unknown};
 
-/// Time between two checks whether a member that has not answered yet is alive.
-const CHECK_EVERY: Duration = Duration::from_millis(300);
+/// Time until the first check whether a member that has not answered yet is alive.
+const CHECK_AFTER: Duration = Duration::from_millis(300);
+/// Each later check waits this many times as long as the one before. A member with a long queue
+/// does not need more requests, and the connection itself notices seconds of silence.
+const CHECK_FACTOR: u32 = 4;
 /// Time for a member to answer such a check.
 const ALIVE_WITHIN: Duration = Duration::from_millis(500);
 
@@ -75,8 +78,10 @@ pub async fn ask_living(
 
 /// Returns once a member does not even answer a ping.
 async fn wait_for_silence(peers: &Peers, address: &str) -> AskError {
+    let mut pause = CHECK_AFTER;
     loop {
-        tokio::time::sleep(CHECK_EVERY).await;
+        tokio::time::sleep(pause).await;
+        pause = pause.saturating_mul(CHECK_FACTOR);
         let asked = peers.call(address, message::encode(&Request::Ping), ALIVE_WITHIN).await;
         // Any other result is an answer, or this side was too busy to ask.
         if let Err(

@@ -254,7 +254,6 @@ fn of_jobs() -> (Vec<Request>, Vec<Response>) {
     (requests, responses)
 }
 
-/// Adds a line for each message.
 /// Those about snapshots.
 fn of_snapshots() -> (Vec<Request>, Vec<Response>) {
     let (id, name) = (300, "20261220T081500Z-l".to_owned());
@@ -353,6 +352,7 @@ fn of_snapshots() -> (Vec<Request>, Vec<Response>) {
     (requests, answers.into_iter().map(Response::Snapshot).collect())
 }
 
+/// Adds a line for each message.
 fn add<M>(text: &mut String, messages: Vec<M>)
 where
     M: serde::Serialize + serde::de::DeserializeOwned + PartialEq + core::fmt::Debug,
@@ -379,7 +379,12 @@ fn released_messages_keep_their_bytes() {
         vec![Request::DecideAlone { lost: vec!["a".into()] }, Request::Emptied],
         vec![Response::Emptied(vec![emptied])],
     );
-    for (requests, responses) in [newer(), of_jobs(), of_snapshots(), of_recovery, of_gaps] {
+    let of_news = (
+        vec![Request::PlacementNews { after: 300, wait_ms: 301 }],
+        vec![Response::SamePlacement { cluster: 303, symbols: 302 }],
+    );
+    let later = [newer(), of_jobs(), of_snapshots(), of_recovery, of_gaps, of_news];
+    for (requests, responses) in later {
         add(&mut text, requests);
         add(&mut text, responses);
     }

@@ -2,7 +2,9 @@
 //! and a program that gets a placement over the network checks them before it uses it.
 
 use super::{Assignment, Member, MemberState, Placement, Topology};
-use crate::limits::{COPIES_MAX, MEMBERS_MAX, PARTITION_BITS_MAX, PINS_MAX, SHARDS_MAX};
+use crate::limits::{
+    COPIES_MAX, IN_SYNC_MAX, MEMBERS_MAX, PARTITION_BITS_MAX, PINS_MAX, SHARDS_MAX,
+};
 use zepto_abi::{NodeId, PartitionId};
 
 /// A broken rule.
@@ -62,7 +64,13 @@ impl Placement {
     fn check_assignment(&self, assignment: &Assignment) -> Result {
         let known = assignment.since <= assignment.epoch && assignment.epoch.0 <= self.index;
         rule(known, || "an epoch from the future".into())?;
-        let all: Vec<NodeId> = assignment.in_sync().chain(assignment.filling()).collect();
+        // No allocation: every client checks every partition after each change.
+        let (mut nodes, mut count) = ([NodeId(0); IN_SYNC_MAX + COPIES_MAX], 0);
+        for node in assignment.in_sync().chain(assignment.filling()) {
+            nodes[count] = node;
+            count += 1;
+        }
+        let all = &nodes[..count];
         for (i, &node) in all.iter().enumerate() {
             rule(self.member(node).is_some(), || "a copy on a node that is not a member".into())?;
             rule(!all[..i].contains(&node), || "two copies on one node".into())?;

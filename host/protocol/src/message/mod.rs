@@ -137,6 +137,13 @@ pub enum Request {
         /// The table and the name of a symbol; `None` for all symbols.
         series: Option<(u16, String)>,
     },
+    /// Like [`Request::Placement`], but an unchanged placement is not sent again.
+    PlacementNews {
+        /// The index that the sender has.
+        after: u64,
+        /// How long the answer may wait, in milliseconds.
+        wait_ms: u32,
+    },
 }
 
 impl Request {
@@ -154,6 +161,7 @@ impl Request {
             Self::Snapshot(_) => Version::SNAPSHOTS,
             Self::DecideAlone { .. } | Self::Emptied => Version::RECOVERY,
             Self::Gaps { .. } => Version::GAPS,
+            Self::PlacementNews { .. } => Version::PLACEMENT_NEWS,
             Self::Query(Query { ask: QueryKind::Series { of, .. }, .. })
             | Self::SubQuery(SubQuery::Series { of, .. }) => of.since(),
             Self::Operate(operation) => operation.since(),
@@ -187,7 +195,7 @@ pub enum Response {
     },
     /// To [`Request::Status`].
     Status(Box<Status>),
-    /// To [`Request::Placement`].
+    /// To [`Request::Placement`] and [`Request::PlacementNews`].
     Placement {
         /// The placement; the old one if the time was up.
         placement: Box<Placement>,
@@ -289,6 +297,13 @@ pub enum Response {
     Emptied(Vec<Emptied>),
     /// To [`Request::Gaps`].
     Gaps(Gaps),
+    /// To [`Request::PlacementNews`], if the time was up.
+    SamePlacement {
+        /// The cluster.
+        cluster: u128,
+        /// Number of issued symbol ids: every id below it exists.
+        symbols: u32,
+    },
 }
 
 /// A command of an operator about plugins.
