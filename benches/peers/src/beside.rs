@@ -96,6 +96,11 @@ pub fn cluster(program: &Path, nodes: usize, copies: u8) -> Result<Nodes> {
     Nodes::start(Setup { program, copies, profile: "default", memory: MEMORY }, nodes)
 }
 
+/// The name of one of the symbols that the producer uses.
+pub fn symbol_name(number: u32) -> String {
+    format!("S{}", number % SYMBOLS)
+}
+
 /// A price that walks, and other values like those of a market.
 fn tick(number: u64, symbols: &[u32]) -> Tick {
     let chance = number.wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 40;
@@ -147,7 +152,7 @@ impl Load {
     /// A producer that has stored `ticks` ticks already.
     pub fn new(nodes: &Nodes, ticks: u64) -> Result<Self> {
         let (client, runtime) = nodes.with_runtime()?;
-        let names: Vec<String> = (0..SYMBOLS).map(|number| format!("S{number}")).collect();
+        let names: Vec<String> = (0..SYMBOLS).map(symbol_name).collect();
         let symbols =
             runtime.block_on(client.intern(&names, ANSWER_WITHIN)).doing("the symbols")?;
         let mut load =

@@ -186,7 +186,8 @@ impl Service {
             }
             Request::Query(query) => return self.member()?.queries.answer(query, deadline).await,
             Request::SubQuery(part) => {
-                self.member()?.queries.answer_part(part).await.map(Response::PartialResult)
+                let part = self.member()?.queries.answer_part(part, deadline).await;
+                part.map(Response::PartialResult)
             }
             Request::OpenLane(request) => self.expect_lane(request),
             Request::OfferLane(offer) => self.accept_offer(offer).await,

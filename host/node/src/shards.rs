@@ -13,7 +13,7 @@ use tokio::sync::watch;
 use zepto_core::copying::CopyProgress;
 use zepto_core::counters::ShardCounters;
 use zepto_core::env::Env;
-use zepto_core::limits::SHARD_COMMANDS_MAX;
+use zepto_core::limits::{RPC_LANE_SLOTS, SHARD_COMMANDS_MAX};
 use zepto_core::time::Nanos;
 use zepto_core::view::{View, shard_of};
 use zepto_core::{Incarnation, NodeId, PartitionId};
@@ -24,6 +24,11 @@ use zepto_transport::{AnyTransport, Transport, Wakeup};
 
 /// Time between two publications of a shard's counters.
 const COUNT_EVERY: Duration = Duration::from_millis(50);
+/// Unsettled slots in the lanes of producers from which a shard is behind: half of the smallest
+/// usual lane. With twice as many, a producer may have to wait.
+const BEHIND_SLOTS: u64 = RPC_LANE_SLOTS as u64 / 2;
+/// Time for which a shard counts as behind. Its lanes empty while a producer waits for another node.
+const BEHIND_FOR: Duration = Duration::from_millis(500);
 
 /// The interface of one shard to the rest of the node. Cheap to clone; any thread may use it.
 #[derive(Clone)]
@@ -36,6 +41,7 @@ pub struct ShardPort {
     rounds: Arc<AtomicU64>,
     counters: Arc<ArcSwap<ShardCounters>>,
     takes_ticks: Arc<AtomicBool>,
+    is_behind: Arc<AtomicBool>,
     copies: Arc<ArcSwap<Vec<CopyProgress>>>,
     requests: watch::Receiver<Arc<ShardRequests>>,
 }
@@ -69,6 +75,11 @@ impl ShardPort {
     /// Whether the shard stored ticks between its last two counts. Other work then gives way.
     pub fn takes_ticks(&self) -> bool {
         self.takes_ticks.load(Ordering::Relaxed)
+    }
+
+    /// Whether ticks have lately come faster than the shard and its replicas took them.
+    pub fn is_behind(&self) -> bool {
+        self.is_behind.load(Ordering::Relaxed)
     }
 
     /// The copies that the shard sends to other nodes, at most [`COUNT_EVERY`] old.
@@ -167,6 +178,7 @@ pub fn start(
             rounds: Arc::default(),
             counters: Arc::new(ArcSwap::from_pointee(ShardCounters::default())),
             takes_ticks: Arc::default(),
+            is_behind: Arc::default(),
             copies: Arc::default(),
         };
         let mut runner = Runner {
@@ -180,6 +192,7 @@ pub fn start(
                 park: config.park(),
             },
             counted: Nanos(0),
+            behind: None,
             announce,
         };
         if config.polled {
@@ -216,13 +229,15 @@ struct Runner {
     stop: Arc<AtomicBool>,
     policy: IdlePolicy,
     counted: Nanos,
+    /// When the shard was last behind.
+    behind: Option<Nanos>,
     announce: watch::Sender<Arc<ShardRequests>>,
 }
 
 impl Runner {
     /// Does one round of work, and publishes requests and counters.
     fn round(&mut self) -> usize {
-        let Self { agent, port, env, counted, announce, .. } = self;
+        let Self { agent, port, env, counted, behind, announce, .. } = self;
         let now = env.now();
         let work = port.transport.progress() + agent.do_work(now, env.wall_ns());
         port.rounds.store(port.rounds.load(Ordering::Relaxed) + 1, Ordering::Relaxed);
@@ -234,7 +249,13 @@ impl Runner {
             let counters = agent.counters();
             let before = port.counters.swap(Arc::new(counters));
             let stored = |counters: &ShardCounters| counters.appended + counters.replicated;
-            port.takes_ticks.store(stored(&counters) != stored(&before), Ordering::Relaxed);
+            let takes_ticks = stored(&counters) != stored(&before);
+            port.takes_ticks.store(takes_ticks, Ordering::Relaxed);
+            if takes_ticks && counters.slots_open >= BEHIND_SLOTS {
+                *behind = Some(now);
+            }
+            let is_behind = behind.is_some_and(|at| now.since(at) < BEHIND_FOR);
+            port.is_behind.store(is_behind, Ordering::Relaxed);
             let copies = agent.copies();
             if !copies.is_empty() || !port.copies.load().is_empty() {
                 port.copies.store(Arc::new(copies));

@@ -78,6 +78,12 @@ impl StoreReader {
         scan::time_bounds(&self.view(table, symbol)?)
     }
 
+    /// Whether a scan of a symbol in a range of event time may read more than `rows` ticks. The
+    /// time for this answer grows with `rows`, not with the symbol.
+    pub fn scans_more_than(&self, table: u16, symbol: u32, range: TimeRange, rows: usize) -> bool {
+        self.view(table, symbol).is_some_and(|view| scan::reads_more_than(&view, range, rows))
+    }
+
     /// The exact aggregate of a symbol's ticks of some kinds in a range of event time.
     pub fn aggregate(
         &self,

@@ -48,6 +48,16 @@ pub(crate) fn time_bounds(view: &ReadView) -> Option<(u64, u64)> {
     all.reduce(|(first, last), (from, to)| (first.min(from), last.max(to)))
 }
 
+/// Whether the segments with event times in the range have more rows than `most`.
+pub(crate) fn reads_more_than(view: &ReadView, range: TimeRange, most: usize) -> bool {
+    let Some(last_ns) = range.last_ns() else { return false };
+    let mut sum = 0;
+    view.segments(range.from_ns, last_ns).any(|rows| {
+        sum += rows.len();
+        sum > most
+    })
+}
+
 /// Calls `run` for each run of consecutive rows in columns that are in the range.
 pub(crate) fn each_run(view: &ReadView, range: TimeRange, mut run: impl FnMut(Rows<'_>)) {
     let Some(last_ns) = range.last_ns() else { return };

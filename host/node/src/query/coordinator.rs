@@ -178,7 +178,7 @@ impl<L: ControlLog> Coordinator<L> {
                 Err(failure) => failure,
             };
             let view_differs = view_differs(&failure);
-            if !view_differs {
+            if !view_differs && !matches!(failure, Failure::Refused(Refusal::Overloaded, _)) {
                 // The log may already have the reason: the owner has left, or was replaced.
                 let left = until.saturating_duration_since(Instant::now()).min(CAUGHT_UP_WITHIN);
                 let caught_up = self.log.read_barrier(left).await;

@@ -7,8 +7,10 @@
 
 mod coordinator;
 mod gather;
+mod line;
 mod owner;
 mod queue;
+mod scans;
 mod summaries;
 mod turns;
 

@@ -11,12 +11,15 @@ use zepto_core::slot;
 use zepto_core::time_unit::contradiction;
 use zepto_core::view::{View, shard_of};
 use zepto_core::{Epoch, NodeId, PartitionId, Refusal, fence};
-use zepto_protocol::message::{PartialResult, SeriesQuery, SubQuery};
+use zepto_protocol::message::{PartialResult, SeriesQuery};
 use zepto_store::StoreReader;
 use zepto_store::query::TimeRange;
 
 /// Time for the replicas to confirm that this node is the owner.
 const CONFIRM_WITHIN: Duration = Duration::from_secs(1);
+/// Ticks that a scan may read, and that a page may return, in about the time of any request.
+const SHORT_SCAN_ROWS: usize = 16_384;
+const SHORT_PAGE_ROWS: usize = 256;
 
 /// Answers the parts of queries that concern this node.
 pub struct Owner {
@@ -28,33 +31,80 @@ pub struct Owner {
     pub shards: Vec<ShardPort>,
 }
 
+/// A part about one series, after the replicas have confirmed that this node is the owner.
+pub enum Checked {
+    /// Few ticks had to be read.
+    Answer(PartialResult),
+    /// Many ticks have to be read, now or later.
+    Long(Scan),
+}
+
+/// A read of one series that has not begun.
+pub struct Scan {
+    reader: StoreReader,
+    partition: PartitionId,
+    /// The epoch of the partition, and the one in which it was last empty.
+    held: Epoch,
+    since: Epoch,
+    series: (u16, u32),
+    range: TimeRange,
+    of: SeriesQuery,
+}
+
+impl Scan {
+    /// Reads the ticks.
+    ///
+    /// # Errors
+    /// `NotOwner` if the partition has changed since the check.
+    pub fn run(&self) -> Result<PartialResult, (Refusal, String)> {
+        let read = || read(&self.reader, self.series, self.range, &self.of, self.since);
+        read_unchanged(&self.reader, self.partition, self.held, read)
+    }
+
+    fn is_long(&self) -> bool {
+        let rows = match self.of {
+            SeriesQuery::Last(_) | SeriesQuery::Since { .. } => return false,
+            SeriesQuery::Range { limit, .. } if limit as usize <= SHORT_PAGE_ROWS => return false,
+            SeriesQuery::Range { .. } => SHORT_PAGE_ROWS,
+            SeriesQuery::Summary | SeriesQuery::Aggregate(_) | SeriesQuery::Bars { .. } => {
+                SHORT_SCAN_ROWS
+            }
+        };
+        self.reader.scans_more_than(self.series.0, self.series.1, self.range, rows)
+    }
+}
+
 impl Owner {
-    /// Answers a part of a query. Only reads memory, but takes long if there are many ticks.
+    /// Checks a part about one series, and answers it if that takes little time.
     ///
     /// # Errors
     /// `StaleEpoch`, `AheadEpoch` or `NotOwner` if the coordinator's view differs from the one
     /// installed here; `NotReady` if not all replicas confirm that this node is the owner.
-    pub fn answer(&self, part: &SubQuery) -> Result<PartialResult, (Refusal, String)> {
-        match part {
-            SubQuery::Summary { ownership } => self.summaries(*ownership),
-            SubQuery::Series { table, symbol, epoch, range, of } => {
-                let partition = self.state.view().route(*table, *symbol).partition;
-                let reader = self.reader(partition);
-                let held = reader.epoch(partition);
-                let held =
-                    held.ok_or((Refusal::NotOwner, "the partition is not on this node".into()))?;
-                fence::check(held, *epoch).map_err(|reason| (reason, reason.to_string()))?;
-                // At least as new as the view that the shard has installed.
-                let view = self.state.view();
-                let since = emptied_at(&view, partition, held)?;
-                self.confirm(&view, &[partition])?;
-                let read = || read(reader, (*table, *symbol), *range, of, since);
-                read_unchanged(reader, partition, held, read)
-            }
-        }
+    pub fn series(
+        &self,
+        series: (u16, u32),
+        epoch: Epoch,
+        range: TimeRange,
+        of: SeriesQuery,
+    ) -> Result<Checked, (Refusal, String)> {
+        let partition = self.state.view().route(series.0, series.1).partition;
+        let reader = self.reader(partition).clone();
+        let held = reader.epoch(partition);
+        let held = held.ok_or((Refusal::NotOwner, "the partition is not on this node".into()))?;
+        fence::check(held, epoch).map_err(|reason| (reason, reason.to_string()))?;
+        // At least as new as the view that the shard has installed.
+        let view = self.state.view();
+        let since = emptied_at(&view, partition, held)?;
+        self.confirm(&view, &[partition])?;
+        let scan = Scan { reader, partition, held, since, series, range, of };
+        if scan.is_long() { Ok(Checked::Long(scan)) } else { scan.run().map(Checked::Answer) }
     }
 
-    fn summaries(&self, ownership: u64) -> Result<PartialResult, (Refusal, String)> {
+    /// The summaries of all series that this node owns.
+    ///
+    /// # Errors
+    /// As for [`Self::series`].
+    pub fn summaries(&self, ownership: u64) -> Result<PartialResult, (Refusal, String)> {
         let view = self.state.view();
         if view.ownership(self.me) != ownership {
             return Err((Refusal::StaleEpoch, "this node has another view".into()));

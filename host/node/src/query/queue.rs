@@ -1,10 +1,12 @@
 //! How many queries run at a time, and which of them share their work.
 
+use super::line::Line;
+use super::owner::Checked;
+use super::scans::Scans;
 use super::summaries::Summaries;
 use super::turns::Turns;
 use super::{Coordinator, Owner};
 use crate::log::Log;
-use crate::refusal::refused;
 use crate::shards::ShardPort;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
@@ -12,7 +14,7 @@ use tokio::task::spawn_blocking;
 use tokio::time::{Instant, timeout_at};
 use zepto_core::Refusal;
 use zepto_core::limits::QUERIES_MAX;
-use zepto_protocol::message::{PartialResult, Query, QueryKind, Response, SubQuery};
+use zepto_protocol::message::{PartialResult, Query, QueryKind, Response, SeriesQuery, SubQuery};
 use zepto_rpc::Failure;
 
 /// Stands for the partitions of all owners.
@@ -22,7 +24,12 @@ const WHOLE_CLUSTER: u64 = 0;
 pub struct Queries {
     coordinator: Coordinator<Log>,
     owner: Arc<Owner>,
-    running: Semaphore,
+    /// Queries for the newest ticks. They take little time, so they wait for no others.
+    newest: Line,
+    /// All other queries.
+    others: Line,
+    /// This node's long parts of queries.
+    scans: Arc<Scans>,
     /// Held by a summary that came while no other summary had it.
     first: Semaphore,
     /// The encoded answers to all further summaries.
@@ -36,11 +43,22 @@ pub struct Queries {
 impl Queries {
     /// No query runs yet.
     pub fn new(coordinator: Coordinator<Log>, owner: Arc<Owner>) -> Arc<Self> {
-        let (running, first) = (Semaphore::new(QUERIES_MAX), Semaphore::new(1));
-        let (shared, parts) = (Summaries::default(), Summaries::default());
-        let shards = owner.shards.clone();
-        let turns = Turns::new(move || shards.iter().any(ShardPort::takes_ticks));
-        Arc::new(Self { coordinator, owner, running, first, shared, turns, parts })
+        let any_shard = |is: fn(&ShardPort) -> bool| {
+            let shards = owner.shards.clone();
+            move || shards.iter().any(is)
+        };
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
+        Arc::new(Self {
+            newest: Line::new(QUERIES_MAX),
+            others: Line::new(QUERIES_MAX),
+            scans: Scans::new(cores, any_shard(ShardPort::is_behind)),
+            first: Semaphore::new(1),
+            shared: Summaries::default(),
+            turns: Turns::new(any_shard(ShardPort::takes_ticks)),
+            parts: Summaries::default(),
+            coordinator,
+            owner,
+        })
     }
 
     /// The encoded answer to a query. Clients that ask for a summary at once get the same bytes.
@@ -72,31 +90,49 @@ impl Queries {
 
     /// Runs a query. Queries beyond the limit wait in turn, for up to half of their time.
     async fn run(&self, query: Query, deadline: Instant) -> Result<Vec<u8>, Failure> {
-        let Ok(Ok(_permit)) = timeout_at(halfway(deadline), self.running.acquire()).await else {
-            let text =
-                format!("{QUERIES_MAX} other queries are running; try again in a few seconds");
-            return Err(refused(Refusal::Overloaded, &text));
+        let line = match &query.ask {
+            QueryKind::Series { of: SeriesQuery::Last(_) | SeriesQuery::Since { .. }, .. } => {
+                &self.newest
+            }
+            _ => &self.others,
         };
-        let answer =
-            self.coordinator.answer(query, deadline, |part| self.answer_part(part)).await?;
-        Ok(Response::Answer(answer).encode())
+        let _place = line.enter(halfway(deadline)).await?;
+        let local = |part| self.answer_part(part, deadline);
+        Ok(Response::Answer(self.coordinator.answer(query, deadline, local).await?).encode())
     }
 
-    /// Answers this node's part of a query, on a thread that may block: large series take long.
-    pub async fn answer_part(&self, part: SubQuery) -> Result<PartialResult, Failure> {
+    /// Answers this node's part of a query.
+    pub async fn answer_part(
+        &self,
+        part: SubQuery,
+        deadline: Instant,
+    ) -> Result<PartialResult, Failure> {
         let owner = Arc::clone(&self.owner);
-        let ownership = match &part {
-            SubQuery::Summary { ownership } => Some(*ownership),
-            SubQuery::Series { .. } => None,
-        };
-        let read = async move || match spawn_blocking(move || owner.answer(&part)).await {
-            Ok(part) => part.map_err(Failure::from),
-            Err(error) => Err(Failure::Unknown(error.to_string())),
-        };
-        match ownership {
-            Some(ownership) => self.parts.answer(ownership, read).await,
-            None => read().await,
+        match part {
+            SubQuery::Summary { ownership } => {
+                self.parts
+                    .answer(ownership, move || block(move || owner.summaries(ownership)))
+                    .await
+            }
+            SubQuery::Series { table, symbol, epoch, range, of } => {
+                match block(move || owner.series((table, symbol), epoch, range, of)).await? {
+                    Checked::Answer(part) => Ok(part),
+                    Checked::Long(scan) => {
+                        self.scans.run(halfway(deadline), move || Ok(scan.run()?)).await
+                    }
+                }
+            }
         }
+    }
+}
+
+/// Runs work that waits for replicas, on a thread that may block.
+async fn block<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, (Refusal, String)> + Send + 'static,
+) -> Result<T, Failure> {
+    match spawn_blocking(work).await {
+        Ok(done) => Ok(done?),
+        Err(error) => Err(Failure::Unknown(error.to_string())),
     }
 }
 

@@ -1,0 +1,149 @@
+//! A line of queries that wait for one of a few places.
+//!
+//! A query that would get its place too late is refused, and learns how long the line takes. That
+//! happens at once if the pace of the line is known, and after a second otherwise.
+
+use crate::refusal::refused;
+use core::pin::pin;
+use core::sync::atomic::Ordering::Relaxed;
+use core::sync::atomic::{AtomicU32, AtomicU64};
+use core::time::Duration;
+use std::sync::Arc;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::{Instant, timeout_at};
+use zepto_core::Refusal;
+use zepto_rpc::Failure;
+
+/// Time between two estimates of the wait that is left.
+const ESTIMATE_EVERY: Duration = Duration::from_secs(1);
+/// Longest time that a refusal names. Most of a line that takes longer is refused, too.
+const COME_BACK_MAX: Duration = Duration::from_secs(60);
+
+/// The places, and the queries that wait for them, first come, first served.
+pub struct Line {
+    places: Arc<Semaphore>,
+    /// The last ticket that a waiting query got.
+    last: AtomicU64,
+    /// The last ticket that got a place.
+    front: AtomicU64,
+    /// Queries that got a place after a wait.
+    served: AtomicU64,
+    /// Nanoseconds from one query to the next, as last measured; zero at the start of a line.
+    pace_ns: AtomicU64,
+    waiting: AtomicU32,
+}
+
+/// Counts a query as waiting, however its wait ends.
+struct Waiting<'a>(&'a AtomicU32);
+
+impl Drop for Waiting<'_> {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Relaxed);
+    }
+}
+
+impl Line {
+    /// An empty line before so many places.
+    pub fn new(places: usize) -> Self {
+        let [last, front, served, pace_ns] = [0; 4].map(AtomicU64::new);
+        let places = Arc::new(Semaphore::new(places));
+        Self { places, last, front, served, pace_ns, waiting: AtomicU32::new(0) }
+    }
+
+    /// The number of queries that wait.
+    pub fn waiting(&self) -> u32 {
+        self.waiting.load(Relaxed)
+    }
+
+    /// Waits for a place, at most until `latest`.
+    ///
+    /// # Errors
+    /// `Overloaded`, as soon as the pace of the line shows that the time is too short.
+    pub async fn enter(&self, latest: Instant) -> Result<OwnedSemaphorePermit, Failure> {
+        if let Ok(place) = Arc::clone(&self.places).try_acquire_owned() {
+            return Ok(place);
+        }
+        let ahead = self.waiting.fetch_add(1, Relaxed);
+        let _waiting = Waiting(&self.waiting);
+        if ahead == 0 {
+            self.pace_ns.store(0, Relaxed);
+        }
+        self.check_time(ahead, latest)?;
+        let ticket = self.last.fetch_add(1, Relaxed) + 1;
+        let (begun, served_before) = (Instant::now(), self.served.load(Relaxed));
+        let mut place = pin!(Arc::clone(&self.places).acquire_owned());
+        loop {
+            let until = latest.min(Instant::now() + ESTIMATE_EVERY);
+            if let Ok(Ok(place)) = timeout_at(until, &mut place).await {
+                self.front.fetch_max(ticket, Relaxed);
+                self.served.fetch_add(1, Relaxed);
+                return Ok(place);
+            }
+            let served = (self.served.load(Relaxed) - served_before).max(1);
+            self.pace_ns.store(begun.elapsed().as_nanos() as u64 / served, Relaxed);
+            // Some of the earlier tickets may have left.
+            let earlier = ticket.saturating_sub(self.front.load(Relaxed));
+            let ahead = earlier.min(self.waiting().into()).saturating_sub(1);
+            self.check_time(ahead as u32, latest)?;
+        }
+    }
+
+    /// Refuses a query behind so many others if its turn would come too late.
+    fn check_time(&self, ahead: u32, latest: Instant) -> Result<(), Failure> {
+        let wait = Duration::from_nanos(self.pace_ns.load(Relaxed)) * ahead;
+        if wait < latest.saturating_duration_since(Instant::now()) {
+            return Ok(());
+        }
+        let seconds = wait.min(COME_BACK_MAX).as_secs().max(1);
+        let text = format!("the node is busy with other queries; try again in {seconds} s");
+        Err(refused(Refusal::Overloaded, &text))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use futures_util::future::join_all;
+    use tokio::time::sleep;
+
+    #[tokio::test(start_paused = true)]
+    async fn query_gets_its_turn_or_an_early_refusal() {
+        let (line, begun) = (Line::new(1), Instant::now());
+        // Each takes 101 ms, so half of them can begin in time.
+        let outcomes = join_all((0..200).map(|_| async {
+            let place = line.enter(begun + Duration::from_secs(10)).await;
+            let waited_ms = begun.elapsed().as_millis();
+            sleep(Duration::from_millis(101)).await;
+            (place.map(drop), waited_ms)
+        }));
+        let outcomes = outcomes.await;
+        for (turn, outcome) in (0..).zip(&outcomes[..90]) {
+            assert_eq!(*outcome, (Ok(()), 101 * turn));
+        }
+        assert!(outcomes[100..].iter().all(|(place, ms)| place.is_err() && *ms == 1_000));
+        let text = "the node is busy with other queries; try again in 21 s";
+        assert_eq!(outcomes[199].0, Err(refused(Refusal::Overloaded, text)));
+        assert_eq!(line.waiting(), 0);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn known_pace_refuses_at_once() {
+        let (line, begun) = (Line::new(1), Instant::now());
+        let _taken = line.enter(begun).await.unwrap();
+        let late = async {
+            sleep(Duration::from_millis(2_500)).await;
+            assert!(line.enter(begun + Duration::from_secs(4)).await.is_err());
+            begun.elapsed().as_millis()
+        };
+        let (_, refused_ms) = tokio::join!(line.enter(begun + Duration::from_secs(9)), late);
+        assert_eq!(refused_ms, 2_500);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn wait_ends_at_its_limit() {
+        let (line, latest) = (Line::new(1), Instant::now() + Duration::from_millis(2_500));
+        let _taken = line.enter(latest).await.unwrap();
+        assert!(line.enter(latest).await.is_err());
+        assert_eq!(Instant::now(), latest);
+    }
+}

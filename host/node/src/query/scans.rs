@@ -1,0 +1,94 @@
+//! The share of the processor that long scans get.
+//!
+//! One scan runs on each core, and further ones wait in line. That leaves shards enough time while
+//! they keep up. When they are behind and the line is long, each scan is followed by a rest.
+
+use super::line::Line;
+use core::time::Duration;
+use std::sync::Arc;
+use tokio::task::spawn_blocking;
+use tokio::time::{Instant, sleep};
+use zepto_protocol::message::PartialResult;
+use zepto_rpc::Failure;
+
+/// Scans that may wait without a rest for any of them, so that a few users never notice it.
+const WAITING_CALM: u32 = 8;
+/// A rest takes this many times as long as the work before it: scans keep 2 % of each core.
+const REST_PER_WORK: u32 = 49;
+/// Time between two looks whether a rest is still needed.
+const NAP: Duration = Duration::from_millis(50);
+/// Work for each tick or bar of an answer after the scan: two nodes encode and send it.
+const SEND_ROW: Duration = Duration::from_nanos(800);
+
+/// Runs long scans.
+pub struct Scans {
+    line: Line,
+    is_behind: Box<dyn Fn() -> bool + Send + Sync>,
+}
+
+impl Scans {
+    /// `is_behind` tells whether the shards need the processor.
+    pub fn new(cores: usize, is_behind: impl Fn() -> bool + Send + Sync + 'static) -> Arc<Self> {
+        Arc::new(Self { line: Line::new(cores), is_behind: Box::new(is_behind) })
+    }
+
+    /// Runs a scan on a thread that may block, if its turn comes before `latest`.
+    pub async fn run(
+        self: &Arc<Self>,
+        latest: Instant,
+        scan: impl FnOnce() -> Result<PartialResult, Failure> + Send + 'static,
+    ) -> Result<PartialResult, Failure> {
+        let (place, scans) = (self.line.enter(latest).await?, Arc::clone(self));
+        let scanned = spawn_blocking(move || {
+            let begun = Instant::now();
+            let part = scan();
+            let work = begun.elapsed() + SEND_ROW * part.as_ref().map_or(0, rows);
+            // The answer leaves at once. Only the next scan waits.
+            tokio::spawn(async move {
+                scans.rest(work).await;
+                drop(place);
+            });
+            part
+        });
+        scanned.await.map_err(|error| Failure::Unknown(error.to_string()))?
+    }
+
+    async fn rest(&self, work: Duration) {
+        let until = Instant::now() + work * REST_PER_WORK;
+        while Instant::now() < until && self.line.waiting() > WAITING_CALM && (self.is_behind)() {
+            sleep(NAP.min(until - Instant::now())).await;
+        }
+    }
+}
+
+fn rows(part: &PartialResult) -> u32 {
+    match part {
+        PartialResult::Range { ticks, .. } => ticks.len() as u32,
+        PartialResult::Bars { bars, .. } => bars.len() as u32,
+        _ => 0,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use futures_util::future::join_all;
+
+    /// The time in which scans for a page of 10,000 ticks are answered.
+    async fn answered_after(scans_at_once: u32, is_behind: bool) -> Duration {
+        let (scans, begun) = (Scans::new(1, move || is_behind), Instant::now());
+        let page = || Ok(PartialResult::Range { ticks: vec![[0; 8]; 10_000], next: None });
+        let latest = begun + Duration::from_secs(60);
+        let pages = join_all((0..scans_at_once).map(|_| scans.run(latest, page))).await;
+        assert!(pages.iter().all(Result::is_ok));
+        begun.elapsed()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn scans_rest_only_in_a_crowd_while_shards_are_behind() {
+        let rest = SEND_ROW * 10_000 * REST_PER_WORK;
+        assert_eq!(answered_after(WAITING_CALM + 11, true).await, 10 * rest);
+        assert_eq!(answered_after(WAITING_CALM + 11, false).await, Duration::ZERO);
+        assert_eq!(answered_after(WAITING_CALM + 1, true).await, Duration::ZERO);
+    }
+}
