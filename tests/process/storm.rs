@@ -1,9 +1,14 @@
 //! Many clients ask for everything at once while ticks come in.
 
-use rustix::process::Signal;
+use rustix::process::{Resource, Rlimit, Signal, getrlimit, setrlimit};
 use serde_json::Value;
+use std::process::Command;
+use zepto_client::{Client, ClientOptions};
+use zepto_core::limits::CLIENTS_MAX;
+use zepto_core::topology::Placement;
+use zepto_tests::harness::host::arguments;
 use zepto_tests::harness::process::zepto_host;
-use zepto_tests::harness::{Cluster, Feeder, LONG, Process, Watchdog, data};
+use zepto_tests::harness::{Cluster, Feeder, Host, LONG, Process, SOON, Watchdog, data, skipped};
 
 /// Clients at once. Each is a process.
 const CLIENTS: usize = 120;
@@ -28,6 +33,85 @@ fn storm_of_summaries_delays_no_tick() {
     }
     let (fed, given) = feed.finish();
     assert_eq!(fed.code(0).acknowledged(), given);
+}
+
+/// Long scans wait in line. A client gets its ticks, or learns when to come back.
+#[test]
+fn storm_of_scans_is_answered_or_told_to_come_back() {
+    let _watchdog = Watchdog::new(2 * LONG);
+    let cluster = Cluster::fast();
+    let made = data::make(cluster.path(), 100_000);
+    cluster.feed(&made.file, &[]).code(0);
+    let feed = Feeder::start(cluster.get("a"));
+    let ask = |number: usize| {
+        let (at, symbol) = (&cluster.nodes[number % 3].address, format!("S{}", number % 50));
+        let page = ["--limit", "2000", "--kinds", "all", "--json", "--timeout", "60s"];
+        Process::spawn(zepto_host([&["query", "range", &symbol, "--at", at], &page[..]].concat()))
+    };
+    let storm: Vec<Process> = (0..CLIENTS).map(ask).collect();
+    let ends = storm.into_iter().map(|query| query.wait(LONG));
+    let (answered, busy): (Vec<_>, Vec<_>) = ends.partition(|end| end.status.success());
+    assert!(!answered.is_empty());
+    for end in busy {
+        end.code(1).reports(&["busy", "try again in"]);
+    }
+    let (fed, given) = feed.finish();
+    assert_eq!(fed.code(0).acknowledged(), given);
+}
+
+/// The largest pages, again and again.
+#[test]
+fn storm_of_pages_stays_within_memory_limit() {
+    const MEMORY: u64 = 256 << 20;
+    let _watchdog = Watchdog::new(2 * LONG);
+    let cluster = Cluster::of(&["a"], &["--memory", "256MiB"]);
+    let made = data::make(cluster.path(), 3_000_000);
+    cluster.feed(&made.file, &[]).code(0);
+    let a = cluster.get("a");
+    let before = a.peak_bytes();
+    let ask = |number: usize| {
+        // The command reads all ticks of the symbol, and prints few.
+        let (symbol, few) = (format!("S{}", number % 50), ["--kinds", "99", "--timeout", "60s"]);
+        Process::spawn(zepto_host(
+            [&["query", "range", &symbol, "--at", &a.address], &few[..]].concat(),
+        ))
+    };
+    let storm: Vec<Process> = (0..CLIENTS).map(ask).collect();
+    storm.into_iter().for_each(|query| drop(query.wait(LONG).code(0)));
+    let grown = a.peak_bytes() - before;
+    assert!(grown <= MEMORY / 10 + (16 << 20), "the answers took {grown} bytes");
+}
+
+/// The node has the usual soft limit of open files, and every client that it allows.
+#[test]
+fn node_joins_through_a_node_that_is_full_of_clients() {
+    let _watchdog = Watchdog::new(2 * LONG);
+    let maximum = getrlimit(Resource::Nofile).maximum;
+    if maximum.is_some_and(|maximum| maximum < 4 * CLIENTS_MAX as u64) {
+        return skipped(&format!("the hard limit of open files is below {}", 4 * CLIENTS_MAX));
+    }
+    setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum })
+        .expect("below the hard limit");
+    let mut cluster = Cluster::of(&[], &[]);
+    let node = zepto_host(arguments("a", &cluster.data_dir("a"), &[], &[]));
+    let mut shell = Command::new("sh");
+    shell.args(["-c", r#"ulimit -Sn 1024; exec "$0" "$@""#]);
+    shell.arg(node.get_program()).args(node.get_args());
+    cluster.nodes.push(Host::serving("a", Process::spawn(shell)));
+
+    let runtime = tokio::runtime::Runtime::new().expect("a runtime");
+    let seeds = vec![cluster.get("a").address.clone()];
+    let options = ClientOptions { seeds, name: "test".into(), shared_memory: false, secret: None };
+    let connect = |_| runtime.block_on(Client::connect(options.clone(), SOON)).expect("room");
+    let clients: Vec<Client> = (0..CLIENTS_MAX).map(connect).collect();
+    cluster.get("a").run(&["status"]).code(3).reports(&["limit of 1024 clients", "try again"]);
+    cluster.get("a").process.wait_for("too many clients", SOON);
+
+    let b = cluster.node("b");
+    b.process.wait_for("partitions are balanced partitions=4096 nodes=2 short_of_copies=0", LONG);
+    let has_both = |placement: &Placement| placement.members.len() == 2;
+    let followed = clients[0].wait_until("two members", SOON, has_both);
+    runtime.block_on(followed).expect("clients hear of the new node");
 }
 
 /// Clients share no failure: each gets a partial answer or an error, as it has asked.

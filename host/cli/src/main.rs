@@ -23,6 +23,11 @@ use zepto_console::format;
 fn main() -> ExitCode {
     let cli = Cli::parse();
     let result = start_logging(&cli).and_then(|()| {
+        if is_node(&cli) && !zepto_store::return_large_blocks() {
+            tracing::warn!(
+                "the allocator keeps freed memory, so large answers may exceed --memory"
+            );
+        }
         let runtime = tokio::runtime::Runtime::new();
         let runtime = runtime.map_err(|error| Failure::failed("cannot start", error))?;
         let result = runtime.block_on(dispatch(cli));
@@ -42,6 +47,10 @@ fn main() -> ExitCode {
     }
 }
 
+fn is_node(cli: &Cli) -> bool {
+    matches!(cli.command, None | Some(Command::Run(_)))
+}
+
 async fn dispatch(cli: Cli) -> Result<(), Failure> {
     match cli.command {
         None => run::run(cli.run).await,
@@ -58,8 +67,7 @@ async fn dispatch(cli: Cli) -> Result<(), Failure> {
 /// Sends log lines to standard error, by default from `info` for a node and from `warn` for a
 /// command. openraft logs each of its steps at `info`, so a plain level shows only its errors.
 fn start_logging(cli: &Cli) -> Result<(), Failure> {
-    let default_level =
-        if matches!(cli.command, None | Some(Command::Run(_))) { "info" } else { "warn" };
+    let default_level = if is_node(cli) { "info" } else { "warn" };
     let level = cli.log.as_deref().unwrap_or(default_level);
     let level = match level.parse::<LevelFilter>() {
         Ok(LevelFilter::OFF | LevelFilter::ERROR | LevelFilter::WARN) | Err(_) => level.to_owned(),

@@ -11,10 +11,12 @@
 //!   └── watermark ───────┴────── ReadView ─────┴─────────────────────────┘       per reader
 //! ```
 //!
-//! Architecture invariant: the crate knows no node, no network and no clock. Only `segment` and
-//! `arena` contain `unsafe` code.
+//! Architecture invariant: the crate knows no node, no network and no clock. Only `segment`,
+//! `arena` and `allocator` contain `unsafe` code.
 #![deny(unsafe_code)]
 
+#[cfg_attr(target_env = "gnu", expect(unsafe_code, reason = "a setting of the C library"))]
+mod allocator;
 #[expect(unsafe_code, reason = "memory on huge pages")]
 mod arena;
 mod bars;
@@ -48,6 +50,7 @@ mod staging;
 mod store;
 mod tail;
 
+pub use allocator::return_large_blocks;
 pub use config::{Retention, StoreConfig};
 pub use copy::PartitionCopy;
 pub use counters::StoreCounters;
