@@ -90,16 +90,24 @@ impl Host {
         run(["status", "--at", &self.address, "--json"], SOON).code(0).json()
     }
 
-    /// The value of a metric without labels. Only nodes with `--admin` have metrics.
+    /// The status code and the body of a page. Only nodes with `--admin` have pages.
     #[track_caller]
-    pub fn metric(&self, name: &str) -> f64 {
+    pub fn page(&self, route: &str) -> (u16, String) {
         let admin = self.admin.as_ref().expect("a node with --admin");
         let mut connection = TcpStream::connect(admin).expect("a connection");
-        let request =
-            format!("GET /metrics HTTP/1.1\r\nHost: {admin}\r\nConnection: close\r\n\r\n");
+        let request = format!("GET {route} HTTP/1.1\r\nHost: {admin}\r\nConnection: close\r\n\r\n");
         connection.write_all(request.as_bytes()).expect("a request");
-        let mut page = String::new();
-        connection.read_to_string(&mut page).expect("a page");
+        let mut answer = String::new();
+        connection.read_to_string(&mut answer).expect("a page");
+        let (head, body) = answer.split_once("\r\n\r\n").expect("a head and a body");
+        let code = head.split(' ').nth(1).and_then(|code| code.parse().ok());
+        (code.expect("a status code"), body.to_owned())
+    }
+
+    /// The value of a metric, named with its labels.
+    #[track_caller]
+    pub fn metric(&self, name: &str) -> f64 {
+        let (_, page) = self.page("/metrics");
         let value = page.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
         value.unwrap_or_else(|| panic!("{name} in {page}")).parse().expect("a number")
     }

@@ -2,6 +2,7 @@
 
 mod alone;
 mod disk;
+mod reports;
 mod system;
 
 use core::time::Duration;

@@ -156,30 +156,6 @@ fn cluster_begins_with_one_node() {
 }
 
 #[test]
-fn lost_majority_is_the_first_line() {
-    let _watchdog = Watchdog::new(LONG);
-    let mut cluster = Cluster::fast();
-    let first = |command: &[&str], node: &Host| {
-        let text = node.run(command).code(0).stdout;
-        text.lines().next().expect("a line").to_owned()
-    };
-    let commands = [&["status"][..], &["member", "list"]];
-    for command in commands {
-        assert!(!first(command, cluster.get("a")).starts_with("problem"));
-    }
-    for name in ["b", "c"] {
-        drop(cluster.take(name).kill());
-    }
-    for command in commands {
-        eventually("the first line names the problem", SOON, || {
-            let line = first(command, cluster.get("a"));
-            let words = ["problem", "no majority of the 3 voters", "b, c missing"];
-            words.iter().all(|word| line.contains(word)).then_some(())
-        });
-    }
-}
-
-#[test]
 fn copies_change_under_load() {
     let _watchdog = Watchdog::new(3 * LONG);
     let cluster = Cluster::fast();

@@ -27,46 +27,83 @@ pub(crate) fn no_majority(status: &Status) -> Option<String> {
             missing.join(",")
         ));
     }
-    (!status.log.has_leader).then(|| {
-        "the control log has no leader, so nothing can be decided; an election takes a few \
-         seconds, so if this lasts, check the connections between the nodes"
-            .to_owned()
+    (!status.log.has_leader).then(|| match &status.not_ready {
+        // This node needs no other, so its own log has failed, or is just being opened.
+        Some(why) if voters == 1 && there.iter().any(|voter| voter.node == status.node) => {
+            why.clone()
+        }
+        _ => "the control log has no leader, so nothing can be decided; an election takes a few \
+              seconds, so if this lasts, check the connections between the nodes"
+            .to_owned(),
     })
 }
 
 /// The worst problem that the node sees.
 fn problem(status: &Status, gaps: &Gaps) -> Option<String> {
-    if let Some(problem) = no_majority(status) {
-        return Some(problem);
-    }
-    let members = || status.members.iter();
-    if status.offline > 0 {
-        return Some(format!(
+    no_majority(status)
+        .or_else(|| offline(status))
+        .or_else(|| too_few_nodes(status))
+        .or_else(|| silent(status))
+        .or_else(|| gaps::describe(gaps))
+        .or_else(|| short_of_copies(status))
+        .or_else(|| status.not_ready.as_ref().map(|why| format!("not ready: {why}")))
+        .or_else(|| full_memory(status))
+}
+
+fn offline(status: &Status) -> Option<String> {
+    (status.offline > 0).then(|| {
+        format!(
             "{} offline, because the nodes with the last copies are gone; start these nodes again, \
              or let the partitions begin empty with `zepto-host recover`",
             are(status.offline)
-        ));
-    }
+        )
+    })
+}
+
+fn too_few_nodes(status: &Status) -> Option<String> {
     let can_hold = |member: &&MemberStatus| {
         member.state == MemberState::Active && !member.suspect && member.weight > 0
     };
-    let (holders, copies) = (members().filter(can_hold).count(), status.copies);
-    if status.short_of_copies > 0 && holders > 0 && holders < usize::from(copies) {
-        return Some(format!(
+    let (holders, copies) = (status.members.iter().filter(can_hold).count(), status.copies);
+    (status.short_of_copies > 0 && holders > 0 && holders < usize::from(copies)).then(|| {
+        format!(
             "{} short of copies and refuse ticks: {copies} copies need {copies} nodes, and there \
              are {holders}; start another node, or lower the number with `zepto-host copies \
              {holders}`",
             are(status.short_of_copies)
-        ));
-    }
-    gaps::describe(gaps).or_else(|| {
-        (status.short_of_copies > 0).then(|| {
-            format!(
-                "{} short of copies, so the loss of another node may lose ticks; `zepto-host \
-                 rebalance status` shows how far the new copies are",
-                are(status.short_of_copies)
-            )
-        })
+        )
+    })
+}
+
+fn silent(status: &Status) -> Option<String> {
+    let member = status.members.iter().find(|member| member.suspect && member.copies > 0)?;
+    Some(format!(
+        "node {} is silent, so ticks and queries for {} wait; other nodes take over within \
+         seconds, so if this lasts, check that node and the network",
+        member.name,
+        format::counted(member.copies.into(), "partition")
+    ))
+}
+
+fn short_of_copies(status: &Status) -> Option<String> {
+    (status.short_of_copies > 0).then(|| {
+        format!(
+            "{} short of copies, so the loss of another node may lose ticks; `zepto-host \
+             rebalance status` shows how far the new copies are",
+            are(status.short_of_copies)
+        )
+    })
+}
+
+fn full_memory(status: &Status) -> Option<String> {
+    (status.store.refused_full > 0).then(|| {
+        format!(
+            "this node has refused {} since its start, because its memory was full ({} of {} used \
+             now); raise --memory, add a node, or set [retention]",
+            format::counted(status.store.refused_full, "tick"),
+            format::bytes(status.store.bytes),
+            format::bytes(status.store_limit_bytes)
+        )
     })
 }
 

@@ -4,10 +4,9 @@ use core::time::Duration;
 
 use clap::Args;
 use jiff::Timestamp;
-use serde::Serialize;
 use zepto_client::message::{
     Emptied, Gaps, MemberStatus, Request, Response, SnapshotAnswer, SnapshotList, SnapshotRequest,
-    Status,
+    Status, StatusWithLosses,
 };
 use zepto_client::{ask_once, unexpected};
 use zepto_core::limits::WEIGHT_DEFAULT;
@@ -76,7 +75,7 @@ pub async fn run(args: StatusArgs) -> Result<(), Failure> {
     let response = ask_once(&args.at, secret, &Request::Gaps { series: None }, ANSWER_WITHIN).await;
     let gaps = gaps::of(response).map_err(|error| Failure::of_client(&doing, &error))?;
     if args.json {
-        let object = serde_json::to_string(&WithLosses { status: &status, emptied, gaps });
+        let object = serde_json::to_string(&StatusWithLosses { status: &status, emptied, gaps });
         let object = object.map_err(|error| Failure::failed(&doing, error))?;
         return format::print(&format!("{object}\n"));
     }
@@ -95,15 +94,6 @@ pub async fn run(args: StatusArgs) -> Result<(), Failure> {
     };
     let lines = emptied_lines(&emptied) + &snapshots_line(&snapshots, Timestamp::now());
     format::print(&text(&status, &gaps, version, &lines))
-}
-
-/// The object that `--json` prints.
-#[derive(Serialize)]
-struct WithLosses<'a> {
-    #[serde(flatten)]
-    status: &'a Status,
-    emptied: Vec<Emptied>,
-    gaps: Gaps,
 }
 
 /// Which partitions have lost their ticks.
@@ -486,7 +476,7 @@ pub(crate) mod tests {
     #[test]
     fn first_line_names_the_worst_problem() {
         let first = |change: &dyn Fn(&mut Status)| {
-            let mut status = Status { short_of_copies: 0, ..status() };
+            let mut status = Status { short_of_copies: 0, not_ready: None, ..status() };
             status.members[1].suspect = false;
             change(&mut status);
             text(&status, &Gaps::default(), Version::FIRST, "").lines().next().unwrap().to_owned()
@@ -502,6 +492,15 @@ pub(crate) mod tests {
         let line =
             first(&|status| (status.copies, status.short_of_copies, status.offline) = (2, 9, 0));
         assert!(line.contains("short of copies") && line.contains("rebalance status"), "{line}");
+        let line = first(&|status| (status.offline, status.store.refused_full) = (0, 7));
+        assert!(line.contains("refused 7 ticks") && line.contains("--memory"), "{line}");
+        let line = first(&|status| (status.offline, status.not_ready) = (0, Some("why".into())));
+        assert_eq!(line, "problem    not ready: why");
+        let line = first(&|status| {
+            (status.offline, status.members[2].state) = (0, MemberState::Active);
+            status.members[2].suspect = true;
+        });
+        assert!(line.contains("node c is silent") && line.contains("2,731 partitions"), "{line}");
     }
 
     #[test]

@@ -24,7 +24,7 @@ pub use snapshots::{
 };
 pub use status::{
     BudgetCounters, Emptied, Gaps, HeartbeatCounters, LogCounters, MemberStatus, PeerCounters,
-    PluginStatus, ServerCounters, ShardCounters, Status,
+    PluginStatus, ServerCounters, ShardCounters, Status, StatusWithLosses,
 };
 
 use core::fmt;

@@ -203,3 +203,15 @@ pub struct Gaps {
     /// during a query, the answer may lack ticks, even if all have returned since.
     pub generation: u64,
 }
+
+/// The JSON object of `zepto-host status --json` and of the route `/status`.
+#[derive(Debug, Serialize)]
+pub struct StatusWithLosses<'a> {
+    /// The status.
+    #[serde(flatten)]
+    pub status: &'a Status,
+    /// The last partitions that began empty again, the newest first.
+    pub emptied: Vec<Emptied>,
+    /// The ticks that answers may lack.
+    pub gaps: Gaps,
+}

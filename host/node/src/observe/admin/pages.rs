@@ -12,6 +12,7 @@ use axum::response::{IntoResponse as _, Response};
 use axum::routing::get;
 use std::sync::Arc;
 use zepto_core::limits::ADMIN_ANSWER_BYTES_MAX;
+use zepto_protocol::message::StatusWithLosses;
 
 const PLAIN: &str = "text/plain; charset=utf-8";
 const JSON: &str = "application/json";
@@ -66,7 +67,9 @@ async fn status(State(service): State<Arc<Service>>) -> Response {
     let Some(joined) = service.joined.get() else {
         return health_answer("", service.not_ready());
     };
-    match serde_json::to_string(&service.status(joined)) {
+    let (status, emptied) = (&service.status(joined), service.emptied.last());
+    let gaps = service.gaps(joined, None);
+    match serde_json::to_string(&StatusWithLosses { status, emptied, gaps }) {
         Ok(object) => answer(StatusCode::OK, JSON, object + "\n"),
         Err(error) => answer(StatusCode::INTERNAL_SERVER_ERROR, PLAIN, format!("{error}\n")),
     }
