@@ -171,6 +171,20 @@ fn data_dir_without_identity_is_untouched() {
 }
 
 #[test]
+fn damaged_log_is_named_and_advice_helps() {
+    let _watchdog = Watchdog::new(LONG);
+    let mut cluster = Cluster::fast();
+    cluster.take("b").kill();
+    let directory = cluster.data_dir("b");
+    fs::write(directory.join("control.redb"), [7; 8192]).expect("a file");
+    let words = ["control.redb", "damaged", "move its directory away", "--seed"];
+    Host::spawn("b", &directory, &[], &[]).wait(SOON).code(1).reports(&words);
+    fs::rename(&directory, cluster.path().join("away")).expect("a directory");
+    cluster.nodes.push(cluster.node("b"));
+    cluster.wait_balanced(3);
+}
+
+#[test]
 fn data_dir_in_use_is_refused() {
     let _watchdog = Watchdog::new(LONG);
     let directory = directory();

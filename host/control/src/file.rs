@@ -26,7 +26,12 @@ pub enum LogError {
     #[error("{}: the control log is in use by another process", .0.display())]
     InUse(PathBuf),
     /// Not a control log, or damaged.
-    #[error("{}: cannot open the control log: {error}", .path.display())]
+    #[error(
+        "{}: cannot open the control log: {error}; if the file is damaged, move its directory away \
+         and start the node again, with the --seed of another node if there is one; the control \
+         log has no ticks",
+        .path.display()
+    )]
     Open {
         /// The file.
         path: PathBuf,
