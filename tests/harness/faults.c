@@ -22,6 +22,8 @@ struct faults {
     int64_t thread_error;
     int64_t clock_s;
     int64_t shards_hang;
+    int64_t write_error;
+    int64_t shard_clock_error;
 };
 
 static volatile struct faults none;
@@ -55,6 +57,14 @@ int fsync(int file) { return synced(SYS_fsync, file); }
 
 int fdatasync(int file) { return synced(SYS_fdatasync, file); }
 
+ssize_t pwrite64(int file, const void *bytes, size_t length, off64_t offset) {
+    if (faults->write_error) {
+        errno = (int)faults->write_error;
+        return -1;
+    }
+    return syscall(SYS_pwrite64, file, bytes, length, offset);
+}
+
 static int is_shard(void) {
     static const char wanted[] = "zepto-shard";
     char name[16] = "";
@@ -66,6 +76,10 @@ static int is_shard(void) {
 int clock_gettime(clockid_t clock, struct timespec *time) {
     while (faults->shards_hang && is_shard()) {
         usleep(10000);
+    }
+    if (faults->shard_clock_error && is_shard()) {
+        errno = (int)faults->shard_clock_error;
+        return -1;
     }
     int result = (int)syscall(SYS_clock_gettime, clock, time);
     if (result == 0 && clock == CLOCK_REALTIME) {

@@ -23,7 +23,14 @@ pub enum Fault {
     ClockAhead,
     /// The threads of the shards stand still until this is zero again.
     ShardsHang,
+    /// The file of the control log cannot be written. The value is the error of the system.
+    WriteError,
+    /// The shards cannot read the clock, and panic. The value is the error of the system.
+    ShardClockError,
 }
+
+/// The number of faults.
+const FAULTS: usize = Fault::ShardClockError as usize + 1;
 
 /// The faults of one process.
 #[derive(Debug)]
@@ -37,7 +44,7 @@ impl Faults {
         let mut compiler = Command::new("cc");
         compiler.args(["-shared", "-fPIC", "-O1", "-o"]).arg(&library).args([SOURCE, "-ldl"]);
         assert!(compiler.status().expect("a C compiler").success(), "{SOURCE} does not compile");
-        fs::write(&values, [0; 5 * size_of::<i64>()]).expect("a writable directory");
+        fs::write(&values, [0; FAULTS * size_of::<i64>()]).expect("a writable directory");
         command.env("LD_PRELOAD", library).env("ZEPTO_TEST_FAULTS", &values);
         let file = File::options().write(true).open(values).expect("it was just written");
         (Process::spawn(command), Self(file))

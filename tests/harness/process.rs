@@ -125,7 +125,16 @@ impl Process {
     /// # Panics
     /// When the process does not end in time, or has panicked.
     #[track_caller]
-    pub fn wait(mut self, limit: Duration) -> Ended {
+    pub fn wait(self, limit: Duration) -> Ended {
+        let ended = self.wait_for_any_end(limit);
+        let Ended { label, stderr, .. } = &ended;
+        assert!(!stderr.contains("panicked at"), "{label} panicked:\n{stderr}");
+        ended
+    }
+
+    /// Like [`Self::wait`], but the process may have panicked.
+    #[track_caller]
+    pub fn wait_for_any_end(mut self, limit: Duration) -> Ended {
         let until = super::now() + limit;
         let status = loop {
             if let Some(status) = self.child.try_wait().expect("a child") {
@@ -142,7 +151,6 @@ impl Process {
         let is_closed = |output: &Output| lock(output).closed.then_some(());
         eventually(&left, SOON, || is_closed(&self.stdout).and(is_closed(&self.stderr)));
         let (stdout, stderr) = (self.stdout(), self.stderr());
-        assert!(!stderr.contains("panicked at"), "{} panicked:\n{stderr}", self.label);
         Ended { status, stdout, stderr, label: self.label.clone() }
     }
 }

@@ -4,6 +4,7 @@
 use super::plan::Fault;
 use super::world::{Event, World};
 use std::collections::{BTreeMap, BTreeSet};
+use zepto_core::breakdown::{Broken, Reaction, reaction};
 use zepto_core::topology::snapshots::{Snapshot, Stage};
 use zepto_core::{PartitionId, Tick};
 use zepto_snapshot::manifest::Manifest;
@@ -92,17 +93,33 @@ impl World {
         }
     }
 
-    /// An operator frees space on all disks.
+    /// An operator frees space on all disks, and restarts a node without a log if it is the only
+    /// one. It keeps its ticks, as it would with a folder for snapshots.
     pub(super) fn free_disks(&mut self) {
         self.snapshots.disks.values_mut().for_each(|disk| disk.full_until = 0);
-        self.machines.iter_mut().for_each(|machine| machine.log_full_until = 0);
+        for machine in &mut self.machines {
+            machine.log_full_until = 0;
+            let view = machine.view.load();
+            let members = &view.placement().members;
+            let has_others = members.iter().any(|one| one.id != machine.id && one.takes_part());
+            machine.process.iter_mut().for_each(|process| process.has_lost_log &= has_others);
+        }
     }
 
-    /// A node writes new entries to its log. If the disk refuses them, the node falls silent, and
-    /// its shards go on with their old view until it ends.
+    /// A node writes new entries to its log. If the disk refuses them, the node reacts as a real one.
+    /// If it ends, it falls silent, and its shards go on with their old view for a moment.
     pub(super) fn writes_log(&mut self, node: usize) -> bool {
         let (now, machine) = (self.now(), &mut self.machines[node]);
         let until = machine.log_full_until;
+        if let Some(process) = &mut machine.process {
+            let has_ticks = process.shards.iter().any(|shard| shard.reader.counters().rows > 0);
+            let (broken, view) = (Broken::Log { has_ticks }, machine.view.load());
+            process.has_lost_log |=
+                until > now && reaction(broken, view.placement(), machine.id) == Reaction::GoOn;
+            if process.has_lost_log {
+                return false;
+            }
+        }
         if until > now && machine.failed_until < until {
             machine.failed_until = until;
             let end = Fault::CrashNode { node: machine.id.0, down_ns: until - now };

@@ -73,6 +73,8 @@ pub struct ShardHandle {
 pub struct Process {
     /// The shards.
     pub shards: Vec<ShardHandle>,
+    /// The log takes no more entries, but the node goes on.
+    pub has_lost_log: bool,
     /// Whether all shards advance.
     pub progress: Progress,
     /// Proposes changes of copies and owners.
@@ -167,6 +169,7 @@ impl Machine {
         };
         self.process = Some(Process {
             shards: (0..plan.shards).map(handle).collect(),
+            has_lost_log: false,
             progress: Progress::default(),
             controller: Replication::new(self.id, DROP_AGAIN_AFTER),
             freezing: Vec::new(),

@@ -82,6 +82,8 @@ pub enum Defect {
     CopyKeepsExpired,
     /// A comparison is repeated with ticks that the next owner has dropped.
     ComparesExpired,
+    /// A node whose log a full disk has broken goes on sending heartbeats.
+    GoesOnWithoutLog,
 }
 
 impl Defect {
@@ -125,6 +127,7 @@ impl Defect {
         Self::RefusedManifestCounts,
         Self::CopyKeepsExpired,
         Self::ComparesExpired,
+        Self::GoesOnWithoutLog,
     ];
 
     /// Whether this defect is switched on in this thread.

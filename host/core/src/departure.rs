@@ -42,7 +42,7 @@ pub fn departure(
 }
 
 /// Whether `node` has ticks that no other member has. `is_heard` tells which members are alive.
-pub fn has_only_copy(
+pub(crate) fn has_only_copy(
     placement: &Placement,
     node: NodeId,
     is_heard: impl Fn(NodeId) -> bool,

@@ -12,6 +12,7 @@
 //! * [`copying`]: how far copies are, and what they hold.
 //! * [`partitions`]: sets of partitions.
 //! * [`departure`]: when a node that is told to stop may exit.
+//! * [`breakdown`]: what a node does when a part of it breaks.
 //! * [`member_settings`]: who decides about the weight and the zone of a member.
 //! * [`slot`], [`dedupe`], [`fence`], [`settle`]: the parts of a lane.
 //! * [`heartbeat`], [`detect`], [`progress`]: which members are alive.
@@ -19,6 +20,7 @@
 #![forbid(unsafe_code)]
 
 pub mod balance;
+pub mod breakdown;
 pub mod controllers;
 pub mod copying;
 pub mod counters;

@@ -1,6 +1,7 @@
 //! The system refuses what a node needs: it ends and says why, or goes on without that.
 
 use super::assert_complete;
+use super::reports::assert_trouble;
 use core::time::Duration;
 use rustix::io::Errno;
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
@@ -8,7 +9,9 @@ use std::fs;
 use zepto_tests::harness::faults::{Fault, Faults};
 use zepto_tests::harness::host::arguments;
 use zepto_tests::harness::process::zepto_host;
-use zepto_tests::harness::{Cluster, Feeder, Host, LONG, SOON, Watchdog, data, now, pause};
+use zepto_tests::harness::{
+    Cluster, Feeder, Host, LONG, SOON, Watchdog, data, eventually, now, pause,
+};
 
 /// Time for a node to notice that a part of it has failed, and to end.
 const END_WITHIN: Duration = Duration::from_secs(20);
@@ -39,7 +42,9 @@ fn write_log(cluster: &Cluster) {
 /// Checks that `a` ends with these words, and that the others lose nothing.
 #[track_caller]
 fn assert_replaced(mut cluster: Cluster, feed: Feeder, words: &[&str]) {
-    cluster.take("a").process.wait(END_WITHIN).code(1).reports(words);
+    let ended = cluster.take("a").process.wait_for_any_end(END_WITHIN).code(1).reports(words);
+    let has_panicked = ended.stderr.contains("panicked at");
+    assert_eq!(has_panicked, words.contains(&"panicked"), "{}", ended.stderr);
     cluster.wait_balanced(2);
     let (fed, given) = feed.finish();
     assert_eq!(fed.code(0).acknowledged(), given);
@@ -63,6 +68,66 @@ fn failed_sync_ends_node() {
     faults.set(Fault::SyncError, Errno::IO.raw_os_error().into());
     write_log(&cluster);
     assert_replaced(cluster, feed, &["control log cannot be written", "start the node again"]);
+}
+
+#[test]
+fn read_only_disk_ends_node() {
+    let _watchdog = Watchdog::new(LONG);
+    let (cluster, faults) = cluster();
+    let feed = Feeder::start(cluster.get("b"));
+    faults.set(Fault::WriteError, Errno::ROFS.raw_os_error().into());
+    write_log(&cluster);
+    assert_replaced(cluster, feed, &["control log cannot be written", "Read-only file system"]);
+}
+
+#[test]
+fn only_node_keeps_its_ticks_on_a_full_disk() {
+    let _watchdog = Watchdog::new(2 * LONG);
+    let cluster = Cluster::of(&[], &[]);
+    let (config, folder) = (cluster.path().join("node.toml"), cluster.path().join("snapshots"));
+    fs::write(&config, format!("[snapshots]\ndir = {folder:?}\n")).expect("a temporary file");
+    let more = ["--admin", "127.0.0.1:0", "--config", config.to_str().expect("a path")];
+    let node = zepto_host(arguments("a", &cluster.data_dir("a"), &[], &more));
+    let (process, faults) = Faults::spawn(node, cluster.path());
+    let a = Host::serving("a", process);
+    let feed = Feeder::start(&a);
+    faults.set(Fault::WriteError, Errno::NOSPC.raw_os_error().into());
+    a.run(&["weight", "a", "101"]).code(1);
+    a.process.wait_for("the only node goes on", SOON);
+    assert_trouble(&a, &["cannot be written", "No space left", "SIGTERM"], false);
+    let before = a.ticks();
+    eventually("ticks still arrive", SOON, || (a.ticks() > before).then_some(()));
+    let (fed, given) = feed.finish();
+    assert_eq!(fed.acknowledged(), given);
+    // The operator frees space, and restarts the node.
+    faults.set(Fault::WriteError, 0);
+    a.stop(LONG).code(0).reports(&["return when this node starts again"]);
+    let a = Host::start("a", &cluster.data_dir("a"), &[], &more);
+    eventually("all ticks are back", LONG, || (a.ticks() == given).then_some(()));
+}
+
+#[test]
+fn shard_that_panics_ends_node() {
+    let _watchdog = Watchdog::new(LONG);
+    let (cluster, faults) = cluster();
+    let feed = Feeder::start(cluster.get("b"));
+    faults.set(Fault::ShardClockError, Errno::INVAL.raw_os_error().into());
+    assert_replaced(cluster, feed, &["zepto-shard-0", "panicked", "start the node again"]);
+}
+
+#[test]
+fn only_node_reports_its_stuck_shard() {
+    let _watchdog = Watchdog::new(LONG);
+    let cluster = Cluster::of(&[], &[]);
+    let node = zepto_host(arguments("a", &cluster.data_dir("a"), &[], &["--admin", "127.0.0.1:0"]));
+    let (process, faults) = Faults::spawn(node, cluster.path());
+    let a = Host::serving("a", process);
+    a.wait_ready();
+    faults.set(Fault::ShardsHang, 1);
+    assert_trouble(&a, &["shard 0 has made no progress", "start the node again"], false);
+    assert_eq!(a.page("/healthz").0, 503);
+    faults.set(Fault::ShardsHang, 0);
+    a.wait_ready();
 }
 
 #[test]

@@ -139,6 +139,7 @@ impl Raft {
     /// another node leads.
     fn is_led(&self, metrics: &RaftMetrics<Types>, within: Duration) -> bool {
         let contact = match metrics.state.is_leader() {
+            true if self.disk_failure().is_some() => return false,
             true if metrics.membership_config.membership().voter_ids().count() < 2 => return true,
             true => metrics.last_quorum_acked.as_ref().map(|at| at.elapsed()),
             false => {

@@ -1,6 +1,7 @@
 //! Tests of the plans of owners and of the leader.
 
 use super::*;
+use crate::breakdown::{Broken, Reaction, reaction};
 use crate::controllers::jobs::{Effect, Inputs, Planner};
 use crate::departure::{Departure, departure, has_only_copy};
 use crate::topology::{Applied, Command, Topology};
@@ -275,6 +276,25 @@ fn only_copy_is_known() {
     assert!(is_only(&log, false), "the other node may be dead");
     log.run(&Command::DeclareDead { node: nodes[1], incarnation: Incarnation(1) });
     assert!(is_only(&log, true));
+}
+
+#[test]
+fn broken_node_ends_unless_ticks_would_be_lost() {
+    use Reaction::{End, GoOn, HandOver};
+    let mut log = Log::new(4, 2);
+    let nodes: Vec<NodeId> = ["a", "b"].map(|name| log.join(name, 1)).into();
+    log.balance();
+    let parts = [
+        Broken::Log { has_ticks: true },
+        Broken::Log { has_ticks: false },
+        Broken::Directory,
+        Broken::Shard { is_heard: &|_| true },
+        Broken::Shard { is_heard: &|_| false },
+    ];
+    let reactions = |log: &Log| parts.map(|part| reaction(part, &log.0.placement, nodes[0]));
+    assert_eq!(reactions(&log), [End, End, HandOver, End, GoOn]);
+    log.run(&Command::DeclareDead { node: nodes[1], incarnation: Incarnation(1) });
+    assert_eq!(reactions(&log), [GoOn, End, GoOn, GoOn, GoOn]);
 }
 
 #[test]

@@ -16,7 +16,7 @@ use std::net::{SocketAddr, UdpSocket};
 use std::sync::Arc;
 use tokio::sync::mpsc::Sender;
 use zepto_control::State;
-use zepto_core::departure::has_only_copy;
+use zepto_core::breakdown::{Broken, Reaction, reaction};
 use zepto_core::detect::{Detector, Observed, Opinion, Profile, Transition};
 use zepto_core::env::Env;
 use zepto_core::heartbeat::{BYTES, Heartbeat, Trailer};
@@ -243,8 +243,8 @@ impl FailureDetector {
             opinion.is_some_and(|(_, opinion)| opinion == Opinion::Alive)
         };
         let seconds = silence.as_secs();
-        let is_alone = !view.placement().members.iter().any(|member| is_heard(member.id));
-        if !is_alone && !has_only_copy(view.placement(), self.setup.me, is_heard) {
+        let broken = Broken::Shard { is_heard: &is_heard };
+        if reaction(broken, view.placement(), self.setup.me) == Reaction::End {
             self.setup.failure.end_node(format!(
                 "a shard has stood still for {seconds} s; start the node again, and report this if \
                  the machine was not overloaded; a program that polls its node must do so all the \

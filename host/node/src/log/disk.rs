@@ -1,15 +1,17 @@
-//! The disk of the control log. The node ends when it fails, so that others take over.
+//! The disk of the control log, and what the node does when it fails.
 
 use super::Log;
+use crate::service::Service;
 use crate::start_error::StartError;
 use crate::tasks::{NodeFailure, Tasks};
 use core::time::Duration;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use tokio::time::MissedTickBehavior;
 use zepto_control::datadir::{DataDir, Held};
 use zepto_control::raft::DiskWorker;
 use zepto_control::{ControlLog, Reason};
-use zepto_core::departure::has_next_owner;
+use zepto_core::breakdown::{Broken, Reaction, reaction};
 
 /// Time between two looks at the data directory.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -17,38 +19,58 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// Runs the loop that writes the log.
 pub(crate) fn run_worker(
     worker: DiskWorker,
+    service: &Arc<Service>,
     data_dir: &DataDir,
     tasks: &mut Tasks,
 ) -> Result<(), StartError> {
     let (failure, directory) = (tasks.failure(), data_dir.path().to_owned());
+    // The worker runs as long as the service holds the log.
+    let service = Arc::downgrade(service);
     tasks.thread("zepto-log", move |_| {
-        if let Err(error) = worker.run() {
-            failure.end_node(unwritable(&directory, &error.to_string()));
+        if let (Err(error), Some(service)) = (worker.run(), service.upgrade()) {
+            lose_log(&service, &failure, unwritable(&directory, &error.to_string()));
         }
     })
 }
 
-/// Ends the node when its consensus has ended, since it would miss all later decisions. When its
-/// data directory is gone, it hands over its partitions first.
+/// Watches consensus and the data directory.
 pub(crate) fn watch(
     log: Log,
-    name: &str,
+    service: &Arc<Service>,
     data_dir: &DataDir,
     tasks: &mut Tasks,
 ) -> Result<(), StartError> {
-    let held = data_dir.held()?;
-    tasks.spawn(watch_directory(log.clone(), name.to_owned(), held, tasks.failure()));
-    tasks.spawn(watch_log(log, data_dir.path().to_owned(), tasks.failure()));
+    let (held, directory) = (data_dir.held()?, data_dir.path().to_owned());
+    tasks.spawn(watch_directory(log.clone(), service.name.clone(), held, tasks.failure()));
+    tasks.spawn(watch_log(log, Arc::clone(service), directory, tasks.failure()));
     Ok(())
 }
 
-async fn watch_log(log: Log, directory: PathBuf, failure: NodeFailure) {
+async fn watch_log(log: Log, service: Arc<Service>, directory: PathBuf, failure: NodeFailure) {
     let why = match (log.ended().await, log.disk_failure()) {
         (Reason::Stopped, _) => return,
         (_, Some(why)) => unwritable(&directory, &why),
         (why, None) => format!("the control log failed: {why}"),
     };
-    failure.end_node(why);
+    lose_log(&service, &failure, why);
+}
+
+/// Ends the node, which would miss all later decisions, unless it is the only one and has ticks.
+fn lose_log(service: &Service, failure: &NodeFailure, why: String) {
+    let Some(joined) = service.joined.get() else { return failure.end_node(why) };
+    let has_ticks = joined.shards.iter().any(|port| port.reader().counters().rows > 0);
+    let view = joined.log.state().view();
+    if reaction(Broken::Log { has_ticks }, view.placement(), joined.node) == Reaction::End {
+        return failure.end_node(why);
+    }
+    let keeps = match joined.snapshots.is_configured {
+        true => "a stop with SIGTERM writes them to the folder of snapshots",
+        false => "save them with `zepto-host query range` before the stop",
+    };
+    let text = format!("{why}; the only node goes on, since its ticks would be lost; {keeps}");
+    if service.condition.log_failure.set(text.clone()).is_ok() {
+        tracing::error!("{text}");
+    }
 }
 
 async fn watch_directory(log: Log, name: String, held: Held, failure: NodeFailure) {
@@ -64,7 +86,8 @@ async fn watch_directory(log: Log, name: String, held: Held, failure: NodeFailur
             Ok(Err(error)) => {
                 let view = log.state().view();
                 let me = view.placement().member_named(&name).map(|member| member.id);
-                if has_next_owner(view.placement(), me.unwrap_or_default()) {
+                let me = me.unwrap_or_default();
+                if reaction(Broken::Directory, view.placement(), me) == Reaction::HandOver {
                     return failure.leave(error.to_string());
                 }
                 if !is_known {

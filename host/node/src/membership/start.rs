@@ -40,7 +40,7 @@ pub(crate) struct Entered {
 pub(crate) async fn enter(
     config: &Config,
     data_dir: &mut DataDir,
-    service: &Service,
+    service: &Arc<Service>,
     consensus: Peers,
     tasks: &mut Tasks,
 ) -> Result<(Entered, OwnSettings), StartError> {
@@ -69,11 +69,11 @@ pub(crate) async fn enter(
             data_dir.path().display()
         )));
     }
-    disk::run_worker(worker, data_dir, tasks)?;
+    disk::run_worker(worker, service, data_dir, tasks)?;
     let started = unstarted.start().await;
     let log = started.map_err(|error| StartError::Log(error.to_string()))?;
     tasks.keep_log(log.clone());
-    disk::watch(log.clone(), &service.name, data_dir, tasks)?;
+    disk::watch(log.clone(), service, data_dir, tasks)?;
     if service.raft.set(log.clone()).is_err() {
         return Err(StartError::Log("opened twice".into()));
     }

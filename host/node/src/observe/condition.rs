@@ -6,7 +6,7 @@
 
 use core::time::Duration;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, OnceLock, PoisonError};
 use zepto_core::limits::AGENT_STUCK_MS;
 use zepto_core::time::Nanos;
 
@@ -16,6 +16,8 @@ pub struct Condition {
     /// The wall clock at the start, in nanoseconds since the Unix epoch.
     pub started_wall_ns: u64,
     pub(super) draining: AtomicBool,
+    /// Why the control log has failed and what helps, if the node goes on without it.
+    pub(crate) log_failure: OnceLock<String>,
     /// Index of the first view in which this incarnation was ACTIVE; 0 before.
     active_index: AtomicU64,
     /// Whether the node once had its share of the partitions, with their copies.
@@ -32,6 +34,7 @@ impl Condition {
         Self {
             started_wall_ns,
             draining: AtomicBool::new(false),
+            log_failure: OnceLock::new(),
             active_index: AtomicU64::new(0),
             has_share: AtomicBool::new(false),
             waits_for: Mutex::default(),

@@ -29,6 +29,12 @@ impl Service {
         if self.condition.draining.load(Ordering::Acquire) {
             return Some("this node is stopping".to_owned());
         }
+        if let Some(why) = self.condition.log_failure.get() {
+            return Some(why.clone());
+        }
+        if let Some(why) = self.not_alive() {
+            return Some(format!("{why}; if this lasts, start the node again"));
+        }
         match self.joined.get() {
             Some(joined) => self.not_serving(joined),
             None => Some(self.condition.not_joined()),
