@@ -166,13 +166,14 @@ async fn unknown_key_is_refused_by_id() {
     );
     assert_eq!(text, expected);
     let peers = Peers::new(config, 1, hello);
-    let until = tokio::time::Instant::now() + SECOND;
+    // The node reads its file again before each refusal, at most once a second.
+    let until = tokio::time::Instant::now() + 2 * SECOND;
     while tokio::time::Instant::now() < until {
         let error = peers.call(&node.address, vec![ECHO], ms(200)).await.expect_err("refused");
         assert!(matches!(error, CallError::NotSent(_)), "{error}");
     }
     let refused = there.counts().refused_key;
-    assert!((2..=22).contains(&refused), "{refused} attempts in a second, 50 ms between two");
+    assert!((2..=42).contains(&refused), "{refused} attempts in two seconds, 50 ms between two");
     assert_eq!(node.handler.hellos.load(Ordering::SeqCst), 0);
     node.stopped().await;
 }
