@@ -76,7 +76,8 @@ fn too_few_nodes(status: &Status) -> Option<String> {
 }
 
 fn silent(status: &Status) -> Option<String> {
-    let member = status.members.iter().find(|member| member.suspect && member.copies > 0)?;
+    let mut living = status.members.iter().filter(|member| member.state != MemberState::Dead);
+    let member = living.find(|member| member.suspect && member.copies > 0)?;
     Some(format!(
         "node {} is silent, so ticks and queries for {} wait; other nodes take over within \
          seconds, so if this lasts, check that node and the network",

@@ -121,8 +121,12 @@ mod tests {
             assert_eq!(*outcome, (Ok(()), 101 * turn));
         }
         assert!(outcomes[100..].iter().all(|(place, ms)| place.is_err() && *ms == 1_000));
-        let text = "the node is busy with other queries; try again in 21 s";
-        assert_eq!(outcomes[199].0, Err(refused(Refusal::Overloaded, text)));
+        // The line takes between 9 and 21 s, depending on how many have left it.
+        let told = |seconds| {
+            let text = format!("the node is busy with other queries; try again in {seconds} s");
+            Err(refused(Refusal::Overloaded, &text))
+        };
+        assert!(outcomes[100..].iter().all(|(place, _)| (9..=21).any(|s| *place == told(s))));
         assert_eq!(line.waiting(), 0);
     }
 

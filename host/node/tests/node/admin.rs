@@ -11,7 +11,7 @@ use zepto_core::limits::{ADMIN_CONNECTIONS_MAX, ADMIN_HEAD_BYTES_MAX};
 use zepto_node::config::{Config, HeartbeatConfig, ProfileName};
 use zepto_node::{Node, StartError};
 use zepto_plugin::config::PluginConfig;
-use zepto_protocol::message::{Request, Response};
+use zepto_protocol::message::{Gaps, Request, Response, StatusWithLosses};
 
 const SOON: Duration = Duration::from_secs(30);
 
@@ -222,7 +222,8 @@ async fn metrics_agree_with_the_status() {
     let rpc = first.address().to_string();
     let asked = zepto_protocol::ask_once(&rpc, None, &Request::Status, SOON);
     let Ok(Response::Status(over_rpc)) = asked.await else { panic!("no status") };
-    let over_rpc = serde_json::to_value(&*over_rpc).expect("JSON");
+    let printed = StatusWithLosses { status: &over_rpc, emptied: vec![], gaps: Gaps::default() };
+    let over_rpc = serde_json::to_value(&printed).expect("JSON");
     let keys = |object: &Value| -> Vec<String> {
         object.as_object().expect("an object").keys().cloned().collect()
     };
