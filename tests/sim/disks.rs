@@ -106,7 +106,7 @@ impl World {
         }
     }
 
-    /// A node writes new entries to its log. If the disk refuses them, the node reacts as a real one.
+    /// A node writes new entries to its log. If the disk refuses them, it reacts like a real node.
     /// If it ends, it falls silent, and its shards go on with their old view for a moment.
     pub(super) fn writes_log(&mut self, node: usize) -> bool {
         let (now, machine) = (self.now(), &mut self.machines[node]);

@@ -27,7 +27,7 @@ const COUNT_EVERY: Duration = Duration::from_millis(50);
 /// Unsettled slots in the lanes of producers from which a shard is behind: half of the smallest
 /// usual lane. With twice as many, a producer may have to wait.
 const BEHIND_SLOTS: u64 = RPC_LANE_SLOTS as u64 / 2;
-/// Time for which a shard counts as behind. Its lanes empty while a producer waits for another node.
+/// How long a shard counts as behind. Its lanes empty while a producer waits for another node.
 const BEHIND_FOR: Duration = Duration::from_millis(500);
 
 /// The interface of one shard to the rest of the node. Cheap to clone; any thread may use it.

@@ -1,7 +1,7 @@
 //! A budget in bytes that all connections of a server share, and the charges against it.
 //!
-//! Charges for clients never take the sum above the limit. A reserve above it is kept for nodes,
-//! so that clients cannot hold up consensus and copies. A dropped charge returns its bytes. A charge
+//! Charges for clients never take the sum above the limit. A reserve above it is kept for nodes, so
+//! that clients cannot hold up consensus and copies. A dropped charge returns its bytes. A charge
 //! is granted or refused at once; callers never wait.
 
 use std::sync::Arc;

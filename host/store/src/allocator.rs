@@ -1,7 +1,7 @@
 //! Makes the allocator return the memory of large answers to the system.
 //!
-//! Once the allocator of glibc has freed a large block, it keeps later ones of that size in the heap
-//! of each thread. Pages of ticks would then raise the memory of a node for good, by more than
+//! Once the allocator of glibc has freed a large block, it keeps later ones of that size in the
+//! heap of each thread. Pages of ticks would then raise the memory of a node for good, by more than
 //! 100 MiB on two cores.
 
 /// Blocks from this size on are mapped and unmapped. Placements and summaries are usually smaller.
