@@ -56,8 +56,9 @@ use zepto_transport::Listener;
 /// Time for a shard to take the ticks that producers published before the stop.
 const SETTLE_WITHIN: Duration = Duration::from_millis(200);
 
-/// Longest time that a failed node waits for other nodes to take over.
-const FAILED_STOP_TIMEOUT: Duration = Duration::from_secs(1);
+/// Longest time that a broken node waits for other nodes to take over, and then for the requests
+/// that it has begun.
+const BROKEN_WAIT: Duration = Duration::from_millis(500);
 
 /// Time for the threads and tasks to end. What they have promised is already done.
 const END_WITHIN: Duration = Duration::from_secs(10);
@@ -72,7 +73,8 @@ pub struct Node {
     admin: Option<Admin>,
     /// Held for its lock.
     data_dir: DataDir,
-    stop_server: oneshot::Sender<()>,
+    /// Takes the time that running requests get.
+    stop_server: oneshot::Sender<Duration>,
     server: tokio::task::JoinHandle<DrainReport>,
     tasks: Tasks,
     failed: watch::Receiver<Option<String>>,
@@ -204,7 +206,7 @@ fn advertise(config: &Config, bound: SocketAddr) -> Result<String, StartError> {
     Ok(bound.to_string())
 }
 
-type Serving = (oneshot::Sender<()>, tokio::task::JoinHandle<DrainReport>);
+type Serving = (oneshot::Sender<Duration>, tokio::task::JoinHandle<DrainReport>);
 
 fn serve(
     listener: std::net::TcpListener,
@@ -216,7 +218,7 @@ fn serve(
     let (stop, stopped) = oneshot::channel();
     let (handler, tally) = (Arc::clone(service), Arc::clone(&service.server));
     let server = tokio::spawn(async move {
-        let shutdown = async move { drop(stopped.await) };
+        let shutdown = async move { stopped.await.unwrap_or(Duration::MAX) };
         match Server::serve_counted(listener, handler, rpc, tally, shutdown).await {
             Ok(report) => report,
             Err(error) => {
@@ -463,11 +465,8 @@ impl Node {
 
     async fn end(self, mut interrupt: BoxFuture<'static, ()>) -> StopReport {
         let Self { service, admin, data_dir, stop_server, server, tasks, .. } = self;
-        // A part that has failed may never hand over its partitions.
-        let stop_timeout = match tasks.failure().is_broken() {
-            true => self.stop_timeout.min(FAILED_STOP_TIMEOUT),
-            false => self.stop_timeout,
-        };
+        // A part that has failed may never hand over its partitions, or answer.
+        let patience = if tasks.failure().is_broken() { BROKEN_WAIT } else { Duration::MAX };
         // Load balancers must learn first that this node takes no more work.
         service.condition.drain();
         let (mut left, mut abandoned) = (false, None);
@@ -479,7 +478,7 @@ impl Node {
                 opinions: &joined.opinions,
                 env: &service.env,
             };
-            abandoned = leaver.hand_over(stop_timeout, &mut interrupt).await;
+            abandoned = leaver.hand_over(self.stop_timeout.min(patience), &mut interrupt).await;
             joined.snapshots.stop().await;
             // The shards take what producers have published by now, and refuse later ticks.
             tokio::time::sleep(SETTLE_WITHIN).await;
@@ -495,7 +494,7 @@ impl Node {
         if let Some(plugins) = service.plugins.get() {
             plugins.stop().await;
         }
-        if stop_server.send(()).is_err() {
+        if stop_server.send(patience).is_err() {
             tracing::warn!("the server had ended already");
         }
         let drain = server.await.unwrap_or_default();

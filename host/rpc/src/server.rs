@@ -100,17 +100,22 @@ impl Server {
         shutdown: impl Future<Output = ()>,
     ) -> Result<DrainReport, ConfigError> {
         let tally = ServerTally::new(&config);
+        let shutdown = async {
+            shutdown.await;
+            Duration::MAX
+        };
         Server::serve_counted(listener, handler, config, tally, shutdown).await
     }
 
     /// Like [`Server::serve`], with counters that can be read meanwhile. `tally` must be made from
-    /// the same `config` and used for this server only.
+    /// the same `config` and used for this server only. `shutdown` returns a time for running
+    /// requests, which applies if it is shorter than that of `config`.
     pub async fn serve_counted<H: Handler>(
         listener: TcpListener,
         handler: Arc<H>,
         config: Config,
         tally: Arc<ServerTally>,
-        shutdown: impl Future<Output = ()>,
+        shutdown: impl Future<Output = Duration>,
     ) -> Result<DrainReport, ConfigError> {
         config.check()?;
         let shared = Arc::new(Shared {
@@ -130,9 +135,8 @@ impl Server {
             refused: 0,
             paused: None,
         };
-        tokio::pin!(shutdown);
-        while !accept_loop.step(shutdown.as_mut()).await {}
-        Ok(accept_loop.drain().await)
+        let within = accept_loop.run_until(shutdown).await;
+        Ok(accept_loop.drain(within).await)
     }
 }
 
@@ -151,8 +155,18 @@ struct AcceptLoop<H: Handler> {
 }
 
 impl<H: Handler> AcceptLoop<H> {
-    /// Accepts a connection, or removes a task that ended. Returns true once `stop` completes.
-    async fn step(&mut self, stop: impl Future<Output = ()>) -> bool {
+    async fn run_until<T>(&mut self, stop: impl Future<Output = T>) -> T {
+        tokio::pin!(stop);
+        loop {
+            if let Some(stopped) = self.step(stop.as_mut()).await {
+                return stopped;
+            }
+        }
+    }
+
+    /// Accepts a connection, or removes a task that ended. Returns the result of `stop` if it
+    /// completes first.
+    async fn step<T>(&mut self, stop: impl Future<Output = T>) -> Option<T> {
         let AcceptLoop { listener, sessions, refusing, paused, .. } = self;
         let accepting = refusing.len() < REFUSING_MAX;
         let accept = async {
@@ -163,7 +177,7 @@ impl<H: Handler> AcceptLoop<H> {
         };
         tokio::select! {
             biased;
-            () = stop => return true,
+            stopped = stop => return Some(stopped),
             Some(ended) = sessions.join_next(), if !sessions.is_empty() => log_panic(ended),
             Some(ended) = refusing.join_next(), if !refusing.is_empty() => log_panic(ended),
             accepted = accept, if accepting => match accepted {
@@ -171,7 +185,7 @@ impl<H: Handler> AcceptLoop<H> {
                 Err(error) => self.pause(&error),
             },
         }
-        false
+        None
     }
 
     fn admit(&mut self, stream: TcpStream, from: SocketAddr) {
@@ -221,7 +235,7 @@ impl<H: Handler> AcceptLoop<H> {
         self.paused = Some((pause, Instant::now() + pause));
     }
 
-    async fn drain(mut self) -> DrainReport {
+    async fn drain(mut self, within: Duration) -> DrainReport {
         let began = Instant::now();
         let shared = Arc::clone(&self.shared);
         let mut report = DrainReport {
@@ -233,13 +247,10 @@ impl<H: Handler> AcceptLoop<H> {
         // Phases 1 and 2: refuse new connections and requests.
         shared.raise_stage(Stage::Draining);
         // Phase 3: finish.
-        let finished = async {
-            if timeout(shared.config.drain, shared.tally.load.idle()).await.is_err() {
-                tracing::debug!("drain timeout");
-            }
-        };
-        tokio::pin!(finished);
-        while !self.step(finished.as_mut()).await {}
+        let finished = timeout(within.min(shared.config.drain), shared.tally.load.idle());
+        if self.run_until(finished).await.is_err() {
+            tracing::debug!("drain timeout");
+        }
         // Phase 4: report.
         let now = Instant::now();
         for session in shared.sessions().values() {

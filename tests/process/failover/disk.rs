@@ -7,6 +7,9 @@ use core::time::Duration;
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
 use std::path::Path;
 use std::process::Command;
+use tokio::runtime::Runtime;
+use zepto_client::ask_once;
+use zepto_client::message::Request;
 use zepto_tests::harness::cluster::wait_balanced;
 use zepto_tests::harness::host::arguments;
 use zepto_tests::harness::process::zepto_host;
@@ -48,6 +51,10 @@ fn replace_node_with_full_disk(leads: bool) {
     let place = nodes.iter().position(|node| (node.status()["leader"] == true) == leads);
     let full = nodes.remove(place.expect("one leads and two do not"));
     let feed = Feeder::start(&nodes[0]);
+    // A request that would keep the node for a long time.
+    let (runtime, address) = (Runtime::new().expect("a runtime"), full.address.clone());
+    let wait = Request::Placement { after: u64::MAX, wait_ms: u32::MAX };
+    runtime.spawn(async move { ask_once(&address, None, &wait, LONG).await });
     fill_disk(&full);
     // This makes the log write. The command may fail: a leader that cannot write does not answer.
     drop(nodes[0].run(&["weight", &full.name, "100"]));

@@ -25,7 +25,10 @@ impl Counted {
         let address = listener.local_addr().unwrap().to_string();
         let (tally, handler) = (ServerTally::new(&config), Arc::new(TestHandler::default()));
         let (stop, stopped) = oneshot::channel::<()>();
-        let shutdown = async { drop(stopped.await) };
+        let shutdown = async {
+            drop(stopped.await);
+            std::time::Duration::MAX
+        };
         let serving =
             Server::serve_counted(listener, handler, config, Arc::clone(&tally), shutdown);
         let done = tokio::spawn(async { serving.await.expect("valid configuration") });
