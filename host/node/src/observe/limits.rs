@@ -7,6 +7,8 @@ use zepto_core::Refusal;
 
 /// Time between two looks at the counters, and so between two lines.
 const CHECK_EVERY: Duration = Duration::from_secs(5);
+/// Refused requests that need no line: a change of voters refuses a few, and they are repeated.
+const REQUESTS_ORDINARY: u64 = 10;
 
 /// Never returns.
 pub(crate) async fn log_refusals(service: Arc<Service>) {
@@ -19,8 +21,8 @@ pub(crate) async fn log_refusals(service: Arc<Service>) {
         if ticks > 0 {
             tracing::warn!(ticks, "the memory is full; raise --memory, or set [retention]");
         }
-        if requests > 0 {
-            tracing::warn!(requests, "the node is busy and has refused requests; send fewer");
+        if requests > REQUESTS_ORDINARY {
+            tracing::warn!(requests, "the node is too busy; ask less often, or add a node");
         }
         if connections > 0 {
             tracing::warn!(connections, "too many clients; spread them over more nodes");
