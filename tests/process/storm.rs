@@ -13,14 +13,20 @@ use zepto_tests::harness::{Cluster, Feeder, Host, LONG, Process, SOON, Watchdog,
 /// Clients at once. Each is a process.
 const CLIENTS: usize = 120;
 
-/// Each query gets the whole answer in turn, and each tick its acknowledgement.
-#[test]
-fn storm_of_summaries_delays_no_tick() {
-    let _watchdog = Watchdog::new(2 * LONG);
+/// A cluster that has ticks, and gets more.
+fn fed_cluster() -> (Cluster, data::Made, Feeder) {
     let cluster = Cluster::fast();
     let made = data::make(cluster.path(), 100_000);
     cluster.feed(&made.file, &[]).code(0);
     let feed = Feeder::start(cluster.get("a"));
+    (cluster, made, feed)
+}
+
+/// Each query gets the whole answer in turn, and each tick its acknowledgement.
+#[test]
+fn storm_of_summaries_delays_no_tick() {
+    let _watchdog = Watchdog::new(2 * LONG);
+    let (cluster, made, feed) = fed_cluster();
     let ask = |number: usize| {
         let at = &cluster.nodes[number % cluster.nodes.len()].address;
         Process::spawn(zepto_host(["query", "summary", "--json", "--timeout", "60s", "--at", at]))
@@ -39,10 +45,7 @@ fn storm_of_summaries_delays_no_tick() {
 #[test]
 fn storm_of_scans_is_answered_or_told_to_come_back() {
     let _watchdog = Watchdog::new(2 * LONG);
-    let cluster = Cluster::fast();
-    let made = data::make(cluster.path(), 100_000);
-    cluster.feed(&made.file, &[]).code(0);
-    let feed = Feeder::start(cluster.get("a"));
+    let (cluster, _, feed) = fed_cluster();
     let ask = |number: usize| {
         let (at, symbol) = (&cluster.nodes[number % 3].address, format!("S{}", number % 50));
         let page = ["--limit", "2000", "--kinds", "all", "--json", "--timeout", "60s"];
