@@ -99,8 +99,8 @@ fn short_of_copies(status: &Status) -> Option<String> {
 fn full_memory(status: &Status) -> Option<String> {
     (status.store.refused_full > 0).then(|| {
         format!(
-            "this node has refused {} since its start, because its memory was full ({} of {} used \
-             now); raise --memory, add a node, or set [retention]",
+            "this node has refused at least {} since its start, because its memory was full ({} of \
+             {} used now); raise --memory, add a node, or set [retention]",
             format::counted(status.store.refused_full, "tick"),
             format::bytes(status.store.bytes),
             format::bytes(status.store_limit_bytes)

@@ -493,7 +493,7 @@ pub(crate) mod tests {
             first(&|status| (status.copies, status.short_of_copies, status.offline) = (2, 9, 0));
         assert!(line.contains("short of copies") && line.contains("rebalance status"), "{line}");
         let line = first(&|status| (status.offline, status.store.refused_full) = (0, 7));
-        assert!(line.contains("refused 7 ticks") && line.contains("--memory"), "{line}");
+        assert!(line.contains("at least 7 ticks") && line.contains("--memory"), "{line}");
         let line = first(&|status| (status.offline, status.not_ready) = (0, Some("why".into())));
         assert_eq!(line, "problem    not ready: why");
         let line = first(&|status| {
