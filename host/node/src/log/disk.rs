@@ -1,6 +1,7 @@
 //! The disk of the control log, and what the node does when it fails.
 
 use super::Log;
+use crate::observe::status::store_counters;
 use crate::service::Service;
 use crate::start_error::StartError;
 use crate::tasks::{NodeFailure, Tasks};
@@ -58,7 +59,7 @@ async fn watch_log(log: Log, service: Arc<Service>, directory: PathBuf, failure:
 /// Ends the node, which would miss all later decisions, unless it is the only one and has ticks.
 fn lose_log(service: &Service, failure: &NodeFailure, why: String) {
     let Some(joined) = service.joined.get() else { return failure.end_node(why) };
-    let has_ticks = joined.shards.iter().any(|port| port.reader().counters().rows > 0);
+    let has_ticks = store_counters(joined).rows > 0;
     let view = joined.log.state().view();
     if reaction(Broken::Log { has_ticks }, view.placement(), joined.node) == Reaction::End {
         return failure.end_node(why);

@@ -1,5 +1,6 @@
 //! Reports in the program's log what the node has refused at its limits, a line every few seconds.
 
+use super::status::store_counters;
 use crate::service::{Joined, Service};
 use core::time::Duration;
 use std::sync::Arc;
@@ -33,7 +34,7 @@ pub(crate) async fn log_refusals(service: Arc<Service>) {
 
 /// The ticks, requests and connections that were refused so far.
 fn refused(service: &Service, joined: &Joined) -> [u64; 3] {
-    let ticks = joined.shards.iter().map(|port| port.reader().counters().refused_full).sum();
+    let ticks = store_counters(joined).refused_full;
     let server = service.server.counters();
     let full = server.turned_away.iter().find(|(why, _)| why == "full");
     [ticks, server.refused.of(Refusal::Overloaded), full.map_or(0, |(_, count)| *count)]

@@ -7,4 +7,4 @@ pub(crate) mod events;
 pub(crate) mod limits;
 pub(crate) mod metrics;
 mod readiness;
-mod status;
+pub(crate) mod status;

@@ -163,7 +163,7 @@ fn shares(placement: &Placement) -> BTreeMap<NodeId, Share> {
 }
 
 /// The sum of the counters of all shards' stores.
-fn store_counters(joined: &Joined) -> StoreCounters {
+pub(crate) fn store_counters(joined: &Joined) -> StoreCounters {
     joined.shards.iter().fold(StoreCounters::default(), |sum, port| {
         let more = port.reader().counters();
         StoreCounters {
