@@ -466,9 +466,7 @@ impl Node {
     async fn end(self, mut interrupt: BoxFuture<'static, ()>) -> StopReport {
         let Self { service, admin, data_dir, stop_server, server, tasks, .. } = self;
         // A part that has failed may never hand over its partitions, or answer.
-        // That may also happen during the stop.
-        let failure = tasks.failure();
-        let patience = || if failure.is_broken() { BROKEN_WAIT } else { Duration::MAX };
+        let patience = if tasks.failure().is_broken() { BROKEN_WAIT } else { Duration::MAX };
         // Load balancers must learn first that this node takes no more work.
         service.condition.drain();
         let (mut left, mut abandoned) = (false, None);
@@ -480,7 +478,7 @@ impl Node {
                 opinions: &joined.opinions,
                 env: &service.env,
             };
-            abandoned = leaver.hand_over(self.stop_timeout.min(patience()), &mut interrupt).await;
+            abandoned = leaver.hand_over(self.stop_timeout.min(patience), &mut interrupt).await;
             joined.snapshots.stop().await;
             // The shards take what producers have published by now, and refuse later ticks.
             tokio::time::sleep(SETTLE_WITHIN).await;
@@ -496,7 +494,7 @@ impl Node {
         if let Some(plugins) = service.plugins.get() {
             plugins.stop().await;
         }
-        if stop_server.send(patience()).is_err() {
+        if stop_server.send(patience).is_err() {
             tracing::warn!("the server had ended already");
         }
         let drain = server.await.unwrap_or_default();
