@@ -38,8 +38,10 @@ impl Version {
     pub const GAPS: Self = Self(8);
     /// Since this version, a node can tell a client that the placement has not changed.
     pub const PLACEMENT_NEWS: Self = Self(9);
+    /// Since this version, the log knows of which partitions the ticks are still to return.
+    pub const RETURNS: Self = Self(10);
     /// The newest version that this program knows.
-    pub const NEWEST: Self = Self::PLACEMENT_NEWS;
+    pub const NEWEST: Self = Self::RETURNS;
 
     /// The version after this one.
     #[must_use]

@@ -158,7 +158,7 @@ impl Request {
             | Self::Contents(_)
             | Self::Loads { .. }
             | Self::MakePlan { .. } => Version::JOBS,
-            Self::Snapshot(_) => Version::SNAPSHOTS,
+            Self::Snapshot(request) => request.since(),
             Self::DecideAlone { .. } | Self::Emptied => Version::RECOVERY,
             Self::Gaps { .. } => Version::GAPS,
             Self::PlacementNews { .. } => Version::PLACEMENT_NEWS,

@@ -5,6 +5,7 @@ use zepto_core::PartitionId;
 use zepto_core::controllers::part::PartReport;
 use zepto_core::controllers::restore::Offer;
 use zepto_core::partitions::Partitions;
+use zepto_core::version::Version;
 
 /// A request about snapshots.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -69,6 +70,13 @@ pub enum SnapshotRequest {
         /// Its name.
         name: String,
     },
+}
+
+impl SnapshotRequest {
+    /// The first version that knows this request.
+    pub(super) fn since(&self) -> Version {
+        Version::SNAPSHOTS
+    }
 }
 
 /// The answer to a [`SnapshotRequest`].
