@@ -5,12 +5,12 @@
 //! and the others find it done.
 
 use crate::SnapshotError;
-use crate::file::sync_directory;
-use crate::manifest::Manifest;
+use crate::disk::{create_directories, exists, files_below, found, is_absent, sync_directory};
+use crate::manifest::{self, Manifest};
 use jiff::Timestamp;
 use std::collections::BTreeSet;
 use std::fs::{self, File};
-use std::io::{self, ErrorKind, Read, Write};
+use std::io::{ErrorKind, Read, Write};
 use std::path::{Path, PathBuf};
 use std::thread::sleep;
 use std::time::Duration;
@@ -43,6 +43,13 @@ pub fn is_valid_name(name: &str) -> bool {
         && !name.starts_with('.')
 }
 
+/// Whether a name begins with a time, as those of [`name_of`] do.
+fn is_dated(name: &str) -> bool {
+    let time = name.split_once('-').map_or(name, |(time, _)| time);
+    let shape = time.chars().map(|c| if c.is_ascii_digit() { '0' } else { c });
+    is_valid_name(name) && shape.eq("00000000T000000Z".chars())
+}
+
 /// The directory of a snapshot that is being written.
 pub fn partial(base: &Path, name: &str) -> PathBuf {
     base.join(format!(".{name}.partial"))
@@ -55,7 +62,7 @@ pub fn partial(base: &Path, name: &str) -> PathBuf {
 /// The system refuses it.
 pub fn begin(base: &Path, name: &str, own: &str) -> Result<String, SnapshotError> {
     let directory = partial(base, name);
-    fs::create_dir_all(&directory).map_err(SnapshotError::file(&directory))?;
+    create_directories(&directory)?;
     let path = directory.join(FOLDER);
     match File::create_new(&path) {
         Ok(mut file) => {
@@ -96,101 +103,135 @@ pub fn seal(base: &Path, manifest: &Manifest) -> Result<(), SnapshotError> {
 }
 
 /// Removes the files of a hidden snapshot that do not belong to it.
-fn clean(directory: &Path, manifest: &Manifest) -> Result<(), SnapshotError> {
+fn clean(directory: &Path) -> Result<(), SnapshotError> {
+    let manifest = Manifest::read(directory)?;
+    for path in strangers(directory, &manifest)? {
+        found(&path, fs::remove_file(&path))?;
+        path.parent().map_or(Ok(()), sync_directory)?;
+    }
+    let folder = directory.join(FOLDER);
+    found(&folder, fs::remove_file(&folder)).map(drop)
+}
+
+/// The files among the ticks and totals of a snapshot that its manifest does not name.
+pub(crate) fn strangers(
+    directory: &Path,
+    manifest: &Manifest,
+) -> Result<Vec<PathBuf>, SnapshotError> {
     let files = manifest.here().flat_map(|part| &part.files);
     let known: BTreeSet<PathBuf> = files.map(|file| directory.join(&file.path)).collect();
-    for entry in ["ticks", "symbols"].map(|entry| directory.join(entry)) {
-        if entry.exists() {
-            keep_only(&entry, &known)?;
-        }
-    }
-    Ok(())
+    let mut all = files_below(&directory.join("ticks"))?;
+    all.extend(files_below(&directory.join("symbols"))?);
+    all.retain(|path| !known.contains(path));
+    Ok(all)
 }
 
-/// Removes all files below a directory that are not known, and syncs what is left.
-fn keep_only(directory: &Path, known: &BTreeSet<PathBuf>) -> Result<(), SnapshotError> {
-    let failed = |error| SnapshotError::file(directory)(error);
-    for entry in fs::read_dir(directory).map_err(failed)? {
-        let path = entry.map_err(failed)?.path();
-        if path.is_dir() {
-            keep_only(&path, known)?;
-        } else if !known.contains(&path) {
-            ignore_missing(fs::remove_file(&path)).map_err(SnapshotError::file(&path))?;
-        }
-    }
-    sync_directory(directory)
-}
-
-fn ignore_missing(result: io::Result<()>) -> io::Result<()> {
-    match result {
-        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
-        other => other,
-    }
-}
-
-/// Makes a snapshot visible, with the files that its manifest names. Returns whether it is in this
-/// base directory.
+/// Makes a snapshot visible, with the files that its manifest names. Returns false if this base
+/// directory has no manifest of it, neither hidden nor visible; [`discard`] removes what is left.
 ///
 /// # Errors
-/// The system refuses it.
+/// The system refuses it. The files stay, and a later call may succeed.
 pub fn publish(base: &Path, name: &str) -> Result<bool, SnapshotError> {
     let (from, to) = (partial(base, name), base.join(name));
-    if !from.join(crate::manifest::FILE).exists() {
-        // This node has written nothing, or another one that shares the directory was faster.
-        if to.exists() {
-            remove_hidden(&from)?;
+    if exists(&from.join(manifest::FILE))? {
+        let renamed =
+            clean(&from).and_then(|()| fs::rename(&from, &to).map_err(SnapshotError::file(&to)));
+        // Another node that shares the directory may have been faster just now.
+        if renamed.is_err() && (exists(&from)? || !exists(&to)?) {
+            renamed?;
         }
-        return Ok(to.exists());
+    } else if exists(&to)? {
+        // Another node was faster, and this one has gone on writing.
+        discard(base, name)?;
+    } else {
+        return Ok(false);
     }
-    match Manifest::read(&from).and_then(|manifest| clean(&from, &manifest)) {
-        // Another node was faster just now. After any other error, the files stay.
-        Err(_) if !from.exists() => return Ok(to.exists()),
-        cleaned => cleaned?,
-    }
-    ignore_missing(fs::remove_file(from.join(FOLDER))).map_err(SnapshotError::file(&from))?;
-    ignore_missing(fs::rename(&from, &to)).map_err(SnapshotError::file(&to))?;
     sync_directory(base)?;
-    Ok(to.exists())
+    Ok(true)
 }
 
-/// Removes a snapshot, complete or not. Returns whether there was one.
+/// Removes a snapshot, complete or not. Returns whether there was a complete one. Other things in
+/// the base directory stay, whatever the name.
 ///
 /// # Errors
 /// The system refuses it.
 pub fn remove(base: &Path, name: &str) -> Result<bool, SnapshotError> {
-    let (visible, hidden) = (base.join(name), partial(base, name));
-    let existed = visible.exists();
-    if !existed && !hidden.exists() {
-        // A base directory that is read-only, or is a file, refuses even to rename a missing name.
-        return Ok(false);
+    let visible = base.join(name);
+    let proof = if is_dated(name) { visible.clone() } else { visible.join(manifest::FILE) };
+    let existed = exists(&proof)?;
+    discard(base, name)?;
+    if existed {
+        // A snapshot that is half removed must not look complete, not even after a loss of power.
+        let hidden = partial(base, name);
+        found(&visible, fs::rename(&visible, &hidden))?;
+        sync_directory(base)?;
+        // With its manifest, it could be made visible again.
+        found(&hidden, fs::remove_file(hidden.join(manifest::FILE)))?;
+        found(&hidden, File::open(&hidden).and_then(|hidden| hidden.sync_all()))?;
+        discard(base, name)?;
     }
-    // A snapshot that is half removed must not look complete.
-    ignore_missing(fs::rename(&visible, &hidden)).map_err(SnapshotError::file(&visible))?;
-    remove_hidden(&hidden)?;
     Ok(existed)
 }
 
-fn remove_hidden(directory: &Path) -> Result<(), SnapshotError> {
+/// Removes the hidden directory of a snapshot. A visible one stays.
+///
+/// # Errors
+/// The system refuses it.
+pub fn discard(base: &Path, name: &str) -> Result<(), SnapshotError> {
+    let hidden = partial(base, name);
     for attempt in 1.. {
-        match ignore_missing(fs::remove_dir_all(directory)) {
+        match fs::remove_dir_all(&hidden) {
             Ok(()) => break,
-            Err(error) if attempt == ATTEMPTS => return Err(SnapshotError::file(directory)(error)),
+            Err(error) if is_absent(&error) => break,
+            Err(error) if attempt == ATTEMPTS => return Err(SnapshotError::file(&hidden)(error)),
             Err(_) => pause(),
         }
     }
     Ok(())
 }
 
-/// The manifests of all complete snapshots in a base directory, the oldest first.
+/// The visible snapshots in a base directory.
+#[derive(Debug, Default)]
+pub struct Survey {
+    /// The manifests of those that can be read, the oldest first.
+    pub manifests: Vec<Manifest>,
+    /// The names of the others, in order, and why: the manifest is missing, damaged or too new, or
+    /// the system fails. They may have ticks. Plain files are not among them, nor are directories
+    /// that [`name_of`] has not named.
+    pub unreadable: Vec<(String, SnapshotError)>,
+}
+
+/// Looks at all visible snapshots in a base directory. `None` if it does not exist.
+///
+/// # Errors
+/// The directory cannot be read.
+pub fn survey(base: &Path) -> Result<Option<Survey>, SnapshotError> {
+    let Some(names) = names(base)? else { return Ok(None) };
+    let mut survey = Survey::default();
+    for name in names.into_iter().filter(|name| !name.starts_with('.')) {
+        let directory = base.join(&name);
+        match Manifest::read(&directory) {
+            Ok(manifest) => survey.manifests.push(manifest),
+            Err(_) if !is_dated(&name) => {}
+            Err(error) => match found(&directory, fs::symlink_metadata(&directory)) {
+                // It was removed just now.
+                Ok(None) => {}
+                Ok(Some(entry)) if entry.is_file() => {}
+                Ok(Some(_)) | Err(_) => survey.unreadable.push((name, error)),
+            },
+        }
+    }
+    survey.manifests.sort_by(|a, b| (a.cut_ms, &a.name).cmp(&(b.cut_ms, &b.name)));
+    Ok(Some(survey))
+}
+
+/// The manifests of all complete snapshots in a base directory that can be read, the oldest first.
+/// [`survey`] also names the others.
 ///
 /// # Errors
 /// The directory cannot be read. One that does not exist has no snapshots.
 pub fn list(base: &Path) -> Result<Vec<Manifest>, SnapshotError> {
-    let names = names(base, |name| (!name.starts_with('.')).then(|| name.to_owned()))?;
-    let mut found: Vec<Manifest> =
-        names.iter().filter_map(|name| Manifest::read(&base.join(name)).ok()).collect();
-    found.sort_by(|a, b| (a.cut_ms, &a.name).cmp(&(b.cut_ms, &b.name)));
-    Ok(found)
+    Ok(survey(base)?.unwrap_or_default().manifests)
 }
 
 /// The names of snapshots that are not complete.
@@ -198,23 +239,22 @@ pub fn list(base: &Path) -> Result<Vec<Manifest>, SnapshotError> {
 /// # Errors
 /// As for [`list`].
 pub fn unfinished(base: &Path) -> Result<Vec<String>, SnapshotError> {
-    names(base, |name| Some(name.strip_prefix('.')?.strip_suffix(".partial")?.to_owned()))
+    let inner = |name: String| Some(name.strip_prefix('.')?.strip_suffix(".partial")?.to_owned());
+    Ok(names(base)?.into_iter().flatten().filter_map(inner).collect())
 }
 
-fn names(
-    base: &Path,
-    wanted: impl Fn(&str) -> Option<String>,
-) -> Result<Vec<String>, SnapshotError> {
+/// The names in a directory; `None` if it does not exist.
+fn names(base: &Path) -> Result<Option<BTreeSet<String>>, SnapshotError> {
     let entries = match fs::read_dir(base) {
-        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
         entries => entries.map_err(SnapshotError::file(base))?,
     };
-    let mut names = Vec::new();
+    let mut names = BTreeSet::new();
     for entry in entries {
         let entry = entry.map_err(SnapshotError::file(base))?;
-        names.extend(entry.file_name().to_str().and_then(&wanted));
+        names.extend(entry.file_name().to_str().map(str::to_owned));
     }
-    Ok(names)
+    Ok(Some(names))
 }
 
 #[cfg(test)]
@@ -239,6 +279,46 @@ mod tests {
         let file = tempfile::NamedTempFile::new().unwrap();
         assert!(begin(file.path(), "n", "aa").is_err());
         assert!(!remove(file.path(), "n").unwrap());
+    }
+
+    /// A link to itself makes every system call fail that follows it, also for root.
+    fn make_fail(path: &Path) {
+        std::os::unix::fs::symlink(path, path).unwrap();
+    }
+
+    #[test]
+    fn failed_system_call_is_not_absence() {
+        let top = tempfile::tempdir().unwrap();
+        let (top, failing) = (top.path(), top.path().join("failing"));
+        make_fail(&failing);
+        make_fail(&partial(top, "n"));
+        let is_failure = |error| matches!(error, SnapshotError::File { .. });
+        assert!(is_failure(publish(top, "n").unwrap_err()));
+        assert!(is_failure(publish(&failing, "n").unwrap_err()));
+        assert!(is_failure(remove(&failing, "n").unwrap_err()));
+        assert!(is_failure(survey(&failing).unwrap_err()));
+        assert!(is_failure(Manifest::read(&failing).unwrap_err()));
+    }
+
+    #[test]
+    fn survey_names_snapshots_that_cannot_be_read() {
+        let base = tempfile::tempdir().unwrap();
+        let base = base.path();
+        assert!(survey(&base.join("absent")).unwrap().is_none());
+        let names = ["good", "missing", "damaged", "failing"].map(|label| name_of(0, label));
+        for name in names.iter().map(String::as_str).chain(["lost+found", "notes"]) {
+            fs::create_dir(base.join(name)).unwrap();
+        }
+        fs::write(base.join(name_of(0, "packed.tar")), "").unwrap();
+        let [good, missing, damaged, failing] = names;
+        Manifest { format: FORMAT, ..Manifest::default() }.write(&base.join(good)).unwrap();
+        fs::write(base.join(&damaged).join(manifest::FILE), "{").unwrap();
+        make_fail(&base.join(&failing).join(manifest::FILE));
+        let Survey { manifests, unreadable } = survey(base).unwrap().unwrap();
+        assert_eq!(manifests.len(), 1);
+        assert!(unreadable.iter().map(|(name, _)| name).eq([&damaged, &failing, &missing]));
+        assert!(remove(base, &missing).unwrap(), "an operator can delete it");
+        assert!(!remove(base, "notes").unwrap() && base.join("notes").exists());
     }
 
     #[test]
@@ -267,8 +347,7 @@ mod tests {
         assert!(publish(base, "n").unwrap(), "a late writer leaves nothing");
         assert_eq!(list(base).unwrap(), [manifest]);
         assert!(unfinished(base).unwrap().is_empty());
-        let left = names(&base.join("n/ticks"), |name| Some(name.to_owned())).unwrap();
-        assert_eq!(left, ["kept"]);
+        assert_eq!(names(&base.join("n/ticks")).unwrap(), Some(["kept".into()].into()));
         assert!(remove(base, "n").unwrap() && !remove(base, "n").unwrap());
         assert_eq!(fs::read_dir(base).unwrap().count(), 0);
         assert!(list(&base.join("absent")).unwrap().is_empty());

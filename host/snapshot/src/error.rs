@@ -32,6 +32,17 @@ pub enum SnapshotError {
         /// What is wrong with it.
         why: String,
     },
+    /// Files are damaged, and no other directory can replace them.
+    #[error(
+        "{damaged}; the directories have no other complete copy of {partitions} partitions; name \
+         the directories of other nodes or a backup, too"
+    )]
+    NoCopy {
+        /// The files, and what is wrong with each.
+        damaged: String,
+        /// Number of partitions without an intact copy.
+        partitions: usize,
+    },
     /// The caller has stopped the work.
     #[error("{0}")]
     Stopped(String),

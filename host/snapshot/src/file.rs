@@ -1,6 +1,7 @@
 //! One Parquet file that is written once, synced, and known by its size and checksum.
 
 use crate::SnapshotError;
+use crate::disk::found;
 use crate::manifest::FileEntry;
 use crate::schema;
 use parquet::file::writer::SerializedFileWriter;
@@ -84,22 +85,34 @@ impl ParquetFile {
     }
 }
 
+/// Opens a file of a snapshot, if it has the size and the checksum of its entry. The file is then
+/// in the cache of the system, as far as it fits, so its reader does not wait for the disk again.
+pub(crate) fn open_checked(directory: &Path, entry: &FileEntry) -> Result<File, SnapshotError> {
+    let path = directory.join(&entry.path);
+    let missing = || SnapshotError::damaged(&path, "the file is missing");
+    let mut file = found(&path, File::open(&path))?.ok_or_else(missing)?;
+    let (bytes, checksum) = measure(&mut file).map_err(SnapshotError::file(&path))?;
+    if (bytes, &checksum) != (entry.bytes, &entry.checksum) {
+        let why = format!(
+            "it was changed since the snapshot was made: {bytes} bytes with checksum {checksum}, \
+             expected {} and {}",
+            entry.bytes, entry.checksum
+        );
+        return Err(SnapshotError::damaged(&path, why));
+    }
+    Ok(file)
+}
+
 /// The size and the checksum of a file.
-pub(crate) fn measure(path: &Path) -> Result<(u64, String), SnapshotError> {
-    let mut file = File::open(path).map_err(SnapshotError::file(path))?;
+fn measure(file: &mut File) -> io::Result<(u64, String)> {
     let (mut bytes, mut sum) = (0, Xxh3::new());
     let mut buffer = vec![0; CHUNK_BYTES];
     loop {
-        let read = file.read(&mut buffer).map_err(SnapshotError::file(path))?;
+        let read = file.read(&mut buffer)?;
         if read == 0 {
             return Ok((bytes, format!("{:016x}", sum.digest())));
         }
         bytes += read as u64;
         sum.update(&buffer[..read]);
     }
-}
-
-/// Makes the entries of a directory durable.
-pub(crate) fn sync_directory(path: &Path) -> Result<(), SnapshotError> {
-    File::open(path).and_then(|directory| directory.sync_all()).map_err(SnapshotError::file(path))
 }

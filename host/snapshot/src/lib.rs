@@ -8,16 +8,19 @@
 //! ```
 //!
 //! * [`write`] writes what one node contributes, a *part*.
-//! * [`manifest`] describes all parts, and chooses those that a reader needs.
+//! * [`manifest`] describes all parts, and [`choice`] chooses those that a reader needs.
 //! * [`read`] reads ticks, and [`verify`] compares files, ticks and totals.
 //! * [`directory`] has the names, and makes a snapshot visible or removes it.
 //!
-//! Architecture invariant: the crate knows files and ticks, no node and no network.
+//! Architecture invariant: the crate knows files and ticks, no node and no network. It reads
+//! nothing from a file before it has compared its size and checksum with the manifest.
 #![forbid(unsafe_code)]
 
 mod batch;
+pub mod choice;
 mod column;
 pub mod directory;
+mod disk;
 mod error;
 mod file;
 pub mod manifest;

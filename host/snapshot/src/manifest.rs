@@ -3,14 +3,20 @@
 //! It is the same in every folder, apart from the name of the folder. A *part* is what one node has
 //! written. Nodes with folders of their own write as many copies of each partition as the cluster
 //! has, so a reader chooses one part for each partition.
+//!
+//! The file has one more field, `checksum`. It covers all others, also those that this release does
+//! not know. A manifest without it is read unchecked.
 
 use crate::SnapshotError;
-use crate::file::sync_directory;
+use crate::disk::{is_absent, sync_directory};
+use crate::read::Selection;
 use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
-use std::io::Write;
-use std::path::{Path, PathBuf};
+use std::io::{self, ErrorKind, Write};
+use std::path::{Component, Path, PathBuf};
+use xxhash_rust::xxh3::xxh3_64;
 use zepto_core::controllers::snapshot::{Written, round};
 use zepto_core::defect::Defect;
 use zepto_core::hash::digest;
@@ -81,6 +87,18 @@ pub struct FileEntry {
     pub rows: u64,
 }
 
+impl Part {
+    /// Its files with ticks.
+    pub(crate) fn tick_files(&self) -> impl Iterator<Item = &FileEntry> {
+        self.files.iter().filter(|file| file.path.starts_with("ticks/"))
+    }
+
+    /// Its files with totals.
+    pub(crate) fn total_files(&self) -> impl Iterator<Item = &FileEntry> {
+        self.files.iter().filter(|file| file.path.starts_with("symbols/"))
+    }
+}
+
 /// A part that a reader uses, and for which of its partitions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Source {
@@ -146,31 +164,62 @@ impl Manifest {
     /// Reads the manifest of a snapshot.
     ///
     /// # Errors
-    /// There is none, or it has a newer format.
+    /// [`SnapshotError::NoSnapshot`] if there is none, or it has a newer format;
+    /// [`SnapshotError::Damaged`] if it was changed; [`SnapshotError::File`] if the system fails.
     pub fn read(directory: &Path) -> Result<Self, SnapshotError> {
-        let wrong = |why: String| SnapshotError::NoSnapshot { path: directory.into(), why };
-        let text =
-            fs::read(directory.join(FILE)).map_err(|error| wrong(format!("{FILE}: {error}")))?;
-        let read: Self =
-            serde_json::from_slice(&text).map_err(|error| wrong(format!("{FILE}: {error}")))?;
+        let path = directory.join(FILE);
+        let none = |why: String| SnapshotError::NoSnapshot { path: directory.into(), why };
+        let text = fs::read(&path).map_err(|error| match is_absent(&error) {
+            true => none(format!("{FILE}: {error}")),
+            false => SnapshotError::file(&path)(error),
+        })?;
+        let damaged = |why: &str| SnapshotError::damaged(&path, why);
+        let malformed = |error| damaged(&format!("it is not the manifest of a snapshot: {error}"));
+        let mut fields: Map<String, Value> = serde_json::from_slice(&text).map_err(malformed)?;
+        let (written, format) = (fields.remove("checksum"), fields.get("format").cloned());
+        if written.is_some_and(|written| written != checksum_of(fields)) {
+            return Err(damaged(
+                "it was changed since the snapshot was made: its checksum differs",
+            ));
+        }
+        if let Some(newer) = format.filter(|format| format.as_u64() > Some(FORMAT.into())) {
+            return Err(none(format!("its format {newer} needs a newer release of zepto")));
+        }
+        let read: Self = serde_json::from_slice(&text).map_err(malformed)?;
+        let mut paths = read.parts.iter().flat_map(|part| &part.files).map(|file| &file.path);
+        if let Some(outside) = paths.find(|path| !is_below(path)) {
+            return Err(damaged(&format!("it names {outside:?}, which is outside the snapshot")));
+        }
         match read.format {
-            1..=FORMAT => Ok(read),
-            newer => Err(wrong(format!("its format {newer} needs a newer release of zepto"))),
+            0 => Err(damaged("it is not the manifest of a snapshot: its format is 0")),
+            _ => Ok(read),
         }
     }
 
-    /// Writes the manifest, and syncs it.
+    /// Writes the manifest, and syncs it. It replaces an earlier one in one step, because nodes that
+    /// share the directory write and read it at the same time.
     pub(crate) fn write(&self, directory: &Path) -> Result<(), SnapshotError> {
         let path = directory.join(FILE);
-        let text = serde_json::to_vec_pretty(self);
-        let text = text.map_err(|error| SnapshotError::damaged(&path, error.to_string()))?;
-        let written = File::create(&path).and_then(|mut file| {
-            file.write_all(&text)?;
-            file.write_all(b"\n")?;
-            file.sync_all()
+        let text = self.text().map_err(|error| SnapshotError::damaged(&path, error.to_string()))?;
+        let written = create_draft(directory).and_then(|(draft, mut file)| {
+            file.write_all(text.as_bytes())?;
+            file.sync_all()?;
+            fs::rename(draft, &path)
         });
         written.map_err(SnapshotError::file(&path))?;
         sync_directory(directory)
+    }
+
+    /// The content of the file.
+    fn text(&self) -> serde_json::Result<String> {
+        #[derive(Serialize)]
+        struct Checked<'a> {
+            #[serde(flatten)]
+            manifest: &'a Manifest,
+            checksum: String,
+        }
+        let checksum = checksum_of(serde_json::from_slice(&serde_json::to_vec(self)?)?);
+        Ok(serde_json::to_string_pretty(&Checked { manifest: self, checksum })? + "\n")
     }
 
     /// The parts that lie beside this manifest.
@@ -225,91 +274,50 @@ impl Manifest {
     }
 }
 
-/// Chooses one part for each partition from the folders of a snapshot.
-///
-/// # Errors
-/// The folders belong to different snapshots, or some partitions are in none of them.
-pub fn choose(directories: &[PathBuf]) -> Result<(Manifest, Vec<Source>), SnapshotError> {
-    let mut manifests: Vec<(PathBuf, Manifest)> = Vec::new();
-    for directory in directories {
-        manifests.push((directory.clone(), Manifest::read(directory)?));
-    }
-    let Some((first, manifest)) = manifests.first().cloned() else {
-        let why = "no directory was given".to_owned();
-        return Err(SnapshotError::NoSnapshot { path: PathBuf::new(), why });
-    };
-    let wrong = |path: &Path, why| SnapshotError::NoSnapshot { path: path.into(), why };
-    if manifest.stop.is_some() {
-        return choose_stopped(&manifests);
-    }
-    let is_other = |other: &Manifest| {
-        (&other.name, &other.cluster, other.index)
-            != (&manifest.name, &manifest.cluster, manifest.index)
-    };
-    if let Some((path, other)) = manifests.iter().find(|(_, other)| is_other(other)) {
-        let why = format!("it is snapshot {}, not {}", other.name, manifest.name);
-        return Err(wrong(path, why));
-    }
-    let folders: BTreeSet<String> =
-        manifests.iter().map(|(_, manifest)| manifest.folder.clone()).collect();
-    let missing = manifest.missing(&folders);
-    if !missing.is_empty() {
-        let others = manifest.parts.iter().filter(|part| !folders.contains(&part.folder));
-        let nodes: Vec<&str> = others.map(|part| part.node.as_str()).collect();
-        let why = format!(
-            "{} of its {} partitions are only in the folders of other nodes ({}); name their \
-             directories, too",
-            missing.len(),
-            manifest.partitions,
-            nodes.join(", ")
-        );
-        return Err(wrong(&first, why));
-    }
-    let mut taken = BTreeSet::new();
-    let all = manifests.iter();
-    let sources = all.flat_map(|(directory, manifest)| {
-        manifest.sources(directory, |partition| taken.insert(partition))
-    });
-    let sources = sources.collect();
-    Ok((manifest, sources))
+/// The XXH3 checksum of fields: of their JSON without spaces, with sorted keys.
+fn checksum_of(fields: Map<String, Value>) -> String {
+    let mut object = Value::Object(fields);
+    object.sort_all_objects();
+    format!("{:016x}", xxh3_64(object.to_string().as_bytes()))
 }
 
-/// Chooses the part with the most ticks for each partition. Each node has its own snapshot of a
-/// stop.
-fn choose_stopped(
-    manifests: &[(PathBuf, Manifest)],
-) -> Result<(Manifest, Vec<Source>), SnapshotError> {
-    let (_, first) = &manifests[0];
-    let is_other =
-        |(_, other): &&(PathBuf, Manifest)| other.stop.is_none() || other.cluster != first.cluster;
-    if let Some((path, _)) = manifests.iter().find(is_other) {
-        let why = format!("it does not belong to the same stop as {}", first.name);
-        return Err(SnapshotError::NoSnapshot { path: path.clone(), why });
-    }
-    let mut best: BTreeMap<PartitionId, (u64, usize)> = BTreeMap::new();
-    for (number, (_, manifest)) in manifests.iter().enumerate() {
-        for (partition, end) in manifest.stop.iter().flatten() {
-            let known = best.entry(*partition).or_insert((*end, number));
-            *known = (*known).max((*end, number));
+/// Whether a path stays below the directory to which it is joined.
+fn is_below(path: &str) -> bool {
+    !path.is_empty() && Path::new(path).components().all(|c| matches!(c, Component::Normal(_)))
+}
+
+/// Creates a file for a manifest, with a name that no other node uses.
+fn create_draft(directory: &Path) -> io::Result<(PathBuf, File)> {
+    let mut number = 0u32;
+    loop {
+        let path = directory.join(format!(".{FILE}.{number}"));
+        match File::create_new(&path) {
+            Err(error) if error.kind() == ErrorKind::AlreadyExists => number += 1,
+            created => return Ok((path, created?)),
         }
     }
-    let sources = manifests.iter().enumerate().flat_map(|(number, (directory, manifest))| {
-        manifest.sources(directory, |p| best.get(&p).is_some_and(|(_, of)| *of == number))
-    });
-    Ok((first.clone(), sources.collect()))
+}
+
+/// The manifest and the sources of [`choice::choose`](crate::choice::choose) for all ticks.
+///
+/// # Errors
+/// As there.
+pub fn choose(directories: &[PathBuf]) -> Result<(Manifest, Vec<Source>), SnapshotError> {
+    let choice = crate::choice::choose(directories, &Selection::default())?;
+    Ok((choice.manifest, choice.sources))
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use super::*;
 
-    fn part(node: &str, folder: &str, partitions: &str) -> Part {
+    pub(crate) fn part(node: &str, folder: &str, partitions: &str) -> Part {
         let (node, folder) = (node.to_owned(), folder.to_owned());
         Part { node, folder, partitions: partitions.parse().unwrap(), files: Vec::new() }
     }
 
     /// Three nodes with two copies of six partitions.
-    fn own_folders() -> Manifest {
+    pub(crate) fn own_folders() -> Manifest {
         let parts = vec![part("a", "1", "0-3"), part("b", "2", "2-5"), part("c", "3", "0-1,4-5")];
         let name = "n".to_owned();
         Manifest { format: FORMAT, name, partitions: 6, parts, ..Manifest::default() }
@@ -324,58 +332,45 @@ mod tests {
     }
 
     #[test]
-    fn each_partition_is_read_from_one_folder() {
+    fn no_flipped_bit_gives_another_manifest() {
         let directory = tempfile::tempdir().unwrap();
-        let mut paths = Vec::new();
-        for folder in ["1", "2", "3"] {
-            let path = directory.path().join(folder);
-            fs::create_dir(&path).unwrap();
-            Manifest { folder: folder.into(), ..own_folders() }.write(&path).unwrap();
-            paths.push(path);
+        let stop = Some(vec![(PartitionId(0), u64::MAX), (PartitionId(1), 17)]);
+        let manifest = Manifest { stop, ..own_folders() };
+        let text = manifest.text().unwrap().into_bytes();
+        for (at, bit) in (0..text.len()).flat_map(|at| [(at, 1), (at, 4)]) {
+            let mut changed = text.clone();
+            changed[at] ^= bit;
+            fs::write(directory.path().join(FILE), changed).unwrap();
+            match Manifest::read(directory.path()) {
+                Ok(read) => assert_eq!(read, manifest, "byte {at}"),
+                Err(error) => assert!(matches!(error, SnapshotError::Damaged { .. }), "{error}"),
+            }
         }
-        let chosen = |paths: &[PathBuf]| {
-            let (_, sources) = choose(paths)?;
-            let chosen = sources.iter().map(|s| format!("{} {}", s.part.node, s.partitions));
-            Ok::<Vec<String>, SnapshotError>(chosen.collect())
-        };
-        assert_eq!(chosen(&paths).unwrap(), ["a 0-3", "b 4-5"]);
-        assert_eq!(chosen(&paths[1..]).unwrap(), ["b 2-5", "c 0-1"]);
-        let one = chosen(&paths[..1]).unwrap_err().to_string();
-        assert!(one.contains("2 of its 6 partitions") && one.contains("(b, c)"), "{one}");
-        Manifest { name: "m".into(), ..own_folders() }.write(&paths[2]).unwrap();
-        let mixed = chosen(&paths).unwrap_err().to_string();
-        assert!(mixed.ends_with("it is snapshot m, not n"), "{mixed}");
     }
 
     #[test]
-    fn each_partition_of_a_stop_is_read_where_it_has_most_ticks() {
+    fn manifests_of_earlier_and_later_releases_are_read() {
         let directory = tempfile::tempdir().unwrap();
-        let mut paths = Vec::new();
-        for (node, partitions, ends) in [("a", "0-3", [9, 5, 5, 5]), ("b", "1-4", [5, 6, 4, 2])] {
-            let path = directory.path().join(node);
-            fs::create_dir(&path).unwrap();
-            let part = part(node, node, partitions);
-            let stop = Some(part.partitions.iter().zip(ends).collect());
-            let (name, folder) = (format!("stop-{node}"), node.to_owned());
-            let parts = vec![part];
-            let manifest = Manifest {
-                format: FORMAT,
-                name,
-                folder,
-                partitions: 6,
-                parts,
-                stop,
-                ..Manifest::default()
-            };
-            manifest.write(&path).unwrap();
-            paths.push(path);
+        let earlier = serde_json::to_value(own_folders()).unwrap();
+        let mut later = earlier.clone();
+        later["unknown"] = 1.into();
+        later["checksum"] = checksum_of(later.as_object().unwrap().clone()).into();
+        for object in [earlier, later] {
+            fs::write(directory.path().join(FILE), object.to_string()).unwrap();
+            assert_eq!(Manifest::read(directory.path()).unwrap(), own_folders());
         }
-        let (_, sources) = choose(&paths).unwrap();
-        let chosen: Vec<String> =
-            sources.iter().map(|s| format!("{} {}", s.part.node, s.partitions)).collect();
-        assert_eq!(chosen, ["a 0,3", "b 1-2,4"]);
-        own_folders().write(&paths[1]).unwrap();
-        assert!(choose(&paths).unwrap_err().to_string().contains("same stop"));
+    }
+
+    #[test]
+    fn paths_outside_the_snapshot_are_refused() {
+        let directory = tempfile::tempdir().unwrap();
+        for path in ["ticks/../../x.parquet", "/x.parquet", ""] {
+            let mut manifest = own_folders();
+            manifest.parts[1].files.push(FileEntry { path: path.into(), ..FileEntry::default() });
+            manifest.write(directory.path()).unwrap();
+            let error = Manifest::read(directory.path()).unwrap_err().to_string();
+            assert!(error.ends_with("outside the snapshot"), "{error}");
+        }
     }
 
     #[test]

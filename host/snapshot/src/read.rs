@@ -1,9 +1,12 @@
-//! Reads the ticks of a snapshot, always in the same order.
+//! Reads the ticks of a snapshot, always in the same order. Each file is checked before its first
+//! tick.
 
 use crate::SnapshotError;
-use crate::manifest::Source;
+use crate::file::open_checked;
+use crate::manifest::{FileEntry, Source};
 use crate::schema;
 use crate::totals;
+use crate::write::times_of;
 use parquet::column::reader::get_typed_column_reader;
 use parquet::data_type::{
     ByteArray, ByteArrayType, FixedLenByteArray, FixedLenByteArrayType, Int32Type, Int64Type,
@@ -14,7 +17,7 @@ use parquet::file::reader::{FileReader, RowGroupReader, SerializedFileReader};
 use parquet::file::statistics::Statistics;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fs::File;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use zepto_abi::Tick;
 use zepto_store::query::TimeRange;
@@ -45,6 +48,13 @@ impl Selection {
     fn has_series(&self, symbol: &str, table: u16) -> bool {
         self.table.is_none_or(|only| only == table)
             && (self.symbols.is_empty() || self.symbols.contains(symbol))
+    }
+
+    /// Whether a file may be needed. One with the ticks of another day is not.
+    pub(crate) fn needs(&self, file: &FileEntry) -> bool {
+        let last = self.range.last_ns().unwrap_or_default();
+        times_of(&file.path)
+            .is_none_or(|day| *day.start() <= last && self.range.from_ns <= *day.end())
     }
 
     /// Whether a row group may have selected ticks.
@@ -79,8 +89,8 @@ impl Selection {
 /// The ticks of a snapshot.
 pub struct Ticks {
     selection: Selection,
-    /// The files that were not opened yet, with what to leave out.
-    files: VecDeque<(PathBuf, Arc<Excluded>)>,
+    /// The files that were not opened yet, with their snapshot and what to leave out.
+    files: VecDeque<(PathBuf, FileEntry, Arc<Excluded>)>,
     open: Option<OpenFile>,
     names: Vec<String>,
     ids: BTreeMap<String, u32>,
@@ -102,15 +112,14 @@ impl Ticks {
     /// The selected ticks of some sources.
     ///
     /// # Errors
-    /// A file with totals cannot be read.
+    /// A file with totals is damaged or cannot be read.
     pub fn new(sources: &[Source], selection: Selection) -> Result<Self, SnapshotError> {
         let mut files = VecDeque::new();
         for source in sources {
             let excluded = Arc::new(excluded(source)?);
-            let ticks = source.part.files.iter().filter(|file| file.path.starts_with("ticks/"));
-            files.extend(
-                ticks.map(|file| (source.directory.join(&file.path), Arc::clone(&excluded))),
-            );
+            for file in source.part.tick_files().filter(|file| selection.needs(file)) {
+                files.push_back((source.directory.clone(), file.clone(), Arc::clone(&excluded)));
+            }
         }
         Ok(Self { selection, files, open: None, names: Vec::new(), ids: BTreeMap::new() })
     }
@@ -123,13 +132,15 @@ impl Ticks {
     /// Appends more ticks to `out`, at most one row group. Returns false at the end.
     ///
     /// # Errors
-    /// A file is damaged or cannot be read.
+    /// A file is damaged or cannot be read. No tick of a damaged file is appended.
     pub fn next_batch(&mut self, out: &mut Vec<Tick>) -> Result<bool, SnapshotError> {
         loop {
             let mut file = match self.open.take() {
                 Some(file) => file,
                 None => match self.files.pop_front() {
-                    Some((path, excluded)) => OpenFile::open(path, excluded)?,
+                    Some((directory, file, excluded)) => {
+                        OpenFile::open(&directory, &file, excluded)?
+                    }
                     None => return Ok(false),
                 },
             };
@@ -208,8 +219,8 @@ fn excluded(source: &Source) -> Result<Excluded, SnapshotError> {
         return Ok(Excluded::new());
     }
     let mut excluded = Excluded::new();
-    for file in source.part.files.iter().filter(|file| file.path.starts_with("symbols/")) {
-        for total in totals::read(&source.directory.join(&file.path))? {
+    for file in source.part.total_files() {
+        for total in totals::read(&source.directory, file)? {
             if !source.partitions.contains(zepto_core::PartitionId(total.partition)) {
                 excluded.insert((total.symbol, total.table));
             }
@@ -219,8 +230,12 @@ fn excluded(source: &Source) -> Result<Excluded, SnapshotError> {
 }
 
 impl OpenFile {
-    fn open(path: PathBuf, excluded: Arc<Excluded>) -> Result<Self, SnapshotError> {
-        let file = File::open(&path).map_err(SnapshotError::file(&path))?;
+    fn open(
+        directory: &Path,
+        entry: &FileEntry,
+        excluded: Arc<Excluded>,
+    ) -> Result<Self, SnapshotError> {
+        let (file, path) = (open_checked(directory, entry)?, directory.join(&entry.path));
         let (reader, is_long) = open_ticks(file).map_err(SnapshotError::parquet(&path))?;
         Ok(Self { path, reader, excluded, next: 0, is_long })
     }

@@ -6,6 +6,7 @@
 
 use parquet::basic::{Compression, Encoding, ZstdLevel};
 use parquet::errors::ParquetError;
+use parquet::file::metadata::KeyValue;
 use parquet::file::properties::{EnabledStatistics, WriterProperties};
 use parquet::file::reader::FileReader;
 use parquet::schema::parser::parse_message_type;
@@ -18,6 +19,18 @@ pub(crate) const GROUP_ROWS: usize = 122_880;
 pub(crate) const LONG_BYTES: usize = 9;
 /// Bytes of a sum.
 pub(crate) const SUM_BYTES: usize = 16;
+
+/// Tells pandas to keep the user words as integers. It reads a column with missing values as
+/// floating point otherwise, which changes ids.
+const PANDAS: &str = r#"{"index_columns":[],"column_indexes":[],"columns":[
+{"name":"user_0","field_name":"user_0","pandas_type":"uint64","numpy_type":"UInt64","metadata":null},
+{"name":"user_1","field_name":"user_1","pandas_type":"uint64","numpy_type":"UInt64","metadata":null}
+]}"#;
+
+/// What a file of ticks tells other programs.
+pub(crate) fn hint() -> KeyValue {
+    KeyValue::new("pandas".to_owned(), PANDAS.to_owned())
+}
 
 /// The columns of ticks, in order.
 pub(crate) fn ticks(is_long: bool) -> Result<Arc<Type>, ParquetError> {

@@ -1,7 +1,7 @@
 //! The exact totals of every symbol, as a Parquet file.
 
 use crate::SnapshotError;
-use crate::file::ParquetFile;
+use crate::file::{ParquetFile, open_checked};
 use crate::manifest::{FileEntry, Source};
 use crate::schema::{self, GROUP_ROWS, SUM_BYTES};
 use parquet::column::reader::get_typed_column_reader;
@@ -64,12 +64,12 @@ impl Total {
 /// The totals of everything that is read from some sources.
 ///
 /// # Errors
-/// A file cannot be read.
+/// A file is damaged or cannot be read.
 pub fn of(sources: &[Source]) -> core::result::Result<Vec<Total>, SnapshotError> {
     let mut all = Vec::new();
     for source in sources {
-        for file in source.part.files.iter().filter(|file| file.path.starts_with("symbols/")) {
-            let mut totals = read(&source.directory.join(&file.path))?;
+        for file in source.part.total_files() {
+            let mut totals = read(&source.directory, file)?;
             totals.retain(|total| source.partitions.contains(PartitionId(total.partition)));
             all.extend(totals);
         }
@@ -152,10 +152,13 @@ fn write_group(file: &mut ParquetFile, totals: &[Total]) -> Result<()> {
     Ok(())
 }
 
-/// Reads totals.
-pub(crate) fn read(path: &Path) -> core::result::Result<Vec<Total>, SnapshotError> {
-    let file = File::open(path).map_err(SnapshotError::file(path))?;
-    read_all(file).map_err(SnapshotError::parquet(path))
+/// Checks a file of totals, and reads it.
+pub(crate) fn read(
+    directory: &Path,
+    entry: &FileEntry,
+) -> core::result::Result<Vec<Total>, SnapshotError> {
+    let file = open_checked(directory, entry)?;
+    read_all(file).map_err(SnapshotError::parquet(&directory.join(&entry.path)))
 }
 
 fn read_all(file: File) -> Result<Vec<Total>> {

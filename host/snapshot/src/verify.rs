@@ -1,12 +1,13 @@
 //! Checks a snapshot without a cluster: sizes, checksums, and the totals of every symbol.
 
 use crate::SnapshotError;
-use crate::file::measure;
+use crate::directory::strangers;
+use crate::file::open_checked;
 use crate::manifest::{Manifest, Source};
 use crate::read::{Selection, Ticks};
 use crate::totals::{self, Total};
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use zepto_abi::Kind;
 use zepto_store::query::{Edge, Summary};
 
@@ -21,27 +22,39 @@ pub struct Verified {
     pub ticks: u64,
     /// Symbols with ticks.
     pub symbols: u64,
+    /// Those of them with event times after 2262, which other programs read as earlier times.
+    pub symbols_after_2262: u64,
+}
+
+/// Compares the size and the checksum of every file of a source with the manifest.
+///
+/// # Errors
+/// [`SnapshotError::Damaged`] names the first file that is missing or changed.
+/// [`SnapshotError::File`] is a failure of the system, and says nothing about the file.
+pub fn check(source: &Source) -> Result<(), SnapshotError> {
+    check_selected(source, &Selection::default())
+}
+
+/// The same for the files that a selection needs.
+pub(crate) fn check_selected(source: &Source, selection: &Selection) -> Result<(), SnapshotError> {
+    let mut files = source.part.files.iter().filter(|file| selection.needs(file));
+    files.try_for_each(|file| open_checked(&source.directory, file).map(drop))
 }
 
 /// Checks everything that lies beside a manifest.
 ///
 /// # Errors
-/// The first file that is missing, changed, or has other ticks than its totals say.
+/// The first file that is missing, changed, has other ticks than its totals say, or is a Parquet
+/// file that does not belong to the snapshot.
 pub fn verify(directory: &Path, manifest: &Manifest) -> Result<Verified, SnapshotError> {
     let mut verified = Verified::default();
     for file in manifest.here().flat_map(|part| &part.files) {
-        let path = directory.join(&file.path);
-        let (bytes, checksum) = measure(&path)?;
-        if (bytes, &checksum) != (file.bytes, &file.checksum) {
-            let why = format!(
-                "it was changed since the snapshot was made: {bytes} bytes with checksum \
-                 {checksum}, expected {} and {}",
-                file.bytes, file.checksum
-            );
-            return Err(SnapshotError::damaged(&path, why));
+        // The others are checked when they are read.
+        if !file.path.starts_with("ticks/") && !file.path.starts_with("symbols/") {
+            open_checked(directory, file)?;
         }
         verified.files += 1;
-        verified.bytes += bytes;
+        verified.bytes += file.bytes;
     }
     for part in manifest.here() {
         let source = Source {
@@ -50,21 +63,27 @@ pub fn verify(directory: &Path, manifest: &Manifest) -> Result<Verified, Snapsho
             partitions: part.partitions.clone(),
         };
         let found = summarize(&source)?;
-        for file in part.files.iter().filter(|file| file.path.starts_with("symbols/")) {
+        for file in part.total_files() {
             let path = directory.join(&file.path);
-            for total in totals::read(&path)? {
+            for total in totals::read(directory, file)? {
                 compare(&path, &total, &found)?;
                 verified.ticks += total.ticks;
                 verified.symbols += 1;
+                verified.symbols_after_2262 += u64::from(i64::try_from(total.last_ns).is_err());
             }
         }
         let ticks: u64 = found.values().map(|summary| summary.ticks).sum();
-        let files = part.files.iter().filter(|file| file.path.starts_with("ticks/"));
-        let rows: u64 = files.map(|file| file.rows).sum();
+        let rows: u64 = part.tick_files().map(|file| file.rows).sum();
         if ticks != rows {
             let why = format!("node {} has {ticks} ticks, expected {rows}", part.node);
             return Err(SnapshotError::damaged(directory, why));
         }
+    }
+    let is_parquet = |path: &&PathBuf| path.extension().is_some_and(|end| end == "parquet");
+    if let Some(path) = strangers(directory, manifest)?.iter().find(is_parquet) {
+        let why =
+            "it does not belong to the snapshot, but other programs would read it; move it away";
+        return Err(SnapshotError::damaged(path, why));
     }
     Ok(verified)
 }

@@ -2,10 +2,12 @@
 
 use crate::SnapshotError;
 use crate::batch::Batch;
-use crate::file::{ParquetFile, sync_directory};
+use crate::disk::sync_directory;
+use crate::file::ParquetFile;
 use crate::manifest::FileEntry;
 use crate::schema::{self, GROUP_ROWS};
 use crate::totals::{self, Total};
+use core::ops::RangeInclusive;
 use jiff::civil::date;
 use jiff::{Span, civil::Date};
 use parquet::data_type::ByteArray;
@@ -36,7 +38,8 @@ pub struct Source {
 pub struct Target<'a> {
     /// The directory of the snapshot.
     pub directory: &'a Path,
-    /// With what the names of all files begin, unique among the nodes.
+    /// With what the names of all files begin, unique among the nodes: the id of the node, when it
+    /// was started (its incarnation), and a number, with dashes between them.
     pub prefix: &'a str,
     /// Whether a price or a size in the snapshot has more than 18 digits.
     pub is_long: bool,
@@ -95,15 +98,16 @@ pub fn write(
     for total in &totals {
         *written.ticks.entry(PartitionId(total.partition)).or_default() += total.ticks;
     }
-    if !totals.is_empty() {
-        let name = format!("symbols/{}.parquet", target.prefix);
-        writer.files.push(totals::write(target.directory, name, &totals)?);
+    if totals.is_empty() {
+        // Other programs cannot read a folder without files.
+        let empty = writer.create(0)?;
+        writer.finish(Some(empty))?;
     }
+    let name = format!("symbols/{}.parquet", target.prefix);
+    writer.files.push(totals::write(target.directory, name, &totals)?);
     written.files = writer.files;
-    for directory in ["ticks", "symbols"].map(|name| target.directory.join(name)) {
-        if directory.exists() {
-            sync_directory(&directory)?;
-        }
+    for name in ["ticks", "symbols"] {
+        sync_directory(&target.directory.join(name))?;
     }
     Ok(written)
 }
@@ -180,7 +184,30 @@ fn date_of(day: u64) -> Date {
     date(1970, 1, 1).saturating_add(days)
 }
 
+/// The times that the ticks in a file may have, if its path has a date.
+pub(crate) fn times_of(path: &str) -> Option<RangeInclusive<u64>> {
+    let (day, _) = path.strip_prefix("ticks/date=")?.split_once('/')?;
+    let since = day.parse::<Date>().ok()?.duration_since(date_of(0));
+    let first_ns = u64::try_from(since.as_nanos()).ok()?;
+    Some(first_ns..=first_ns.saturating_add(DAY_NS - 1))
+}
+
+/// When the node was started that wrote a file: milliseconds since 1970. See [`Target::prefix`].
+pub(crate) fn started_ms(path: &str) -> Option<u64> {
+    path.rsplit('/').next()?.split('-').nth(1)?.parse().ok()
+}
+
 impl Writer<'_> {
+    /// Creates the next file, for the ticks of a day.
+    fn create(&self, day: u64) -> Result<ParquetFile, SnapshotError> {
+        let Target { directory, prefix, is_long } = self.target;
+        let schema = schema::ticks(is_long).map_err(SnapshotError::parquet(directory))?;
+        let name = format!("ticks/date={}/{prefix}-{}.parquet", date_of(day), self.files.len());
+        let mut file = ParquetFile::create(directory, name, schema)?;
+        file.writer.append_key_value_metadata(schema::hint());
+        Ok(file)
+    }
+
     fn take(
         &mut self,
         day: u64,
@@ -214,19 +241,13 @@ impl Writer<'_> {
         if batch.len() == 0 {
             return Ok(());
         }
-        let Target { directory, prefix, is_long } = self.target;
         let open = match file {
             Some(open) => open,
-            None => {
-                let schema = schema::ticks(is_long).map_err(SnapshotError::parquet(directory))?;
-                let number = self.files.len();
-                let name = format!("ticks/date={}/{prefix}-{number}.parquet", date_of(day));
-                file.insert(ParquetFile::create(directory, name, schema)?)
-            }
+            None => file.insert(self.create(day)?),
         };
         self.ticks += batch.len() as u64;
         open.rows += batch.len() as u64;
-        batch.flush(open, is_long, self.give_way)?;
+        batch.flush(open, self.target.is_long, self.give_way)?;
         let bytes = open.bytes();
         (self.step)((self.ticks, self.bytes + bytes)).map_err(SnapshotError::Stopped)?;
         if bytes >= FILE_BYTES_MAX {

@@ -1,5 +1,6 @@
 //! Ticks go from a store into files, and come back the same.
 
+use parquet::file::reader::{FileReader, SerializedFileReader};
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -7,9 +8,9 @@ use zepto_abi::{Epoch, Kind, PartitionId, Tick};
 use zepto_core::partitions::Partitions;
 use zepto_snapshot::manifest::{FORMAT, Manifest, Part, choose};
 use zepto_snapshot::read::{Selection, Ticks};
-use zepto_snapshot::verify::verify;
+use zepto_snapshot::verify::{check, verify};
 use zepto_snapshot::write::{Source, Target, Written, write};
-use zepto_snapshot::{SnapshotError, directory};
+use zepto_snapshot::{SnapshotError, choice, directory, totals};
 use zepto_store::query::TimeRange;
 use zepto_store::{Retention, Store, StoreConfig, StoreReader};
 
@@ -191,36 +192,113 @@ fn copies_are_read_once() {
     assert_eq!(read(&directories, Selection::default()), expected(&all));
 }
 
+/// A snapshot of these ticks.
+fn snapshot_of(base: &Path, ticks: &[Tick]) -> (PathBuf, Manifest) {
+    let (mut store, reader) = store();
+    ticks.iter().for_each(|tick| append(&mut store, tick));
+    store.publish();
+    let whole = written(base, "1-0", sources(&reader, 0..4), false);
+    let directory = complete(base, vec![("a", whole, Partitions::all(4))]);
+    let manifest = Manifest::read(&directory).expect("a manifest");
+    (directory, manifest)
+}
+
 #[test]
 fn changed_file_is_found() {
-    let (mut store, reader) = store();
-    ticks(1_000, 1).iter().for_each(|tick| append(&mut store, tick));
-    store.publish();
-    let base = tempfile::tempdir().unwrap();
-    let whole = written(base.path(), "1-0", sources(&reader, 0..4), false);
-    let files = whole.files.clone();
-    let directory = complete(base.path(), vec![("a", whole, "0-3".parse().unwrap())]);
-    let manifest = Manifest::read(&directory).unwrap();
-    for file in &files {
+    let (base, all) = (tempfile::tempdir().unwrap(), ticks(1_000, 1));
+    let (directory, manifest) = snapshot_of(base.path(), &all);
+    // Without all partitions, the reader needs the totals, too.
+    let sources = manifest.sources(&directory, |partition| partition.0 > 0);
+    let mut rows_before = 0;
+    for file in &manifest.parts[0].files {
         let path = directory.join(&file.path);
+        let assert_found = || {
+            let mut read = Vec::new();
+            let ticks = Ticks::new(&sources, Selection::default()).and_then(|mut ticks| {
+                while ticks.next_batch(&mut read)? {}
+                Ok(())
+            });
+            assert!(read.len() as u64 <= rows_before, "ticks of {} were read", file.path);
+            for result in [ticks, check(&sources[0]), verify(&directory, &manifest).map(drop)] {
+                let error = result.unwrap_err();
+                assert!(matches!(&error, SnapshotError::Damaged { path: at, .. } if *at == path));
+            }
+            assert_eq!(totals::of(&sources).is_err(), file.path.starts_with("symbols/"));
+        };
         let bytes = fs::read(&path).unwrap();
         for at in [4, bytes.len() / 2, bytes.len() - 9] {
             let mut changed = bytes.clone();
             changed[at] ^= 1;
             fs::write(&path, changed).unwrap();
-            let error = verify(&directory, &manifest).unwrap_err();
-            assert!(matches!(&error, SnapshotError::Damaged { path: at, .. } if *at == path));
-            // Reading it may fail, but does not panic.
-            let (_, sources) = choose(core::slice::from_ref(&directory)).unwrap();
-            let mut all = Vec::new();
-            let read = Ticks::new(&sources, Selection::default());
-            read.map(|mut ticks| while ticks.next_batch(&mut all).is_ok_and(|more| more) {}).ok();
+            assert_found();
         }
         fs::remove_file(&path).unwrap();
-        assert!(matches!(verify(&directory, &manifest), Err(SnapshotError::File { .. })));
+        assert_found();
+        fs::create_dir(&path).unwrap();
+        assert!(matches!(check(&sources[0]), Err(SnapshotError::File { .. })));
+        fs::remove_dir(&path).unwrap();
         fs::write(&path, bytes).unwrap();
+        rows_before += file.rows;
     }
-    assert!(verify(&directory, &manifest).is_ok());
+    assert!(verify(&directory, &manifest).is_ok() && check(&sources[0]).is_ok());
+}
+
+#[test]
+fn other_days_are_read_beside_a_damaged_one() {
+    let (base, mut all) = (tempfile::tempdir().unwrap(), ticks(1_000, 1));
+    let (directory, manifest) = snapshot_of(base.path(), &all);
+    fs::write(directory.join(&manifest.parts[0].files[0].path), "x").unwrap();
+    let chosen = |from_ns| {
+        let range = TimeRange { from_ns, to_ns: TimeRange::NO_END };
+        let selection = Selection { range, ..Selection::default() };
+        let choice = choice::choose(core::slice::from_ref(&directory), &selection)?;
+        Ticks::new(&choice.sources, selection)
+    };
+    assert!(matches!(chosen(START_NS + DAY_NS - 1), Err(SnapshotError::NoCopy { .. })));
+    let (mut ticks, mut read) = (chosen(START_NS + DAY_NS).unwrap(), Vec::new());
+    while ticks.next_batch(&mut read).unwrap() {}
+    all.retain(|tick| tick.event_time_ns >= START_NS + DAY_NS);
+    assert_eq!(read.len(), all.len());
+}
+
+#[test]
+fn file_that_the_manifest_does_not_name_is_found() {
+    let base = tempfile::tempdir().unwrap();
+    let (directory, manifest) = snapshot_of(base.path(), &ticks(100, 1));
+    let file = directory.join(&manifest.parts[0].files[0].path);
+    let extra = file.with_file_name("copy.parquet");
+    fs::copy(file, &extra).unwrap();
+    let error = verify(&directory, &manifest).unwrap_err();
+    assert!(matches!(&error, SnapshotError::Damaged { path, .. } if *path == extra), "{error}");
+}
+
+#[test]
+fn empty_snapshot_has_files_without_rows() {
+    let base = tempfile::tempdir().unwrap();
+    let (directory, manifest) = snapshot_of(base.path(), &[]);
+    let files = manifest.parts[0].files.iter().map(|file| (file.path.as_str(), file.rows));
+    assert!(files.eq([("ticks/date=1970-01-01/1-0-0.parquet", 0), ("symbols/1-0.parquet", 0)]));
+    assert_eq!(verify(&directory, &manifest).unwrap().ticks, 0);
+}
+
+#[test]
+fn times_after_2262_come_back_and_are_counted() {
+    let (base, mut all) = (tempfile::tempdir().unwrap(), ticks(3, 1));
+    (all[0].event_time_ns, all[1].event_time_ns) = (1 << 63, u64::MAX - 1);
+    let (directory, manifest) = snapshot_of(base.path(), &all);
+    assert_eq!(verify(&directory, &manifest).unwrap().symbols_after_2262, 2);
+    assert_eq!(read(&[directory], Selection::default()), expected(&all));
+}
+
+#[test]
+fn pandas_is_told_that_user_words_are_integers() {
+    let base = tempfile::tempdir().unwrap();
+    let (directory, manifest) = snapshot_of(base.path(), &ticks(1, 1));
+    let file = fs::File::open(directory.join(&manifest.parts[0].files[0].path)).unwrap();
+    let file = SerializedFileReader::new(file).unwrap();
+    let hint = &file.metadata().file_metadata().key_value_metadata().unwrap()[0];
+    let told: serde_json::Value = serde_json::from_str(hint.value.as_ref().unwrap()).unwrap();
+    assert!(hint.key == "pandas" && told["columns"][1]["numpy_type"] == "UInt64");
 }
 
 #[test]

@@ -67,7 +67,7 @@ async fn end(base: &std::path::Path, name: &str, snapshot: Option<&Snapshot>) {
     let ended = blocking(move || {
         // A node that has written nothing has no manifest.
         if !is_complete || !directory::publish(&from, &name)? {
-            directory::remove(&from, &name)?;
+            directory::discard(&from, &name)?;
         }
         Ok(())
     });

@@ -32,13 +32,14 @@ fn object(directory: &Path, manifest: &Manifest, verified: &Verified) -> Value {
         "bytes": verified.bytes,
         "ticks": verified.ticks,
         "symbols": verified.symbols,
+        "symbols_after_2262": verified.symbols_after_2262,
         "missing_partitions": manifest.missing(&[manifest.folder.clone()].into()).len(),
         "spare": manifest.spare(),
     })
 }
 
 fn sentence(directory: &Path, manifest: &Manifest, verified: &Verified) -> String {
-    let Verified { files, bytes, ticks, symbols } = verified;
+    let Verified { files, bytes, ticks, symbols, symbols_after_2262 } = verified;
     let mut text = format!(
         "{}: {} and {} of {} are as they were written, {}\n",
         directory.display(),
@@ -47,6 +48,12 @@ fn sentence(directory: &Path, manifest: &Manifest, verified: &Verified) -> Strin
         format::counted(*symbols, "symbol"),
         format::bytes(*bytes),
     );
+    if *symbols_after_2262 > 0 {
+        text += &format!(
+            "times after 2262, which other programs read 584 years too early, are in {}\n",
+            format::counted(*symbols_after_2262, "symbol")
+        );
+    }
     let missing = manifest.missing(&[manifest.folder.clone()].into()).len() as u64;
     if missing > 0 {
         text += &format!(
