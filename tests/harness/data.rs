@@ -4,6 +4,9 @@ use super::{Host, SOON, eventually};
 use serde_json::{Value, json};
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
+use zepto_core::Tick;
+use zepto_snapshot::manifest::Source;
+use zepto_snapshot::read::{Selection, Ticks};
 
 /// The header of a CSV feed.
 pub const HEADER: &str = "ts_ns,symbol,kind,price,size\n";
@@ -57,42 +60,78 @@ const SYMBOLS: u64 = 50;
 pub const START_NS: u64 = 1_700_000_000_000_000_000;
 const UNIT: u64 = 1_000_000_000;
 
+/// A trade: its time, and its price and size in whole units.
+pub type Trade = (u64, u64, u64);
+
+/// Writes a CSV file of trades with their symbols.
+pub fn write(file: &Path, trades: impl Iterator<Item = (String, Trade)>) {
+    let mut text = HEADER.to_owned();
+    for (symbol, (time, price, size)) in trades {
+        writeln!(text, "{time},{symbol},trade,{price},{size}").expect("a string takes it");
+    }
+    std::fs::write(file, text).expect("a temporary file");
+}
+
 /// Writes `rows` trades: row i has symbol i % 50, time start + i, price i + 1 and size 2.
 pub fn make(directory: &Path, rows: u64) -> Made {
     assert!(rows >= SYMBOLS, "each symbol has a row");
-    let mut text = HEADER.to_owned();
-    for row in 0..rows {
-        let (time, symbol, price) = (START_NS + row, row % SYMBOLS, row + 1);
-        writeln!(text, "{time},S{symbol},trade,{price},2").expect("a string takes it");
-    }
     let file = directory.join(format!("made-{rows}.csv"));
-    std::fs::write(&file, text).expect("a temporary file");
-    let symbols = (0..SYMBOLS).map(|symbol| (format!("S{symbol}"), answers(rows, symbol)));
-    let symbols: serde_json::Map<String, Value> = symbols.collect();
-    Made { file, expected: json!({"total_ticks": rows, "symbols": symbols}) }
+    write(&file, (0..rows).map(|row| (format!("S{}", row % SYMBOLS), made_trade(row))));
+    Made { file, expected: made_summary(0..rows) }
 }
 
-/// The summary of a symbol in closed form, which shares no code with the product.
-fn answers(rows: u64, symbol: u64) -> Value {
-    let count = (rows - symbol).div_ceil(SYMBOLS);
-    let first = symbol;
-    let last = symbol + (count - 1) * SYMBOLS;
-    // Prices are an arithmetic series from first + 1 to last + 1; every size is 2.
-    let price_sum = u128::from(first + last + 2) * u128::from(count) / 2;
+fn made_trade(row: u64) -> Trade {
+    (START_NS + row, row + 1, 2)
+}
+
+/// The answer to `query summary` for these rows of a made file, in rising order.
+pub fn made_summary(rows: impl Iterator<Item = u64>) -> Value {
+    let mut trades = vec![Vec::new(); SYMBOLS as usize];
+    rows.for_each(|row| trades[(row % SYMBOLS) as usize].push(made_trade(row)));
+    let total: usize = trades.iter().map(Vec::len).sum();
+    let symbols = trades.iter().enumerate();
+    let symbols = symbols.filter_map(|(n, trades)| Some((format!("S{n}"), summary(trades)?)));
+    json!({"total_ticks": total, "symbols": symbols.collect::<serde_json::Map<_, _>>()})
+}
+
+/// The summary of a symbol with these trades, which are in the order of their times. It shares no
+/// code with the product.
+pub fn summary(trades: &[Trade]) -> Option<Value> {
+    let ((first_ns, first, _), (last_ns, last, _)) = (trades.first()?, trades.last()?);
+    let prices = || trades.iter().map(|(_, price, _)| price * UNIT);
+    let volume: u64 = trades.iter().map(|(.., size)| size).sum();
+    let notional: u128 = trades.iter().map(|(_, price, size)| u128::from(price * size)).sum();
     let unit = u128::from(UNIT);
-    json!({
-        "ticks": count,
-        "trades": count,
+    Some(json!({
+        "ticks": trades.len(),
+        "trades": trades.len(),
         "bids": 0,
         "asks": 0,
-        "trade_size_1e9": 2 * count * UNIT,
-        "notional_1e18": (2 * price_sum * unit * unit).to_string(),
-        "first_trade_price_1e9": (first + 1) * UNIT,
-        "last_trade_price_1e9": (last + 1) * UNIT,
-        "high_1e9": (last + 1) * UNIT,
-        "low_1e9": (first + 1) * UNIT,
-        "first_ts_ns": START_NS + first,
-        "last_ts_ns": START_NS + last,
-        "vwap_1e9_rounded_down": (price_sum * unit / u128::from(count)) as u64,
-    })
+        "trade_size_1e9": volume * UNIT,
+        "notional_1e18": (notional * unit * unit).to_string(),
+        "first_trade_price_1e9": first * UNIT,
+        "last_trade_price_1e9": last * UNIT,
+        "high_1e9": prices().max(),
+        "low_1e9": prices().min(),
+        "first_ts_ns": first_ns,
+        "last_ts_ns": last_ns,
+        "vwap_1e9_rounded_down": (notional * unit / u128::from(volume)) as u64,
+    }))
+}
+
+/// All ticks in the parts of a snapshot with the names of their symbols, in a fixed order.
+pub fn ticks(sources: &[Source]) -> Vec<(String, Tick)> {
+    let mut ticks = Ticks::new(sources, Selection::default()).expect("readable files");
+    let (mut rows, mut batch) = (Vec::new(), Vec::new());
+    while {
+        let is_more = ticks.next_batch(&mut batch).expect("readable files");
+        let named = batch.drain(..).map(|tick| (ticks.names()[tick.symbol as usize].clone(), tick));
+        rows.extend(named.map(|(name, tick)| (name, Tick { symbol: 0, ..tick })));
+        is_more
+    } {}
+    let key = |(name, tick): &(String, Tick)| {
+        (name.clone(), tick.event_time_ns, tick.user, tick.kind, tick.price, tick.size)
+    };
+    rows.sort_by_key(key);
+    rows
 }

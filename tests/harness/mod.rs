@@ -10,6 +10,7 @@ pub mod faults;
 pub mod feeder;
 pub mod host;
 pub mod process;
+pub mod site;
 pub mod system;
 pub mod watchdog;
 
@@ -17,6 +18,7 @@ pub use cluster::Cluster;
 pub use feeder::Feeder;
 pub use host::Host;
 pub use process::{Ended, Process, run};
+pub use site::Site;
 pub use watchdog::Watchdog;
 
 use core::time::Duration;

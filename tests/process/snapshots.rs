@@ -9,7 +9,6 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use zepto_core::Tick;
 use zepto_snapshot::manifest::choose;
-use zepto_snapshot::read::{Selection, Ticks};
 use zepto_tests::harness::cluster::wait_balanced;
 use zepto_tests::harness::host::arguments;
 use zepto_tests::harness::process::zepto_host;
@@ -45,20 +44,7 @@ fn restore(node: &Host, directories: &[PathBuf]) -> Ended {
 
 /// All ticks of a snapshot with the names of their symbols, in a fixed order.
 fn rows(directories: &[PathBuf]) -> Vec<(String, Tick)> {
-    let (_, sources) = choose(directories).expect("a complete snapshot");
-    let mut ticks = Ticks::new(&sources, Selection::default()).expect("readable files");
-    let (mut rows, mut batch) = (Vec::new(), Vec::new());
-    while {
-        let is_more = ticks.next_batch(&mut batch).expect("readable files");
-        let named = batch.drain(..).map(|tick| (ticks.names()[tick.symbol as usize].clone(), tick));
-        rows.extend(named.map(|(name, tick)| (name, Tick { symbol: 0, ..tick })));
-        is_more
-    } {}
-    let key = |(name, tick): &(String, Tick)| {
-        (name.clone(), tick.event_time_ns, tick.user, tick.kind, tick.price, tick.size)
-    };
-    rows.sort_by_key(key);
-    rows
+    data::ticks(&choose(directories).expect("a complete snapshot").1)
 }
 
 /// No node has files of a snapshot that is not complete.

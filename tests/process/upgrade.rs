@@ -1,25 +1,26 @@
-//! Upgrades from an earlier release: the new program opens its data and runs beside the old one.
+//! Upgrades from earlier releases: the new program opens their data and runs beside their programs.
+
+mod files;
+mod released;
 
 use core::time::Duration;
-use std::fs;
-use std::os::unix::fs::PermissionsExt;
-use std::path::{Path, PathBuf};
+use released::{FIRST, Release, SECOND};
+use rustix::process::Signal;
+use std::path::Path;
 use std::process::Command;
 use zepto_client::message::{AnswerBody, PartialResult, Query, QueryKind, SeriesQuery};
 use zepto_client::producer::IngestError;
 use zepto_client::{Client, ClientError, ClientOptions, ProducerOptions};
 use zepto_core::version::Version;
-use zepto_core::{Kind, Tick, slot, symbols};
+use zepto_core::{Kind, Tick, slot};
 use zepto_store::query::{KindSet, TimeRange};
 use zepto_tests::harness::host::arguments;
 use zepto_tests::harness::{
-    Cluster, Feeder, Host, LONG, Process, SOON, Watchdog, binary, data, eventually, skipped,
+    Cluster, Feeder, Host, LONG, Process, SOON, Site, Watchdog, binary, data, eventually,
 };
 
 /// The newest cluster version.
 const NEWEST: u32 = Version::NEWEST.0 as u32;
-/// The commit of the first release.
-const FIRST: &str = "eb433a1";
 
 /// Waits until a node reports this cluster version.
 #[track_caller]
@@ -30,48 +31,10 @@ fn wait_version(node: &Host, version: u32) {
     });
 }
 
-#[test]
-fn first_release_data_can_be_opened() {
-    let _watchdog = Watchdog::new(LONG);
-    let directory = tempfile::tempdir().expect("a directory");
-    let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("released").join(FIRST);
-    let mut starting: Vec<(&str, Process)> = Vec::new();
-    // The data: two copies, b in a zone, c with twice the weight, three symbols.
-    let port = std::net::TcpListener::bind("127.77.0.3:0").expect("a port");
-    let hub = port.local_addr().expect("an address").to_string();
-    drop(port);
-    for (name, listen, zone, weight) in [
-        ("a", hub.as_str(), "", "100"),
-        ("b", "127.0.0.1:0", "rack-2", "100"),
-        ("c", "127.0.0.1:0", "", "200"),
-    ] {
-        let data_dir = directory.path().join(name);
-        fs::create_dir(&data_dir).expect("a directory");
-        let log = fs::File::open(released.join(name).join("control.redb.zst")).expect("the log");
-        let log = zstd::decode_all(log).expect("a whole log");
-        fs::write(data_dir.join("control.redb"), log).expect("a file");
-        let identity = released.join(name).join("identity.toml");
-        fs::copy(identity, data_dir.join("identity.toml")).expect("a file");
-        let seeds = if listen == hub { vec![] } else { vec![hub.as_str()] };
-        let more = ["--listen", listen, "--zone", zone, "--weight", weight, "--profile", "fast"];
-        starting.push((name, Host::spawn(name, &data_dir, &seeds, &more)));
-    }
-    let nodes: Vec<Host> =
-        starting.into_iter().map(|(name, process)| Host::serving(name, process)).collect();
-    let status = nodes[1].status();
-    assert_eq!(status["cluster"], "f463f1b64a2caaa7b797736ac94b3886");
-    assert_eq!((&status["partitions"], &status["symbols"]), (&4096.into(), &3.into()));
-    assert_eq!(nodes[1].member("b").expect("a member")["zone"], "rack-2");
-    assert_eq!(nodes[1].member("c").expect("a member")["weight"], 200);
-    wait_version(&nodes[0], NEWEST);
-    // This cluster has issued the id 0.
-    check_symbol(&nodes[1], "spot:BTCUSDT", symbols::ZERO);
-}
-
 /// Sends a tick of a symbol that has this number in programs, and reads it back. A tick without a
 /// symbol is refused.
 #[track_caller]
-fn check_symbol(node: &Host, name: &str, number: u32) {
+fn check_symbol(node: &str, name: &str, number: u32) {
     assert_eq!(symbol(node, name, SOON).expect("an id"), number);
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
     let client = runtime.block_on(connect(node));
@@ -90,23 +53,6 @@ fn check_symbol(node: &Host, name: &str, number: u32) {
         panic!("no tick of {name}");
     };
     assert_eq!(slot::series_of(&last), (0, number));
-}
-
-/// The program of the first release, if this machine has it.
-fn first_release(directory: &Path) -> Option<PathBuf> {
-    let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../shared/released");
-    let packed = released.join(FIRST).join("zepto-host.zst");
-    if !packed.exists() {
-        skipped(
-            "upgrades of running clusters: there is no ../shared/released beside the repository",
-        );
-        return None;
-    }
-    let program = directory.join("first-release");
-    let bytes = zstd::decode_all(fs::File::open(packed).expect("a file")).expect("a program");
-    fs::write(&program, bytes).expect("a file");
-    fs::set_permissions(&program, fs::Permissions::from_mode(0o755)).expect("a program");
-    Some(program)
 }
 
 /// Starts a node with a program, and the other nodes as seeds.
@@ -132,20 +78,20 @@ fn replace(nodes: &mut Vec<Host>, names: &[&str], program: &Path, directory: &Pa
     }
 }
 
-async fn connect(node: &Host) -> Client {
-    let (seeds, name) = (vec![node.address.clone()], "test".into());
+async fn connect(node: &str) -> Client {
+    let (seeds, name) = (vec![node.into()], "test".into());
     let options = ClientOptions { seeds, name, shared_memory: false, secret: None };
     Client::connect(options, SOON).await.expect("a node that answers")
 }
 
 /// Asks through a client of one node.
-fn ask<T>(node: &Host, question: impl AsyncFnOnce(&Client) -> T) -> T {
+fn ask<T>(node: &str, question: impl AsyncFnOnce(&Client) -> T) -> T {
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
     runtime.block_on(async { question(&connect(node).await).await })
 }
 
 /// The id of a symbol name, through one node.
-fn symbol(node: &Host, name: &str, within: Duration) -> Result<u32, ClientError> {
+fn symbol(node: &str, name: &str, within: Duration) -> Result<u32, ClientError> {
     ask(node, async |client| Ok(client.intern(&[name.into()], within).await?[0]))
 }
 
@@ -154,7 +100,7 @@ fn symbol(node: &Host, name: &str, within: Duration) -> Result<u32, ClientError>
 #[track_caller]
 fn check_names(nodes: &[Host], has_spaces: bool) {
     let ids = |name: &str, within| -> Vec<Option<u32>> {
-        nodes.iter().map(|node| symbol(node, name, within).ok()).collect()
+        nodes.iter().map(|node| symbol(&node.address, name, within).ok()).collect()
     };
     let spaced = match has_spaces {
         true => ids("BRN FMJ0024!", SOON),
@@ -168,19 +114,19 @@ fn check_names(nodes: &[Host], has_spaces: bool) {
 /// Whether a cluster keeps feed positions, as a client of one node learns.
 #[track_caller]
 fn keeps_feed_positions(node: &Host) -> bool {
-    match ask(node, async |client| client.feed_positions(SOON).await) {
+    match ask(&node.address, async |client| client.feed_positions(SOON).await) {
         Ok(positions) => positions.is_empty(),
         Err(ClientError::Unsupported(_)) => false,
         Err(error) => panic!("{error}"),
     }
 }
 
-#[test]
-fn rolling_upgrade_and_downgrade_lose_nothing() {
+/// Replaces the program of a release node by node under a feed, with one step back.
+fn upgrade_from(release: Release) {
     let _watchdog = Watchdog::new(2 * LONG);
     let directory = tempfile::tempdir().expect("a directory");
     let directory = directory.path();
-    let Some(old) = first_release(directory) else { return };
+    let Some(old) = release.program(directory) else { return };
     let new = &binary::path();
     let mut nodes = Vec::new();
     for name in ["a", "b", "c"] {
@@ -190,12 +136,13 @@ fn rolling_upgrade_and_downgrade_lose_nothing() {
     for node in &nodes {
         zepto_tests::harness::cluster::wait_balanced(node, 3);
     }
-    assert!(!keeps_feed_positions(&nodes[0]));
+    let has_positions = release.version >= Version::FEED_POSITIONS;
+    assert_eq!(keeps_feed_positions(&nodes[0]), has_positions);
     let feed = Feeder::start(&nodes[0]);
     replace(&mut nodes, &["c", "b"], new, directory);
-    wait_version(&nodes[2], 1);
-    check_names(&nodes, false);
-    assert!(!keeps_feed_positions(&nodes[2]), "one node still runs the old program");
+    wait_version(&nodes[2], release.version.0.into());
+    check_names(&nodes, release.version >= Version::EXCHANGE_NAMES);
+    assert_eq!(keeps_feed_positions(&nodes[2]), has_positions, "one node has the old program");
     replace(&mut nodes, &["c"], &old, directory);
     replace(&mut nodes, &["c", "a"], new, directory);
     wait_version(&nodes[2], NEWEST);
@@ -219,6 +166,48 @@ fn rolling_upgrade_and_downgrade_lose_nothing() {
 }
 
 #[test]
+fn rolling_upgrade_and_downgrade_lose_nothing() {
+    upgrade_from(FIRST);
+}
+
+#[test]
+fn rolling_upgrade_from_second_release_loses_nothing() {
+    upgrade_from(SECOND);
+}
+
+#[test]
+fn second_release_works_as_a_client() {
+    let (mut site, mut other) = (Site::new(3, false), Site::new(1, false));
+    let Some(old) = SECOND.program(site.path()) else { return };
+    for site in [&mut site, &mut other] {
+        site.found();
+        site.wait_calm();
+        site.program = old.clone();
+    }
+    let made = data::make(site.path(), 10_000);
+    assert_eq!(site.feed(&made.file).wait(LONG).code(0).acknowledged(), 10_000);
+    assert_eq!(site.feed(&made.file).wait(LONG).code(0).acknowledged(), 0);
+    assert_eq!(site.summary(1).as_ref(), Some(&made.expected));
+    assert!(site.run(2, &["status"]).code(0).stdout.contains(&format!(", version {NEWEST},")));
+    let done = site.run(0, &["snapshot", "create", "--label", "old", "--json"]).code(0).json();
+    let stored = done["stored"].as_array().expect("the nodes that have it").iter();
+    let mut restore = vec!["snapshot", "restore"];
+    restore.extend(stored.map(|one| one[1].as_str().expect("a path")));
+    other.run(0, &restore).code(0);
+    assert_eq!(other.summary(0).as_ref(), Some(&made.expected));
+
+    // It also understands what the nodes say about a night.
+    assert!(site.end(site.all(), Signal::TERM));
+    site.program = binary::path();
+    site.start(site.all());
+    site.program = old;
+    site.wait_calm();
+    assert_eq!(site.summary(0), Some(made.expected));
+    assert!(site.run(1, &["snapshot", "list"]).code(0).stdout.contains("-old"));
+    assert_eq!(site.feed(&made.file).wait(LONG).code(0).acknowledged(), 0);
+}
+
+#[test]
 fn new_cluster_has_newest_version() {
     let _watchdog = Watchdog::new(LONG);
     let cluster = Cluster::fast();
@@ -232,5 +221,5 @@ fn new_cluster_has_newest_version() {
 fn new_cluster_issues_symbol_ids_from_one() {
     let _watchdog = Watchdog::new(LONG);
     let cluster = Cluster::fast();
-    check_symbol(cluster.get("b"), "first", 1);
+    check_symbol(&cluster.get("b").address, "first", 1);
 }

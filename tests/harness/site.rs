@@ -1,0 +1,266 @@
+//! A cluster whose nodes keep their addresses, directories and logs over any stops and starts.
+//!
+//! Node `a` has the data directory `a` and the folder `snap-a`, unless all share the folder `snap`.
+
+use super::process::{Ended, Process};
+use super::{LONG, SOON, binary, now, pause};
+use core::time::Duration;
+use rustix::process::Signal;
+use serde_json::Value;
+use std::fs;
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Instant;
+use tempfile::TempDir;
+use zepto_console::launch::node_command;
+
+/// The port of the first node. The system gives no connection a port so low.
+const FIRST_PORT: usize = 24_000;
+/// Time between two rounds of questions. Each one starts a process.
+const ASK_EVERY: Duration = Duration::from_millis(250);
+/// Shards without work sleep long, so that many clusters can share a core.
+const IDLE: &str = "[idle]\nspins = 0\nyields = 0\npark_us = 10000\n";
+
+/// A node that may or may not run.
+#[derive(Debug)]
+pub struct Node {
+    /// The node id.
+    pub name: String,
+    /// The address for clients and other nodes.
+    pub address: String,
+    /// The folder for snapshots.
+    pub folder: PathBuf,
+    /// Further arguments for the next start.
+    pub more: Vec<String>,
+    process: Option<Process>,
+    /// What the earlier processes have logged.
+    logged: String,
+}
+
+impl Node {
+    /// What all processes of this node have logged.
+    pub fn log(&self) -> String {
+        self.logged.clone() + &self.process.as_ref().map(Process::stderr).unwrap_or_default()
+    }
+}
+
+/// The cluster. Dropping it kills its nodes and removes their directories.
+#[derive(Debug)]
+pub struct Site {
+    /// The nodes, which the methods name by their places.
+    pub nodes: Vec<Node>,
+    /// The program of nodes and commands.
+    pub program: PathBuf,
+    /// The setting `restore`.
+    pub restore: &'static str,
+    /// Declared after the nodes, so that it is dropped after them.
+    pub directory: TempDir,
+}
+
+/// A loopback address that no other test has, so that its ports stay free while nodes are down.
+fn own_address() -> String {
+    static SITES: AtomicU32 = AtomicU32::new(0);
+    let (process, site) = (std::process::id(), SITES.fetch_add(1, Ordering::Relaxed));
+    format!("127.{}.{}.{}", 128 + process / 256 % 127, process % 256, 1 + site % 254)
+}
+
+impl Site {
+    /// Nodes a, b and so on, none of which runs yet.
+    pub fn new(nodes: usize, shares_folder: bool) -> Self {
+        let (directory, ip) = (tempfile::tempdir().expect("a directory"), own_address());
+        let node = |(place, name): (usize, char)| {
+            let folder = if shares_folder { "snap".into() } else { format!("snap-{name}") };
+            Node {
+                name: name.into(),
+                address: format!("{ip}:{}", FIRST_PORT + place),
+                folder: directory.path().join(folder),
+                more: Vec::new(),
+                process: None,
+                logged: String::new(),
+            }
+        };
+        let nodes = ('a'..).take(nodes).enumerate().map(node).collect();
+        Self { nodes, program: binary::path(), restore: "stopped", directory }
+    }
+
+    /// The directory with everything.
+    pub fn path(&self) -> &Path {
+        self.directory.path()
+    }
+
+    /// The places of all nodes.
+    pub fn all(&self) -> Range<usize> {
+        0..self.nodes.len()
+    }
+
+    /// The places of the nodes that were started and not ended.
+    pub fn running(&self) -> Vec<usize> {
+        self.all().filter(|&node| self.nodes[node].process.is_some()).collect()
+    }
+
+    /// Starts all nodes of a new cluster.
+    #[track_caller]
+    pub fn found(&mut self) {
+        for node in self.all() {
+            self.start([node]);
+            self.until("a new node answers", |site| site.status(node));
+        }
+    }
+
+    /// Starts those of these nodes that do not run, without waiting for them.
+    #[track_caller]
+    pub fn start(&mut self, nodes: impl IntoIterator<Item = usize>) {
+        for place in nodes {
+            let Node { name, address, folder, more, process: None, .. } = &self.nodes[place] else {
+                continue;
+            };
+            let (data_dir, restore) = (self.path().join(name), self.restore);
+            let config = data_dir.with_extension("toml");
+            let text = format!("{IDLE}[snapshots]\ndir = {folder:?}\nrestore = {restore:?}\n");
+            fs::write(&config, text).expect("a file");
+            let known = if data_dir.exists() { self.all() } else { 0..place };
+            let seeds = known.filter(|&other| other != place);
+            let seeds: Vec<&str> = seeds.map(|other| self.nodes[other].address.as_str()).collect();
+            let mut command = node_command(&self.program, name, address, &data_dir, &seeds);
+            command.arg("--config").arg(config).args(more);
+            self.nodes[place].process = Some(Process::spawn(command));
+        }
+    }
+
+    /// Sends a signal to a node, if it runs.
+    pub fn signal(&self, node: usize, signal: Signal) {
+        self.nodes[node].process.iter().for_each(|process| process.signal(signal));
+    }
+
+    /// Sends a signal to these nodes at once, and waits until they have ended. Returns whether all
+    /// have ended with code 0.
+    #[track_caller]
+    pub fn end(&mut self, nodes: impl IntoIterator<Item = usize>, signal: Signal) -> bool {
+        self.assert_running();
+        let nodes: Vec<usize> = nodes.into_iter().collect();
+        nodes.iter().for_each(|&node| self.signal(node, signal));
+        nodes.iter().for_each(|&node| self.signal(node, Signal::CONT));
+        let mut is_clean = true;
+        for node in nodes {
+            let node = &mut self.nodes[node];
+            let Some(process) = &mut node.process else { continue };
+            // The process stays in its place until it has ended, so that a failure has its log.
+            super::eventually(&format!("{} ends", node.name), LONG, || {
+                (!process.is_running()).then_some(())
+            });
+            let ended = node.process.take().expect("a process").wait(SOON);
+            node.logged += &format!("{}-- {}\n", ended.stderr, ended.status);
+            is_clean &= ended.status.success();
+        }
+        is_clean
+    }
+
+    /// Starts a command of the program.
+    #[track_caller]
+    pub fn spawn(&self, arguments: &[&str]) -> Process {
+        let mut command = Command::new(&self.program);
+        command.args(arguments);
+        Process::spawn(command)
+    }
+
+    /// Starts to feed a file through any node.
+    #[track_caller]
+    pub fn feed(&self, file: &Path) -> Process {
+        let mut arguments = vec!["feed", file.to_str().expect("a path"), "--json"];
+        arguments.extend(self.nodes.iter().flat_map(|node| ["--to", &node.address]));
+        self.spawn(&arguments)
+    }
+
+    /// Runs a command at a node.
+    #[track_caller]
+    pub fn run(&self, node: usize, command: &[&str]) -> Ended {
+        self.spawn(&[command, &["--at", &self.nodes[node].address]].concat()).wait(LONG)
+    }
+
+    /// The status of a node, if it answers.
+    #[track_caller]
+    pub fn status(&self, node: usize) -> Option<Value> {
+        self.ask(node, &["status", "--json"])
+    }
+
+    /// The summary of all ticks, if the node gives one.
+    #[track_caller]
+    pub fn summary(&self, node: usize) -> Option<Value> {
+        self.ask(node, &["query", "summary", "--json"])
+    }
+
+    #[track_caller]
+    fn ask(&self, node: usize, command: &[&str]) -> Option<Value> {
+        let answer = self.run(node, command);
+        answer.status.success().then(|| answer.json())
+    }
+
+    /// Whether a status shows all nodes in service, and neither moves nor returning ticks.
+    pub fn is_calm(&self, status: &Value) -> bool {
+        let members = status["members"].as_array().expect("members").iter();
+        let active = members.filter(|member| member["state"] == "ACTIVE").count();
+        let voters = if active < 3 { 1 } else { 3 };
+        active == self.nodes.len()
+            && status["not_ready"].is_null()
+            && status["log"]["voters"].as_u64() >= Some(voters)
+            && ["offline", "short_of_copies", "moving"].iter().all(|key| status[key] == 0)
+            && status["gaps"]["returning"] == 0
+    }
+
+    /// Waits until every node [is calm](Self::is_calm).
+    #[track_caller]
+    pub fn wait_calm(&mut self) {
+        self.until("all nodes are calm", |site| {
+            site.all().try_for_each(|node| site.status(node).filter(|s| site.is_calm(s)).map(drop))
+        });
+    }
+
+    /// Repeats a check until it returns a result.
+    #[track_caller]
+    pub fn until<T>(&mut self, what: &str, mut check: impl FnMut(&Self) -> Option<T>) -> T {
+        let wait = Wait::new(what);
+        loop {
+            if let Some(found) = check(self) {
+                return found;
+            }
+            wait.again(self);
+        }
+    }
+
+    #[track_caller]
+    fn assert_running(&mut self) {
+        for Node { name, process, .. } in &mut self.nodes {
+            if let Some(ended) = process.take_if(|process| !process.is_running()) {
+                panic!("{name} has ended by itself:\n{}", ended.stderr());
+            }
+        }
+    }
+}
+
+/// A wait for something to happen in a cluster.
+#[derive(Debug)]
+pub struct Wait {
+    /// The awaited state.
+    pub what: String,
+    until: Instant,
+}
+
+impl Wait {
+    /// Begins to wait.
+    pub fn new(what: &str) -> Self {
+        Self { what: what.into(), until: now() + 3 * SOON }
+    }
+
+    /// Pauses before the next question.
+    ///
+    /// # Panics
+    /// When the wait takes too long, or a node has ended by itself.
+    #[track_caller]
+    pub fn again(&self, site: &mut Site) {
+        site.assert_running();
+        assert!(now() < self.until, "timed out, waiting for: {}", self.what);
+        pause(ASK_EVERY);
+    }
+}
