@@ -14,6 +14,7 @@ mod kubernetes;
 mod operator;
 mod plugins;
 mod queries;
+mod random;
 mod rebalance;
 mod restarts;
 mod retention;

@@ -1,0 +1,117 @@
+//! A random operator. From a seed, it chooses a cluster and [operations], and compares the content
+//! with its own [account] after each of them. It uses only commands, signals and files.
+//!
+//! A seed fixes the steps, but not the timing of the nodes: a failure may need several runs.
+//! `docs/architecture.md` has the environment variables that choose seeds and operations.
+
+mod account;
+mod folders;
+mod nights;
+mod operations;
+mod operator;
+
+use operator::Operator;
+use std::io::Write;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::PathBuf;
+use std::sync::Mutex;
+
+/// The seeds that run unless others are asked for: one for each number of nodes, and together
+/// every kind of night.
+const SEEDS: &str = "5,7,9,50";
+/// Operations of each seed.
+const STEPS: usize = 6;
+
+/// What the environment asks for.
+struct Settings {
+    seeds: Vec<u64>,
+    at_once: usize,
+    program: Option<PathBuf>,
+    /// Names of operations that are left out, and "reports" for the checks of status and logs.
+    without: Vec<String>,
+}
+
+impl Settings {
+    fn read() -> Self {
+        let variable = |name| std::env::var(format!("ZEPTO_RANDOM_{name}")).ok();
+        let number = |text: &str| text.parse::<u64>().expect("a number");
+        let range = |text: &str| {
+            let (first, last) = text.split_once('-').unwrap_or((text, text));
+            number(first)..=number(last)
+        };
+        let without = variable("WITHOUT").unwrap_or_default();
+        let without: Vec<String> = without.split_terminator(',').map(Into::into).collect();
+        for name in without.iter().filter(|name| *name != "reports") {
+            assert!(operations::ALL.iter().any(|known| known.name == name), "no operation {name}");
+        }
+        Self {
+            seeds: variable("SEEDS")
+                .as_deref()
+                .unwrap_or(SEEDS)
+                .split(',')
+                .flat_map(range)
+                .collect(),
+            at_once: variable("AT_ONCE").map_or(4, |text| number(&text) as usize),
+            program: variable("PROGRAM").map(Into::into),
+            without,
+        }
+    }
+
+    fn has(&self, name: &str) -> bool {
+        !self.without.iter().any(|without| without == name)
+    }
+}
+
+fn operate(o: &mut Operator) {
+    o.found();
+    // Its own numbers, so that a change within an operation leaves the choice of the others.
+    let mut choice = o.rng.split();
+    let lots = operations::ALL.iter().filter(|one| o.settings.has(one.name));
+    let lots: Vec<_> = lots.flat_map(|one| std::iter::repeat_n(one, one.weight)).collect();
+    operations::feed(o);
+    for _ in 0..STEPS {
+        o.check_logs();
+        o.may_log_errors = false;
+        let mut drawn = std::iter::repeat_with(|| *choice.pick(&lots)).take(1_000);
+        let operation = drawn.find(|one| (one.is_possible)(o)).expect("a possible operation");
+        o.note(format!("== {}", operation.name));
+        (operation.run)(o);
+        o.settle();
+        o.complete();
+    }
+    o.check_logs();
+}
+
+/// Runs a seed, and tells at once how it has ended. Returns whether it has passed.
+fn passes(settings: &Settings, seed: u64) -> bool {
+    let mut operator = Operator::new(settings, seed);
+    let ended = catch_unwind(AssertUnwindSafe(|| operate(&mut operator)));
+    let text = match &ended {
+        Ok(()) => format!("seed {seed} passed\n"),
+        Err(panic) => {
+            let why = panic.downcast_ref::<String>().map(String::as_str);
+            let why = why.or(panic.downcast_ref::<&str>().copied()).unwrap_or_default();
+            format!("seed {seed} FAILED: {why}\n{}\n", operator.report())
+        }
+    };
+    std::io::stderr().write_all(text.as_bytes()).expect("standard error");
+    ended.is_ok()
+}
+
+#[test]
+fn random_operator_finds_every_tick_once() {
+    let settings = Settings::read();
+    let (seeds, failed) = (Mutex::new(settings.seeds.iter().copied()), Mutex::new(Vec::new()));
+    let next = || seeds.lock().expect("no panic").next();
+    std::thread::scope(|scope| {
+        for _ in 0..settings.at_once {
+            scope.spawn(|| {
+                for seed in std::iter::from_fn(next).filter(|&seed| !passes(&settings, seed)) {
+                    failed.lock().expect("no panic").push(seed.to_string());
+                }
+            });
+        }
+    });
+    let failed = failed.into_inner().expect("no panic");
+    assert!(failed.is_empty(), "repeat with ZEPTO_RANDOM_SEEDS={}", failed.join(","));
+}

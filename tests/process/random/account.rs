@@ -1,0 +1,148 @@
+//! What the cluster must have, computed from the files alone.
+//!
+//! Each file has symbols of its own, and the rows of a symbol are stored in their order. So a
+//! symbol always has the first so many of its rows, and their sums are known for any number. A row
+//! that is missing, changed or there twice is found even while the number itself is not certain.
+
+use serde_json::Value;
+use std::ops::RangeInclusive;
+use std::path::{Path, PathBuf};
+use zepto_tests::harness::data::{self, START_NS, Trade};
+use zepto_tests::sim::rng::splitmix;
+
+/// Symbols of each file.
+const SYMBOLS: u64 = 12;
+/// Time between two rows. Larger files span days, and so their snapshots have several files.
+const ROW_NS: u64 = 5_000_000_000;
+
+/// How far into a file its symbols are: each one is in one of these ranges of rows.
+type Extent = Vec<RangeInclusive<u64>>;
+
+/// A file that is fed, and may grow.
+struct File {
+    rows: u64,
+    /// What is in the memory of the cluster, or on its way back there.
+    held: Extent,
+    /// What the newest stop or snapshot has.
+    saved: Extent,
+}
+
+/// The files, and what the cluster has of them.
+pub struct Account {
+    directory: PathBuf,
+    files: Vec<File>,
+}
+
+fn name(file: usize, row: u64) -> String {
+    format!("F{file}S{}", row % SYMBOLS)
+}
+
+fn trade(file: usize, row: u64) -> Trade {
+    let bits = splitmix(((file as u64) << 32) | row);
+    (START_NS + row * ROW_NS, 1 + bits % 10_000, 1 + (bits >> 32) % 9)
+}
+
+impl Account {
+    /// An account without files. They will be in this directory.
+    pub fn new(directory: &Path) -> Self {
+        Self { directory: directory.into(), files: Vec::new() }
+    }
+
+    /// The rows of each file.
+    pub fn rows(&self) -> Vec<u64> {
+        self.files.iter().map(|file| file.rows).collect()
+    }
+
+    /// The rows of all files.
+    pub fn total(&self) -> u64 {
+        self.rows().iter().sum()
+    }
+
+    /// The path of a file.
+    pub fn path(&self, file: usize) -> PathBuf {
+        self.directory.join(format!("{file}.csv"))
+    }
+
+    /// Appends rows to a file, or begins the next file. From now on, any of them may be stored.
+    pub fn grow(&mut self, file: usize, rows: u64) {
+        if file == self.files.len() {
+            self.files.push(File { rows: 0, held: vec![0..=0], saved: vec![0..=0] });
+        }
+        let before = self.files[file].rows;
+        self.files[file].rows += rows;
+        self.files[file].held.push(before..=before + rows);
+        let trades = (0..before + rows).map(|row| (name(file, row), trade(file, row)));
+        data::write(&self.path(file), trades);
+    }
+
+    /// A feed of this file has ended with code 0.
+    pub fn fed(&mut self, file: usize) {
+        let File { rows, held, .. } = &mut self.files[file];
+        *held = vec![*rows..=*rows];
+    }
+
+    /// The files of which rows may be missing.
+    pub fn incomplete(&self) -> Vec<usize> {
+        let is_whole = |file: &File| file.held.iter().all(|range| *range.start() == file.rows);
+        (0..self.files.len()).filter(|&file| !is_whole(&self.files[file])).collect()
+    }
+
+    /// All ticks were saved, by a stop or a snapshot.
+    pub fn save(&mut self) {
+        self.files.iter_mut().for_each(|file| file.saved = file.held.clone());
+    }
+
+    /// The ticks of some partitions may have been saved.
+    pub fn save_some(&mut self) {
+        self.files.iter_mut().for_each(|file| file.saved.extend(file.held.clone()));
+    }
+
+    /// All partitions have lost their ticks, or some may have. With `is_latest`, they get the saved
+    /// ones.
+    pub fn lose(&mut self, is_all: bool, is_latest: bool) {
+        for file in &mut self.files {
+            file.held.retain(|_| !is_all);
+            file.held.extend(if is_latest { file.saved.clone() } else { vec![0..=0] });
+        }
+    }
+
+    /// A return was given up at an unknown point.
+    pub fn give_up(&mut self) {
+        self.files.iter_mut().for_each(|file| file.held = vec![0..=file.rows]);
+        self.save_some();
+    }
+
+    /// An empty cluster got a snapshot that was made when the files had these rows.
+    pub fn restored(&mut self, rows: &[u64]) {
+        self.files.iter_mut().zip(rows).for_each(|(file, &rows)| file.held = vec![rows..=rows]);
+    }
+
+    /// Compares an answer to `query summary`, and names the first difference.
+    pub fn compare(&self, summary: &Value) -> Result<(), String> {
+        let mut total = 0;
+        for (file, File { held, .. }) in self.files.iter().enumerate() {
+            for first in 0..SYMBOLS {
+                let name = name(file, first);
+                let found = summary["symbols"].get(&name);
+                let ticks = found.and_then(|found| found["ticks"].as_u64()).unwrap_or(0);
+                let share = |rows: &u64| rows.saturating_sub(first).div_ceil(SYMBOLS);
+                let due: Extent = held.iter().map(|r| share(r.start())..=share(r.end())).collect();
+                if !due.iter().any(|range| range.contains(&ticks)) {
+                    return Err(format!("{name} has {ticks} ticks instead of {due:?}"));
+                }
+                let trades: Vec<_> = (0..ticks).map(|n| trade(file, first + n * SYMBOLS)).collect();
+                if let Some(due) = data::summary(&trades).filter(|due| Some(due) != found) {
+                    return Err(format!(
+                        "{name} is {} instead of {due}",
+                        summary["symbols"][&name]
+                    ));
+                }
+                total += ticks;
+            }
+        }
+        match summary["total_ticks"] == total {
+            true => Ok(()),
+            false => Err(format!("{} ticks, but {total} of the files", summary["total_ticks"])),
+        }
+    }
+}

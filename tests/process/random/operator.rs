@@ -1,0 +1,304 @@
+//! The operator: a cluster, the account of it, and the checks that compare the two.
+
+use super::Settings;
+use super::account::Account;
+use core::time::Duration;
+use rustix::process::Signal;
+use serde_json::Value;
+use std::fmt::{Display, Write};
+use std::time::Instant;
+use zepto_tests::harness::site::Wait;
+use zepto_tests::harness::{LONG, Process, Site, now, pause};
+use zepto_tests::sim::rng::Rng;
+
+/// Memory in MiB that holds all ticks of any seed.
+pub const AMPLE: u64 = 64;
+/// Lines of each log that a failure prints.
+const LOG_LINES: usize = 25;
+
+/// A feed that runs.
+pub struct Feed {
+    pub file: usize,
+    pub process: Process,
+}
+
+/// Everything that an operation works with.
+pub struct Operator<'a> {
+    pub settings: &'a Settings,
+    pub site: Site,
+    pub account: Account,
+    /// The only source of choices. How often it is asked must not depend on timing.
+    pub rng: Rng,
+    pub copies: usize,
+    /// The directories of the newest snapshot, and the rows that the files had then.
+    pub snapshot: Option<(Vec<String>, Vec<u64>)>,
+    /// Whether ticks may have been lost since the last start of all nodes.
+    pub may_report_loss: bool,
+    /// Whether the current operation is one in which nodes may log errors.
+    pub may_log_errors: bool,
+    /// How many bytes of each log were checked.
+    checked: Vec<usize>,
+    begun: Instant,
+    steps: String,
+}
+
+impl<'a> Operator<'a> {
+    /// Chooses a cluster, which does not run yet.
+    pub fn new(settings: &'a Settings, seed: u64) -> Self {
+        let mut rng = Rng::new(seed);
+        let nodes = *rng.pick(&[1, 2, 3, 3, 3, 4]);
+        let copies = nodes.min(*rng.pick(&[1, 2, 2, 3]));
+        let mut site = Site::new(nodes, rng.below(3) == 0);
+        site.restore = *rng.pick(&["stopped", "latest"]);
+        site.program = settings.program.clone().unwrap_or(site.program);
+        Self {
+            settings,
+            account: Account::new(site.path()),
+            site,
+            rng,
+            copies,
+            snapshot: None,
+            may_report_loss: false,
+            may_log_errors: false,
+            checked: vec![0; nodes],
+            begun: now(),
+            steps: String::new(),
+        }
+    }
+
+    /// Starts the cluster for the first time.
+    pub fn found(&mut self) {
+        let (bits, copies) = (*self.rng.pick(&[4, 4, 6]), self.copies);
+        let (nodes, restore) = (self.site.nodes.len(), self.site.restore);
+        let folder = self.site.nodes[0].folder.file_name().expect("a name").display().to_string();
+        self.note(format!("{nodes} nodes, {copies} copies, 2^{bits} partitions"));
+        self.note(format!("restore = {restore}, a saves to {folder}"));
+        let more = format!("--partition-bits {bits} --copies {copies} --memory {AMPLE}MiB");
+        for node in &mut self.site.nodes {
+            node.more = more.split(' ').map(Into::into).collect();
+        }
+        self.site.found();
+        self.settle();
+    }
+
+    /// Notes a step, for the report of a failure.
+    pub fn note(&mut self, step: impl Display) {
+        let seconds = self.begun.elapsed().as_secs_f64();
+        writeln!(self.steps, "{seconds:6.1} s  {step}").expect("a string takes it");
+    }
+
+    /// True in one of so many cases.
+    pub fn one_in(&mut self, cases: u64) -> bool {
+        self.rng.below(cases) == 0
+    }
+
+    /// Any node.
+    pub fn any_node(&mut self) -> usize {
+        self.rng.below(self.site.nodes.len() as u64) as usize
+    }
+
+    /// All nodes, in any order.
+    pub fn all_nodes(&mut self) -> Vec<usize> {
+        let mut nodes: Vec<usize> = self.site.all().collect();
+        nodes.sort_by_cached_key(|_| self.rng.bits());
+        nodes
+    }
+
+    /// Waits for up to so many milliseconds.
+    pub fn dawdle(&mut self, at_most: u64) {
+        pause(Duration::from_millis(self.rng.below(at_most)));
+    }
+
+    /// Whether the newest saved ticks return after a crash.
+    pub fn is_latest(&self) -> bool {
+        self.site.restore == "latest"
+    }
+
+    /// Sets the memory that all nodes have from their next start on.
+    pub fn set_memory(&mut self, mib: u64) {
+        self.note(format!("nodes start with {mib} MiB from now on"));
+        for node in &mut self.site.nodes {
+            *node.more.last_mut().expect("the memory") = format!("{mib}MiB");
+        }
+    }
+
+    fn names(&self, nodes: &[usize]) -> String {
+        nodes.iter().map(|&node| format!(" {}", self.site.nodes[node].name)).collect()
+    }
+
+    /// Starts nodes, without waiting for them.
+    pub fn start(&mut self, nodes: &[usize]) {
+        self.note(format!("start{}", self.names(nodes)));
+        self.site.start(nodes.iter().copied());
+    }
+
+    /// Pauses a node, and waits for up to so many milliseconds. SIGCONT or its end ends the pause.
+    pub fn pause(&mut self, node: usize, at_most: u64) {
+        self.note(format!("pause{}", self.names(&[node])));
+        self.site.signal(node, Signal::STOP);
+        self.dawdle(at_most);
+    }
+
+    /// Stops nodes at once. Only in troubled times may that end with another code than 0.
+    #[track_caller]
+    pub fn stop(&mut self, nodes: &[usize]) {
+        self.note(format!("stop{}", self.names(nodes)));
+        let is_clean = self.site.end(nodes.iter().copied(), Signal::TERM);
+        assert!(is_clean || self.may_log_errors, "a stop has failed");
+    }
+
+    /// Kills nodes at once. The caller tells the account what that may lose.
+    pub fn kill(&mut self, nodes: &[usize]) {
+        self.note(format!("kill{}", self.names(nodes)));
+        self.may_log_errors = true;
+        self.site.end(nodes.iter().copied(), Signal::KILL);
+    }
+
+    /// All partitions have lost the ticks in memory, or some may have.
+    pub fn lose(&mut self, is_all: bool) {
+        self.may_report_loss = true;
+        self.account.lose(is_all, self.site.restore == "latest");
+    }
+
+    /// Starts a feed of new rows, in a new file or at the end of an earlier one.
+    pub fn feed_new(&mut self, rows: u64) -> Feed {
+        let files = self.account.rows().len();
+        let file = files.min(self.rng.below(files as u64 + 2) as usize);
+        self.note(format!("file {file} gets {rows} more rows"));
+        self.account.grow(file, rows);
+        self.feed(file)
+    }
+
+    /// Starts a feed of a file.
+    pub fn feed(&mut self, file: usize) -> Feed {
+        self.note(format!("feed file {file}"));
+        Feed { file, process: self.site.feed(&self.account.path(file)) }
+    }
+
+    /// Waits for a feed that must succeed. Returns what it has said.
+    #[track_caller]
+    pub fn finish(&mut self, feed: Feed) -> String {
+        let ended = feed.process.wait(LONG).code(0);
+        ended.acknowledged();
+        self.account.fed(feed.file);
+        ended.stderr
+    }
+
+    /// Feeds all files again of which rows may be missing.
+    #[track_caller]
+    pub fn complete(&mut self) {
+        let incomplete = self.account.incomplete();
+        for &file in &incomplete {
+            let feed = self.feed(file);
+            self.finish(feed);
+        }
+        if !incomplete.is_empty() {
+            self.settle();
+        }
+    }
+
+    /// The status of a node, if it answers. It must not report a loss without a cause, and if it
+    /// says that nothing is returning, everything must be there.
+    #[track_caller]
+    pub fn look(&self, node: usize) -> Option<Value> {
+        let status = self.site.status(node)?;
+        let gaps = &status["gaps"];
+        if self.settings.has("reports") {
+            let has_loss = gaps["lost"].as_array().is_some_and(|lost| !lost.is_empty());
+            assert!(self.may_report_loss || !has_loss, "a false loss in the status: {gaps}");
+            if gaps["returning"] == 0
+                && let Some(summary) = self.site.summary(node)
+                && let Err(difference) = self.account.compare(&summary)
+                && self.site.status(node).is_some_and(|after| after["gaps"] == *gaps)
+            {
+                panic!("nothing is returning ({gaps}), but {difference}");
+            }
+        }
+        Some(status)
+    }
+
+    /// Looks at the running nodes in turn, until `is_reached` accepts a status of each in a row.
+    #[track_caller]
+    pub fn watch(&mut self, what: &str, mut is_reached: impl FnMut(&Self, &Value) -> bool) {
+        let nodes = self.site.running();
+        let (wait, mut turn) = (Wait::new(what), 0);
+        loop {
+            turn += 1;
+            let mut turns = nodes.iter().cycle().skip(turn).take(nodes.len());
+            if turns.all(|&node| self.look(node).is_some_and(|status| is_reached(self, &status))) {
+                return;
+            }
+            wait.again(&mut self.site);
+        }
+    }
+
+    /// Looks at the running nodes for so many milliseconds.
+    #[track_caller]
+    pub fn watch_for(&mut self, millis: u64) {
+        let until = now() + Duration::from_millis(millis);
+        let wait = Wait::new("time passes");
+        for &node in self.site.running().iter().cycle().take_while(|_| now() < until) {
+            self.look(node);
+            wait.again(&mut self.site);
+        }
+    }
+
+    /// Waits until the cluster is calm, and has what the account says.
+    #[track_caller]
+    pub fn settle(&mut self) {
+        self.watch("a calm cluster", |operator, status| operator.site.is_calm(status));
+        self.compare();
+    }
+
+    /// Waits until any node answers what the account says.
+    #[track_caller]
+    pub fn compare(&mut self) {
+        let (node, mut wait) = (self.any_node(), Wait::new("the ticks of the account"));
+        loop {
+            let summary = self.site.summary(node).ok_or("no answer".into());
+            match summary.and_then(|summary| self.account.compare(&summary)) {
+                Ok(()) => return,
+                Err(difference) => wait.what = format!("the ticks of the account; {difference}"),
+            }
+            wait.again(&mut self.site);
+        }
+    }
+
+    /// Checks what the nodes have logged since the last call.
+    #[track_caller]
+    pub fn check_logs(&mut self) {
+        for (node, checked) in self.site.nodes.iter().zip(&mut self.checked) {
+            let log = node.log();
+            let end = log.rfind('\n').unwrap_or(0);
+            let new = log[core::mem::replace(checked, end)..end].lines();
+            for line in new.filter(|_| self.settings.has("reports")) {
+                let is_allowed = match line.contains("DATA LOST") {
+                    true => self.may_report_loss,
+                    false => self.may_log_errors || !line.contains(" ERROR "),
+                };
+                assert!(is_allowed, "{} has logged without a cause: {line}", node.name);
+            }
+        }
+    }
+
+    /// Tells what was done and how the cluster is now, and keeps its directory with the logs.
+    pub fn report(&mut self) -> String {
+        let mut report = self.steps.clone();
+        self.site.all().for_each(|node| self.site.signal(node, Signal::CONT));
+        for node in self.site.running().into_iter().take(1) {
+            for command in [&["status"][..], &["snapshot", "list"]] {
+                let answer = self.site.run(node, command);
+                report += &format!("--- {}\n{}{}", command.join(" "), answer.stdout, answer.stderr);
+            }
+        }
+        self.site.directory.disable_cleanup(true);
+        for node in &self.site.nodes {
+            let (file, log) = (self.site.path().join(format!("{}.log", node.name)), node.log());
+            std::fs::write(&file, &log).expect("a file");
+            let lines: Vec<&str> = log.lines().collect();
+            let last = lines[lines.len().saturating_sub(LOG_LINES)..].join("\n");
+            report += &format!("--- the end of {}\n{last}\n", file.display());
+        }
+        report
+    }
+}
