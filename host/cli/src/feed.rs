@@ -117,6 +117,12 @@ pub async fn run(args: FeedArgs) -> Result<(), Failure> {
     let client = connected.map_err(|error| Failure::of_client(&doing, &error))?;
     let (mut first_row, mut skip_rows) = (args.rows_from, args.skip_rows);
     for (file, feed) in feeds {
+        tokio::select! {
+            waited = crate::gaps::wait_for_return(&client, CONNECT_WITHIN) => {
+                waited.map_err(|error| Failure::of_client(&doing, &error))?;
+            }
+            () = signals.next() => return Err(Failure::Interrupted),
+        }
         let from = match feed.progress().total {
             Some(_) if skip_rows == 0 => start(&args, &client, file).await?,
             _ => None,
@@ -159,7 +165,9 @@ async fn start(
         return Ok(Some(client.new_feed(table, first_row.unwrap_or_default())));
     };
     let from = kept.into_iter().rev().find(|kept| as_read(kept) == found.position);
-    if let Some(FeedPosition { rows: rows @ 1.., .. }) = from {
+    if from.is_some_and(|from| from.rows > 0 && !from.is_whole(client.view().placement())) {
+        eprintln!("zepto-host: {name} was fed before; rows that may be lost since are sent again");
+    } else if let Some(FeedPosition { rows: rows @ 1.., .. }) = from {
         eprintln!(
             "zepto-host: {name} continues after row {}, the last one that was stored; use --again \
              to send all rows",

@@ -1,10 +1,14 @@
 //! Acknowledged ticks that answers may lack: lost ticks, and ticks that are still returning from
 //! snapshots. Queries, `status` and `member list` say this in the same words.
 
+use core::time::Duration;
 use jiff::Timestamp;
 use zepto_client::message::{Emptied, Gaps, Response};
-use zepto_client::{ClientError, unexpected};
+use zepto_client::{Client, ClientError, unexpected};
 use zepto_console::format;
+
+/// Time between two questions whether ticks are still returning.
+const ASK_EVERY: Duration = Duration::from_millis(100);
 
 /// The gaps in the response of a node. An older program reports none.
 pub(crate) fn of(response: Result<Response, ClientError>) -> Result<Gaps, ClientError> {
@@ -16,14 +20,40 @@ pub(crate) fn of(response: Result<Response, ClientError>) -> Result<Gaps, Client
     }
 }
 
+/// Waits until no ticks are returning, and says so. What a command sends meanwhile could be among
+/// them.
+pub(crate) async fn wait_for_return(client: &Client, within: Duration) -> Result<(), ClientError> {
+    let mut is_said = false;
+    loop {
+        match client.gaps(None, within).await {
+            Ok(gaps) if gaps.returning > 0 => {
+                if !core::mem::replace(&mut is_said, true) {
+                    eprintln!("zepto-host: waiting: {}", returning(&gaps, None));
+                }
+            }
+            Ok(_) | Err(ClientError::Unsupported(_)) => return Ok(()),
+            Err(error) => return Err(error),
+        }
+        tokio::time::sleep(ASK_EVERY).await;
+    }
+}
+
+/// Says that ticks are returning, and what that waits for.
+pub(crate) fn returning(gaps: &Gaps, waits: Option<&str>) -> String {
+    let partitions = format::counted(gaps.returning.into(), "partition");
+    let next = match waits {
+        Some(waits) => format!(
+            "the return {waits}; or give the ticks up with `zepto-host snapshot cancel-return`"
+        ),
+        None => "`zepto-host snapshot list` shows how far they are".to_owned(),
+    };
+    format!("ticks of {partitions} are still returning from snapshots; {next}")
+}
+
 /// What is missing and what helps, if anything is missing.
 pub(crate) fn describe(gaps: &Gaps) -> Option<String> {
     if gaps.returning > 0 {
-        return Some(format!(
-            "ticks of {} are still returning from snapshots; wait until `zepto-host snapshot list` \
-             shows that they are complete",
-            format::counted(gaps.returning.into(), "partition")
-        ));
+        return Some(returning(gaps, None));
     }
     let at = time(gaps.lost.first()?);
     let partitions = gaps.lost.iter().map(|one| u64::from(one.partitions)).sum();

@@ -6,9 +6,10 @@ use zepto_client::message::{Gaps, MemberStatus, Status};
 use zepto_console::format;
 use zepto_core::topology::MemberState;
 
-/// The line, or nothing.
-pub(crate) fn line(status: &Status, gaps: &Gaps) -> String {
-    problem(status, gaps).map_or_else(String::new, |problem| format!("problem    {problem}\n"))
+/// The line, or nothing. `waits` says what a return of ticks waits for.
+pub(crate) fn line(status: &Status, gaps: &Gaps, waits: Option<&str>) -> String {
+    problem(status, gaps, waits)
+        .map_or_else(String::new, |problem| format!("problem    {problem}\n"))
 }
 
 /// Why the cluster can decide nothing, if so.
@@ -39,11 +40,18 @@ pub(crate) fn no_majority(status: &Status) -> Option<String> {
 }
 
 /// The worst problem that the node sees.
-fn problem(status: &Status, gaps: &Gaps) -> Option<String> {
+fn problem(status: &Status, gaps: &Gaps, waits: Option<&str>) -> Option<String> {
+    let returning = || (gaps.returning > 0).then(|| gaps::returning(gaps, waits));
+    let is_returning = |problem: String| match returning() {
+        Some(returning) => format!("{problem}; {returning}"),
+        None => problem,
+    };
     no_majority(status)
         .or_else(|| offline(status))
         .or_else(|| too_few_nodes(status))
         .or_else(|| silent(status))
+        .map(is_returning)
+        .or_else(returning)
         .or_else(|| gaps::describe(gaps))
         .or_else(|| short_of_copies(status))
         .or_else(|| status.not_ready.as_ref().map(|why| format!("not ready: {why}")))

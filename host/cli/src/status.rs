@@ -93,7 +93,9 @@ pub async fn run(args: StatusArgs) -> Result<(), Failure> {
         _ => SnapshotList::default(),
     };
     let lines = emptied_lines(&emptied) + &snapshots_line(&snapshots, Timestamp::now());
-    format::print(&text(&status, &gaps, version, &lines))
+    let running = snapshots.restores.iter().rev().filter(|one| one.state == "RUNNING");
+    let waits = running.map(|one| one.error.as_str()).find(|waits| !waits.is_empty());
+    format::print(&text(&status, (&gaps, waits), version, &lines))
 }
 
 /// Which partitions have lost their ticks.
@@ -126,8 +128,11 @@ fn snapshots_line(list: &SnapshotList, now: Timestamp) -> String {
     for one in list.restores.iter().filter(|one| one.begun_ms == begun_ms) {
         let name = &one.snapshot;
         match one.state.as_str() {
+            "RUNNING" if name.is_empty() => {}
             "RUNNING" => text += &format!("returning  ticks of {name} on {}\n", one.node),
-            "FAILED" => text += &format!("missing    ticks of {name}: {}\n", one.error),
+            "FAILED" => {
+                text += &format!("failed     ticks of {name} on {}: {}\n", one.node, one.error)
+            }
             _ if !one.is_whole => {
                 text +=
                     &format!("missing    ticks after {name}, from which {} returned\n", one.node);
@@ -141,10 +146,15 @@ fn snapshots_line(list: &SnapshotList, now: Timestamp) -> String {
     text
 }
 
-fn text(status: &Status, gaps: &Gaps, version: Version, snapshots: &str) -> String {
+fn text(
+    status: &Status,
+    (gaps, waits): (&Gaps, Option<&str>),
+    version: Version,
+    snapshots: &str,
+) -> String {
     let log = if status.leader { ", leads the control log" } else { "" };
     let (store, log_counters) = (&status.store, &status.log);
-    let mut text = problem::line(status, gaps);
+    let mut text = problem::line(status, gaps, waits);
     text += &format!(
         "node       {} (id {}, incarnation {}){log}\n\
          cluster    {}, version {version}, {}, copies {}, {}\n\
@@ -455,7 +465,7 @@ pub(crate) mod tests {
 
     #[test]
     fn text_shows_members_and_shards() {
-        let text = text(&status(), &Gaps::default(), Version::FIRST, "");
+        let text = text(&status(), (&Gaps::default(), None), Version::FIRST, "");
         assert!(text.starts_with("problem    no majority of the 3 voters is there (b missing)"));
         assert!(text.contains("\nnode       a (id 1, incarnation 7), leads the control log\n"));
         assert!(text.contains("1,000,000 ticks, 3.0 MiB"), "{text}");
@@ -479,7 +489,11 @@ pub(crate) mod tests {
             let mut status = Status { short_of_copies: 0, not_ready: None, ..status() };
             status.members[1].suspect = false;
             change(&mut status);
-            text(&status, &Gaps::default(), Version::FIRST, "").lines().next().unwrap().to_owned()
+            text(&status, (&Gaps::default(), None), Version::FIRST, "")
+                .lines()
+                .next()
+                .unwrap()
+                .to_owned()
         };
         assert!(first(&|status| status.offline = 0).starts_with("node "));
         assert!(first(&|_| ()).contains("5 partitions are offline"));
@@ -505,7 +519,7 @@ pub(crate) mod tests {
 
     #[test]
     fn text_shows_traffic_with_peers() {
-        let text = text(&status(), &Gaps::default(), Version::FIRST, "");
+        let text = text(&status(), (&Gaps::default(), None), Version::FIRST, "");
         let peer = text.lines().find(|line| line.starts_with("127.0.0.1:9002")).unwrap();
         let peer: Vec<&str> = peer.split_whitespace().collect();
         assert_eq!(peer[..4], ["127.0.0.1:9002", "up", "1,500", "0"]);

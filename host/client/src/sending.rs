@@ -85,6 +85,9 @@ pub enum SendError {
         /// Why.
         error: IngestError,
     },
+    /// The control log has not noted that the input begins. No row was sent.
+    #[error("the cluster has not noted the beginning of the rows: {0}")]
+    Unknown(String),
     /// Nothing was acknowledged for a long time. What is in flight may be stored or not.
     #[error("nothing was acknowledged for {} s", STALLED_AFTER.as_secs())]
     Stalled,
@@ -118,6 +121,8 @@ pub struct Sending<'a> {
     progress: Progress,
     /// When the cluster kept the last position.
     kept: Option<Nanos>,
+    /// Why it has not kept the first one.
+    unknown: Option<String>,
 }
 
 impl<'a> Sending<'a> {
@@ -130,7 +135,7 @@ impl<'a> Sending<'a> {
     ) -> Self {
         let progress = Progress { settled: 0, at: producer.now() };
         let unsent = first + from.map_or(skip, |from| from.rows);
-        Self { producer, from, gauges, row: first, unsent, progress, kept: None }
+        Self { producer, from, gauges, row: first, unsent, progress, kept: None, unknown: None }
     }
 
     /// The number of the next row.
@@ -256,11 +261,25 @@ impl<'a> Sending<'a> {
     /// Has the cluster keep how far the input got, if all rows before are acknowledged. Without
     /// that, sending goes on: a later sender of the same input then starts at an earlier position.
     pub fn keep_position(&mut self, bytes: u64, checksum: u64) {
-        let Some(position) = self.producer.feed_position(bytes, checksum) else { return };
+        let position = self.from.and_then(|_| self.producer.feed_position(bytes, checksum));
+        let Some(position) = position else { return };
         self.kept = Some(self.producer.now());
-        if let Err(error) = self.producer.keep_feed_position(&position, KEEP_WITHIN) {
-            tracing::warn!(%error, rows = position.rows, "the position of the feed was not kept");
+        match self.producer.keep_feed_position(&position, KEEP_WITHIN) {
+            Ok(()) => {}
+            Err(error) if position.rows == 0 => self.unknown = Some(error.to_string()),
+            Err(error) => {
+                tracing::warn!(%error, rows = position.rows, "the position of the feed was not kept");
+            }
         }
+    }
+
+    /// Checks that the cluster has kept the first position. Without it, a later sender of the same
+    /// input would store all rows again.
+    ///
+    /// # Errors
+    /// [`SendError::Unknown`].
+    pub fn check_known(&mut self) -> Result<(), SendError> {
+        self.unknown.take().map_or(Ok(()), |why| Err(SendError::Unknown(why)))
     }
 
     /// Starts to wait for acknowledgements. The time that reading took does not count.

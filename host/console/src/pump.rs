@@ -155,6 +155,7 @@ impl Pump<'_> {
                 // Before these rows are sent. After a kill, only the same rows continue the feed.
                 self.sending.settle(STALLED_AFTER)?;
                 keep_position(&mut self.sending, feed);
+                self.sending.check_known()?;
             }
             let before = self.sending.row();
             let taken = rows.iter().try_for_each(|row| self.take(row));

@@ -114,8 +114,8 @@ impl Subject {
             | Command::EndJob { .. }
             | Command::CancelJob { .. }
             | Command::LimitBalancing { .. } => vec![Self::Cluster],
-            // Its entries name the snapshot, so late ones are refused.
-            Command::Snapshot(_) => Vec::new(),
+            // Their entries name the state that they follow, so late ones are refused.
+            Command::Snapshot(_) | Command::Return(_) => Vec::new(),
             Command::Join { name, .. } => vec![match placement.member_named(name) {
                 Some(member) => Self::Member(member.id),
                 None => Self::Newcomer(name.clone()),

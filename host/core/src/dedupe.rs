@@ -169,6 +169,24 @@ impl Producers {
         self.slots.get_mut(index as usize)?.as_mut()
     }
 
+    /// The index of a producer, if it is known.
+    pub fn index_of(&self, producer: ProducerId) -> Option<u32> {
+        self.index.get(&producer.0).copied()
+    }
+
+    /// The last accepted sequence of a producer in a partition, or zero.
+    pub fn last_of(&self, producer: ProducerId, partition: PartitionId) -> u64 {
+        let slot = self.index_of(producer).and_then(|index| self.slots.get(index as usize));
+        slot.and_then(Option::as_ref).map_or(0, |sequences| sequences.last(partition))
+    }
+
+    /// Keeps a producer from being forgotten for another [`Self::IDLE`].
+    pub fn keep(&mut self, producer: ProducerId, now: Nanos) {
+        if let Some(sequences) = self.index_of(producer).and_then(|index| self.get_mut(index)) {
+            sequences.seen = now;
+        }
+    }
+
     /// Forgets a partition for every producer.
     pub fn forget(&mut self, partition: PartitionId) {
         for sequences in self.slots.iter_mut().flatten() {

@@ -84,6 +84,18 @@ pub enum Defect {
     ComparesExpired,
     /// A node whose log a full disk has broken goes on sending heartbeats.
     GoesOnWithoutLog,
+    /// A partition that is emptied while its ticks return awaits only those that had returned.
+    ReturnForgotten,
+    /// Files from before a loss are deleted for newer ones, which lack their ticks.
+    LossReplacesFiles,
+    /// A partition keeps the ticks of one file when they are sent again from another one.
+    SourcesAreMixed,
+    /// The rows that a feed has stored after its position are not recognised after a return.
+    FeedNumbersForgotten,
+    /// A snapshot that cannot be found or read just now counts as one that does not exist.
+    AbsentFileIsLost,
+    /// A node deletes what it wrote at an earlier stop as soon as it has written again.
+    StopDeletesEarlier,
 }
 
 impl Defect {

@@ -28,6 +28,14 @@ pub const MOVE_ATTEMPTS: u8 = 3;
 pub const SNAPSHOT_LABEL_MAX: usize = 64;
 /// Snapshots that the control log remembers. Their files stay longer.
 pub const SNAPSHOTS_KEPT_MAX: usize = 100;
+/// Characters of a text that says why ticks do not return. It may name a file.
+pub const RETURN_TEXT_CHARS_MAX: usize = 1024;
+/// Time for which answers warn of a loss. Nobody knows when all ticks were fed again.
+pub const LOSS_REPORTED_MS: u64 = 24 * 3_600_000;
+/// Feeds, the last ones, whose rows a stop counts in each partition.
+pub const FEEDS_COUNTED_MAX: usize = 64;
+/// Such counts in a snapshot, and in the control log: one for each feed and partition with rows.
+pub const FEED_NUMBERS_MAX: usize = 1 << 17;
 /// Restores that the control log remembers, so that no snapshot returns twice.
 pub const RESTORES_KEPT_MAX: usize = 100;
 /// Ended jobs that the control log keeps.
@@ -439,13 +447,15 @@ const _: () = {
     assert!((LOG_ENTRY_BYTES_MAX as u32) < PAYLOAD_BYTES_MAX);
     assert!(APPEND_BYTES_MAX + LOG_ENTRY_BYTES_MAX < LOG_MESSAGE_BYTES_MAX);
     assert!(LOG_MESSAGE_BYTES_MAX < PAYLOAD_BYTES_MAX as usize);
+    assert!(FEED_NUMBERS_MAX * 16 + FEED_POSITIONS_MAX * 64 < LOG_ENTRY_BYTES_MAX);
     assert!(SNAPSHOT_CHUNK_BYTES < LOG_ENTRY_BYTES_MAX);
     assert!(SYMBOLS_MAX as usize * SYMBOL_NAME_BYTES_MAX <= u32::MAX as usize);
     // Room for all names with their lengths, all assignments, members and feed positions.
     assert!(
         SYMBOLS_MAX as usize * (SYMBOL_NAME_BYTES_MAX + 1)
             + FEED_POSITIONS_MAX * 64
-            + (1 << PARTITION_BITS_MAX) * (10 + 5 * COPIES_MAX)
+            + (1 << PARTITION_BITS_MAX) * (10 + 5 * COPIES_MAX + 256)
+            + FEED_NUMBERS_MAX * 16
             + MEMBERS_MAX * 1024
             < SNAPSHOT_BYTES_MAX
     );

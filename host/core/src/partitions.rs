@@ -26,6 +26,12 @@ impl Partitions {
         self.0.iter().flat_map(|(first, last)| (*first..=*last).map(PartitionId))
     }
 
+    /// The partitions that are not in another set.
+    #[must_use]
+    pub fn without(&self, other: &Self) -> Self {
+        self.iter().filter(|partition| !other.contains(*partition)).collect()
+    }
+
     /// Number of partitions.
     pub fn len(&self) -> usize {
         self.0.iter().map(|(first, last)| (last - first) as usize + 1).sum()

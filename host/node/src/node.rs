@@ -20,7 +20,7 @@ use crate::observe::admin::Admin;
 use crate::observe::emptied;
 use crate::observe::events::log_balance;
 use crate::observe::limits::log_refusals;
-use crate::observe::metrics;
+use crate::observe::{losses, metrics};
 use crate::plugins;
 use crate::query::{Coordinator, Owner, Queries};
 use crate::replication::Replication;
@@ -345,10 +345,11 @@ fn assemble(
     tasks.spawn(log_refusals(Arc::clone(service)));
     tasks.spawn(leader::run(Arc::clone(service)));
     tasks.spawn(emptied::count(Arc::clone(service)));
+    tasks.spawn(losses::log(Arc::clone(service)));
     tasks.spawn(snapshots::leader::run(Arc::clone(service)));
     tasks.spawn(snapshots::follow::run(Arc::clone(service)));
-    tasks.spawn(snapshots::comeback::decide(Arc::clone(service)));
-    tasks.spawn(snapshots::comeback::send(Arc::clone(service)));
+    tasks.spawn(snapshots::comeback::lead::run(Arc::clone(service)));
+    tasks.spawn(snapshots::comeback::send::run(Arc::clone(service)));
     Ok(rounds)
 }
 
@@ -478,13 +479,18 @@ impl Node {
                 opinions: &joined.opinions,
                 env: &service.env,
             };
-            abandoned = leaver.hand_over(self.stop_timeout.min(patience), &mut interrupt).await;
+            let view = joined.log.state().view();
+            let own = view.placement().member(joined.node);
+            if own.is_some_and(|member| member.state == MemberState::Joining) {
+                // It has no ticks, whatever waits for it in the log, and must not get any.
+                drain(joined);
+            } else {
+                abandoned = leaver.hand_over(self.stop_timeout.min(patience), &mut interrupt).await;
+            }
             joined.snapshots.stop().await;
             // The shards take what producers have published by now, and refuse later ticks.
             tokio::time::sleep(SETTLE_WITHIN).await;
-            for port in &joined.shards {
-                port.send(ShardCommand::Drain);
-            }
+            drain(joined);
             if let Some(abandoned) = &mut abandoned {
                 save(&service, joined, abandoned, interrupt).await;
             }
@@ -506,6 +512,13 @@ impl Node {
         }
         drop(data_dir);
         StopReport { drain, left, abandoned }
+    }
+}
+
+/// Makes the shards refuse ticks.
+fn drain(joined: &Joined) {
+    for port in &joined.shards {
+        port.send(ShardCommand::Drain);
     }
 }
 

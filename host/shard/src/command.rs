@@ -8,9 +8,10 @@ use super::owner_lane::OwnerLane;
 use super::producer_lane::ProducerLane;
 use super::terms::{LaneOrigin, OwnerLaneTerms, ProducerLaneTerms};
 use std::sync::mpsc::SyncSender;
+use zepto_core::controllers::stop::Last;
 use zepto_core::copying::ContentsOf;
 use zepto_core::limits::LANES_PER_SHARD_MAX;
-use zepto_core::{Epoch, PartitionId};
+use zepto_core::{Epoch, PartitionId, ProducerId};
 use zepto_transport::mailbox::Opened;
 use zepto_transport::{Receiver, Transport};
 
@@ -36,11 +37,24 @@ pub enum ShardCommand<T: Transport, P: Transport = T> {
     /// (partition, epoch at which it last started empty, sequence). Answers with the partitions of
     /// which this shard has all these ticks, and the sequences.
     Show(Vec<(PartitionId, Epoch, Option<u64>)>, SyncSender<Vec<(PartitionId, u64)>>),
+    /// Shows readers all ticks of partitions, for the snapshot of a stop. Follows [`Self::Drain`].
+    Save(Save, SyncSender<Vec<Last>>),
     /// Limits how fast this shard sends copies that only balance the nodes: bytes per second, zero
     /// for no limit.
     Limit(u64),
     /// Refuses ticks from now on: the node is stopping.
     Drain,
+}
+
+/// What a node saves when it stops.
+#[derive(Clone, Debug)]
+pub struct Save {
+    /// The partitions, and the epochs at which they last started empty.
+    pub partitions: Vec<(PartitionId, Epoch)>,
+    /// The feeds whose rows are counted.
+    pub feeds: Vec<ProducerId>,
+    /// Whether no other node stays. Then the shard takes no more ticks as a replica either.
+    pub is_last: bool,
 }
 
 impl<T: Transport, P: Transport> Shard<T, P> {
@@ -59,7 +73,7 @@ impl<T: Transport, P: Transport> Shard<T, P> {
             ShardCommand::OwnerLane(receiver, OwnerLaneTerms { node, incarnation, hung_up }) => {
                 let from = LaneOrigin { number: self.next_number(), node, incarnation };
                 let mut lane = OwnerLane::new(from, receiver, hung_up);
-                self.installed.iter().for_each(|view| lane.install(view));
+                self.ledger.view.iter().for_each(|view| lane.install(view));
                 self.owner_lanes.push(lane);
             }
             ShardCommand::ReplicaLane(opened) => self.replica_lanes.attach(opened, &self.ledger),
@@ -77,6 +91,14 @@ impl<T: Transport, P: Transport> Shard<T, P> {
                 let shown = of.into_iter().filter_map(show).collect();
                 if answer.send(shown).is_err() {
                     tracing::debug!("nobody waits for shown partitions any more");
+                }
+            }
+            ShardCommand::Save(Save { partitions, feeds, is_last }, answer) => {
+                self.is_saved = is_last;
+                let view = self.ledger.view.clone();
+                let last = view.map(|view| self.ledger.last(&partitions, &feeds, view.placement()));
+                if answer.send(last.unwrap_or_default()).is_err() {
+                    tracing::debug!("nobody waits for saved partitions any more");
                 }
             }
             ShardCommand::Limit(bytes_per_s) => self.replica_lanes.pace.set(bytes_per_s),

@@ -46,7 +46,7 @@ mod terms;
 mod watermarks;
 
 pub use agent::{Agent, AgentCommand};
-pub use command::ShardCommand;
+pub use command::{Save, ShardCommand};
 pub use contents::ContentsAnswer;
 pub use terms::{OwnerLaneTerms, ProducerLaneTerms};
 
@@ -107,7 +107,6 @@ pub struct ShardRequests {
 pub struct Shard<T: Transport, P: Transport = T> {
     identity: Identity,
     view: Cache<Arc<ArcSwap<View>>, Arc<View>>,
-    installed: Option<Arc<View>>,
     ledger: Ledger,
     producer_lanes: Vec<ProducerLane<P>>,
     replica_lanes: ReplicaLanes<T>,
@@ -123,6 +122,8 @@ pub struct Shard<T: Transport, P: Transport = T> {
     /// The number of replicated ticks at the last step of [`SETTLE_EVERY_TICKS`].
     settled_at: u64,
     watermarks_checked: Nanos,
+    /// Whether the node saves its copies. A tick that it confirmed now would be in no file of it.
+    is_saved: bool,
 }
 
 impl<T: Transport, P: Transport> Shard<T, P> {
@@ -136,7 +137,6 @@ impl<T: Transport, P: Transport> Shard<T, P> {
         Self {
             identity,
             view: Cache::new(view),
-            installed: None,
             ledger: Ledger::new(store),
             producer_lanes: Vec::new(),
             replica_lanes: ReplicaLanes::new(identity),
@@ -149,6 +149,7 @@ impl<T: Transport, P: Transport> Shard<T, P> {
             no_surplus: Nanos(0),
             settled_at: 0,
             watermarks_checked: Nanos(0),
+            is_saved: false,
         }
     }
 
@@ -158,7 +159,9 @@ impl<T: Transport, P: Transport> Shard<T, P> {
         let mut work = self.take_commands();
         work += self.install();
         work += self.replica_lanes.send_watermarks(&self.ledger);
-        work += self.drain_owner_lanes(now);
+        if !self.is_saved {
+            work += self.drain_owner_lanes(now);
+        }
         work += self.drain_producer_lanes(now);
         work += self.replica_lanes.fill(&mut self.ledger, now);
         work += self.settle(now);
@@ -178,6 +181,9 @@ impl<T: Transport, P: Transport> Shard<T, P> {
         }
         if now.since(self.expired) >= EXPIRE_EVERY {
             self.expired = now;
+            if let Some(view) = self.ledger.view.clone() {
+                self.ledger.keep_senders(view.placement(), now);
+            }
             self.ledger.settle_copies();
             work += usize::from(self.ledger.store.expire(wall_ns) > 0);
         }
@@ -222,7 +228,7 @@ impl<T: Transport, P: Transport> Shard<T, P> {
 
     /// The index of the view that the shard works by.
     pub fn view_index(&self) -> u64 {
-        self.installed.as_ref().map_or(0, |view| view.index())
+        self.ledger.view.as_ref().map_or(0, |view| view.index())
     }
 
     /// The first sequence of a partition that may be unsettled, if this shard owns it.
@@ -242,14 +248,14 @@ impl<T: Transport, P: Transport> Shard<T, P> {
     /// Compares the published view with what the shard holds, and acts on the difference.
     fn install(&mut self) -> usize {
         let view = Arc::clone(self.view.load());
-        if self.installed.as_ref().is_some_and(|installed| installed.index() == view.index()) {
+        if self.ledger.view.as_ref().is_some_and(|installed| installed.index() == view.index()) {
             return 0;
         }
         self.ledger.install(self.identity, &view);
         self.replica_lanes.install(&view, &self.ledger);
         self.recheck();
         self.owner_lanes.iter_mut().for_each(|lane| lane.install(&view));
-        self.installed = Some(view);
+        self.ledger.view = Some(view);
         1
     }
 

@@ -195,6 +195,9 @@ impl<X: Transport> ProducerLane<X> {
             ledger.producers.get_mut(index)?.begin_session(self.number);
             Some(Bound { index, lane: self.number })
         });
+        if let Some(view) = ledger.view.clone() {
+            ledger.recall(producer, view.placement());
+        }
     }
 
     /// Settles a batch at once, or notes what it waits for.

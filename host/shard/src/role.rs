@@ -2,6 +2,7 @@
 
 use super::Identity;
 use zepto_core::PartitionId;
+use zepto_core::topology::MemberState;
 use zepto_core::view::{View, shard_of};
 
 /// The role of this shard for a partition.
@@ -30,7 +31,9 @@ impl PartitionRole {
         let (member, assignment) = (placement.member(me.node), placement.assignment(partition));
         let (Some(member), Some(assignment)) = (member, assignment) else { return Self::Outside };
         let mine = shard_of(partition, member.shards) == me.shard;
-        if !mine || member.incarnation != me.incarnation {
+        // The partitions of a joining member begin empty when it is activated.
+        let is_joining = member.state == MemberState::Joining;
+        if !mine || member.incarnation != me.incarnation || is_joining {
             return Self::Outside;
         }
         if assignment.owner() == Some(me.node) {

@@ -87,6 +87,23 @@ pub fn begin(base: &Path, name: &str, own: &str) -> Result<String, SnapshotError
     }
 }
 
+/// The name of the folder of a snapshot that is being written, if it has one yet.
+///
+/// # Errors
+/// The system refuses it.
+pub fn folder_of(base: &Path, name: &str) -> Result<Option<String>, SnapshotError> {
+    let path = partial(base, name).join(FOLDER);
+    Ok(found(&path, fs::read_to_string(&path))?.filter(|text| !text.is_empty()))
+}
+
+/// Whether a name is taken, by a snapshot that is complete or not.
+///
+/// # Errors
+/// The system refuses it.
+pub fn is_taken(base: &Path, name: &str) -> Result<bool, SnapshotError> {
+    Ok(exists(&base.join(name))? || exists(&partial(base, name))?)
+}
+
 /// Waits a moment for another node, which works in the same directory.
 #[expect(clippy::disallowed_methods, reason = "this runs on threads that may block")]
 fn pause() {

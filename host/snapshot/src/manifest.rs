@@ -17,11 +17,13 @@ use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write};
 use std::path::{Component, Path, PathBuf};
 use xxhash_rust::xxh3::xxh3_64;
+use zepto_core::controllers::files::Writer;
 use zepto_core::controllers::snapshot::{Written, round};
 use zepto_core::defect::Defect;
 use zepto_core::hash::digest;
 use zepto_core::partitions::Partitions;
 use zepto_core::topology::FeedPosition;
+use zepto_core::topology::returns::FeedNumbers;
 use zepto_core::topology::snapshots::{Snapshot, Stage};
 use zepto_core::{NodeId, PartitionId};
 
@@ -59,6 +61,12 @@ pub struct Manifest {
     pub parts: Vec<Part>,
     /// How far feeds were. All rows before are part of the snapshot.
     pub feeds: Vec<FeedPosition>,
+    /// Of a stop: the node that wrote it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub writer: Option<Writer>,
+    /// Of a stop: how many rows of the last feeds each partition has.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub numbers: Vec<FeedNumbers>,
 }
 
 /// What one node has written.
@@ -154,10 +162,9 @@ impl Manifest {
             cut_ms: cut.at_ms,
             partitions,
             ticks: ticks.values().sum(),
-            folder: String::new(),
             parts,
-            stop: None,
             feeds: snapshot.feeds.clone(),
+            ..Self::default()
         })
     }
 

@@ -109,7 +109,7 @@ async fn list(cluster: &ClusterArgs) -> Result<(), Failure> {
     let leader = leader(cluster, &status).await;
     format::print(&format!(
         "{}{}{}",
-        problem::line(&status, &cluster.gaps("member list").await?),
+        problem::line(&status, &cluster.gaps("member list").await?, None),
         table(&status.members),
         summary(&status, leader.as_deref())
     ))

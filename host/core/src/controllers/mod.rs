@@ -5,6 +5,7 @@
 //! virtual time.
 
 pub mod comparison;
+pub mod files;
 pub mod jobs;
 pub mod leave;
 pub mod membership;
@@ -12,6 +13,7 @@ pub mod part;
 pub mod replication;
 pub mod restore;
 pub mod snapshot;
+pub mod stop;
 
 /// The result of a proposal to the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -12,7 +12,7 @@
 use super::part::{PartReport, PartStage};
 use crate::hash::{digest, mix};
 use crate::partitions::Partitions;
-use crate::topology::snapshots::{Snapshot, Stage};
+use crate::topology::snapshots::{RETURNING, Snapshot, Stage};
 use crate::topology::{Member, Placement};
 use std::collections::{BTreeMap, BTreeSet};
 use zepto_abi::{NodeId, PartitionId};
@@ -120,6 +120,12 @@ pub fn next(
     if offline > 0 {
         return vec![Effect::Abort(format!("{offline} partitions are offline"))];
     }
+    if let Some(partition) = placement.assignments.iter().position(|a| a.since.0 > snapshot.id.0) {
+        return vec![Effect::Abort(format!("partition {partition} has lost its ticks"))];
+    }
+    if placement.returns.closed().next().is_some() {
+        return vec![Effect::Abort(RETURNING.into())];
+    }
     let holders = holders(placement);
     let is_absent = |node: &&NodeId| answers.get(*node) == Some(&Answer::Absent);
     let absent: Vec<Effect> =
@@ -133,16 +139,13 @@ pub fn next(
     }
     match &snapshot.stage {
         Stage::Preparing => vec![Effect::Cut],
-        Stage::Writing(cut) => write(placement, cut.index, &parts),
+        Stage::Writing(_) => write(placement, &parts),
         Stage::Complete { .. } | Stage::Aborted { .. } => Vec::new(),
     }
 }
 
 /// What to do once the cut is fixed.
-fn write(placement: &Placement, cut: u64, parts: &BTreeMap<NodeId, &PartReport>) -> Vec<Effect> {
-    if let Some(partition) = placement.assignments.iter().position(|one| one.since.0 > cut) {
-        return vec![Effect::Abort(format!("partition {partition} has lost its ticks"))];
-    }
+fn write(placement: &Placement, parts: &BTreeMap<NodeId, &PartReport>) -> Vec<Effect> {
     // This holds for most of the time, and the search for missing partitions takes milliseconds.
     if parts.values().all(|part| part.stage == PartStage::Writing) {
         return Vec::new();

@@ -114,6 +114,7 @@ impl Topology {
                 Ok(vec![Event::BalancingLimited(*bytes_per_s)])
             }
             Command::Snapshot(step) => self.snapshot(epoch.0, step),
+            Command::Return(step) => self.step_return(epoch, step),
             Command::Copies { copies } => {
                 let events = placement.set_copies(epoch, *copies, version)?;
                 self.copies_are_open = false;
@@ -150,6 +151,9 @@ impl Topology {
         if version <= self.version {
             let text = format!("the cluster already has version {}", self.version);
             return Err(Refused::Invalid(text));
+        }
+        if self.version < Version::RETURNS && version >= Version::RETURNS {
+            self.inherit_returns()?;
         }
         self.version = version;
         Ok(vec![Event::Upgraded(version)])
@@ -217,6 +221,8 @@ impl Placement {
         if known.is_some() && !Defect::EmptyReplicaInSync.planted() {
             let mut tally = Tally::default();
             self.drop_member(epoch, id, &mut tally);
+            // The member is there, and its partitions begin empty in a moment.
+            tally.offline.clear();
             events.extend(tally.events());
         }
         Ok(events)
@@ -237,8 +243,11 @@ impl Placement {
     }
 
     pub(super) fn leave(&mut self, node: NodeId, incarnation: Incarnation) -> Result {
-        let from = [MemberState::Joining, MemberState::Active];
-        self.set_state(node, incarnation, &from, MemberState::Leaving)?;
+        // A joining member is empty. It must not hand over the partitions that wait for it.
+        let is_awaited = self.has_histories() && self.assignments.iter().any(|a| a.holds(node));
+        let from = [MemberState::Active, MemberState::Joining];
+        let from = if is_awaited { &from[..1] } else { &from[..] };
+        self.set_state(node, incarnation, from, MemberState::Leaving)?;
         Ok(vec![Event::Leaving(node, incarnation)])
     }
 
@@ -254,15 +263,20 @@ impl Placement {
         self.set_state(node, incarnation, &[MemberState::Leaving], MemberState::Active)?;
         let mut tally = Tally::default();
         self.spread(epoch, &mut tally);
+        for partition in self.owned_by(node).collect::<Vec<_>>() {
+            self.note_served(epoch, partition.0 as usize, None);
+        }
         let active = core::iter::once(Event::Active(node, incarnation));
         Ok(active.chain(tally.events()).collect())
     }
 
     fn declare_dead(&mut self, epoch: Epoch, node: NodeId, incarnation: Incarnation) -> Result {
         let from = [MemberState::Joining, MemberState::Active, MemberState::Leaving];
+        let is_expected = self.member(node).is_some_and(|member| !member.is_active());
         self.set_state(node, incarnation, &from, MemberState::Dead)?;
         let mut tally = Tally::default();
         self.drop_member(epoch, node, &mut tally);
+        tally.is_expected = is_expected;
         let dead = core::iter::once(Event::Dead(node, incarnation));
         Ok(dead.chain(tally.events()).collect())
     }

@@ -2,6 +2,7 @@
 
 use super::FeedPosition;
 use super::jobs::{JobId, Obstacle, Plan};
+use super::returns::ReturnStep;
 use super::snapshots::SnapshotStep;
 use crate::symbols::SymbolError;
 use crate::version::Version;
@@ -172,6 +173,8 @@ pub enum Command {
         /// are two once a second member can hold them.
         copies: u8,
     },
+    /// Advances or ends the return of ticks from snapshots.
+    Return(Box<ReturnStep>),
 }
 
 /// Whether partitions and copies move to give every member its share. Replicas take over and are
@@ -197,6 +200,7 @@ impl Command {
             | Self::CancelJob { .. }
             | Self::LimitBalancing { .. } => Version::JOBS,
             Self::Snapshot(_) => Version::SNAPSHOTS,
+            Self::Return(_) => Version::RETURNS,
             Self::Copies { .. } | Self::Found { .. } => Version::COPIES,
             Self::Change { changes, .. } if changes.iter().any(AssignmentChange::gives_up) => {
                 Version::JOBS

@@ -27,7 +27,9 @@ pub(super) struct Tally {
     filling: Vec<(NodeId, usize)>,
     filled: Vec<(NodeId, usize)>,
     dropped: Vec<(NodeId, usize)>,
-    offline: Vec<(NodeId, usize)>,
+    pub offline: Vec<(NodeId, usize)>,
+    /// Whether the member that is gone had announced it.
+    pub is_expected: bool,
 }
 
 impl Tally {
@@ -41,7 +43,10 @@ impl Tally {
     /// The events, the most important first.
     pub fn events(self) -> Vec<Event> {
         let offline = self.offline.into_iter();
-        let offline = offline.map(|(node, partitions)| Event::Offline { node, partitions });
+        let offline = offline.map(|(node, partitions)| match self.is_expected {
+            true => Event::Stopped { node, partitions },
+            false => Event::Offline { node, partitions },
+        });
         let moved = self.moved.into_iter();
         let moved = moved.map(|(from, to, partitions)| Event::Moved { partitions, from, to });
         let filled = self.filled.into_iter();
@@ -222,18 +227,30 @@ impl Placement {
 
     /// Resets partitions that only a restarted member held: they begin empty. Returns how many.
     pub(super) fn reset_lost(&mut self, epoch: Epoch, node: NodeId, tally: &mut Tally) -> usize {
+        let lost: Vec<PartitionId> = self.owned_by(node).collect();
+        self.await_ticks(epoch, &lost);
+        self.begin_empty(epoch, &lost, tally);
+        lost.len()
+    }
+
+    /// Empties partitions at their owners. Offline ones begin empty when their owner is back.
+    pub(super) fn begin_empty(
+        &mut self,
+        epoch: Epoch,
+        partitions: &[PartitionId],
+        tally: &mut Tally,
+    ) {
         let (candidates, ring) = self.candidates();
         let mut shares = self.shares();
-        let mut lost = 0;
-        for partition in 0..self.assignments.len() {
-            if self.assignments[partition].holds(node) {
-                let mut new = Assignment::of(epoch, &[node]);
+        for partition in partitions.iter().map(|partition| partition.0 as usize) {
+            let owner = self.assignments[partition].copies[0];
+            if self.member(owner).is_some_and(Member::takes_part) {
+                let mut new = Assignment::of(epoch, &[owner]);
                 self.replenish(partition, &mut new, (&candidates, &ring), &mut shares, tally);
                 self.assignments[partition] = new;
-                lost += 1;
+                self.note_served(epoch, partition, None);
             }
         }
-        lost
     }
 
     /// Gives partitions without an owner to active members, and starts the backfills that were
@@ -248,6 +265,7 @@ impl Placement {
         for step in placement::plan(&holders, &candidates) {
             let owner = candidates[usize::from(step.to)].node;
             self.assignments[step.partition.0 as usize] = Assignment::of(epoch, &[owner]);
+            self.note_served(epoch, step.partition.0 as usize, None);
             tally.moved(NodeId(0), owner);
         }
         let mut shares = self.shares();
@@ -288,6 +306,7 @@ impl Placement {
         let mut tally = Tally::default();
         if copies < before {
             self.trim_all(epoch, version, &mut tally);
+            (0..self.assignments.len()).for_each(|one| self.note_served(epoch, one, None));
         }
         self.spread(epoch, &mut tally);
         let changed = core::iter::once(Event::Copies(copies));
@@ -329,6 +348,8 @@ impl Placement {
         if candidates.iter().all(|candidate| candidate.weight == 0) {
             return Err(Refused::Invalid("no active member can take the partitions".into()));
         }
+        self.await_ticks(epoch, &offline);
+        self.give_up_absent_holders(&offline);
         let mut lost = Vec::new();
         for partition in offline {
             let slot = &mut self.assignments[partition.0 as usize];
@@ -381,6 +402,9 @@ impl Placement {
                 new.epoch = epoch;
             }
             self.assignments[partition] = new;
+            if matches!(change.what, ChangeKind::Admit(_) | ChangeKind::Switch(_)) {
+                self.note_served(epoch, partition, Some((node, incarnation)));
+            }
             fit = true;
         }
         if fit {

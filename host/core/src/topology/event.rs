@@ -65,8 +65,15 @@ pub enum Event {
         /// Number of partitions.
         partitions: usize,
     },
-    /// Partitions have lost their ticks and take new ones: their last in-sync member came back
-    /// empty, or an operator gave the ticks up.
+    /// Partitions are offline, because the member with their only copy was stopped.
+    Stopped {
+        /// The member.
+        node: NodeId,
+        /// Number of partitions.
+        partitions: usize,
+    },
+    /// Partitions begin empty: their last in-sync member came back empty, or an operator gave the
+    /// ticks up. The ticks may return from snapshots.
     DataLost {
         /// The last member that held them.
         node: NodeId,
@@ -100,6 +107,12 @@ pub enum Event {
     RestoreBegan(usize),
     /// A node has sent what it had of a snapshot.
     RestoreEnded(NodeId, String, RestoreEnd),
+    /// The return of ticks waits for this.
+    ReturnWaits(String),
+    /// This operator has cancelled the return of ticks.
+    ReturnCancelled(String),
+    /// The return of ticks has ended.
+    ReturnEnded,
     /// Symbol ids were issued.
     Interned {
         /// The first new id.
@@ -110,6 +123,11 @@ pub enum Event {
 }
 
 impl Event {
+    /// The events of a return that waits for something, or for nothing if the text is empty.
+    pub(super) fn return_waits(why: String) -> Vec<Self> {
+        if why.is_empty() { Vec::new() } else { vec![Self::ReturnWaits(why)] }
+    }
+
     /// The event in words, for the program's log. `placement` has the names of the members.
     pub fn describe(&self, placement: &Placement) -> String {
         let name = |node: NodeId| match placement.member(node) {
@@ -145,8 +163,13 @@ impl Event {
                 name(*node),
                 count(*partitions)
             ),
+            Self::Stopped { node, partitions } => format!(
+                "{} has stopped with the last copy of {}, offline until it starts again",
+                name(*node),
+                count(*partitions)
+            ),
             Self::DataLost { node, partitions } => format!(
-                "DATA LOST: {} lost all ticks, because only {} had a complete copy",
+                "{} began empty, because only {} had a complete copy",
                 count(*partitions),
                 name(*node)
             ),
@@ -194,8 +217,11 @@ impl Event {
                 format!("{ticks} ticks have returned from snapshot {snapshot} on {}", name(*node))
             }
             Self::RestoreEnded(node, snapshot, RestoreEnd::Failed(why)) => {
-                format!("TICKS MISSING: snapshot {snapshot} on {}: {why}", name(*node))
+                format!("ticks cannot return from snapshot {snapshot} on {}: {why}", name(*node))
             }
+            Self::ReturnWaits(why) => format!("the return of ticks waits for {why}"),
+            Self::ReturnCancelled(by) => format!("{by} has cancelled the return of ticks"),
+            Self::ReturnEnded => "the return of ticks has ended".to_owned(),
             Self::Interned { first, count } => format!("new symbols: {count}, from id {first} on"),
         }
     }

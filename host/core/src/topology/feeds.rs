@@ -1,6 +1,6 @@
 //! Feed positions: how far each feed got, so that a feed of the same input continues there.
 
-use super::{Assignment, Placement, Refused};
+use super::{Placement, Refused};
 use crate::limits::{FEED_POSITIONS_MAX, TABLES_MAX};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeSet, VecDeque};
@@ -64,26 +64,32 @@ impl FeedPositions {
     }
 
     /// Takes back how far feeds were when a snapshot was made, as its ticks return. `is_back` tells
-    /// whether those of a partition do that was emptied at an epoch. Otherwise the feeds would send
-    /// all their rows again.
+    /// whether those of a partition do. Otherwise the feeds would send all their rows again.
     pub(super) fn bring_back(
         &mut self,
         epoch: Epoch,
         positions: &[FeedPosition],
         placement: &Placement,
-        is_back: impl Fn(PartitionId, Epoch) -> bool,
+        is_back: impl Fn(PartitionId) -> bool,
     ) {
-        let all = || (0u32..).map(PartitionId).zip(&placement.assignments);
+        let all = (0u32..).map(PartitionId).zip(&placement.assignments);
+        let others = all.filter(|(partition, _)| !is_back(*partition));
+        let emptied = others.map(|(_, assignment)| assignment.since).max().unwrap_or_default();
         for position in positions {
-            let known = self.0.iter().find(|known| known.feed == position.feed);
+            let known = self.0.iter().find(|known| known.feed == position.feed).copied();
             // The feed may have gone on since, and have sent the lost rows again.
-            let is_whole = known.is_some_and(|known| known.is_whole(placement));
-            let returns = |(partition, a): (PartitionId, &Assignment)| {
-                a.since <= position.since || is_back(partition, a.since)
-            };
-            if !is_whole && all().all(returns) {
-                self.keep(FeedPosition { since: epoch, ..*position });
+            if known.is_some_and(|known| known.is_whole(placement)) {
+                continue;
             }
+            // The other partitions may have got their rows back with an earlier return.
+            let renewed = known.filter(|known| placement.has_histories() && emptied <= known.since);
+            let back = match renewed {
+                _ if emptied <= position.since => *position,
+                Some(known) if known.rows < position.rows => known,
+                Some(_) => *position,
+                None => continue,
+            };
+            self.keep(FeedPosition { since: epoch, ..back });
         }
     }
 

@@ -12,6 +12,7 @@ mod event;
 mod feeds;
 pub mod jobs;
 pub mod restores;
+pub mod returns;
 pub mod snapshots;
 
 pub use apply::Applied;
@@ -24,6 +25,7 @@ use crate::limits::{COPIES_MAX, IN_SYNC_MAX};
 use crate::symbols::Symbols;
 use crate::version::Version;
 use jobs::Jobs;
+use returns::Returns;
 use serde::{Deserialize, Serialize};
 use snapshots::Snapshots;
 use std::collections::BTreeMap;
@@ -71,9 +73,14 @@ impl Member {
         matches!(self.state, MemberState::Active | MemberState::Leaving)
     }
 
+    /// Whether the member takes part and is not leaving.
+    pub fn is_active(&self) -> bool {
+        self.state == MemberState::Active
+    }
+
     /// Whether the member may be given partitions: it is active and its weight is not zero.
     pub fn can_hold(&self) -> bool {
-        self.state == MemberState::Active && self.weight > 0
+        self.is_active() && self.weight > 0
     }
 }
 
@@ -170,6 +177,10 @@ pub struct Placement {
     pub assignments: Vec<Assignment>,
     /// Partitions that an operator has pinned to a member.
     pub pins: BTreeMap<PartitionId, NodeId>,
+    /// The partitions that wait for ticks from snapshots. Shards need it in the same view as the
+    /// assignments. Clients do not get it.
+    #[serde(skip)]
+    pub returns: Arc<Returns>,
 }
 
 /// All replicated control state.
@@ -241,6 +252,7 @@ impl Topology {
             members: Vec::new(),
             assignments: Vec::new(),
             pins: BTreeMap::new(),
+            returns: Arc::default(),
         };
         let (symbols, feeds) = (Symbols::default(), FeedPositions::default());
         let (version, balancing) = (Version::FIRST, Balancing::default());

@@ -1,14 +1,21 @@
-//! Ticks that return from snapshots by themselves, after partitions have lost them.
+//! The ticks that have returned from snapshots by themselves.
+//!
+//! A [return](super::returns) is added here when it ends. Clusters of an older version have no
+//! other record: their restores are here from the beginning, and [`RestoreStep`] advances them.
 
 use super::feeds::FeedPosition;
 use super::jobs::JobId;
-use super::{Event, Member, Refused, Topology};
+use super::returns::Source;
+use super::{Event, Member, Placement, Refused, Topology};
 use crate::limits::{JOB_TEXT_BYTES_MAX, RESTORES_KEPT_MAX};
 use crate::partitions::Partitions;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use zepto_abi::{Epoch, NodeId, PartitionId};
+
+/// Why a part has ended whose partitions were emptied again.
+pub const INTERRUPTED: &str = "nodes were stopped before all ticks had returned";
 
 /// Ticks that return.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -32,7 +39,7 @@ pub struct RestorePart {
     pub snapshot: String,
     /// When it was cut: milliseconds since 1970, UTC.
     pub cut_ms: u64,
-    /// Whether the node wrote it when it stopped, so that nothing is missing.
+    /// Whether nothing is missing, because the node wrote it when it stopped.
     pub is_stop: bool,
     /// Its partitions.
     pub partitions: Partitions,
@@ -49,7 +56,7 @@ pub enum RestoreEnd {
     Failed(String),
 }
 
-/// A step, as an entry of the log.
+/// A step in a cluster of an older version, as an entry of the log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RestoreStep {
     /// Begins to restore.
@@ -78,6 +85,23 @@ pub enum RestoreStep {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Restores(Vec<Restore>);
 
+impl RestorePart {
+    /// The part that sends a source.
+    pub fn of(source: &Source) -> Self {
+        let Source { node, snapshot, cut_ms, partitions, is_whole, .. } = source.clone();
+        Self { node, snapshot, cut_ms, is_stop: is_whole, partitions, end: None }
+    }
+
+    /// Whether its partitions still have what the restore has sent.
+    pub fn is_kept(&self, restore: &Restore, placement: &Placement) -> bool {
+        let mut all = (0..).map(PartitionId).zip(&placement.assignments);
+        all.all(|(partition, assignment)| {
+            let is_own = restore.is_foreign || self.partitions.contains(partition);
+            !is_own || assignment.since.0 < restore.id.0
+        })
+    }
+}
+
 impl Restore {
     /// What a node has still to send.
     pub fn open_part(&self, node: NodeId) -> Option<&RestorePart> {
@@ -96,15 +120,60 @@ impl Restores {
         self.0.iter()
     }
 
+    /// Adds a restore, and forgets the oldest ones.
+    pub(super) fn push(&mut self, restore: Restore) {
+        self.0.push(restore);
+        let surplus = self.0.len().saturating_sub(RESTORES_KEPT_MAX);
+        self.0.drain(..surplus);
+    }
+
+    /// Ends all parts that are still open.
+    pub(super) fn interrupt(&mut self) {
+        for part in self.0.iter_mut().flat_map(|restore| &mut restore.parts) {
+            part.end.get_or_insert_with(|| RestoreEnd::Failed(INTERRUPTED.into()));
+        }
+    }
+
+    /// Whether a node still sends to partitions that have kept what it sent.
+    pub fn is_sending(&self, placement: &Placement) -> bool {
+        self.0.iter().any(|restore| {
+            restore.parts.iter().any(|part| part.end.is_none() && part.is_kept(restore, placement))
+        })
+    }
+
     /// Whether all ticks return of a partition that an entry of the log has emptied. They do from
-    /// what nodes wrote when they stopped.
+    /// what nodes wrote when they stopped, and from the snapshot that a new cluster began with.
     pub fn has_all(&self, partition: PartitionId, emptied_at: u64) -> bool {
-        self.parts_with(partition, emptied_at)
-            .any(|part| part.is_stop && !matches!(part.end, Some(RestoreEnd::Failed(_))))
+        let is_good = |part: &RestorePart| !matches!(part.end, Some(RestoreEnd::Failed(_)));
+        self.after(emptied_at).any(|one| one.is_foreign && one.parts.iter().all(is_good))
+            || self.parts_with(partition, emptied_at).any(|part| part.is_stop && is_good(part))
+    }
+
+    /// Whether any ticks of such a partition have returned.
+    pub fn has_some(&self, partition: PartitionId, emptied_at: u64) -> bool {
+        let mut parts = self.parts_with(partition, emptied_at);
+        parts.any(|part| matches!(part.end, Some(RestoreEnd::Complete(_))))
+    }
+
+    /// Whether any restore after an entry of the log may have ticks of a partition.
+    pub fn has_begun(&self, partition: PartitionId, after: u64) -> bool {
+        self.has_returned(partition, after) || self.after(after).any(|one| one.is_foreign)
+    }
+
+    /// The ids of the restores with this cluster's own ticks of a partition, the oldest first, and
+    /// how its part has ended.
+    pub(super) fn ends_of(
+        &self,
+        partition: PartitionId,
+    ) -> impl Iterator<Item = (u64, Option<&RestoreEnd>)> {
+        self.0.iter().filter(|restore| !restore.is_foreign).filter_map(move |restore| {
+            let part = restore.parts.iter().find(|part| part.partitions.contains(partition))?;
+            Some((restore.id.0, part.end.as_ref()))
+        })
     }
 
     /// Whether the ticks of a partition have returned after an entry of the log.
-    pub fn has_returned(&self, partition: PartitionId, after: u64) -> bool {
+    fn has_returned(&self, partition: PartitionId, after: u64) -> bool {
         self.parts_with(partition, after).next().is_some()
     }
 
@@ -139,11 +208,10 @@ impl Topology {
                 self.check_restore(*is_foreign, parts)?;
                 let restores = &mut Arc::make_mut(&mut self.snapshots).restores;
                 let (id, at_ms, is_foreign) = (JobId(index), *at_ms, *is_foreign);
-                restores.0.push(Restore { id, at_ms, is_foreign, parts: parts.clone() });
-                let surplus = restores.0.len().saturating_sub(RESTORES_KEPT_MAX);
-                restores.0.drain(..surplus);
-                let restores = &self.snapshots.restores;
-                let is_back = |partition, since: Epoch| {
+                restores.push(Restore { id, at_ms, is_foreign, parts: parts.clone() });
+                let (restores, placement) = (&self.snapshots.restores, &self.placement);
+                let is_back = |partition: PartitionId| {
+                    let since = placement.assignments[partition.0 as usize].since;
                     is_foreign || restores.has_returned(partition, since.0)
                 };
                 self.feeds.bring_back(Epoch(index), feeds, &self.placement, is_back);
@@ -172,6 +240,9 @@ impl Topology {
     fn check_restore(&self, is_foreign: bool, parts: &[RestorePart]) -> Result<(), Refused> {
         let invalid = |text: String| Err(Refused::Invalid(text));
         let restores = &self.snapshots.restores;
+        if self.placement.has_histories() {
+            return invalid("the cluster version has returns".into());
+        }
         if parts.is_empty() {
             return invalid("nothing returns".into());
         }

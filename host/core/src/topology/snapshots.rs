@@ -13,6 +13,9 @@ use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use zepto_abi::PartitionId;
 
+/// Why no snapshot is made during a return.
+pub const RETURNING: &str = "ticks are returning, and a snapshot would lack them; `zepto-host status` shows how far they are";
+
 /// A snapshot, as the log knows it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Snapshot {
@@ -209,9 +212,15 @@ impl Topology {
                         running.name
                     )));
                 }
+                if self.placement.returns.closed().next().is_some() {
+                    return invalid(RETURNING);
+                }
                 if snapshots.named(name).is_some() {
                     return Err(Refused::Invalid(format!("there is a snapshot {name} already")));
                 }
+                let placement = &self.placement;
+                let is_kept =
+                    |feed: &&FeedPosition| !placement.has_histories() || placement.has_rows(feed);
                 snapshots.list.push(Snapshot {
                     id: JobId(index),
                     name: name.clone(),
@@ -220,7 +229,7 @@ impl Topology {
                     begun_ms: *at_ms,
                     deadline_ms: *deadline_ms,
                     stage: Stage::Preparing,
-                    feeds: self.feeds.iter().copied().collect(),
+                    feeds: self.feeds.iter().filter(is_kept).copied().collect(),
                 });
                 let surplus = snapshots.list.len().saturating_sub(SNAPSHOTS_KEPT_MAX);
                 snapshots.list.drain(..surplus);

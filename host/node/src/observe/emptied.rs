@@ -2,22 +2,19 @@
 //! many ticks they had.
 
 use crate::balance::loads;
-use crate::service::{Joined, Service};
+use crate::service::Service;
 use core::time::Duration;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::SystemTime;
 use tokio::time::MissedTickBehavior;
-use zepto_control::ControlLog;
-use zepto_core::topology::restores::Restores;
+use zepto_core::partitions::Partitions;
 use zepto_core::topology::{Event, Placement};
 use zepto_core::{Epoch, NodeId, PartitionId};
-use zepto_protocol::message::{Emptied, Gaps};
+use zepto_protocol::message::Emptied;
 
 /// Losses that a status shows.
 const KEPT: usize = 16;
-/// Time for which answers warn of a loss. A node does not learn when all ticks were fed again.
-const WARN_FOR_MS: u64 = 24 * 3_600_000;
 /// Time between two counts of the ticks of all partitions.
 const COUNT_EVERY: Duration = Duration::from_secs(10);
 
@@ -31,10 +28,19 @@ struct Seen {
     from: u64,
     partitions: u64,
     ticks: u64,
-    /// The last losses, the newest first, with the epochs in which the partitions began again.
-    last: VecDeque<(Epoch, Emptied)>,
+    /// The last ones, the newest first.
+    last: VecDeque<Arc<Emptying>>,
     /// Ticks of each partition when its owner last told them.
     counted: BTreeMap<PartitionId, u64>,
+}
+
+/// Partitions that one entry of the log has emptied.
+#[derive(Debug)]
+pub(crate) struct Emptying {
+    /// The index of the entry.
+    pub index: u64,
+    pub partitions: Partitions,
+    pub report: Emptied,
 }
 
 impl EmptiedPartitions {
@@ -60,9 +66,11 @@ impl EmptiedPartitions {
         if index < seen.from {
             return;
         }
-        let emptied = beginnings(placement).into_iter().filter(|(_, since)| *since == Epoch(index));
+        let all = (0..).map(PartitionId).zip(&placement.assignments);
+        let emptied: Partitions =
+            all.filter(|(_, one)| one.since == Epoch(index)).map(|(one, _)| one).collect();
         let counted: Vec<u64> =
-            emptied.filter_map(|(partition, _)| seen.counted.remove(&partition)).collect();
+            emptied.iter().filter_map(|partition| seen.counted.remove(&partition)).collect();
         let one = Emptied {
             at_ms: since.as_millis() as u64,
             node: nodes.iter().map(name).collect::<Vec<_>>().join(", "),
@@ -72,7 +80,7 @@ impl EmptiedPartitions {
         seen.partitions += u64::from(one.partitions);
         seen.ticks += one.ticks.unwrap_or(0);
         seen.last.truncate(KEPT - 1);
-        seen.last.push_front((Epoch(index), one));
+        seen.last.push_front(Arc::new(Emptying { index, partitions: emptied, report: one }));
     }
 
     /// Forgets the losses before an entry of the log. A new node reads all earlier entries at once,
@@ -80,8 +88,8 @@ impl EmptiedPartitions {
     pub(crate) fn forget_before(&self, index: u64) {
         let mut seen = self.seen();
         seen.from = index;
-        seen.last.retain(|(at, _)| at.0 >= index);
-        seen.partitions = seen.last.iter().map(|(_, one)| u64::from(one.partitions)).sum();
+        seen.last.retain(|one| one.index >= index);
+        seen.partitions = seen.last.iter().map(|one| u64::from(one.report.partitions)).sum();
     }
 
     /// The numbers of partitions, and of their ticks as far as they were counted.
@@ -92,59 +100,12 @@ impl EmptiedPartitions {
 
     /// The last losses, the newest first.
     pub(crate) fn last(&self) -> Vec<Emptied> {
-        self.seen().last.iter().map(|(_, one)| one.clone()).collect()
+        self.seen().last.iter().map(|one| one.report.clone()).collect()
     }
 
-    /// When partitions last lost ticks that do not return from what nodes wrote when they stopped:
-    /// milliseconds since 1970, UTC. Zero if this node has seen no such loss.
-    pub(crate) fn lost_ms(&self, placement: &Placement, restores: Option<&Restores>) -> u64 {
-        self.lost(&beginnings(placement), restores).first().map_or(0, |one| one.at_ms)
-    }
-
-    /// The losses of some partitions whose ticks do not all return, the newest first.
-    fn lost(&self, of: &[(PartitionId, Epoch)], restores: Option<&Restores>) -> Vec<Emptied> {
-        let is_lost = |emptied_at: Epoch| {
-            let mut emptied = of.iter().filter(|(_, since)| *since == emptied_at);
-            emptied.any(|(partition, _)| {
-                !restores.is_some_and(|restores| restores.has_all(*partition, emptied_at.0))
-            })
-        };
-        let last = self.seen().last.clone();
-        last.into_iter().filter(|(at, _)| is_lost(*at)).map(|(_, one)| one).collect()
-    }
-
-    /// The ticks that answers about some partitions may lack.
-    fn gaps(&self, of: &[(PartitionId, Epoch)], restores: Option<&Restores>, now_ms: u64) -> Gaps {
-        let mut lost = self.lost(of, restores);
-        lost.retain(|one| now_ms.saturating_sub(one.at_ms) < WARN_FOR_MS);
-        let returning = of.iter().filter(|(partition, since)| {
-            restores.is_some_and(|restores| restores.is_returning(*partition, since.0))
-        });
-        let generation = of.iter().map(|(_, since)| since.0).max().unwrap_or(0);
-        Gaps { lost, returning: returning.count() as u32, generation }
-    }
-}
-
-/// Each partition, and the epoch in which it was last empty.
-fn beginnings(placement: &Placement) -> Vec<(PartitionId, Epoch)> {
-    (0..).map(PartitionId).zip(placement.assignments.iter().map(|one| one.since)).collect()
-}
-
-impl Service {
-    /// The ticks that answers about a symbol of a table may lack, or answers about all symbols.
-    pub(crate) fn gaps(&self, joined: &Joined, series: Option<(u16, String)>) -> Gaps {
-        let state = joined.log.state();
-        let (view, snapshots) = (state.view(), state.snapshots());
-        let beginning = |(table, name): (u16, String)| {
-            let partition = view.route(table, state.symbol_id(&name)?).partition;
-            Some((partition, view.placement().assignment(partition)?.since))
-        };
-        let of = match series {
-            Some(series) => beginning(series).into_iter().collect(),
-            None => beginnings(view.placement()),
-        };
-        let restores = snapshots.as_ref().map(|snapshots| &snapshots.restores);
-        self.emptied.gaps(&of, restores, self.env.wall_ms())
+    /// The same with their partitions.
+    pub(crate) fn all(&self) -> Vec<Arc<Emptying>> {
+        self.seen().last.iter().cloned().collect()
     }
 }
 
@@ -201,12 +162,6 @@ mod tests {
         assert_eq!(emptied.totals(), (8, 11));
         let ticks: Vec<_> = emptied.last().iter().map(|one| one.ticks).collect();
         assert_eq!(ticks, [None, Some(11)], "the newest was not counted");
-        let newest = emptied.last()[0].at_ms;
-        assert_eq!(emptied.lost_ms(&topology.placement, None), newest, "nothing returns");
-        let all = beginnings(&topology.placement);
-        let warnings = |of, now_ms| emptied.gaps(of, None, now_ms).lost.len();
-        assert_eq!(warnings(&all, newest + WARN_FOR_MS - 1), 1);
-        assert_eq!(warnings(&all, newest + WARN_FOR_MS), 0);
-        assert_eq!(warnings(&[(PartitionId(0), Epoch(3))], newest), 0, "it was not emptied");
+        assert_eq!(emptied.all()[0].partitions, Partitions::all(4));
     }
 }

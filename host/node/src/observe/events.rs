@@ -21,19 +21,24 @@ pub(crate) fn log_events(emptied: Arc<EmptiedPartitions>) -> EventSink {
         for event in events {
             let text = event.describe(view.placement());
             match &event {
-                Event::DataLost { .. }
-                | Event::Offline { .. }
-                | Event::RestoreEnded(_, _, RestoreEnd::Failed(_)) => {
+                Event::Offline { .. } | Event::RestoreEnded(_, _, RestoreEnd::Failed(_)) => {
                     tracing::error!(index, "{text}")
                 }
-                Event::Dead(..) | Event::SnapshotAborted(..) => tracing::warn!(index, "{text}"),
+                Event::Dead(..)
+                | Event::Stopped { .. }
+                | Event::SnapshotAborted(..)
+                | Event::ReturnWaits(_)
+                | Event::ReturnCancelled(_) => tracing::warn!(index, "{text}"),
                 // There are many of these; `log_balance` reports the result.
                 Event::Moved { .. }
                 | Event::Filling { .. }
                 | Event::Filled { .. }
                 | Event::Dropped { .. }
                 | Event::Interned { .. } => tracing::debug!(index, "{text}"),
-                Event::Bootstrapped { .. }
+                // `losses::log` reports the ticks that do not return.
+                Event::DataLost { .. }
+                | Event::ReturnEnded
+                | Event::Bootstrapped { .. }
                 | Event::Joining(..)
                 | Event::Active(..)
                 | Event::Leaving(..)

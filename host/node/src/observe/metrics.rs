@@ -75,8 +75,10 @@ struct Placed {
     jobs: (Arc<Jobs>, Balancing),
     /// `None` if the cluster has a version without them.
     snapshots: Option<Arc<Snapshots>>,
-    /// See [`EmptiedPartitions::lost_ms`](super::emptied::EmptiedPartitions::lost_ms).
+    /// See [`Service::lost_ms`].
     lost_ms: u64,
+    /// Whether ticks are returning from snapshots.
+    is_returning: bool,
 }
 
 impl Service {
@@ -90,8 +92,8 @@ impl Service {
             let owned = || view.placement().owned_by(joined.node);
             let all = (0..view.partitions() as u32).map(PartitionId);
             let snapshots = joined.log.state().snapshots();
-            let restores = snapshots.as_ref().map(|snapshots| &snapshots.restores);
-            let lost_ms = self.emptied.lost_ms(view.placement(), restores);
+            let (lost_ms, is_returning) =
+                (self.lost_ms(joined), self.gaps(joined, None).returning > 0);
             let placed = Placed {
                 view_index: view.index(),
                 owned: owned().count() as u64,
@@ -103,6 +105,7 @@ impl Service {
                     .with_topology(|topology| (Arc::clone(&topology.jobs), topology.balancing)),
                 snapshots,
                 lost_ms,
+                is_returning,
             };
             (Box::new(self.status(joined)), placed)
         });
@@ -138,7 +141,8 @@ impl Collector for Numbers {
         let jobs = self.joined.as_ref().map(|(_, placed)| (&*placed.jobs.0, placed.jobs.1));
         jobs::write(&mut page, jobs, &self.switches)?;
         let known = self.joined.as_ref().and_then(|(_, placed)| placed.snapshots.as_deref());
-        snapshots::write(&mut page, known)?;
+        let is_returning = self.joined.as_ref().is_some_and(|(_, placed)| placed.is_returning);
+        snapshots::write(&mut page, known, is_returning)?;
         self.heartbeats(&mut page)?;
         self.shards(&mut page)?;
         self.store(&mut page)?;

@@ -1,34 +1,44 @@
 //! Makes snapshots visible or removes them, as the log has decided.
 
-use super::Snapshots;
-use super::last;
 use super::part::blocking;
+use super::{folder, last, tidy};
 use crate::log::wait;
 use crate::service::{Joined, Service};
 use core::time::Duration;
+use std::path::Path;
 use std::sync::Arc;
 use zepto_control::ControlLog;
 use zepto_core::controllers::part::CleanUp;
 use zepto_core::topology::snapshots::{Snapshot, Snapshots as Known, Stage};
-use zepto_snapshot::directory;
+use zepto_snapshot::manifest::Manifest;
+use zepto_snapshot::{SnapshotError, directory};
 
 /// Longest time between two looks at the log.
 const CHECK_EVERY: Duration = Duration::from_secs(10);
 /// Time for this node to learn what the log has decided.
 const BARRIER_WITHIN: Duration = Duration::from_secs(5);
+/// Attempts in a row to end a snapshot. The next ones come with later looks at the log.
+const ATTEMPTS: u32 = 3;
 
 /// Runs until the node ends.
 pub(crate) async fn run(service: Arc<Service>) {
     let Some(joined) = service.joined.get() else { return };
     let state = joined.log.state();
-    let mut cleaned_up = CleanUp::default();
+    let (mut cleaned_up, mut returned) = (CleanUp::default(), 0);
     loop {
         let index = state.index();
         if let Some(known) = state.snapshots() {
-            end_work(&service, joined, &known).await;
+            if !end_work(&service, joined, &known).await {
+                cleaned_up = CleanUp::default();
+            }
             if cleaned_up.is_due(&known) && clean_up(joined, &known, cleaned_up.is_first()).await {
                 cleaned_up = CleanUp::done(&known);
             }
+        }
+        let returns = Arc::clone(&state.view().placement().returns);
+        if !returns.is_running() && returned != returns.changed {
+            returned = returns.changed;
+            tidy::after_return(joined).await;
         }
         wait::for_change(state, index, CHECK_EVERY).await;
     }
@@ -37,11 +47,14 @@ pub(crate) async fn run(service: Arc<Service>) {
 /// Ends what earlier incarnations of this node have left; the first time also what the log does not
 /// know any more. Returns false if it has to try again.
 async fn clean_up(joined: &Joined, known: &Known, is_first: bool) -> bool {
-    let mut left = Vec::new();
+    let (mut left, mut is_done) = (Vec::new(), true);
     for base in joined.snapshots.bases(known) {
         let from = base.clone();
-        let names = blocking(move || directory::unfinished(&from)).await.unwrap_or_default();
-        left.extend(names.into_iter().map(|name| (base.clone(), name)));
+        match blocking(move || directory::unfinished(&from)).await {
+            Ok(names) => left.extend(names.into_iter().map(|name| (base.clone(), name))),
+            // Another one may have been named by mistake.
+            Err(_) => is_done &= base != joined.snapshots.base,
+        }
     }
     // Another node that shares the directory may know a newer snapshot than this one.
     let is_current = is_first && !left.is_empty();
@@ -54,63 +67,58 @@ async fn clean_up(joined: &Joined, known: &Known, is_first: bool) -> bool {
         // Another node that shares the directory may be stopping just now.
         let is_stopping = snapshot.is_none() && last::is_of_other_node(&name, joined.node);
         if known.has_ended(&name, is_current) && !is_stopping {
-            end(&base, &name, snapshot).await;
+            is_done &= end(joined.cluster, &base, &name, snapshot).await;
         }
     }
-    true
+    is_done
 }
 
 /// Makes the directory of a snapshot visible if the snapshot is complete, and removes it otherwise.
-async fn end(base: &std::path::Path, name: &str, snapshot: Option<&Snapshot>) {
-    let is_complete = matches!(snapshot.map(|s| &s.stage), Some(Stage::Complete { .. }));
-    let (from, name) = (base.to_owned(), name.to_owned());
-    let ended = blocking(move || {
-        // A node that has written nothing has no manifest.
-        if !is_complete || !directory::publish(&from, &name)? {
-            directory::discard(&from, &name)?;
+/// Returns false if the system has refused it.
+async fn end(cluster: u128, base: &Path, name: &str, snapshot: Option<&Snapshot>) -> bool {
+    let is_complete = snapshot.map(|known| matches!(known.stage, Stage::Complete { .. }));
+    let (base, name) = (base.to_owned(), name.to_owned());
+    let end = move || {
+        let is_useless = match is_complete {
+            // A node that has written nothing has no manifest.
+            Some(true) => !directory::publish(&base, &name)?,
+            Some(false) => true,
+            None => is_abandoned(cluster, &base, &name)?,
+        };
+        if is_useless { directory::discard(&base, &name) } else { Ok(()) }
+    };
+    let attempts = move || (1..ATTEMPTS).fold(end(), |ended, _| ended.or_else(|_| end()));
+    let ended = blocking(attempts).await;
+    ended.inspect_err(|error| tracing::error!(error, "a snapshot stays hidden for now")).is_ok()
+}
+
+/// Whether a hidden snapshot that the log does not know is incomplete, and of this cluster.
+fn is_abandoned(cluster: u128, base: &Path, name: &str) -> Result<bool, SnapshotError> {
+    match Manifest::read(&directory::partial(base, name)) {
+        Err(error @ SnapshotError::File { .. }) => Err(error),
+        Err(SnapshotError::NoSnapshot { .. }) => {
+            let named = directory::folder_of(base, name)?;
+            Ok(named.is_none_or(|name| folder::is_named_by(cluster, &name)))
         }
-        Ok(())
-    });
-    if let Err(error) = ended.await {
-        tracing::error!(error, "the directory of a snapshot is in the way; remove it");
+        _ => Ok(false),
     }
 }
 
-/// Ends the work for a snapshot that is not running any more.
-async fn end_work(service: &Service, joined: &Joined, known: &Known) {
+/// Ends the work for a snapshot that is not running any more. Returns false if its directory is
+/// still hidden.
+async fn end_work(service: &Service, joined: &Joined, known: &Known) -> bool {
     let snapshots = &joined.snapshots;
-    let Some(work) = snapshots.parts.any() else { return };
+    let Some(work) = snapshots.parts.any() else { return true };
     let snapshot = known.get(work.id);
     if snapshot.is_some_and(Snapshot::is_running) {
-        return;
+        return true;
     }
     work.stop().await;
-    end(&work.base, &work.name, snapshot).await;
+    let has_ended = end(joined.cluster, &work.base, &work.name, snapshot).await;
     drop(snapshots.parts.take());
     if let Some(snapshot) = snapshot {
         service.tell_end(snapshot, &work).await;
     }
-    forget_old(service, snapshots).await;
-}
-
-/// Removes the oldest snapshots that the cluster has made by itself, beyond the number to keep.
-async fn forget_old(service: &Service, snapshots: &Snapshots) {
-    let (Some(keep), base) = (snapshots.keep, snapshots.base.clone()) else { return };
-    let from = base.clone();
-    let mut scheduled = match blocking(move || directory::list(&from)).await {
-        Ok(listed) => listed,
-        Err(error) => return tracing::error!(error, "old snapshots were not removed"),
-    };
-    scheduled.retain(|manifest| manifest.scheduled);
-    let surplus = scheduled.len().saturating_sub(keep);
-    for manifest in scheduled.into_iter().take(surplus) {
-        if let Some(veto) = service.may_delete(&manifest, &base).await {
-            tracing::info!(snapshot = manifest.name, veto, "an old snapshot stays for now");
-            continue;
-        }
-        let (from, name) = (base.clone(), manifest.name.clone());
-        if let Err(error) = blocking(move || directory::remove(&from, &name)).await {
-            tracing::error!(error, "an old snapshot was not removed");
-        }
-    }
+    tidy::after_snapshot(service, joined, &work.name).await;
+    has_ended
 }

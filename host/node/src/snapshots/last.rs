@@ -1,23 +1,28 @@
 //! What a node writes when it is stopped as one of the last, so that its ticks return.
 //!
-//! There may be no majority left that could decide anything. So each node writes what it has, also
-//! as a copy of others. When the nodes start again, each partition returns from where it has the
-//! most ticks ([`zepto_core::controllers::restore`]).
+//! [`zepto_core::controllers::stop`] decides what. When the nodes start again, each partition
+//! returns from where it has the most ticks ([`zepto_core::controllers::restore`]).
 
+use super::folder::{name_for, saved};
 use super::pace::Pace;
-use super::part::{Work, WriteJob, blocking, hold, show};
+use super::part::{SHARD_WITHIN, Work, WriteJob, blocking, hold, show};
 use crate::membership::leave::Abandoned;
 use crate::service::{Joined, Service};
+use crate::shards::by_shard;
 use core::fmt;
 use core::time::Duration;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::mpsc::sync_channel;
 use tokio::time::Instant;
 use zepto_control::ControlLog;
-use zepto_core::NodeId;
 use zepto_core::controllers::part::PartStage;
+use zepto_core::controllers::stop::{self, Last, Plan};
 use zepto_core::partitions::Partitions;
 use zepto_core::topology::jobs::JobId;
+use zepto_core::view::View;
+use zepto_core::{NodeId, ProducerId};
+use zepto_shard::{Save, ShardCommand};
 use zepto_snapshot::SnapshotError;
 use zepto_snapshot::directory;
 use zepto_snapshot::manifest::{FORMAT, Manifest};
@@ -43,11 +48,20 @@ pub struct Saved {
     pub ticks: u64,
     /// Its directory.
     pub path: PathBuf,
+    /// Partitions that are not in it, because their ticks were still returning from other files.
+    pub returning: usize,
 }
 
 impl fmt::Display for Saved {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} ticks are in {}", self.ticks, self.path.display())
+        let path = self.path.display();
+        match (self.ticks, self.returning) {
+            (0, 1..) => write!(f, "the ticks that were returning are still in their snapshots"),
+            (ticks, 0) => write!(f, "{ticks} ticks are in {path}"),
+            (ticks, _) => {
+                write!(f, "{ticks} ticks are in {path}, the others in earlier snapshots,")
+            }
+        }
     }
 }
 
@@ -63,37 +77,64 @@ impl Service {
         abandoned: &Abandoned,
         interrupt: impl Future<Output = ()>,
     ) -> Result<Saved, String> {
-        let state = Arc::clone(joined.log.state());
-        let view = state.view();
-        let holds = |partition| {
-            let assignment = view.placement().assignment(partition);
-            assignment.is_some_and(|assignment| assignment.holds(joined.node))
+        let (state, notes) = (joined.log.state(), &joined.snapshots.notes);
+        let is_last = !abandoned.is_avoidable();
+        let wanted: Partitions = match is_last {
+            true => stop::held(state.view().placement(), joined.node),
+            false => abandoned.partitions.iter().copied().collect(),
         };
-        let of = view.placement().assignments.len() as u32;
-        // Other nodes that stop may be killed before they have written theirs.
-        let wanted: Partitions = match abandoned.is_avoidable() {
-            false => Partitions::all(of).iter().filter(|partition| holds(*partition)).collect(),
-            true => abandoned.partitions.iter().copied().collect(),
-        };
-        let ends = show(&state, &joined.shards, &wanted, |_| None).await;
-        let (holding, shards, shown) = (Arc::clone(&state), joined.shards.clone(), ends.clone());
+        // Waits for copies that are being repaired.
+        show(state, &joined.shards, &wanted, |_| None).await;
+        let (feeds, view) = (state.with_topology(|topology| topology.feeds.clone()), state.view());
+        let last = ask_shards(joined, &view, &wanted, stop::counted(&feeds), is_last).await;
+        let plan = stop::plan(view.placement(), &feeds, (joined.node, self.incarnation), last);
+        let returning = plan.unsaved.as_ref().map_or(0, |unsaved| unsaved.partitions.len());
+        if let Some(unsaved) = plan.unsaved.clone() {
+            notes.change(|kept| kept.receipts.add_unsaved(unsaved)).await;
+        }
+        let base = joined.snapshots.base.clone();
+        if plan.ends.is_empty() {
+            let saved = Saved { ticks: 0, path: base, returning };
+            return if returning > 0 { Ok(saved) } else { Err("the shards do not answer".into()) };
+        }
+        let manifest = self.write_last(joined, &view, plan, interrupt).await?;
+        notes.change(|kept| kept.receipts.add(saved(joined.node, &manifest))).await;
+        let (ticks, path) = (manifest.ticks, base.join(&manifest.name));
+        // It is complete. If it stays hidden, the next start makes it visible.
+        match blocking(move || directory::publish(&base, &manifest.name)).await {
+            Ok(true) => {}
+            Ok(false) => return Err(format!("{} has vanished", path.display())),
+            Err(error) => tracing::warn!(error, "the snapshot stays hidden until the next start"),
+        }
+        Ok(Saved { ticks, path, returning })
+    }
+
+    /// Writes a snapshot that is still hidden. After an error, nothing of it is left.
+    async fn write_last(
+        &self,
+        joined: &Joined,
+        view: &View,
+        Plan { writer, mut ends, feeds, numbers, .. }: Plan,
+        interrupt: impl Future<Output = ()>,
+    ) -> Result<Manifest, String> {
+        let (state, shards) = (Arc::clone(joined.log.state()), joined.shards.clone());
+        let shown = ends.iter().copied().collect();
         let held = tokio::task::spawn_blocking(move || {
-            let (held, sources, ticks) = hold(&holding, &shards, &shown);
+            let (held, sources, ticks) = hold(&state, &shards, &shown);
             let is_long = sources.iter().any(|source| source.held.ticks().has_long_numbers());
             (held, sources, ticks, is_long)
         });
         let (held, sources, ticks, is_long) = held.await.map_err(|error| error.to_string())?;
-        let now_ms = self.env.wall_ms();
-        let name = directory::name_of(now_ms, &format!("{LABEL}{}", joined.node.0));
-        let base = joined.snapshots.base.clone();
-        let path = base.join(&name);
-        if sources.is_empty() {
-            return Ok(Saved { ticks: 0, path });
-        }
-        let own = format!("{:016x}", self.env.random());
-        let folder = {
-            let (base, name) = (base.clone(), name.clone());
-            blocking(move || directory::begin(&base, &name, &own)).await?
+        ends.retain(|(partition, _)| held.contains(*partition));
+        let (now_ms, base) = (self.env.wall_ms(), joined.snapshots.base.clone());
+        let (name, folder) = {
+            let (base, node) = (base.clone(), joined.node);
+            let own = name_for(joined.cluster, self.env.random());
+            blocking(move || {
+                let name = free_name(&base, now_ms, node)?;
+                Ok((name.clone(), directory::begin(&base, &name, &own)?))
+            })
+            .await?
         };
         let work = Work::new(JobId(0), (base.clone(), name.clone(), folder.clone()), u64::MAX);
         work.begin(held, ticks, WriteJob::new(self, joined, sources, is_long, Pace::Full));
@@ -102,41 +143,67 @@ impl Service {
             () = interrupt => Err("a second signal ended the wait".to_owned()),
         };
         work.stop().await;
-        let ticks = work.report().ticks;
         let manifest = Manifest {
             format: FORMAT,
-            name: name.clone(),
+            name,
             cluster: format!("{:032x}", joined.cluster),
             scheduled: false,
-            stop: Some(ends.into_iter().collect()),
+            stop: Some(ends),
             index: view.index(),
             cut_ms: now_ms,
-            partitions: of,
-            ticks,
+            partitions: view.placement().assignments.len() as u32,
+            ticks: work.report().ticks,
             folder,
             parts: vec![work.part(&self.name)],
-            feeds: state.with_topology(|topology| topology.feeds.iter().copied().collect()),
+            feeds,
+            writer: Some(writer),
+            numbers,
         };
-        let node = self.name.clone();
         blocking(move || {
-            if let Err(why) = written {
-                directory::remove(&base, &name)?;
-                return Err(SnapshotError::Stopped(why));
+            let written = written.map_err(SnapshotError::Stopped);
+            match written.and_then(|()| directory::seal(&base, &manifest)) {
+                Ok(()) => Ok(manifest),
+                Err(error) => directory::discard(&base, &manifest.name).and(Err(error)),
             }
-            directory::seal(&base, &manifest)?;
-            directory::publish(&base, &name)?;
-            // What this node wrote at an earlier stop is outdated.
-            let is_older = |other: &&Manifest| {
-                other.stop.is_some() && other.name != name && other.parts[0].node == node
-            };
-            for older in directory::list(&base)?.iter().filter(is_older) {
-                directory::remove(&base, &older.name)?;
-            }
-            Ok(())
         })
-        .await?;
-        Ok(Saved { ticks, path })
+        .await
     }
+}
+
+/// A name for the snapshot of a stop. Names have whole seconds, and a node may stop twice in one.
+fn free_name(base: &Path, mut time_ms: u64, node: NodeId) -> Result<String, SnapshotError> {
+    loop {
+        let name = directory::name_of(time_ms, &format!("{LABEL}{node}"));
+        if !directory::is_taken(base, &name)? {
+            return Ok(name);
+        }
+        time_ms += 1000;
+    }
+}
+
+/// What the shards have of partitions in the end.
+async fn ask_shards(
+    joined: &Joined,
+    view: &View,
+    wanted: &Partitions,
+    feeds: Vec<ProducerId>,
+    is_last: bool,
+) -> Vec<Last> {
+    let mut answers = Vec::new();
+    for (port, own) in joined.shards.iter().zip(by_shard(wanted.iter(), joined.shards.len())) {
+        let since = |partition| Some((partition, view.placement().assignment(partition)?.since));
+        let partitions = own.into_iter().filter_map(since).collect();
+        let (sender, answer) = sync_channel(1);
+        if port.send(ShardCommand::Save(Save { partitions, feeds: feeds.clone(), is_last }, sender))
+        {
+            answers.push(tokio::task::spawn_blocking(move || answer.recv_timeout(SHARD_WITHIN)));
+        }
+    }
+    let mut all = Vec::new();
+    for answer in answers {
+        all.extend(answer.await.ok().and_then(Result::ok).unwrap_or_default());
+    }
+    all
 }
 
 /// Waits for the writer, and logs its progress.

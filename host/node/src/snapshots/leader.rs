@@ -8,7 +8,7 @@ use core::time::Duration;
 use futures_util::future::join_all;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use zepto_control::{Command, ControlLog, Outcome, Reason};
+use zepto_control::{Command, ControlLog, Outcome};
 use zepto_core::controllers::snapshot::{Answer, Effect, cut_of, next};
 use zepto_core::topology::Placement;
 use zepto_core::topology::snapshots::{Snapshot, SnapshotStep, Snapshots, Stage};
@@ -31,13 +31,19 @@ const CHECK_EVERY: Duration = Duration::from_secs(1);
 const AGAIN_AFTER_MS: u64 = 60_000;
 /// Shortest pause after a veto with a time.
 const VETO_MS_MIN: u64 = 10_000;
+/// Time after the start of a node in which offline partitions are expected.
+const SETTLED_MS: u64 = 30_000;
 /// Time for a snapshot that the cluster makes by itself.
 const DEADLINE: Duration = Duration::from_secs(3600);
 
 /// Runs until the node ends.
 pub(crate) async fn run(service: Arc<Service>) {
     let Some(joined) = service.joined.get() else { return };
-    let state = joined.log.state();
+    let (state, snapshots) = (joined.log.state(), &joined.snapshots);
+    if snapshots.every.is_some() && snapshots.notes.kept().scheduled_since_ms.is_none() {
+        let now_ms = service.env.wall_ms();
+        snapshots.notes.change(|kept| kept.scheduled_since_ms = Some(now_ms)).await;
+    }
     loop {
         let index = state.index();
         let mut pause = CHECK_EVERY;
@@ -58,8 +64,15 @@ async fn begin_if_due(service: &Service, joined: &Joined, snapshots: &Snapshots)
     let Some(every) = joined.snapshots.every else { return };
     let now_ms = service.env.wall_ms();
     let own = snapshots.iter().rev().filter(|snapshot| snapshot.asked_by.is_empty());
-    let started_ms = service.condition.started_wall_ns / 1_000_000;
-    if now_ms < due_ms(own, every.as_millis() as u64, started_ms) {
+    let started_ms = joined.snapshots.notes.kept().scheduled_since_ms.unwrap_or(now_ms);
+    // Just after a start, the members are not back yet, and the ticks have not begun to return.
+    let is_early = || {
+        let view = joined.log.state().view();
+        let uptime_ms = now_ms.saturating_sub(service.condition.started_wall_ns / 1_000_000);
+        (uptime_ms < SETTLED_MS && view.placement().offline().next().is_some())
+            || service.gaps(joined, None).returning > 0
+    };
+    if now_ms < due_ms(own, every.as_millis() as u64, started_ms) || is_early() {
         return;
     }
     let begin = SnapshotStep::Begin {
@@ -69,7 +82,7 @@ async fn begin_if_due(service: &Service, joined: &Joined, snapshots: &Snapshots)
         at_ms: now_ms,
         deadline_ms: now_ms + DEADLINE.as_millis() as u64,
     };
-    propose(joined, begin).await;
+    propose_step(joined, begin).await;
 }
 
 /// When the cluster begins its next snapshot by itself. `own` has the earlier ones, the newest
@@ -92,19 +105,20 @@ fn due_ms<'a>(own: impl Iterator<Item = &'a Snapshot>, every_ms: u64, started_ms
     since_ms.saturating_add(pause_ms.min(every_ms))
 }
 
-/// Proposes a step. Returns whether the log has decided it.
-pub(super) async fn propose(joined: &Joined, step: SnapshotStep) -> bool {
-    match joined.log.propose(Command::Snapshot(Box::new(step)), PROPOSE_WITHIN).await {
-        Outcome::Committed { .. } => true,
-        Outcome::Refused { why, .. } => {
-            tracing::info!(%why, "a step of a snapshot was refused");
-            matches!(why, Reason::Topology(_))
-        }
-        Outcome::Unknown(why) => {
-            tracing::info!(why, "no answer to a step of a snapshot");
-            false
-        }
+/// Proposes a step of a snapshot or of a return. Returns whether it took effect.
+pub(super) async fn propose(joined: &Joined, command: Command) -> bool {
+    match joined.log.propose(command, PROPOSE_WITHIN).await {
+        Outcome::Committed { .. } => return true,
+        Outcome::Refused { why, .. } => tracing::info!(%why, "a step of a snapshot was refused"),
+        Outcome::Unknown(why) => tracing::info!(why, "no answer to a step of a snapshot"),
     }
+    // A refused entry counts as a change of the log, so the caller would try again at once.
+    tokio::time::sleep(LOOK_EVERY).await;
+    false
+}
+
+async fn propose_step(joined: &Joined, step: SnapshotStep) {
+    propose(joined, Command::Snapshot(Box::new(step))).await;
 }
 
 /// Does what is next for a running snapshot. Returns the pause before the next look.
@@ -172,13 +186,13 @@ async fn carry_out(
                 if let Some(manifest) = gather(service, joined, placement, snapshot, round).await {
                     let (id, ticks, bytes) = (snapshot.id, manifest.ticks, manifest.bytes());
                     let commit = SnapshotStep::Commit { id, at_ms: now_ms, ticks, bytes };
-                    propose(joined, commit).await;
+                    propose_step(joined, commit).await;
                 }
                 return;
             }
             Effect::Abort(why) => {
                 let abort = SnapshotStep::Abort { id: snapshot.id, at_ms: now_ms, why };
-                propose(joined, abort).await;
+                propose_step(joined, abort).await;
                 return;
             }
         }
@@ -206,7 +220,7 @@ async fn cut(service: &Service, joined: &Joined, placement: &Placement, snapshot
     }
     let Some(ends) = cut_of(placement.assignments.len(), all) else { return };
     let at_ms = service.env.wall_ms();
-    propose(joined, SnapshotStep::Cut { id: snapshot.id, at_ms, is_long, ends }).await;
+    propose_step(joined, SnapshotStep::Cut { id: snapshot.id, at_ms, is_long, ends }).await;
 }
 
 /// The manifest of everything that was written in a round.

@@ -4,6 +4,8 @@
 //! * [`part`]: what this node writes.
 //! * [`pace`]: how fast it writes.
 //! * [`follow`]: makes snapshots visible or removes them, as the log has decided.
+//! * [`folder`]: what is in this node's folder, and what should be.
+//! * [`tidy`]: deletes snapshots whose ticks are in newer ones.
 //! * [`hook`]: asks the plugin with the snapshot hooks.
 //! * [`veto`]: its veto as a text, with the time to begin again.
 //! * [`restore`]: sends ticks back to a cluster.
@@ -12,6 +14,7 @@
 //! * [`report`]: the snapshots of the cluster, for operators.
 
 pub(crate) mod comeback;
+mod folder;
 pub(crate) mod follow;
 mod hook;
 pub(crate) mod last;
@@ -20,12 +23,14 @@ mod pace;
 pub(crate) mod part;
 pub(crate) mod report;
 pub mod restore;
+mod tidy;
 mod veto;
 
 use crate::config::Config;
 use crate::refusal::refused;
 use crate::service::{Joined, Service};
 use core::time::Duration;
+use folder::Notes;
 use futures_util::future::{BoxFuture, join_all};
 use part::Parts;
 use std::collections::BTreeSet;
@@ -36,11 +41,13 @@ use tokio::time::Instant;
 use zepto_client::sending::Gauges;
 use zepto_control::ControlLog;
 use zepto_core::Refusal;
+use zepto_core::controllers::files::Saved;
 use zepto_core::controllers::part::PartStage;
 use zepto_core::controllers::restore::Return;
 use zepto_core::topology::jobs::JobId;
 use zepto_core::topology::snapshots::{Snapshot, Snapshots as Known};
 use zepto_core::topology::{Member, Placement};
+use zepto_core::version::Version;
 use zepto_protocol::ask;
 use zepto_protocol::message::{Request, Response, SnapshotAnswer, SnapshotList, SnapshotRequest};
 use zepto_rpc::{ClusterSecret, Failure};
@@ -67,6 +74,7 @@ pub struct Snapshots {
     /// The cluster secret.
     secret: Option<ClusterSecret>,
     parts: Parts,
+    notes: Arc<Notes>,
     /// The progress of the ticks that this node brings back.
     sending: Mutex<Option<Arc<Gauges>>>,
     is_stopping: AtomicBool,
@@ -87,9 +95,24 @@ impl Snapshots {
             is_new,
             secret,
             parts: Parts::default(),
+            notes: Notes::open(&config.data_dir),
             sending: Mutex::default(),
             is_stopping: AtomicBool::new(false),
         }
+    }
+
+    /// Whether ticks that leave the memory may return by themselves.
+    pub(crate) fn may_return(&self) -> bool {
+        match self.which {
+            Return::Never => false,
+            Return::Stopped => self.saves(),
+            Return::Latest => true,
+        }
+    }
+
+    /// Whether this node writes its ticks when it stops, or has done so.
+    fn saves(&self) -> bool {
+        self.is_configured || self.notes.kept().receipts.saved.iter().any(Saved::is_stop)
     }
 
     fn sending(&self) -> MutexGuard<'_, Option<Arc<Gauges>>> {
@@ -143,7 +166,7 @@ impl Service {
             Ok(match request {
                 SnapshotRequest::List => {
                     let snapshots = self.list_snapshots(joined).await;
-                    let restores = report::restores(joined);
+                    let restores = self.list_restores(joined);
                     SnapshotAnswer::List(SnapshotList { snapshots, restores })
                 }
                 SnapshotRequest::Part { id } => {
@@ -176,7 +199,17 @@ impl Service {
                     SnapshotAnswer::Part(Some(report))
                 }
                 SnapshotRequest::Offers => {
-                    SnapshotAnswer::Offers(snapshots.offers(joined.node).await)
+                    let saved = snapshots.folder(joined.cluster, joined.node, true).await.saved;
+                    let present = saved.into_iter().filter(|saved| saved.absence.is_none());
+                    SnapshotAnswer::Offers(present.map(|saved| saved.offer).collect())
+                }
+                SnapshotRequest::Folder => {
+                    let with_feeds = joined.log.state().version() < Version::RETURNS;
+                    let folder = snapshots.folder(joined.cluster, joined.node, with_feeds);
+                    SnapshotAnswer::Folder(folder.await)
+                }
+                SnapshotRequest::CancelReturn { asked_by } => {
+                    self.cancel_return(joined, &asked_by).await?
                 }
                 SnapshotRequest::MayRestore { name, path, ticks, bytes } => {
                     self.may_restore(&name, &path, (ticks, bytes)).await?;
@@ -186,10 +219,7 @@ impl Service {
                     let known = joined.log.state().snapshots().unwrap_or_default();
                     SnapshotAnswer::Stored(snapshots.stored(&known).await)
                 }
-                SnapshotRequest::Delete { name } => {
-                    let known = joined.log.state().snapshots().unwrap_or_default();
-                    snapshots.delete(name, &known).await?
-                }
+                SnapshotRequest::Delete { name } => tidy::delete(joined, name).await?,
             })
         })
     }

@@ -38,7 +38,7 @@ const SHOW_WITHIN: Duration = Duration::from_secs(5);
 /// Pause between two looks whether it has.
 const SHOW_AGAIN_AFTER: Duration = Duration::from_millis(10);
 /// Time for a shard to answer.
-const SHARD_WITHIN: Duration = Duration::from_secs(5);
+pub(super) const SHARD_WITHIN: Duration = Duration::from_secs(5);
 /// Time after the deadline of a snapshot after which a node gives up by itself.
 const GRACE_MS: u64 = 2_000;
 /// While less than this part of the memory is free, retention gets it back from the snapshot.
@@ -334,7 +334,7 @@ impl Service {
         let has_earlier = snapshots.parts.any().is_some();
         let snapshot = to_prepare(&*state.snapshots()?, id, has_earlier)?.clone();
         let (base, name) = (snapshots.base_of(&snapshot), snapshot.name.clone());
-        let own = format!("{:016x}", self.env.random());
+        let own = super::folder::name_for(joined.cluster, self.env.random());
         let (folder, mut stage) = {
             let (base, name) = (base.clone(), name.clone());
             match blocking(move || directory::begin(&base, &name, &own)).await {

@@ -1,24 +1,32 @@
 //! The snapshots of the cluster, for operators.
 
 use super::Snapshots;
-use super::comeback::listed;
 use super::part::blocking;
-use crate::refusal::refused;
 use crate::service::{Joined, Service};
 use core::time::Duration;
 use std::collections::BTreeMap;
+use std::path::Path;
 use zepto_control::ControlLog;
-use zepto_core::Refusal;
-use zepto_core::topology::restores::{Restore, RestoreEnd, RestorePart};
+use zepto_core::topology::restores::{RestoreEnd, RestorePart};
+use zepto_core::topology::returns::{Part, PartStage};
 use zepto_core::topology::snapshots::{Snapshot, Snapshots as Known, Stage};
 use zepto_protocol::message::{
     RestoreReport, SnapshotAnswer, SnapshotReport, SnapshotRequest, StoredSnapshot,
 };
-use zepto_rpc::Failure;
 use zepto_snapshot::directory;
+use zepto_snapshot::manifest::Manifest;
 
 /// Time for a node to look into its folder.
 const ANSWER_WITHIN: Duration = Duration::from_secs(3);
+
+/// The complete snapshots in a folder.
+async fn listed(base: &Path) -> Vec<Manifest> {
+    let from = base.to_owned();
+    blocking(move || directory::list(&from)).await.unwrap_or_else(|error| {
+        tracing::warn!(error, folder = %base.display(), "a folder of snapshots cannot be read");
+        Vec::new()
+    })
+}
 
 impl Snapshots {
     /// The complete snapshots in this node's folders.
@@ -35,24 +43,6 @@ impl Snapshots {
             }));
         }
         stored
-    }
-
-    /// Removes a snapshot from this node's folders.
-    pub(super) async fn delete(
-        &self,
-        name: String,
-        known: &Known,
-    ) -> Result<SnapshotAnswer, Failure> {
-        if !directory::is_valid_name(&name) {
-            return Err(refused(Refusal::Malformed, &format!("{name:?} is no snapshot")));
-        }
-        let mut is_removed = false;
-        for base in self.bases(known) {
-            let name = name.clone();
-            let removed = blocking(move || directory::remove(&base, &name)).await;
-            is_removed |= removed.map_err(Failure::Unknown)?;
-        }
-        Ok(SnapshotAnswer::Deleted(is_removed))
     }
 }
 
@@ -97,33 +87,61 @@ impl Service {
         reports.sort_by_key(|report| report.begun_ms.or(report.cut_ms));
         reports
     }
-}
 
-/// What has returned by itself, or does so now.
-pub(super) fn restores(joined: &Joined) -> Vec<RestoreReport> {
-    let state = joined.log.state();
-    let (view, known) = (state.view(), state.snapshots().unwrap_or_default());
-    let describe = |restore: &Restore, part: &RestorePart| {
-        let member = view.placement().member(part.node);
-        let (state, ticks, error) = match &part.end {
-            None => ("RUNNING", 0, String::new()),
-            Some(RestoreEnd::Complete(ticks)) => ("COMPLETE", *ticks, String::new()),
-            Some(RestoreEnd::Failed(why)) => ("FAILED", 0, why.clone()),
+    /// What has returned by itself, or does so now.
+    pub(super) fn list_restores(&self, joined: &Joined) -> Vec<RestoreReport> {
+        let state = joined.log.state();
+        let (view, known) = (state.view(), state.snapshots().unwrap_or_default());
+        let returns = &view.placement().returns;
+        let describe = |begun_ms: u64, part: &RestorePart| {
+            let member = view.placement().member(part.node);
+            let (state, ticks, error) = match &part.end {
+                None => ("RUNNING", 0, String::new()),
+                Some(RestoreEnd::Complete(ticks)) => ("COMPLETE", *ticks, String::new()),
+                Some(RestoreEnd::Failed(why)) => ("FAILED", 0, why.clone()),
+            };
+            RestoreReport {
+                node: member.map(|member| member.name.clone()).unwrap_or_default(),
+                snapshot: part.snapshot.clone(),
+                cut_ms: part.cut_ms,
+                is_whole: part.is_stop,
+                begun_ms,
+                partitions: part.partitions.len() as u32,
+                state: state.to_owned(),
+                ticks,
+                error,
+            }
         };
-        RestoreReport {
-            node: member.map(|member| member.name.clone()).unwrap_or_default(),
-            snapshot: part.snapshot.clone(),
-            cut_ms: part.cut_ms,
-            is_whole: part.is_stop,
-            begun_ms: restore.at_ms,
-            partitions: part.partitions.len() as u32,
-            state: state.to_owned(),
-            ticks,
-            error,
+        let ended = known
+            .restores
+            .iter()
+            .flat_map(|restore| restore.parts.iter().map(|part| describe(restore.at_ms, part)));
+        let begun_ms = if returns.begun_ms == 0 { self.env.wall_ms() } else { returns.begun_ms };
+        let waits =
+            |why: &str| if why.is_empty() { String::new() } else { format!("waits for {why}") };
+        let running = |part: &Part| {
+            let report = describe(begun_ms, &part.record());
+            match &part.stage {
+                PartStage::Open(why) => RestoreReport { error: waits(why), ..report },
+                _ => report,
+            }
+        };
+        let mut reports: Vec<RestoreReport> =
+            ended.chain(returns.parts.iter().map(running)).collect();
+        let is_unassigned = |partition: &_| returns.parts_of(*partition).all(Part::has_failed);
+        let partitions = returns.closed().filter(is_unassigned).count() as u32;
+        // A return is complete only when it has ended.
+        let is_ending = !returns.parts.is_empty() && !returns.parts.iter().any(Part::is_open);
+        if is_ending
+            || !returns.waits_for.is_empty()
+            || (partitions > 0 && joined.snapshots.may_return())
+        {
+            let (state, error) = ("RUNNING".to_owned(), waits(&returns.waits_for));
+            let rest = RestoreReport { state, error, partitions, begun_ms, ..Default::default() };
+            reports.push(RestoreReport { is_whole: true, ..rest });
         }
-    };
-    let all = known.restores.iter();
-    all.flat_map(|restore| restore.parts.iter().map(|part| describe(restore, part))).collect()
+        reports
+    }
 }
 
 fn describe(snapshot: &Snapshot) -> SnapshotReport {

@@ -9,8 +9,8 @@ use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use zepto_client::producer::Account;
 use zepto_client::sending::{Gauges, STALLED_AFTER, SendError, Sending};
 use zepto_client::{Client, ClientError, FeedPosition, ProducerOptions};
-use zepto_core::Tick;
 use zepto_core::hash::{digest, mix};
+use zepto_core::{ProducerId, Tick};
 use zepto_snapshot::SnapshotError;
 use zepto_snapshot::manifest::{Manifest, Source};
 use zepto_snapshot::read::{Selection, Ticks};
@@ -114,8 +114,29 @@ impl Restore {
     pub fn run(&self, client: &Client, from: Option<FeedPosition>, gauges: &Gauges) -> Restored {
         let new = || FeedPosition { checksum: self.id, ..client.new_feed(0, self.id) };
         let from = from.unwrap_or_else(new);
-        let options = ProducerOptions { feed: Some(from), ..ProducerOptions::default() };
-        let mut sending = Sending::new(client.producer(options), Some(from), (0, 0), gauges);
+        self.send_all(client, from, Some(from), gauges)
+    }
+
+    /// The same under a producer id that no other ticks have. It sends all ticks and keeps no
+    /// position: owners recognise those that they have.
+    pub fn run_as(&self, client: &Client, producer: ProducerId, gauges: &Gauges) -> Restored {
+        self.send_all(
+            client,
+            FeedPosition { feed: producer, ..client.new_feed(0, 0) },
+            None,
+            gauges,
+        )
+    }
+
+    fn send_all(
+        &self,
+        client: &Client,
+        feed: FeedPosition,
+        from: Option<FeedPosition>,
+        gauges: &Gauges,
+    ) -> Restored {
+        let options = ProducerOptions { feed: Some(feed), ..ProducerOptions::default() };
+        let mut sending = Sending::new(client.producer(options), from, (0, 0), gauges);
         let (full, batches) = sync_channel(BATCHES);
         let sent = std::thread::scope(|scope| {
             scope.spawn(move || self.read(&full));
@@ -171,6 +192,7 @@ impl Restore {
             if sending.is_keep_due() {
                 sending.settle(STALLED_AFTER)?;
                 sending.keep_position(sending.row(), self.id);
+                sending.check_known()?;
             }
             for tick in &ticks {
                 let symbol = ids.get(tick.symbol as usize).copied().unwrap_or(u32::MAX);

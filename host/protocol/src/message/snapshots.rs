@@ -2,8 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 use zepto_core::PartitionId;
+use zepto_core::controllers::files::{Folder, Offer};
 use zepto_core::controllers::part::PartReport;
-use zepto_core::controllers::restore::Offer;
 use zepto_core::partitions::Partitions;
 use zepto_core::version::Version;
 
@@ -70,12 +70,32 @@ pub enum SnapshotRequest {
         /// Its name.
         name: String,
     },
+    /// What the node has in its folder, and should have. Replaces [`Self::Offers`].
+    Folder,
+    /// Gives up the ticks that have not returned yet.
+    CancelReturn {
+        /// The operator.
+        asked_by: String,
+    },
 }
 
 impl SnapshotRequest {
     /// The first version that knows this request.
     pub(super) fn since(&self) -> Version {
-        Version::SNAPSHOTS
+        match self {
+            Self::Folder | Self::CancelReturn { .. } => Version::RETURNS,
+            Self::List
+            | Self::Part { .. }
+            | Self::Prepare { .. }
+            | Self::Ends { .. }
+            | Self::Write { .. }
+            | Self::Files { .. }
+            | Self::Seal { .. }
+            | Self::Stored
+            | Self::Offers
+            | Self::MayRestore { .. }
+            | Self::Delete { .. } => Version::SNAPSHOTS,
+        }
     }
 }
 
@@ -109,6 +129,13 @@ pub enum SnapshotAnswer {
     Offers(Vec<Offer>),
     /// To [`SnapshotRequest::Delete`]: whether there was one.
     Deleted(bool),
+    /// To [`SnapshotRequest::Folder`].
+    Folder(Folder),
+    /// To [`SnapshotRequest::CancelReturn`].
+    Cancelled {
+        /// Index of a log entry after the end of the return.
+        index: u64,
+    },
 }
 
 /// The snapshots of a cluster.
@@ -140,9 +167,9 @@ pub struct StoredSnapshot {
 /// Ticks that a node brought back by itself.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RestoreReport {
-    /// The node.
+    /// The node; empty for the partitions that have none yet.
     pub node: String,
-    /// The snapshot.
+    /// The snapshot, or empty likewise.
     pub snapshot: String,
     /// When it was cut: milliseconds since 1970, UTC.
     pub cut_ms: u64,
@@ -156,7 +183,7 @@ pub struct RestoreReport {
     pub state: String,
     /// Ticks that have returned, once it is complete.
     pub ticks: u64,
-    /// Why ticks are missing, or empty.
+    /// Why ticks are missing, what a running one waits for, or empty.
     pub error: String,
 }
 

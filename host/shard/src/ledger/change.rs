@@ -95,6 +95,7 @@ impl Ledger {
         }
         let replicated = [PartitionRole::Owner, PartitionRole::Frozen, PartitionRole::Fenced];
         self.replicated = self.roles.iter().any(|role| replicated.contains(role));
+        self.follow_return(view.placement());
     }
 
     fn change(&mut self, partition: PartitionId, next: PartitionRole, epoch: Epoch) {

@@ -1,22 +1,25 @@
 //! The ticks that are stored here, and the role of this shard for every partition.
 //!
-//! This file takes ticks. `copy` fills and repairs copies of other nodes' partitions, and `change`
-//! follows the view.
+//! This file takes ticks. `copy` fills and repairs copies of other nodes' partitions, `change`
+//! follows the view, and `returns` the return of ticks from snapshots.
 
 mod change;
 mod copy;
+mod returns;
 
 use super::incoming::{IncomingCopies, LapStarts};
 use super::role::PartitionRole;
 use super::terms::LaneEnd;
 use super::terms::LaneOrigin;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use zepto_core::counters::ShardCounters;
 use zepto_core::dedupe::{Producers, Verdict, judge};
 use zepto_core::defect::Defect;
 use zepto_core::slot::{self, Slot};
 use zepto_core::time::Nanos;
-use zepto_core::{Epoch, PartitionId, Refusal};
+use zepto_core::view::View;
+use zepto_core::{Epoch, PartitionId, ProducerId, Refusal};
 use zepto_store::{SeriesIndex, Store, StoreError};
 
 /// A producer that a lane has bound.
@@ -42,6 +45,8 @@ pub(super) enum Taken {
 pub(super) struct Ledger {
     pub store: Store,
     pub producers: Producers,
+    /// The view that the roles are from.
+    pub view: Option<Arc<View>>,
     pub counters: ShardCounters,
     pub lap_starts: LapStarts,
     roles: Vec<PartitionRole>,
@@ -62,6 +67,8 @@ pub(super) struct Ledger {
     marked: Vec<PartitionId>,
     /// The partition at which [`Self::settle_copies`] continues.
     next_copy: usize,
+    /// Partitions whose ticks are returning, and the only producers that they take ticks of.
+    closed: BTreeMap<PartitionId, Vec<ProducerId>>,
     draining: bool,
 }
 
@@ -70,6 +77,7 @@ impl Ledger {
         Self {
             store,
             producers: Producers::default(),
+            view: None,
             counters: ShardCounters::default(),
             lap_starts: LapStarts::default(),
             roles: Vec::new(),
@@ -82,6 +90,7 @@ impl Ledger {
             replicated: false,
             marked: Vec::new(),
             next_copy: 0,
+            closed: BTreeMap::new(),
             draining: false,
         }
     }
@@ -157,6 +166,9 @@ impl Ledger {
             return Err(self.refusal_of(role));
         }
         let bound = producer.ok_or(Refusal::UnknownProducer)?;
+        if !self.is_open(partition, bound) {
+            return Err(Refusal::NotReady);
+        }
         let sequences = self.producers.get_mut(bound.index);
         // A lane that the producer has replaced no longer counts: the producer may already have
         // learned through the new lane that this tick is refused.
@@ -319,7 +331,7 @@ fn refusal(error: &StoreError) -> Refusal {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use zepto_core::{Kind, ProducerId, Tick};
+    use zepto_core::{Kind, Tick};
     use zepto_store::{Retention, StoreConfig};
 
     pub const P: PartitionId = PartitionId(0);

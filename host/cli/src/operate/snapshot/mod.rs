@@ -66,6 +66,14 @@ Example:
     /// Give up the snapshot that is being written; nothing of it is left
     #[command(after_help = "Example:\n  zepto-host snapshot cancel --at localhost:9000")]
     Cancel(ClusterArgs),
+    /// Give up the ticks that have not returned since the start; their files stay
+    #[command(after_help = "\
+Example:
+  zepto-host snapshot cancel-return --at localhost:9000
+
+Partitions whose ticks are not all back begin empty, and take new ticks. Their ticks count as lost,
+until `snapshot restore` or a feed brings them back.")]
+    CancelReturn(ClusterArgs),
 }
 
 /// The snapshot to make.
@@ -132,6 +140,7 @@ pub async fn snapshot(args: SnapshotArgs) -> Result<(), Failure> {
         SnapshotCommand::Restore(args) => restore::restore(*args).await,
         SnapshotCommand::Delete(args) => delete(&args).await,
         SnapshotCommand::Cancel(cluster) => cancel(&cluster).await,
+        SnapshotCommand::CancelReturn(cluster) => cancel_return(&cluster).await,
     }
 }
 
@@ -139,6 +148,19 @@ async fn cancel(cluster: &ClusterArgs) -> Result<(), Failure> {
     let cancel = Operation::CancelSnapshot { asked_by: operator() };
     let index = cluster.operate("snapshot cancel", cancel).await?;
     cluster.print_result(index, json!({}), "the snapshot is given up, and nothing of it is left")
+}
+
+async fn cancel_return(cluster: &ClusterArgs) -> Result<(), Failure> {
+    let doing = cluster.doing("snapshot cancel-return");
+    let request = Request::Snapshot(SnapshotRequest::CancelReturn { asked_by: operator() });
+    let index = match cluster.ask(&request, LIST_WITHIN).await {
+        Ok(Response::Snapshot(SnapshotAnswer::Cancelled { index })) => index,
+        Ok(other) => return Err(Failure::of_client(&doing, &unexpected(&other))),
+        Err(error) => return Err(error.into_failure(&doing)),
+    };
+    let sentence =
+        "the return is given up; the files stay, and `zepto-host snapshot list` shows them";
+    cluster.print_result(index, json!({}), sentence)
 }
 
 /// All snapshots of the cluster, the oldest first, and what has returned by itself.
@@ -174,6 +196,16 @@ async fn delete(NameArgs { name, cluster }: &NameArgs) -> Result<(), Failure> {
                 return Err(Failure::failed(&doing, text));
             }
         }
+    }
+    let absent = placement.members.iter().filter(|member| !member.takes_part());
+    let absent: Vec<&str> = absent.map(|member| member.name.as_str()).collect();
+    if !absent.is_empty() {
+        let text = format!(
+            "no running node has snapshot {name} any more, but these are not running and may have \
+             it: {}; repeat the command when they are back",
+            absent.join(", ")
+        );
+        return Err(Failure::failed(&doing, text));
     }
     if deleted.is_empty() {
         let text = format!("no node has a snapshot {name}; `zepto-host snapshot list` shows them");

@@ -19,7 +19,7 @@ use zepto_snapshot::totals::{self, Total};
 use zepto_store::query::{Summary, TimeRange};
 
 use super::ClusterArgs;
-use crate::progress;
+use crate::{gaps, progress};
 use zepto_console::argument::{WrittenTime, parse_time};
 use zepto_console::failure::Failure;
 use zepto_console::format;
@@ -111,6 +111,12 @@ pub(super) async fn restore(args: RestoreArgs) -> Result<(), Failure> {
     };
     let connected = Client::connect(options, CONNECT_WITHIN).await;
     let client = connected.map_err(|error| Failure::of_client(&doing, &error))?;
+    tokio::select! {
+        waited = gaps::wait_for_return(&client, CONNECT_WITHIN) => {
+            waited.map_err(|error| Failure::of_client(&doing, &error))?;
+        }
+        () = signals.next() => return Err(Failure::Interrupted),
+    }
     let restore = Arc::new(Restore::new(&manifest, sources, selection.clone()));
     let from = restore.earlier(&client, CONNECT_WITHIN).await;
     let from = from.map_err(|error| Failure::of_client(&doing, &error))?;

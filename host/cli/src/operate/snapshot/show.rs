@@ -65,6 +65,7 @@ fn returned(restores: &[RestoreReport]) -> String {
         ("MAY BE MISSING", Left),
     ];
     let mut table = Table::new(&columns);
+    let or_dash = |text: &str| if text.is_empty() { "-".to_owned() } else { text.to_owned() };
     for one in restores {
         let missing = match one.is_whole {
             true if one.error.is_empty() => "nothing".to_owned(),
@@ -72,8 +73,8 @@ fn returned(restores: &[RestoreReport]) -> String {
             false => format!("ticks after {} {}", time(Some(one.cut_ms)), one.error),
         };
         table.row([
-            one.snapshot.clone(),
-            one.node.clone(),
+            or_dash(&one.snapshot),
+            or_dash(&one.node),
             one.state.clone(),
             time(Some(one.begun_ms)),
             format::count(one.partitions.into()),

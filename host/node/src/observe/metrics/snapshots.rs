@@ -2,11 +2,14 @@
 
 use super::{Page, plain};
 use core::fmt;
-use zepto_core::topology::restores::Restore;
 use zepto_core::topology::snapshots::{Snapshot, Snapshots, Stage};
 
 /// Writes them; without samples before the node is a member.
-pub(super) fn write(page: &mut Page<'_>, known: Option<&Snapshots>) -> fmt::Result {
+pub(super) fn write(
+    page: &mut Page<'_>,
+    known: Option<&Snapshots>,
+    is_returning: bool,
+) -> fmt::Result {
     let mut gauge = |name: &str, help: &str, value: Option<f64>| {
         page.gauge(name, help, value.into_iter().flat_map(plain))
     };
@@ -31,10 +34,5 @@ pub(super) fn write(page: &mut Page<'_>, known: Option<&Snapshots>) -> fmt::Resu
     let running = known.map(|known| f64::from(u8::from(known.running().is_some())));
     gauge("zepto_snapshot_running", help, running)?;
     let help = "1 while ticks return from snapshots";
-    let restoring = known.map(|known| known.restores.iter().any(Restore::is_running));
-    gauge(
-        "zepto_restore_running",
-        help,
-        restoring.map(|is_running| f64::from(u8::from(is_running))),
-    )
+    gauge("zepto_restore_running", help, known.map(|_| f64::from(u8::from(is_returning))))
 }

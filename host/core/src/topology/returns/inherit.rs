@@ -1,0 +1,53 @@
+//! What partitions await according to a log from before the cluster version with returns.
+//!
+//! Such a log does not say whether anybody has looked for the ticks of a partition, and its
+//! partitions take other ticks while theirs return. So every partition without a restore since it
+//! was last empty may await ticks, and is mixed.
+
+use super::super::restores::{RestoreEnd, Restores};
+use super::super::{Placement, Refused, Topology};
+use super::{Awaited, History, Returns, Served};
+use std::sync::Arc;
+use zepto_abi::PartitionId;
+
+impl Returns {
+    /// The state that follows from the restores of an older cluster version.
+    pub fn inherited(placement: &Placement, restores: &Restores) -> Self {
+        let history = |(partition, assignment): (PartitionId, &super::Assignment)| {
+            let since = assignment.since.0;
+            let served = Served { index: since, by: None, holders: assignment.copies };
+            let is_open = assignment.owner().is_some() && !restores.has_begun(partition, since);
+            let awaited = is_open.then(|| {
+                let earlier = || restores.ends_of(partition);
+                let is_complete = |end| matches!(end, Some(&RestoreEnd::Complete(_)));
+                let complete = earlier().filter(|(_, end)| is_complete(*end));
+                let from = complete.last().map_or(0, |(id, _)| id);
+                let unfinished = earlier().map(|(id, _)| id).find(|id| *id > from);
+                Awaited {
+                    from,
+                    to: since,
+                    served: Served::default(),
+                    is_interrupted: false,
+                    is_mixed: true,
+                    inherited: Some(unfinished.unwrap_or(u64::MAX)),
+                }
+            });
+            History { origin: since, source: None, served, awaited }
+        };
+        let histories = (0..).map(PartitionId).zip(&placement.assignments).map(history).collect();
+        Self { histories, changed: placement.index, ..Self::default() }
+    }
+}
+
+impl Topology {
+    /// Begins to keep the history of partitions. Restores that have lost what they had sent end.
+    pub(in super::super) fn inherit_returns(&mut self) -> Result<(), Refused> {
+        let restores = &self.snapshots.restores;
+        if restores.is_sending(&self.placement) {
+            return Err(Refused::Invalid("ticks are returning from snapshots".into()));
+        }
+        self.placement.returns = Arc::new(Returns::inherited(&self.placement, restores));
+        Arc::make_mut(&mut self.snapshots).restores.interrupt();
+        Ok(())
+    }
+}

@@ -1,0 +1,153 @@
+//! One attempt to send a part: checks its files, then sends their ticks.
+
+use super::super::restore::{Restore, RestoreError, Restored};
+use crate::log::wait;
+use crate::service::{Joined, Service};
+use core::time::Duration;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use zepto_client::sending::{Gauges, SendError};
+use zepto_client::{Client, ClientOptions};
+use zepto_control::ControlLog;
+use zepto_core::partitions::Partitions;
+use zepto_core::{ProducerId, Refusal};
+use zepto_rpc::Failure;
+use zepto_snapshot::manifest::{Manifest, Source};
+use zepto_snapshot::read::Selection;
+use zepto_snapshot::{SnapshotError, verify};
+
+/// Time to connect to the own cluster.
+const CONNECT_WITHIN: Duration = Duration::from_secs(10);
+/// Longest time between two looks whether the ticks are still wanted.
+const LOOK_EVERY: Duration = Duration::from_millis(100);
+
+/// Why an attempt has not sent all ticks.
+pub(super) enum Obstacle {
+    /// These partitions can never be sent from these files, for this reason.
+    Failed(Partitions, String),
+    /// The files cannot be read just now.
+    Folder(String),
+    /// A node has no room for the ticks.
+    Memory,
+    /// The cluster has not taken the ticks for another reason.
+    Cluster(String),
+    /// The node stops, or the part has changed.
+    Stopped,
+}
+
+/// The files of a part, which are intact.
+pub(super) struct Checked {
+    pub manifest: Manifest,
+    sources: Vec<Source>,
+}
+
+/// An attempt to send some partitions of a snapshot in this node's folder.
+pub(super) struct Attempt<'a> {
+    pub service: &'a Service,
+    pub joined: &'a Joined,
+    pub snapshot: &'a str,
+    pub partitions: &'a Partitions,
+}
+
+impl Attempt<'_> {
+    /// Compares the files with their checksums, and asks the snapshot hook.
+    pub async fn check(&self) -> Result<Checked, Obstacle> {
+        let snapshots = &self.joined.snapshots;
+        let (directory, partitions) = (snapshots.base.join(self.snapshot), self.partitions.clone());
+        let path = directory.display().to_string();
+        let checked = tokio::task::spawn_blocking(move || check(&directory, &partitions)).await;
+        let checked = checked.unwrap_or_else(|error| Err(Obstacle::Folder(error.to_string())));
+        match &checked {
+            Err(Obstacle::Folder(why)) => {
+                snapshots.notes.unreadable().insert(self.snapshot.to_owned(), why.clone())
+            }
+            _ => snapshots.notes.unreadable().remove(self.snapshot),
+        };
+        let checked = checked?;
+        let size = (checked.manifest.ticks, checked.manifest.bytes());
+        match self.service.may_restore(self.snapshot, &path, size).await {
+            Err(Failure::Refused(_, why)) => Err(Obstacle::Failed(self.partitions.clone(), why)),
+            _ => Ok(checked),
+        }
+    }
+
+    /// Sends the ticks while `is_wanted`, and returns their number. With a producer id, it sends
+    /// them all, and owners leave out those that they have. Without one, it continues where the
+    /// control log says, as in a cluster of an older version.
+    pub async fn send(
+        &self,
+        checked: &Checked,
+        producer: Option<ProducerId>,
+        is_wanted: impl Fn() -> bool,
+    ) -> Result<u64, Obstacle> {
+        let (snapshots, state) = (&self.joined.snapshots, self.joined.log.state());
+        let cluster = |error: &dyn ToString| Obstacle::Cluster(error.to_string());
+        let options = ClientOptions {
+            seeds: vec![self.service.address.clone()],
+            name: "restore".into(),
+            shared_memory: true,
+            secret: snapshots.secret.clone(),
+        };
+        let client = Client::connect(options, CONNECT_WITHIN).await.map_err(|e| cluster(&e))?;
+        let restore =
+            Restore::new(&checked.manifest, checked.sources.clone(), Selection::default());
+        let from = match producer {
+            Some(_) => None,
+            None => restore.earlier(&client, CONNECT_WITHIN).await.map_err(|e| cluster(&e))?,
+        };
+        let gauges = Arc::new(Gauges::default());
+        *snapshots.sending() = Some(Arc::clone(&gauges));
+        let inside = Arc::clone(&gauges);
+        let mut sending = tokio::task::spawn_blocking(move || match producer {
+            Some(producer) => restore.run_as(&client, producer, &inside),
+            None => restore.run(&client, from, &inside),
+        });
+        let sent = loop {
+            let index = state.index();
+            if !is_wanted() || snapshots.is_stopping.load(Ordering::Acquire) {
+                gauges.stop();
+            }
+            tokio::select! {
+                sent = &mut sending => break sent,
+                () = wait::for_change(state, index, LOOK_EVERY) => {}
+            }
+        };
+        *snapshots.sending() = None;
+        let Restored { account, ticks, end } = sent.map_err(|error| cluster(&error))?;
+        match (end, account.refused.keys().next()) {
+            (Ok(()), None) => Ok(ticks),
+            (Err(RestoreError::Send(SendError::Stopped)), _) => Err(Obstacle::Stopped),
+            _ if account.refused.contains_key(&Refusal::Overloaded) => Err(Obstacle::Memory),
+            // The next check tells whether the file is damaged.
+            (Err(RestoreError::Snapshot(error)), _) => Err(Obstacle::Folder(error.to_string())),
+            (_, Some(refusal)) => Err(cluster(refusal)),
+            (Err(error), None) => Err(cluster(&error)),
+        }
+    }
+}
+
+fn check(directory: &Path, partitions: &Partitions) -> Result<Checked, Obstacle> {
+    let obstacle = |error: SnapshotError, partitions: &Partitions| {
+        match (error, directory.try_exists()) {
+            // A folder that has gone away makes every file look missing.
+            (_, Ok(false)) => Obstacle::Folder(format!("{} is not there", directory.display())),
+            (error @ SnapshotError::File { .. }, _) | (error, Err(_)) => {
+                Obstacle::Folder(error.to_string())
+            }
+            (error, Ok(true)) => Obstacle::Failed(partitions.clone(), error.to_string()),
+        }
+    };
+    let manifest = Manifest::read(directory).map_err(|error| obstacle(error, partitions))?;
+    let sources = manifest.sources(directory, |partition| partitions.contains(partition));
+    let missing =
+        partitions.without(&sources.iter().flat_map(|one| one.partitions.iter()).collect());
+    if !missing.is_empty() {
+        let why = format!("{} lacks the partitions that it had", directory.display());
+        return Err(Obstacle::Failed(missing, why));
+    }
+    for source in &sources {
+        verify::check(source).map_err(|error| obstacle(error, &source.partitions))?;
+    }
+    Ok(Checked { manifest, sources })
+}

@@ -1,0 +1,80 @@
+//! Brings ticks back that have left the memory. The leader of the log decides which ones
+//! ([`zepto_core::controllers::restore`]), and each node sends those that lie in its folder.
+//!
+//! * [`lead`]: what the leader does.
+//! * [`send`]: when a node sends its parts, and what it tells the log.
+//! * [`attempt`]: one attempt to send a part.
+
+mod attempt;
+pub(crate) mod lead;
+pub(crate) mod send;
+
+use super::leader::propose;
+use crate::refusal::refused;
+use crate::service::{Joined, Service};
+use core::time::Duration;
+use zepto_control::{Command, ControlLog};
+use zepto_core::Refusal;
+use zepto_core::hash::mix;
+use zepto_core::topology::Placement;
+use zepto_core::topology::restores::{RestoreEnd, RestoreStep};
+use zepto_core::topology::returns::ReturnStep;
+use zepto_core::topology::snapshots::SnapshotStep;
+use zepto_protocol::message::SnapshotAnswer;
+use zepto_rpc::Failure;
+
+/// Longest time between two looks at the log.
+const CHECK_EVERY: Duration = Duration::from_secs(1);
+/// Attempts to cancel a return whose parts advance meanwhile.
+const CANCEL_ATTEMPTS: usize = 5;
+
+/// Changes whenever a member starts or ends.
+fn members_key(placement: &Placement) -> u64 {
+    let members = placement.members.iter();
+    let words = members.map(|member| mix(member.incarnation.0) ^ u64::from(member.takes_part()));
+    words.fold(u64::from(placement.copies), |key, word| mix(key ^ word).wrapping_add(1))
+}
+
+/// Proposes a step of a return. Returns whether it took effect.
+async fn propose_return(joined: &Joined, step: ReturnStep) -> bool {
+    propose(joined, Command::Return(Box::new(step))).await
+}
+
+/// The same for a restore in a cluster of an older version.
+async fn propose_restore(joined: &Joined, step: RestoreStep) -> bool {
+    propose(joined, Command::Snapshot(Box::new(SnapshotStep::Restore(step)))).await
+}
+
+impl Service {
+    /// Gives up the ticks that have not returned yet.
+    pub(super) async fn cancel_return(
+        &self,
+        joined: &Joined,
+        asked_by: &str,
+    ) -> Result<SnapshotAnswer, Failure> {
+        let state = joined.log.state();
+        let cancelled_by = if asked_by.is_empty() { "an operator" } else { asked_by };
+        let mut has_proposed = false;
+        for _ in 0..CANCEL_ATTEMPTS {
+            let (view, known) = (state.view(), state.snapshots().unwrap_or_default());
+            let returns = &view.placement().returns;
+            let open = known.restores.iter().find_map(|restore| {
+                Some((restore.id, restore.parts.iter().find(|part| part.end.is_none())?.node))
+            });
+            if returns.is_running() {
+                let (seen, at_ms) = (returns.changed, self.env.wall_ms());
+                let cancelled_by = cancelled_by.to_owned();
+                propose_return(joined, ReturnStep::End { seen, at_ms, cancelled_by }).await;
+            } else if let Some((id, node)) = open {
+                let end = RestoreEnd::Failed(format!("{cancelled_by} has cancelled the return"));
+                propose_restore(joined, RestoreStep::End { id, node, end }).await;
+            } else if has_proposed {
+                return Ok(SnapshotAnswer::Cancelled { index: state.index() });
+            } else {
+                return Err(refused(Refusal::Malformed, "no ticks are returning"));
+            }
+            has_proposed = true;
+        }
+        Err(Failure::Unknown("the control log has not ended the return; repeat the command".into()))
+    }
+}

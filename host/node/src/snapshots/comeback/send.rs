@@ -1,0 +1,164 @@
+//! Sends the parts that the log has given to this node, again and again until they have ended.
+
+use super::attempt::{Attempt, Obstacle};
+use super::{CHECK_EVERY, members_key, propose_restore, propose_return};
+use crate::log::wait;
+use crate::service::{Joined, Service};
+use core::time::Duration;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use tokio::time::Instant;
+use zepto_control::ControlLog;
+use zepto_core::controllers::restore::for_folder;
+use zepto_core::topology::Placement;
+use zepto_core::topology::restores::{INTERRUPTED, Restore, RestoreEnd, RestoreStep};
+use zepto_core::topology::returns::{Outcome, Part, PartStage, ReturnStep, shortened};
+use zepto_rpc::Backoff;
+
+/// Pauses between attempts that found no room. Each reads the files from their beginning.
+const MEMORY_PAUSES: Backoff =
+    Backoff { first: Duration::from_secs(2), longest: Duration::from_secs(60) };
+/// What the operator can do about full memory.
+const MEMORY: &str = "memory: a node is full; start the nodes again with a higher --memory, or add \
+                      a node";
+
+/// Runs until the node stops.
+pub(crate) async fn run(service: Arc<Service>) {
+    let Some(joined) = service.joined.get() else { return };
+    let state = joined.log.state();
+    // Attempts in a row that found no room, with the same members.
+    let (mut full, mut members) = (0, 0);
+    while !joined.snapshots.is_stopping.load(Ordering::Acquire) {
+        let index = state.index();
+        let (view, known) = (state.view(), state.snapshots().unwrap_or_default());
+        let placement = view.placement();
+        if core::mem::replace(&mut members, members_key(placement)) != members_key(placement) {
+            full = 0;
+        }
+        let mut obstacles = Vec::new();
+        let is_own = |part: &&Part| part.is_open() && part.source.node == joined.node;
+        for part in placement.returns.parts.iter().filter(is_own) {
+            obstacles.extend(send_part(&service, joined, part, view.index(), full > 0).await.err());
+        }
+        for restore in known.restores.iter() {
+            obstacles.extend(send_before_returns(&service, joined, restore).await.err());
+        }
+        let pause = if obstacles.iter().any(|obstacle| matches!(obstacle, Obstacle::Memory)) {
+            full += 1;
+            MEMORY_PAUSES.pause(full - 1, service.env.random())
+        } else if obstacles.iter().any(|obstacle| waits_for(&service, obstacle).is_some()) {
+            full = 0;
+            CHECK_EVERY
+        } else {
+            wait::for_change(state, index, CHECK_EVERY).await;
+            continue;
+        };
+        // Another node, or one with more memory, is worth an attempt at once.
+        let until = Instant::now() + pause;
+        let is_same = |now: &Placement| {
+            members_key(now) == members
+                && now.returns.is_running() == placement.returns.is_running()
+        };
+        while Instant::now() < until && is_same(state.view().placement()) {
+            wait::for_change(state, state.index(), CHECK_EVERY).await;
+        }
+    }
+}
+
+/// What an obstacle makes the return wait for.
+fn waits_for(service: &Service, obstacle: &Obstacle) -> Option<String> {
+    let node = &service.name;
+    match obstacle {
+        Obstacle::Folder(why) => Some(for_folder(node, why)),
+        Obstacle::Memory => Some(MEMORY.to_owned()),
+        Obstacle::Cluster(why) => Some(format!("the cluster to take the ticks of {node} ({why})")),
+        Obstacle::Failed(..) | Obstacle::Stopped => None,
+    }
+}
+
+/// Sends a part as it was at an index of the log, and tells the log how it went. `was_full` says
+/// that the last attempt found no room, and that this one is unlikely to.
+async fn send_part(
+    service: &Service,
+    joined: &Joined,
+    part: &Part,
+    begun: u64,
+    was_full: bool,
+) -> Result<(), Obstacle> {
+    let (snapshot, partitions) = (part.source.snapshot.as_str(), &part.source.partitions);
+    let attempt = Attempt { service, joined, snapshot, partitions };
+    let report = |outcome| {
+        propose_return(joined, ReturnStep::Report { part: part.producer, begun, outcome })
+    };
+    let is_wanted = || {
+        let view = joined.log.state().view();
+        let now = view.placement().returns.part(part.producer);
+        now.is_some_and(|now| now.is_open() && now.source == part.source)
+            && view.placement().keeps_sent(part, begun)
+    };
+    let mut told = part.stage.clone();
+    let sent = async {
+        let checked = attempt.check().await?;
+        let is_news = !part.is_checked || (!was_full && told != PartStage::Open(String::new()));
+        if !is_wanted() || (is_news && !report(Outcome::Checked).await) {
+            return Err(Obstacle::Stopped);
+        }
+        if is_news {
+            told = PartStage::Open(String::new());
+        }
+        let ticks = attempt.send(&checked, Some(part.producer), is_wanted).await?;
+        let (feeds, numbers) = (checked.manifest.feeds, checked.manifest.numbers);
+        Ok(Outcome::Sent { ticks, feeds, numbers })
+    };
+    let (outcome, end) = match sent.await {
+        Ok(sent) => (Some(sent), Ok(())),
+        Err(Obstacle::Failed(partitions, why)) => (Some(Outcome::Failed(partitions, why)), Ok(())),
+        Err(obstacle) => {
+            let why = waits_for(service, &obstacle).map(|why| shortened(&why));
+            let news = why.filter(|why| told != PartStage::Open(why.clone()));
+            (news.map(Outcome::Waits), Err(obstacle))
+        }
+    };
+    if let Some(outcome) = outcome.filter(|_| is_wanted()) {
+        report(outcome).await;
+    }
+    end
+}
+
+/// The same for a restore in a cluster of an older version, if this node has a part in it.
+async fn send_before_returns(
+    service: &Service,
+    joined: &Joined,
+    restore: &Restore,
+) -> Result<(), Obstacle> {
+    let Some(part) = restore.open_part(joined.node) else { return Ok(()) };
+    let state = joined.log.state();
+    let attempt =
+        Attempt { service, joined, snapshot: &part.snapshot, partitions: &part.partitions };
+    let is_open = || {
+        let known = state.snapshots().unwrap_or_default();
+        let mut now = known.restores.iter().filter(|now| now.id == restore.id);
+        now.any(|now| now.open_part(joined.node) == Some(part))
+    };
+    let is_kept = || part.is_kept(restore, state.view().placement());
+    let sent = async {
+        // Partitions that were emptied again get another restore.
+        if !is_kept() {
+            return Err(Obstacle::Failed(part.partitions.clone(), INTERRUPTED.into()));
+        }
+        attempt.send(&attempt.check().await?, None, || is_open() && is_kept()).await
+    };
+    let end = match sent.await {
+        _ if !is_open() => return Ok(()),
+        Ok(ticks) => RestoreEnd::Complete(ticks),
+        Err(Obstacle::Failed(_, why)) => RestoreEnd::Failed(why),
+        Err(obstacle) => {
+            if let Some(why) = waits_for(service, &obstacle) {
+                tracing::warn!("the return of ticks waits for {why}");
+            }
+            return Err(obstacle);
+        }
+    };
+    propose_restore(joined, RestoreStep::End { id: restore.id, node: joined.node, end }).await;
+    Ok(())
+}

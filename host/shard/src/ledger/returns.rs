@@ -1,0 +1,78 @@
+//! Partitions whose ticks return from snapshots, and what a stop saves of a partition.
+
+use super::{Bound, Ledger};
+use std::collections::BTreeMap;
+use zepto_core::controllers::stop::Last;
+use zepto_core::time::Nanos;
+use zepto_core::topology::Placement;
+use zepto_core::{Epoch, PartitionId, ProducerId};
+
+impl Ledger {
+    /// Follows the return of ticks in a view, after the roles.
+    pub(super) fn follow_return(&mut self, placement: &Placement) {
+        let returns = &placement.returns;
+        let senders = |partition| (partition, returns.senders(partition).collect());
+        self.closed = returns.closed().map(senders).collect();
+        placement.returned_feeds().for_each(|feed| self.recall(feed, placement));
+    }
+
+    /// Whether a partition takes the ticks of a producer.
+    #[inline]
+    pub(super) fn is_open(&mut self, partition: PartitionId, bound: Bound) -> bool {
+        self.closed.is_empty() || self.is_sender(partition, bound)
+    }
+
+    #[cold]
+    fn is_sender(&mut self, partition: PartitionId, bound: Bound) -> bool {
+        let producer = self.producers.get_mut(bound.index).map(|known| known.producer());
+        let senders = self.closed.get(&partition);
+        senders.is_none_or(|senders| producer.is_some_and(|producer| senders.contains(&producer)))
+    }
+
+    /// Tells owned partitions which rows of a feed came back with their ticks.
+    pub fn recall(&mut self, feed: ProducerId, placement: &Placement) {
+        let Some(index) = self.producers.index_of(feed) else { return };
+        for (partition, last) in placement.returned_numbers(feed) {
+            let is_owned = self.owns(partition);
+            if let Some(known) = self.producers.get_mut(index).filter(|_| is_owned) {
+                known.accept(partition, known.last(partition).max(last));
+            }
+        }
+    }
+
+    /// Keeps the producers of a return in mind. They may wait for long, and then send everything
+    /// again.
+    pub fn keep_senders(&mut self, placement: &Placement, now: Nanos) {
+        placement.returns.parts.iter().for_each(|part| self.producers.keep(part.producer, now));
+    }
+
+    /// Shows readers all ticks of partitions, and tells what they are. Partitions of which this
+    /// shard does not have all ticks are left out.
+    pub fn last(
+        &mut self,
+        partitions: &[(PartitionId, Epoch)],
+        feeds: &[ProducerId],
+        placement: &Placement,
+    ) -> Vec<Last> {
+        let mut all: Vec<Last> = Vec::new();
+        for &(partition, since) in partitions {
+            let Some(end) = self.show(partition, since, None) else { continue };
+            let parts = placement.returns.parts_of(partition);
+            let sent: u64 =
+                parts.map(|part| self.producers.last_of(part.producer, partition)).sum();
+            let is_mixed = placement.returns.awaits(partition).is_some_and(|one| one.is_mixed);
+            let is_returning =
+                self.closed.contains_key(&partition) && !(is_mixed && end > sent + 1);
+            all.push(Last { partition, end, is_returning, numbers: Vec::new() });
+        }
+        for &feed in feeds {
+            let returned: BTreeMap<_, _> = placement.returned_numbers(feed).collect();
+            for last in &mut all {
+                let known = self.producers.last_of(feed, last.partition);
+                let number = known.max(returned.get(&last.partition).copied().unwrap_or(0));
+                last.numbers.extend((number > 0).then_some((feed, number)));
+            }
+        }
+        all
+    }
+}
