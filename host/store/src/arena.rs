@@ -8,18 +8,24 @@
 //! its regions until it is dropped: memory that retention frees is reused, and the system need not
 //! clear it again.
 //!
+//! Regions are cut from large mappings. A process may have only 65,530 mappings, and the allocator
+//! would need two for each region. It would also touch the padding before each region, which then
+//! takes a huge page of its own where these are always on.
+//!
 //! The writer takes blocks, and the last holder of a segment returns them, possibly on another
 //! thread. Hence the lock. A block is taken at most once in sixteen rows.
 
-use std::alloc::{self, Layout};
 use std::collections::BTreeSet;
-use std::ptr::NonNull;
+use std::ops::Range;
+use std::ptr::{self, NonNull};
 use std::sync::{Mutex, PoisonError};
 
-use rustix::mm::{Advice, madvise};
+use rustix::mm::{Advice, MapFlags, ProtFlags, madvise, mmap_anonymous, munmap};
 
 /// Bytes of a region: a huge page, and the largest block.
 const REGION_BYTES: usize = 2 << 20;
+/// Bytes of a mapping. Its regions take no memory before they are used.
+const MAPPING_BYTES: usize = 64 << 20;
 /// Bytes of the smallest block: a cache line.
 const BLOCK_BYTES_MIN: usize = 64;
 /// Number of block sizes.
@@ -52,9 +58,30 @@ const fn order_of(bytes: usize) -> usize {
     bytes.div_ceil(BLOCK_BYTES_MIN).next_power_of_two().ilog2() as usize
 }
 
-/// Free blocks by order, as addresses. The addresses of two buddies differ in one bit.
 #[derive(Debug, Default)]
-pub(crate) struct Arena(Mutex<[BTreeSet<usize>; ORDERS]>);
+pub(crate) struct Arena(Mutex<Free>);
+
+/// The memory of an arena that nobody holds.
+#[derive(Debug, Default)]
+struct Free {
+    /// Blocks by order, as addresses. The addresses of two buddies differ in one bit.
+    blocks: [BTreeSet<usize>; ORDERS],
+    /// The regions of the newest mapping that were never used. They are taken last.
+    unused: Range<usize>,
+}
+
+impl Free {
+    /// The address of a region that was never used.
+    fn new_region(&mut self) -> Option<usize> {
+        if self.unused.is_empty() {
+            // Under a limit of the address space, a single region may still fit.
+            self.unused = map(MAPPING_BYTES).or_else(|| map(REGION_BYTES))?;
+        }
+        let address = self.unused.start;
+        self.unused.start += REGION_BYTES;
+        Some(address)
+    }
+}
 
 impl Arena {
     /// Takes a block of at least `bytes`. `None` if that is more than a region, or if the system is
@@ -65,16 +92,16 @@ impl Arena {
             return None;
         }
         let mut free = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let found = (order..ORDERS).find_map(|from| Some((from, free[from].pop_first()?)));
+        let found = (order..ORDERS).find_map(|from| Some((from, free.blocks[from].pop_first()?)));
         let (mut from, address) = match found {
             Some(found) => found,
-            None => (ORDERS - 1, map_region()?.as_ptr().expose_provenance()),
+            None => (ORDERS - 1, free.new_region()?),
         };
         while from > order {
             from -= 1;
-            free[from].insert(address + (BLOCK_BYTES_MIN << from));
+            free.blocks[from].insert(address + (BLOCK_BYTES_MIN << from));
         }
-        let start = NonNull::new(std::ptr::with_exposed_provenance_mut(address))?;
+        let start = NonNull::new(ptr::with_exposed_provenance_mut(address))?;
         Some(Block { start, order: order as u8 })
     }
 
@@ -82,26 +109,43 @@ impl Arena {
     pub(crate) fn give_back(&self, block: Block) {
         let mut free = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let (mut address, mut order) = (block.start.as_ptr().addr(), usize::from(block.order));
-        while order < ORDERS - 1 && free[order].remove(&(address ^ (BLOCK_BYTES_MIN << order))) {
+        while order < ORDERS - 1
+            && free.blocks[order].remove(&(address ^ (BLOCK_BYTES_MIN << order)))
+        {
             address &= !(BLOCK_BYTES_MIN << order);
             order += 1;
         }
-        free[order].insert(address);
+        free.blocks[order].insert(address);
     }
 }
 
-const REGION: Layout = match Layout::from_size_align(REGION_BYTES, REGION_BYTES) {
-    Ok(layout) => layout,
-    Err(_) => panic!("a region's size is a power of two"),
-};
-
-fn map_region() -> Option<NonNull<u8>> {
-    // SAFETY: the layout's size is not zero.
-    let region = NonNull::new(unsafe { alloc::alloc(REGION) })?;
-    // SAFETY: the advice concerns whole pages that were just allocated and are not used yet, and it
+/// Maps whole regions, each aligned to its size, and returns their addresses.
+fn map(bytes: usize) -> Option<Range<usize>> {
+    let (access, padded) = (ProtFlags::READ | ProtFlags::WRITE, bytes + REGION_BYTES);
+    // SAFETY: the system chooses addresses that nothing uses.
+    let mapped = unsafe { mmap_anonymous(ptr::null_mut(), padded, access, MapFlags::PRIVATE) };
+    let first = mapped.ok()?.expose_provenance();
+    // New mappings lie below earlier ones. Without a gap above, the system joins them.
+    let start = (first + REGION_BYTES) & !(REGION_BYTES - 1);
+    for padding in [first..start, start + bytes..first + padded] {
+        // SAFETY: the padding was just mapped, and its addresses go nowhere else.
+        unsafe { unmap(padding) };
+    }
+    // SAFETY: the advice concerns whole pages that were just mapped and are not used yet, and it
     // changes no contents. Systems without huge pages refuse it; small pages work too.
-    unsafe { madvise(region.as_ptr().cast(), REGION_BYTES, Advice::LinuxHugepage) }.ok();
-    Some(region)
+    unsafe { madvise(ptr::with_exposed_provenance_mut(start), bytes, Advice::LinuxHugepage) }.ok();
+    Some(start..start + bytes)
+}
+
+/// Returns memory to the system. If the system refuses, the memory stays mapped and unused.
+///
+/// # Safety
+/// The addresses must be whole pages from [`map`] that nothing uses any more.
+unsafe fn unmap(addresses: Range<usize>) {
+    if !addresses.is_empty() {
+        // SAFETY: guaranteed by the caller.
+        unsafe { munmap(ptr::with_exposed_provenance_mut(addresses.start), addresses.len()) }.ok();
+    }
 }
 
 impl Drop for Arena {
@@ -109,12 +153,11 @@ impl Drop for Arena {
         // Every holder of a block also holds the arena, so all blocks are back and joined to whole
         // regions. (A leaked block would keep its region.)
         let free = self.0.get_mut().unwrap_or_else(PoisonError::into_inner);
-        for address in core::mem::take(&mut free[ORDERS - 1]) {
-            let region = std::ptr::with_exposed_provenance_mut(address);
-            // SAFETY: the address of a whole region comes from `map_region`: regions are aligned to
-            // their size, so only two halves of the same region are ever joined. Each region is in
-            // the list once, so it is freed once.
-            unsafe { alloc::dealloc(region, REGION) };
+        let regions = free.blocks[ORDERS - 1].iter().map(|start| *start..start + REGION_BYTES);
+        for addresses in regions.chain([free.unused.clone()]) {
+            // SAFETY: the addresses come from `map`: regions are aligned to their size, so only two
+            // halves of the same region are ever joined. Each is free, and in the list once.
+            unsafe { unmap(addresses) };
         }
     }
 }
@@ -133,6 +176,18 @@ mod tests {
         let whole = arena.take(REGION_BYTES).unwrap();
         assert_eq!(whole.bytes(), REGION_BYTES);
         arena.give_back(whole);
+    }
+
+    #[test]
+    fn used_region_is_taken_before_an_unused_one() {
+        let arena = Arena::default();
+        let take = |_| arena.take(REGION_BYTES).unwrap();
+        let mut held: Vec<Block> = (0..=MAPPING_BYTES / REGION_BYTES).map(take).collect();
+        let first = held[0].start();
+        arena.give_back(held.swap_remove(0));
+        held.push(take(0));
+        assert_eq!(held.last().unwrap().start(), first);
+        held.into_iter().for_each(|block| arena.give_back(block));
     }
 
     proptest! {
@@ -162,7 +217,8 @@ mod tests {
                 held.push(block);
             }
             held.into_iter().for_each(|block| arena.give_back(block));
-            prop_assert!(arena.0.lock().unwrap()[..ORDERS - 1].iter().all(BTreeSet::is_empty));
+            let free = arena.0.lock().unwrap();
+            prop_assert!(free.blocks[..ORDERS - 1].iter().all(BTreeSet::is_empty));
         }
     }
 }
