@@ -931,7 +931,8 @@ ZEPTO_API zepto_status zepto_subscription_free(struct zepto_subscription *subscr
 
 // Exports ticks as Arrow columns: sequence, event_time and receive_time (timestamps, ns, UTC),
 // symbol, table, kind, flags, price and size (in units of 1e-9), user0, user1. The consumer calls
-// `release` on both structs, as Arrow requires; `ticks` may be freed earlier.
+// `release` on both structs, as Arrow requires; `ticks` may be freed earlier. A time after
+// 2262-04-11, where the timestamps of Arrow end, becomes `INT64_MAX`.
 // [any thread] [callback-safe]
 //
 // Requirements:

@@ -144,11 +144,16 @@ const NAME: Column = Column::of("\0", "u\0");
 /// The type of all columns together.
 const TICKS: Column = Column::of("ticks\0", "+s\0");
 
+/// A time as Arrow has it, with a sign. One that is too late for that becomes the latest.
+fn timestamp(time_ns: u64) -> [u8; 8] {
+    i64::try_from(time_ns).unwrap_or(i64::MAX).to_le_bytes()
+}
+
 fn columns(ticks: &[zepto_tick]) -> [Values; COLUMNS.len()] {
     [
         Values::of(ticks, |tick| tick.sequence.to_le_bytes()),
-        Values::of(ticks, |tick| tick.event_time_ns.to_le_bytes()),
-        Values::of(ticks, |tick| tick.receive_time_ns.to_le_bytes()),
+        Values::of(ticks, |tick| timestamp(tick.event_time_ns)),
+        Values::of(ticks, |tick| timestamp(tick.receive_time_ns)),
         Values::of(ticks, |tick| tick.symbol.to_le_bytes()),
         Values::of(ticks, |tick| tick.table.to_le_bytes()),
         Values::of(ticks, |tick| [tick.kind]),
@@ -162,7 +167,8 @@ fn columns(ticks: &[zepto_tick]) -> [Values; COLUMNS.len()] {
 
 /// Exports ticks as Arrow columns: sequence, event_time and receive_time (timestamps, ns, UTC),
 /// symbol, table, kind, flags, price and size (in units of 1e-9), user0, user1. The consumer calls
-/// `release` on both structs, as Arrow requires; `ticks` may be freed earlier.
+/// `release` on both structs, as Arrow requires; `ticks` may be freed earlier. A time after
+/// 2262-04-11, where the timestamps of Arrow end, becomes `INT64_MAX`.
 /// [any thread] [callback-safe]
 ///
 /// # Safety
@@ -347,6 +353,13 @@ unsafe extern "C" fn release_schema(schema: *mut ArrowSchema) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn time_after_2262_does_not_become_an_early_one() {
+        let tick = |ns| zepto_tick { event_time_ns: ns, receive_time_ns: ns, ..Default::default() };
+        let [_, event, received, ..] = columns(&[tick(7), tick(1 << 63)]);
+        assert_eq!([event.0, received.0], [[7, i64::MAX as u64]; 2]);
+    }
 
     #[test]
     fn values_of_every_width_keep_their_order() {
