@@ -26,6 +26,14 @@ pub const STOCK: &[Stock] = &[
         name: "migrate-load",
         bytes: include_bytes!("../../../plugins/migrate-load/migrate-load.wasm"),
     },
+    Stock {
+        name: "migrate-steady",
+        bytes: include_bytes!("../../../plugins/migrate-steady/migrate-steady.wasm"),
+    },
+    Stock {
+        name: "snapshot-veto",
+        bytes: include_bytes!("../../../plugins/snapshot-veto/snapshot-veto.wasm"),
+    },
     Stock { name: "static", bytes: include_bytes!("../../../plugins/static/static.wasm") },
 ];
 
@@ -50,6 +58,16 @@ pub fn which(sha256: Sha256) -> Option<&'static str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn every_committed_module_is_part_of_the_program() {
+        let plugins = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../plugins");
+        for entry in std::fs::read_dir(&plugins).unwrap() {
+            let name = entry.unwrap().file_name().into_string().unwrap();
+            let is_module = plugins.join(format!("{name}/{name}.wasm")).exists();
+            assert_eq!(STOCK.iter().any(|stock| stock.name == name), is_module, "{name}");
+        }
+    }
 
     #[test]
     fn stock_module_opens_without_a_file() {

@@ -12,7 +12,8 @@ use zepto_console::failure::Failure;
 #[derive(Args, Clone, Debug, Default)]
 pub struct PluginFlags {
     /// Policy plugin, .wasm or .so; may be repeated. k8s.wasm, gossip.wasm, static.wasm,
-    /// migrate-load.wasm and migrate-family.wasm come with zepto and need no file
+    /// migrate-load.wasm, migrate-family.wasm, migrate-steady.wasm and snapshot-veto.wasm come with
+    /// zepto and need no file
     #[arg(long = "plugin", value_name = "[NAME=]FILE")]
     plugins: Vec<String>,
     /// Configuration of a plugin, in JSON
