@@ -2,12 +2,17 @@
 # Builds the Debian packages: zepto (program, libzepto, service) and zepto-dbgsym (debug symbols).
 #   packaging/deb.sh [--from TARGET_DIR] [--to DIR] [--version VERSION]
 # Without --from, it builds zepto first; --from target/release takes what was built there. The
-# packages go to target/packages. It needs dpkg-dev and binutils.
+# packages go to target/packages. It needs dpkg-dev and binutils. The maintainer of the packages is
+# DEBFULLNAME and DEBEMAIL from the environment, or else the user of git.
 set -euo pipefail
 # shellcheck source=packaging/common.sh
 . "$(dirname "$0")/common.sh"
 
 architecture=$(dpkg --print-architecture)
+name=${DEBFULLNAME:-$(git config user.name 2>/dev/null || echo 'zepto maintainers')}
+address=${DEBEMAIL:-$(git config user.email 2>/dev/null || echo nobody@zepto.invalid)}
+# DEBEMAIL may have the name, too.
+if [[ $address == *'>' ]]; then maintainer=$address; else maintainer="$name <$address>"; fi
 root=$work/zepto symbols=$work/zepto-dbgsym
 share=$root/usr/share
 doc=$share/doc/zepto
@@ -23,6 +28,18 @@ complete fish fish/vendor_completions.d/zepto-host.fish
 
 install -D -m 644 -t "$doc/examples" c-examples/*
 install -m 644 packaging/deb/copyright "$doc/copyright"
+packaging/notices.sh | gzip -9n >"$doc/notices.gz"
+# Only a version with a Debian revision has a changelog beside that of its sources.
+if [[ $version == *-* ]]; then changelog=changelog.Debian.gz; else changelog=changelog.gz; fi
+gzip -9n >"$doc/$changelog" <<END
+zepto ($version) unstable; urgency=medium
+
+  * Package of $built. The history of its sources has the changes.
+
+ -- $maintainer  $(date -u -R -d "@$SOURCE_DATE_EPOCH")
+END
+mkdir -p "$symbols/usr/share/doc"
+ln -s zepto "$symbols/usr/share/doc/zepto-dbgsym"
 install -D -m 644 packaging/deb/node.toml "$root/etc/zepto/node.toml"
 install -D -m 644 packaging/deb/needrestart.conf "$root/etc/needrestart/conf.d/zepto.conf"
 install -d "$root/usr/lib/systemd/system"
@@ -47,7 +64,7 @@ control() {
 Package: $(basename "$1")
 Version: $version
 Architecture: $architecture
-Maintainer: zepto maintainers
+Maintainer: $maintainer
 Installed-Size: $(size "$1")
 Section: $2
 Priority: optional

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Builds a container image without a container engine: zepto-host and the shared libraries that it
-# needs. The same files make the same image, byte for byte.
+# Builds a container image without a container engine: zepto-host, the shared libraries that it
+# needs, and the public certificate authorities. The same files make the same image, byte for byte.
 #   packaging/image.sh [--from TARGET_DIR] [--to DIR] [--version VERSION]
 # Without --from, it builds zepto first; --from target/release takes what was built there. The image
 # goes to target/packages. `docker load`, `podman load` and `ctr images import` take it.
@@ -13,11 +13,19 @@ case $(uname -m) in
     *) echo "$0: zepto runs on x86-64, and this machine is $(uname -m)" >&2; exit 1 ;;
 esac
 user=65532 root=$work/root
-mkdir -p "$root"/{etc,proc,tmp,usr/bin,usr/share/doc/zepto,var/lib/zepto}
+mkdir -p "$root"/{etc/ssl/certs,proc,tmp,usr/bin,usr/share/doc/zepto,var/lib/zepto}
 chmod 1777 "$root/tmp"
 install -m 755 "$from/zepto-host" "$root/usr/bin/"
 strip "$root/usr/bin/zepto-host"
 install -m 644 LICENSE "$root/usr/share/doc/zepto/"
+packaging/notices.sh | gzip -9n >"$root/usr/share/doc/zepto/notices.gz"
+# For the https requests of plugins. The bundle of this machine may have private authorities, too.
+mapfile -t authorities < <(dpkg-query --listfiles ca-certificates | grep '/mozilla/.*\.crt$' | LC_ALL=C sort)
+if [ ${#authorities[@]} -eq 0 ]; then
+    echo "$0: the image needs certificate authorities; install the package ca-certificates" >&2
+    exit 1
+fi
+awk 1 "${authorities[@]}" >"$root/etc/ssl/certs/ca-certificates.crt"
 cat >"$root/etc/passwd" <<END
 root:x:0:0:root:/:/usr/sbin/nologin
 zepto:x:$user:$user:zepto:/var/lib/zepto:/usr/sbin/nologin
@@ -31,7 +39,7 @@ for library in "${libraries[@]}"; do
     install -D -m 755 "$library" "$root$library"
 done
 # The licenses of the libraries, and their versions for programs that look for known weaknesses.
-for package in $(dpkg-query --search "${libraries[@]}" "${libraries[@]/#//usr}" 2>/dev/null |
+for package in ca-certificates $(dpkg-query --search "${libraries[@]}" "${libraries[@]/#//usr}" 2>/dev/null |
     cut -d : -f 1 | sort -u); do
     install -D -m 644 "/usr/share/doc/$package/copyright" "$root/usr/share/doc/$package/copyright"
     mkdir -p "$root/var/lib/dpkg/status.d"

@@ -58,17 +58,27 @@ packaging/image.sh --from "$from" --to "$work"
 root=$work/image
 mkdir "$root"
 tar -xOf "$work"/zepto-image_*.tar layer.tar.gz | tar -xz -C "$root"
+shows 'BEGIN CERTIFICATE' head -n 1 "$root/etc/ssl/certs/ca-certificates.crt"
 cp -a "$root" "$work/system"
 use --data-dir /var/lib/zepto
 ok image
 
 # The package lies over the files of the image, which have the libraries that it depends on.
-DPKG_DEB_COMPRESSOR_TYPE=none packaging/deb.sh --from "$from" --to "$work"
+DEBFULLNAME=Test DEBEMAIL=test@zepto.invalid DPKG_DEB_COMPRESSOR_TYPE=none \
+    packaging/deb.sh --from "$from" --to "$work"
 package=$(echo "$work"/zepto_*.deb)
 shows 'libc6 (>= ' dpkg-deb --field "$package" Depends
 shows /etc/zepto/node.toml dpkg-deb --info "$package" conffiles
 root=$work/system
 dpkg-deb --fsys-tarfile "$package" | tar -x -C "$root" --exclude='*.a'
+shows 'Test <test@zepto.invalid>' dpkg-deb --field "$package" Maintainer
+doc=$root/usr/share/doc/zepto
+shows "$(dpkg-deb --field "$package" Version)" dpkg-parsechangelog -l "$doc"/changelog*.gz -S Version
+shows 'Apache Software Foundation' zgrep -m 1 'Apache Software Foundation' "$doc/notices.gz"
+for setting in After=.*remote-fs RequiresMountsFor=.*/snapshots StartLimitIntervalSec=0 \
+    RestartPreventExitStatus=2; do
+    shows = grep "^$setting" "$root/usr/lib/systemd/system/zepto-host.service"
+done
 flags=$(PKG_CONFIG_PATH=$root/usr/lib/pkgconfig PKG_CONFIG_SYSROOT_DIR=$root \
     PKG_CONFIG_ALLOW_SYSTEM_CFLAGS=1 PKG_CONFIG_ALLOW_SYSTEM_LIBS=1 pkg-config --cflags --libs zepto)
 # shellcheck disable=SC2086  # these are several flags

@@ -1,9 +1,10 @@
-# Alert rules for Prometheus: add this file to `rule_files`. The job is expected to be called zepto.
+# Alert rules for Prometheus: add this file to `rule_files`. Give each cluster a job of its own,
+# whose name begins with zepto.
 groups:
   - name: zepto
     rules:
       - alert: ZeptoNodeDown
-        expr: up{job="zepto"} == 0
+        expr: up{job=~"zepto.*"} == 0
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -17,27 +18,27 @@ groups:
           summary: "{{ $labels.instance }} sees no leader, so nothing can be decided"
           description: Run `zepto-host status`. Its first line names the missing nodes and what helps.
       - alert: ZeptoPartitionsOffline
-        expr: max(zepto_partitions_offline) > 0
+        expr: max by (job) (zepto_partitions_offline) > 0
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value }} partitions take no ticks"
+          summary: "{{ $value }} partitions of {{ $labels.job }} take no ticks"
           description: The nodes with their last copies are gone. Start these nodes, or see `zepto-host recover`.
       - alert: ZeptoTicksLost
-        expr: time() - max(zepto_ticks_lost_timestamp_seconds) < 3600
+        expr: time() - max by (job) (zepto_ticks_lost_timestamp_seconds) < 3600
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: Some partitions have lost their ticks
+          summary: "Some partitions of {{ $labels.job }} have lost their ticks"
           description: >-
             `zepto-host status` shows when, which node had the last copy, and which ticks have returned. Ticks of a
             snapshot return with `zepto-host snapshot restore`.
       - alert: ZeptoShortOfCopies
-        expr: max(zepto_partitions_short_of_copies) > 0
+        expr: max by (job) (zepto_partitions_short_of_copies) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} partitions are short of copies"
+          summary: "{{ $value }} partitions of {{ $labels.job }} are short of copies"
           description: The next loss of a node may lose ticks. Start another node, or see `zepto-host status`.
       - alert: ZeptoMemoryFull
         expr: increase(zepto_budget_refused_total{budget="ticks"}[5m]) > 0
@@ -59,11 +60,13 @@ groups:
           summary: "{{ $labels.instance }} is not ready"
           description: "`/readyz` and the last line of `zepto-host status` say why."
       - alert: ZeptoSnapshotGivenUp
-        expr: max(zepto_snapshot_last_failure_timestamp_seconds) > max(zepto_snapshot_last_timestamp_seconds)
+        expr: >-
+          max by (job) (zepto_snapshot_last_failure_timestamp_seconds)
+          > max by (job) (zepto_snapshot_last_timestamp_seconds)
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: The last snapshot was given up
+          summary: "The last snapshot of {{ $labels.job }} was given up"
           description: "`zepto-host snapshot list` says why."
       - alert: ZeptoPluginDown
         expr: zepto_plugin_up == 0

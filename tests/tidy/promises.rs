@@ -105,3 +105,16 @@ fn dashboard_and_alerts_use_documented_metrics() {
         assert!(unknown.is_empty(), "{path}: docs/metrics.md does not have {unknown:?}");
     }
 }
+
+#[test]
+fn no_alert_mixes_clusters() {
+    let files = files();
+    let alerts = files.iter().find(|file| file.path == "packaging/monitoring/alerts.yml");
+    let text = &alerts.expect("the alerts").text;
+    for aggregate in ["max", "min", "sum", "avg", "count"] {
+        let all = [format!(" {aggregate}("), format!(" {aggregate} ("), format!(" {aggregate} by")];
+        let all: usize = all.iter().map(|begin| text.matches(begin).count()).sum();
+        let by_job = text.matches(&format!(" {aggregate} by (job")).count();
+        assert_eq!(all, by_job, "write `{aggregate} by (job) (...)` in alerts.yml");
+    }
+}
