@@ -20,6 +20,7 @@ mod restarts;
 mod retention;
 mod secret;
 mod shutdown;
+mod snapshot_files;
 mod snapshots;
 mod startup;
 mod storm;

@@ -144,6 +144,10 @@ pub struct SnapshotsConfig {
     /// directory. If it is given, the last nodes that stop write their ticks there.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub dir: Option<PathBuf>,
+    /// The directories in and below which `snapshot create --dir` may write, beside the base
+    /// directory. If it is missing, all. The data directory is never among them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub allowed_dirs: Option<Vec<PathBuf>>,
     /// Minutes between two snapshots that the cluster makes by itself.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub every_minutes: Option<u32>,

@@ -83,7 +83,7 @@ pub fn choose(directories: &[PathBuf], selection: &Selection) -> Result<Choice, 
 fn belong_together((_, one): &Folder<'_>, (path, other): &Folder<'_>) -> Result<(), SnapshotError> {
     let is_same =
         (&one.name, &one.cluster, one.index) == (&other.name, &other.cluster, other.index);
-    // Sequences begin anew with each start, so the ends of different stops cannot be compared.
+    // Sequences begin again with each start, so the ends of different stops cannot be compared.
     let is_later = |earlier: &Manifest, later: &Manifest| {
         let mut files = later.here().flat_map(|part| &part.files);
         files.any(|file| started_ms(&file.path).is_some_and(|at_ms| at_ms > earlier.cut_ms))

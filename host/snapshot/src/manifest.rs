@@ -203,8 +203,8 @@ impl Manifest {
         }
     }
 
-    /// Writes the manifest, and syncs it. It replaces an earlier one in one step, because nodes that
-    /// share the directory write and read it at the same time.
+    /// Writes the manifest, and syncs it. It replaces an earlier one in one step, because nodes
+    /// that share the directory write and read it at the same time.
     pub(crate) fn write(&self, directory: &Path) -> Result<(), SnapshotError> {
         let path = directory.join(FILE);
         let text = self.text().map_err(|error| SnapshotError::damaged(&path, error.to_string()))?;

@@ -23,8 +23,10 @@ pub(crate) const SUM_BYTES: usize = 16;
 /// Tells pandas to keep the user words as integers. It reads a column with missing values as
 /// floating point otherwise, which changes ids.
 const PANDAS: &str = r#"{"index_columns":[],"column_indexes":[],"columns":[
-{"name":"user_0","field_name":"user_0","pandas_type":"uint64","numpy_type":"UInt64","metadata":null},
-{"name":"user_1","field_name":"user_1","pandas_type":"uint64","numpy_type":"UInt64","metadata":null}
+{"name":"user_0","field_name":"user_0","pandas_type":"uint64",
+"numpy_type":"UInt64","metadata":null},
+{"name":"user_1","field_name":"user_1","pandas_type":"uint64",
+"numpy_type":"UInt64","metadata":null}
 ]}"#;
 
 /// What a file of ticks tells other programs.

@@ -2,6 +2,7 @@
 //!
 //! * [`leader`]: leads a snapshot to its end, and begins those that are due.
 //! * [`part`]: what this node writes.
+//! * [`allowed`]: where it may write.
 //! * [`pace`]: how fast it writes.
 //! * [`follow`]: makes snapshots visible or removes them, as the log has decided.
 //! * [`folder`]: what is in this node's folder, and what should be.
@@ -13,6 +14,7 @@
 //! * [`comeback`]: brings that back when the nodes start again.
 //! * [`report`]: the snapshots of the cluster, for operators.
 
+mod allowed;
 pub(crate) mod comeback;
 mod folder;
 pub(crate) mod follow;
@@ -59,6 +61,8 @@ const STOP_WITHIN: Duration = Duration::from_secs(2);
 pub struct Snapshots {
     /// The base directory, unless a snapshot names another one.
     base: PathBuf,
+    /// The other ones that a snapshot may name.
+    allowed: allowed::Allowed,
     /// Time between two snapshots that the cluster makes by itself.
     every: Option<Duration>,
     /// Number of these that are kept.
@@ -87,6 +91,7 @@ impl Snapshots {
         let minutes = |minutes: u32| Duration::from_secs(60 * u64::from(minutes));
         Self {
             base: config.snapshot_dir(),
+            allowed: allowed::Allowed::new(config),
             every: settings.every_minutes.map(minutes),
             keep: settings.keep.map(|keep| keep as usize),
             bytes_per_s: settings.bytes_per_s.map(|limit| limit.0),

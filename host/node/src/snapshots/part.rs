@@ -336,8 +336,10 @@ impl Service {
         let (base, name) = (snapshots.base_of(&snapshot), snapshot.name.clone());
         let own = super::folder::name_for(joined.cluster, self.env.random());
         let (folder, mut stage) = {
-            let (base, name) = (base.clone(), name.clone());
-            match blocking(move || directory::begin(&base, &name, &own)).await {
+            let (base, name, allowed) = (base.clone(), name.clone(), snapshots.allowed.clone());
+            let begin =
+                move || allowed.check(&base).and_then(|()| directory::begin(&base, &name, &own));
+            match blocking(begin).await {
                 Ok(folder) => (folder, PartStage::Ready),
                 Err(why) => (String::new(), PartStage::Failed(why)),
             }

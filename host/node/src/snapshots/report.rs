@@ -32,7 +32,7 @@ impl Snapshots {
     /// The complete snapshots in this node's folders.
     pub(super) async fn stored(&self, known: &Known) -> Vec<StoredSnapshot> {
         let mut stored = Vec::new();
-        for base in self.bases(known) {
+        for base in self.accepted_bases(known) {
             stored.extend(listed(&base).await.into_iter().map(|manifest| StoredSnapshot {
                 cut_ms: manifest.cut_ms,
                 ticks: manifest.ticks,

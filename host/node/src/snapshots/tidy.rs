@@ -40,7 +40,7 @@ pub(super) async fn delete(joined: &Joined, name: String) -> Result<SnapshotAnsw
         return Err(refused(Refusal::Malformed, &text));
     }
     let mut is_removed = false;
-    for base in joined.snapshots.bases(&known) {
+    for base in joined.snapshots.accepted_bases(&known) {
         is_removed |= remove(joined, base, &name).await.map_err(Failure::Unknown)?;
     }
     Ok(SnapshotAnswer::Deleted(is_removed))

@@ -4,6 +4,7 @@ use core::time::Duration;
 
 use indicatif::ProgressBar;
 use serde_json::json;
+use tokio::time::Instant;
 use zepto_client::message::{Operation, SnapshotReport};
 
 use super::{CreateArgs, operator, snapshots};
@@ -16,6 +17,8 @@ use zepto_console::signal::Signals;
 const PAUSE_MIN: Duration = Duration::from_millis(150);
 /// Longest pause. For each look, all nodes read the manifests in their folders.
 const PAUSE_MAX: Duration = Duration::from_secs(1);
+/// Time for the nodes to show the files of a snapshot that is not being written any more.
+const VISIBLE_WITHIN: Duration = Duration::from_secs(20);
 
 pub(super) async fn create(args: CreateArgs) -> Result<(), Failure> {
     let CreateArgs { label, dir, timeout, cluster } = args;
@@ -27,6 +30,7 @@ pub(super) async fn create(args: CreateArgs) -> Result<(), Failure> {
     let bar = progress::bar(Some(0), "{human_pos}/{human_len} ticks");
     let doing = cluster.doing("snapshot create");
     let mut pause = PAUSE_MIN;
+    let mut ended: Option<Instant> = None;
     let report = loop {
         tokio::select! {
             () = tokio::time::sleep(pause) => pause = PAUSE_MAX.min(pause * 3 / 2),
@@ -43,17 +47,23 @@ pub(super) async fn create(args: CreateArgs) -> Result<(), Failure> {
             Err(Failure::Unreachable(_)) => continue,
             Err(failure) => return Err(failure),
         };
-        let Some(report) = all.into_iter().find(|report| report.id == Some(id)) else { continue };
-        match report.state.as_str() {
-            "COMPLETE" if !report.stored.is_empty() || report.ticks == 0 => break report,
-            "ABORTED" => {
-                bar.finish_and_clear();
-                return Err(Failure::failed(&doing, report.error));
+        match all.into_iter().find(|report| report.id == Some(id)) {
+            Some(report) if report.state == "ABORTED" => break Err(report.error),
+            Some(report) if report.state != "COMPLETE" => {
+                ended = None;
+                draw(&bar, &report);
             }
-            _ => draw(&bar, &report),
+            Some(report) if !report.stored.is_empty() || report.ticks == 0 => break Ok(report),
+            _ if ended.get_or_insert_with(Instant::now).elapsed() > VISIBLE_WITHIN => {
+                let text = "the snapshot has ended, but no node shows its files: it was deleted, \
+                            or their folders fail; see `zepto-host snapshot list` and their logs";
+                break Err(text.to_owned());
+            }
+            _ => {}
         }
     };
     bar.finish_and_clear();
+    let report = report.map_err(|why| Failure::failed(&doing, why))?;
     let seconds =
         report.begun_ms.zip(report.ended_ms).map(|(begun, end)| end.saturating_sub(begun));
     let seconds = Duration::from_millis(seconds.unwrap_or_default());

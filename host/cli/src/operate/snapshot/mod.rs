@@ -1,5 +1,6 @@
 //! `zepto-host snapshot`: makes, shows, checks, restores and deletes snapshots.
 
+mod attempt;
 mod create;
 mod restore;
 mod show;

@@ -13,12 +13,13 @@ use zepto_client::sending::{Gauges, SendError};
 use zepto_client::{Client, ClientOptions, FeedPosition};
 use zepto_core::limits::TABLES_MAX;
 use zepto_node::snapshots::restore::{Restore, RestoreError, Restored};
-use zepto_snapshot::manifest::choose;
+use zepto_snapshot::choice::{Choice, choose};
 use zepto_snapshot::read::{Selection, Ticks};
 use zepto_snapshot::totals::{self, Total};
 use zepto_store::query::{Summary, TimeRange};
 
 use super::ClusterArgs;
+use super::attempt::Attempt;
 use crate::{gaps, progress};
 use zepto_console::argument::{WrittenTime, parse_time};
 use zepto_console::failure::Failure;
@@ -41,8 +42,9 @@ Examples:
   zepto-host snapshot restore /backup/20261220T081500Z --symbol spot:BTCUSDT --at localhost:9000
 
 The cluster may have any number of nodes. If the nodes have written to folders of their own, name
-enough of them. An interrupted restore continues when it is repeated. Exit code 0 means that every
-tick was acknowledged.")]
+enough of them. All files are checked first; a damaged one is replaced by a copy from another of the
+directories. An interrupted restore continues when it is repeated. Exit code 0 means that every tick
+was acknowledged.")]
 pub struct RestoreArgs {
     /// Directories of the snapshot
     #[arg(required = true, value_name = "DIR")]
@@ -94,8 +96,10 @@ pub(super) async fn restore(args: RestoreArgs) -> Result<(), Failure> {
     let doing = args.cluster.doing("snapshot restore");
     let selection = args.selection()?;
     let failed = |error| Failure::failed("snapshot restore", error);
-    let (manifest, sources) = choose(&args.directories).map_err(failed)?;
-    let totals = totals::of(&sources).map_err(failed)?;
+    let choice = choose(&args.directories, &selection).map_err(failed)?;
+    warn(&choice);
+    let manifest = &choice.manifest;
+    let totals = totals::of(&choice.sources).map_err(failed)?;
     let wanted: Vec<&Total> =
         totals.iter().filter(|total| is_selected(total, &selection)).collect();
     if wanted.is_empty() {
@@ -117,20 +121,30 @@ pub(super) async fn restore(args: RestoreArgs) -> Result<(), Failure> {
         }
         () = signals.next() => return Err(Failure::Interrupted),
     }
-    let restore = Arc::new(Restore::new(&manifest, sources, selection.clone()));
+    let restore = Arc::new(Restore::new(manifest, choice.sources.clone(), selection.clone()));
     let from = restore.earlier(&client, CONNECT_WITHIN).await;
     let from = from.map_err(|error| Failure::of_client(&doing, &error))?;
-    let twice = match from.is_some() || args.add {
+    let attempt = Attempt::new(&choice, &selection);
+    let is_other = attempt.follows_another(&client, CONNECT_WITHIN).await;
+    let is_other = is_other.map_err(|error| Failure::of_client(&doing, &error))?;
+    let twice = match !is_other && (from.is_some() || args.add) {
         true => Vec::new(),
         false => stored(&client, &wanted, &selection, &doing).await?,
     };
+    if is_other && !twice.is_empty() {
+        let text = "the cluster has ticks from an earlier restore of this snapshot, which has read \
+                    other copies of its files, so they would be stored twice; to continue, name \
+                    the directories that it has read, in the same order, and replace damaged \
+                    files from a backup; or restore into an empty cluster";
+        return Err(Failure::failed(&doing, text));
+    }
     if args.dry_run {
-        return preview(&args, &restore, &manifest.name, from, &twice);
+        return preview(&args, &restore, &choice, from, &twice);
     }
     if let Some(first) = twice.first() {
         let text = format!(
-            "the cluster has ticks of {} from the same time, such as {first}; they may be the same, \
-             and would be stored twice; add --add to restore them nevertheless",
+            "the cluster has ticks of {} from the same time, such as {first}; they may be the \
+             same, and would be stored twice; add --add to restore them nevertheless",
             format::counted(twice.len() as u64, "symbol"),
         );
         return Err(Failure::failed(&doing, text));
@@ -139,6 +153,8 @@ pub(super) async fn restore(args: RestoreArgs) -> Result<(), Failure> {
         (args.directories[0].display().to_string(), (manifest.ticks, manifest.bytes()));
     let allowed = client.may_restore(&manifest.name, &path, size, CONNECT_WITHIN).await;
     allowed.map_err(|error| Failure::of_client(&doing, &error))?;
+    let kept = attempt.keep(&client, CONNECT_WITHIN).await;
+    kept.map_err(|error| Failure::of_client(&doing, &error))?;
     let ticks = wanted.iter().map(|total| total.ticks).sum();
     let bar = progress::bar(Some(ticks), progress::COUNT);
     let gauges = Arc::new(Gauges::default());
@@ -161,9 +177,28 @@ pub(super) async fn restore(args: RestoreArgs) -> Result<(), Failure> {
     let elapsed = bar.elapsed();
     bar.finish_and_clear();
     let restored = restored.map_err(|error| Failure::failed(&doing, error))?;
-    report(&args, &manifest.name, &restored, elapsed)?;
+    report(&args, &choice, &restored, elapsed)?;
     let kept = restore.keep_feeds(&client, CONNECT_WITHIN).await;
     kept.map_err(|error| Failure::of_client(&doing, &error))
+}
+
+/// Says which files are not used, and what the directories lack.
+fn warn(choice: &Choice) {
+    for error in &choice.damaged {
+        eprintln!("zepto-host: {error}; another copy is used");
+    }
+    if !choice.missing.is_empty() {
+        eprintln!(
+            "zepto-host: {} of {} partitions are in none of these directories, so their ticks are \
+             not restored; name what the other nodes wrote at the same stop, too",
+            format::count(choice.missing.len() as u64),
+            format::count(choice.manifest.partitions.into()),
+        );
+    }
+}
+
+fn damaged(choice: &Choice) -> Vec<String> {
+    choice.damaged.iter().map(ToString::to_string).collect()
 }
 
 fn is_selected(total: &Total, selection: &Selection) -> bool {
@@ -204,7 +239,7 @@ async fn stored(
 fn preview(
     args: &RestoreArgs,
     restore: &Restore,
-    name: &str,
+    choice: &Choice,
     from: Option<FeedPosition>,
     twice: &[String],
 ) -> Result<(), Failure> {
@@ -215,6 +250,7 @@ fn preview(
         ticks += batch.len() as u64;
         batch.clear();
     }
+    let name = &choice.manifest.name;
     let (symbols, before) = (all.names().len() as u64, from.map_or(0, |from| from.rows));
     if args.cluster.json {
         let object = json!({
@@ -223,6 +259,8 @@ fn preview(
             "symbols": symbols,
             "restored_before": before,
             "symbols_with_ticks": twice.len(),
+            "damaged": damaged(choice),
+            "missing_partitions": choice.missing.len(),
         });
         return format::print(&format!("{object}\n"));
     }
@@ -243,11 +281,12 @@ fn preview(
 
 fn report(
     args: &RestoreArgs,
-    name: &str,
+    choice: &Choice,
     restored: &Restored,
     elapsed: Duration,
 ) -> Result<(), Failure> {
     let Restored { account, ticks, end } = restored;
+    let name = &choice.manifest.name;
     let refused = account.refused_total();
     let unknown = account.in_flight + account.parked;
     if args.cluster.json {
@@ -259,6 +298,8 @@ fn report(
             "refused": refused,
             "unknown": unknown,
             "seconds": elapsed.as_millis() as f64 / 1e3,
+            "damaged": damaged(choice),
+            "missing_partitions": choice.missing.len(),
         });
         format::print(&format!("{object}\n"))?;
     } else {

@@ -1,0 +1,58 @@
+//! Keeps a repeated restore from storing ticks twice when it reads other copies than before.
+//!
+//! A restore continues at a position among the ticks of its sources. Other sources give the same
+//! ticks in another order, so the position is useless for them. Therefore the cluster also keeps
+//! which sources the last attempt had, as the position of a feed without rows.
+
+use core::time::Duration;
+
+use zepto_client::{Client, ClientError, FeedPosition};
+use zepto_core::ProducerId;
+use zepto_core::hash::{digest, mix};
+use zepto_snapshot::choice::Choice;
+use zepto_snapshot::read::Selection;
+
+/// An attempt to restore some ticks of a snapshot.
+pub(super) struct Attempt {
+    /// One for each named snapshot. They do not depend on the sources.
+    ids: Vec<u64>,
+    /// Identifies the sources, in their order.
+    sources: u64,
+}
+
+impl Attempt {
+    pub(super) fn new(choice: &Choice, selection: &Selection) -> Self {
+        let id = |text: String| mix(digest(text.as_bytes()));
+        let (manifest, Selection { table, symbols, range }) = (&choice.manifest, selection);
+        let selected = format!("{table:?} {symbols:?} {} {}", range.from_ns, range.to_ns);
+        let ids =
+            choice.names.iter().map(|name| id(format!("{} {name} {selected}", manifest.cluster)));
+        let parts =
+            choice.sources.iter().map(|one| format!(";{} {}", one.part.node, one.partitions));
+        Self { ids: ids.collect(), sources: id(manifest.name.clone() + &parts.collect::<String>()) }
+    }
+
+    /// Whether the cluster may still have ticks of an attempt with other sources.
+    pub(super) async fn follows_another(
+        &self,
+        client: &Client,
+        within: Duration,
+    ) -> Result<bool, ClientError> {
+        let (kept, view) = (client.feed_positions(within).await?, client.view());
+        Ok(kept.iter().any(|kept| {
+            self.ids.contains(&kept.feed.0)
+                && kept.checksum != self.sources
+                && view.placement().assignments.iter().any(|now| now.since <= kept.since)
+        }))
+    }
+
+    /// Has the cluster keep this attempt in place of the last one. Call it before the first tick.
+    pub(super) async fn keep(&self, client: &Client, within: Duration) -> Result<(), ClientError> {
+        for id in &self.ids {
+            let (feed, checksum) = (ProducerId(*id), self.sources);
+            let position = FeedPosition { feed, checksum, ..client.new_feed(0, *id) };
+            client.keep_feed_position(&position, within).await?;
+        }
+        Ok(())
+    }
+}
