@@ -22,6 +22,7 @@ mod secret;
 mod shutdown;
 mod snapshot_files;
 mod snapshots;
+mod start_log;
 mod startup;
 mod storm;
 mod ucx;

@@ -150,7 +150,10 @@ impl Sink {
     fn wants(&self, metadata: &Metadata<'_>) -> bool {
         let is_own = metadata.target().starts_with("zepto");
         let level = if is_own { self.level } else { self.level.min(ZEPTO_LOG_WARN) };
-        metadata.is_event() && level_number(*metadata.level()) <= level
+        let is_quiet = |target: &&str| metadata.target().starts_with(target);
+        metadata.is_event()
+            && !::zepto_node::QUIET_TARGETS.iter().any(is_quiet)
+            && level_number(*metadata.level()) <= level
     }
 }
 

@@ -69,9 +69,11 @@ async fn dispatch(cli: Cli) -> Result<(), Failure> {
 fn start_logging(cli: &Cli) -> Result<(), Failure> {
     let default_level = if is_node(cli) { "info" } else { "warn" };
     let level = cli.log.as_deref().unwrap_or(default_level);
+    let quiet = zepto_node::QUIET_TARGETS.map(|target| format!("{target}=off")).join(",");
     let level = match level.parse::<LevelFilter>() {
-        Ok(LevelFilter::OFF | LevelFilter::ERROR | LevelFilter::WARN) | Err(_) => level.to_owned(),
-        Ok(_) => format!("{level},openraft=error"),
+        Ok(LevelFilter::OFF) | Err(_) => level.to_owned(),
+        Ok(LevelFilter::ERROR | LevelFilter::WARN) => format!("{level},{quiet}"),
+        Ok(_) => format!("{level},openraft=error,{quiet}"),
     };
     let filter = Targets::from_str(&level).map_err(|error| {
         Failure::Usage(format!("log level {level:?}: {error}; write error, warn, info or debug"))

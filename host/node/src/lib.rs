@@ -33,3 +33,4 @@ pub use membership::leave::{Abandoned, Cause};
 pub use node::{Node, StopReport};
 pub use shards::Round;
 pub use start_error::StartError;
+pub use zepto_control::raft::QUIET_TARGETS;

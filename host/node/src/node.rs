@@ -342,6 +342,11 @@ fn assemble(
     if service.joined.set(joined).is_err() {
         return Err(StartError::Join("joined twice".into()));
     }
+    if config.snapshots.dir.is_none() {
+        tracing::info!(
+            "ticks are lost when all nodes stop; to keep them, set `dir` under [snapshots]"
+        );
+    }
     tasks.spawn(log_refusals(Arc::clone(service)));
     tasks.spawn(leader::run(Arc::clone(service)));
     tasks.spawn(emptied::count(Arc::clone(service)));

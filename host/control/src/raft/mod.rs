@@ -70,6 +70,12 @@ use store::LogStore;
 use tokio::time::Instant;
 use types::{Contact, Types};
 
+/// Beginnings of the targets whose log lines a program leaves out. They log errors in ordinary
+/// operation, and none that is not reported elsewhere. The first returns each error to its caller,
+/// too, such as that two nodes join at the same moment. The second notices only that consensus has
+/// ended; if that is a failure, consensus logs it.
+pub const QUIET_TARGETS: [&str; 2] = ["openraft::raft::", "openraft::core::heartbeat::worker"];
+
 /// The control log on one of its peers. Shared by all threads.
 pub struct Raft {
     core: openraft::Raft<Types, Machine>,
