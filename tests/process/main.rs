@@ -11,6 +11,7 @@ mod docs;
 mod failover;
 mod feeds;
 mod kubernetes;
+mod nights;
 mod operator;
 mod plugins;
 mod queries;

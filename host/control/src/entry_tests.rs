@@ -6,9 +6,10 @@ use proptest::prelude::*;
 use zepto_core::partitions::Partitions;
 use zepto_core::topology::jobs::{JobId, Obstacle, Plan, PlannedMove, Purpose, Role};
 use zepto_core::topology::restores::{RestoreEnd, RestorePart, RestoreStep};
+use zepto_core::topology::returns::{FeedNumbers, Outcome, ReturnStep, Source};
 use zepto_core::topology::snapshots::SnapshotStep;
 use zepto_core::topology::{AssignmentChange, Balancing, ChangeKind};
-use zepto_core::{Epoch, Incarnation, NodeId, PartitionId};
+use zepto_core::{Epoch, Incarnation, NodeId, PartitionId, ProducerId};
 
 fn plan() -> Plan {
     let one = PlannedMove::new(PartitionId(4095), NodeId(7), NodeId(2), Role::Owner);
@@ -103,6 +104,7 @@ fn every_command() -> Vec<(Command, &'static str)> {
             Command::Found { cluster: 0x0123_4567_89ab_cdef, bits: 12, copies: 0 },
             "07 17 ef9bafcdf8acd19101 0c 00",
         ),
+        (Command::Return(Box::new(ReturnStep::Wait("w".into()))), "0b 18 01 01 77"),
     ]
 }
 
@@ -141,6 +143,38 @@ fn snapshot_steps() -> Vec<(SnapshotStep, &'static str)> {
 }
 
 /// Does not compile when a command is added, as a reminder to add its bytes above.
+fn return_steps() -> Vec<(ReturnStep, &'static str)> {
+    let source = Source {
+        node: NodeId(7),
+        snapshot: "s".into(),
+        index: 300,
+        cut_ms: 2,
+        partitions: Partitions::all(300),
+        is_foreign: false,
+        is_whole: true,
+        is_newest: true,
+    };
+    let report = |outcome| ReturnStep::Report { part: ProducerId(300), begun: 9, outcome };
+    let numbers = vec![FeedNumbers { feed: ProducerId(300), last: vec![(PartitionId(3), 4)] }];
+    vec![
+        (
+            ReturnStep::Assign { seen: 9, at_ms: 1, sources: vec![source] },
+            "0b 18 00 09 01 01 07 01 73 ac02 02 01 00 ab02 00 01 01",
+        ),
+        (report(Outcome::Checked), "0b 18 02 ac02 09 00"),
+        (report(Outcome::Waits("w".into())), "0b 18 02 ac02 09 01 01 77"),
+        (
+            report(Outcome::Sent { ticks: 5, feeds: vec![feed_position(300)], numbers }),
+            "0b 18 02 ac02 09 02 05 01 ac02 01 05 ac02 07 0a 02 01 ac02 01 03 04",
+        ),
+        (
+            report(Outcome::Failed(Partitions::all(2), "w".into())),
+            "0b 18 02 ac02 09 03 01 00 01 01 77",
+        ),
+        (ReturnStep::End { seen: 9, at_ms: 1, cancelled_by: "o".into() }, "0b 18 03 09 01 01 6f"),
+    ]
+}
+
 fn number(command: &Command) -> usize {
     match command {
         Command::Bootstrap { .. } => 0,
@@ -167,6 +201,7 @@ fn number(command: &Command) -> usize {
         Command::Snapshot(_) => 21,
         Command::Copies { .. } => 22,
         Command::Found { .. } => 23,
+        Command::Return(_) => 24,
     }
 }
 
@@ -183,9 +218,12 @@ fn bytes_of_every_command_are_stable() {
         assert_eq!(hex(&bytes), pinned.replace(' ', ""), "{command:?}");
         assert_eq!(decode(&bytes).as_ref(), Ok(command));
     }
-    assert_eq!(commands.len(), 24);
-    for (step, pinned) in snapshot_steps() {
-        let command = Command::Snapshot(Box::new(step));
+    assert_eq!(commands.len(), 25);
+    let snapshots = snapshot_steps().into_iter();
+    let snapshots = snapshots.map(|(step, pinned)| (Command::Snapshot(Box::new(step)), pinned));
+    let returns = return_steps().into_iter();
+    let returns = returns.map(|(step, pinned)| (Command::Return(Box::new(step)), pinned));
+    for (command, pinned) in snapshots.chain(returns) {
         let bytes = encode(&command).unwrap();
         assert_eq!(hex(&bytes), pinned.replace(' ', ""), "{command:?}");
         assert_eq!(decode(&bytes), Ok(command));

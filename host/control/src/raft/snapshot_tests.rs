@@ -56,6 +56,13 @@ fn with_job(topology: Topology) -> Topology {
     topology
 }
 
+/// With partitions that await their ticks.
+fn with_return(topology: Topology) -> Topology {
+    let topology = after(topology, [Command::Upgrade { version: Version::RETURNS }]);
+    assert!(topology.placement.returns.is_running());
+    topology
+}
+
 #[test]
 fn new_cluster_keeps_its_open_copies_and_first_id() {
     let found = Command::Found { cluster: 0xC1, bits: 4, copies: 0 };
@@ -76,6 +83,7 @@ fn decoding_returns_encoded_topology() {
         (2, second),
         (2, upgraded(topology())),
         (2, with_job(upgraded(topology()))),
+        (2, with_return(topology())),
     ];
     for (format, topology) in topologies {
         let bytes = encode(&topology).unwrap();

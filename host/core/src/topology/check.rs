@@ -23,6 +23,7 @@ impl Topology {
         self.placement.check()?;
         let jobs = self.jobs.check(&self.placement);
         let all = jobs.and_then(|()| self.snapshots.check(&self.placement));
+        let all = all.and_then(|()| self.placement.returns.check(&self.placement));
         all.map_err(|rule| Violation(rule.into()))
     }
 }

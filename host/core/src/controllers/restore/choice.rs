@@ -121,10 +121,15 @@ impl<'a> Search<'a, '_> {
         let input = self.input;
         let may_return =
             input.which == Return::Latest || input.folders.values().any(|folder| folder.saves);
-        if !may_return || (is_enough && !input.is_patient) {
+        if is_enough && !input.is_patient {
             return None;
         }
         let is_inherited = self.awaited.inherited.is_some();
+        if !may_return {
+            // The nodes that save may be just those that have not answered.
+            let owner = input.placement.assignment(self.partition)?.owner()?;
+            return input.is_missing(owner).then(|| input.for_node(owner));
+        }
         let members = input.placement.members.iter().map(|member| member.id);
         let mut holders =
             members.filter(|node| is_inherited || self.awaited.served.holders.contains(node));

@@ -9,6 +9,8 @@ mod foreign;
 #[cfg(test)]
 mod tests;
 
+pub use super::files::Offer;
+
 use super::files::{Folder, Saved};
 use crate::topology::restores::{RestorePart, RestoreStep, Restores};
 use crate::topology::returns::{Part, ReturnStep, Returns, Source, shortened};

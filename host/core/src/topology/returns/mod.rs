@@ -228,7 +228,7 @@ impl Returns {
     /// # Errors
     /// The broken rule.
     pub fn check(&self, placement: &Placement) -> Result<(), &'static str> {
-        let is_valid = self.histories.len() == placement.assignments.len();
+        let is_valid = [0, placement.assignments.len()].contains(&self.histories.len());
         if is_valid { Ok(()) } else { Err("the return has other partitions") }
     }
 }

@@ -1,0 +1,235 @@
+//! Nights with all nodes off, and mornings that go wrong: no saved tick is lost or doubled, and the
+//! reports are true. The [random operator](super::random) combines these troubles.
+
+use rustix::process::Signal;
+use std::fs;
+use std::path::PathBuf;
+use zepto_tests::harness::data::{self, Made};
+use zepto_tests::harness::{LONG, Site, system};
+
+/// Rows of the file. They need more than [`LITTLE`] memory.
+const ROWS: u64 = 60_000;
+const LITTLE: &str = "1MiB";
+
+/// A cluster with few partitions that has a made file.
+fn fed(nodes: usize, restore: &'static str) -> (Site, Made) {
+    let mut site = Site::new(nodes, false);
+    site.restore = restore;
+    set_memory(&mut site, "64MiB");
+    site.found();
+    site.wait_calm();
+    let made = data::make(site.path(), ROWS);
+    site.feed(&made.file).wait(LONG).code(0);
+    (site, made)
+}
+
+fn set_memory(site: &mut Site, memory: &str) {
+    for node in &mut site.nodes {
+        node.more = ["--partition-bits", "4", "--memory", memory].map(Into::into).to_vec();
+    }
+}
+
+#[track_caller]
+fn stop(site: &mut Site) {
+    assert!(site.end(site.all(), Signal::TERM));
+}
+
+#[track_caller]
+fn assert_exact(site: &mut Site, made: &Made) {
+    site.start(site.all());
+    site.wait_calm();
+    assert_eq!(site.summary(0).as_ref(), Some(&made.expected));
+}
+
+/// Waits until the first line of the status has these words.
+#[track_caller]
+fn wait_problem(site: &mut Site, words: &[&str]) {
+    site.until(&format!("the status begins with {words:?}"), |site| {
+        let status = site.run(0, &["status"]).stdout;
+        words
+            .iter()
+            .all(|word| status.lines().next().is_some_and(|l| l.contains(word)))
+            .then_some(())
+    });
+}
+
+#[track_caller]
+fn assert_not_logged(site: &Site, word: &str) {
+    for node in &site.nodes {
+        assert!(!node.log().contains(word), "{}", node.log());
+    }
+}
+
+fn saved(site: &Site, node: usize) -> Vec<String> {
+    system::entries(&site.nodes[node].folder)
+}
+
+/// Flips a bit in the ticks of a node's newest snapshot, and returns the file.
+fn damage(site: &Site, node: usize) -> PathBuf {
+    let mut path =
+        site.nodes[node].folder.join(saved(site, node).iter().max().expect("a snapshot"));
+    path.push("ticks");
+    while path.is_dir() {
+        path.push(system::entries(&path).remove(0));
+    }
+    let mut bytes = fs::read(&path).expect("a file");
+    let middle = bytes.len() / 2;
+    bytes[middle] ^= 1;
+    fs::write(&path, bytes).expect("a file");
+    path
+}
+
+#[test]
+fn ordinary_nights_log_no_error_and_keep_two_stops_at_most() {
+    let (mut site, made) = fed(3, "stopped");
+    for _ in 0..3 {
+        stop(&mut site);
+        assert_exact(&mut site, &made);
+        site.until("earlier stops are deleted", |site| {
+            site.all().all(|node| saved(site, node).len() <= 1).then_some(())
+        });
+    }
+    assert_not_logged(&site, "ERROR");
+}
+
+#[test]
+fn return_waits_for_memory_over_stops_and_kills() {
+    let (mut site, made) = fed(2, "stopped");
+    stop(&mut site);
+    let files = saved(&site, 0);
+    set_memory(&mut site, LITTLE);
+    for signal in [Signal::TERM, Signal::KILL, Signal::TERM] {
+        site.start(site.all());
+        wait_problem(&mut site, &["returning", "--memory"]);
+        site.run(0, &["snapshot", "create"]).code(1).reports(&["ticks are returning"]);
+        site.end(site.all(), signal);
+        assert_eq!(saved(&site, 0), files);
+    }
+    set_memory(&mut site, "64MiB");
+    assert_exact(&mut site, &made);
+    assert_not_logged(&site, "DATA LOST");
+}
+
+#[test]
+fn return_and_feed_wait_for_a_folder_that_is_mounted_late() {
+    let (mut site, made) = fed(1, "stopped");
+    stop(&mut site);
+    let (folder, away) = (site.nodes[0].folder.clone(), site.path().join("away"));
+    fs::rename(&folder, &away).expect("a folder");
+    site.start([0]);
+    wait_problem(&mut site, &["returning", "folder"]);
+    stop(&mut site);
+    site.start([0]);
+    wait_problem(&mut site, &["returning", "folder"]);
+    let feed = site.feed(&made.file);
+    feed.wait_for("waiting", LONG);
+    fs::rename(&away, &folder).expect("a folder");
+    assert_eq!(feed.wait(LONG).code(0).acknowledged(), 0);
+    assert_exact(&mut site, &made);
+    assert_not_logged(&site, "DATA LOST");
+}
+
+/// Full memory ends a feed far behind its last position, and at another row in each partition.
+#[test]
+fn feed_that_ended_half_way_continues_after_a_night_with_each_row_once() {
+    let mut site = Site::new(1, false);
+    set_memory(&mut site, LITTLE);
+    site.found();
+    site.wait_calm();
+    let made = data::make(site.path(), ROWS);
+    assert!(site.feed(&made.file).wait(LONG).code(1).acknowledged() > 0);
+    set_memory(&mut site, "64MiB");
+    for _ in 0..2 {
+        stop(&mut site);
+        site.start([0]);
+        site.wait_calm();
+    }
+    site.feed(&made.file).wait(LONG).code(0);
+    assert_exact(&mut site, &made);
+}
+
+#[test]
+fn cancelled_return_keeps_its_files_for_a_restore() {
+    let (mut site, made) = fed(1, "stopped");
+    stop(&mut site);
+    let name = saved(&site, 0).remove(0);
+    set_memory(&mut site, LITTLE);
+    site.start([0]);
+    wait_problem(&mut site, &["returning", "--memory"]);
+    site.run(0, &["snapshot", "delete", &name]).code(1).reports(&["cancel-return"]);
+    site.run(0, &["snapshot", "cancel-return"]).code(0);
+    wait_problem(&mut site, &["lost their ticks"]);
+    site.run(0, &["snapshot", "cancel-return"]).code(1).reports(&["no ticks are returning"]);
+    set_memory(&mut site, "64MiB");
+    for _ in 0..2 {
+        stop(&mut site);
+        site.start([0]);
+        site.wait_calm();
+    }
+    let directory = site.nodes[0].folder.join(name);
+    site.run(0, &["snapshot", "restore", directory.to_str().expect("a path")]).code(0);
+    assert_exact(&mut site, &made);
+}
+
+#[test]
+fn damaged_file_is_named_and_another_copy_returns() {
+    let (mut site, made) = fed(2, "stopped");
+    stop(&mut site);
+    // One node may have handed over all its partitions.
+    let copies: Vec<usize> = site.all().filter(|node| !saved(&site, *node).is_empty()).collect();
+    if let [first, _] = copies[..] {
+        damage(&site, first);
+    }
+    assert_exact(&mut site, &made);
+    assert_not_logged(&site, "DATA LOST");
+}
+
+#[test]
+fn damaged_only_copy_is_named_and_not_restored() {
+    let (mut site, _) = fed(1, "stopped");
+    stop(&mut site);
+    let file = damage(&site, 0);
+    site.start([0]);
+    wait_problem(&mut site, &["lost their ticks"]);
+    let status = site.run(0, &["status"]).stdout;
+    assert!(status.contains(file.to_str().expect("a path")), "{status}");
+    assert_eq!(site.summary(0).expect("an answer")["total_ticks"], 0);
+    site.until("the log tells", |site| site.nodes[0].log().contains("DATA LOST").then_some(()));
+}
+
+#[test]
+fn latest_takes_the_last_stop_after_a_crash_and_in_a_new_cluster() {
+    let (mut site, made) = fed(1, "latest");
+    stop(&mut site);
+    assert_exact(&mut site, &made);
+    site.end([0], Signal::KILL);
+    assert_exact(&mut site, &made);
+    stop(&mut site);
+    let files = saved(&site, 0);
+    fs::remove_dir_all(site.path().join("a")).expect("the data directory");
+    site.start([0]);
+    site.until("the ticks of the old cluster", |site| {
+        site.summary(0).filter(|s| *s == made.expected)
+    });
+    for _ in 0..2 {
+        stop(&mut site);
+        assert_exact(&mut site, &made);
+    }
+    assert!(files.iter().all(|name| saved(&site, 0).contains(name)), "the old cluster's stay");
+}
+
+#[test]
+fn delete_names_the_nodes_that_it_has_not_reached() {
+    let (mut site, _) = fed(3, "stopped");
+    let created = site.run(0, &["snapshot", "create", "--json"]).code(0).json();
+    let name = created["name"].as_str().expect("a name");
+    assert!(site.end([2], Signal::TERM));
+    site.until("c is missed", |site| {
+        let deleted = site.run(0, &["snapshot", "delete", name]).code(1);
+        deleted.stderr.contains("not running and may have it: c").then_some(())
+    });
+    site.start([2]);
+    site.wait_calm();
+    site.run(0, &["snapshot", "delete", name]).code(0);
+    assert!(site.all().all(|node| saved(&site, node).is_empty()));
+}
