@@ -61,7 +61,11 @@ fn assert_not_logged(site: &Site, word: &str) {
 }
 
 fn saved(site: &Site, node: usize) -> Vec<String> {
-    system::entries(&site.nodes[node].folder)
+    // A node that has handed over all its partitions has written nothing.
+    let folder = &site.nodes[node].folder;
+    let mut names = if folder.exists() { system::entries(folder) } else { Vec::new() };
+    names.sort();
+    names
 }
 
 /// Flips a bit in the ticks of a node's newest snapshot, and returns the file.
@@ -174,13 +178,16 @@ fn cancelled_return_keeps_its_files_for_a_restore() {
 #[test]
 fn damaged_file_is_named_and_another_copy_returns() {
     let (mut site, made) = fed(2, "stopped");
-    stop(&mut site);
-    // One node may have handed over all its partitions.
-    let copies: Vec<usize> = site.all().filter(|node| !saved(&site, *node).is_empty()).collect();
-    if let [first, _] = copies[..] {
-        damage(&site, first);
-    }
+    let file = loop {
+        let before = [saved(&site, 0), saved(&site, 1)];
+        stop(&mut site);
+        if site.all().all(|node| saved(&site, node).last() != before[node].last()) {
+            break damage(&site, 0);
+        }
+        assert_exact(&mut site, &made);
+    };
     assert_exact(&mut site, &made);
+    assert!(site.nodes[1].log().contains(file.to_str().expect("a path")));
     assert_not_logged(&site, "DATA LOST");
 }
 
