@@ -11,6 +11,7 @@
 //!   │                            ├─ comparison ─── controllers::comparison
 //!   │                            ├─ operator ───── controllers::membership
 //!   │                            ├─ jobs ───────── controllers::jobs
+//!   │                            ├─ returns ────── controllers::restore
 //!   │                            ├─ snapshots ──── controllers::snapshot
 //!   │                            ├─ parts ──────── controllers::part, zepto_shard::cut
 //!   │                            └─ faults, disks, lanes, feeds, readers
@@ -41,6 +42,7 @@ mod parts;
 pub mod plan;
 mod readers;
 mod replication;
+mod returns;
 pub mod rng;
 pub mod run;
 mod snapshots;

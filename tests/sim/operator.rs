@@ -94,6 +94,7 @@ impl World {
         }
         self.run_membership();
         self.run_planner();
+        self.end_return();
         self.propose_upgrade();
         if self.plan.has_snapshots {
             self.elect();
