@@ -15,6 +15,7 @@
 //! `arena` and `allocator` contain `unsafe` code.
 #![deny(unsafe_code)]
 
+mod age;
 #[cfg_attr(target_env = "gnu", expect(unsafe_code, reason = "a setting of the C library"))]
 mod allocator;
 #[expect(unsafe_code, reason = "memory on huge pages")]

@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, VecDeque};
 use zepto_abi::PartitionId;
 use zepto_core::limits::{EXPIRE_SEGMENTS_MAX, EXPIRE_SERIES_MAX, SEGMENT_ROWS_MAX};
 
-use crate::row::unpack;
+use crate::age::Kept;
 use crate::segment::Segment;
 use crate::tail::Tail;
 use crate::{Retention, Store};
@@ -106,8 +106,8 @@ impl Store {
         let Retention { rows_per_series_max, bytes_max, age_max_ns } = self.expiry.retention;
         let by_count = rows_per_series_max.map_or(0, |max| self.by_count(max, &mut left));
         let by_bytes = bytes_max.map_or(0, |max| self.by_bytes(max, &mut left));
-        let oldest_ns = age_max_ns.map_or(0, |max| now_ns.saturating_sub(max));
-        let by_age = if oldest_ns > 0 { self.by_age(oldest_ns, &mut left) } else { 0 };
+        let kept = age_max_ns.and_then(|max| Kept::at(now_ns, max));
+        let by_age = kept.map_or(0, |kept| self.by_age(kept, &mut left));
         let counters = &self.shared.counters;
         counters.appended.set(self.appended);
         counters.expired_by_count.add(by_count);
@@ -179,7 +179,7 @@ impl Store {
         rows
     }
 
-    fn by_age(&mut self, oldest_ns: u64, left: &mut usize) -> u64 {
+    fn by_age(&mut self, kept: Kept, left: &mut usize) -> u64 {
         let mut rows = 0;
         for _ in 0..self.cursors.len().min(EXPIRE_SERIES_MAX) {
             if *left == 0 {
@@ -187,9 +187,14 @@ impl Store {
             }
             let index = self.expiry.next_series % self.cursors.len();
             self.expiry.next_series = index + 1;
-            let old = |segment: &Segment| segment.time_bounds().1 < oldest_ns;
-            rows += self.drop_full(index, left, old).rows;
-            rows += self.drop_rest(index, oldest_ns);
+            let aged = self.aged(index, kept, *left);
+            if aged.segments > 0 {
+                let mut old = 0..aged.segments;
+                rows += self.drop_full(index, left, |_| old.next().is_some()).rows;
+            }
+            if aged.is_all {
+                rows += self.drop_rest(index);
+            }
         }
         rows
     }
@@ -237,29 +242,15 @@ impl Store {
         dropped
     }
 
-    /// Drops all rows of a series that no longer gets ticks: if only the segment being filled and
-    /// staged rows are left, and all of them are older than `oldest_ns`.
-    fn drop_rest(&mut self, index: usize, oldest_ns: u64) -> u64 {
+    /// Drops all rows of a series that no longer gets ticks, if only the segment being filled and
+    /// staged rows are left.
+    fn drop_rest(&mut self, index: usize) -> u64 {
         let (cursor, tail) = (&self.cursors[index], &self.tails[index]);
         let Some(series) = &cursor.series else { return 0 };
-        let mut rows = 0;
-        let mut end = 0;
-        if let Some(writer) = &tail.writer {
-            let filling = writer.segment();
-            if tail.rows != filling.len() as u64 || filling.time_bounds().1 >= oldest_ns {
-                return 0;
-            }
-            rows = tail.rows;
-            end = filling.end_sequence();
+        if tail.writer.as_ref().is_some_and(|writer| tail.rows != writer.segment().len() as u64) {
+            return 0;
         }
-        for slot in tail.moved..cursor.staged {
-            let staged = unpack(&series.staging.get(slot as usize), series.table, series.symbol);
-            if staged.event_time_ns >= oldest_ns {
-                return 0;
-            }
-            rows += 1;
-            end = staged.sequence + 1;
-        }
+        let (rows, end) = (tail.rows + u64::from(self.unmoved(index)), series.end(cursor.staged));
         let partition = PartitionId(cursor.partition);
         if rows == 0 || end > self.shared.watermark(partition) {
             return 0;

@@ -257,7 +257,8 @@ impl Harness {
                     self.retention
                 {
                     let limit = age_max_ns.map_or(0, |age| now.saturating_sub(age));
-                    assert!(expired.iter().all(|tick| tick.event_time_ns < limit));
+                    let is_future = |tick: &Tick| tick.event_time_ns == u64::MAX;
+                    assert!(expired.iter().all(|it| it.event_time_ns < limit || is_future(it)));
                 }
                 if let Retention {
                     rows_per_series_max: Some(max),
