@@ -11,6 +11,7 @@ mod docs;
 mod failover;
 mod feeds;
 mod kubernetes;
+mod memory;
 mod nights;
 mod operator;
 mod plugins;

@@ -2,7 +2,7 @@
 
 use std::fs;
 use tempfile::NamedTempFile;
-use zepto_tests::harness::{Cluster, Feeder, LONG, Watchdog, data, eventually};
+use zepto_tests::harness::{Cluster, Feeder, LONG, SOON, Watchdog, data, eventually};
 
 /// Three nodes with little memory, and their configuration file.
 fn small_cluster() -> (Cluster, NamedTempFile) {
@@ -59,4 +59,44 @@ fn retention_goes_on_while_nodes_come_and_go() {
             "{of}"
         );
     }
+}
+
+/// A node with this line under `[retention]`.
+fn node_with(retention: &str) -> (Cluster, NamedTempFile) {
+    let config = NamedTempFile::new().expect("a file");
+    fs::write(&config, format!("[retention]\n{retention}\n")).expect("a temporary file");
+    (Cluster::of(&["a"], &["--config", config.path().to_str().expect("a path")]), config)
+}
+
+#[test]
+fn feed_says_what_retention_drops_at_once() {
+    let _watchdog = Watchdog::new(LONG);
+    let limits = [
+        ("age_ms = 86400000", "age", 100_000, "older than 24 h"),
+        ("ticks_per_symbol = 1000", "ticks_per_symbol", 50_000, "1,000 ticks of a symbol"),
+        ("bytes = \"1MiB\"", "bytes", 67_232, "keeps 1.0 MiB"),
+    ];
+    for (line, key, rows, why) in limits {
+        let (cluster, _config) = node_with(line);
+        let made = data::make(cluster.path(), 100_000);
+        let fed = cluster.feed(&made.file, &[]).code(0).reports(&["retention drops", why]);
+        assert_eq!(fed.json()["beyond_retention"][key], rows);
+        let again = cluster.feed(&made.file, &[]).code(0);
+        assert!(!again.stderr.contains("retention"), "it sends nothing: {}", again.stderr);
+    }
+}
+
+#[test]
+fn tick_from_future_does_not_stop_retention() {
+    let _watchdog = Watchdog::new(LONG);
+    let (cluster, _config) = node_with("age_ms = 86400000");
+    let made = data::make(cluster.path(), 100_000);
+    let future = cluster.path().join("future.csv");
+    // The year 2096.
+    let row = "4000000000000000000,S0,trade,1,1\n";
+    fs::write(&future, data::HEADER.to_owned() + row).expect("a temporary file");
+    assert!(!cluster.feed(&future, &[]).code(0).stderr.contains("retention"));
+    assert_eq!(cluster.get("a").ticks(), 1);
+    cluster.feed(&made.file, &[]).code(0);
+    eventually("all ticks are dropped", SOON, || (cluster.get("a").ticks() == 0).then_some(()));
 }

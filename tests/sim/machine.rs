@@ -150,7 +150,7 @@ impl Machine {
         let bytes_max = plan.retention.bytes_max.map(|bytes| bytes << (self.id.0 % 3));
         let config = StoreConfig {
             partition_bits: plan.bits,
-            bytes_max: plan.store_bytes,
+            bytes_max: plan.store_bytes_of(self.id),
             retention: Retention { bytes_max, ..plan.retention },
         };
         let handle = |shard| {

@@ -36,6 +36,7 @@ mod jobs;
 mod lanes;
 pub mod log;
 pub mod machine;
+mod memory;
 mod operator;
 pub mod oracle;
 mod parts;

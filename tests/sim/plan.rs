@@ -222,7 +222,7 @@ pub struct Plan {
     pub detect_ns: u64,
     /// Paused nodes are declared dead too.
     pub times_out_paused: bool,
-    /// Bytes of each store.
+    /// Bytes of a store; see [`Self::store_bytes_of`].
     pub store_bytes: u64,
     /// The ticks that the smallest stores keep.
     pub retention: Retention,
@@ -300,8 +300,24 @@ impl Plan {
             faults: Vec::new(),
             heal_ns,
         };
+        if plan.asks_for_room() {
+            plan.producers.iter_mut().for_each(|producer| producer.ticks *= 4);
+        }
         plan.draw_faults(focus, rng);
         plan
+    }
+
+    /// Bytes of each store of a node. Nodes of different sizes are full at different times.
+    pub fn store_bytes_of(&self, node: zepto_core::NodeId) -> u64 {
+        match self.asks_for_room() {
+            true => (self.store_bytes / 3) << (node.0 % 3 * 2),
+            false => self.store_bytes,
+        }
+    }
+
+    /// Whether owners ask their replicas for room. Only small stores can be full.
+    pub fn asks_for_room(&self) -> bool {
+        self.store_bytes < 1 << 20 && self.version >= Version::RETURNS
     }
 
     fn draw_faults(&mut self, focus: Focus, rng: &mut Rng) {

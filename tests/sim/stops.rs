@@ -55,12 +55,13 @@ impl World {
         let Some(process) = process else { return };
         let Some(Stopping { controller, down_ns }) = &mut process.stopping else { return };
         let down_ns = *down_ns;
-        let inputs =
-            Inputs { placement: view.placement(), has_leader: true, is_silent: &is_silent };
+        let (placement, is_silent) = (view.placement(), &is_silent);
+        let inputs = Inputs { placement, has_leader: true, is_silent, copies: &[] };
         match controller.step(clock, &inputs) {
             Effect::Leave => self.propose(Command::Leave { node: id, incarnation }),
             Effect::Wait(_) => {}
             Effect::Leaderless => unreachable!("the simulator's log always has a leader"),
+            Effect::NoRoom => unreachable!("nodes that stop have room for all ticks"),
             Effect::End => return self.finish_stop(node, down_ns),
             // The last node takes its ticks with it. No guarantee covers this case.
             Effect::Alone => {

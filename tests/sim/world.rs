@@ -227,6 +227,7 @@ impl World {
 
     /// Schedules the first events of a process that has just started.
     pub(super) fn started(&mut self, node: usize) {
+        self.begin_asking(node);
         let (party, incarnation) = (self.machines[node].party(), self.machines[node].incarnation);
         let now = self.now();
         let first = self.rng.below(self.plan.step_ns);
@@ -243,10 +244,25 @@ impl World {
     pub fn run(&mut self) -> Verdict {
         self.run_until_rest(self.plan.heal_ns + RECOVER_WITHIN_NS)?;
         self.at_end()?;
+        self.check_memory()?;
         if self.plan.copies > 1 && self.lose_node() {
             self.run_until_rest(self.now() + RECOVER_WITHIN_NS)?;
             self.at_end()?;
+            self.check_memory()?;
         }
+        Ok(())
+    }
+
+    /// Handles the events of some time.
+    pub(super) fn run_for(&mut self, ns: u64) -> Verdict {
+        let until = self.now() + ns;
+        while self.queue.peek().is_some_and(|Reverse((at, ..))| *at <= until)
+            && let Some(Reverse((at, _, EventBox(event)))) = self.queue.pop()
+        {
+            self.network.advance_to(at);
+            self.handle(event)?;
+        }
+        self.network.advance_to(until);
         Ok(())
     }
 

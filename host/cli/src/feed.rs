@@ -12,7 +12,8 @@ use indicatif::ProgressBar;
 use serde_json::json;
 use zepto_client::{Client, ClientError, ClientOptions, FeedPosition, ProducerOptions};
 
-use crate::progress;
+use crate::retention::Watch;
+use crate::{full, progress};
 use zepto_console::argument::{TableArgs, show_kind, show_time};
 use zepto_console::failure::Failure;
 use zepto_console::format::{self, Align, Table};
@@ -21,6 +22,7 @@ use zepto_console::pump::{self, Gauges, PumpError, Pumped, SendError, Target};
 use zepto_console::pumped::{report_skipped, unacknowledged};
 use zepto_console::secret::SecretArgs;
 use zepto_console::signal::Signals;
+use zepto_core::Refusal;
 use zepto_feed::decimal::Units;
 use zepto_feed::{self as feed, Feed, FeedError, Position, ProgressUnit, Row};
 use zepto_store::query::NO_PRICE;
@@ -205,9 +207,16 @@ async fn send(
     let options =
         ProducerOptions { memory_only: args.memory_only, feed: target.from, ..Default::default() };
     let producer = client.producer(options);
+    let mut watch = Watch::begin(client, &target).await;
+    // A pipe may never end.
+    let reports_early = feed.progress().total.is_none();
     let mut pumping = tokio::task::spawn_blocking(move || {
-        let pumped = pump::pump(producer, &mut *feed, target, &inside, |_| ());
-        (pumped, feed)
+        let pumped = pump::pump(producer, &mut *feed, target, &inside, |sent| {
+            if watch.note(sent.rows) && reports_early {
+                watch.report();
+            }
+        });
+        (pumped, feed, watch)
     });
     let mut draw = tokio::time::interval(DRAW_EVERY);
     let finished = loop {
@@ -224,9 +233,13 @@ async fn send(
         }
     };
     bar.finish_and_clear();
-    let (pumped, feed) = finished.map_err(|error| Failure::failed("feed", error))?;
-    report(args, &pumped, &*feed, target.from)?;
-    Ok(pumped.rows)
+    let (pumped, feed, watch) = finished.map_err(|error| Failure::failed("feed", error))?;
+    match report(args, &pumped, &*feed, target.from, &watch) {
+        Err(Failure::Failed(text)) if pumped.account.refused.contains_key(&Refusal::Overloaded) => {
+            Err(Failure::Failed(format!("{text}; {}", full::describe(client).await)))
+        }
+        reported => reported.map(|()| pumped.rows),
+    }
 }
 
 /// Shows how a file is read, and its first rows.
@@ -302,12 +315,14 @@ fn report(
     pumped: &Pumped,
     feed: &dyn Feed,
     from: Option<FeedPosition>,
+    watch: &Watch,
 ) -> Result<(), Failure> {
     let account = &pumped.account;
     let sent = account.accepted;
     let unknown = account.in_flight + account.parked;
     let speed = format::per_second(account.settled, pumped.elapsed);
     report_skipped(feed);
+    watch.report();
     if args.json {
         let refused: serde_json::Map<_, _> =
             account.refused.iter().map(|(why, n)| (why.to_string(), json!(n))).collect();
@@ -320,6 +335,7 @@ fn report(
             "not_sent": pumped.not_sent,
             "skipped": feed.skipped().total(),
             "notes": feed.notes().counts(),
+            "beyond_retention": watch.json(),
             "ticks_per_s": speed,
             "seconds": pumped.elapsed.as_millis() as f64 / 1e3,
         });
@@ -371,7 +387,6 @@ mod tests {
     use std::collections::BTreeMap;
 
     use zepto_client::producer::Account;
-    use zepto_core::Refusal;
 
     use super::*;
 

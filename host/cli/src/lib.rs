@@ -5,6 +5,7 @@
 
 pub mod command;
 mod feed;
+mod full;
 mod gaps;
 mod loads;
 mod operate;
@@ -12,4 +13,5 @@ pub mod plugin;
 mod problem;
 mod progress;
 mod query;
+mod retention;
 mod status;

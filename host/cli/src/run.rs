@@ -79,7 +79,7 @@ async fn serve(args: RunArgs, config: Config) -> Result<(), Failure> {
     tracing::info!("stopped: {report}");
     match (failed, report.abandoned) {
         (Some(why), _) => Err(Failure::failed("the node failed", why)),
-        (None, Some(abandoned)) if abandoned.is_avoidable() => {
+        (None, Some(abandoned)) if !abandoned.is_orderly() => {
             Err(Failure::failed("the node stopped too early", abandoned))
         }
         (None, Some(abandoned)) => {

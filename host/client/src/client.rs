@@ -288,6 +288,21 @@ impl Client {
         }
     }
 
+    /// Which ticks one member drops to make room.
+    ///
+    /// # Errors
+    /// The member does not answer, or runs an older program.
+    pub async fn retention_at(
+        &self,
+        address: &str,
+        deadline: Duration,
+    ) -> Result<zepto_protocol::message::Retention, ClientError> {
+        match self.inner.ask(address, &Request::Retention, deadline).await? {
+            Response::Retention(retention) => Ok(retention),
+            other => Err(unexpected(&other)),
+        }
+    }
+
     /// Sends a command about plugins to one member. Returns a description of what was done.
     ///
     /// # Errors

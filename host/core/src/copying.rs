@@ -14,6 +14,8 @@ pub enum CopyStage {
     Copying,
     /// It has everything, and will soon be in sync.
     Complete,
+    /// The node has no room for it. Only since [`RETURNS`](crate::version::Version::RETURNS).
+    NoRoom,
 }
 
 impl CopyStage {
@@ -24,6 +26,7 @@ impl CopyStage {
             Self::DualWrite => "DUAL_WRITE",
             Self::Copying => "COPYING",
             Self::Complete => "COMPLETE",
+            Self::NoRoom => "NO_ROOM",
         }
     }
 }

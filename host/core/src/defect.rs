@@ -96,6 +96,10 @@ pub enum Defect {
     AbsentFileIsLost,
     /// A node deletes what it wrote at an earlier stop as soon as it has written again.
     StopDeletesEarlier,
+    /// A full replica refuses ticks that its owner has stored.
+    FullReplicaRefuses,
+    /// An owner goes on taking ticks although a replica is full.
+    FullReplicaIgnored,
 }
 
 impl Defect {
@@ -140,6 +144,8 @@ impl Defect {
         Self::CopyKeepsExpired,
         Self::ComparesExpired,
         Self::GoesOnWithoutLog,
+        Self::FullReplicaRefuses,
+        Self::FullReplicaIgnored,
     ];
 
     /// Whether this defect is switched on in this thread.

@@ -3,8 +3,10 @@
 //! A pure function of the placement. An owner is responsible for its partitions until another
 //! member owns them. A replica may leave, because its owner has the same ticks.
 
+use crate::copying::{CopyProgress, CopyStage};
 use crate::defect::Defect;
 use crate::topology::{Assignment, Member, Placement};
+use std::collections::BTreeSet;
 use zepto_abi::{NodeId, PartitionId};
 
 /// What would happen if a node exited now.
@@ -39,6 +41,20 @@ pub fn departure(
     } else {
         Departure::Last(held)
     }
+}
+
+/// Whether some of these partitions are moving, and each of those waits for room at its next owner.
+/// `copies` are those that their owner sends.
+pub(crate) fn waits_for_room(
+    placement: &Placement,
+    held: &[PartitionId],
+    copies: &[CopyProgress],
+) -> bool {
+    let waiting = copies.iter().filter(|copy| copy.stage == CopyStage::NoRoom);
+    let waiting: BTreeSet<_> = waiting.map(|copy| (copy.partition, copy.to)).collect();
+    let targets = held.iter().filter_map(|id| Some((*id, placement.assignment(*id)?.target)));
+    let mut moves = targets.filter(|(_, target)| *target != NodeId(0)).peekable();
+    moves.peek().is_some() && moves.all(|one| waiting.contains(&one))
 }
 
 /// Whether `node` has ticks that no other member has. `is_heard` tells which members are alive.

@@ -55,6 +55,14 @@ impl Forecast {
         Some(Self { before, ..Self::of(topology.placement) })
     }
 
+    /// The same with another number of copies; `None` if the log would refuse it.
+    pub fn with_copies(before: Placement, copies: u8) -> Option<Self> {
+        let mut topology = newest(before.clone());
+        let applied = topology.apply(before.index + 1, 0, &Command::Copies { copies });
+        matches!(applied, Applied::Changed(_))
+            .then(|| Self { before, ..Self::of(topology.placement) })
+    }
+
     /// Carries out these moves, and no others.
     pub fn of_moves(before: Placement, moves: &[PlannedMove]) -> Self {
         let mut topology = newest(before.clone());
@@ -122,7 +130,7 @@ fn carry_out(topology: &mut Topology, by_owner: BTreeMap<NodeId, Vec<AssignmentC
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use super::*;
     use crate::topology::jobs::Role;
     use zepto_abi::Incarnation;
@@ -138,7 +146,7 @@ mod tests {
         }
     }
 
-    fn cluster(bits: u8, copies: u8, nodes: u32) -> Placement {
+    pub fn cluster(bits: u8, copies: u8, nodes: u32) -> Placement {
         let mut topology = Topology::empty();
         let mut run = |command: Command| {
             topology.apply(topology.placement.index + 1, 0, &command);

@@ -40,6 +40,7 @@ pub mod placement;
 pub mod progress;
 pub mod refusals;
 pub mod ring;
+pub mod room;
 pub mod settle;
 pub mod size;
 pub mod slot;

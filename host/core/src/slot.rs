@@ -13,6 +13,7 @@
 //! | filled | 6 | 0: partition, 1: total number of rows |
 //! | unsettled | 7 | 0: partition, 1: first unsettled sequence |
 //! | continue | 8 | 0: producer index, 1: partition, 2: last sequence there, 4: since |
+//! | room | 9 | 0: bytes, 1: refused ticks |
 //!
 //! The first word of a tick is {producer index u32, low half of the producer's sequence u32}. In
 //! the ticks that follow a rows record, it is the sequence in the partition. Slots come from a
@@ -37,6 +38,7 @@ const ROWS: u8 = 5;
 const FILLED: u8 = 6;
 const UNSETTLED: u8 = 7;
 const CONTINUE: u8 = 8;
+const ROOM: u8 = 9;
 
 /// A control record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -124,6 +126,16 @@ pub enum Control {
         last: u64,
         /// The record is void if the partition began empty after this index: then it has lost them.
         since: Epoch,
+    },
+    /// An owner asks a replica for room. The replica refuses the record as `Overloaded` if it is
+    /// full, and as `LimitReached` if the bytes would fill it. From this record on, it refuses no
+    /// tick of an in-sync copy for lack of memory. Only since
+    /// [`RETURNS`](crate::version::Version::RETURNS).
+    Room {
+        /// The size of a copy that waits for room, or zero.
+        bytes: u64,
+        /// Ticks that the owner has refused since it last asked, because the replica had no room.
+        refused: u32,
     },
 }
 
@@ -225,6 +237,7 @@ pub fn control_of(slot: &Slot) -> Result<Control, UnknownControl> {
             last: slot[2],
             since: Epoch(slot[4]),
         }),
+        ROOM => Ok(Control::Room { bytes: slot[0], refused: slot[1] as u32 }),
         unknown => Err(UnknownControl(unknown)),
     }
 }
@@ -256,6 +269,7 @@ impl Control {
             Self::Continue { index, partition, last, since } => {
                 (CONTINUE, [index as u64, partition.0 as u64, last, since.0, 0])
             }
+            Self::Room { bytes, refused } => (ROOM, [bytes, refused as u64, 0, 0, 0]),
         };
         [words[0], words[1], words[2], head(record), words[3], words[4], 0, 0]
     }
@@ -263,7 +277,7 @@ impl Control {
     /// The partition that the record is about, if any.
     pub const fn partition(&self) -> Option<PartitionId> {
         match *self {
-            Self::BindProducer { .. } => None,
+            Self::BindProducer { .. } | Self::Room { .. } => None,
             Self::BindPartition { partition, .. }
             | Self::BeginFill { partition, .. }
             | Self::Accepted { partition, .. }
@@ -410,6 +424,7 @@ mod tests {
                 last: u64::MAX,
                 since: Epoch(8),
             },
+            Control::Room { bytes: u64::MAX, refused: 7 },
         ] {
             assert!(is_control(&record.slot()));
             assert_eq!(control_of(&record.slot()), Ok(record));

@@ -483,6 +483,7 @@ impl Node {
                 incarnation: service.incarnation,
                 opinions: &joined.opinions,
                 env: &service.env,
+                shards: &joined.shards,
             };
             let view = joined.log.state().view();
             let own = view.placement().member(joined.node);
@@ -538,7 +539,8 @@ async fn save(
     if abandoned.why == Cause::Interrupted {
         return;
     }
-    if !joined.snapshots.is_configured {
+    // The cluster goes on and relies on these ticks, so the default folder takes them.
+    if !joined.snapshots.is_configured && abandoned.why != Cause::NoRoom {
         tracing::info!("to keep ticks while all nodes are off, set `dir` under [snapshots]");
         return;
     }

@@ -23,6 +23,7 @@ use zepto_core::controllers::replication::{Effect, Event, Look, Replication as C
 use zepto_core::env::Env;
 use zepto_core::limits::LANE_SLOTS;
 use zepto_core::topology::AssignmentChange;
+use zepto_core::version::Version;
 use zepto_core::view::Destination;
 use zepto_core::{Incarnation, NodeId, PartitionId};
 use zepto_protocol::message::{LanePurpose, LaneRequest};
@@ -97,7 +98,7 @@ impl<L: ControlLog + Clone> Replication<L> {
         let (mut opening, mut lanes) = (Opening::default(), JoinSet::new());
         let mut controller = Controller::new(self.me, DROP_AGAIN_AFTER);
         let (mut comparisons, mut comparing) = (Comparisons::default(), JoinSet::new());
-        let mut limit = 0;
+        let (mut limit, mut asks_for_room) = (0, false);
         loop {
             let index = state.index();
             let requests: Vec<Arc<ShardRequests>> = receivers
@@ -106,6 +107,9 @@ impl<L: ControlLog + Clone> Replication<L> {
                 .collect();
             while let Some(tried) = lanes.try_join_next() {
                 opening.finish(tried);
+            }
+            if !asks_for_room && state.version() >= Version::RETURNS {
+                asks_for_room = self.shards.iter().all(|port| port.send(ShardCommand::AskForRoom));
             }
             self.open_lanes(&requests, &mut opening, &mut lanes);
             self.set_limit(&mut limit);

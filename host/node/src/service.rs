@@ -17,7 +17,7 @@ use crate::placement::{self, PlacementAnswers};
 use crate::plugins::promise::Founding;
 use crate::query::{Owner, Queries};
 use crate::refusal::refused;
-use crate::shards::ShardPort;
+use crate::shards::{ShardPort, retention};
 use crate::snapshots::Snapshots;
 use crate::symbols::intern;
 use crate::transport::listener::ExpectedLanes;
@@ -247,6 +247,7 @@ impl Service {
                 let load = loads::of_node(self.member()?, window_ms, symbols).await;
                 Ok(Response::Loads(Box::new(load)))
             }
+            Request::Retention => Ok(Response::Retention(retention(&self.member()?.shards))),
             Request::MakePlan { strategy, leave } => {
                 let plan = self.make_plan(self.member()?, strategy.as_deref(), leave).await?;
                 Ok(Response::Plan(Box::new(plan)))

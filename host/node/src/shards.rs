@@ -126,6 +126,12 @@ pub fn by_shard(
     sorted
 }
 
+/// The limits of retention for all shards together.
+pub(crate) fn retention(shards: &[ShardPort]) -> Retention {
+    let each = shards.first().map(|port| port.reader().retention()).unwrap_or_default();
+    Retention { bytes_max: each.bytes_max.map(|bytes| bytes * shards.len() as u64), ..each }
+}
+
 /// Does a round of work of one shard; returns how much it did. For one thread at a time.
 pub type Round = Box<dyn FnMut() -> usize + Send>;
 

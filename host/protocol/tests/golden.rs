@@ -14,8 +14,8 @@ use zepto_protocol::message::{
     Answer, AnswerBody, Emptied, FoundingState, Gaps, JobReport, JobsReport, JoinRequest,
     LaneOffer, LanePurpose, LaneRequest, MoveReport, NamedMove, NamedPlan, NodeLoad, Operation,
     PartialResult, PartitionLoad, PluginRequest, Query, QueryKind, Request, Response,
-    RestoreReport, SenderReport, SeriesQuery, SnapshotAnswer, SnapshotList, SnapshotReport,
-    SnapshotRequest, StoredSnapshot, SubQuery, SymbolLoad, decode, encode,
+    RestoreReport, Retention, SenderReport, SeriesQuery, SnapshotAnswer, SnapshotList,
+    SnapshotReport, SnapshotRequest, StoredSnapshot, SubQuery, SymbolLoad, decode, encode,
 };
 use zepto_store::query::{KindSet, TimeRange};
 
@@ -383,7 +383,10 @@ fn released_messages_keep_their_bytes() {
         vec![Request::PlacementNews { after: 300, wait_ms: 301 }],
         vec![Response::SamePlacement { cluster: 303, symbols: 302 }],
     );
-    let later = [newer(), of_jobs(), of_snapshots(), of_recovery, of_gaps, of_news];
+    let retention =
+        Retention { rows_per_series_max: Some(300), bytes_max: Some(301), age_max_ns: Some(302) };
+    let of_retention = (vec![Request::Retention], vec![Response::Retention(retention)]);
+    let later = [newer(), of_jobs(), of_snapshots(), of_recovery, of_gaps, of_news, of_retention];
     for (requests, responses) in later {
         add(&mut text, requests);
         add(&mut text, responses);

@@ -22,7 +22,8 @@ use zepto_core::{Epoch, NodeId, PartitionId, Refusal};
 use zepto_store::PartitionCopy;
 use zepto_transport::Transport;
 
-/// Attempts of a replica without room before an optional copy is given up: about a second.
+/// Attempts of a replica without room before an optional copy is given up: about a second. Only
+/// replicas that cannot be asked for room get them (see [`super::room`]).
 const REFUSALS_MAX: u32 = 10;
 
 /// How copies may be sent in one step.
@@ -192,6 +193,12 @@ impl Backfill {
             (None, _) => Nanos(0),
         };
         self.queued.insert(partition, Queued { need, beyond: Epoch(0), from });
+    }
+
+    /// Ends the backfill or repair of a copy, whether it is queued or has begun.
+    pub fn cancel(&mut self, partition: PartitionId) {
+        self.queued.remove(partition);
+        self.drop_job(partition);
     }
 
     fn drop_job(&mut self, partition: PartitionId) {
@@ -377,7 +384,7 @@ impl<T: Transport> ReplicaLane<T> {
         let epoch = ledger.epoch(partition);
         let copy = |range| ledger.store.copy_partition(partition, range);
         let Some(next) = ledger.store.next_sequence(partition) else {
-            // The store had no memory for the partition, so there is nothing to copy.
+            // The partition is not open, so there is nothing to copy.
             self.backfill.queued.remove(partition);
             return true;
         };

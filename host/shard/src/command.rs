@@ -42,6 +42,8 @@ pub enum ShardCommand<T: Transport, P: Transport = T> {
     /// Limits how fast this shard sends copies that only balance the nodes: bytes per second, zero
     /// for no limit.
     Limit(u64),
+    /// Asks replicas for room from now on: the cluster has a version that knows the question.
+    AskForRoom,
     /// Refuses ticks from now on: the node is stopping.
     Drain,
 }
@@ -102,6 +104,7 @@ impl<T: Transport, P: Transport> Shard<T, P> {
                 }
             }
             ShardCommand::Limit(bytes_per_s) => self.replica_lanes.pace.set(bytes_per_s),
+            ShardCommand::AskForRoom => self.replica_lanes.begin_asking(),
             ShardCommand::Thaw(partitions) => self.ledger.thaw(&partitions),
             ShardCommand::Drain => self.ledger.drain(),
         }

@@ -10,6 +10,7 @@
 //!   replica gets the earlier ticks.
 //! * [`watermarks`]: tells replicas which ticks are settled everywhere.
 //! * [`owner_lane`]: a lane from an owner whose replica this shard is.
+//! * [`room`]: whether replicas have memory left.
 //! * [`barriers`]: questions that are answered once all replicas have confirmed everything.
 //! * [`contents`]: count and checksum of a partition, to compare its copies.
 //! * [`cut`]: what snapshots read.
@@ -41,6 +42,7 @@ mod producer_lane;
 mod replica_lane;
 mod replica_lanes;
 mod role;
+mod room;
 mod route;
 mod terms;
 mod watermarks;

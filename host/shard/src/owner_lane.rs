@@ -58,11 +58,16 @@ pub(super) struct OwnerLane<X: Transport> {
     producers: Vec<u32>,
     rows: Option<AnnouncedRows>,
     lap: u32,
+    /// The owner asks for room, and stops when this shard is full: what it sends until then is
+    /// taken.
+    asks_for_room: bool,
 }
 
 enum Step {
     Done,
     Refuse(Refusal),
+    /// The refusal is the answer to a question.
+    Answer(Refusal),
     Wait,
 }
 
@@ -70,7 +75,18 @@ impl<X: Transport> OwnerLane<X> {
     pub fn new(from: LaneOrigin, lane: Receiver<X>, hung_up: Arc<AtomicBool>) -> Self {
         let (partitions, producers) = (Vec::new(), Vec::new());
         let (since, is_owner_gone, rows, lap) = (None, false, None, 0);
-        Self { from, lane, hung_up, since, is_owner_gone, partitions, producers, rows, lap }
+        Self {
+            from,
+            lane,
+            hung_up,
+            since,
+            is_owner_gone,
+            partitions,
+            producers,
+            rows,
+            lap,
+            asks_for_room: false,
+        }
     }
 
     /// Checks in a new view whether the owner's incarnation has ended.
@@ -102,6 +118,17 @@ impl<X: Transport> OwnerLane<X> {
 
     /// Takes at most one batch, and acknowledges it.
     pub fn drain(&mut self, ledger: &mut Ledger, now: Nanos) -> Result<usize, LaneEnd> {
+        self.allow_overdraft(ledger);
+        let taken = self.take_batch(ledger, now);
+        ledger.store.set_overdraft(false);
+        taken
+    }
+
+    fn allow_overdraft(&self, ledger: &mut Ledger) {
+        ledger.store.set_overdraft(self.asks_for_room && !Defect::FullReplicaRefuses.planted());
+    }
+
+    fn take_batch(&mut self, ledger: &mut Ledger, now: Nanos) -> Result<usize, LaneEnd> {
         let mut available = self.lane.poll().map_err(LaneEnd::Corrupt)?;
         if available == 0 {
             if self.is_overdue(now) {
@@ -138,6 +165,11 @@ impl<X: Transport> OwnerLane<X> {
             match step {
                 Step::Done => {}
                 Step::Wait => break,
+                Step::Answer(reason) => {
+                    if self.lane.refuse(at, 1, reason.code()).is_err() {
+                        break;
+                    }
+                }
                 Step::Refuse(reason) => {
                     if self.lane.refuse(at, 1, reason.code()).is_err() {
                         // The record is executed again later, from the start.
@@ -237,6 +269,16 @@ impl<X: Transport> OwnerLane<X> {
                 match bound.and_then(|_| ledger.end_fill(partition, self.from.number, rows)) {
                     Ok(()) => Step::Done,
                     Err(reason) => self.refuse(partition, reason, ledger),
+                }
+            }
+            Control::Room { bytes, refused } => {
+                self.asks_for_room = true;
+                self.allow_overdraft(ledger);
+                ledger.store.count_refused(refused.into());
+                match (ledger.store.is_full(), ledger.store.has_room_for(bytes)) {
+                    (true, _) => Step::Answer(Refusal::Overloaded),
+                    (false, false) => Step::Answer(Refusal::LimitReached),
+                    (false, true) => Step::Done,
                 }
             }
             // Only producers send it.

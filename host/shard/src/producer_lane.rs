@@ -119,6 +119,13 @@ impl<X: Transport> ProducerLane<X> {
         let taken = match ledger.find(slot) {
             Ok((series, partition)) => {
                 let has_replicas = ledger.role(partition) == PartitionRole::Owner;
+                let index = slot::producer_of(slot).0 as usize;
+                let producer = self.bound.get(index).copied().flatten();
+                let lacks_room = ledger.store.is_full()
+                    || has_replicas && replica_lanes.lacks_room(partition, self.terms.memory_only);
+                if lacks_room && ledger.needs_room(slot, partition, producer) {
+                    return Ok(self.refuse_for_memory(at, partition, ledger, replica_lanes));
+                }
                 let admitted = match has_replicas {
                     true => replica_lanes.admits(partition, self.terms.memory_only),
                     false => Ok(()),
@@ -126,8 +133,6 @@ impl<X: Transport> ProducerLane<X> {
                 if has_replicas && admitted.is_ok() && !replica_lanes.has_room(partition) {
                     return Ok(Step::Wait);
                 }
-                let index = slot::producer_of(slot).0 as usize;
-                let producer = self.bound.get(index).copied().flatten();
                 admitted.and_then(|()| ledger.take(slot, series, partition, producer))
             }
             Err(reason) => Err(reason),
@@ -163,6 +168,23 @@ impl<X: Transport> ProducerLane<X> {
         ledger.counters.refused += 1;
         ledger.counters.refused_by.add(reason.code(), 1);
         Step::Done
+    }
+
+    /// Refuses a tick that this shard or a replica has no room for, and has each of them count it.
+    #[cold]
+    fn refuse_for_memory<T: Transport>(
+        &mut self,
+        at: u64,
+        partition: PartitionId,
+        ledger: &mut Ledger,
+        replica_lanes: &mut ReplicaLanes<T>,
+    ) -> Step {
+        let step = self.refuse(at, Refusal::Overloaded, ledger);
+        if matches!(step, Step::Done) {
+            ledger.store.count_refused(ledger.store.is_full().into());
+            replica_lanes.count_refused(partition);
+        }
+        step
     }
 
     #[cold]

@@ -6,6 +6,7 @@
 
 use super::backfill::Backfill;
 use super::ledger::Ledger;
+use super::room::Room;
 use std::collections::BTreeSet;
 use zepto_core::defect::Defect;
 use zepto_core::slot::{self, Control, Slot};
@@ -23,6 +24,8 @@ pub(super) struct ReplicaLane<T: Transport> {
     pub to: Destination,
     pub incarnation: Incarnation,
     pub backfill: Backfill,
+    /// Whether the replica has memory left.
+    pub memory: Room,
     sender: LaneSender<T>,
     /// By partition: the epoch at which it is bound.
     bound: Vec<Epoch>,
@@ -68,6 +71,7 @@ impl<T: Transport> ReplicaLane<T> {
             to,
             incarnation,
             backfill: Backfill::default(),
+            memory: Room::default(),
             sender,
             bound: Vec::new(),
             producers: Vec::new(),
@@ -83,7 +87,7 @@ impl<T: Transport> ReplicaLane<T> {
     pub fn debug_state(&self) -> String {
         let (head, acknowledged, room) = (self.sender.head(), self.acknowledged, self.room());
         let (number, to) = (self.number, self.to.node);
-        let backfill = &self.backfill;
+        let backfill = (&self.backfill, &self.memory);
         format!("{number} to {to}: head {head}, {acknowledged}, room {room}, {backfill:?}")
     }
 
@@ -116,6 +120,11 @@ impl<T: Transport> ReplicaLane<T> {
     #[inline]
     pub fn has_room(&self) -> bool {
         self.room() >= SLOTS_PER_TICK && self.unsent_watermarks.is_empty()
+    }
+
+    /// Whether there is room for one record.
+    pub fn has_slot(&self) -> bool {
+        self.room() > 0 && self.unsent_watermarks.is_empty()
     }
 
     /// Whether the replica has acknowledged everything below the checkpoint.
@@ -258,6 +267,7 @@ impl<T: Transport> ReplicaLane<T> {
             return None;
         }
         let before = self.sender.tail();
+        self.ask_behind_ticks();
         self.publish();
         Some(if Defect::AckByEarlierBatch.planted() { before } else { self.sender.head() })
     }
@@ -290,6 +300,9 @@ impl<T: Transport> ReplicaLane<T> {
             for index in range.first..range.end() {
                 let Some(slot) = self.sender.slot(index) else { continue };
                 let control = slot::is_control(&slot).then(|| slot::control_of(&slot));
+                if let Some(Ok(Control::Room { .. })) = control {
+                    self.memory.note_refusal(index, reason);
+                }
                 let partition = match control {
                     None => Some(ledger.partition_of(&slot)),
                     Some(control) => control.ok().and_then(|control| control.partition()),
@@ -307,6 +320,7 @@ impl<T: Transport> ReplicaLane<T> {
         }
         self.sender.release(settled);
         self.acknowledged = settled;
+        self.memory.acknowledge(settled);
         Ok(())
     }
 }

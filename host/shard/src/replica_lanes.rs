@@ -11,6 +11,8 @@
 //!   arrives. For any other reason, the copy differs from the owner's, and the log is asked to drop
 //!   it.
 //! * *a replica is slow*: its lane fills up, and producers have to wait.
+//! * *a replica is full*: new ticks of its partitions are refused, and its copies stay in sync (see
+//!   [`super::room`]).
 
 use super::Identity;
 use super::backfill::{Allowance, Need};
@@ -21,7 +23,7 @@ use super::route::{Route, Targets, is_filling};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use zepto_core::balance::is_optional;
-use zepto_core::copying::CopyProgress;
+use zepto_core::copying::{CopyProgress, CopyStage};
 use zepto_core::defect::Defect;
 use zepto_core::slot::{self, Slot};
 use zepto_core::time::Nanos;
@@ -50,6 +52,8 @@ pub(super) struct ReplicaLanes<T: Transport> {
     reported: BTreeMap<(PartitionId, NodeId), Epoch>,
     /// Partitions whose unsettled ticks must be sent again, because copies may lack them.
     pub(super) uncommitted: BTreeSet<PartitionId>,
+    /// The programs of all members know the question for room.
+    pub(super) asks_for_room: bool,
     next_number: u32,
     /// Declared number of copies.
     copies: usize,
@@ -69,6 +73,7 @@ impl<T: Transport> ReplicaLanes<T> {
             pace: Pace::default(),
             reported: BTreeMap::new(),
             uncommitted: BTreeSet::new(),
+            asks_for_room: false,
             next_number: 0,
             copies: 1,
             changed: false,
@@ -121,6 +126,7 @@ impl<T: Transport> ReplicaLanes<T> {
         for lane in &mut self.lanes {
             let node = lane.to.node;
             lane.backfill.install(|partition| is_filling(view, me, partition, node));
+            lane.memory.install(|partition| is_filling(view, me, partition, node) == Some(true));
         }
         for (partition, to) in repairs {
             for lane in self.lanes.iter_mut().filter(|lane| lane.to == to) {
@@ -155,6 +161,9 @@ impl<T: Transport> ReplicaLanes<T> {
         }
         self.next_number += 1;
         let mut lane = ReplicaLane::new(self.next_number, opened);
+        if self.asks_for_room {
+            lane.memory.begin();
+        }
         // An in-sync copy may lack ticks of an earlier lane or an earlier owner.
         if let Some(view) = &self.view {
             for partition in (0..view.partitions() as u32).map(PartitionId) {
@@ -179,7 +188,8 @@ impl<T: Transport> ReplicaLanes<T> {
             .map(|(to, incarnation)| (*to, *incarnation))
     }
 
-    /// Changes for the log: admit complete copies, drop those that differ from the owner's.
+    /// Changes for the log: admit complete copies, drop those that differ from the owner's, give up
+    /// those without room.
     pub fn changes(&mut self, ledger: &Ledger) -> Vec<AssignmentChange> {
         let Some(view) = self.view.clone() else { return Vec::new() };
         let mut newly_reported = Vec::new();
@@ -193,6 +203,8 @@ impl<T: Transport> ReplicaLanes<T> {
         }
         for lane in &self.lanes {
             let node = lane.to.node;
+            let no_room = ChangeKind::GiveUp(node, Obstacle::NoRoom);
+            changes.extend(lane.memory.reported().map(|partition| change(partition, no_room)));
             for partition in lane.backfill.complete() {
                 let assignment = view.placement().assignment(partition);
                 let filling = assignment.is_some_and(|a| a.is_filling(node));
@@ -226,7 +238,7 @@ impl<T: Transport> ReplicaLanes<T> {
     }
 
     /// Computes all routes again.
-    fn rebuild(&mut self, ledger: &Ledger) {
+    pub(super) fn rebuild(&mut self, ledger: &Ledger) {
         let count = self.view.as_ref().map_or(0, |view| view.partitions());
         self.routes.clear();
         self.routes.resize(count, Route::NONE);
@@ -249,8 +261,10 @@ impl<T: Transport> ReplicaLanes<T> {
         let Some(view) = self.view.clone() else { return route };
         let Some(targets) = Targets::of(&view, self.me, partition) else { return route };
         let mut copies = 1;
+        let mut with_room = 1 + targets.in_sync.len() + targets.filling.len();
         for (to, _) in targets.in_sync {
             let place = self.lanes.iter().position(|lane| lane.to == to);
+            route.has_full_replica |= place.is_some_and(|place| self.lanes[place].memory.is_full());
             let diverged = self.diverged.contains_key(&(partition, to.node));
             match place.filter(|place| !diverged && self.lanes[*place].backfill.counts(partition)) {
                 Some(place) => {
@@ -277,7 +291,15 @@ impl<T: Transport> ReplicaLanes<T> {
                 continue;
             };
             let need = self.need_of_filling(partition, to.node, epoch);
-            let backfill = &mut self.lanes[place].backfill;
+            let ReplicaLane { backfill, memory, .. } = &mut self.lanes[place];
+            route.has_full_replica |= binds && memory.is_full();
+            if memory.lacks_for(partition) {
+                with_room -= 1;
+                route.waits_for_room = with_room < self.copies;
+            }
+            if memory.is_awaited_by(partition) {
+                continue;
+            }
             if !backfill.has_job(partition) {
                 backfill.queue(partition, need, Epoch(0));
             }
@@ -324,7 +346,7 @@ impl<T: Transport> ReplicaLanes<T> {
         let mut lanes = self.route(partition).lanes().iter();
         lanes.all(|lane| {
             let lane = &self.lanes[usize::from(*lane)];
-            lane.has_room() && lane.backfill.has_room()
+            lane.has_room() && lane.backfill.has_room() && !lane.memory.is_unknown()
         })
     }
 
@@ -414,7 +436,13 @@ impl<T: Transport> ReplicaLanes<T> {
 
     /// How far the copies are that are being filled.
     pub fn copies(&self) -> Vec<CopyProgress> {
-        self.lanes.iter().flat_map(|lane| lane.backfill.progress(lane.to.node)).collect()
+        let mut copies = Vec::new();
+        for lane in &self.lanes {
+            let (to, stage) = (lane.to.node, CopyStage::NoRoom);
+            let waiting = |partition| CopyProgress { partition, to, stage, ticks: 0, of: 0 };
+            copies.extend(lane.backfill.progress(to).chain(lane.memory.reported().map(waiting)));
+        }
+        copies
     }
 
     pub fn debug_state(&self) -> String {
@@ -476,6 +504,7 @@ impl<T: Transport> ReplicaLanes<T> {
             self.rebuild(ledger);
         }
         counts.into_iter().for_each(|partition| self.refresh(partition, ledger));
+        self.ask_for_room(ledger, now);
         self.advance_checkpoint(ledger);
         !self.uncommitted.is_empty()
     }
@@ -498,7 +527,14 @@ impl<T: Transport> ReplicaLanes<T> {
             return;
         }
         self.uncommitted.insert(partition);
+        let has_no_room = need == Need::Fill && reason == Refusal::Overloaded;
         match begin {
+            // Another refusal of the same attempt.
+            _ if lane.memory.is_awaited_by(partition) => {}
+            _ if has_no_room && lane.memory.is_asked() => {
+                lane.backfill.cancel(partition);
+                lane.memory.refuse_copy(partition, ledger.store.bytes_of(partition), now);
+            }
             // The replica knows a newer epoch. Nothing can begin here before that view arrives.
             Some(epoch) if epoch == held && reason == Refusal::StaleEpoch => {
                 lane.backfill.queue(partition, need, held);

@@ -20,6 +20,10 @@ pub(super) struct Route {
     pub is_complete: bool,
     /// Also, there are as many copies as declared.
     pub has_enough_copies: bool,
+    /// A replica that is in sync, or may be by now, is full.
+    pub has_full_replica: bool,
+    /// There are too few copies without those that have no room while they are being filled.
+    pub waits_for_room: bool,
 }
 
 impl Route {
@@ -30,6 +34,8 @@ impl Route {
         binding: 0,
         is_complete: true,
         has_enough_copies: true,
+        has_full_replica: false,
+        waits_for_room: false,
     };
 
     #[inline]

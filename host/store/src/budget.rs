@@ -2,9 +2,12 @@
 //!
 //! Only the writer takes memory. The thread that frees memory returns it, which may be a reader
 //! long after the writer dropped it. So the sum counts what is really allocated: a slow reader can
-//! use up the budget but not exceed it.
+//! use up the budget but not exceed it. Only an *overdraft* does, for what the writer must not
+//! refuse.
 
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+
+use zepto_core::room::usable;
 
 use crate::StoreError;
 use crate::arena::{Arena, Block};
@@ -13,12 +16,38 @@ use crate::arena::{Arena, Block};
 pub(crate) struct Budget {
     used: AtomicU64,
     max: u64,
+    /// The store is full from this many bytes on. The rest is for ticks that are on their way.
+    usable: u64,
+    /// Memory is taken also beyond `max`. Only the writer uses it.
+    overdraft: AtomicBool,
     arena: Arena,
 }
 
 impl Budget {
     pub(crate) fn new(max: u64) -> Self {
-        Self { used: AtomicU64::new(0), max, arena: Arena::default() }
+        let (used, overdraft) = (AtomicU64::new(0), AtomicBool::new(false));
+        Self { used, max, usable: usable(max), overdraft, arena: Arena::default() }
+    }
+
+    /// Allows an overdraft, or ends it. Returns whether it was allowed before.
+    pub(crate) fn set_overdraft(&self, is_allowed: bool) -> bool {
+        let before = self.has_overdraft();
+        self.overdraft.store(is_allowed, Relaxed);
+        before
+    }
+
+    pub(crate) fn has_overdraft(&self) -> bool {
+        self.overdraft.load(Relaxed)
+    }
+
+    #[inline]
+    pub(crate) fn is_full(&self) -> bool {
+        self.used() >= self.usable
+    }
+
+    /// Whether `bytes` can be taken before the store is full.
+    pub(crate) fn has_room_for(&self, bytes: u64) -> bool {
+        self.used().saturating_add(bytes) < self.usable
     }
 
     /// Takes `bytes`, or nothing. Only the writer may call it: between its check and its addition,
@@ -26,7 +55,7 @@ impl Budget {
     pub(crate) fn take(&self, bytes: usize) -> Result<(), StoreError> {
         let bytes = bytes as u64;
         let used = self.used.load(Relaxed);
-        if used.checked_add(bytes).is_none_or(|sum| sum > self.max) {
+        if used.checked_add(bytes).is_none_or(|sum| sum > self.max) && !self.has_overdraft() {
             return Err(StoreError::Full);
         }
         self.used.fetch_add(bytes, Relaxed);
@@ -60,6 +89,7 @@ impl Budget {
         self.max.saturating_sub(self.used())
     }
 
+    #[inline]
     pub(crate) fn used(&self) -> u64 {
         self.used.load(Relaxed)
     }

@@ -6,7 +6,8 @@ pub struct StoreConfig {
     /// The cluster has 2^`partition_bits` partitions; 1 to 16.
     pub partition_bits: u8,
     /// Memory budget in bytes for everything the store allocates. At the limit, appends and new
-    /// series are refused.
+    /// series are refused, unless [`Store::set_overdraft`](crate::Store::set_overdraft) allows
+    /// them.
     pub bytes_max: u64,
     /// Which ticks are dropped before the budget is full.
     pub retention: Retention,
@@ -17,7 +18,7 @@ pub struct StoreConfig {
 ///
 /// Whole segments of 16 to 1,024 rows are dropped, the oldest of a series first, and never a row at
 /// or above the watermark.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Retention {
     /// Maximum number of rows of a series. The newest rows up to this number are kept, so a series
     /// holds up to one segment more.
@@ -26,6 +27,7 @@ pub struct Retention {
     /// whatever their series. It has no effect unless it is below `StoreConfig::bytes_max`.
     pub bytes_max: Option<u64>,
     /// Maximum age of an event time in nanoseconds. A segment is dropped when all its ticks, and
-    /// those of the segments before it, are older.
+    /// those of the segments before it, are older. A tick from the future is as old as the next
+    /// tick of its series.
     pub age_max_ns: Option<u64>,
 }

@@ -163,7 +163,8 @@ impl Store {
                 bytes += self.tails[index].bytes_for(staged + rows, self.segment_limit());
             }
         }
-        let fits = bytes as u64 <= self.shared.budget.left();
+        let budget = &self.shared.budget;
+        let fits = bytes as u64 <= budget.left() || budget.has_overdraft();
         self.count_refusal(if fits { Ok(()) } else { Err(StoreError::Full) })
     }
 

@@ -21,7 +21,7 @@ pub struct StoreCounters {
     pub expired_by_bytes: u64,
     /// Ticks that retention by age dropped.
     pub expired_by_age: u64,
-    /// Appends, new series and partitions that were refused because the budget was used up.
+    /// Ticks that were refused because the store was full, here or by their owner.
     pub refused_full: u64,
 }
 
@@ -31,7 +31,7 @@ pub(crate) struct Counter(AtomicU64);
 
 impl Counter {
     pub(crate) fn add(&self, amount: u64) {
-        self.0.store(self.0.load(Relaxed) + amount, Relaxed);
+        self.0.store(self.0.load(Relaxed).saturating_add(amount), Relaxed);
     }
 
     pub(crate) fn sub(&self, amount: u64) {

@@ -39,6 +39,7 @@ mod race;
 mod range;
 mod reader;
 mod retention;
+mod room;
 mod row;
 mod rows;
 mod scan;

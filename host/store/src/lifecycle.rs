@@ -16,7 +16,7 @@ use crate::{Store, StoreError};
 /// Initial length of the dense arrays, in series.
 const SLOTS_MIN: usize = 64;
 /// Bytes per series in the dense arrays (cursor, tail, free list) and in retention's lists.
-const SLOT_BYTES: usize = size_of::<Cursor>() + size_of::<Tail>() + 4 + 32;
+pub(crate) const SLOT_BYTES: usize = size_of::<Cursor>() + size_of::<Tail>() + 4 + 32;
 
 /// The data of a closed partition. Dropping it frees the memory that no reader holds, two blocks
 /// for each thousand ticks. A busy thread may send it to another thread for that.
@@ -27,11 +27,12 @@ pub struct ClosedPartition {
 }
 
 impl Store {
-    /// Opens an empty partition whose next tick gets `next_sequence`: 1 for a new partition.
+    /// Opens an empty partition whose next tick gets `next_sequence`: 1 for a new partition. It
+    /// takes little memory, and readers need it, so a full store opens it too.
     ///
     /// # Errors
     /// `AlreadyOpen`; `OutOfBounds` if there is no such partition or `next_sequence` is zero or
-    /// above `FIRST_SEQUENCE_MAX`; `Full`.
+    /// above `FIRST_SEQUENCE_MAX`.
     pub fn open_partition(
         &mut self,
         id: PartitionId,
@@ -45,8 +46,10 @@ impl Store {
         if local.shared.is_some() {
             return Err(StoreError::AlreadyOpen);
         }
+        let before = self.shared.budget.set_overdraft(true);
         let partition = Partition::create(&self.shared.budget, id, epoch);
-        let partition = self.count_refusal(partition)?;
+        self.shared.budget.set_overdraft(before);
+        let partition = partition?;
         let (first_sequence, shared) = (next_sequence, Some(partition.clone()));
         let (series, emptied, kept_from) = (0, 0, next_sequence);
         self.partitions[id.0 as usize] =

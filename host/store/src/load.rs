@@ -1,6 +1,8 @@
 //! How much a partition holds, and which of its symbols are busy.
 
+use crate::lifecycle::SLOT_BYTES;
 use crate::partition::Partition;
+use crate::series::SERIES_BYTES;
 use crate::since;
 
 /// What a partition holds.
@@ -8,7 +10,7 @@ use crate::since;
 pub struct Load {
     /// Ticks.
     pub ticks: u64,
-    /// Bytes of these ticks, without those that are staged.
+    /// Bytes of these ticks and of their series.
     pub bytes: u64,
     /// Its busiest symbols, the busiest first: table, symbol and new ticks.
     pub busiest: Vec<(u16, u32, u64)>,
@@ -20,6 +22,7 @@ pub(crate) fn load(partition: &Partition, watermark: u64, from: u64, symbols: us
     for series in partition.all_series() {
         let view = series.view(watermark);
         load.ticks += view.staged().len() as u64;
+        load.bytes += (SERIES_BYTES + SLOT_BYTES) as u64;
         for rows in view.segments(0, u64::MAX) {
             load.ticks += rows.len() as u64;
             load.bytes += rows.segment.bytes() as u64;

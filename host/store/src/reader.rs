@@ -14,7 +14,7 @@ use crate::pause::pause;
 use crate::query::{Aggregate, Bars, KindSet, NewTicks, Position, RangePage, Summary, TimeRange};
 use crate::series::ReadView;
 use crate::shared::Shared;
-use crate::{HeldSeries, Load, StoreCounters, bars, load, range, scan, since};
+use crate::{HeldSeries, Load, Retention, StoreCounters, bars, load, range, scan, since};
 
 /// Reads the ticks of a [`Store`](crate::Store). Clones are cheap and equal.
 ///
@@ -157,6 +157,11 @@ impl StoreReader {
     /// Bytes that the store may still use.
     pub fn room(&self) -> u64 {
         self.0.budget.left()
+    }
+
+    /// The limits of the store's retention.
+    pub fn retention(&self) -> Retention {
+        self.0.retention
     }
 
     /// The counters of the store.

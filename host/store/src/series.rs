@@ -39,7 +39,7 @@ pub(crate) struct Series {
 }
 
 /// Charged for a series: itself with the counts of `Arc`, and its first directory.
-const SERIES_BYTES: usize = size_of::<Series>() + 64 + 160;
+pub(crate) const SERIES_BYTES: usize = size_of::<Series>() + 64 + 160;
 
 impl Series {
     /// An empty series whose sequences begin at `first_sequence`.

@@ -11,6 +11,7 @@ use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
 use arc_swap::ArcSwapOption;
 use zepto_abi::PartitionId;
 
+use crate::Retention;
 use crate::budget::Budget;
 use crate::counters::Counters;
 use crate::partition::Partition;
@@ -19,6 +20,7 @@ use crate::pause::pause;
 #[derive(Debug)]
 pub(crate) struct Shared {
     pub(crate) partition_bits: u8,
+    pub(crate) retention: Retention,
     partitions: Box<[ArcSwapOption<Partition>]>,
     /// By partition, the first sequence that readers do not see.
     watermarks: Box<[AtomicU64]>,
@@ -31,10 +33,11 @@ impl Shared {
     pub(crate) const PARTITION_BYTES: usize =
         size_of::<ArcSwapOption<Partition>>() + size_of::<AtomicU64>();
 
-    pub(crate) fn new(partition_bits: u8, budget: Arc<Budget>) -> Self {
+    pub(crate) fn new(partition_bits: u8, retention: Retention, budget: Arc<Budget>) -> Self {
         let count = 1 << partition_bits;
         Self {
             partition_bits,
+            retention,
             partitions: std::iter::repeat_with(ArcSwapOption::empty).take(count).collect(),
             watermarks: std::iter::repeat_with(AtomicU64::default).take(count).collect(),
             counters: Counters::default(),

@@ -9,7 +9,7 @@
 use std::sync::Arc;
 
 use zepto_abi::{PartitionId, Tick};
-use zepto_core::limits::{PARTITION_BITS_MAX, STAGED_ROWS, TABLES_MAX};
+use zepto_core::limits::{PARTITION_BITS_MAX, SEGMENT_ROWS_MIN, STAGED_ROWS, TABLES_MAX};
 
 use crate::budget::Budget;
 use crate::index::{NO_SERIES, SymbolIndex};
@@ -119,7 +119,7 @@ pub fn open(config: StoreConfig) -> Result<(Store, StoreReader), StoreError> {
     let own_bytes = size_of::<Next>() + size_of::<Local>() + size_of::<u32>();
     budget.take(count * (Shared::PARTITION_BYTES + own_bytes))?;
     budget.take(usize::from(TABLES_MAX) * size_of::<SymbolIndex>())?;
-    let shared = Arc::new(Shared::new(config.partition_bits, budget));
+    let shared = Arc::new(Shared::new(config.partition_bits, config.retention, budget));
     let store = Store {
         shared: shared.clone(),
         tables: std::iter::repeat_with(SymbolIndex::default).take(TABLES_MAX.into()).collect(),
@@ -282,7 +282,10 @@ impl Store {
             let mut pushed = tail.push(&series.staging, from)?;
             if pushed.count == 0 {
                 let budget = &self.shared.budget;
-                let limit = self.expiry.segment_limit(count);
+                let limit = match budget.has_overdraft() && budget.is_full() {
+                    true => SEGMENT_ROWS_MIN,
+                    false => self.expiry.segment_limit(count),
+                };
                 let (full, begun) =
                     tail.begin_segment(series, budget, self.segments, from, limit)?;
                 if let Some(full) = full {

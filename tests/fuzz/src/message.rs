@@ -108,6 +108,7 @@ fn requests() -> Vec<Request> {
         Request::Operate(Operation::CancelDrain { node: "a".into() }),
         Request::Gaps { series: Some((0, "a".into())) },
         Request::PlacementNews { after: 7, wait_ms: 100 },
+        Request::Retention,
         Request::DecideAlone { lost: vec!["a".into(), "b".into()] },
         Request::Join(JoinRequest {
             name: "c".into(),

@@ -42,6 +42,8 @@ pub enum Oracle {
     Snapshots,
     /// Retention drops only the oldest ticks of a series.
     Retention,
+    /// Full memory refuses ticks, and nothing else.
+    Memory,
     /// The failure detector finds crashes in time, and has no false timeouts.
     Detection,
 }

@@ -3,7 +3,7 @@
 use clap::Args;
 use serde_json::json;
 
-use super::ClusterArgs;
+use super::{ClusterArgs, room};
 use zepto_client::message::Operation;
 use zepto_console::failure::Failure;
 use zepto_core::limits::COPIES_MAX;
@@ -20,6 +20,9 @@ pub struct CopiesArgs {
     /// The number of copies, at most that of the nodes
     #[arg(value_parser = clap::value_parser!(u8).range(1..=COPIES_MAX as i64))]
     pub copies: u8,
+    /// Begin even if the ticks will not fit the memory of the nodes
+    #[arg(long)]
+    pub force: bool,
     /// The cluster
     #[command(flatten)]
     pub cluster: ClusterArgs,
@@ -28,9 +31,12 @@ pub struct CopiesArgs {
 /// Changes the number of copies.
 ///
 /// # Errors
-/// The operation is refused, or no node answers.
+/// The copies will not fit, the operation is refused, or no node answers.
 pub async fn copies(args: CopiesArgs) -> Result<(), Failure> {
-    let CopiesArgs { copies, cluster } = args;
+    let CopiesArgs { copies, force, cluster } = args;
+    if !force {
+        room::check(&cluster, "copies", &[], Some(copies)).await?;
+    }
     let index = cluster.operate("copies", Operation::Copies { copies }).await?;
     let sentence = match copies {
         1 => "every partition has 1 copy; the loss of a node loses its ticks".to_owned(),

@@ -5,10 +5,10 @@ use core::time::Duration;
 use clap::Args;
 use indicatif::ProgressBar;
 use serde_json::json;
-use zepto_client::message::{MemberStatus, Operation, Status};
+use zepto_client::message::{MemberStatus, Operation, Request, Response, Status};
 use zepto_core::topology::MemberState;
 
-use super::ClusterArgs;
+use super::{ClusterArgs, STATUS_WITHIN, room};
 use crate::progress;
 use zepto_console::argument::parse_wait;
 use zepto_console::failure::Failure;
@@ -31,7 +31,7 @@ Examples:
 Other nodes take over the partitions and copies while clients keep using them. `zepto-host rebalance
 plan --drain c` shows beforehand what will move. Exit code 0 means that the node is empty (with
 --no-wait: that the drain has started), 1 that it was not empty after --timeout; the drain then
-continues.")]
+continues. A drain does not begin if the ticks will not fit the memory of the other nodes.")]
 pub struct DrainArgs {
     /// Name of the node [default: the node at --at]
     pub node: Option<String>,
@@ -55,6 +55,9 @@ pub struct DrainArgs {
     /// How long to wait
     #[arg(long, value_name = "LENGTH", default_value = "60s", value_parser = parse_wait)]
     pub timeout: Duration,
+    /// Begin even if the ticks will not fit the memory of the nodes
+    #[arg(long, conflicts_with = "cancel")]
+    pub force: bool,
     /// The cluster
     #[command(flatten)]
     pub cluster: ClusterArgs,
@@ -104,7 +107,12 @@ async fn start_and_wait(args: &DrainArgs, leaving: &mut Option<String>) -> Resul
     // If the drain has already started, the command only waits.
     let index = match member {
         Some(member) if member.state == MemberState::Leaving => before.topology_index,
-        _ => cluster.operate("drain", Operation::Drain { node: node.clone() }).await?,
+        _ => {
+            if !args.force {
+                room::check(cluster, "drain", core::slice::from_ref(node), None).await?;
+            }
+            cluster.operate("drain", Operation::Drain { node: node.clone() }).await?
+        }
     };
     *leaving = Some(node.clone());
     if args.no_wait || !args.wait {
@@ -184,12 +192,21 @@ async fn timed_out(args: &DrainArgs, node: &str) -> Failure {
             format!("it still has {partitions}, {}", format::counted(member.copies.into(), "copy"))
         },
     );
-    let text = format!(
-        "{node} is not empty after {}: {left}; the drain continues, so repeat the command with a \
-         longer --timeout",
-        format::seconds(args.timeout),
-    );
+    let next = match obstacle(&args.cluster).await {
+        Some(obstacle) => format!("the drain continues, but {obstacle}"),
+        None => "the drain continues, so repeat the command with a longer --timeout".to_owned(),
+    };
+    let text =
+        format!("{node} is not empty after {}: {left}; {next}", format::seconds(args.timeout));
     Failure::failed(&args.cluster.doing("drain"), text)
+}
+
+/// What holds up the nodes that leave, if the cluster knows it.
+async fn obstacle(cluster: &ClusterArgs) -> Option<String> {
+    let asked = cluster.ask(&Request::Jobs { history: false }, STATUS_WITHIN).await;
+    let Ok(Response::Jobs(report)) = asked else { return None };
+    let leaves = report.jobs.into_iter().filter(|job| job.kind == "leave");
+    leaves.map(|job| job.error).find(|error| !error.is_empty())
 }
 
 fn member_of<'a>(status: &'a Status, name: &str) -> Option<&'a MemberStatus> {

@@ -9,6 +9,7 @@ mod drain;
 mod member;
 mod rebalance;
 mod recover;
+mod room;
 mod snapshot;
 
 use core::time::Duration;

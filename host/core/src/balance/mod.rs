@@ -8,7 +8,10 @@
 //! Clusters of versions before [`Version::JOBS`](crate::version::Version::JOBS) have no jobs. Every
 //! owner computes the same plan there, and proposes its own part.
 
+mod detours;
 mod shares;
+
+pub use detours::Detours;
 
 use crate::limits::{CHANGES_MAX, MOVES_MAX};
 use crate::topology::jobs::{Jobs, PlannedMove, Role};
@@ -46,7 +49,7 @@ pub fn planned(placement: &Placement, me: NodeId, guide: &Guide<'_>) -> Vec<Assi
     let is_mine = |assignment: &&Assignment| assignment.owner() == Some(me);
     let busy = |assignment: &&Assignment| is_moving(placement, assignment);
     let mine = placement.assignments.iter().filter(is_mine);
-    let room = MOVES_MAX.saturating_sub(mine.filter(busy).count());
+    let mut room = MOVES_MAX.saturating_sub(mine.filter(busy).count());
     if placement.assignments.is_empty() {
         return Vec::new();
     }
@@ -56,9 +59,14 @@ pub fn planned(placement: &Placement, me: NodeId, guide: &Guide<'_>) -> Vec<Assi
     if changes.is_empty() && (guide.jobs.is_some() || is_calm(placement)) {
         changes = copy_moves(placement, guide.givers()).into_iter().filter(is_mine).collect();
     }
-    changes.truncate(room);
+    // A partition that is moving already takes no further place. Its copy may wait for room for
+    // good.
+    changes.retain(|change| {
+        let is_counted = placement.assignment(change.partition).as_ref().is_some_and(busy);
+        is_counted || room.checked_sub(1).map(|left| room = left).is_some()
+    });
     if let (Some(jobs), Balancing::Running) = (guide.jobs, guide.balancing) {
-        changes.extend(jobs.to_begin(placement, me, guide.now_ms, room - changes.len()));
+        changes.extend(jobs.to_begin(placement, me, guide.now_ms, room));
     }
     changes
 }

@@ -5,7 +5,7 @@
 //! once the change can no longer happen.
 
 use super::Decision;
-use crate::balance::{self, Guide};
+use crate::balance::{self, Detours, Guide};
 use crate::defect::Defect;
 use crate::time::Nanos;
 use crate::topology::{AssignmentChange, ChangeKind, Placement};
@@ -68,6 +68,7 @@ pub struct Replication {
     pause: Duration,
     /// Partitions that may change their owners; `None` if all may.
     compared: Option<Compared>,
+    detours: Detours,
 }
 
 /// What the controller waits for.
@@ -98,6 +99,7 @@ impl Replication {
             drop_again_after,
             pause: Duration::ZERO,
             compared: None,
+            detours: Detours::default(),
         }
     }
 
@@ -183,8 +185,14 @@ impl Replication {
             ChangeKind::Drop(node) => !self.dropped.contains_key(&(change.partition, node)),
             _ => true,
         };
-        let found: Vec<AssignmentChange> = look.found.iter().filter(is_new).copied().collect();
+        if look.guide.jobs.is_some() {
+            self.detours.note(placement, self.me, look.found);
+        }
+        let redirect = |change| self.detours.redirect(placement, change);
+        let found: Vec<_> =
+            look.found.iter().filter(is_new).copied().filter_map(redirect).collect();
         let changes = balance::proposals(placement, self.me, &found, &look.guide);
+        let changes: Vec<_> = changes.into_iter().filter_map(redirect).collect();
         if changes.is_empty() {
             return self.switch_owners(placement);
         }

@@ -3,11 +3,11 @@
 use crate::service::{Joined, Service};
 use core::time::Duration;
 use futures_util::future::join_all;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use zepto_control::ControlLog;
 use zepto_core::copying::{CopyProgress, CopyStage};
 use zepto_core::slot::SLOT_BYTES;
-use zepto_core::topology::jobs::{Ending, Job, Move};
+use zepto_core::topology::jobs::{Ending, Job, Move, Obstacle, Purpose};
 use zepto_core::topology::{Balancing, Placement};
 use zepto_core::{NodeId, PartitionId};
 use zepto_protocol::ask;
@@ -58,6 +58,11 @@ impl Service {
                 report.senders.push(SenderReport { node, bytes_per_s });
             }
         }
+        for (job, shown) in jobs.iter().filter(|job| job.end.is_none()).zip(&mut report.jobs) {
+            if let Some(error) = lack_of_room(job, copies.values(), placement) {
+                shown.error = error;
+            }
+        }
         let mut open: Vec<(&Job, &Move)> = jobs.open().collect();
         open.sort_by_key(|(_, one)| !one.has_begun());
         for (job, one) in open {
@@ -75,7 +80,10 @@ impl Service {
                 ticks: copy.ticks,
                 of: copy.of,
                 failures: 0,
-                error: String::new(),
+                error: match copy.stage {
+                    CopyStage::NoRoom => Obstacle::NoRoom.to_string(),
+                    _ => String::new(),
+                },
             }
         });
         report.moves.extend(without_job);
@@ -107,6 +115,27 @@ impl Service {
 
 fn name(placement: &Placement, node: NodeId) -> String {
     placement.member(node).map_or_else(|| "-".to_owned(), |member| member.name.clone())
+}
+
+/// Names the nodes that have no room for the copies of a job without a list of moves.
+fn lack_of_room<'a>(
+    job: &Job,
+    copies: impl Iterator<Item = &'a CopyProgress>,
+    placement: &Placement,
+) -> Option<String> {
+    let is_of_job = |copy: &&CopyProgress| {
+        placement.assignment(copy.partition).is_some_and(|a| match job.purpose {
+            Purpose::Leave(node) => a.holds(node),
+            Purpose::Refill => a.in_sync().count() < usize::from(placement.copies),
+            Purpose::Balance | Purpose::Plan | Purpose::Undo(_) => false,
+        })
+    };
+    let waiting = copies.filter(|copy| copy.stage == CopyStage::NoRoom).filter(is_of_job);
+    let names: BTreeSet<String> = waiting.map(|copy| name(placement, copy.to)).collect();
+    let names = Vec::from_iter(names).join(" and ");
+    (!names.is_empty()).then(|| {
+        format!("copies wait for room in the memory of {names}; raise --memory, or add a node")
+    })
 }
 
 fn describe(job: &Job, placement: &Placement, is_paused: bool, now_ms: u64) -> JobReport {

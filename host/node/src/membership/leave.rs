@@ -9,6 +9,7 @@ use crate::heartbeat::detector::Opinions;
 use crate::log::Log;
 use crate::log::propose_with_retry;
 use crate::log::wait;
+use crate::shards::ShardPort;
 use crate::snapshots::last::Saved;
 use core::convert::Infallible;
 use core::fmt;
@@ -43,6 +44,7 @@ pub(crate) struct Leaver<'a> {
     pub incarnation: Incarnation,
     pub opinions: &'a Opinions,
     pub env: &'a Arc<dyn Env>,
+    pub shards: &'a [ShardPort],
 }
 
 /// Partitions that no other node had taken over when this one ended.
@@ -69,12 +71,19 @@ pub enum Cause {
     Leaderless,
     /// The node's own control log has failed.
     LogFailed,
+    /// The other nodes have no memory left.
+    NoRoom,
 }
 
 impl Abandoned {
     /// Whether another node could have taken over the partitions.
     pub fn is_avoidable(&self) -> bool {
         self.why != Cause::Alone
+    }
+
+    /// Whether the node has done all that it could, and its stop is no failure.
+    pub fn is_orderly(&self) -> bool {
+        !self.is_avoidable() || (self.why == Cause::NoRoom && self.saved.is_some())
     }
 }
 
@@ -86,6 +95,7 @@ impl fmt::Display for Abandoned {
             Cause::Interrupted => "a second signal ended the wait",
             Cause::Leaderless => "the control log has no leader",
             Cause::LogFailed => "the control log of this node has failed",
+            Cause::NoRoom => "the other nodes have no room in their memory",
         };
         write!(f, "{} partitions were not handed over, because {why}; ", self.partitions.len())?;
         match &self.saved {
@@ -146,6 +156,7 @@ impl Leaver<'_> {
                 Effect::End => return None,
                 Effect::Alone => return Some(Cause::Alone),
                 Effect::Leaderless => return Some(Cause::Leaderless),
+                Effect::NoRoom => return Some(Cause::NoRoom),
                 Effect::Wait(held) => held,
             };
             if logged.is_none_or(|logged: Instant| logged.elapsed() >= LOG_EVERY) {
@@ -160,7 +171,9 @@ impl Leaver<'_> {
     fn step(&self, controller: &mut Leave) -> Effect {
         let (view, has_leader) = (self.log.state().view(), self.log.status().leader.is_some());
         let is_silent = |node| self.is_silent(node);
-        let inputs = Inputs { placement: view.placement(), has_leader, is_silent: &is_silent };
+        let copies: Vec<_> = self.shards.iter().flat_map(|port| port.copies().to_vec()).collect();
+        let placement = view.placement();
+        let inputs = Inputs { placement, has_leader, is_silent: &is_silent, copies: &copies };
         controller.step(self.env.now(), &inputs)
     }
 

@@ -97,7 +97,7 @@ pub struct MoveReport {
     pub from: String,
     /// The node that gets it.
     pub to: String,
-    /// `PENDING`, `DUAL_WRITE`, `COPYING` or `COMPLETE`.
+    /// `PENDING`, `DUAL_WRITE`, `COPYING`, `COMPLETE` or `NO_ROOM`.
     pub stage: String,
     /// Ticks that were sent.
     pub ticks: u64,

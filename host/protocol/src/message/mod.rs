@@ -26,6 +26,7 @@ pub use status::{
     BudgetCounters, Emptied, Gaps, HeartbeatCounters, LogCounters, MemberStatus, PeerCounters,
     PluginStatus, ServerCounters, ShardCounters, Status, StatusWithLosses,
 };
+pub use zepto_store::Retention;
 
 use core::fmt;
 use serde::de::{DeserializeOwned, Error as _, SeqAccess, Visitor};
@@ -144,6 +145,8 @@ pub enum Request {
         /// How long the answer may wait, in milliseconds.
         wait_ms: u32,
     },
+    /// Which ticks the node drops to make room.
+    Retention,
 }
 
 impl Request {
@@ -162,6 +165,7 @@ impl Request {
             Self::DecideAlone { .. } | Self::Emptied => Version::RECOVERY,
             Self::Gaps { .. } => Version::GAPS,
             Self::PlacementNews { .. } => Version::PLACEMENT_NEWS,
+            Self::Retention => Version::RETURNS,
             Self::Query(Query { ask: QueryKind::Series { of, .. }, .. })
             | Self::SubQuery(SubQuery::Series { of, .. }) => of.since(),
             Self::Operate(operation) => operation.since(),
@@ -304,6 +308,8 @@ pub enum Response {
         /// Number of issued symbol ids: every id below it exists.
         symbols: u32,
     },
+    /// To [`Request::Retention`]: the limits of all shards together.
+    Retention(Retention),
 }
 
 /// A command of an operator about plugins.

@@ -154,7 +154,7 @@ impl Ledger {
         self.set_epoch(partition, epoch);
     }
 
-    /// Opens a partition. If there is no memory for it, it stays closed, and its ticks are refused.
+    /// Opens a partition. If that fails, it stays closed, and its ticks are refused.
     fn open(&mut self, partition: PartitionId, epoch: Epoch) {
         if let Err(error) = self.store.open_partition(partition, epoch, 1) {
             tracing::error!(%partition, %error, "cannot open a partition");

@@ -146,7 +146,15 @@ impl Ledger {
                 Err(Refusal::LimitReached)
             };
         }
-        self.store.backfill(&slot::tick_of(&row)).map_err(|error| refusal(&error))
+        let is_new = fill.kept == 0;
+        self.backfill(&row, is_new)
+    }
+
+    /// Stores an earlier tick. A new copy may be of any size, so a full store takes none of it.
+    fn backfill(&mut self, row: &Slot, is_new_copy: bool) -> Result<(), Refusal> {
+        let room = if is_new_copy { self.store.check_room() } else { Ok(()) };
+        room.and_then(|()| self.store.backfill(&slot::tick_of(row)))
+            .map_err(|error| refusal(&error))
     }
 
     /// The owner has dropped ticks before it sent them. Older ticks of their series must go too.
@@ -199,10 +207,10 @@ impl Ledger {
         }
         fill.waiting.sort_by_key(|row| row[0]);
         for row in &fill.waiting {
-            if let Err(error) = self.store.backfill(&slot::tick_of(row)) {
+            if let Err(reason) = self.backfill(row, fill.kept == 0) {
                 // Some ticks are stored already, so the copy is neither the old nor a complete one.
                 self.close(partition);
-                return Err(refusal(&error));
+                return Err(reason);
             }
         }
         self.store.resume(partition, fill.next).map_err(|error| refusal(&error))?;

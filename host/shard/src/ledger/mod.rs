@@ -141,15 +141,33 @@ impl Ledger {
     fn create(&mut self, slot: &Slot) -> Result<(SeriesIndex, PartitionId), Refusal> {
         let partition = self.partition_of(slot);
         match self.role(partition) {
-            PartitionRole::SoleOwner
-            | PartitionRole::Owner
-            | PartitionRole::Replica
-            | PartitionRole::Filling => {}
+            PartitionRole::SoleOwner | PartitionRole::Owner => {
+                self.store.check_room().map_err(|error| refusal(&error))?;
+            }
+            PartitionRole::Replica | PartitionRole::Filling => {}
             _ => return Err(Refusal::NotOwner),
         }
         let (table, symbol) = slot::series_of(slot);
         let series = self.store.create_series(table, symbol).map_err(|error| refusal(&error))?;
         Ok((series, partition))
+    }
+
+    /// Whether a tick needs memory here: this shard takes the ticks of its partition and its
+    /// producer, and has not stored it.
+    #[cold]
+    pub fn needs_room(
+        &mut self,
+        slot: &Slot,
+        partition: PartitionId,
+        producer: Option<Bound>,
+    ) -> bool {
+        let takes = self.role(partition).takes() && !self.draining;
+        let last =
+            producer.filter(|bound| takes && self.is_open(partition, *bound)).and_then(|bound| {
+                let sequences = self.producers.get_mut(bound.index)?;
+                sequences.speaks(bound.lane).then(|| sequences.last(partition))
+            });
+        last.is_some_and(|last| judge(last, slot::producer_of(slot).1) != Verdict::Duplicate)
     }
 
     /// Checks a tick of an owned partition, and appends it if it is new.
@@ -231,7 +249,7 @@ impl Ledger {
             let mut row = *slot;
             row[0] = sequence;
             if !self.incoming.hold(partition, row) {
-                return Err(Refusal::Overloaded);
+                return Err(Refusal::LimitReached);
             }
             if let Some(fill) = self.incoming.get_mut(partition) {
                 fill.next += 1;

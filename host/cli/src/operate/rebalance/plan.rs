@@ -9,11 +9,13 @@ use serde_json::{Value, json};
 use zepto_client::message::{NamedPlan, Operation, Request, Response};
 use zepto_client::{ClientError, unexpected};
 use zepto_core::forecast::{Forecast, Transfer};
+use zepto_core::room::Sizes;
 use zepto_core::slot::SLOT_BYTES;
 use zepto_core::topology::jobs::{PlannedMove, Role};
 use zepto_core::topology::{Balancing, MemberState, Placement};
 use zepto_core::{NodeId, PartitionId};
 
+use super::super::room::{self, Shortage};
 use super::super::{AskError, ClusterArgs, STATUS_WITHIN, operator};
 use super::show::placement;
 use crate::loads::{self, Loads};
@@ -59,6 +61,9 @@ where it is until nodes, weights, zones or pins change; `zepto-host pin` holds a
 pub struct ApplyArgs {
     /// A file that `rebalance plan --json` has written, or - for standard input
     pub plan: PathBuf,
+    /// Begin even if the ticks will not fit the memory of the nodes
+    #[arg(long)]
+    pub force: bool,
     /// The cluster
     #[command(flatten)]
     pub cluster: ClusterArgs,
@@ -84,29 +89,34 @@ pub(super) async fn plan(args: &PlanArgs) -> Result<(), Failure> {
         Err(error) => return Err(error.into_failure(&doing)),
     };
     let loads = loads::measure(cluster.secret.read()?, &now, 0).await.ok();
+    let sizes = room::sizes(cluster, &now).await?;
+    let id = |name: &String| now.member_named(name).map(|member| member.id);
+    let leaving: Option<Vec<NodeId>> = leave.iter().map(id).collect();
     let forecast = match (&made, leave.is_empty()) {
         (Some(made), true) if args.strategy.is_some() => {
             Forecast::of_moves(now.clone(), &moves_of(made, &now))
         }
         (_, true) => Forecast::of(now),
         (_, false) => {
-            let id = |name: &String| now.member_named(name).map(|member| member.id);
-            let nodes: Option<Vec<NodeId>> = leave.iter().map(id).collect();
-            let forecast = nodes.and_then(|nodes| Forecast::without(now, &nodes));
+            let forecast = leaving.as_ref().and_then(|nodes| Forecast::without(now, nodes));
             forecast.ok_or_else(|| {
                 Failure::failed(&doing, format!("{} is not an active member", leave.join(", ")))
             })?
         }
     };
     let size = loads.as_ref().map(|loads| Size::of(&forecast, loads));
+    let shortage = Shortage::of(&forecast, &leaving.unwrap_or_default(), &sizes);
     if cluster.json {
         let mut object = forecast_json(&forecast, size);
         let plan = serde_json::to_value(&made).map_err(|error| Failure::failed(&doing, error))?;
         (object["plan"], object["seconds"]) = (plan, json!(size.map(|size| size.seconds)));
+        object["fits"] = json!(shortage.as_ref().is_none_or(|shortage| !shortage.is_final));
+        object["shortage"] = json!(shortage.map(|shortage| shortage.text));
+        object["memory"] = memory_json(&forecast, &sizes);
         return format::print(&format!("{object}\n"));
     }
     let (owners, copies) = (forecast.owners().count() as u64, forecast.copies().count() as u64);
-    let mut text = format!("{}\n", shares(&forecast, loads.as_ref()));
+    let mut text = format!("{}\n", shares(&forecast, loads.as_ref(), &sizes));
     text += &match owners + copies {
         0 => "nothing moves\n".to_owned(),
         _ => format!(
@@ -123,7 +133,21 @@ pub(super) async fn plan(args: &PlanArgs) -> Result<(), Failure> {
             )),
         ),
     };
+    text.extend(shortage.map(|shortage| shortage.text + "\n"));
     format::print(&text)
+}
+
+/// The memory of every node that has told it, now and in the end.
+fn memory_json(forecast: &Forecast, sizes: &Sizes) -> Value {
+    let nodes = sizes.members.iter().map(|(node, memory)| {
+        json!({
+            "name": name(&forecast.before, *node),
+            "bytes": memory.used,
+            "bytes_then": sizes.used_after(forecast, *node),
+            "limit_bytes": memory.limit,
+        })
+    });
+    nodes.collect()
 }
 
 fn in_zone(placement: &Placement, zone: &str) -> Option<Vec<String>> {
@@ -142,7 +166,7 @@ fn moves_of(plan: &NamedPlan, placement: &Placement) -> Vec<PlannedMove> {
     planned.collect()
 }
 
-pub(super) async fn apply(ApplyArgs { plan, cluster }: &ApplyArgs) -> Result<(), Failure> {
+pub(super) async fn apply(ApplyArgs { plan, force, cluster }: &ApplyArgs) -> Result<(), Failure> {
     let failed = |error: String| {
         Failure::Failed(format!(
             "rebalance apply {}: {error}; `rebalance plan --json` writes such a file",
@@ -163,6 +187,9 @@ pub(super) async fn apply(ApplyArgs { plan, cluster }: &ApplyArgs) -> Result<(),
         named.asked_by = operator();
     }
     let (moves, leave) = (named.moves.len(), named.leave.clone());
+    if !force {
+        room::check(cluster, "rebalance apply", &leave, None).await?;
+    }
     let index = cluster.operate("rebalance apply", Operation::Apply(Box::new(named))).await?;
     let is_paused = match placement(cluster).await {
         Ok((balancing, _)) => balancing == Balancing::Paused,
@@ -218,8 +245,8 @@ fn rate(placement: &Placement, node: NodeId, loads: &Loads) -> u64 {
     owned.filter_map(|partition| Some(loads.get(&partition)?.ticks_per_s)).sum()
 }
 
-/// Partitions, copies and load of every node, now and in the end.
-fn shares(forecast: &Forecast, loads: Option<&Loads>) -> String {
+/// Partitions, copies, load and memory of every node, now and in the end.
+fn shares(forecast: &Forecast, loads: Option<&Loads>, sizes: &Sizes) -> String {
     use Align::{Left, Right};
     let columns = [
         ("NODE", Left),
@@ -229,6 +256,9 @@ fn shares(forecast: &Forecast, loads: Option<&Loads>) -> String {
         ("THEN", Right),
         ("TICKS/S", Right),
         ("THEN", Right),
+        ("MEMORY", Right),
+        ("THEN", Right),
+        ("LIMIT", Right),
     ];
     let mut table = Table::new(&columns);
     let Forecast { before, after } = forecast;
@@ -245,7 +275,11 @@ fn shares(forecast: &Forecast, loads: Option<&Loads>) -> String {
         });
         let [a, b, c, d] = numbers.map(|number| format::count(number as u64));
         let [e, f] = rates;
-        table.row([member.name.clone(), a, b, c, d, e, f]);
+        let memory = sizes.members.get(&member.id);
+        let then = sizes.used_after(forecast, member.id);
+        let bytes = [memory.map(|memory| memory.used), then, memory.map(|memory| memory.limit)];
+        let [g, h, i] = bytes.map(|bytes| bytes.map_or_else(|| "-".to_owned(), format::bytes));
+        table.row([member.name.clone(), a, b, c, d, e, f, g, h, i]);
     }
     table.take_text()
 }
