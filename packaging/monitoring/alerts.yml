@@ -33,6 +33,13 @@ groups:
           description: >-
             `zepto-host status` shows when, which node had the last copy, and which ticks have returned. Ticks of a
             snapshot return with `zepto-host snapshot restore`.
+      - alert: ZeptoReturnTakesLong
+        expr: max by (job) (zepto_restore_running) > 0
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: "Ticks of {{ $labels.job }} are still returning from snapshots, and no new ones are taken"
+          description: The first line of `zepto-host status` says what the return waits for.
       - alert: ZeptoShortOfCopies
         expr: max by (job) (zepto_partitions_short_of_copies) > 0
         for: 10m
