@@ -268,7 +268,8 @@ impl<'a> Sending<'a> {
             Ok(()) => {}
             Err(error) if position.rows == 0 => self.unknown = Some(error.to_string()),
             Err(error) => {
-                tracing::warn!(%error, rows = position.rows, "the position of the feed was not kept");
+                let rows = position.rows;
+                tracing::warn!(%error, rows, "the position of the feed was not kept");
             }
         }
     }

@@ -131,8 +131,8 @@ impl Receipts {
         self.saved.len() < before
     }
 
-    /// What to tell about a folder in which these snapshots were `found`. `absence` says why another
-    /// one is not among them.
+    /// What to tell about a folder in which these snapshots were `found`. `absence` says why
+    /// another one is not among them.
     pub fn folder(
         &self,
         mut found: Vec<Saved>,

@@ -14,7 +14,8 @@ use std::sync::Arc;
 use zepto_abi::PartitionId;
 
 /// Why no snapshot is made during a return.
-pub const RETURNING: &str = "ticks are returning, and a snapshot would lack them; `zepto-host status` shows how far they are";
+pub const RETURNING: &str = "ticks are returning, and a snapshot would lack them; \
+                             `zepto-host status` shows how far they are";
 
 /// A snapshot, as the log knows it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,4 +1,4 @@
-//! Tells the ticks of emptied partitions apart: they are returning, they are back, or they are lost.
+//! Tells the ticks of emptied partitions apart: they are returning, back, or lost.
 
 use super::emptied::Emptying;
 use crate::log::wait;

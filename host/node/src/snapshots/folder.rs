@@ -65,7 +65,8 @@ impl Notes {
         let notes = Arc::clone(self);
         let written = tokio::task::spawn_blocking(move || notes.write()).await;
         if let Err(error) = written.unwrap_or_else(|error| Err(error.into())) {
-            tracing::warn!(%error, file = %self.path.display(), "the list of snapshots is not kept");
+            let file = self.path.display();
+            tracing::warn!(%error, %file, "the list of snapshots is not kept");
         }
         changed
     }

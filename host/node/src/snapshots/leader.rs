@@ -10,8 +10,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use zepto_control::{Command, ControlLog, Outcome};
 use zepto_core::controllers::snapshot::{Answer, Effect, cut_of, next};
-use zepto_core::topology::Placement;
 use zepto_core::topology::snapshots::{Snapshot, SnapshotStep, Snapshots, Stage};
+use zepto_core::topology::{Member, Placement};
 use zepto_protocol::message::{SnapshotAnswer, SnapshotRequest};
 use zepto_snapshot::directory::name_of;
 use zepto_snapshot::manifest::{Manifest, Part};
@@ -31,7 +31,7 @@ const CHECK_EVERY: Duration = Duration::from_secs(1);
 const AGAIN_AFTER_MS: u64 = 60_000;
 /// Shortest pause after a veto with a time.
 const VETO_MS_MIN: u64 = 10_000;
-/// Time after the start of a node in which offline partitions are expected.
+/// Time after the start of a node in which other nodes may be starting, too.
 const SETTLED_MS: u64 = 30_000;
 /// Time for a snapshot that the cluster makes by itself.
 const DEADLINE: Duration = Duration::from_secs(3600);
@@ -65,14 +65,7 @@ async fn begin_if_due(service: &Service, joined: &Joined, snapshots: &Snapshots)
     let now_ms = service.env.wall_ms();
     let own = snapshots.iter().rev().filter(|snapshot| snapshot.asked_by.is_empty());
     let started_ms = joined.snapshots.notes.kept().scheduled_since_ms.unwrap_or(now_ms);
-    // Just after a start, the members are not back yet, and the ticks have not begun to return.
-    let is_early = || {
-        let view = joined.log.state().view();
-        let uptime_ms = now_ms.saturating_sub(service.condition.started_wall_ns / 1_000_000);
-        (uptime_ms < SETTLED_MS && view.placement().offline().next().is_some())
-            || service.gaps(joined, None).returning > 0
-    };
-    if now_ms < due_ms(own, every.as_millis() as u64, started_ms) || is_early() {
+    if now_ms < due_ms(own, every.as_millis() as u64, started_ms) || is_early(service, joined) {
         return;
     }
     let begin = SnapshotStep::Begin {
@@ -83,6 +76,21 @@ async fn begin_if_due(service: &Service, joined: &Joined, snapshots: &Snapshots)
         deadline_ms: now_ms + DEADLINE.as_millis() as u64,
     };
     propose_step(joined, begin).await;
+}
+
+/// Whether ticks are returning, or may be about to. Just after a start, the log still counts on
+/// nodes that have stopped.
+fn is_early(service: &Service, joined: &Joined) -> bool {
+    let (view, opinions) = (joined.log.state().view(), joined.opinions.load());
+    let is_heard = |member: &Member| {
+        let seen = opinions.get(&member.id).filter(|seen| seen.incarnation == member.incarnation);
+        member.id == joined.node || seen.is_some_and(|seen| seen.heard.is_some())
+    };
+    let mut members = view.placement().members.iter().filter(|member| member.takes_part());
+    let is_whole = members.all(is_heard) && view.placement().offline().next().is_none();
+    let started_ms = service.condition.started_wall_ns / 1_000_000;
+    (!is_whole && service.env.wall_ms() < started_ms + SETTLED_MS)
+        || service.gaps(joined, None).returning > 0
 }
 
 /// When the cluster begins its next snapshot by itself. `own` has the earlier ones, the newest

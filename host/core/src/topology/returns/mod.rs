@@ -62,7 +62,7 @@ pub struct History {
 pub struct Served {
     /// Its index.
     pub index: u64,
-    /// The node that proposed it, if it kept its copy. It may have stopped without seeing the entry.
+    /// The node that proposed it, if it kept its copy. It may have stopped before it saw it.
     pub by: Option<(NodeId, Incarnation)>,
     /// The nodes with a copy then: those that may have saved the ticks since.
     pub holders: [NodeId; IN_SYNC_MAX],
@@ -79,8 +79,8 @@ pub struct Awaited {
     pub served: Served,
     /// Whether they left the memory while the ticks of other partitions were still returning.
     pub is_interrupted: bool,
-    /// Whether the partition has taken other ticks meanwhile, and so must not be emptied. It goes on
-    /// taking them until a part is assigned to it.
+    /// Whether the partition has taken other ticks meanwhile, and so must not be emptied. It goes
+    /// on taking them until a part is assigned to it.
     pub is_mixed: bool,
     /// If the ticks are from before the cluster version with returns: the index from which on files
     /// may have only some of them.
