@@ -1,16 +1,17 @@
 //! The leader ends the return of partitions that have lost their ticks in a cluster without files.
 
 use super::world::World;
-use std::collections::BTreeMap;
+use zepto_core::controllers::files::Folder;
 use zepto_core::controllers::restore::{Inputs, Return, next};
 use zepto_core::topology::Command;
 
 impl World {
     /// Lets the leader decide about the return.
     pub(super) fn end_return(&mut self) {
+        let members = self.log.placement().members.iter().filter(|member| member.takes_part());
         let input = Inputs {
             placement: self.log.placement(),
-            folders: &BTreeMap::new(),
+            folders: &members.map(|member| (member.id, Folder::default())).collect(),
             which: Return::Stopped,
             is_new: false,
             is_patient: false,
