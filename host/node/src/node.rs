@@ -546,6 +546,9 @@ async fn save(
     }
     match service.save(joined, abandoned, interrupt).await {
         Ok(saved) => abandoned.saved = Some(saved),
-        Err(why) => tracing::error!(why, "the ticks of this node are not on disk"),
+        Err(why) => {
+            tracing::error!(why, "the ticks of this node are not on disk");
+            abandoned.is_refused = true;
+        }
     }
 }

@@ -3,6 +3,7 @@
 //! at the end.
 
 use std::fmt::Write;
+use zepto_core::controllers::files::{Folder, Saved, Unsaved, Writer};
 use zepto_core::controllers::part::{PartReport, PartStage};
 use zepto_core::controllers::restore::Offer;
 use zepto_core::copying::{Contents, ContentsOf, CopyProgress, CopyStage};
@@ -352,6 +353,30 @@ fn of_snapshots() -> (Vec<Request>, Vec<Response>) {
     (requests, answers.into_iter().map(Response::Snapshot).collect())
 }
 
+fn of_returns() -> (Vec<Request>, Vec<Response>) {
+    let requests =
+        [SnapshotRequest::Folder, SnapshotRequest::CancelReturn { asked_by: "o".into() }];
+    let partitions: Partitions = "3-5".parse().expect("partitions");
+    let offer = Offer {
+        node: NodeId(7),
+        snapshot: "n".into(),
+        cluster: 9,
+        index: 300,
+        cut_ms: 301,
+        stop: None,
+        partitions: partitions.clone(),
+        of: 8,
+        feeds: Vec::new(),
+    };
+    let writer = Writer { node: NodeId(7), incarnation: Incarnation(2), generation: 4 };
+    let absence = Some("w".into());
+    let saved = vec![Saved { offer, ticks: 5, is_scheduled: true, writer: Some(writer), absence }];
+    let unsaved = vec![Unsaved { index: 6, writer, partitions }];
+    let folder = Folder { saves: true, error: Some("e".into()), saved, unsaved };
+    let answers = [SnapshotAnswer::Folder(folder), SnapshotAnswer::Cancelled { index: 300 }];
+    (requests.map(Request::Snapshot).into(), answers.map(Response::Snapshot).into())
+}
+
 /// Adds a line for each message.
 fn add<M>(text: &mut String, messages: Vec<M>)
 where
@@ -387,7 +412,7 @@ fn released_messages_keep_their_bytes() {
         Retention { rows_per_series_max: Some(300), bytes_max: Some(301), age_max_ns: Some(302) };
     let of_retention = (vec![Request::Retention], vec![Response::Retention(retention)]);
     let later = [newer(), of_jobs(), of_snapshots(), of_recovery, of_gaps, of_news, of_retention];
-    for (requests, responses) in later {
+    for (requests, responses) in later.into_iter().chain([of_returns()]) {
         add(&mut text, requests);
         add(&mut text, responses);
     }

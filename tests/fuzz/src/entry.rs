@@ -4,6 +4,8 @@
 //! command that can be decoded, and refuse a command that breaks a rule.
 
 use zepto_control::entry;
+use zepto_core::partitions::Partitions;
+use zepto_core::topology::returns::{FeedNumbers, Outcome, ReturnStep, Source};
 use zepto_core::topology::{
     AssignmentChange, Balancing, ChangeKind, Command, FeedPosition, Topology,
 };
@@ -21,7 +23,7 @@ pub fn run(input: &[u8]) {
     let Ok(command) = entry::decode(input) else { return };
     let again = entry::encode(&command).expect("a decoded entry");
     assert_eq!(entry::decode(&again).as_ref(), Ok(&command));
-    for mut topology in [Topology::empty(), formed()] {
+    for mut topology in [Topology::empty(), formed(), returning()] {
         let index = topology.placement.index + 1;
         let mut twin = topology.clone();
         topology.apply(index, entry::digest(input), &command);
@@ -43,6 +45,44 @@ pub(crate) fn formed() -> Topology {
         topology.apply(index, 0, command);
     }
     topology
+}
+
+/// The same while a part of a return is open.
+fn returning() -> Topology {
+    let mut topology = formed();
+    topology.apply(6, 0, &Command::Upgrade { version: Version::RETURNS });
+    topology.apply(7, 0, &assign(5, "0-7"));
+    assert_eq!(topology.placement.returns.parts.len(), 1);
+    topology
+}
+
+fn assign(seen: u64, partitions: &str) -> Command {
+    let source = Source {
+        node: NodeId(1),
+        snapshot: "s".into(),
+        index: 2,
+        cut_ms: 3,
+        partitions: partitions.parse().expect("partitions"),
+        is_foreign: false,
+        is_whole: true,
+        is_newest: true,
+    };
+    Command::Return(Box::new(ReturnStep::Assign { seen, at_ms: 1, sources: vec![source] }))
+}
+
+/// Steps that fit [`returning`].
+fn return_steps() -> Vec<Command> {
+    let part = returning().placement.returns.parts[0].producer;
+    let numbers = vec![FeedNumbers { feed: ProducerId(9), last: vec![(PartitionId(3), 4)] }];
+    let outcomes = [
+        Outcome::Checked,
+        Outcome::Sent { ticks: 4, feeds: vec![feed_position()], numbers },
+        Outcome::Failed(Partitions::all(3), "w".into()),
+    ];
+    let reports = outcomes.map(|outcome| ReturnStep::Report { part, begun: 7, outcome });
+    let end = ReturnStep::End { seen: 7, at_ms: 2, cancelled_by: "o".into() };
+    let steps = reports.into_iter().chain([end]).map(|step| Command::Return(Box::new(step)));
+    steps.chain([assign(7, "4-9")]).collect()
 }
 
 /// A feed position in [`formed`].
@@ -93,5 +133,6 @@ fn seeds() -> Vec<Vec<u8>> {
         Command::Balance { balancing: Balancing::Paused },
         Command::Intern { names: vec!["spot:BTCUSDT".into(), "A".into()] },
     ]);
+    commands.extend(return_steps());
     commands.iter().map(|command| entry::encode(command).expect("a small command")).collect()
 }

@@ -56,6 +56,8 @@ pub struct Abandoned {
     pub why: Cause,
     /// Their ticks, if the node has written them.
     pub saved: Option<Saved>,
+    /// Whether the node has tried to write them, and could not.
+    pub is_refused: bool,
 }
 
 /// Why a node ended before other nodes had taken over its partitions.
@@ -83,7 +85,7 @@ impl Abandoned {
 
     /// Whether the node has done all that it could, and its stop is no failure.
     pub fn is_orderly(&self) -> bool {
-        !self.is_avoidable() || (self.why == Cause::NoRoom && self.saved.is_some())
+        matches!(self.why, Cause::Alone | Cause::NoRoom) && !self.is_refused
     }
 }
 
@@ -125,9 +127,11 @@ impl Leaver<'_> {
         };
         match self.departure() {
             Departure::Free => None,
-            Departure::Holds(partitions) => Some(Abandoned { partitions, why, saved: None }),
+            Departure::Holds(partitions) => {
+                Some(Abandoned { partitions, why, saved: None, is_refused: false })
+            }
             Departure::Last(partitions) => {
-                Some(Abandoned { partitions, why: Cause::Alone, saved: None })
+                Some(Abandoned { partitions, why: Cause::Alone, saved: None, is_refused: false })
             }
         }
     }

@@ -7,7 +7,7 @@ use super::super::{Event, FeedPosition, Member, Placement, Refused, Topology};
 use super::{Awaited, FeedNumbers, Part, PartStage, Returns, Served, Source};
 use crate::defect::Defect;
 use crate::hash::mix;
-use crate::limits::{FEED_NUMBERS_MAX, RETURN_TEXT_CHARS_MAX};
+use crate::limits::{FEED_NUMBERS_MAX, PARTITION_BITS_MAX, RETURN_TEXT_CHARS_MAX};
 use crate::partitions::Partitions;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -187,8 +187,10 @@ impl Placement {
         if let Some(source) = sources.iter().find(is_absent) {
             return Err(Refused::NoMember(source.node));
         }
-        let all: Partitions = sources.iter().flat_map(|one| one.partitions.iter()).collect();
-        if all.len() != sources.iter().map(|source| source.partitions.len()).sum::<usize>() {
+        let count: usize = sources.iter().map(|source| source.partitions.len()).sum();
+        let all = sources.iter().flat_map(|source| source.partitions.iter());
+        let all: Partitions = all.take(1 << PARTITION_BITS_MAX).collect();
+        if all.len() != count {
             return invalid("a partition returns from two snapshots");
         }
         let begun: Vec<PartitionId> = all.iter().filter(|p| returns.has_begun(*p)).collect();
