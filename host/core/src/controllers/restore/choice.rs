@@ -107,6 +107,9 @@ impl<'a> Search<'a, '_> {
         if let Some(why) = self.unknown(is_enough) {
             return Choice::Wait(why);
         }
+        if let Some(why) = self.starting().filter(|_| stopped.is_none()) {
+            return Choice::Wait(why);
+        }
         match stopped.or_else(|| self.of_earlier_time()) {
             None => Choice::Nothing,
             Some(take) => match &take.saved.absence {
@@ -114,6 +117,15 @@ impl<'a> Search<'a, '_> {
                 Some(why) => Choice::Wait(input.for_folder(take.saved.offer.node, why)),
             },
         }
+    }
+
+    /// A node that may be about to start. An earlier file may be in the folder of any node.
+    fn starting(&self) -> Option<String> {
+        let input = self.input;
+        let may_be_earlier = input.which == Return::Latest || self.awaited.is_interrupted;
+        let mut members = input.placement.members.iter().map(|member| member.id);
+        let missing = members.find(|node| input.is_missing(*node));
+        missing.filter(|_| input.is_patient && may_be_earlier).map(|node| input.for_node(node))
     }
 
     /// What to wait for, because a node that may have saved the partition has not told.
@@ -226,7 +238,8 @@ impl<'a> Search<'a, '_> {
         let rank = |saved: &&Saved| (saved.ticks > 0, saved.offer.index);
         let newest = allowed().max_by_key(rank)?;
         let origin = input.placement.origin(partition);
-        let before_loss = allowed().filter(|saved| saved.offer.index < origin).max_by_key(rank);
+        let is_lost = |saved: &&Saved| source.is_none() && saved.offer.index < origin;
+        let before_loss = allowed().filter(is_lost).max_by_key(rank);
         let best = before_loss.filter(|older| outranks(older, newest)).unwrap_or(newest);
         let is_same = |saved: &Saved| match best.end(partition) {
             Some(end) => saved.end(partition) == Some(end) && is_same_stop(saved, best),
@@ -256,13 +269,12 @@ fn is_same_stop(one: &Saved, other: &Saved) -> bool {
 }
 
 /// Whether a file from before a loss is better than the newest one: that was made while the ticks
-/// were still reported as missing, and has fewer.
+/// were still reported as missing, and has fewer. The file of a stop may have only some partitions,
+/// so its ticks say little about the others.
 fn outranks(older: &Saved, newest: &Saved) -> bool {
-    let partitions = |saved: &Saved| match saved.is_stop() {
-        true => saved.offer.partitions.len() as u128,
-        false => u128::from(saved.offer.of),
-    };
-    newest.offer.cut_ms.saturating_sub(older.offer.cut_ms) < LOSS_REPORTED_MS
-        && u128::from(older.ticks) * partitions(newest)
-            > u128::from(newest.ticks) * partitions(older)
+    let offer = &newest.offer;
+    let counts_all = !newest.is_stop() || offer.partitions.len() == offer.of as usize;
+    counts_all
+        && older.ticks > newest.ticks
+        && offer.cut_ms.saturating_sub(older.offer.cut_ms) < LOSS_REPORTED_MS
 }

@@ -242,6 +242,19 @@ fn snapshots_after_a_loss_neither_replace_nor_outrank_the_one_before() {
 }
 
 #[test]
+fn retention_does_not_make_an_older_snapshot_better() {
+    let mut world = World::new(Return::Latest);
+    world.save("first", 1_000);
+    world.save("damaged", 1_000);
+    world.start();
+    world.lead();
+    world.report(Outcome::Failed(Partitions::all(4), "damaged".into()));
+    assert_eq!(world.finish(), from("first", false));
+    world.save("smaller", 900);
+    assert_eq!(world.morning(), from("smaller", false));
+}
+
+#[test]
 fn files_of_another_cluster_are_never_deleted_and_begin_a_new_one() {
     let mut world = World::new(Return::Latest);
     for name in ["stop1", "old", "whole", "half"] {
