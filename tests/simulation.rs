@@ -64,6 +64,7 @@ schedule_tests! {
     answers_are_current_under_many_readers: Readers,
     guarantees_survive_full_disks: Disks,
     retention_drops_only_oldest_ticks: Retention,
+    saved_ticks_return_once: Nights,
 }
 
 /// Schedules that once failed: the description of their file, the focus and the seed.

@@ -103,15 +103,7 @@ impl Feeder {
     ) -> Self {
         exchange.borrow_mut().answers.push(VecDeque::new());
         let (id, view) = (ProducerId(rng.bits()), empty_view());
-        let start = FeedPosition {
-            feed: id,
-            table: 0,
-            first_row: 0,
-            bytes: 0,
-            checksum: 0,
-            rows: 0,
-            since: Epoch(0),
-        };
+        let start = new_feed(id);
         let feed = plan.is_feed.then_some(start);
         let producer = producer(number, id, &view, exchange, feed);
         Self {
@@ -137,8 +129,13 @@ impl Feeder {
 
     /// Starts the program of a feed again. It has asked for the newest view.
     pub fn start_again(&mut self, newest: Arc<View>) {
-        self.view.store(newest);
         let position = *self.rng.pick(&self.kept);
+        self.continue_at(position, newest);
+    }
+
+    /// Replaces the producer with one that continues a feed.
+    pub fn continue_at(&mut self, position: FeedPosition, view: Arc<View>) {
+        self.view.store(view);
         let (number, id) = (self.number, position.feed);
         self.producer = producer(number, id, &self.view, &self.exchange, Some(position));
         self.accepted.clear();
@@ -172,7 +169,7 @@ impl Feeder {
         let burst = 1 + self.rng.below(self.plan.burst_max);
         for _ in 0..burst.min(self.goal.saturating_sub(self.sent)) {
             let symbol = self.next_symbol();
-            let id = ((self.number as u64 + 1) << 32) | (self.sent + 1);
+            let id = self.id_of(self.sent + 1);
             match self.send(&tick_of(id, symbol)) {
                 Ok(()) => {
                     self.sent += 1;
@@ -198,6 +195,11 @@ impl Feeder {
         Ok(())
     }
 
+    /// The id of a tick. They are numbered from 1.
+    pub fn id_of(&self, tick: u64) -> u64 {
+        ((self.number as u64 + 1) << 32) | tick
+    }
+
     /// The symbol of the next tick. The rows of a feed are always the same.
     fn next_symbol(&mut self) -> u32 {
         if let Some(symbol) = self.rows.get(self.sent as usize) {
@@ -216,6 +218,11 @@ impl Feeder {
             sent => sent,
         }
     }
+}
+
+/// The position before the first row of a feed.
+pub fn new_feed(feed: ProducerId) -> FeedPosition {
+    FeedPosition { feed, table: 0, first_row: 0, bytes: 0, checksum: 0, rows: 0, since: Epoch(0) }
 }
 
 fn producer(

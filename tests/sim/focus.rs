@@ -46,6 +46,8 @@ pub enum Focus {
     Disks,
     /// Retention drops ticks while copies are filled, repaired and compared.
     Retention,
+    /// Nodes save their ticks when they stop, and the ticks return.
+    Nights,
 }
 
 impl Focus {
@@ -72,6 +74,7 @@ impl Focus {
         Self::Readers,
         Self::Disks,
         Self::Retention,
+        Self::Nights,
     ];
 
     /// The name on the command line.
@@ -98,6 +101,7 @@ impl Focus {
             Self::Readers => "readers",
             Self::Disks => "disks",
             Self::Retention => "retention",
+            Self::Nights => "nights",
         }
     }
 

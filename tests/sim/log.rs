@@ -9,7 +9,9 @@ use super::rng::Rng;
 use std::sync::Arc;
 use zepto_core::topology::jobs::Jobs;
 use zepto_core::topology::snapshots::Snapshots;
-use zepto_core::topology::{Applied, Assignment, Balancing, Command, Placement, Topology};
+use zepto_core::topology::{
+    Applied, Assignment, Balancing, Command, FeedPositions, Placement, Topology,
+};
 use zepto_core::version::Version;
 use zepto_core::view::View;
 use zepto_core::{Epoch, Incarnation, NodeId, PartitionId};
@@ -20,6 +22,8 @@ pub struct Log {
     views: Vec<Arc<View>>,
     /// By index: the snapshots.
     snapshots: Vec<Arc<Snapshots>>,
+    /// By index: how far feeds are.
+    feeds: Vec<FeedPositions>,
     /// Index of the first view that nodes and producers see.
     pub first: u64,
 }
@@ -31,7 +35,8 @@ impl Log {
         let topology = Topology::empty();
         let views = vec![Arc::new(View::compile(topology.placement.clone()))];
         let snapshots = vec![Arc::clone(&topology.snapshots)];
-        let mut log = Self { topology, views, snapshots, first: 0 };
+        let feeds = vec![FeedPositions::default()];
+        let mut log = Self { topology, views, snapshots, feeds, first: 0 };
         log.commit(&Command::Bootstrap { cluster: 1, bits, copies: copies as u8 });
         while log.version() < plan.version {
             log.commit(&Command::Upgrade { version: log.version().next() });
@@ -43,7 +48,8 @@ impl Log {
         let epoch = Epoch(log.index());
         let lead = rng.below(nodes.into()) as u32;
         let spread = rng.chance(500_000);
-        let formed = rng.chance(500_000);
+        // The history of partitions would not know these copies.
+        let formed = rng.chance(500_000) && !plan.has_nights;
         for assignment in log.topology.placement.assignments.iter_mut().filter(|_| formed) {
             let first = if spread { rng.below(nodes.into()) as u32 } else { lead };
             let chosen: Vec<NodeId> =
@@ -68,6 +74,7 @@ impl Log {
         }
         self.views.push(Arc::new(View::compile(self.topology.placement.clone())));
         self.snapshots.push(Arc::clone(&self.topology.snapshots));
+        self.feeds.push(self.topology.feeds.clone());
         applied
     }
 
@@ -116,6 +123,11 @@ impl Log {
     /// The snapshots at an index.
     pub fn snapshots_at(&self, index: u64) -> &Arc<Snapshots> {
         &self.snapshots[index as usize]
+    }
+
+    /// The positions of feeds at an index.
+    pub fn feeds_at(&self, index: u64) -> &FeedPositions {
+        &self.feeds[index as usize]
     }
 
     /// Index of the last entry that may have changed members, owners or copies.

@@ -19,7 +19,8 @@ const ROUND_NS: u64 = 200_000;
 impl World {
     /// Tells the shards of a node that has started whether to ask for room.
     pub(super) fn begin_asking(&self, node: usize) {
-        for shard in (0..self.plan.shards).filter(|_| self.plan.asks_for_room()) {
+        let asks = self.plan.asks_for_room() || self.plan.has_nights;
+        for shard in (0..self.plan.shards).filter(|_| asks) {
             send(&self.machines[node], shard, ShardCommand::AskForRoom);
         }
     }

@@ -14,6 +14,7 @@
 //!   │                            ├─ returns ────── controllers::restore
 //!   │                            ├─ snapshots ──── controllers::snapshot
 //!   │                            ├─ parts ──────── controllers::part, zepto_shard::cut
+//!   │                            ├─ nights ─────── controllers::{stop, restore, files}
 //!   │                            └─ faults, disks, lanes, feeds, readers
 //! watch ── oracles: one file for each guarantee
 //! ```
@@ -37,6 +38,7 @@ mod lanes;
 pub mod log;
 pub mod machine;
 mod memory;
+mod nights;
 mod operator;
 pub mod oracle;
 mod parts;

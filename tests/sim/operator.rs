@@ -94,7 +94,9 @@ impl World {
         }
         self.run_membership();
         self.run_planner();
-        self.end_return();
+        if !self.plan.has_nights {
+            self.end_return();
+        }
         self.propose_upgrade();
         if self.plan.has_snapshots {
             self.elect();
@@ -131,7 +133,7 @@ impl World {
     }
 
     /// Whether a member takes part in the cluster and still has its memory.
-    fn is_healthy(&self, node: NodeId) -> bool {
+    pub(super) fn is_healthy(&self, node: NodeId) -> bool {
         let member = self.log.placement().member(node);
         let machine = &self.machines[node.0 as usize - 1];
         member.is_some_and(|member| {
@@ -175,7 +177,7 @@ impl World {
     pub(super) fn may_lose(&self, node: usize) -> bool {
         let id = self.machines[node].id;
         let incarnation = self.machines[node].incarnation;
-        if self.plan.copies == 1 {
+        if self.plan.copies == 1 || self.plan.has_nights {
             return true;
         }
         // By then, all messages that a node sent before a crash have arrived.
@@ -232,6 +234,9 @@ impl World {
         self.send_decision(command, Some(&applied));
         let now = self.now();
         self.network.trace.note(|| format!("{now:>12} committed {command:?}: {applied:?}"));
+        if self.plan.has_nights {
+            self.note_entry(command, &applied);
+        }
         let index = self.log.index();
         for machine in 0..self.machines.len() {
             self.send_view(self.machines[machine].party(), index);
@@ -246,6 +251,7 @@ impl World {
     /// guarantee covers. Such a proposal is dropped.
     fn is_harmless(&self, command: &Command) -> bool {
         match command {
+            _ if self.plan.has_nights => self.has_quorum(),
             Command::Change { node, changes, .. } if !self.is_healthy(*node) => {
                 let after = self.log.placement_after(command);
                 let touched = changes.iter().filter_map(|c| after.assignment(c.partition));
@@ -288,6 +294,9 @@ impl World {
     /// Starts the next incarnation of a node, without data.
     pub(super) fn restart(&mut self, node: usize, incarnation: Incarnation) {
         if self.machines[node].incarnation != incarnation {
+            return;
+        }
+        if self.plan.has_nights && !self.may_start(node) {
             return;
         }
         // If all nodes had stopped at once, there is no data left to lose.

@@ -202,6 +202,8 @@ pub struct Plan {
     pub breaks_admissions: bool,
     /// Snapshots are taken.
     pub has_snapshots: bool,
+    /// Nodes save their ticks when they stop. The faults are drawn while the schedule runs.
+    pub has_nights: bool,
     /// All nodes write snapshots into the same directory.
     pub shares_folder: bool,
     /// The producers.
@@ -277,6 +279,7 @@ impl Plan {
             },
             breaks_admissions: focus == Focus::Admissions,
             has_snapshots: matches!(focus, Focus::Snapshots | Focus::Disks),
+            has_nights: focus == Focus::Nights,
             shares_folder: heal_ns.is_multiple_of(3),
             producers,
             replica_slots: match focus {
@@ -303,13 +306,16 @@ impl Plan {
         if plan.asks_for_room() {
             plan.producers.iter_mut().for_each(|producer| producer.ticks *= 4);
         }
-        plan.draw_faults(focus, rng);
+        match plan.has_nights {
+            true => plan.draw_nights(rng),
+            false => plan.draw_faults(focus, rng),
+        }
         plan
     }
 
     /// Bytes of each store of a node. Nodes of different sizes are full at different times.
     pub fn store_bytes_of(&self, node: zepto_core::NodeId) -> u64 {
-        match self.asks_for_room() {
+        match self.asks_for_room() && !self.has_nights {
             true => (self.store_bytes / 3) << (node.0 % 3 * 2),
             false => self.store_bytes,
         }
@@ -318,6 +324,20 @@ impl Plan {
     /// Whether owners ask their replicas for room. Only small stores can be full.
     pub fn asks_for_room(&self) -> bool {
         self.store_bytes < 1 << 20 && self.version >= Version::RETURNS
+    }
+
+    /// Makes the cluster small: it may have no more nodes than copies.
+    fn draw_nights(&mut self, rng: &mut Rng) {
+        self.copies = *rng.pick(&[1, 1, 2, 2, 3]);
+        self.nodes = rng.within(self.copies as u64, 5) as u32;
+        (self.shards, self.version) = (*rng.pick(&[1, 1, 2]), Version::NEWEST);
+        self.has_snapshots = rng.chance(300_000);
+        self.message_ns_max = rng.log_within(50 * US, 2 * MS);
+        for producer in &mut self.producers {
+            (producer.memory_only, producer.is_feed) = (false, rng.chance(600_000));
+            (producer.ticks, producer.burst_max) = (rng.log_within(20, 200), rng.within(1, 4));
+            producer.step_ns = rng.log_within(200 * US, 2 * MS);
+        }
     }
 
     fn draw_faults(&mut self, focus: Focus, rng: &mut Rng) {
@@ -439,7 +459,7 @@ impl ProducerPlan {
 }
 
 impl Fault {
-    fn draw(focus: Focus, nodes: u32, producers: usize, rng: &mut Rng) -> Self {
+    pub(super) fn draw(focus: Focus, nodes: u32, producers: usize, rng: &mut Rng) -> Self {
         let node = 1 + rng.below(nodes.into()) as u32;
         let other = 1 + (node + rng.below(u64::from(nodes) - 1) as u32) % nodes;
         let producer = rng.below(producers as u64) as usize;
@@ -535,6 +555,7 @@ impl Fault {
             }
             Focus::Disks => &[full(false), full(false), full(true), full(true), pin, crash, stall],
             Focus::Retention => &[pin, pin, weigh, crash, stall, stall, sever, pause, time_out],
+            Focus::Nights => &[pause, pause, stall, partition, sever, reconnect, pin, weigh],
             Focus::Jobs => &[
                 plan, plan, plan, cancel_job, undo, limit, no_limit, hold, go_on, weigh, sever,
                 crash, pause, time_out, more, more, same, same,

@@ -15,7 +15,7 @@ impl World {
             which: Return::Stopped,
             is_new: false,
             is_patient: false,
-            now_ms: 1 + self.now() / 1_000_000,
+            now_ms: self.wall_ms(),
         };
         if let Some(step) = next(&input) {
             self.propose(Command::Return(Box::new(step)));

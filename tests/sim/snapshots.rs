@@ -117,7 +117,7 @@ impl Snapshots {
 
 impl World {
     /// The wall clock, in milliseconds.
-    fn wall_ms(&self) -> u64 {
+    pub(super) fn wall_ms(&self) -> u64 {
         1 + self.now() / 1_000_000
     }
 

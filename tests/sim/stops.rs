@@ -75,6 +75,9 @@ impl World {
 
     /// Drains the shards of a node, declares the node dead, and ends its process.
     fn finish_stop(&mut self, node: usize, down_ns: u64) {
+        if self.plan.has_nights {
+            return self.end_hand_over(node);
+        }
         let (id, incarnation) = (self.machines[node].id, self.machines[node].incarnation);
         for shard in 0..self.plan.shards {
             send(&self.machines[node], shard, ShardCommand::Drain);

@@ -29,6 +29,9 @@ impl World {
                     let partition = partition_of(&slot, self.plan.bits);
                     self.writer.settled(node, partition, by.placement())?;
                     self.conservation.settled(producer, slot[6]);
+                    if self.plan.has_nights {
+                        self.note_acknowledged(producer, slot[6], partition);
+                    }
                     if !memory_only {
                         self.durability.settled(&slot, partition, by.placement())?;
                     }
@@ -90,8 +93,9 @@ impl World {
 
     /// Checks all partitions of a node, as a reader sees them, for order and duplicates.
     pub(super) fn read(&mut self, node: usize) -> Verdict {
-        for content in self.contents_of(node) {
-            self.check_partition(&content)?;
+        match self.plan.has_nights {
+            true => self.check_account()?,
+            false => self.contents_of(node).iter().try_for_each(|one| self.check_partition(one))?,
         }
         let pause = self.rng.within(2_000_000, 8_000_000) + self.lull();
         self.after(pause, Event::Read(node));
@@ -110,7 +114,7 @@ impl World {
         self.plan.retention != Retention::default()
     }
 
-    fn contents_of(&self, node: usize) -> Vec<Content> {
+    pub(super) fn contents_of(&self, node: usize) -> Vec<Content> {
         let Some(process) = &self.machines[node].process else { return Vec::new() };
         let partitions = (0..1 << self.plan.bits).map(PartitionId);
         let read = |partition| {

@@ -11,6 +11,7 @@
 use super::feeder::{Exchange, Feeder};
 use super::log::Log;
 use super::machine::{Clock, Machine, ShardHandle};
+use super::nights::{self, Nights};
 use super::oracle::conservation::Conservation;
 use super::oracle::durability::Durability;
 use super::oracle::snapshots::Exactness;
@@ -72,6 +73,8 @@ pub(super) enum Event {
     Leave(usize, Incarnation),
     /// Something happens to a snapshot.
     Snapshot(Step),
+    /// Something happens in a schedule with nights.
+    Night(nights::Step),
     /// A planned fault happens.
     Fault(Fault),
     /// A reader checks the partitions of a node.
@@ -112,6 +115,7 @@ pub struct World {
     /// The leader's controller of jobs.
     pub(super) planner: Planner,
     pub(super) snapshots: Snapshots,
+    pub(super) nights: Nights,
     /// What readers have asked, and not all answered yet.
     pub(super) questions: Vec<Questions>,
     /// (from, to, until): messages of the log do not get through.
@@ -176,6 +180,7 @@ impl World {
             watch: Watch::new(plan.bits),
             planner: Planner::default(),
             snapshots: Snapshots::default(),
+            nights: Nights::default(),
             questions: Vec::new(),
             blocked: Vec::new(),
             healed: false,
@@ -206,12 +211,15 @@ impl World {
     }
 
     fn begin(&mut self) {
+        if self.plan.has_nights {
+            self.begin_nights();
+        }
         for node in 0..self.machines.len() {
             self.machines[node].start(&self.plan);
             self.started(node);
             self.at(0, Event::Read(node));
         }
-        for producer in 0..self.feeders.len() {
+        for producer in 0..self.plan.producers.len() {
             let party = self.feeders[producer].party();
             self.at(0, Event::View(party, self.log.first));
             self.at(self.plan.pull_ns, Event::Pull(party));
@@ -221,7 +229,9 @@ impl World {
             let (at, fault) = self.plan.faults[fault];
             self.at(at, Event::Fault(fault));
         }
-        self.at(self.plan.heal_ns, Event::Heal);
+        if !self.plan.has_nights {
+            self.at(self.plan.heal_ns, Event::Heal);
+        }
         self.at(self.plan.detect_ns, Event::Operate);
     }
 
@@ -238,10 +248,16 @@ impl World {
         if self.plan.has_snapshots {
             self.at(now + first, Event::Snapshot(Step::Follow(node, incarnation)));
         }
+        if self.plan.has_nights {
+            self.wake(node);
+        }
     }
 
     /// Runs the schedule until it ends or an oracle fails.
     pub fn run(&mut self) -> Verdict {
+        if self.plan.has_nights {
+            return self.run_nights();
+        }
         self.run_until_rest(self.plan.heal_ns + RECOVER_WITHIN_NS)?;
         self.at_end()?;
         self.check_memory()?;
@@ -327,6 +343,9 @@ impl World {
         self.network.trace.mix(&[now, kind]);
         match event {
             Event::Node(node, incarnation) => return self.step_node(node, incarnation),
+            Event::Producer(producer) if self.plan.has_nights => {
+                return self.step_program(producer);
+            }
             Event::Producer(producer) => return self.step_producer(producer),
             Event::View(party, index) => self.deliver_view(party, index),
             Event::Pull(party) => self.pull(party),
@@ -342,6 +361,7 @@ impl World {
             Event::Restart(node, incarnation) => self.restart(node, incarnation),
             Event::Leave(node, incarnation) => self.leave(node, incarnation),
             Event::Snapshot(step) => self.step_snapshot(step),
+            Event::Night(step) => return self.step_night(&step),
             Event::Fault(fault) => self.inject(fault),
             Event::Read(node) => return self.read(node),
             Event::Heal => self.heal(),
@@ -408,7 +428,7 @@ impl World {
             format!("node {} closed a lane as corrupt", node + 1)
         })?;
         self.observe(node, index)?;
-        if counters.view_index != before.view_index {
+        if counters.view_index != before.view_index && !self.has_handed_over(node) {
             self.check_promoted(node, index, before.view_index)?;
         }
         Ok(progressed)
@@ -438,14 +458,19 @@ impl World {
             })?;
             self.refeed(producer);
         }
+        self.request_lanes();
+        let pause = self.pause_after(step_ns, idle);
+        self.after(pause, Event::Producer(producer));
+        Ok(())
+    }
+
+    /// Sends the new requests of producers for lanes.
+    pub(super) fn request_lanes(&mut self) {
         let requests = core::mem::take(&mut self.exchange.borrow_mut().requests);
         for (producer, to, incarnation) in requests {
             let delay = self.delay();
             self.after(delay, Event::Open(producer, to, incarnation));
         }
-        let pause = self.pause_after(step_ns, idle);
-        self.after(pause, Event::Producer(producer));
-        Ok(())
     }
 
     /// Time until the next step. An idle node or producer waits for up to a part of the time until
@@ -461,6 +486,9 @@ impl World {
 
     /// A part of the time until the next planned fault; zero after the faults.
     pub(super) fn lull(&mut self) -> u64 {
+        if self.plan.has_nights {
+            return nights::LULL_NS;
+        }
         let now = self.now();
         let faults = &self.plan.faults;
         while faults.get(self.next_fault).is_some_and(|(at, _)| *at <= now) {

@@ -146,6 +146,12 @@ impl Defect {
         Self::GoesOnWithoutLog,
         Self::FullReplicaRefuses,
         Self::FullReplicaIgnored,
+        Self::ReturnForgotten,
+        Self::LossReplacesFiles,
+        Self::SourcesAreMixed,
+        Self::FeedNumbersForgotten,
+        Self::AbsentFileIsLost,
+        Self::StopDeletesEarlier,
     ];
 
     /// Whether this defect is switched on in this thread.
