@@ -275,7 +275,9 @@ impl Placement {
         let is_expected = self.member(node).is_some_and(|member| !member.is_active());
         self.set_state(node, incarnation, &from, MemberState::Dead)?;
         let mut tally = Tally::default();
+        let spared = if is_expected { self.spared_by(node) } else { Vec::new() };
         self.drop_member(epoch, node, &mut tally);
+        self.note_spared(epoch, &spared);
         tally.is_expected = is_expected;
         let dead = core::iter::once(Event::Dead(node, incarnation));
         Ok(dead.chain(tally.events()).collect())

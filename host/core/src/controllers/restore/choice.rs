@@ -133,7 +133,7 @@ impl<'a> Search<'a, '_> {
         let input = self.input;
         let may_return =
             input.which == Return::Latest || input.folders.values().any(|folder| folder.saves);
-        if is_enough && !input.is_patient {
+        if is_enough && !self.needs_all() {
             return None;
         }
         let is_inherited = self.awaited.inherited.is_some();
@@ -151,6 +151,13 @@ impl<'a> Search<'a, '_> {
             None if is_inherited && !input.is_patient => None,
             None => Some(input.for_node(node)),
         })
+    }
+
+    /// Whether all nodes with a copy must tell what they have. With a surplus copy, the others may
+    /// have gone on after one had stopped.
+    fn needs_all(&self) -> bool {
+        let holders = self.awaited.served.holders.iter().filter(|node| **node != NodeId(0));
+        self.input.is_patient || holders.count() > usize::from(self.input.placement.copies)
     }
 
     /// The files that were not found to be damaged.
@@ -178,7 +185,7 @@ impl<'a> Search<'a, '_> {
         let stops = || self.usable().filter(|saved| self.is_last_stop(saved));
         let finals = stops().filter(|saved| self.was_last(saved.offer.index, saved.writer));
         let needed = finals.map(end).min()?;
-        let may_do_without = !self.input.is_patient && self.awaited.inherited.is_none();
+        let may_do_without = !self.needs_all() && self.awaited.inherited.is_none();
         let rank = |saved: &&Saved| {
             let is_there = may_do_without && saved.absence.is_none();
             (is_there, end(saved), self.chosen.preference(saved))

@@ -56,8 +56,8 @@ pub struct History {
     pub awaited: Option<Awaited>,
 }
 
-/// The last entry that gave a partition another copy or owner while its owner was active. A node
-/// that stopped before it has not saved all ticks.
+/// The last entry that gave a partition another copy or owner while it could take ticks. A node that
+/// stopped before it has not saved all ticks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Served {
     /// Its index.
@@ -280,10 +280,26 @@ impl Placement {
     ) {
         let assignment = self.assignments[partition];
         let owner = assignment.owner().and_then(|owner| self.member(owner));
-        if self.has_histories() && owner.is_some_and(Member::is_active) {
+        if self.has_histories() && (by.is_some() || owner.is_some_and(Member::is_active)) {
             let by = by.filter(|(node, _)| assignment.holds(*node));
             let served = Served { index: epoch.0, by, holders: assignment.copies };
             Arc::make_mut(&mut self.returns).histories[partition].served = served;
+        }
+    }
+
+    /// The partitions that have enough copies to take ticks without a node.
+    pub(super) fn spared_by(&self, node: NodeId) -> Vec<usize> {
+        let is_spared =
+            |one: &Assignment| one.holds(node) && one.in_sync().count() > usize::from(self.copies);
+        (0..self.assignments.len()).filter(|one| is_spared(&self.assignments[*one])).collect()
+    }
+
+    /// Notes that partitions go on without a node that has stopped, if their owners stay.
+    pub(super) fn note_spared(&mut self, epoch: Epoch, partitions: &[usize]) {
+        for &partition in partitions {
+            let owner = self.assignments[partition].owner().and_then(|owner| self.member(owner));
+            let by = owner.filter(|owner| owner.is_active()).map(|one| (one.id, one.incarnation));
+            self.note_served(epoch, partition, by);
         }
     }
 
