@@ -218,7 +218,7 @@ impl<X: Transport> ProducerLane<X> {
             Some(Bound { index, lane: self.number })
         });
         if let Some(view) = ledger.view.clone() {
-            ledger.recall(producer, view.placement());
+            ledger.introduce(producer, view.placement());
         }
     }
 

@@ -14,6 +14,21 @@ impl Ledger {
         let senders = |partition| (partition, returns.senders(partition).collect());
         self.closed = returns.closed().map(senders).collect();
         placement.returned_feeds().for_each(|feed| self.recall(feed, placement));
+        returns.retired().for_each(|producer| self.silence(producer));
+    }
+
+    /// Follows the returns for a producer that a lane has just bound.
+    pub fn introduce(&mut self, producer: ProducerId, placement: &Placement) {
+        self.recall(producer, placement);
+        if placement.returns.retired().any(|retired| retired == producer) {
+            self.silence(producer);
+        }
+    }
+
+    /// Refuses the ticks of a producer in all its lanes.
+    fn silence(&mut self, producer: ProducerId) {
+        let known = self.producers.index_of(producer).and_then(|at| self.producers.get_mut(at));
+        known.into_iter().for_each(|known| known.begin_session(u32::MAX));
     }
 
     /// Whether a partition takes the ticks of a producer.
@@ -30,7 +45,7 @@ impl Ledger {
     }
 
     /// Tells owned partitions which rows of a feed came back with their ticks.
-    pub fn recall(&mut self, feed: ProducerId, placement: &Placement) {
+    fn recall(&mut self, feed: ProducerId, placement: &Placement) {
         let Some(index) = self.producers.index_of(feed) else { return };
         for (partition, last) in placement.returned_numbers(feed) {
             let is_owned = self.owns(partition);

@@ -41,6 +41,8 @@ pub struct Returns {
     feeds: Option<Vec<FeedPosition>>,
     /// The numbers that came back with earlier returns, each with the index at which it ended.
     numbers: Vec<(u64, FeedNumbers)>,
+    /// The last parts whose ticks partitions took, also of earlier returns; the oldest first.
+    checked: Vec<ProducerId>,
 }
 
 /// Where the ticks of a partition come from.
@@ -221,6 +223,12 @@ impl Returns {
     pub fn senders(&self, partition: PartitionId) -> impl Iterator<Item = ProducerId> + '_ {
         let sending = self.parts_of(partition).filter(|part| part.is_checked && !part.has_failed());
         sending.map(|part| part.producer)
+    }
+
+    /// The producers of parts that are over. Their nodes may not know it yet, and an open partition
+    /// would store their ticks beside those of a feed or of another part.
+    pub fn retired(&self) -> impl Iterator<Item = ProducerId> + '_ {
+        self.checked.iter().copied().filter(|producer| self.part(*producer).is_none())
     }
 
     /// Checks the rules that a snapshot of the log may break.

@@ -14,6 +14,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use zepto_abi::{Epoch, PartitionId, ProducerId};
 
+/// Parts that the log remembers after their end.
+const CHECKED_MAX: usize = 256;
+
 /// A step of a return, as an entry of the log. `seen` is [`Returns::changed`] as the leader knew
 /// it: a step that comes late is refused.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -149,8 +152,9 @@ impl Topology {
             history.awaited = None;
         }
         let numbers = self.placement.kept_numbers(epoch);
+        let (changed, checked) = (epoch.0, before.checked.clone());
         self.placement.returns =
-            Arc::new(Returns { histories, changed: epoch.0, numbers, ..Returns::default() });
+            Arc::new(Returns { histories, changed, numbers, checked, ..Returns::default() });
         let why = match cancelled_by {
             "" => "its node was removed from the cluster".to_owned(),
             by => shortened(&format!("{by} has cancelled the return")),
@@ -240,6 +244,8 @@ impl Placement {
         let (node, snapshot) = (part.source.node, part.source.snapshot.clone());
         let events = match outcome {
             Outcome::Checked => {
+                returns.checked.extend((!part.is_checked).then_some(id));
+                returns.checked.drain(..returns.checked.len().saturating_sub(CHECKED_MAX));
                 (part.is_checked, part.stage) = (true, PartStage::Open(String::new()));
                 Vec::new()
             }
