@@ -96,6 +96,10 @@ pub enum Defect {
     AbsentFileIsLost,
     /// A node deletes what it wrote at an earlier stop as soon as it has written again.
     StopDeletesEarlier,
+    /// The file of a stop counts as whole although another node has gone on with the partition.
+    EarlierStopIsWhole,
+    /// A partition that is open again takes the ticks of a part that is over.
+    RetiredPartSends,
     /// A full replica refuses ticks that its owner has stored.
     FullReplicaRefuses,
     /// An owner goes on taking ticks although a replica is full.
@@ -152,6 +156,8 @@ impl Defect {
         Self::FeedNumbersForgotten,
         Self::AbsentFileIsLost,
         Self::StopDeletesEarlier,
+        Self::EarlierStopIsWhole,
+        Self::RetiredPartSends,
     ];
 
     /// Whether this defect is switched on in this thread.

@@ -228,7 +228,8 @@ impl Returns {
     /// The producers of parts that are over. Their nodes may not know it yet, and an open partition
     /// would store their ticks beside those of a feed or of another part.
     pub fn retired(&self) -> impl Iterator<Item = ProducerId> + '_ {
-        self.checked.iter().copied().filter(|producer| self.part(*producer).is_none())
+        let checked = self.checked.iter().copied().filter(|_| !Defect::RetiredPartSends.planted());
+        checked.filter(|producer| self.part(*producer).is_none())
     }
 
     /// Checks the rules that a snapshot of the log may break.
@@ -288,7 +289,8 @@ impl Placement {
     ) {
         let assignment = self.assignments[partition];
         let owner = assignment.owner().and_then(|owner| self.member(owner));
-        if self.has_histories() && (by.is_some() || owner.is_some_and(Member::is_active)) {
+        let is_proposed = by.is_some() && !Defect::EarlierStopIsWhole.planted();
+        if self.has_histories() && (is_proposed || owner.is_some_and(Member::is_active)) {
             let by = by.filter(|(node, _)| assignment.holds(*node));
             let served = Served { index: epoch.0, by, holders: assignment.copies };
             Arc::make_mut(&mut self.returns).histories[partition].served = served;
@@ -304,7 +306,7 @@ impl Placement {
 
     /// Notes that partitions go on without a node that has stopped, if their owners stay.
     pub(super) fn note_spared(&mut self, epoch: Epoch, partitions: &[usize]) {
-        for &partition in partitions {
+        for &partition in partitions.iter().filter(|_| !Defect::EarlierStopIsWhole.planted()) {
             let owner = self.assignments[partition].owner().and_then(|owner| self.member(owner));
             let by = owner.filter(|owner| owner.is_active()).map(|one| (one.id, one.incarnation));
             self.note_served(epoch, partition, by);
