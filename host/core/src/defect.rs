@@ -100,6 +100,8 @@ pub enum Defect {
     EarlierStopIsWhole,
     /// A partition that is open again takes the ticks of a part that is over.
     RetiredPartSends,
+    /// Any file counts as whole for a partition that was stopped just as its return ended.
+    OlderFileIsWhole,
     /// A full replica refuses ticks that its owner has stored.
     FullReplicaRefuses,
     /// An owner goes on taking ticks although a replica is full.
@@ -158,6 +160,7 @@ impl Defect {
         Self::StopDeletesEarlier,
         Self::EarlierStopIsWhole,
         Self::RetiredPartSends,
+        Self::OlderFileIsWhole,
     ];
 
     /// Whether this defect is switched on in this thread.

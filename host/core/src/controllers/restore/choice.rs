@@ -2,8 +2,9 @@
 
 use super::{Inputs, Return};
 use crate::controllers::files::{Saved, Writer};
+use crate::defect::Defect;
 use crate::limits::LOSS_REPORTED_MS;
-use crate::topology::returns::{Awaited, Source};
+use crate::topology::returns::{Awaited, Returned, Source};
 use std::collections::BTreeMap;
 use zepto_abi::{NodeId, PartitionId};
 
@@ -103,6 +104,7 @@ impl<'a> Search<'a, '_> {
     fn choose(&self) -> Choice<'a> {
         let input = self.input;
         let stopped = self.of_last_stop().filter(|_| !self.is_after_loss_and_empty());
+        let stopped = stopped.or_else(|| self.of_last_return());
         let is_enough = stopped.as_ref().is_some_and(|take| take.saved.absence.is_none());
         if let Some(why) = self.unknown(is_enough) {
             return Choice::Wait(why);
@@ -143,8 +145,10 @@ impl<'a> Search<'a, '_> {
             return input.is_missing(owner).then(|| input.for_node(owner));
         }
         let members = input.placement.members.iter().map(|member| member.id);
-        let mut holders =
-            members.filter(|node| is_inherited || self.awaited.served.holders.contains(node));
+        let sender = self.unchanged().map(|returned| returned.node);
+        let mut holders = members.filter(|node| {
+            is_inherited || self.awaited.served.holders.contains(node) || sender == Some(*node)
+        });
         holders.find_map(|node| match input.folders.get(&node) {
             Some(folder) => folder.error.as_ref().map(|why| input.for_folder(node, why)),
             // Such a log does not tell whether the node had a copy at all.
@@ -226,12 +230,31 @@ impl<'a> Search<'a, '_> {
         })
     }
 
+    /// The file of the last return, if the partition has had no other ticks since.
+    fn unchanged(&self) -> Option<Returned> {
+        let history = self.input.placement.returns.history(self.partition)?;
+        history.returned.filter(|_| self.is_unchanged())
+    }
+
+    /// That file, or another one with all its ticks.
+    fn of_last_return(&self) -> Option<Take<'a>> {
+        let returned = self.unchanged()?;
+        let file = self.files.iter().find(|saved| returned.is(&saved.offer.snapshot))?;
+        let has_all = |saved: &&Saved| {
+            returned.is(&saved.offer.snapshot)
+                || (is_same_stop(saved, file)
+                    && saved.end(self.partition) >= file.end(self.partition))
+                || Defect::OlderFileIsWhole.planted()
+        };
+        let saved = self.usable().filter(has_all).max_by_key(|one| self.chosen.preference(one))?;
+        Some(Take { saved, is_whole: true, is_newest: returned.is_newest })
+    }
+
     /// The best file if no stop has saved all ticks.
     fn of_earlier_time(&self) -> Option<Take<'a>> {
         let Self { input, partition, awaited, .. } = *self;
-        let is_unchanged = self.is_unchanged();
         // Without `Return::Latest`, nothing returns after a crash. These are no crashes.
-        let may_return_again = is_unchanged
+        let may_return_again = self.is_unchanged()
             || awaited.is_interrupted
             || self.files.iter().any(|saved| self.is_last_stop(saved));
         let source = input.placement.returns.history(partition).and_then(|history| history.source);
@@ -248,6 +271,8 @@ impl<'a> Search<'a, '_> {
         let is_lost = |saved: &&Saved| source.is_none() && saved.offer.index < origin;
         let before_loss = allowed().filter(is_lost).max_by_key(rank);
         let best = before_loss.filter(|older| outranks(older, newest)).unwrap_or(newest);
+        let together = allowed().filter(|saved| is_same_stop(saved, best));
+        let best = together.max_by_key(|saved| saved.end(partition)).unwrap_or(best);
         let is_same = |saved: &Saved| match best.end(partition) {
             Some(end) => saved.end(partition) == Some(end) && is_same_stop(saved, best),
             None => saved.offer.snapshot == best.offer.snapshot,
@@ -255,21 +280,23 @@ impl<'a> Search<'a, '_> {
         let copies = allowed().filter(|saved| is_same(saved));
         let saved = copies.max_by_key(|saved| self.chosen.preference(saved))?;
         // A snapshot of the cluster may have this partition in the folder of another node.
-        let is_later = |other: &Saved| {
-            other.offer.cluster == input.placement.cluster
-                && (saved.offer.index + 1..awaited.to).contains(&other.offer.index)
-                && (!other.is_stop() || other.offer.partitions.contains(partition))
-                && other.ticks > 0
-                && !is_same_stop(other, saved)
+        let is_later = |other: &Saved| match is_same_stop(other, saved) {
+            true => other.end(partition) > saved.end(partition),
+            false => {
+                (saved.offer.index + 1..awaited.to).contains(&other.offer.index)
+                    && (!other.is_stop() || other.offer.partitions.contains(partition))
+                    && other.ticks > 0
+            }
         };
-        let has_no_later = !input.all_saved().any(is_later);
+        let mut own = input.all_saved().filter(|one| one.offer.cluster == input.placement.cluster);
+        let has_no_later = !own.any(is_later);
         let is_told = input.placement.members.iter().all(|member| !input.is_missing(member.id));
-        let is_whole = is_unchanged && has_no_later;
-        Some(Take { saved, is_whole, is_newest: is_whole || (has_no_later && is_told) })
+        Some(Take { saved, is_whole: false, is_newest: has_no_later && is_told })
     }
 }
 
-/// Whether two files are from the same stop of all nodes.
+/// Whether nodes wrote two files when they stopped, and no partition was emptied in between. Then the
+/// longer copy of a partition has the ticks of the shorter one.
 fn is_same_stop(one: &Saved, other: &Saved) -> bool {
     let generation = |saved: &Saved| saved.writer.map(|writer| writer.generation);
     one.is_stop() && other.is_stop() && generation(one) == generation(other)

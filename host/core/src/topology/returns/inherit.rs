@@ -32,7 +32,7 @@ impl Returns {
                     inherited: Some(unfinished.unwrap_or(u64::MAX)),
                 }
             });
-            History { origin: since, source: None, served, awaited }
+            History { origin: since, source: None, returned: None, served, awaited }
         };
         let histories = (0..).map(PartitionId).zip(&placement.assignments).map(history).collect();
         Self { histories, changed: placement.index, ..Self::default() }

@@ -17,6 +17,7 @@ pub use step::{Outcome, ReturnStep, shortened};
 use super::restores::{RestoreEnd, RestorePart};
 use super::{Assignment, FeedPosition, Member, Placement};
 use crate::defect::Defect;
+use crate::hash::digest;
 use crate::limits::IN_SYNC_MAX;
 use crate::partitions::Partitions;
 use serde::{Deserialize, Serialize};
@@ -52,10 +53,35 @@ pub struct History {
     pub origin: u64,
     /// If its ticks have returned: they came from a file with this index or a later one.
     pub source: Option<u64>,
+    /// Which file that was.
+    pub returned: Option<Returned>,
     /// When it was last known to take ticks.
     pub served: Served,
     /// The ticks that it waits for.
     pub awaited: Option<Awaited>,
+}
+
+/// The file from which the ticks of a partition have returned.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Returned {
+    /// The node that has sent them.
+    pub node: NodeId,
+    /// A digest of the name of the snapshot.
+    name: u64,
+    /// See [`Source::is_newest`].
+    pub is_newest: bool,
+}
+
+impl Returned {
+    fn of(source: &Source) -> Self {
+        let name = digest(source.snapshot.as_bytes());
+        Self { node: source.node, name, is_newest: source.is_newest }
+    }
+
+    /// Whether the snapshot has this name.
+    pub fn is(&self, snapshot: &str) -> bool {
+        self.name == digest(snapshot.as_bytes())
+    }
 }
 
 /// The last entry that gave a partition another copy or owner while it could take ticks. A node that

@@ -4,7 +4,7 @@ use super::super::copies::Tally;
 use super::super::jobs::JobId;
 use super::super::restores::{Restore, RestoreEnd, RestorePart};
 use super::super::{Event, FeedPosition, Member, Placement, Refused, Topology};
-use super::{Awaited, FeedNumbers, Part, PartStage, Returns, Served, Source};
+use super::{Awaited, FeedNumbers, Part, PartStage, Returned, Returns, Served, Source};
 use crate::defect::Defect;
 use crate::hash::mix;
 use crate::limits::{FEED_NUMBERS_MAX, PARTITION_BITS_MAX, RETURN_TEXT_CHARS_MAX};
@@ -149,7 +149,7 @@ impl Topology {
                 true => awaited.from,
                 false => history.source.unwrap_or(u64::MAX).min(source.index),
             });
-            history.awaited = None;
+            (history.returned, history.awaited) = (source.map(Returned::of), None);
         }
         let numbers = self.placement.kept_numbers(epoch);
         let (changed, checked) = (epoch.0, before.checked.clone());
