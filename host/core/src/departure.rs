@@ -26,9 +26,13 @@ pub fn departure(
     node: NodeId,
     is_silent: impl Fn(NodeId) -> bool,
 ) -> Departure {
+    // Until it sees that it leaves, a move may have made it the owner.
+    let is_active = placement.member(node).is_some_and(Member::is_active);
     let depends = |assignment: &Assignment| match assignment.owner() {
         Some(owner) if owner == node => true,
-        Some(owner) => assignment.holds(node) && is_silent(owner),
+        Some(owner) => {
+            assignment.holds(node) && (is_silent(owner) || (is_active && assignment.target == node))
+        }
         None => false,
     };
     let partitions = (0u32..).map(PartitionId).zip(&placement.assignments);

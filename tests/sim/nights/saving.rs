@@ -66,9 +66,10 @@ impl World {
             self.note_killed(node);
             left = Departure::Free;
         }
-        // It cannot save what it does not know to be its own.
-        let is_unknown = |one| !view.placement().assignment(one).is_some_and(|one| one.holds(id));
-        if self.log.placement().owned_by(id).any(is_unknown) {
+        // A node that is cut off from the log cannot tell that it has saved all ticks.
+        let is_behind = view.placement().member(id).is_some_and(|member| member.is_active());
+        let is_unknown = |one| view.placement().owned_by(id).all(|known| known != one);
+        if is_behind && self.log.placement().owned_by(id).any(is_unknown) {
             self.note_killed(node);
         }
         self.note(|| format!("node {id} leaves at {}: {left:?}", view.index()));
