@@ -428,7 +428,8 @@ impl World {
             format!("node {} closed a lane as corrupt", node + 1)
         })?;
         self.observe(node, index)?;
-        if counters.view_index != before.view_index && !self.has_handed_over(node) {
+        // An owner that saves its ticks counts all of them as settled.
+        if counters.view_index != before.view_index && !self.plan.has_nights {
             self.check_promoted(node, index, before.view_index)?;
         }
         Ok(progressed)

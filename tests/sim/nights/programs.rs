@@ -1,5 +1,5 @@
-//! The programs that send ticks, also while nodes stop. A feed keeps its position in the log. When it
-//! has ended early, it waits for the return and continues there.
+//! The programs that send ticks, also while nodes stop. A feed keeps its position in the log. When
+//! it has ended early, it waits for the return and continues there.
 
 use super::{LULL_NS, MS};
 use crate::sim::feeder::{Feeder, new_feed};

@@ -85,8 +85,8 @@ impl World {
     }
 
     /// Whether a node is about to save, or has saved. It takes no ticks any more.
-    pub(in crate::sim) fn has_handed_over(&self, node: usize) -> bool {
-        let saving = self.nights.nodes.get(node).and_then(|node| node.tasks.saving.as_ref());
+    pub(super) fn has_handed_over(&self, node: usize) -> bool {
+        let saving = self.nights.nodes[node].tasks.saving.as_ref();
         saving.is_some_and(|saving| !matches!(saving.stage, Stage::HandOver))
     }
 

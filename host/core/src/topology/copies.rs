@@ -402,8 +402,13 @@ impl Placement {
                 new.epoch = epoch;
             }
             self.assignments[partition] = new;
-            if matches!(change.what, ChangeKind::Admit(_) | ChangeKind::Switch(_)) {
-                self.note_served(epoch, partition, Some((node, incarnation)));
+            match change.what {
+                ChangeKind::Admit(_) => {
+                    self.note_served(epoch, partition, Some((node, incarnation)))
+                }
+                // The old owner may have saved its ticks, and goes on as a replica.
+                ChangeKind::Switch(_) => self.note_served(epoch, partition, None),
+                _ => {}
             }
             fit = true;
         }

@@ -271,7 +271,7 @@ impl<'a> Search<'a, '_> {
         let is_lost = |saved: &&Saved| source.is_none() && saved.offer.index < origin;
         let before_loss = allowed().filter(is_lost).max_by_key(rank);
         let best = before_loss.filter(|older| outranks(older, newest)).unwrap_or(newest);
-        let together = allowed().filter(|saved| is_same_stop(saved, best));
+        let together = allowed().filter(|one| one.writer.is_some() && is_same_stop(one, best));
         let best = together.max_by_key(|saved| saved.end(partition)).unwrap_or(best);
         let is_same = |saved: &Saved| match best.end(partition) {
             Some(end) => saved.end(partition) == Some(end) && is_same_stop(saved, best),
@@ -295,8 +295,8 @@ impl<'a> Search<'a, '_> {
     }
 }
 
-/// Whether nodes wrote two files when they stopped, and no partition was emptied in between. Then the
-/// longer copy of a partition has the ticks of the shorter one.
+/// Whether nodes wrote two files when they stopped, and no partition was emptied in between. Then
+/// the longer copy of a partition has the ticks of the shorter one.
 fn is_same_stop(one: &Saved, other: &Saved) -> bool {
     let generation = |saved: &Saved| saved.writer.map(|writer| writer.generation);
     one.is_stop() && other.is_stop() && generation(one) == generation(other)

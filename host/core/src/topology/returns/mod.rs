@@ -84,13 +84,13 @@ impl Returned {
     }
 }
 
-/// The last entry that gave a partition another copy or owner while it could take ticks. A node that
-/// stopped before it has not saved all ticks.
+/// The last entry that gave a partition another copy or owner while it could take ticks. A node
+/// that stopped before it has not saved all ticks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Served {
     /// Its index.
     pub index: u64,
-    /// The node that proposed it, if it kept its copy. It may have stopped before it saw it.
+    /// The owner, if it may have stopped without seeing the entry.
     pub by: Option<(NodeId, Incarnation)>,
     /// The nodes with a copy then: those that may have saved the ticks since.
     pub holders: [NodeId; IN_SYNC_MAX],
@@ -306,7 +306,7 @@ impl Placement {
         !self.returns.histories.is_empty()
     }
 
-    /// Notes that a partition takes ticks with the copies that it has now. `by` has proposed them.
+    /// Notes that a partition takes ticks with the copies that it has now. See [`Served::by`].
     pub(super) fn note_served(
         &mut self,
         epoch: Epoch,
@@ -317,7 +317,6 @@ impl Placement {
         let owner = assignment.owner().and_then(|owner| self.member(owner));
         let is_proposed = by.is_some() && !Defect::EarlierStopIsWhole.planted();
         if self.has_histories() && (is_proposed || owner.is_some_and(Member::is_active)) {
-            let by = by.filter(|(node, _)| assignment.holds(*node));
             let served = Served { index: epoch.0, by, holders: assignment.copies };
             Arc::make_mut(&mut self.returns).histories[partition].served = served;
         }
