@@ -73,8 +73,9 @@ impl World {
 
     /// A kill does no harm to a partition while its ticks return.
     fn note_harm(&mut self) {
-        let (account, has_recovered) = (&self.nights.account, self.has_recovered());
-        let killed = account.killed.clone();
+        let is_calm = self.nights.nodes.iter().all(|node| node.tasks.saving.is_none());
+        let has_recovered = is_calm && self.has_recovered();
+        let killed = self.nights.account.killed.clone();
         for (partition, assignment) in self.log.assignments() {
             if self.log.placement().returns.awaits(partition).is_none() {
                 let debt = &mut self.nights.account.partitions[partition.0 as usize];
