@@ -55,7 +55,8 @@ pub struct Save {
     pub partitions: Vec<(PartitionId, Epoch)>,
     /// The feeds whose rows are counted.
     pub feeds: Vec<ProducerId>,
-    /// Whether no other node stays. Then the shard takes no more ticks as a replica either.
+    /// Whether no other node stays. Then the shard takes no more ticks as a replica either, as when
+    /// it saves a partition that it does not own.
     pub is_last: bool,
 }
 
@@ -96,7 +97,8 @@ impl<T: Transport, P: Transport> Shard<T, P> {
                 }
             }
             ShardCommand::Save(Save { partitions, feeds, is_last }, answer) => {
-                self.is_saved = is_last;
+                let is_copy = |(partition, _): &(PartitionId, Epoch)| !self.ledger.owns(*partition);
+                self.is_saved = is_last || partitions.iter().any(is_copy);
                 let view = self.ledger.view.clone();
                 let last = view.map(|view| self.ledger.last(&partitions, &feeds, view.placement()));
                 if answer.send(last.unwrap_or_default()).is_err() {

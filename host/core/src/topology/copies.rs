@@ -406,6 +406,12 @@ impl Placement {
                 ChangeKind::Admit(_) => {
                     self.note_served(epoch, partition, Some((node, incarnation)))
                 }
+                // The copy may have been saved, and the owner goes on without it.
+                ChangeKind::Drop(copy)
+                    if old.holds(copy) && new.in_sync().count() >= usize::from(self.copies) =>
+                {
+                    self.note_served(epoch, partition, Some((node, incarnation)));
+                }
                 // The old owner may have saved its ticks, and goes on as a replica.
                 ChangeKind::Switch(_) => self.note_served(epoch, partition, None),
                 _ => {}

@@ -76,8 +76,9 @@ impl Ledger {
             let sent: u64 =
                 parts.map(|part| self.producers.last_of(part.producer, partition)).sum();
             let is_mixed = placement.returns.awaits(partition).is_some_and(|one| one.is_mixed);
-            let is_returning =
-                self.closed.contains_key(&partition) && !(is_mixed && end > sent + 1);
+            // The owner of a copy may know already that the return has ended.
+            let has_others = (is_mixed || !self.owns(partition)) && end > sent + 1;
+            let is_returning = self.closed.contains_key(&partition) && !has_others;
             all.push(Last { partition, end, is_returning, numbers: Vec::new() });
         }
         for &feed in feeds {
