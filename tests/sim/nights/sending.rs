@@ -51,6 +51,7 @@ impl World {
             let id = self.machines[node].id;
             let is_own = |part: &&Part| part.is_open() && part.source.node == id;
             let own: Vec<&Part> = placement.returns.parts.iter().filter(is_own).collect();
+            tasks.unreadable.retain(|name, _| own.iter().any(|part| part.source.snapshot == *name));
             if !own.is_empty() && tasks.rests_until <= now && self.has_joined(node) {
                 let part = *self.rng.pick(&own);
                 if let Some(outcome) = self.begin_attempt(node, part, view.index()) {

@@ -37,6 +37,10 @@ pub(crate) async fn run(service: Arc<Service>) {
         }
         let mut obstacles = Vec::new();
         let is_own = |part: &&Part| part.is_open() && part.source.node == joined.node;
+        // Only an attempt finds that files can be read again, and none comes without a part.
+        joined.snapshots.notes.unreadable().retain(|name, _| {
+            placement.returns.parts.iter().filter(is_own).any(|part| part.source.snapshot == *name)
+        });
         for part in placement.returns.parts.iter().filter(is_own) {
             obstacles.extend(send_part(&service, joined, part, view.index(), full > 0).await.err());
         }
