@@ -133,6 +133,26 @@ fn return_and_feed_wait_for_a_folder_that_is_mounted_late() {
     assert_not_logged(&site, "DATA LOST");
 }
 
+#[test]
+fn ticks_return_without_a_node_that_stays_away() {
+    let (mut site, made) = fed(3, "stopped");
+    let missing = loop {
+        let before: Vec<_> = site.all().map(|node| saved(&site, node)).collect();
+        stop(&mut site);
+        if site.all().all(|node| saved(&site, node).last() != before[node].last()) {
+            // The log knows the last copies at a node that could not announce its stop.
+            let last_line = |node: &usize| site.nodes[*node].log().rfind("left the cluster");
+            break site.all().min_by_key(last_line).expect("a node");
+        }
+        assert_exact(&mut site, &made);
+    };
+    let others: Vec<usize> = site.all().filter(|node| *node != missing).collect();
+    site.start(others.clone());
+    site.until("all ticks", |site| site.summary(others[0]).filter(|all| *all == made.expected));
+    assert_exact(&mut site, &made);
+    assert_not_logged(&site, "DATA LOST");
+}
+
 /// Full memory ends a feed far behind its last position, and at another row in each partition.
 #[test]
 fn feed_that_ended_half_way_continues_after_a_night_with_each_row_once() {

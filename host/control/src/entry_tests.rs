@@ -172,6 +172,7 @@ fn return_steps() -> Vec<(ReturnStep, &'static str)> {
             "0b 18 02 ac02 09 03 01 00 01 01 77",
         ),
         (ReturnStep::End { seen: 9, at_ms: 1, cancelled_by: "o".into() }, "0b 18 03 09 01 01 6f"),
+        (ReturnStep::Resume { seen: 9, partitions: Partitions::all(2) }, "0b 18 04 09 01 00 01"),
     ]
 }
 

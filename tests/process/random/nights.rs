@@ -10,7 +10,7 @@ use rustix::process::Signal;
 
 /// More rows than the cluster holds if each node has so many MiB.
 pub fn rows_beyond(o: &Operator, mib: u64) -> u64 {
-    20_000 * mib * o.site.nodes.len() as u64 / o.copies as u64
+    28_000 * mib * o.site.nodes.len() as u64 / o.copies as u64
 }
 
 /// Stops all nodes, at once or one after another.

@@ -28,8 +28,9 @@ Examples:
   zepto-host recover --without b,c --at localhost:9000             b and c are lost for good
 
 A partition is offline when every node that held a copy of it is gone. Ticks are in memory, so they
-do not come back with the node. This command accepts the loss: offline partitions start empty on the
-running nodes and take ticks again. Other partitions are not affected.
+come back with the node only if it has saved them. This command accepts the loss: offline partitions
+start empty on the running nodes, get what snapshots have, and take ticks again. Other partitions are
+not affected.
 
 Without a majority of its voters, a cluster decides nothing. Start the missing nodes again. If they
 are lost for good, --without makes the node at --at decide alone, until at least two others run. Be
@@ -73,17 +74,26 @@ pub async fn recover(args: RecoverArgs) -> Result<(), Failure> {
     let offline = Offline::fetch(&cluster).await?;
     if !accept_loss && offline.partitions > 0 {
         return Err(Failure::Usage(format!(
-            "recover: {offline}; they would restart empty, and their ticks would be lost for good; \
-             add --accept-loss to confirm"
+            "recover: {offline}; they would restart empty, and their ticks would be lost for good \
+             unless a snapshot has them; add --accept-loss to confirm"
         )));
     }
     let wanted = partitions.unwrap_or(offline.partitions);
     if offline.partitions == 0 && wanted == 0 || !accept_loss {
         return cluster.print_nothing_offline();
     }
+    // An older program has no snapshots.
+    let list = super::snapshot::snapshots(&cluster, "recover").await.unwrap_or_default();
+    let has_snapshots = list.snapshots.iter().any(|report| !report.stored.is_empty());
     let recover = Operation::Recover { partitions: wanted };
     let index = cluster.operate("recover", recover).await?;
-    let sentence = format!("DATA LOST: {offline}; they restart empty");
+    let sentence = match has_snapshots {
+        true => format!(
+            "{offline}; they restart empty, and `zepto-host status` shows which of their ticks \
+             return from snapshots"
+        ),
+        false => format!("DATA LOST: {offline}; they restart empty"),
+    };
     let object = json!({"recovered": wanted, "held_by": offline.held_by});
     cluster.print_result(index, object, &sentence)
 }

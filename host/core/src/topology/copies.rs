@@ -344,12 +344,22 @@ impl Placement {
             let text = format!("{} partitions are offline, not {partitions}", offline.len());
             return Err(Refused::Invalid(text));
         }
+        let events = self.reassign_offline(epoch, &offline)?;
+        self.give_up_absent_holders(&offline);
+        Ok(events)
+    }
+
+    /// Gives offline partitions to active members, where they begin empty and await their ticks.
+    pub(super) fn reassign_offline(
+        &mut self,
+        epoch: Epoch,
+        offline: &[PartitionId],
+    ) -> Result<Vec<Event>, Refused> {
         let (candidates, _) = self.candidates();
         if candidates.iter().all(|candidate| candidate.weight == 0) {
             return Err(Refused::Invalid("no active member can take the partitions".into()));
         }
-        self.await_ticks(epoch, &offline);
-        self.give_up_absent_holders(&offline);
+        self.await_ticks(epoch, offline);
         let mut lost = Vec::new();
         for partition in offline {
             let slot = &mut self.assignments[partition.0 as usize];

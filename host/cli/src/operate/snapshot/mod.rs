@@ -165,7 +165,7 @@ async fn cancel_return(cluster: &ClusterArgs) -> Result<(), Failure> {
 }
 
 /// All snapshots of the cluster, the oldest first, and what has returned by itself.
-async fn snapshots(cluster: &ClusterArgs, what: &str) -> Result<SnapshotList, Failure> {
+pub(super) async fn snapshots(cluster: &ClusterArgs, what: &str) -> Result<SnapshotList, Failure> {
     let request = Request::Snapshot(SnapshotRequest::List);
     match cluster.ask(&request, LIST_WITHIN).await {
         Ok(Response::Snapshot(SnapshotAnswer::List(list))) => Ok(list),

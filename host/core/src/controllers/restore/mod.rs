@@ -12,8 +12,9 @@ mod tests;
 pub use super::files::Offer;
 
 use super::files::{Folder, Saved};
+use crate::partitions::Partitions;
 use crate::topology::restores::{RestorePart, RestoreStep, Restores};
-use crate::topology::returns::{Part, ReturnStep, Returns, Source, shortened};
+use crate::topology::returns::{Awaited, Part, ReturnStep, Returns, Source, shortened};
 use crate::topology::{Member, Placement};
 use choice::{Choice, Chosen};
 use core::time::Duration;
@@ -71,6 +72,10 @@ pub fn next(input: &Inputs<'_>) -> Option<ReturnStep> {
     if !chosen.is_empty() {
         return Some(ReturnStep::Assign { seen, at_ms, sources: chosen.into_sources() });
     }
+    let partitions = resumable(input);
+    if !partitions.is_empty() {
+        return Some(ReturnStep::Resume { seen: input.placement.index, partitions });
+    }
     if !returns.is_running() {
         return None;
     }
@@ -99,6 +104,33 @@ pub fn next_before_returns(input: &Inputs<'_>, restores: &Restores) -> Option<Re
     let feeds = input.saved(oldest).map(|saved| saved.offer.feeds.clone()).unwrap_or_default();
     let (is_foreign, parts) = (oldest.is_foreign, sources.iter().map(RestorePart::of).collect());
     Some(RestoreStep::Begin { at_ms, is_foreign, parts, feeds })
+}
+
+/// The offline partitions of which other nodes have saved all ticks. The log waits for the node
+/// that it knows last, but nodes that stop together leave in any order.
+fn resumable(input: &Inputs<'_>) -> Partitions {
+    let placement = input.placement;
+    let is_saved = |partition: &PartitionId| {
+        let (Some(assignment), Some(history)) =
+            (placement.assignment(*partition), placement.returns.history(*partition))
+        else {
+            return false;
+        };
+        let own = Awaited::of(assignment.since.0, u64::MAX, history.served);
+        let awaited = history.awaited.unwrap_or(own);
+        // A node that has stopped alone left its ticks because they did not fit elsewhere.
+        let is_copy = |saved: &Saved| {
+            saved.writer.is_some_and(|writer| Some(writer.node) != assignment.owner())
+                && saved.offer.index >= awaited.from
+                && saved.offer.partitions.contains(*partition)
+        };
+        let choice = || choice::choose(input, *partition, &awaited, &Chosen::default());
+        !awaited.is_mixed
+            && (history.awaited.is_some() || input.all_saved().any(is_copy))
+            && matches!(choice(), Choice::Take(take) if take.is_whole)
+    };
+    let may_resume = !input.is_patient && placement.members.iter().any(Member::can_hold);
+    placement.offline().filter(|_| may_resume).filter(is_saved).collect()
 }
 
 /// Chooses files for the partitions that need one. Returns what the others wait for.

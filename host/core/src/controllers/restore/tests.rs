@@ -3,7 +3,6 @@
 use super::*;
 use crate::controllers::files::{Unsaved, Writer, replaced, rotated};
 use crate::limits::LOSS_REPORTED_MS;
-use crate::partitions::Partitions;
 use crate::topology::restores::RestoreEnd;
 use crate::topology::returns::Outcome;
 use crate::topology::snapshots::SnapshotStep;

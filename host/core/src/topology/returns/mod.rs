@@ -175,6 +175,13 @@ pub struct FeedNumbers {
     pub last: Vec<(PartitionId, u64)>,
 }
 
+impl Awaited {
+    /// The ticks that a partition took between two indexes of the log.
+    pub fn of(from: u64, to: u64, served: Served) -> Self {
+        Self { from, to, served, is_interrupted: false, is_mixed: false, inherited: None }
+    }
+}
+
 impl Part {
     /// Whether it has ticks of a partition of this cluster, or may have.
     pub fn feeds(&self, partition: PartitionId) -> bool {
@@ -351,15 +358,13 @@ impl Placement {
         for partition in partitions {
             let Assignment { since, .. } = self.assignments[partition.0 as usize];
             let history = &mut returns.histories[partition.0 as usize];
-            let (from, to, served) = (since.0, epoch.0, history.served);
-            let (is_mixed, inherited) = (false, None);
-            let new = Awaited { from, to, served, is_interrupted, is_mixed, inherited };
+            let new = Awaited { is_interrupted, ..Awaited::of(since.0, epoch.0, history.served) };
             history.awaited = Some(match history.awaited {
                 _ if Defect::ReturnForgotten.planted() => new,
                 // Its own ticks may have been saved, so the choice of a file begins again.
                 Some(old) if old.is_mixed && !is_foreign => {
                     began_again.push(*partition);
-                    Awaited { to, is_mixed, ..old }
+                    Awaited { to: new.to, is_mixed: false, ..old }
                 }
                 Some(old) => old,
                 None => new,

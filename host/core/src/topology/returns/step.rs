@@ -50,6 +50,13 @@ pub enum ReturnStep {
         /// The operator who has cancelled it, or empty.
         cancelled_by: String,
     },
+    /// Gives offline partitions to running nodes, because other nodes have saved their ticks.
+    Resume {
+        /// The index of the placement in which they were offline.
+        seen: u64,
+        /// The partitions.
+        partitions: Partitions,
+    },
 }
 
 /// What a node tells about a part.
@@ -100,6 +107,17 @@ impl Topology {
             }
             ReturnStep::Assign { at_ms, sources, .. } => {
                 self.placement.assign(epoch, *at_ms, sources)
+            }
+            ReturnStep::Resume { seen, partitions } => {
+                let placement = &self.placement;
+                let is_same =
+                    |p: &PartitionId| placement.assignments[p.0 as usize].epoch.0 <= *seen;
+                let offline = placement.offline().filter(|p| partitions.contains(*p));
+                let offline: Vec<PartitionId> = offline.filter(is_same).collect();
+                if offline.len() != partitions.len() {
+                    return invalid("the partitions are not offline any more");
+                }
+                self.placement.reassign_offline(epoch, &offline)
             }
             _ if !returns.is_running() => invalid("no ticks are returning"),
             ReturnStep::Wait(why) => {
@@ -215,10 +233,8 @@ impl Placement {
             returns.parts.push(Part { producer, source: source.clone(), is_checked: false, stage });
         }
         for history in returns.histories.iter_mut().filter(|_| is_foreign) {
-            let (from, to, served) = (epoch.0, epoch.0, Served::default());
-            let (is_interrupted, is_mixed, inherited) = (false, true, None);
-            history.awaited =
-                Some(Awaited { from, to, served, is_interrupted, is_mixed, inherited });
+            let nothing = Awaited::of(epoch.0, epoch.0, Served::default());
+            history.awaited = Some(Awaited { is_mixed: true, ..nothing });
         }
         returns.begun_ms = if returns.begun_ms == 0 { at_ms } else { returns.begun_ms };
         (returns.changed, returns.waits_for) = (epoch.0, String::new());

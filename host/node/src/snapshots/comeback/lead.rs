@@ -62,12 +62,16 @@ impl Leader {
             && snapshots.which == Return::Latest
             && known.restores.iter().next().is_none();
         let has_returns = version >= Version::RETURNS;
+        let is_stale = self.asked.is_none_or(|asked| asked.elapsed() >= PATIENCE / 2);
         let is_due = match has_returns {
-            true => placement.returns.is_running() || (is_new && self.asked.is_none()),
+            true => {
+                let may_resume = snapshots.may_return() && placement.offline().next().is_some();
+                placement.returns.is_running()
+                    || (is_new && self.asked.is_none())
+                    || (may_resume && unchanged_for >= PATIENCE && is_stale)
+            }
             false => {
-                unchanged_for >= UPGRADE_WITHIN
-                    && self.asked.is_none_or(|asked| asked.elapsed() >= PATIENCE / 2)
-                    && !known.restores.is_sending(placement)
+                unchanged_for >= UPGRADE_WITHIN && is_stale && !known.restores.is_sending(placement)
             }
         };
         if !is_due {
