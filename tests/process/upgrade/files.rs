@@ -98,6 +98,20 @@ fn night_of_second_release_returns() {
     }
 }
 
+/// Without one node, the cluster keeps its version. A node that restarts has not seen the partitions
+/// being emptied.
+#[test]
+fn night_of_second_release_is_reported_as_returning_before_the_upgrade() {
+    let mut site = unpack(SECOND, "night");
+    let returning = |site: &Site| site.status(0).filter(|status| status["gaps"]["returning"] != 0);
+    site.start([0, 1]);
+    site.until("returning ticks", returning);
+    site.end([0], Signal::KILL);
+    site.start([0]);
+    site.until("returning ticks again", returning);
+    check_mornings(&mut site, &summary_of_the_night());
+}
+
 /// The snapshots in all folders.
 fn snapshots(site: &Site) -> Vec<PathBuf> {
     let folders = site.nodes.iter().map(|node| &node.folder);

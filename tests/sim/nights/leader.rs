@@ -63,7 +63,8 @@ impl World {
         if self.plan.has_snapshots && !self.healed && self.rng.chance(100_000) {
             self.schedule_snapshot();
         }
-        if !placement.returns.is_running() || !self.has_quorum() {
+        let is_due = placement.returns.is_running() || placement.offline().next().is_some();
+        if !is_due || !self.has_quorum() {
             return;
         }
         let mut folders = BTreeMap::new();

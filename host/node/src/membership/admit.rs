@@ -64,7 +64,9 @@ pub(crate) async fn handle_join(
     check_name(log, &request, earlier)?;
     check_committed(log.admit(peer.clone(), true, PROPOSE_WITHIN).await)?;
     check_name(log, &request, earlier)?;
-    check_committed(log.propose(join_command(&request), PROPOSE_WITHIN).await)?;
+    let joined = check_committed(log.propose(join_command(&request), PROPOSE_WITHIN).await);
+    // An earlier attempt of the same node may have taken effect without its answer.
+    joined.or_else(|refusal| if has_joined(log, &request) { Ok(()) } else { Err(refusal) })?;
     // If an operator removed the earlier incarnation just now, the peer is gone, too.
     check_committed(log.admit(peer, true, PROPOSE_WITHIN).await)?;
     let view = log.state().view();
@@ -72,6 +74,15 @@ pub(crate) async fn handle_join(
     let node =
         node.ok_or_else(|| Failure::Unknown("the node joined, but is not a member".into()))?;
     Ok(Response::Joined { node, cluster, index: log.state().index() })
+}
+
+/// Whether the incarnation of a request is a living member.
+fn has_joined(log: &impl ControlLog, request: &JoinRequest) -> bool {
+    let view = log.state().view();
+    view.placement().member_named(&request.name).is_some_and(|member| {
+        (member.incarnation, &member.address) == (request.incarnation, &request.address)
+            && member.state != MemberState::Dead
+    })
 }
 
 /// The command that makes the node a member.

@@ -10,6 +10,7 @@ use zepto_control::ControlLog;
 use zepto_core::PartitionId;
 use zepto_core::controllers::restore::PATIENCE;
 use zepto_core::limits::LOSS_REPORTED_MS;
+use zepto_core::partitions::Partitions;
 use zepto_core::topology::snapshots::Snapshots;
 use zepto_core::version::Version;
 use zepto_core::view::View;
@@ -27,6 +28,8 @@ struct Sight {
     known: Arc<Snapshots>,
     /// The newest first.
     emptied: Vec<Arc<Emptying>>,
+    /// What this node expected to return while the cluster had an older version.
+    expected: Partitions,
     has_returns: bool,
     /// Whether this node is set up to bring ticks back. If not, they are lost until a part says
     /// otherwise.
@@ -44,6 +47,7 @@ impl Sight {
             view,
             known: state.snapshots().unwrap_or_default(),
             emptied: service.emptied.all(),
+            expected: joined.snapshots.expected().clone(),
             has_returns,
             may_return: joined.snapshots.may_return() && state.version() >= Version::SNAPSHOTS,
             now_ms: service.env.wall_ms(),
@@ -58,10 +62,11 @@ impl Sight {
     fn is_returning(&self, partition: PartitionId) -> bool {
         let (placement, restores) = (self.view.placement(), &self.known.restores);
         let (returns, emptying) = (&placement.returns, self.last_emptying(partition));
+        let is_expected = self.expected.contains(partition);
         if self.has_returns {
             return returns.awaits(partition).is_some_and(|awaited| {
                 returns.parts_of(partition).next().is_some()
-                    || (self.may_return && (!awaited.is_mixed || emptying.is_some()))
+                    || (self.may_return && (!awaited.is_mixed || is_expected || emptying.is_some()))
             });
         }
         let since = placement.assignment(partition).map_or(0, |one| one.since.0);
@@ -71,7 +76,7 @@ impl Sight {
         restores.is_returning(partition, since)
             || (self.may_return
                 && !restores.has_begun(partition, since)
-                && emptying.is_some_and(is_recent))
+                && (is_expected || emptying.is_some_and(is_recent)))
     }
 
     /// The partitions whose ticks have not all returned since an entry emptied them.

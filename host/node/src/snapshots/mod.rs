@@ -46,6 +46,7 @@ use zepto_core::Refusal;
 use zepto_core::controllers::files::Saved;
 use zepto_core::controllers::part::PartStage;
 use zepto_core::controllers::restore::Return;
+use zepto_core::partitions::Partitions;
 use zepto_core::topology::jobs::JobId;
 use zepto_core::topology::snapshots::{Snapshot, Snapshots as Known};
 use zepto_core::topology::{Member, Placement};
@@ -81,6 +82,8 @@ pub struct Snapshots {
     notes: Arc<Notes>,
     /// The progress of the ticks that this node brings back.
     sending: Mutex<Option<Arc<Gauges>>>,
+    /// In a cluster of an older version: the partitions whose ticks will return.
+    expected: Mutex<Partitions>,
     is_stopping: AtomicBool,
 }
 
@@ -102,6 +105,7 @@ impl Snapshots {
             parts: Parts::default(),
             notes: Notes::open(&config.data_dir),
             sending: Mutex::default(),
+            expected: Mutex::default(),
             is_stopping: AtomicBool::new(false),
         }
     }
@@ -118,6 +122,10 @@ impl Snapshots {
     /// Whether this node writes its ticks when it stops, or has done so.
     fn saves(&self) -> bool {
         self.is_configured || self.notes.kept().receipts.saved.iter().any(Saved::is_stop)
+    }
+
+    pub(crate) fn expected(&self) -> MutexGuard<'_, Partitions> {
+        self.expected.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn sending(&self) -> MutexGuard<'_, Option<Arc<Gauges>>> {

@@ -93,8 +93,7 @@ pub fn next(input: &Inputs<'_>) -> Option<ReturnStep> {
 /// What to propose in a cluster of a version without returns, if anything. There, a partition gets
 /// one part at most, and the log does not tell what the leader waits for.
 pub fn next_before_returns(input: &Inputs<'_>, restores: &Restores) -> Option<RestoreStep> {
-    let returns = Arc::new(Returns::inherited(input.placement, restores));
-    let placement = Placement { returns, ..input.placement.clone() };
+    let placement = inherited(input.placement, restores);
     let ReturnStep::Assign { at_ms, sources, .. } =
         next(&Inputs { placement: &placement, ..*input })?
     else {
@@ -104,6 +103,21 @@ pub fn next_before_returns(input: &Inputs<'_>, restores: &Restores) -> Option<Re
     let feeds = input.saved(oldest).map(|saved| saved.offer.feeds.clone()).unwrap_or_default();
     let (is_foreign, parts) = (oldest.is_foreign, sources.iter().map(RestorePart::of).collect());
     Some(RestoreStep::Begin { at_ms, is_foreign, parts, feeds })
+}
+
+/// The partitions that will get a part in such a cluster. Its log does not tell, so each node finds
+/// out by itself.
+pub fn expected_before_returns(input: &Inputs<'_>, restores: &Restores) -> Partitions {
+    let placement = inherited(input.placement, restores);
+    let input = Inputs { placement: &placement, is_patient: false, ..*input };
+    let is_expected = |(partition, awaited): &(PartitionId, &Awaited)| {
+        !matches!(choice::choose(&input, *partition, awaited, &Chosen::default()), Choice::Nothing)
+    };
+    placement.returns.awaited().filter(is_expected).map(|(partition, _)| partition).collect()
+}
+
+fn inherited(placement: &Placement, restores: &Restores) -> Placement {
+    Placement { returns: Arc::new(Returns::inherited(placement, restores)), ..placement.clone() }
 }
 
 /// The offline partitions of which other nodes have saved all ticks. The log waits for the node

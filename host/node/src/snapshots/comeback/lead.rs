@@ -12,8 +12,11 @@ use tokio::time::Instant;
 use zepto_control::ControlLog;
 use zepto_core::NodeId;
 use zepto_core::controllers::files::{Folder, Offer, Saved};
-use zepto_core::controllers::restore::{Inputs, PATIENCE, Return, next, next_before_returns};
+use zepto_core::controllers::restore::{
+    Inputs, PATIENCE, Return, expected_before_returns, next, next_before_returns,
+};
 use zepto_core::detect::Opinion;
+use zepto_core::partitions::Partitions;
 use zepto_core::topology::snapshots::Snapshots as Known;
 use zepto_core::topology::{Member, Placement};
 use zepto_core::version::Version;
@@ -24,9 +27,11 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(10);
 /// Time after the last change of members for a cluster to reach the version with returns. One that
 /// does not has a node with an older program, or a dead one.
 const UPGRADE_WITHIN: Duration = Duration::from_secs(3);
+/// Time after the last change of members in which an older program that leads begins a restore.
+const OLDER_BEGINS_WITHIN: Duration = Duration::from_secs(60);
 
-/// What the leader has seen.
-struct Leader {
+/// What this node has seen.
+struct Lead {
     /// See [`members_key`], and when it last changed.
     members: (u64, Instant),
     /// When the nodes were last asked, unless the members have changed since.
@@ -37,76 +42,123 @@ struct Leader {
 pub(crate) async fn run(service: Arc<Service>) {
     let Some(joined) = service.joined.get() else { return };
     let state = joined.log.state();
-    let mut leader = Leader { members: (0, Instant::now()), asked: None };
+    let mut lead = Lead { members: (0, Instant::now()), asked: None };
     loop {
         let index = state.index();
-        if let Some(known) = state.snapshots()
-            && joined.log.is_leader()
-        {
-            leader.step(&service, joined, &known).await;
+        let (version, view) = (state.version(), state.view());
+        let placement = view.placement();
+        if members_key(placement) != lead.members.0 {
+            lead = Lead { members: (members_key(placement), Instant::now()), asked: None };
+        }
+        match state.snapshots() {
+            Some(known) if version < Version::RETURNS => {
+                lead.step_before_returns(&service, joined, placement, &known).await;
+            }
+            Some(known) if joined.log.is_leader() => {
+                lead.step(&service, joined, placement, &known).await;
+            }
+            _ => {}
         }
         wait::for_change(state, index, CHECK_EVERY).await;
     }
 }
 
-impl Leader {
-    async fn step(&mut self, service: &Service, joined: &Joined, known: &Known) {
-        let state = joined.log.state();
-        let (version, view) = (state.version(), state.view());
-        let (placement, snapshots) = (view.placement(), &joined.snapshots);
-        if members_key(placement) != self.members.0 {
-            *self = Self { members: (members_key(placement), Instant::now()), asked: None };
+impl Lead {
+    fn is_stale(&self, after: Duration) -> bool {
+        self.asked.is_none_or(|asked| asked.elapsed() >= after)
+    }
+
+    fn input<'a>(
+        &self,
+        (service, joined): (&Service, &Joined),
+        placement: &'a Placement,
+        known: &Known,
+        folders: &'a BTreeMap<NodeId, Folder>,
+    ) -> Inputs<'a> {
+        Inputs {
+            placement,
+            folders,
+            which: joined.snapshots.which,
+            is_new: is_new(joined, known),
+            is_patient: self.members.1.elapsed() < PATIENCE,
+            now_ms: service.env.wall_ms(),
         }
-        let unchanged_for = self.members.1.elapsed();
-        let is_new = snapshots.is_new
-            && snapshots.which == Return::Latest
-            && known.restores.iter().next().is_none();
-        let has_returns = version >= Version::RETURNS;
-        let is_stale = self.asked.is_none_or(|asked| asked.elapsed() >= PATIENCE / 2);
-        let is_due = match has_returns {
-            true => {
-                let may_resume = snapshots.may_return() && placement.offline().next().is_some();
-                placement.returns.is_running()
-                    || (is_new && self.asked.is_none())
-                    || (may_resume && unchanged_for >= PATIENCE && is_stale)
-            }
-            false => {
-                unchanged_for >= UPGRADE_WITHIN && is_stale && !known.restores.is_sending(placement)
-            }
-        };
+    }
+
+    async fn step(
+        &mut self,
+        service: &Service,
+        joined: &Joined,
+        placement: &Placement,
+        known: &Known,
+    ) {
+        let may_resume = joined.snapshots.may_return()
+            && placement.offline().next().is_some()
+            && self.members.1.elapsed() >= PATIENCE;
+        let is_due = placement.returns.is_running()
+            || (is_new(joined, known) && self.asked.is_none())
+            || (may_resume && self.is_stale(PATIENCE / 2));
         if !is_due {
             return;
         }
         self.asked = Some(Instant::now());
-        let input = Inputs {
-            placement,
-            folders: &folders(service, joined, placement, has_returns).await,
-            which: snapshots.which,
-            is_new,
-            is_patient: unchanged_for < PATIENCE,
-            now_ms: service.env.wall_ms(),
+        let (folders, _) = folders(service, joined, placement, true).await;
+        if let Some(step) = next(&self.input((service, joined), placement, known, &folders))
+            && !propose_return(joined, step).await
+        {
+            self.asked = None;
+        }
+    }
+
+    /// In a cluster of an older version, every node looks what will return, so that its reports are
+    /// true before the log has the restore.
+    async fn step_before_returns(
+        &mut self,
+        service: &Service,
+        joined: &Joined,
+        placement: &Placement,
+        known: &Known,
+    ) {
+        let (snapshots, unchanged_for) = (&joined.snapshots, self.members.1.elapsed());
+        let leads = joined.log.is_leader();
+        let is_due = match snapshots.expected().is_empty() {
+            true => self.asked.is_none() || (leads && self.is_stale(PATIENCE / 2)),
+            false => self.is_stale(if leads { CHECK_EVERY } else { PATIENCE / 2 }),
         };
-        let is_decided = match has_returns {
-            true => match next(&input) {
-                Some(step) => propose_return(joined, step).await,
-                None => true,
-            },
-            false => match next_before_returns(&input, &known.restores) {
-                Some(step) => propose_restore(joined, step).await,
-                None => true,
-            },
+        if !is_due || !placement.member(joined.node).is_some_and(Member::takes_part) {
+            return;
+        }
+        self.asked = Some(Instant::now());
+        let (folders, has_older) = folders(service, joined, placement, false).await;
+        let input = self.input((service, joined), placement, known, &folders);
+        let is_given_up = has_older && !leads && unchanged_for > OLDER_BEGINS_WITHIN;
+        *snapshots.expected() = match snapshots.may_return() && !is_given_up {
+            true => expected_before_returns(&input, &known.restores),
+            false => Partitions::default(),
         };
-        self.asked = self.asked.filter(|_| is_decided);
+        if leads
+            && unchanged_for >= UPGRADE_WITHIN
+            && !known.restores.is_sending(placement)
+            && let Some(step) = next_before_returns(&input, &known.restores)
+        {
+            propose_restore(joined, step).await;
+        }
     }
 }
 
-/// What the members that answer have in their folders.
+/// Whether the cluster may still begin with the ticks of another one.
+fn is_new(joined: &Joined, known: &Known) -> bool {
+    let snapshots = &joined.snapshots;
+    snapshots.is_new && snapshots.which == Return::Latest && known.restores.iter().next().is_none()
+}
+
+/// What the members that answer have in their folders, and whether any runs an older program.
 async fn folders(
     service: &Service,
     joined: &Joined,
     placement: &Placement,
     has_returns: bool,
-) -> BTreeMap<NodeId, Folder> {
+) -> (BTreeMap<NodeId, Folder>, bool) {
     let folder = async |member: &Member| {
         let ask = |request| service.ask_about_snapshot(joined, member, request, ANSWER_WITHIN);
         let answer = match ask(SnapshotRequest::Folder).await {
@@ -114,8 +166,10 @@ async fn folders(
             answer => answer,
         };
         match answer {
-            Ok(SnapshotAnswer::Folder(folder)) => Some((member.id, folder)),
-            Ok(SnapshotAnswer::Offers(offers)) => Some((member.id, of_older_program(offers))),
+            Ok(SnapshotAnswer::Folder(folder)) => Some(((member.id, folder), false)),
+            Ok(SnapshotAnswer::Offers(offers)) => {
+                Some(((member.id, of_older_program(offers)), true))
+            }
             Ok(_) => None,
             Err(error) => {
                 tracing::debug!(node = member.name, error, "a node did not tell what it has saved");
@@ -131,7 +185,9 @@ async fn folders(
     };
     let members =
         placement.members.iter().filter(|member| member.takes_part() && !is_silent(member));
-    join_all(members.map(folder)).await.into_iter().flatten().collect()
+    let answers = join_all(members.map(folder)).await.into_iter().flatten();
+    let (folders, older): (_, Vec<bool>) = answers.unzip();
+    (folders, older.contains(&true))
 }
 
 fn of_older_program(offers: Vec<Offer>) -> Folder {
