@@ -50,8 +50,9 @@ pub(crate) fn formed() -> Topology {
 /// The same while a part of a return is open.
 fn returning() -> Topology {
     let mut topology = formed();
-    topology.apply(6, 0, &Command::Upgrade { version: Version::RETURNS });
-    topology.apply(7, 0, &assign(5, "0-7"));
+    topology.apply(6, 0, &Command::Intern { names: vec!["A".into()] });
+    topology.apply(7, 0, &Command::Upgrade { version: Version::RETURNS });
+    topology.apply(8, 0, &assign(6, "0-7"));
     assert_eq!(topology.placement.returns.parts.len(), 1);
     topology
 }
@@ -79,10 +80,10 @@ fn return_steps() -> Vec<Command> {
         Outcome::Sent { ticks: 4, feeds: vec![feed_position()], numbers },
         Outcome::Failed(Partitions::all(3), "w".into()),
     ];
-    let reports = outcomes.map(|outcome| ReturnStep::Report { part, begun: 7, outcome });
-    let end = ReturnStep::End { seen: 7, at_ms: 2, cancelled_by: "o".into() };
+    let reports = outcomes.map(|outcome| ReturnStep::Report { part, begun: 8, outcome });
+    let end = ReturnStep::End { seen: 8, at_ms: 2, cancelled_by: "o".into() };
     let steps = reports.into_iter().chain([end]).map(|step| Command::Return(Box::new(step)));
-    steps.chain([assign(7, "4-9")]).collect()
+    steps.chain([assign(8, "4-9")]).collect()
 }
 
 /// A feed position in [`formed`].

@@ -111,7 +111,14 @@ pub fn expected_before_returns(input: &Inputs<'_>, restores: &Restores) -> Parti
     let placement = inherited(input.placement, restores);
     let input = Inputs { placement: &placement, is_patient: false, ..*input };
     let is_expected = |(partition, awaited): &(PartitionId, &Awaited)| {
-        !matches!(choice::choose(&input, *partition, awaited, &Chosen::default()), Choice::Nothing)
+        let is_earlier = |saved: &Saved| {
+            saved.offer.cluster == placement.cluster && saved.offer.index < awaited.to
+        };
+        input.all_saved().any(is_earlier)
+            && !matches!(
+                choice::choose(&input, *partition, awaited, &Chosen::default()),
+                Choice::Nothing
+            )
     };
     placement.returns.awaited().filter(is_expected).map(|(partition, _)| partition).collect()
 }

@@ -29,6 +29,7 @@ impl World {
             Self { topology: Topology::empty(), folder, which, is_new: false, now_ms: 1 };
         world.apply(Command::Bootstrap { cluster: CLUSTER, bits: 2, copies: 1 });
         world.apply(Command::Upgrade { version });
+        world.apply(Command::Intern { names: vec!["A".into()] });
         world.start();
         world
     }

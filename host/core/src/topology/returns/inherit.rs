@@ -32,7 +32,8 @@ impl Returns {
                     inherited: Some(unfinished.unwrap_or(u64::MAX)),
                 }
             });
-            History { origin: since, source: None, returned: None, served, awaited }
+            let source = restores.has_some(partition, since).then_some(since);
+            History { origin: since, source, returned: None, served, awaited }
         };
         let histories = (0..).map(PartitionId).zip(&placement.assignments).map(history).collect();
         Self { histories, changed: placement.index, ..Self::default() }
@@ -46,7 +47,12 @@ impl Topology {
         if restores.is_sending(&self.placement) {
             return Err(Refused::Invalid("ticks are returning from snapshots".into()));
         }
-        self.placement.returns = Arc::new(Returns::inherited(&self.placement, restores));
+        let mut returns = Returns::inherited(&self.placement, restores);
+        // A cluster that was just founded has never had a tick.
+        if self.symbols.count() == 0 {
+            returns.histories.iter_mut().for_each(|history| history.awaited = None);
+        }
+        self.placement.returns = Arc::new(returns);
         Arc::make_mut(&mut self.snapshots).restores.interrupt();
         Ok(())
     }
