@@ -34,7 +34,7 @@ const OLDER_BEGINS_WITHIN: Duration = Duration::from_secs(60);
 struct Lead {
     /// See [`members_key`], and when it last changed.
     members: (u64, Instant),
-    /// When the nodes were last asked, unless the members have changed since.
+    /// When the nodes were last asked, unless members or version have changed since.
     asked: Option<Instant>,
 }
 
@@ -43,12 +43,16 @@ pub(crate) async fn run(service: Arc<Service>) {
     let Some(joined) = service.joined.get() else { return };
     let state = joined.log.state();
     let mut lead = Lead { members: (0, Instant::now()), asked: None };
+    let mut last_version = state.version();
     loop {
         let index = state.index();
         let (version, view) = (state.version(), state.view());
         let placement = view.placement();
         if members_key(placement) != lead.members.0 {
             lead = Lead { members: (members_key(placement), Instant::now()), asked: None };
+        }
+        if core::mem::replace(&mut last_version, version) != version {
+            lead.asked = None;
         }
         match state.snapshots() {
             Some(known) if version < Version::RETURNS => {
