@@ -153,6 +153,31 @@ fn ticks_return_without_a_node_that_stays_away() {
     assert_not_logged(&site, "DATA LOST");
 }
 
+#[test]
+fn one_node_goes_on_after_the_others_were_lost_overnight() {
+    let (mut site, made) = fed(3, "stopped");
+    stop(&mut site);
+    site.start([0]);
+    let succeeds = |site: &Site, command: &[&str]| site.run(0, command).status.success();
+    site.until("a decides alone", |site| {
+        succeeds(site, &["recover", "--without", "b,c"]).then_some(())
+    });
+    site.until("b and c are dead", |site| {
+        let status = site.status(0)?;
+        let members = status["members"].as_array()?.iter();
+        (members.filter(|member| member["state"] == "DEAD").count() == 2).then_some(())
+    });
+    for lost in ["b", "c"] {
+        site.until("a lost node is removed", |site| {
+            let is_recovered = succeeds(site, &["recover", "--accept-loss"]);
+            (is_recovered && succeeds(site, &["member", "remove", lost])).then_some(())
+        });
+    }
+    site.run(0, &["copies", "1"]).code(0);
+    site.feed(&made.file).wait(LONG).code(0);
+    assert_eq!(site.summary(0), Some(made.expected));
+}
+
 /// Full memory ends a feed far behind its last position, and at another row in each partition.
 #[test]
 fn feed_that_ended_half_way_continues_after_a_night_with_each_row_once() {

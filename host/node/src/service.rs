@@ -203,7 +203,7 @@ impl Service {
             }
             Request::DecideAlone { lost } => {
                 let left = deadline.saturating_duration_since(Instant::now());
-                decide_alone(&self.member()?.log, lost, left).await
+                decide_alone(self.log()?, lost, left).await
             }
             Request::Emptied => Ok(Response::Emptied(self.emptied.last())),
             Request::Gaps { series } => Ok(Response::Gaps(self.gaps(self.member()?, series))),

@@ -40,7 +40,7 @@ pub(super) struct Account {
 #[derive(Clone, Default)]
 struct Debt {
     ticks: BTreeSet<u64>,
-    /// The index at which a node last came back without it.
+    /// The index at which it was last given to a node without its ticks.
     emptied: u64,
     /// A node was killed with a copy, and the partition has not recovered since.
     is_harmed: bool,
@@ -113,6 +113,12 @@ impl World {
                     for (partition, _) in returns.awaited() {
                         let parts: Vec<&Part> = returns.parts_of(partition).collect();
                         self.note_returned(partition, &parts, !cancelled_by.is_empty());
+                    }
+                }
+                if let ReturnStep::Resume { partitions, .. } = &**step {
+                    for partition in partitions.iter() {
+                        self.nights.account.partitions[partition.0 as usize].emptied =
+                            self.log.index();
                     }
                 }
                 self.tempt();

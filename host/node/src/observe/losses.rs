@@ -43,10 +43,13 @@ impl Sight {
         // The view is published last, so all else is at least as new.
         let view = state.view();
         let has_returns = view.placement().returns.history(PartitionId(0)).is_some();
+        let mut emptied = service.emptied.all();
+        // Only the view tells whether an emptied partition awaits its ticks.
+        emptied.retain(|one| one.index <= view.index());
         Self {
             view,
             known: state.snapshots().unwrap_or_default(),
-            emptied: service.emptied.all(),
+            emptied,
             expected: joined.snapshots.expected().clone(),
             has_returns,
             may_return: joined.snapshots.may_return() && state.version() >= Version::SNAPSHOTS,

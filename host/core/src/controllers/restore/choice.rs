@@ -27,10 +27,13 @@ pub(super) struct Take<'a> {
     pub is_newest: bool,
 }
 
+/// A node and its snapshot, with [`Take::is_whole`] and [`Take::is_newest`].
+type SourceKey<'a> = (NodeId, &'a str, bool, bool);
+
 /// The files that were chosen so far, and for which partitions.
 #[derive(Default)]
 pub(super) struct Chosen<'a> {
-    sources: BTreeMap<(NodeId, &'a str, bool, bool), (&'a Saved, Vec<PartitionId>)>,
+    sources: BTreeMap<SourceKey<'a>, (&'a Saved, Vec<PartitionId>)>,
     loads: BTreeMap<NodeId, usize>,
     pub is_foreign: bool,
 }
