@@ -199,6 +199,11 @@ fn add_memory(o: &mut Operator) {
 pub fn cancelled(o: &mut Operator) {
     let hold = hold(o);
     wait_held(o, hold);
+    // A node that becomes active later begins another return.
+    o.watch("all nodes are active", |_, status| {
+        let members = status["members"].as_array().expect("members");
+        members.iter().all(|member| member["state"] == "ACTIVE")
+    });
     let (at, stops) = (o.any_node(), folders::stops(o));
     o.note("snapshot cancel-return");
     o.may_report_loss = true;
