@@ -22,6 +22,7 @@ const REFUSED: &[(&str, &str)] = &[
     ("snapshot verify", "is not a complete snapshot"),
     ("snapshot restore", "is not a complete snapshot"),
     ("snapshot delete", "no node has a snapshot"),
+    ("snapshot cancel-return", "no ticks are returning"),
     ("snapshot cancel", "no snapshot is being written"),
 ];
 /// A cluster for `plugin try`.
