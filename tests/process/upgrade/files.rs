@@ -98,8 +98,8 @@ fn night_of_second_release_returns() {
     }
 }
 
-/// Without one node, the cluster keeps its version. A node that restarts has not seen the partitions
-/// being emptied.
+/// Without one node, the cluster keeps its version. A node that restarts has not seen the
+/// partitions being emptied.
 #[test]
 fn night_of_second_release_is_reported_as_returning_before_the_upgrade() {
     let mut site = unpack(SECOND, "night");

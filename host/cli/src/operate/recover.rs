@@ -29,8 +29,8 @@ Examples:
 
 A partition is offline when every node that held a copy of it is gone. Ticks are in memory, so they
 come back with the node only if it has saved them. This command accepts the loss: offline partitions
-start empty on the running nodes, get what snapshots have, and take ticks again. Other partitions are
-not affected.
+start empty on the running nodes, get what snapshots have, and take ticks again. Other partitions
+are not affected.
 
 Without a majority of its voters, a cluster decides nothing. Start the missing nodes again. If they
 are lost for good, --without makes the node at --at decide alone, until at least two others run. Be

@@ -64,6 +64,12 @@ impl Inputs<'_> {
             })
     }
 
+    /// Activates this node if it is joining and no member is left that could hear it.
+    pub fn alone(&self) -> Option<Effect> {
+        let is_alone = self.leads && !self.placement.members.iter().any(Member::takes_part);
+        self.heard(self.me, self.placement.member(self.me)?.incarnation).filter(|_| is_alone)
+    }
+
     /// All actions that are still due. They are repeated, because proposals get lost.
     pub fn again(&self) -> Vec<Effect> {
         let due = |member: &Member| {

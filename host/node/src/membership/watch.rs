@@ -42,7 +42,8 @@ pub struct Membership {
 impl Membership {
     /// Turns transitions into proposals, until the failure detector ends.
     pub async fn run(self, mut transitions: Receiver<Transition>) {
-        let mut retry = tokio::time::interval(self.profile.suspect_after);
+        let every = self.profile.suspect_after;
+        let mut retry = tokio::time::interval_at(tokio::time::Instant::now() + every, every);
         loop {
             tokio::select! {
                 change = transitions.recv() => match change {
@@ -50,7 +51,10 @@ impl Membership {
                     None => return,
                 },
                 // Proposals get lost, so repeat those that are still due.
-                _ = retry.tick() => self.carry_out(|inputs| inputs.again()).await,
+                _ = retry.tick() => {
+                    self.carry_out(|inputs| inputs.again()).await;
+                    self.carry_out(|inputs| inputs.alone().into_iter().collect()).await;
+                }
             }
         }
     }
