@@ -1,8 +1,9 @@
 //! Answers how far feeds got, and has the control log keep new positions.
 
-use crate::refusal::{refusal_of, refused};
+use crate::log::Log;
+use crate::refusal::{committed, refused};
 use core::time::Duration;
-use zepto_control::{Command, ControlLog, Outcome};
+use zepto_control::{Command, ControlLog};
 use zepto_core::Refusal;
 use zepto_core::topology::FeedPosition;
 use zepto_core::version::Version;
@@ -10,10 +11,7 @@ use zepto_protocol::message::Response;
 use zepto_rpc::Failure;
 
 /// All positions that were kept before the call.
-pub(crate) async fn positions(
-    log: &impl ControlLog,
-    within: Duration,
-) -> Result<Response, Failure> {
+pub(crate) async fn positions(log: &Log, within: Duration) -> Result<Response, Failure> {
     if let Some(older) = older_cluster(log, within).await? {
         return Ok(older);
     }
@@ -23,7 +21,7 @@ pub(crate) async fn positions(
 
 /// Keeps a position.
 pub(crate) async fn keep(
-    log: &impl ControlLog,
+    log: &Log,
     position: FeedPosition,
     within: Duration,
 ) -> Result<Response, Failure> {
@@ -33,19 +31,13 @@ pub(crate) async fn keep(
     {
         return Ok(older);
     }
-    match log.propose(Command::KeepFeedPosition { position }, within).await {
-        Outcome::Committed { .. } => Ok(Response::FeedPositionKept),
-        Outcome::Refused { why, .. } => Err(refused(refusal_of(&why), &why.to_string())),
-        Outcome::Unknown(why) => Err(Failure::Unknown(why)),
-    }
+    committed(log.propose(Command::KeepFeedPosition { position }, within).await)?;
+    Ok(Response::FeedPositionKept)
 }
 
 /// Waits until this node knows everything that was decided before the call. If the cluster is too
 /// old to keep positions, returns its version as the answer.
-async fn older_cluster(
-    log: &impl ControlLog,
-    within: Duration,
-) -> Result<Option<Response>, Failure> {
+async fn older_cluster(log: &Log, within: Duration) -> Result<Option<Response>, Failure> {
     let barrier = log.read_barrier(within).await;
     barrier.map_err(|error| refused(Refusal::NoLeader, &error.to_string()))?;
     let (cluster, program) = (log.state().version(), Version::NEWEST);

@@ -7,6 +7,8 @@
 mod balance;
 pub mod config;
 mod container;
+mod context;
+mod emptied;
 mod feeds;
 mod heartbeat;
 mod log;

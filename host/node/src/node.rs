@@ -4,54 +4,40 @@
 //! order. After an error, nothing is left running. The stop has five phases: hand over what other
 //! nodes do not have, leave, finish open requests, report what is left, end.
 
-use crate::balance::leader;
-use crate::balance::loads::Counted;
+use crate::balance::Balancer;
 use crate::config::Config;
 use crate::container::check_memory;
-use crate::heartbeat::detector::{Addresses, FailureDetector, Opinions, Setup};
-use crate::log::propose_with_retry;
-use crate::log::wait;
-use crate::membership::gone;
+use crate::context::{Joined, Local};
 use crate::membership::leave::{Abandoned, Cause, Leaver};
-use crate::membership::start::{Entered, enter};
-use crate::membership::upgrade;
-use crate::membership::watch::{Membership, resolve};
+use crate::membership::start::{Entered, activate_first, enter};
+use crate::membership::{self, gone};
+use crate::observe::Observer;
 use crate::observe::admin::Admin;
-use crate::observe::emptied;
-use crate::observe::events::log_balance;
-use crate::observe::limits::log_refusals;
-use crate::observe::{losses, metrics};
-use crate::plugins;
-use crate::query::{Coordinator, Owner, Queries};
+use crate::query::Queries;
 use crate::replication::Replication;
-use crate::service::{Joined, Service};
-use crate::shards::{self, Round, ShardPort, Started};
-use crate::snapshots;
+use crate::service::{Parts, Service};
+use crate::shards::{self, Round};
+use crate::snapshots::Snapshots;
 use crate::start_error::StartError;
-use crate::tasks::{NodeFailure, Tasks};
-use crate::transport::listener::{self, ExpectedLanes};
-use crate::transport::{self, PeerRoute};
-use core::convert::Infallible;
+use crate::tasks::Tasks;
+use crate::transport::{self, IncomingLanes};
+use crate::{heartbeat, plugins};
 use core::fmt;
 use core::time::Duration;
 use futures_util::future::BoxFuture;
 use std::net::{SocketAddr, UdpSocket};
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use tokio::net::TcpListener;
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{oneshot, watch};
+use zepto_control::ControlLog;
 use zepto_control::datadir::DataDir;
-use zepto_control::{Command, ControlLog, Outcome, Reason};
 use zepto_core::env::Env;
-use zepto_core::limits::{MEMBERS_MAX, PROPOSE_MS};
-use zepto_core::topology::{Member, MemberState};
+use zepto_core::topology::MemberState;
 use zepto_plugin::config::PluginConfig;
-use zepto_plugin::plugins::Plugins;
 use zepto_protocol::host;
-use zepto_protocol::real::{Real, random, random_128};
-use zepto_rpc::{ClusterSecret, DrainReport, HeartbeatKeys, Hello, Identity, Peers, Role, Server};
+use zepto_protocol::real::{Real, random};
+use zepto_rpc::{ClusterSecret, DrainReport, Hello, Identity, Peers, Role, Server};
 use zepto_shard::ShardCommand;
-use zepto_transport::Listener;
 
 /// Time for a shard to take the ticks that producers published before the stop.
 const SETTLE_WITHIN: Duration = Duration::from_millis(200);
@@ -62,9 +48,6 @@ const BROKEN_WAIT: Duration = Duration::from_millis(500);
 
 /// Time for the threads and tasks to end. What they have promised is already done.
 const END_WITHIN: Duration = Duration::from_secs(10);
-
-/// Longest time between two checks of the node's own membership.
-const CHECK_EVERY: Duration = Duration::from_secs(60);
 
 /// A running node.
 pub struct Node {
@@ -77,7 +60,6 @@ pub struct Node {
     stop_server: oneshot::Sender<Duration>,
     server: tokio::task::JoinHandle<DrainReport>,
     tasks: Tasks,
-    failed: watch::Receiver<Option<String>>,
     rounds: Mutex<Vec<Round>>,
     /// Longest time that a stop waits for other nodes to take over.
     stop_timeout: Duration,
@@ -125,61 +107,48 @@ async fn start(config: Config) -> Result<Node, StartError> {
         host: host.clone(),
         ..Identity::client(&config.node_id)
     };
-    let own = identity.clone();
-    let peers = Peers::new(rpc.clone(), random(), move || Hello::new(identity.clone()));
+    let hello = move || Hello::new(identity.clone());
     // Consensus has its own connections, so that bulk traffic between two nodes does not delay it.
-    let consensus = Peers::new(rpc.clone(), random(), move || Hello::new(own.clone()));
-    let mut service = Service::new(
-        config.node_id.clone(),
+    let consensus = Peers::new(rpc.clone(), random(), hello.clone());
+    let local = Arc::new(Local {
+        name: config.node_id.clone(),
         incarnation,
-        advertised,
+        address: advertised,
         host,
-        peers,
-        Arc::clone(&env),
+        peers: Peers::new(rpc.clone(), random(), hello),
+        started_wall_ns: env.wall_ns(),
+        env,
         transports,
-    );
-    service.secret.clone_from(&rpc.secret);
-    let service = Arc::new(service);
+        secret: rpc.secret.clone(),
+        plugins: OnceLock::new(),
+    });
+    let observer = Arc::new(Observer::new(Arc::clone(&local)));
+    let service = Arc::new(Service::new(Arc::clone(&local), Arc::clone(&observer)));
     let mut tasks = Tasks::default();
-    let failed = tasks.failure().receiver();
     // Starts before the node joins, and so shows that the node is waiting.
-    let admin = Admin::start(&config, &service).await?;
-    let (stop_server, server) = serve(bound.tcp, &service, rpc.clone())?;
-    let address = bound.address;
-    let path = data_dir.path().to_owned();
-    if let Err(error) = plugins::start(&config, &service, &path, &mut tasks).await {
-        close(server, admin).await;
-        return Err(error);
-    }
-    let link = consensus.clone();
-    let entered = enter(&config, &mut data_dir, &service, link, &mut tasks).await;
-    let (entered, settings) = match entered {
-        Ok(entered) => entered,
+    let admin = Admin::start(&config, &observer).await?;
+    let (stop_server, server) = serve(bound.tcp, &service, rpc)?;
+    let joining = async {
+        plugins::start(&config, &local, data_dir.path(), &mut tasks).await?;
+        let node = (&*local, &service.joining, &observer);
+        let (entered, settings) =
+            enter(&config, &mut data_dir, node, consensus.clone(), &mut tasks).await?;
+        let (node, log) = (entered.node, entered.log.clone());
+        let rounds = assemble(&config, &service, entered, bound.udp, &mut tasks)?;
+        tasks.spawn(settings.follow(node, log.clone()));
+        tasks.spawn(gone::forget(log.clone(), local.peers.clone(), consensus));
+        activate_first(&log, node, incarnation).await?;
+        Ok(Mutex::new(rounds))
+    };
+    let rounds = match joining.await {
+        Ok(rounds) => rounds,
         Err(error) => {
             close(server, admin).await;
             return Err(error);
         }
     };
-    let rounds = assemble(&config, &service, &entered, bound.udp, &env, rpc.secret, &mut tasks)?;
-    tasks.spawn(watch_own_membership(Arc::clone(&service), tasks.failure()));
-    tasks.spawn(settings.follow(entered.node, entered.log.clone()));
-    tasks.spawn(gone::forget(entered.log.clone(), service.peers.clone(), consensus));
-    let rounds = Mutex::new(rounds);
-    let stop_timeout = Duration::from_millis(config.stop_timeout_ms);
-    let running = Node {
-        service,
-        address,
-        admin,
-        data_dir,
-        stop_server,
-        server,
-        tasks,
-        failed,
-        rounds,
-        stop_timeout,
-    };
-    running.activate_first(&entered).await?;
-    Ok(running)
+    let (address, stop_timeout) = (bound.address, Duration::from_millis(config.stop_timeout_ms));
+    Ok(Node { service, address, admin, data_dir, stop_server, server, tasks, rounds, stop_timeout })
 }
 
 /// The address that other nodes and clients connect to.
@@ -216,7 +185,7 @@ fn serve(
     let listener =
         TcpListener::from_std(listener).map_err(|e| StartError::system("the listener", e))?;
     let (stop, stopped) = oneshot::channel();
-    let (handler, tally) = (Arc::clone(service), Arc::clone(&service.server));
+    let (handler, tally) = (Arc::clone(service), Arc::clone(&service.observer.server));
     let server = tokio::spawn(async move {
         let shutdown = async move { stopped.await.unwrap_or(Duration::MAX) };
         match Server::serve_counted(listener, handler, rpc, tally, shutdown).await {
@@ -241,147 +210,41 @@ async fn close(server: tokio::task::JoinHandle<DrainReport>, admin: Option<Admin
     }
 }
 
-/// Starts the parts of a member: shards, listener, failure detector, and the tasks between them and
-/// the log. Returns the shards' rounds if they are polled.
+/// Starts the parts of a member, each with its threads and tasks. Returns the shards' rounds if they
+/// are polled.
 fn assemble(
     config: &Config,
-    service: &Arc<Service>,
-    entered: &Entered,
+    service: &Service,
+    Entered { node, cluster, log, is_new }: Entered,
     udp: UdpSocket,
-    env: &Arc<dyn Env>,
-    secret: Option<ClusterSecret>,
     tasks: &mut Tasks,
 ) -> Result<Vec<Round>, StartError> {
-    let state = Arc::clone(entered.log.state());
-    let (me, incarnation) = (entered.node, service.incarnation);
-    let bits = state.view().placement().bits;
-    let member = (me, incarnation);
-    let (views, failure) = (state.views(), tasks.failure());
-    let started = shards::start(config, bits, member, views, env, &service.transports, &failure);
-    let Started { ports, threads, rounds } =
-        started.map_err(|e| StartError::system("the shards", e))?;
+    let (local, observer) = (&*service.local, &service.observer);
+    let (me, views) = ((node, local.incarnation), log.state().views());
+    let started = shards::start(config, me, views, &local.env, &local.transports, &tasks.failure());
+    let (shards, threads, rounds) = started.map_err(|e| StartError::system("the shards", e))?;
     tasks.keep_shards(threads);
-    let listener_name = format!("zepto-{:032x}", random_128());
-    let listener = Listener::bind(&listener_name).map_err(|error| {
-        StartError::system("the listener for shared memory", std::io::Error::other(error))
-    })?;
-    let runtime = tokio::runtime::Handle::current();
-    let expected_lanes =
-        Arc::new(ExpectedLanes::new(listener_name, ports.clone(), Arc::clone(env), runtime));
-    let accepting = Arc::clone(&expected_lanes);
-    tasks.thread("zepto-listener", move |stop| listener::serve(listener, &accepting, stop))?;
-    let opinions = Opinions::default();
-    let (transitions, changes) = mpsc::channel(MEMBERS_MAX * 2);
-    let addresses = Addresses::default();
-    let is_v4 = udp.local_addr().is_ok_and(|address| address.is_ipv4());
-    let watched = ports.clone();
-    let keys = secret.clone().map(|secret| HeartbeatKeys::new(secret, entered.cluster));
-    if let Some(secret) = secret.clone() {
+    let (store_limit_bytes, opinions) = (config.memory.0, Default::default());
+    let joined = Joined { node, cluster, log, shards, store_limit_bytes, opinions };
+    let lanes = IncomingLanes::start(local, &joined, tasks)?;
+    if let Some(secret) = local.secret.clone() {
         tasks.spawn(secret.watch());
     }
-    let failure_detector = FailureDetector::new(Setup {
-        socket: udp,
-        me,
-        incarnation,
-        profile: config.heartbeat.profile.profile(),
-        state: Arc::clone(&state),
-        addresses: Arc::clone(&addresses),
-        opinions: Arc::clone(&opinions),
-        heartbeats: Arc::clone(&service.heartbeats),
-        transitions,
-        progress: Box::new(move || watched.iter().map(ShardPort::rounds).collect()),
-        failure: failure.clone(),
-        keys,
-        env: Arc::clone(env),
-    });
-    let mut failure_detector = failure_detector.map_err(|e| StartError::system("heartbeats", e))?;
-    tasks.thread("zepto-detector", move |stop: &AtomicBool| {
-        while !stop.load(Ordering::Acquire) {
-            failure_detector.do_work();
-        }
-    })?;
-    tasks.spawn(resolve(me, entered.log.clone(), addresses, is_v4));
-    let membership = Membership {
-        me,
-        log: entered.log.clone(),
-        peers: service.peers.clone(),
-        profile: config.heartbeat.profile.profile(),
-        opinions: Arc::clone(&opinions),
-    };
-    tasks.spawn(membership.run(changes));
-    let log = entered.log.clone();
-    tasks.spawn(async move { log.tend_voters().await });
-    tasks.spawn(log_balance(entered.log.clone()));
-    tasks.spawn(upgrade::run(me, entered.log.clone(), service.peers.clone()));
-    if let Some(nodes) = service.plugins.get().and_then(Plugins::nodes) {
-        tasks.spawn(plugins::forget_unlisted(entered.log.clone(), nodes));
+    let profile = config.heartbeat.profile.profile();
+    let changes = heartbeat::start((udp, profile), local, &joined, &observer.heartbeats, tasks)?;
+    membership::watch::start((changes, profile), local, &joined, tasks);
+    if let Some(nodes) = local.plugins.get().and_then(|all| all.nodes()) {
+        tasks.spawn(plugins::forget_unlisted(joined.log.clone(), nodes));
     }
-    let route = PeerRoute { peers: service.peers.clone(), host: service.host.clone() };
-    let (log, shards) = (entered.log.clone(), ports.clone());
-    let env = Arc::clone(env);
-    let switches = metrics::switch_times();
-    let replication =
-        Replication { me, incarnation, log, shards, route, env, switches: switches.clone() };
-    tasks.spawn(replication.run());
-    let owner = Arc::new(Owner { me, state, shards: ports.clone() });
-    let coordinator = Coordinator { log: entered.log.clone(), me, peers: service.peers.clone() };
-    let joined = Joined {
-        node: me,
-        cluster: entered.cluster,
-        log: entered.log.clone(),
-        shards: ports,
-        store_limit_bytes: config.memory.0,
-        expected_lanes,
-        opinions,
-        queries: Queries::new(coordinator, Arc::clone(&owner)),
-        owner,
-        switches,
-        snapshots: snapshots::Snapshots::new(config, entered.is_new, secret),
-        counted: Counted::default(),
-    };
-    if service.joined.set(joined).is_err() {
-        return Err(StartError::Join("joined twice".into()));
-    }
-    if config.snapshots.dir.is_none() {
-        tracing::info!(
-            "ticks are lost when all nodes stop; to keep them, set `dir` under [snapshots]"
-        );
-    }
-    tasks.spawn(log_refusals(Arc::clone(service)));
-    tasks.spawn(leader::run(Arc::clone(service)));
-    tasks.spawn(emptied::count(Arc::clone(service)));
-    tasks.spawn(losses::log(Arc::clone(service)));
-    tasks.spawn(snapshots::leader::run(Arc::clone(service)));
-    tasks.spawn(snapshots::follow::run(Arc::clone(service)));
-    tasks.spawn(snapshots::comeback::lead::run(Arc::clone(service)));
-    tasks.spawn(snapshots::comeback::send::run(Arc::clone(service)));
+    Replication::start(local, &joined, observer.switches.clone(), tasks);
+    let balancer = Balancer::start(local, &joined, tasks);
+    let emptied = Arc::clone(&observer.emptied);
+    let snapshots = Arc::new(Snapshots::new(config, local, &joined, emptied, is_new));
+    observer.start(&joined, &snapshots, &balancer, tasks);
+    let queries = Queries::new(&joined, local.peers.clone());
+    let parts = service.parts.get_or_init(|| Parts { joined, lanes, queries, balancer, snapshots });
+    parts.snapshots.start(tasks);
     Ok(rounds)
-}
-
-/// Ends the node when its incarnation was declared dead. The node may have been paused for so long
-/// that the cluster has replaced it.
-async fn watch_own_membership(service: Arc<Service>, failure: NodeFailure) {
-    let Some(joined) = service.joined.get() else { return };
-    let state = Arc::clone(joined.log.state());
-    loop {
-        // Not the view's index, which symbols do not change. Read first, so that no view is missed.
-        let index = state.index();
-        let view = state.view();
-        let member = view.placement().member(joined.node);
-        let is_over = member.is_some_and(|member| {
-            member.incarnation > service.incarnation
-                || (member.incarnation == service.incarnation && member.state == MemberState::Dead)
-        });
-        if is_over {
-            failure.end_node(format!(
-                "this incarnation ({}) was declared DEAD: other nodes did not hear it; start \
-                 the node again, it comes back empty",
-                service.incarnation
-            ));
-            return;
-        }
-        wait::for_change(&state, index, CHECK_EVERY).await;
-    }
 }
 
 impl Node {
@@ -404,12 +267,12 @@ impl Node {
 
     /// The address that other nodes and clients connect to.
     pub fn advertised(&self) -> &str {
-        &self.service.address
+        &self.service.local.address
     }
 
     /// The error that stopped the node, if it stopped unexpectedly.
     pub fn failure(&self) -> watch::Receiver<Option<String>> {
-        self.failed.clone()
+        self.tasks.failure().receiver()
     }
 
     /// The rounds of the node's shards, if they are polled. The caller must run them all the time,
@@ -425,37 +288,18 @@ impl Node {
 
     /// The node's text id.
     pub fn name(&self) -> &str {
-        &self.service.name
+        &self.service.local.name
     }
 
     /// The node's incarnation.
     pub fn incarnation(&self) -> u64 {
-        self.service.incarnation.0
-    }
-
-    /// Activates this node if no member is running yet: then no other node can hear and propose it.
-    async fn activate_first(&self, entered: &Entered) -> Result<(), StartError> {
-        let view = entered.log.state().view();
-        if view.placement().members.iter().any(Member::takes_part) {
-            return Ok(());
-        }
-        let (node, incarnation) = (entered.node, self.service.incarnation);
-        let activate = |_: &_| Ok::<_, Infallible>(Command::Activate { node, incarnation });
-        // Another starting node may have heard this one, and be about to propose the same.
-        let within = Duration::from_millis(PROPOSE_MS);
-        let Ok(outcome) = propose_with_retry(&entered.log, within, activate).await;
-        match outcome {
-            // Another node has proposed it.
-            Outcome::Committed { .. } | Outcome::Refused { why: Reason::Topology(_), .. } => Ok(()),
-            Outcome::Refused { why, .. } => Err(StartError::Log(why.to_string())),
-            Outcome::Unknown(why) => Err(StartError::Log(why)),
-        }
+        self.service.local.incarnation.0
     }
 
     /// Reads the plugins' files again and puts changed ones into service. Plugins whose
     /// configuration has changed receive the new one. Grants and limits stay the same.
     pub fn reload_plugins<'a>(&'a self, configs: &'a [PluginConfig]) -> BoxFuture<'a, ()> {
-        Box::pin(plugins::reload(self.service.plugins.get(), configs))
+        Box::pin(plugins::reload(self.service.local.plugins.get(), configs))
     }
 
     /// Stops in five phases: hand over, leave, finish, report, end.
@@ -474,17 +318,10 @@ impl Node {
         // A part that has failed may never hand over its partitions, or answer.
         let patience = if tasks.failure().is_broken() { BROKEN_WAIT } else { Duration::MAX };
         // Load balancers must learn first that this node takes no more work.
-        service.condition.drain();
+        service.observer.condition.drain();
         let (mut left, mut abandoned) = (false, None);
-        if let Some(joined) = service.joined.get() {
-            let leaver = Leaver {
-                log: &joined.log,
-                node: joined.node,
-                incarnation: service.incarnation,
-                opinions: &joined.opinions,
-                env: &service.env,
-                shards: &joined.shards,
-            };
+        if let Some(Parts { joined, snapshots, .. }) = service.parts.get() {
+            let leaver = Leaver { local: &service.local, joined };
             let view = joined.log.state().view();
             let own = view.placement().member(joined.node);
             if own.is_some_and(|member| member.state == MemberState::Joining) {
@@ -493,17 +330,17 @@ impl Node {
             } else {
                 abandoned = leaver.hand_over(self.stop_timeout.min(patience), &mut interrupt).await;
             }
-            joined.snapshots.stop().await;
+            snapshots.stop().await;
             // The shards take what producers have published by now, and refuse later ticks.
             tokio::time::sleep(SETTLE_WITHIN).await;
             drain(joined);
             if let Some(abandoned) = &mut abandoned {
-                save(&service, joined, abandoned, interrupt).await;
+                save(snapshots, abandoned, interrupt).await;
             }
             // The server must still run, to receive the log's decision.
             left = leaver.end().await;
         }
-        if let Some(plugins) = service.plugins.get() {
+        if let Some(plugins) = service.local.plugins.get() {
             plugins.stop().await;
         }
         if stop_server.send(patience).is_err() {
@@ -529,22 +366,17 @@ fn drain(joined: &Joined) {
 }
 
 /// Writes the ticks that no other node has taken over, if a folder is configured.
-async fn save(
-    service: &Service,
-    joined: &Joined,
-    abandoned: &mut Abandoned,
-    interrupt: BoxFuture<'static, ()>,
-) {
+async fn save(snapshots: &Snapshots, abandoned: &mut Abandoned, interrupt: BoxFuture<'static, ()>) {
     // Then the caller does not wait any longer.
     if abandoned.why == Cause::Interrupted {
         return;
     }
     // The cluster goes on and relies on these ticks, so the default folder takes them.
-    if !joined.snapshots.is_configured && abandoned.why != Cause::NoRoom {
+    if !snapshots.is_configured && abandoned.why != Cause::NoRoom {
         tracing::info!("to keep ticks while all nodes are off, set `dir` under [snapshots]");
         return;
     }
-    match service.save(joined, abandoned, interrupt).await {
+    match snapshots.save(&abandoned.partitions, !abandoned.is_avoidable(), interrupt).await {
         Ok(saved) => abandoned.saved = Some(saved),
         Err(why) => {
             tracing::error!(why, "the ticks of this node are not on disk");

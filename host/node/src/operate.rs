@@ -1,10 +1,8 @@
 //! Turns an operator's request into an entry of the log, or refuses it with advice.
 
 use crate::balance::plans::{check_leave, command_of as command_of_plan, undo};
-use crate::log::Log;
-use crate::log::propose_with_retry;
-use crate::refusal::refusal_of;
-use crate::refusal::refused;
+use crate::log::{Log, propose_with_retry};
+use crate::refusal::{committed, refused};
 use core::time::Duration;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -39,15 +37,11 @@ pub(crate) async fn operate(
         let command = command_of(log, placement, &operation, now_ms);
         command.and_then(|command| readable(command, log.state().version()))
     });
-    let outcome = outcome.await?;
-    answer(log, &operation, outcome).await
-}
-
-async fn answer(log: &Log, operation: &Operation, outcome: Outcome) -> Result<Response, Failure> {
-    if let (Operation::Remove { node }, Outcome::Committed { .. }) = (operation, &outcome) {
+    let index = committed(outcome.await?)?;
+    if let Operation::Remove { node } = &operation {
         forget_peer(log, node).await;
     }
-    answer_of(outcome)
+    Ok(Response::Operated { index })
 }
 
 /// Lets this node decide alone, because the other nodes are lost for good.
@@ -60,15 +54,7 @@ pub(crate) async fn decide_alone(
         Outcome::Refused { why: Reason::Invalid(why), .. } => {
             Err(refused(Refusal::Malformed, &why))
         }
-        outcome => answer_of(outcome),
-    }
-}
-
-fn answer_of(outcome: Outcome) -> Result<Response, Failure> {
-    match outcome {
-        Outcome::Committed { index } => Ok(Response::Operated { index }),
-        Outcome::Refused { why, .. } => Err(refused(refusal_of(&why), &why.to_string())),
-        Outcome::Unknown(why) => Err(Failure::Unknown(why)),
+        outcome => Ok(Response::Operated { index: committed(outcome)? }),
     }
 }
 

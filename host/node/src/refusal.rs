@@ -1,6 +1,6 @@
 //! Errors for callers whose requests the node or the control log refuses.
 
-use zepto_control::Reason;
+use zepto_control::{Outcome, Reason};
 use zepto_core::Refusal;
 use zepto_rpc::Failure;
 
@@ -9,13 +9,21 @@ pub(crate) fn refused(reason: Refusal, text: &str) -> Failure {
     Failure::Refused(reason, text.to_owned())
 }
 
+/// The index of a committed proposal, or the error for the client that asked for it.
+pub(crate) fn committed(outcome: Outcome) -> Result<u64, Failure> {
+    match outcome {
+        Outcome::Committed { index } => Ok(index),
+        Outcome::Refused { why, .. } => Err(refused(refusal_of(&why), &why.to_string())),
+        Outcome::Unknown(why) => Err(Failure::Unknown(why)),
+    }
+}
+
 /// The refusal that a client gets when the log refuses a proposal.
-pub(crate) fn refusal_of(why: &Reason) -> Refusal {
+fn refusal_of(why: &Reason) -> Refusal {
     match why {
-        Reason::NoLeader(_) => Refusal::NoLeader,
+        Reason::NoLeader(_) | Reason::Failed(_) => Refusal::NoLeader,
         Reason::Overloaded | Reason::InFlight(_) => Refusal::Overloaded,
         Reason::Stopped => Refusal::Draining,
         Reason::Topology(_) | Reason::Invalid(_) => Refusal::Malformed,
-        Reason::Failed(_) => Refusal::NoLeader,
     }
 }

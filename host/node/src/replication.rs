@@ -4,8 +4,10 @@
 //! One task per node, for the partitions that the node owns.
 
 use crate::balance::contents::{Compared, compare};
-use crate::log::wait;
+use crate::context::{Joined, Local};
+use crate::log::{Log, wait};
 use crate::shards::{ShardPort, by_shard};
+use crate::tasks::Tasks;
 use crate::transport::{PeerRoute, open_lane};
 use core::time::Duration;
 use futures_util::future::select_all;
@@ -41,21 +43,21 @@ const DROP_AGAIN_AFTER: Duration = Duration::from_secs(1);
 const OPEN_AGAIN_AFTER: Duration = Duration::from_millis(200);
 
 /// The replication task.
-pub struct Replication<L> {
+pub struct Replication {
     /// This node.
-    pub me: NodeId,
+    me: NodeId,
     /// The incarnation of this node.
-    pub incarnation: Incarnation,
+    incarnation: Incarnation,
     /// The log.
-    pub log: L,
+    log: Log,
     /// This node's shards.
-    pub shards: Vec<ShardPort>,
+    shards: Vec<ShardPort>,
     /// How to reach the replicas.
-    pub route: PeerRoute,
+    route: PeerRoute,
     /// Clocks.
-    pub env: Arc<dyn Env>,
+    env: Arc<dyn Env>,
     /// For each partition that changed its owner, the seconds in which it took no ticks.
-    pub switches: Histogram,
+    switches: Histogram,
 }
 
 /// Lanes that are being opened, or were a moment ago.
@@ -89,9 +91,17 @@ fn note(comparisons: &mut Comparisons, compared: Result<Vec<Compared>, JoinError
     }
 }
 
-impl<L: ControlLog + Clone> Replication<L> {
+impl Replication {
+    /// Starts the task.
+    pub(crate) fn start(local: &Local, joined: &Joined, switches: Histogram, tasks: &mut Tasks) {
+        let Joined { node: me, log, shards, .. } = joined.clone();
+        let route = PeerRoute { peers: local.peers.clone(), host: local.host.clone() };
+        let (incarnation, env) = (local.incarnation, Arc::clone(&local.env));
+        tasks.spawn(Self { me, incarnation, log, shards, route, env, switches }.run());
+    }
+
     /// Reacts to every change of the placement and to the requests of the shards. Never returns.
-    pub async fn run(self) {
+    async fn run(self) {
         let state = Arc::clone(self.log.state());
         let mut receivers: Vec<watch::Receiver<Arc<ShardRequests>>> =
             self.shards.iter().map(ShardPort::requests).collect();

@@ -16,12 +16,14 @@ use zepto_core::env::Env;
 use zepto_core::limits::{RPC_LANE_SLOTS, SHARD_COMMANDS_MAX};
 use zepto_core::time::Nanos;
 use zepto_core::view::{View, shard_of};
-use zepto_core::{Incarnation, NodeId, PartitionId};
+use zepto_core::{Incarnation, NodeId, PartitionId, Refusal};
 use zepto_shard::idle::{self, IdlePolicy, Parking};
 use zepto_shard::{Agent, AgentCommand, Identity, ShardCommand, ShardRequests};
 use zepto_store::{Retention, Store, StoreConfig, StoreReader};
 use zepto_transport::{AnyTransport, Transport, Wakeup};
 
+/// Time for the replicas to confirm that this node is the owner.
+const CONFIRM_WITHIN: Duration = Duration::from_secs(1);
 /// Time between two publications of a shard's counters.
 const COUNT_EVERY: Duration = Duration::from_millis(50);
 /// Unsettled slots in the lanes of producers from which a shard is behind: half of the smallest
@@ -93,11 +95,11 @@ impl ShardPort {
     }
 
     /// Whether all in-sync replicas of these partitions confirm that this node is the owner, in a
-    /// round trip that begins now. Blocks up to `within`; no answer counts as no.
-    pub fn confirm(&self, partitions: Vec<PartitionId>, within: Duration) -> bool {
+    /// round trip that begins now. Blocks until they have; no answer counts as no.
+    fn confirm(&self, partitions: Vec<PartitionId>) -> bool {
         let (sender, answer) = sync_channel(1);
         self.send(ShardCommand::Confirm(partitions, sender))
-            && answer.recv_timeout(within).unwrap_or(false)
+            && answer.recv_timeout(CONFIRM_WITHIN).unwrap_or(false)
     }
 
     /// Sends the shard a command and wakes it; returns whether its queue had room. A command that
@@ -126,6 +128,36 @@ pub fn by_shard(
     sorted
 }
 
+/// The shard that has a partition.
+pub fn port_of(shards: &[ShardPort], partition: PartitionId) -> &ShardPort {
+    &shards[usize::from(shard_of(partition, shards.len() as u16))]
+}
+
+/// Checks with the replicas that no other node has become the owner: otherwise a node that was
+/// paused would answer with old ticks. Partitions without another copy need no check. A replica
+/// in backfill may be in sync by now, which the shard knows.
+///
+/// # Errors
+/// `NotReady` if a replica does not confirm that.
+pub fn confirm(
+    shards: &[ShardPort],
+    view: &View,
+    partitions: &[PartitionId],
+) -> Result<(), (Refusal, String)> {
+    let replicated = |partition: &PartitionId| {
+        let assignment = view.placement().assignment(*partition);
+        assignment.is_some_and(|a| a.replicas().chain(a.filling()).next().is_some())
+    };
+    let replicated = partitions.iter().copied().filter(replicated);
+    for (port, mine) in shards.iter().zip(by_shard(replicated, shards.len())) {
+        if !mine.is_empty() && !port.confirm(mine) {
+            let text = "not all nodes with copies answer, so its ticks may be old";
+            return Err((Refusal::NotReady, text.into()));
+        }
+    }
+    Ok(())
+}
+
 /// The limits of retention for all shards together.
 pub(crate) fn retention(shards: &[ShardPort]) -> Retention {
     let each = shards.first().map(|port| port.reader().retention()).unwrap_or_default();
@@ -142,30 +174,20 @@ pub struct ShardThreads {
     wakeups: Vec<Arc<Wakeup>>,
 }
 
-/// The shards of a node that has just started.
-pub struct Started {
-    /// The interfaces of the shards.
-    pub ports: Vec<ShardPort>,
-    /// The threads that run them.
-    pub threads: ShardThreads,
-    /// The rounds of the shards, if the node's program runs them.
-    pub rounds: Vec<Round>,
-}
-
 /// Starts the shards, each with its end of the transport. Each gets its own thread, unless the
-/// shards are polled.
+/// shards are polled: then the node's program runs the rounds that are returned.
 ///
 /// # Errors
 /// The system has no thread or descriptor left, or the memory is too small.
-pub fn start(
+pub(crate) fn start(
     config: &Config,
-    bits: u8,
     (node, incarnation): (NodeId, Incarnation),
     views: &Arc<ArcSwap<View>>,
     env: &Arc<dyn Env>,
     transports: &[AnyTransport],
     failure: &NodeFailure,
-) -> io::Result<Started> {
+) -> io::Result<(Vec<ShardPort>, ShardThreads, Vec<Round>)> {
+    let bits = views.load().placement().bits;
     let stop = Arc::new(AtomicBool::new(false));
     let (mut ports, mut threads, mut rounds) = (Vec::new(), Vec::new(), Vec::<Round>::new());
     for (shard, transport) in (0..config.shards).zip(transports) {
@@ -210,7 +232,7 @@ pub fn start(
         ports.push(port);
     }
     let wakeups = ports.iter().map(|port| Arc::clone(&port.wakeup)).collect();
-    Ok(Started { ports, threads: ShardThreads { stop, threads, wakeups }, rounds })
+    Ok((ports, ShardThreads { stop, threads, wakeups }, rounds))
 }
 
 fn open_store(config: &Config, bits: u8) -> io::Result<(Store, StoreReader)> {

@@ -1,8 +1,8 @@
 //! Ids for symbol names: from the topology, or new ones from the control log.
 
-use crate::refusal::{refusal_of, refused};
+use crate::refusal::{committed, refused};
 use core::time::Duration;
-use zepto_control::{Command, ControlLog, Outcome};
+use zepto_control::{Command, ControlLog};
 use zepto_core::Refusal;
 use zepto_core::limits::INTERN_BATCH_MAX;
 use zepto_core::symbols::SymbolError;
@@ -25,14 +25,9 @@ pub(crate) async fn intern(
     }
     let is_new = |(name, id): (&String, Option<u32>)| id.is_none().then(|| name.clone());
     let new = names.iter().zip(found).filter_map(is_new).collect();
-    match log.propose(Command::Intern { names: new }, within).await {
-        Outcome::Committed { .. } => {
-            let ids = find(log, &names)?.into_iter().collect::<Option<_>>();
-            ids.ok_or_else(|| Failure::Unknown("the log has the names, but no ids".into()))
-        }
-        Outcome::Refused { why, .. } => Err(refused(refusal_of(&why), &why.to_string())),
-        Outcome::Unknown(why) => Err(Failure::Unknown(why)),
-    }
+    committed(log.propose(Command::Intern { names: new }, within).await)?;
+    let ids = find(log, &names)?.into_iter().collect::<Option<_>>();
+    ids.ok_or_else(|| Failure::Unknown("the log has the names, but no ids".into()))
 }
 
 /// The ids of names as far as they have any. Fails if one of the names cannot get an id.

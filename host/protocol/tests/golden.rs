@@ -73,7 +73,7 @@ fn requests() -> Vec<Request> {
         Request::Operate(Operation::Drain { node: "a".into() }),
         Request::Operate(Operation::Pin { table: 1, symbol: "A".into(), node: "a".into() }),
         Request::Operate(Operation::Recover { partitions: 300 }),
-        Request::Found { name: "a".into(), claims: true },
+        Request::Bootstrap { name: "a".into(), claims: true },
         Request::Plugin(PluginRequest::Reload { name: "k8s".into(), path: "k8s.wasm".into() }),
         Request::Plugin(PluginRequest::Confirm),
         Request::OfferLane(LaneOffer { lane: lane(replica), nonce: 1 << 90, address: vec![9; 3] }),

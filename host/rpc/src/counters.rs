@@ -349,9 +349,16 @@ impl ServerTally {
     }
 
     pub(crate) fn turned_away(&self, why: TurnedAway) {
-        if let Some(place) = TURNED_AWAY.iter().position(|known| *known == why.name()) {
-            self.turned_away[place].one();
-        }
+        self.count_of(why).into_iter().for_each(Count::one);
+    }
+
+    /// The connections that were turned away for a reason so far.
+    pub fn refused_hellos(&self, reason: HelloRefusal) -> u64 {
+        self.count_of(TurnedAway::Refused(reason)).map_or(0, Count::get)
+    }
+
+    fn count_of(&self, why: TurnedAway) -> Option<&Count> {
+        self.turned_away.get(TURNED_AWAY.iter().position(|known| *known == why.name())?)
     }
 
     pub(crate) fn connection_ended(&self, reason: &CloseReason) {

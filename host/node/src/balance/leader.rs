@@ -1,19 +1,17 @@
 //! The task that plans moves and ends jobs, while this node leads the log. It drives the controller
 //! ([`zepto_core::controllers::jobs`]), and asks the strategy plugin if there is one.
 
+use super::Balancer;
 use super::strategy::{self, Reason, Wanted};
 use crate::log::wait;
-use crate::service::Service;
 use core::time::Duration;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::time::Instant;
-use zepto_abi::plugin::KIND_MIGRATION;
 use zepto_control::{Command, ControlLog, Outcome};
 use zepto_core::PartitionId;
 use zepto_core::controllers::jobs::{Effect, Inputs, Planner};
 use zepto_core::topology::jobs::{JobId, Jobs, Plan, Purpose};
-use zepto_plugin::plugins::Plugins;
 
 /// Time for the log to decide.
 const PROPOSE_WITHIN: Duration = Duration::from_secs(5);
@@ -23,14 +21,13 @@ const PROPOSE_AGAIN_AFTER: Duration = Duration::from_millis(200);
 const CHECK_EVERY: Duration = Duration::from_secs(1);
 
 /// Runs until the node ends.
-pub(crate) async fn run(service: Arc<Service>) {
-    let Some(joined) = service.joined.get() else { return };
-    let (log, state) = (&joined.log, joined.log.state());
-    let mut leader = Leader::new(&service);
+pub(super) async fn run(balancer: Arc<Balancer>) {
+    let (log, state) = (&balancer.log, balancer.log.state());
+    let mut leader = Leader::new(&balancer);
     loop {
         let index = state.index();
         if !log.is_leader() || log.status().leader.is_none() {
-            leader = Leader::new(&service);
+            leader = Leader::new(&balancer);
         } else if leader.step().await {
             continue;
         }
@@ -40,7 +37,7 @@ pub(crate) async fn run(service: Arc<Service>) {
 
 /// What the leader remembers. A new leader begins without it.
 struct Leader<'a> {
-    service: &'a Service,
+    balancer: &'a Balancer,
     planner: Planner,
     /// When the strategy wants to be asked again.
     ask_again_at: Option<Instant>,
@@ -49,19 +46,14 @@ struct Leader<'a> {
 }
 
 impl<'a> Leader<'a> {
-    fn new(service: &'a Service) -> Self {
+    fn new(balancer: &'a Balancer) -> Self {
         let (planner, ask_again_at, watched) = (Planner::default(), None, BTreeMap::new());
-        Self { service, planner, ask_again_at, watched }
-    }
-
-    fn strategy(&self) -> Option<&'a Plugins> {
-        self.service.plugins.get().filter(|plugins| plugins.of_kind(KIND_MIGRATION).is_some())
+        Self { balancer, planner, ask_again_at, watched }
     }
 
     /// Does what is due. Returns whether more may be due at once.
     async fn step(&mut self) -> bool {
-        let Some(joined) = self.service.joined.get() else { return false };
-        let state = joined.log.state();
+        let state = self.balancer.log.state();
         let Some(jobs) = state.jobs() else { return false };
         self.tell_results(&jobs).await;
         if self.ask_again_at.is_some_and(|at| at <= Instant::now()) {
@@ -74,8 +66,8 @@ impl<'a> Leader<'a> {
             placement: view.placement(),
             jobs: &jobs,
             balancing: state.balancing(),
-            now_ms: self.service.env.wall_ms(),
-            has_strategy: self.strategy().is_some(),
+            now_ms: self.balancer.env.wall_ms(),
+            has_strategy: self.balancer.strategy.is_some(),
         };
         match self.planner.step(&inputs) {
             None => false,
@@ -89,10 +81,8 @@ impl<'a> Leader<'a> {
 
     /// Asks the strategy, and proposes its plan. If there is none, the built-in policy decides.
     async fn ask_strategy(&mut self, reason: Reason<'_>, changed: u64) {
-        let (Some(joined), Some(plugins)) = (self.service.joined.get(), self.strategy()) else {
-            return;
-        };
-        let wanted = strategy::ask(joined, &self.service.peers, plugins, reason).await;
+        let Some(plugins) = &self.balancer.strategy else { return };
+        let wanted = strategy::ask(self.balancer, plugins, reason).await;
         let Wanted { by, moves, why, parallel, ask_again_ns, .. } = match wanted {
             Ok(wanted) => wanted,
             Err(error) => {
@@ -112,14 +102,14 @@ impl<'a> Leader<'a> {
             purpose: Purpose::Balance,
             asked_by: format!("plugin {by}"),
             why,
-            at_ms: self.service.env.wall_ms(),
+            at_ms: self.balancer.env.wall_ms(),
             for_index: changed,
             leave: Vec::new(),
             parallel,
             moves,
         };
         let taken = self.propose(Command::Plan(Box::new(plan))).await;
-        if joined.log.state().jobs().is_some_and(|jobs| jobs.changed != changed) {
+        if self.balancer.log.state().jobs().is_some_and(|jobs| jobs.changed != changed) {
             // Members have changed meanwhile: the strategy is asked again.
             return;
         }
@@ -131,8 +121,7 @@ impl<'a> Leader<'a> {
     }
 
     async fn propose(&self, command: Command) -> Result<(), String> {
-        let Some(joined) = self.service.joined.get() else { return Ok(()) };
-        let why = match joined.log.propose(command, PROPOSE_WITHIN).await {
+        let why = match self.balancer.log.propose(command, PROPOSE_WITHIN).await {
             Outcome::Committed { .. } => return Ok(()),
             Outcome::Refused { why, .. } => why.to_string(),
             Outcome::Unknown(why) => why,
@@ -144,7 +133,7 @@ impl<'a> Leader<'a> {
 
     /// Tells the strategy which of its moves are over.
     async fn tell_results(&mut self, jobs: &Jobs) {
-        let Some(plugins) = self.strategy() else { return };
+        let Some(plugins) = &self.balancer.strategy else { return };
         let of_plugin = jobs.running().filter(|job| job.asked_by.starts_with("plugin "));
         let open: BTreeMap<PartitionId, JobId> = of_plugin
             .flat_map(|job| job.open.keys().map(|partition| (*partition, job.id)))

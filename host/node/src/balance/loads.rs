@@ -1,8 +1,8 @@
 //! Measures how busy partitions are. Nothing is counted for this on the path of a tick: a partition
 //! numbers its ticks, so two looks at the number give the rate.
 
-use crate::service::Joined;
-use crate::shards::ShardPort;
+use super::Balancer;
+use crate::shards::{ShardPort, port_of};
 use core::time::Duration;
 use futures_util::future::join_all;
 use std::collections::BTreeMap;
@@ -11,11 +11,9 @@ use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep};
 use zepto_control::ControlLog;
 use zepto_core::topology::Member;
-use zepto_core::view::shard_of;
 use zepto_core::{NodeId, PartitionId};
 use zepto_protocol::ask;
 use zepto_protocol::message::{NodeLoad, PartitionLoad, Request, Response, SymbolLoad};
-use zepto_rpc::Peers;
 
 /// Longest time to measure.
 const WINDOW_MS_MAX: u32 = 60_000;
@@ -28,98 +26,91 @@ const COUNTED_FOR: Duration = Duration::from_secs(5);
 
 /// The last count of the ticks of this node's partitions, and when it ended.
 #[derive(Debug, Default)]
-pub struct Counted(Mutex<Option<(Instant, NodeLoad)>>);
+pub(super) struct Counted(Mutex<Option<(Instant, NodeLoad)>>);
 
-/// The load of the partitions that this node owns. Without a time to measure, it may be some
-/// seconds old: to count all ticks takes long, and every member asks for it again and again.
-pub(crate) async fn of_node(joined: &Joined, window_ms: u32, symbols: u16) -> NodeLoad {
-    if window_ms > 0 || symbols > 0 {
-        return measure(joined, window_ms, symbols).await;
-    }
-    let mut counted = joined.counted.0.lock().await;
-    match &*counted {
-        Some((at, load)) if at.elapsed() < COUNTED_FOR => load.clone(),
-        _ => {
-            let load = measure(joined, 0, 0).await;
-            *counted = Some((Instant::now(), load.clone()));
-            load
+impl Balancer {
+    /// The load of the partitions that this node owns. Without a time to measure, it may be some
+    /// seconds old: to count all ticks takes long, and every member asks for it again and again.
+    pub(crate) async fn load(&self, window_ms: u32, symbols: u16) -> NodeLoad {
+        if window_ms > 0 || symbols > 0 {
+            return self.measure(window_ms, symbols).await;
         }
-    }
-}
-
-/// The load of the partitions that this node owns, measured from now on.
-async fn measure(joined: &Joined, window_ms: u32, symbols: u16) -> NodeLoad {
-    let owned = owned(joined);
-    let before: Vec<Option<u64>> =
-        owned.iter().map(|(partition, port)| port.reader().watermark(*partition)).collect();
-    let begun = Instant::now();
-    sleep(Duration::from_millis(window_ms.min(WINDOW_MS_MAX).into())).await;
-    let symbols = usize::from(symbols.min(SYMBOLS_MAX));
-    let state = Arc::clone(joined.log.state());
-    let measured = tokio::task::spawn_blocking(move || {
-        let seconds = begun.elapsed().as_secs_f64().max(0.001);
-        let rate = |ticks: u64| (ticks as f64 / seconds).round() as u64;
-        let load = |((partition, port), before): ((PartitionId, ShardPort), Option<u64>)| {
-            let (before, now) = (before?, port.reader().watermark(partition)?);
-            let load = port.reader().load(partition, before, symbols)?;
-            let busiest = load.busiest.into_iter();
-            Some(PartitionLoad {
-                partition,
-                ticks_per_s: rate(now.saturating_sub(before)),
-                ticks: load.ticks,
-                bytes: load.bytes,
-                symbols: busiest
-                    .map(|(table, symbol, new)| SymbolLoad {
-                        table,
-                        symbol: state.symbol_name(symbol).unwrap_or_default(),
-                        ticks_per_s: rate(new),
-                    })
-                    .collect(),
-            })
-        };
-        owned.into_iter().zip(before).filter_map(load).collect()
-    });
-    NodeLoad {
-        partitions: measured.await.unwrap_or_default(),
-        used_bytes: joined.shards.iter().map(|port| port.reader().counters().bytes).sum(),
-        capacity_bytes: joined.store_limit_bytes,
-    }
-}
-
-/// The partitions that this node owns, with their shards.
-fn owned(joined: &Joined) -> Vec<(PartitionId, ShardPort)> {
-    let view = joined.log.state().view();
-    let port = |partition| {
-        let shard = shard_of(partition, joined.shards.len() as u16);
-        (partition, joined.shards[usize::from(shard)].clone())
-    };
-    view.placement().owned_by(joined.node).map(port).collect()
-}
-
-/// The loads of all members that take part. Those that do not answer have no capacity.
-pub(crate) async fn gather(
-    joined: &Joined,
-    peers: &Peers,
-    window_ms: u32,
-    symbols: u16,
-) -> BTreeMap<NodeId, NodeLoad> {
-    let view = joined.log.state().view();
-    let within = Duration::from_millis(window_ms.into()) + ANSWER_WITHIN;
-    let request = &Request::Loads { window_ms, symbols };
-    let members = view.placement().members.iter().filter(|member| member.takes_part());
-    let answers = members.map(|member: &Member| async move {
-        if member.id == joined.node {
-            return (member.id, of_node(joined, window_ms, symbols).await);
-        }
-        let load = match ask(peers, &member.address, request, within).await {
-            Ok(Response::Loads(load)) => *load,
-            Ok(_) => NodeLoad::default(),
-            Err(error) => {
-                tracing::debug!(node = member.name, %error, "a node did not tell its load");
-                NodeLoad::default()
+        let mut counted = self.counted.0.lock().await;
+        match &*counted {
+            Some((at, load)) if at.elapsed() < COUNTED_FOR => load.clone(),
+            _ => {
+                let load = self.measure(0, 0).await;
+                *counted = Some((Instant::now(), load.clone()));
+                load
             }
-        };
-        (member.id, load)
-    });
-    join_all(answers).await.into_iter().collect()
+        }
+    }
+
+    /// The load of the partitions that this node owns, measured from now on.
+    async fn measure(&self, window_ms: u32, symbols: u16) -> NodeLoad {
+        let view = self.log.state().view();
+        let with_port = |partition| (partition, port_of(&self.shards, partition).clone());
+        let owned: Vec<_> = view.placement().owned_by(self.node).map(with_port).collect();
+        let before: Vec<Option<u64>> =
+            owned.iter().map(|(partition, port)| port.reader().watermark(*partition)).collect();
+        let begun = Instant::now();
+        sleep(Duration::from_millis(window_ms.min(WINDOW_MS_MAX).into())).await;
+        let symbols = usize::from(symbols.min(SYMBOLS_MAX));
+        let state = Arc::clone(self.log.state());
+        let measured = tokio::task::spawn_blocking(move || {
+            let seconds = begun.elapsed().as_secs_f64().max(0.001);
+            let rate = |ticks: u64| (ticks as f64 / seconds).round() as u64;
+            let load = |((partition, port), before): ((PartitionId, ShardPort), Option<u64>)| {
+                let (before, now) = (before?, port.reader().watermark(partition)?);
+                let load = port.reader().load(partition, before, symbols)?;
+                let busiest = load.busiest.into_iter();
+                Some(PartitionLoad {
+                    partition,
+                    ticks_per_s: rate(now.saturating_sub(before)),
+                    ticks: load.ticks,
+                    bytes: load.bytes,
+                    symbols: busiest
+                        .map(|(table, symbol, new)| SymbolLoad {
+                            table,
+                            symbol: state.symbol_name(symbol).unwrap_or_default(),
+                            ticks_per_s: rate(new),
+                        })
+                        .collect(),
+                })
+            };
+            owned.into_iter().zip(before).filter_map(load).collect()
+        });
+        NodeLoad {
+            partitions: measured.await.unwrap_or_default(),
+            used_bytes: self.shards.iter().map(|port| port.reader().counters().bytes).sum(),
+            capacity_bytes: self.store_limit_bytes,
+        }
+    }
+
+    /// The loads of all members that take part. Those that do not answer have no capacity.
+    pub(crate) async fn all_loads(
+        &self,
+        window_ms: u32,
+        symbols: u16,
+    ) -> BTreeMap<NodeId, NodeLoad> {
+        let view = self.log.state().view();
+        let within = Duration::from_millis(window_ms.into()) + ANSWER_WITHIN;
+        let request = &Request::Loads { window_ms, symbols };
+        let members = view.placement().members.iter().filter(|member| member.takes_part());
+        let answers = members.map(|member: &Member| async move {
+            if member.id == self.node {
+                return (member.id, self.load(window_ms, symbols).await);
+            }
+            let load = match ask(&self.peers, &member.address, request, within).await {
+                Ok(Response::Loads(load)) => *load,
+                Ok(_) => NodeLoad::default(),
+                Err(error) => {
+                    tracing::debug!(node = member.name, %error, "a node did not tell its load");
+                    NodeLoad::default()
+                }
+            };
+            (member.id, load)
+        });
+        join_all(answers).await.into_iter().collect()
+    }
 }

@@ -1,8 +1,8 @@
 //! Plans as operators write them, with names of nodes, and plans as the log takes them.
 
+use super::Balancer;
 use super::strategy::{self, Reason};
 use crate::refusal::refused;
-use crate::service::{Joined, Service};
 use std::collections::BTreeSet;
 use zepto_abi::plugin::KIND_MIGRATION;
 use zepto_control::ControlLog;
@@ -115,16 +115,15 @@ pub(crate) fn undo(
     })))
 }
 
-impl Service {
+impl Balancer {
     /// A plan for an operator, which changes nothing: of a strategy plugin, of the built-in policy,
     /// or one that only tells nodes to leave.
     pub(crate) async fn make_plan(
         &self,
-        joined: &Joined,
         strategy: Option<&str>,
         leave: Vec<String>,
     ) -> Result<NamedPlan, Failure> {
-        let (placement, index) = joined
+        let (placement, index) = self
             .log
             .state()
             .with_topology(|topology| (topology.placement.clone(), topology.placed));
@@ -135,7 +134,7 @@ impl Service {
             return Ok(NamedPlan { index, leave, moves, ..NamedPlan::default() });
         };
         let wrong = |text: String| refused(Refusal::Malformed, &text);
-        let plugins = self.plugins.get();
+        let plugins = self.strategy.as_deref();
         let known = plugins.and_then(|plugins| Some((plugins, plugins.of_kind(KIND_MIGRATION)?.0)));
         let (plugins, name) = known.ok_or_else(|| {
             wrong(format!("{} has no migration strategy; start it with --plugin", self.name))
@@ -144,7 +143,7 @@ impl Service {
             let text = format!("the migration strategy of {} is {name}, not {strategy}", self.name);
             return Err(wrong(text));
         }
-        let asked = strategy::ask(joined, &self.peers, plugins, Reason::Asked("operator")).await;
+        let asked = strategy::ask(self, plugins, Reason::Asked("operator")).await;
         let wanted = asked.map_err(|why| wrong(format!("{name} gave no plan: {why}")))?;
         Ok(NamedPlan {
             index: wanted.placed,
@@ -158,7 +157,7 @@ impl Service {
 }
 
 /// A move with the names of its nodes.
-pub(crate) fn named(one: &PlannedMove, placement: &Placement) -> NamedMove {
+fn named(one: &PlannedMove, placement: &Placement) -> NamedMove {
     let name = |node| placement.member(node).map(|member| member.name.clone()).unwrap_or_default();
     NamedMove {
         partition: one.partition.0,
@@ -172,7 +171,7 @@ pub(crate) fn named(one: &PlannedMove, placement: &Placement) -> NamedMove {
 }
 
 /// Checks that nodes can be told to leave.
-pub(crate) fn check_members(leave: &[String], placement: &Placement) -> Result<(), Failure> {
+fn check_members(leave: &[String], placement: &Placement) -> Result<(), Failure> {
     for name in leave {
         let member = placement.member_named(name);
         if !member.is_some_and(|member| member.state == MemberState::Active) {

@@ -1,6 +1,6 @@
 //! What moves between nodes, for operators.
 
-use crate::service::{Joined, Service};
+use super::Balancer;
 use core::time::Duration;
 use futures_util::future::join_all;
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,22 +20,22 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(2);
 /// Most moves in a report.
 const MOVES_MAX: usize = 1000;
 
-/// The copies that this node sends, and how fast.
-pub(crate) async fn copies(joined: &Joined) -> (Vec<CopyProgress>, u64) {
-    let sent = || joined.shards.iter().map(|port| port.counters().rows_copied).sum::<u64>();
-    let before = sent();
-    let begun = tokio::time::Instant::now();
-    tokio::time::sleep(WINDOW).await;
-    let ticks = sent().saturating_sub(before) as f64;
-    let bytes_per_s = (ticks * SLOT_BYTES as f64 / begun.elapsed().as_secs_f64()) as u64;
-    let copies = joined.shards.iter().flat_map(|port| port.copies().to_vec()).collect();
-    (copies, bytes_per_s)
-}
+impl Balancer {
+    /// The copies that this node sends, and how fast.
+    pub(crate) async fn copies(&self) -> (Vec<CopyProgress>, u64) {
+        let sent = || self.shards.iter().map(|port| port.counters().rows_copied).sum::<u64>();
+        let before = sent();
+        let begun = tokio::time::Instant::now();
+        tokio::time::sleep(WINDOW).await;
+        let ticks = sent().saturating_sub(before) as f64;
+        let bytes_per_s = (ticks * SLOT_BYTES as f64 / begun.elapsed().as_secs_f64()) as u64;
+        let copies = self.shards.iter().flat_map(|port| port.copies().to_vec()).collect();
+        (copies, bytes_per_s)
+    }
 
-impl Service {
     /// What moves now; with `history`, also the jobs that have ended.
-    pub(crate) async fn jobs_report(&self, joined: &Joined, history: bool) -> JobsReport {
-        let state = joined.log.state();
+    pub(crate) async fn jobs_report(&self, history: bool) -> JobsReport {
+        let state = self.log.state();
         let (balancing, jobs) = (state.balancing(), state.jobs().unwrap_or_default());
         let view = state.view();
         let placement = view.placement();
@@ -52,7 +52,7 @@ impl Service {
             return report;
         }
         let mut copies: BTreeMap<(PartitionId, NodeId), CopyProgress> = BTreeMap::new();
-        for (node, (sent, bytes_per_s)) in self.all_copies(joined, placement).await {
+        for (node, (sent, bytes_per_s)) in self.all_copies(placement).await {
             copies.extend(sent.into_iter().map(|copy| ((copy.partition, copy.to), copy)));
             if bytes_per_s > 0 {
                 report.senders.push(SenderReport { node, bytes_per_s });
@@ -92,15 +92,11 @@ impl Service {
     }
 
     /// The copies that each member sends, by the names of the members.
-    async fn all_copies(
-        &self,
-        joined: &Joined,
-        placement: &Placement,
-    ) -> Vec<(String, (Vec<CopyProgress>, u64))> {
+    async fn all_copies(&self, placement: &Placement) -> Vec<(String, (Vec<CopyProgress>, u64))> {
         let members = placement.members.iter().filter(|member| member.takes_part());
         let answers = members.map(|member| async move {
-            if member.id == joined.node {
-                return (member.name.clone(), copies(joined).await);
+            if member.id == self.node {
+                return (member.name.clone(), self.copies().await);
             }
             let asked = ask(&self.peers, &member.address, &Request::Copies, ANSWER_WITHIN).await;
             let told = match asked {
@@ -141,15 +137,16 @@ fn lack_of_room<'a>(
 fn describe(job: &Job, placement: &Placement, is_paused: bool, now_ms: u64) -> JobReport {
     let progress = job.progress(placement);
     let left = (progress.total - progress.done - progress.failed) as u64;
+    let is_running = job.end.is_none() && !(is_paused && job.has_moves());
     let state = match job.end.map(|end| end.how) {
-        None if is_paused && job.has_moves() => "PAUSED",
-        None => "RUNNING",
+        None if is_running => "RUNNING",
+        None => "PAUSED",
         Some(Ending::Cancelled) => "CANCELLED",
         Some(Ending::Done) if progress.failed > 0 => "FAILED",
         Some(Ending::Done) => "DONE",
     };
     let begun_ms = Some(job.begun_ms).filter(|begun| *begun > 0);
-    let speed = begun_ms.filter(|_| state == "RUNNING" && progress.done > 0);
+    let speed = begun_ms.filter(|_| is_running && progress.done > 0);
     JobReport {
         id: job.id.0,
         kind: job.purpose.word().to_owned(),

@@ -1,7 +1,6 @@
 //! Asks the migration strategy, a plugin, which partitions should move.
 
-use super::loads;
-use crate::service::Joined;
+use super::Balancer;
 use std::collections::BTreeMap;
 use zepto_abi::plugin::{
     COPY_FILLING, EV_MIG_PLAN, EV_MIG_REFUSED, EV_MIG_RESULT, KIND_MIGRATION, NODE_ACTIVE,
@@ -20,7 +19,6 @@ use zepto_plugin::plugins::Plugins;
 use zepto_plugin::runner::Delivery;
 use zepto_plugin::vet::{Question, vet_plan};
 use zepto_protocol::message::{NodeLoad, PartitionLoad};
-use zepto_rpc::Peers;
 
 /// How long the load is measured for a plan, in milliseconds.
 const WINDOW_MS: u32 = 3_000;
@@ -59,15 +57,14 @@ pub(crate) enum Reason<'a> {
 /// # Errors
 /// There is no plan, for this reason.
 pub(crate) async fn ask(
-    joined: &Joined,
-    peers: &Peers,
+    balancer: &Balancer,
     plugins: &Plugins,
     reason: Reason<'_>,
 ) -> Result<Wanted, String> {
     let (by, handle) =
         plugins.of_kind(KIND_MIGRATION).ok_or("this node has no migration strategy")?;
-    let loads = loads::gather(joined, peers, WINDOW_MS, SYMBOLS).await;
-    let state = joined.log.state();
+    let loads = balancer.all_loads(WINDOW_MS, SYMBOLS).await;
+    let state = balancer.log.state();
     let (placement, placed, jobs) = state.with_topology(|topology| {
         (topology.placement.clone(), topology.placed, topology.jobs.clone())
     });

@@ -6,6 +6,7 @@
 //! when others would take over. Changes of opinion go to the membership task through a bounded
 //! queue; the control log decides.
 
+use crate::heartbeat::opinions::Opinions;
 use crate::heartbeat::tally::HeartbeatTally;
 use crate::tasks::NodeFailure;
 use arc_swap::ArcSwap;
@@ -25,9 +26,6 @@ use zepto_core::time::Nanos;
 use zepto_core::topology::MemberState;
 use zepto_core::{Incarnation, NodeId};
 use zepto_rpc::HeartbeatKeys;
-
-/// Opinions by member. Replaced as a whole; any thread may read them.
-pub type Opinions = Arc<ArcSwap<BTreeMap<NodeId, Observed>>>;
 
 /// Heartbeat address of each member, resolved by another task.
 pub type Addresses = Arc<ArcSwap<BTreeMap<NodeId, SocketAddr>>>;
@@ -284,6 +282,6 @@ impl FailureDetector {
                 silence.map(|silence| Nanos(now.0.saturating_sub(silence.as_nanos() as u64)));
             Some((member.id, Observed { incarnation, opinion, heard }))
         });
-        self.setup.opinions.store(Arc::new(observed.collect()));
+        self.setup.opinions.0.store(Arc::new(observed.collect()));
     }
 }

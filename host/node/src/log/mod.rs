@@ -1,10 +1,9 @@
 //! The node's access to the control log.
 
-pub(crate) mod disk;
 mod link;
 mod retry;
 pub(crate) mod wait;
 
 pub(crate) use link::ConsensusLink;
 pub use link::Log;
-pub(crate) use retry::propose_with_retry;
+pub(crate) use retry::{propose_fixed, propose_with_retry};

@@ -1,6 +1,7 @@
 //! Repeats proposals that the log refuses because another proposal about the same subject is in
 //! flight (C7).
 
+use core::convert::Infallible;
 use core::time::Duration;
 use tokio::time::{Instant, sleep};
 use zepto_control::{Command, ControlLog, Outcome, Reason};
@@ -32,20 +33,27 @@ pub(crate) async fn propose_with_retry<E>(
     }
 }
 
+/// The same for a command that does not depend on the placement.
+pub(crate) async fn propose_fixed(
+    log: &impl ControlLog,
+    within: Duration,
+    command: Command,
+) -> Outcome {
+    let same = |_: &_| Ok::<_, Infallible>(command.clone());
+    let Ok(outcome) = propose_with_retry(log, within, same).await;
+    outcome
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::testing::StubLog;
-    use core::convert::Infallible;
     use zepto_control::Subject;
     use zepto_core::{Incarnation, NodeId};
 
     async fn outcome(refusals: u32) -> Outcome {
         let command = Command::Activate { node: NodeId(1), incarnation: Incarnation(1) };
-        let same = |_: &_| Ok::<_, Infallible>(command.clone());
-        let log = StubLog::new(refusals);
-        let Ok(outcome) = propose_with_retry(&log, Duration::from_secs(1), same).await;
-        outcome
+        propose_fixed(&StubLog::new(refusals), Duration::from_secs(1), command).await
     }
 
     #[tokio::test(start_paused = true)]

@@ -4,12 +4,12 @@
 //! A text id belongs to one running node. A new node with the id of a member that still answers is
 //! refused. If that member is gone, the new node takes its place as a new incarnation.
 
-use crate::heartbeat::detector::Opinions;
+use crate::heartbeat::opinions::Opinions;
 use crate::log::Log;
-use crate::refusal::{refusal_of, refused};
+use crate::refusal::{committed, refused};
 use core::time::Duration;
 use zepto_control::raft::Peer;
-use zepto_control::{Command, ControlLog, Outcome};
+use zepto_control::{Command, ControlLog};
 use zepto_core::detect::Opinion;
 use zepto_core::topology::{Member, MemberState};
 use zepto_core::{Incarnation, NodeId, Refusal};
@@ -62,13 +62,13 @@ pub(crate) async fn handle_join(
     let (name, address) = (request.name.clone(), request.address.clone());
     let peer = Peer { id: request.voter, name: name.clone(), address };
     check_name(log, &request, earlier)?;
-    check_committed(log.admit(peer.clone(), true, PROPOSE_WITHIN).await)?;
+    committed(log.admit(peer.clone(), true, PROPOSE_WITHIN).await)?;
     check_name(log, &request, earlier)?;
-    let joined = check_committed(log.propose(join_command(&request), PROPOSE_WITHIN).await);
+    let joined = committed(log.propose(join_command(&request), PROPOSE_WITHIN).await).map(drop);
     // An earlier attempt of the same node may have taken effect without its answer.
     joined.or_else(|refusal| if has_joined(log, &request) { Ok(()) } else { Err(refusal) })?;
     // If an operator removed the earlier incarnation just now, the peer is gone, too.
-    check_committed(log.admit(peer, true, PROPOSE_WITHIN).await)?;
+    committed(log.admit(peer, true, PROPOSE_WITHIN).await)?;
     let view = log.state().view();
     let node = view.placement().member_named(&name).map(|member| member.id);
     let node =
@@ -112,14 +112,6 @@ fn check_name(
     Err(refused(Refusal::LimitReached, &text))
 }
 
-fn check_committed(outcome: Outcome) -> Result<(), Failure> {
-    match outcome {
-        Outcome::Committed { .. } => Ok(()),
-        Outcome::Refused { why, .. } => Err(refused(refusal_of(&why), &why.to_string())),
-        Outcome::Unknown(why) => Err(Failure::Unknown(why)),
-    }
-}
-
 /// Why the id of a member is not free: the member is alive, or may be.
 async fn reason_in_use(
     me: Option<(NodeId, &Opinions)>,
@@ -141,10 +133,8 @@ async fn reason_in_use(
         // The earlier incarnation is over: another process answers, or none.
         Ok(_) | Err(AskError::Unreachable(_)) => None,
         Err(_) => {
-            let opinions = me?.1.load();
-            let heard = opinions.get(&member.id).is_some_and(|seen| {
-                seen.incarnation == member.incarnation && seen.opinion == Opinion::Alive
-            });
+            let seen = me?.1.of(member.id, member.incarnation);
+            let heard = seen.is_some_and(|seen| seen.opinion == Opinion::Alive);
             heard.then(|| format!("{in_use}, or wait until it is declared dead"))
         }
     }

@@ -11,7 +11,6 @@ use super::settings::{OwnSettings, settings_of};
 use crate::log::Log;
 use crate::observe::condition::Condition;
 use crate::plugins::Seeds;
-use crate::service::Service;
 use crate::start_error::StartError;
 use core::time::Duration;
 use futures_util::StreamExt;
@@ -64,7 +63,7 @@ enum JoinFailure {
 /// The last failure when the time was up, or the refusal of the leader.
 pub(crate) async fn join(
     log: &Log,
-    service: &Service,
+    (peers, condition): (&Peers, &Condition),
     seeds: &Seeds,
     (request, settings): (&JoinRequest, &mut OwnSettings),
     time_limit: SearchTime,
@@ -73,7 +72,7 @@ pub(crate) async fn join(
     let mut until = Instant::now() + time;
     loop {
         settings.update();
-        let mut round = Round::new(log, &service.peers, seeds, (request, &*settings));
+        let mut round = Round::new(log, peers, seeds, (request, &*settings));
         let last = match round.run().await {
             Ok(membership) => return Ok(membership),
             Err(JoinFailure::Final(text)) => return Err(StartError::Refused(text)),
@@ -88,7 +87,7 @@ pub(crate) async fn join(
                     time.as_millis()
                 )));
             }
-            round.log_waiting(&last, &service.condition);
+            round.log_waiting(&last, condition);
             until = Instant::now() + time;
         }
         sleep(ROUND_PAUSE).await;

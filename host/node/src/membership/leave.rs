@@ -5,26 +5,20 @@
 //! if they have in-sync copies, and as long as a backfill if they have none. The node stays a
 //! voter: it may restart soon, and three voters of which one is down are better than two.
 
-use crate::heartbeat::detector::Opinions;
-use crate::log::Log;
-use crate::log::propose_with_retry;
-use crate::log::wait;
-use crate::shards::ShardPort;
-use crate::snapshots::last::Saved;
-use core::convert::Infallible;
+use crate::context::{Joined, Local};
+use crate::log::{propose_fixed, wait};
+use crate::snapshots::Saved;
 use core::fmt;
 use core::time::Duration;
-use std::sync::Arc;
 use tokio::time::Instant;
 use zepto_control::raft::{Peer, PeerRole};
 use zepto_control::{Command, ControlLog, Outcome};
 use zepto_core::controllers::leave::{Effect, Inputs, Leave};
 use zepto_core::departure::{Departure, departure};
 use zepto_core::detect::Opinion;
-use zepto_core::env::Env;
 use zepto_core::partitions::Partitions;
 use zepto_core::topology::{Member, MemberState};
-use zepto_core::{Incarnation, NodeId, PartitionId};
+use zepto_core::{NodeId, PartitionId};
 
 /// Time for the log to decide a proposal.
 const PROPOSE_WITHIN: Duration = Duration::from_secs(1);
@@ -39,12 +33,8 @@ const RANGES_SHOWN: usize = 20;
 
 /// A node that leaves its cluster.
 pub(crate) struct Leaver<'a> {
-    pub log: &'a Log,
-    pub node: NodeId,
-    pub incarnation: Incarnation,
-    pub opinions: &'a Opinions,
-    pub env: &'a Arc<dyn Env>,
-    pub shards: &'a [ShardPort],
+    pub local: &'a Local,
+    pub joined: &'a Joined,
 }
 
 /// Partitions that no other node had taken over when this one ended.
@@ -121,7 +111,7 @@ impl Leaver<'_> {
     ) -> Option<Abandoned> {
         let why = tokio::select! {
             why = self.wait(within) => why?,
-            _ = self.log.ended() => Cause::LogFailed,
+            _ = self.joined.log.ended() => Cause::LogFailed,
             () = tokio::time::sleep(within) => Cause::TimeUp,
             () = interrupt => Cause::Interrupted,
         };
@@ -139,21 +129,21 @@ impl Leaver<'_> {
     /// Declares this node dead, so that the others need not wait for its silence. Returns whether
     /// the log has committed that.
     pub async fn end(&self) -> bool {
-        let (node, incarnation) = (self.node, self.incarnation);
+        let (node, incarnation) = (self.joined.node, self.local.incarnation);
         self.is_committed(Command::DeclareDead { node, incarnation }).await
     }
 
     /// Returns `None` once the node may end, or the reason why waiting longer is useless.
     async fn wait(&self, within: Duration) -> Option<Cause> {
-        let (state, begun) = (self.log.state(), Instant::now());
+        let (state, begun) = (self.joined.log.state(), Instant::now());
         let (mut logged, mut at_first) = (None, None);
-        let mut controller = Leave::new(self.node, self.incarnation);
+        let mut controller = Leave::new(self.joined.node, self.local.incarnation);
         self.hand_over_lead().await;
         loop {
             let index = state.index();
             let held = match self.step(&mut controller) {
                 Effect::Leave => {
-                    let (node, incarnation) = (self.node, self.incarnation);
+                    let (node, incarnation) = (self.joined.node, self.local.incarnation);
                     self.is_committed(Command::Leave { node, incarnation }).await;
                     continue;
                 }
@@ -173,50 +163,55 @@ impl Leaver<'_> {
     }
 
     fn step(&self, controller: &mut Leave) -> Effect {
-        let (view, has_leader) = (self.log.state().view(), self.log.status().leader.is_some());
+        let (view, has_leader) =
+            (self.joined.log.state().view(), self.joined.log.status().leader.is_some());
         let is_silent = |node| self.is_silent(node);
-        let copies: Vec<_> = self.shards.iter().flat_map(|port| port.copies().to_vec()).collect();
+        let copies: Vec<_> =
+            self.joined.shards.iter().flat_map(|port| port.copies().to_vec()).collect();
         let placement = view.placement();
         let inputs = Inputs { placement, has_leader, is_silent: &is_silent, copies: &copies };
-        controller.step(self.env.now(), &inputs)
+        controller.step(self.local.env.now(), &inputs)
     }
 
     fn is_silent(&self, node: NodeId) -> bool {
-        let opinions = self.opinions.load();
+        let opinions = self.joined.opinions.0.load();
         opinions.get(&node).is_some_and(|observed| observed.opinion != Opinion::Alive)
     }
 
     fn departure(&self) -> Departure {
-        let view = self.log.state().view();
-        let is_over = view.placement().member(self.node).is_none_or(|member| {
-            member.incarnation != self.incarnation || member.state == MemberState::Dead
+        let view = self.joined.log.state().view();
+        let is_over = view.placement().member(self.joined.node).is_none_or(|member| {
+            member.incarnation != self.local.incarnation || member.state == MemberState::Dead
         });
         match is_over {
             true => Departure::Free,
-            false => departure(view.placement(), self.node, |node| self.is_silent(node)),
+            false => departure(view.placement(), self.joined.node, |node| self.is_silent(node)),
         }
     }
 
     /// Makes another voter the leader, so that no node has to wait for an election.
     async fn hand_over_lead(&self) {
-        let view = self.log.state().view();
+        let view = self.joined.log.state().view();
         let is_active = |member: &Member| member.state == MemberState::Active;
         let other = |(peer, role): &(Peer, PeerRole)| {
             let member = view.placement().member_named(&peer.name);
-            *role == PeerRole::Voter && peer.id != self.log.id() && member.is_some_and(is_active)
+            *role == PeerRole::Voter
+                && peer.id != self.joined.log.id()
+                && member.is_some_and(is_active)
         };
-        if self.log.is_leader()
-            && let Some((peer, _)) = self.log.peers().into_iter().find(other)
+        if self.joined.log.is_leader()
+            && let Some((peer, _)) = self.joined.log.peers().into_iter().find(other)
         {
-            self.log.hand_over(peer.id).await;
+            self.joined.log.hand_over(peer.id).await;
             tokio::time::sleep(HAND_OVER).await;
         }
     }
 
     async fn is_committed(&self, command: Command) -> bool {
-        let same = |_: &_| Ok::<_, Infallible>(command.clone());
-        let Ok(outcome) = propose_with_retry(self.log, PROPOSE_WITHIN, same).await;
-        matches!(outcome, Outcome::Committed { .. })
+        matches!(
+            propose_fixed(&self.joined.log, PROPOSE_WITHIN, command).await,
+            Outcome::Committed { .. }
+        )
     }
 }
 

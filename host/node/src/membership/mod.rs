@@ -9,9 +9,9 @@
 
 pub(crate) mod admit;
 pub(crate) mod gone;
-pub(crate) mod join;
+mod join;
 pub(crate) mod leave;
 pub(crate) mod settings;
 pub(crate) mod start;
-pub(crate) mod upgrade;
+mod upgrade;
 pub(crate) mod watch;

@@ -2,8 +2,7 @@
 //! [`zepto_core::member_settings`] decides which source has priority.
 
 use crate::config::Config;
-use crate::log::{Log, propose_with_retry};
-use core::convert::Infallible;
+use crate::log::{Log, propose_fixed};
 use core::time::Duration;
 use tokio::sync::watch;
 use tokio::time::sleep;
@@ -97,10 +96,9 @@ impl OwnSettings {
             return true;
         }
         tracing::info!(zone, "discovery has found the zone of this node");
-        let command = |_: &_| Ok::<_, Infallible>(Command::Zone { node: me, zone: zone.clone() });
-        let within = Duration::from_millis(PROPOSE_MS);
-        let Ok(outcome) = propose_with_retry(log, within, command).await;
-        matches!(outcome, Outcome::Committed { .. })
+        let (within, command) =
+            (Duration::from_millis(PROPOSE_MS), Command::Zone { node: me, zone });
+        matches!(propose_fixed(log, within, command).await, Outcome::Committed { .. })
     }
 }
 

@@ -2,22 +2,24 @@
 //! joins one.
 
 use crate::config::Config;
-use crate::log::{ConsensusLink, Log, disk};
+use crate::context::Local;
+use crate::log::{ConsensusLink, Log, propose_fixed};
 use crate::membership::join::{Membership, SearchTime, join};
 use crate::membership::settings::OwnSettings;
 use crate::observe::events::log_events;
+use crate::observe::{Observer, disk};
+use crate::plugins::promise::Founding;
 use crate::plugins::{Seeds, may_found};
-use crate::service::Service;
 use crate::start_error::StartError;
 use crate::tasks::Tasks;
 use core::time::Duration;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use zepto_control::datadir::DataDir;
 use zepto_control::raft::Raft;
-use zepto_control::{Command, ControlLog, Outcome};
-use zepto_core::NodeId;
+use zepto_control::{Command, ControlLog, Outcome, Reason};
 use zepto_core::limits::PROPOSE_MS;
-use zepto_plugin::plugins::Plugins;
+use zepto_core::topology::Member;
+use zepto_core::{Incarnation, NodeId};
 use zepto_protocol::message::JoinRequest;
 use zepto_protocol::real::random_128;
 use zepto_rpc::Peers;
@@ -26,6 +28,15 @@ use zepto_rpc::Peers;
 const PROPOSE_WITHIN: Duration = Duration::from_millis(PROPOSE_MS);
 /// Time to apply the entries that the log already has.
 const CATCH_UP_WITHIN: Duration = Duration::from_secs(30);
+
+/// What other nodes may ask for before this one is a member.
+#[derive(Default)]
+pub(crate) struct Joining {
+    /// The log, once it is open.
+    pub log: OnceLock<Log>,
+    /// The founding state, until the node belongs to a cluster.
+    pub founding: Founding,
+}
 
 /// A node that is a member of its cluster.
 pub(crate) struct Entered {
@@ -40,18 +51,18 @@ pub(crate) struct Entered {
 pub(crate) async fn enter(
     config: &Config,
     data_dir: &mut DataDir,
-    service: &Arc<Service>,
+    (local, joining, observer): (&Local, &Joining, &Arc<Observer>),
     consensus: Peers,
     tasks: &mut Tasks,
 ) -> Result<(Entered, OwnSettings), StartError> {
-    let discovered = service.plugins.get().and_then(Plugins::nodes);
-    let own = [service.address.clone(), config.listen.clone()];
+    let discovered = local.plugins.get().and_then(|all| all.nodes());
+    let own = [local.address.clone(), config.listen.clone()];
     let seeds = Seeds::new(config.seeds.clone(), discovered, own);
     let known = data_dir.cluster();
     let path = data_dir.log_path();
-    let (name, address) = (service.name.clone(), service.address.clone());
+    let (name, address) = (local.name.clone(), local.address.clone());
     let times = config.heartbeat.profile.times();
-    let events = log_events(Arc::clone(&service.emptied));
+    let events = log_events(Arc::clone(&observer.emptied));
     let opened = tokio::task::spawn_blocking(move || {
         Raft::open(&path, (&name, &address), ConsensusLink::new(consensus), times, events)
     });
@@ -69,25 +80,22 @@ pub(crate) async fn enter(
             data_dir.path().display()
         )));
     }
-    disk::run_worker(worker, service, data_dir, tasks)?;
+    disk::run_worker(worker, observer, data_dir, tasks)?;
     let started = unstarted.start().await;
     let log = started.map_err(|error| StartError::Log(error.to_string()))?;
     tasks.keep_log(log.clone());
-    disk::watch(log.clone(), service, data_dir, tasks)?;
-    if service.raft.set(log.clone()).is_err() {
-        return Err(StartError::Log("opened twice".into()));
-    }
+    disk::watch(log.clone(), observer, data_dir, tasks)?;
+    joining.log.get_or_init(|| log.clone());
     // A node that has a log, or has belonged to a cluster, must not found another one.
     let is_new = fresh && known.is_none();
-    let founds = is_new
-        && (is_alone
-            || (seeds.is_discovering() && may_found(service, &seeds, config.expect).await));
+    let may_found = may_found(local, &joining.founding, &observer.condition, &seeds, config.expect);
+    let founds = is_new && (is_alone || (seeds.is_discovering() && may_found.await));
     if founds {
         bootstrap(config, &log).await?;
     }
-    service.founding.set_clustered();
-    let request = request(config, service, known, log.id());
-    let found_zone = service.plugins.get().and_then(Plugins::own_zone);
+    joining.founding.set_clustered();
+    let request = request(config, local, known, log.id());
+    let found_zone = local.plugins.get().and_then(|all| all.own_zone());
     let mut settings = OwnSettings::new(config, data_dir, found_zone);
     let time = Duration::from_millis(config.join_timeout_ms);
     // A restarted node may be the one that the others need for a majority, and discovery may find
@@ -95,30 +103,38 @@ pub(crate) async fn enter(
     let waits = seeds.is_discovering() || (!fresh && !config.embedded);
     let time_limit = if waits { SearchTime::Unlimited(time) } else { SearchTime::Limited(time) };
     let failure = tasks.failure();
+    let asking = (&local.peers, &observer.condition);
     let joined = tokio::select! {
-        joined = join(&log, service, &seeds, (&request, &mut settings), time_limit) => joined?,
+        joined = join(&log, asking, &seeds, (&request, &mut settings), time_limit) => joined?,
         why = failure.reason() => return Err(StartError::Failed(why)),
     };
     settings.applied();
     if fresh {
-        service.emptied.forget_before(joined.index);
+        observer.emptied.forget_before(joined.index);
     }
-    let entered = confirm_membership(data_dir, &log, joined, founds).await?;
-    Ok((entered, settings))
-}
-
-/// Saves the cluster's id, and waits until the membership is applied here.
-async fn confirm_membership(
-    data_dir: &mut DataDir,
-    log: &Log,
-    joined: Membership,
-    is_new: bool,
-) -> Result<Entered, StartError> {
     let Membership { node, cluster, index } = joined;
     data_dir.set_cluster(cluster)?;
     let caught_up = log.state().wait_for(index, CATCH_UP_WITHIN).await;
     caught_up.map_err(|error| StartError::Log(error.to_string()))?;
-    Ok(Entered { node, cluster, log: log.clone(), is_new })
+    Ok((Entered { node, cluster, log, is_new: founds }, settings))
+}
+
+/// Activates this node if no member is running yet: then no other node can hear and propose it. The
+/// controller does the same for a node that is left alone later, but only on the leader and after a
+/// pause.
+pub(crate) async fn activate_first(
+    log: &Log,
+    node: NodeId,
+    incarnation: Incarnation,
+) -> Result<(), StartError> {
+    if log.state().view().placement().members.iter().any(Member::takes_part) {
+        return Ok(());
+    }
+    match propose_fixed(log, PROPOSE_WITHIN, Command::Activate { node, incarnation }).await {
+        // Another starting node has heard this one, and proposed the same.
+        Outcome::Refused { why: Reason::Topology(_), .. } => Ok(()),
+        outcome => committed(outcome),
+    }
 }
 
 /// Starts a new cluster, with this node as its only voter.
@@ -130,14 +146,14 @@ async fn bootstrap(config: &Config, log: &Log) -> Result<(), StartError> {
         bits: config.cluster.partition_bits,
         copies: config.cluster.copies.unwrap_or(0),
     };
-    propose(log, command).await
+    committed(log.propose(command, PROPOSE_WITHIN).await)
 }
 
-fn request(config: &Config, service: &Service, cluster: Option<u128>, voter: u64) -> JoinRequest {
+fn request(config: &Config, local: &Local, cluster: Option<u128>, voter: u64) -> JoinRequest {
     JoinRequest {
-        name: service.name.clone(),
-        incarnation: service.incarnation,
-        address: service.address.clone(),
+        name: local.name.clone(),
+        incarnation: local.incarnation,
+        address: local.address.clone(),
         shards: config.shards,
         // Set for each attempt.
         weight: 0,
@@ -147,8 +163,8 @@ fn request(config: &Config, service: &Service, cluster: Option<u128>, voter: u64
     }
 }
 
-async fn propose(log: &Log, command: Command) -> Result<(), StartError> {
-    match log.propose(command, PROPOSE_WITHIN).await {
+fn committed(outcome: Outcome) -> Result<(), StartError> {
+    match outcome {
         Outcome::Committed { .. } => Ok(()),
         Outcome::Refused { why, .. } => Err(StartError::Log(why.to_string())),
         Outcome::Unknown(why) => Err(StartError::Log(why)),

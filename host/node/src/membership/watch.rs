@@ -2,11 +2,12 @@
 //! ([`zepto_core::controllers::membership`]): passes it the opinions of the failure detector, asks
 //! witnesses, and proposes.
 
-use crate::heartbeat::detector::{Addresses, Opinions};
+use super::upgrade;
+use crate::context::{Joined, Local};
+use crate::heartbeat::opinions::Opinions;
+use crate::log::{Log, wait};
+use crate::tasks::{NodeFailure, Tasks};
 use core::time::Duration;
-use std::collections::BTreeMap;
-use std::net::{SocketAddr, ToSocketAddrs};
-use std::sync::Arc;
 use tokio::sync::mpsc::Receiver;
 use zepto_control::{Command, ControlLog, Outcome, Reason};
 use zepto_core::controllers::membership::{Effect, Inputs, clears};
@@ -17,31 +18,64 @@ use zepto_protocol::ask;
 use zepto_protocol::message::{Request, Response};
 use zepto_rpc::Peers;
 
-use crate::log::Log;
-use crate::log::wait;
-
 /// Time for the log to decide a proposal about a member.
 const PROPOSE_WITHIN: Duration = Duration::from_secs(2);
-/// Time between two resolutions of the members' addresses.
-const RESOLVE_EVERY: Duration = Duration::from_secs(30);
+/// Longest time between two checks of the node's own membership.
+const CHECK_EVERY: Duration = Duration::from_secs(60);
+
+/// Starts the tasks that watch the members, their votes and their versions.
+pub(crate) fn start(
+    (transitions, profile): (Receiver<Transition>, Profile),
+    local: &Local,
+    joined: &Joined,
+    tasks: &mut Tasks,
+) {
+    let (me, log, peers) = (joined.node, joined.log.clone(), local.peers.clone());
+    tasks.spawn(watch_self(log.clone(), me, local.incarnation, tasks.failure()));
+    tasks.spawn(upgrade::run(me, log.clone(), peers.clone()));
+    let opinions = joined.opinions.clone();
+    tasks.spawn(Membership { me, log: log.clone(), peers, profile, opinions }.run(transitions));
+    tasks.spawn(async move { log.tend_voters().await });
+}
+
+/// Ends the node when its incarnation was declared dead. The node may have been paused for so long
+/// that the cluster has replaced it.
+async fn watch_self(log: Log, me: NodeId, incarnation: Incarnation, failure: NodeFailure) {
+    let state = log.state();
+    loop {
+        // Not the view's index, which symbols do not change. Read first, so that no view is missed.
+        let index = state.index();
+        let is_over = state.view().placement().member(me).is_some_and(|member| {
+            member.incarnation > incarnation
+                || (member.incarnation == incarnation && member.state == MemberState::Dead)
+        });
+        if is_over {
+            return failure.end_node(format!(
+                "this incarnation ({incarnation}) was declared DEAD: other nodes did not hear it; \
+                 start the node again, it comes back empty"
+            ));
+        }
+        wait::for_change(state, index, CHECK_EVERY).await;
+    }
+}
 
 /// The membership task.
-pub struct Membership {
+struct Membership {
     /// This node.
-    pub me: NodeId,
+    me: NodeId,
     /// The log.
-    pub log: Log,
+    log: Log,
     /// Connections to other nodes.
-    pub peers: Peers,
+    peers: Peers,
     /// The times of the failure detector.
-    pub profile: Profile,
+    profile: Profile,
     /// The opinions of this node's failure detector.
-    pub opinions: Opinions,
+    opinions: Opinions,
 }
 
 impl Membership {
     /// Turns transitions into proposals, until the failure detector ends.
-    pub async fn run(self, mut transitions: Receiver<Transition>) {
+    async fn run(self, mut transitions: Receiver<Transition>) {
         let every = self.profile.suspect_after;
         let mut retry = tokio::time::interval_at(tokio::time::Instant::now() + every, every);
         loop {
@@ -111,7 +145,7 @@ impl Membership {
     }
 
     fn decide<R>(&self, decide: impl FnOnce(&Inputs<'_>) -> R) -> R {
-        let (view, opinions) = (self.log.state().view(), self.opinions.load_full());
+        let (view, opinions) = (self.log.state().view(), self.opinions.0.load_full());
         let leads = self.log.is_leader() && self.log.status().leader.is_some();
         decide(&Inputs { me: self.me, placement: view.placement(), opinions: &opinions, leads })
     }
@@ -145,50 +179,4 @@ impl Membership {
             Outcome::Unknown(why) => tracing::warn!(why, "no answer to a proposal about a member"),
         }
     }
-}
-
-/// Keeps the members' heartbeat addresses resolved. This is a task apart from the failure detector,
-/// which must never wait for a name server.
-pub async fn resolve(me: NodeId, log: Log, addresses: Addresses, is_v4: bool) {
-    let state = Arc::clone(log.state());
-    loop {
-        // Not the view's index, which symbols do not change. Read first, so that no view is missed.
-        let index = state.index();
-        let view = state.view();
-        let members: Vec<(NodeId, String)> = view
-            .placement()
-            .members
-            .iter()
-            .filter(|member| member.id != me && member.state != MemberState::Dead)
-            .map(|member| (member.id, member.address.clone()))
-            .collect();
-        let old = addresses.load_full();
-        let resolved = tokio::task::spawn_blocking(move || resolve_all(members, &old, is_v4)).await;
-        if let Ok(resolved) = resolved {
-            addresses.store(Arc::new(resolved));
-        }
-        // Resolve again when members change, and regularly, because addresses change.
-        wait::for_change(&state, index, RESOLVE_EVERY).await;
-    }
-}
-
-/// Resolves the names. A name that cannot be resolved keeps its last address.
-fn resolve_all(
-    members: Vec<(NodeId, String)>,
-    old: &BTreeMap<NodeId, SocketAddr>,
-    is_v4: bool,
-) -> BTreeMap<NodeId, SocketAddr> {
-    let resolve = |(node, name): (NodeId, String)| {
-        let found = name.to_socket_addrs().ok().and_then(|addresses| {
-            let mut addresses = addresses.collect::<Vec<_>>();
-            // A socket sends only to addresses of its own family, except a dual one, which is IPv6.
-            addresses.sort_by_key(|address| address.is_ipv4() != is_v4);
-            addresses.first().copied()
-        });
-        if found.is_none() {
-            tracing::warn!(%node, name, "cannot resolve a member's address");
-        }
-        found.or_else(|| old.get(&node).copied()).map(|address| (node, address))
-    };
-    members.into_iter().filter_map(resolve).collect()
 }

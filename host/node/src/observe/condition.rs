@@ -11,13 +11,11 @@ use zepto_core::limits::AGENT_STUCK_MS;
 use zepto_core::time::Nanos;
 
 /// What the node remembers between two checks.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Condition {
-    /// The wall clock at the start, in nanoseconds since the Unix epoch.
-    pub started_wall_ns: u64,
     pub(super) draining: AtomicBool,
     /// Why the control log has failed and what helps, if the node goes on without it.
-    pub(crate) log_failure: OnceLock<String>,
+    pub(super) log_failure: OnceLock<String>,
     /// Index of the first view in which this incarnation was ACTIVE; 0 before.
     active_index: AtomicU64,
     /// Whether the node once had its share of the partitions, with their copies.
@@ -29,19 +27,6 @@ pub struct Condition {
 }
 
 impl Condition {
-    /// The condition of a node that has just started.
-    pub fn new(started_wall_ns: u64) -> Self {
-        Self {
-            started_wall_ns,
-            draining: AtomicBool::new(false),
-            log_failure: OnceLock::new(),
-            active_index: AtomicU64::new(0),
-            has_share: AtomicBool::new(false),
-            waits_for: Mutex::default(),
-            rounds: Mutex::default(),
-        }
-    }
-
     /// Marks the node as stopping: it is not ready any more.
     pub fn drain(&self) {
         self.draining.store(true, Ordering::Release);
@@ -98,7 +83,7 @@ mod tests {
 
     #[test]
     fn agent_without_progress_is_stuck() {
-        let condition = Condition::new(0);
+        let condition = Condition::default();
         let at = Nanos::from_millis;
         assert_eq!(condition.stuck(&[7, 7], at(0)), None, "the first check");
         assert_eq!(condition.stuck(&[8, 7], at(AGENT_STUCK_MS - 1)), None);
@@ -109,13 +94,13 @@ mod tests {
 
     #[test]
     fn node_waits_for_first_share_only() {
-        let condition = Condition::new(0);
+        let condition = Condition::default();
         assert_eq!([3, 0, 5].map(|left| condition.awaited(|| left)), [3, 0, 0]);
     }
 
     #[test]
     fn waiting_node_says_what_for() {
-        let condition = Condition::new(0);
+        let condition = Condition::default();
         assert_eq!(condition.not_joined(), "this node has not joined a cluster yet");
         condition.wait_for("3 nodes");
         assert!(condition.not_joined().ends_with("cluster yet: it waits for 3 nodes"));
@@ -123,7 +108,7 @@ mod tests {
 
     #[test]
     fn first_active_view_is_kept() {
-        let condition = Condition::new(0);
+        let condition = Condition::default();
         assert_eq!((condition.active_from(5), condition.active_from(9)), (5, 5));
     }
 }

@@ -1,7 +1,7 @@
 //! Log lines about the members and partitions of the cluster.
 
+use crate::emptied::EmptiedPartitions;
 use crate::log::{Log, wait};
-use crate::observe::emptied::EmptiedPartitions;
 use core::time::Duration;
 use std::sync::Arc;
 use zepto_control::ControlLog;

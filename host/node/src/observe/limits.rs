@@ -1,10 +1,11 @@
 //! Reports in the program's log what the node has refused at its limits, a line every few seconds.
 
 use super::status::store_counters;
-use crate::service::{Joined, Service};
+use crate::shards::ShardPort;
 use core::time::Duration;
 use std::sync::Arc;
 use zepto_core::Refusal;
+use zepto_rpc::{HelloRefusal, ServerTally};
 
 /// Time between two looks at the counters, and so between two lines.
 const CHECK_EVERY: Duration = Duration::from_secs(5);
@@ -12,12 +13,11 @@ const CHECK_EVERY: Duration = Duration::from_secs(5);
 const REQUESTS_ORDINARY: u64 = 10;
 
 /// Never returns.
-pub(crate) async fn log_refusals(service: Arc<Service>) {
-    let Some(joined) = service.joined.get() else { return };
-    let mut before = refused(&service, joined);
+pub(super) async fn log_refusals(server: Arc<ServerTally>, shards: Vec<ShardPort>) {
+    let mut before = refused(&server, &shards);
     loop {
         tokio::time::sleep(CHECK_EVERY).await;
-        let now = refused(&service, joined);
+        let now = refused(&server, &shards);
         let [ticks, requests, connections] = core::array::from_fn(|i| now[i] - before[i]);
         if ticks > 0 {
             tracing::warn!(ticks, "the memory is full; raise --memory, or set [retention]");
@@ -33,9 +33,7 @@ pub(crate) async fn log_refusals(service: Arc<Service>) {
 }
 
 /// The ticks, requests and connections that were refused so far.
-fn refused(service: &Service, joined: &Joined) -> [u64; 3] {
-    let ticks = store_counters(joined).refused_full;
-    let server = service.server.counters();
-    let full = server.turned_away.iter().find(|(why, _)| why == "full");
-    [ticks, server.refused.of(Refusal::Overloaded), full.map_or(0, |(_, count)| *count)]
+fn refused(server: &ServerTally, shards: &[ShardPort]) -> [u64; 3] {
+    let requests = server.counters().refused.of(Refusal::Overloaded);
+    [store_counters(shards).refused_full, requests, server.refused_hellos(HelloRefusal::Full)]
 }

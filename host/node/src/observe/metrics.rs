@@ -10,7 +10,8 @@ mod jobs;
 mod plugins;
 mod snapshots;
 
-use crate::service::Service;
+use super::Observer;
+use crate::transport;
 use core::fmt;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::EncodeMetric as _;
@@ -28,7 +29,6 @@ use zepto_core::topology::snapshots::Snapshots;
 use zepto_core::topology::{Balancing, MemberState};
 use zepto_core::view::OFFLINE;
 use zepto_plugin::manager::Report;
-use zepto_plugin::plugins::Plugins;
 use zepto_protocol::message::{
     HeartbeatCounters, LogCounters, MemberStatus, ShardCounters, Status,
 };
@@ -38,7 +38,7 @@ use zepto_rpc::{BudgetCounters, ClusterSecret, KeyId, PeerCounters, ServerCounte
 const SWITCH_SECONDS: [f64; 10] = [0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.5, 1.0, 5.0];
 
 /// An empty histogram of the times in which partitions take no ticks while their owners change.
-pub(crate) fn switch_times() -> Histogram {
+pub(super) fn switch_times() -> Histogram {
     Histogram::new(SWITCH_SECONDS)
 }
 
@@ -75,25 +75,22 @@ struct Placed {
     jobs: (Arc<Jobs>, Balancing),
     /// `None` if the cluster has a version without them.
     snapshots: Option<Arc<Snapshots>>,
-    /// See [`Service::lost_ms`].
+    /// See [`crate::snapshots::Snapshots::lost_ms`].
     lost_ms: u64,
     /// Whether ticks are returning from snapshots.
     is_returning: bool,
 }
 
-impl Service {
+impl Observer {
     /// The page as of now, as OpenMetrics.
     ///
     /// # Errors
     /// None are known: a string accepts everything.
     pub(crate) fn metrics(&self) -> Result<String, fmt::Error> {
-        let joined = self.joined.get().map(|joined| {
+        let joined = self.member.get().map(|(joined, snapshots)| {
             let view = joined.log.state().view();
             let owned = || view.placement().owned_by(joined.node);
             let all = (0..view.partitions() as u32).map(PartitionId);
-            let snapshots = joined.log.state().snapshots();
-            let (lost_ms, is_returning) =
-                (self.lost_ms(joined), self.gaps(joined, None).returning > 0);
             let placed = Placed {
                 view_index: view.index(),
                 owned: owned().count() as u64,
@@ -103,27 +100,27 @@ impl Service {
                     .log
                     .state()
                     .with_topology(|topology| (Arc::clone(&topology.jobs), topology.balancing)),
-                snapshots,
-                lost_ms,
-                is_returning,
+                snapshots: joined.log.state().snapshots(),
+                lost_ms: snapshots.lost_ms(),
+                is_returning: snapshots.gaps(None).returning > 0,
             };
             (Box::new(self.status(joined)), placed)
         });
         let numbers = Numbers {
-            transport: self.transport_name(),
-            started_s: self.condition.started_wall_ns as f64 / 1e9,
+            transport: transport::name(&self.local.transports),
+            started_s: self.local.started_wall_ns as f64 / 1e9,
             ready: self.not_ready().is_none(),
             alive: self.not_alive().is_none(),
             server: self.server.counters(),
-            peers: self.peers.counters(),
+            peers: self.local.peers.counters(),
             heartbeats: self.heartbeats.counters(),
-            switches: self.joined.get().map_or_else(switch_times, |one| one.switches.clone()),
+            switches: self.switches.clone(),
             joined,
-            plugins: self.plugins.get().map(Plugins::reports).unwrap_or_default(),
-            keys: self.secret.as_ref().map(ClusterSecret::key_ids).unwrap_or_default(),
+            plugins: self.local.plugins.get().map(|all| all.reports()).unwrap_or_default(),
+            keys: self.local.secret.as_ref().map(ClusterSecret::key_ids).unwrap_or_default(),
             emptied: self.emptied.totals(),
-            now: self.env.now(),
-            wall_s: self.env.wall_ns() as f64 / 1e9,
+            now: self.local.env.now(),
+            wall_s: self.local.env.wall_ns() as f64 / 1e9,
         };
         let mut registry = Registry::default();
         registry.register_collector(Box::new(numbers));

@@ -2,10 +2,84 @@
 
 pub(crate) mod admin;
 pub(crate) mod condition;
-pub(crate) mod emptied;
+pub(crate) mod disk;
 pub(crate) mod events;
-pub(crate) mod limits;
-pub(crate) mod losses;
-pub(crate) mod metrics;
+mod limits;
+mod metrics;
 mod readiness;
-pub(crate) mod status;
+mod status;
+
+use crate::balance::Balancer;
+use crate::context::{Joined, Local};
+use crate::emptied::EmptiedPartitions;
+use crate::heartbeat::tally::HeartbeatTally;
+use crate::snapshots::Snapshots;
+use crate::tasks::Tasks;
+use condition::Condition;
+use core::time::Duration;
+use prometheus_client::metrics::histogram::Histogram;
+use std::sync::{Arc, OnceLock};
+use tokio::time::MissedTickBehavior;
+use zepto_rpc::ServerTally;
+
+/// Time between two counts of the ticks of all partitions.
+const COUNT_EVERY: Duration = Duration::from_secs(10);
+
+/// Owns the counters of a node and reports on it. It exists before the node joins, and so can show
+/// what the node waits for.
+pub(crate) struct Observer {
+    local: Arc<Local>,
+    /// The counters of the RPC server.
+    pub server: Arc<ServerTally>,
+    /// The counters of the failure detector.
+    pub heartbeats: Arc<HeartbeatTally>,
+    /// For each partition that this node gave away, the seconds in which it took no ticks.
+    pub switches: Histogram,
+    /// Whether the node is alive and ready.
+    pub condition: Condition,
+    /// Partitions that have lost their ticks.
+    pub emptied: Arc<EmptiedPartitions>,
+    /// Set once the node is a member.
+    member: OnceLock<(Joined, Arc<Snapshots>)>,
+}
+
+impl Observer {
+    /// The observer of a node that has not joined yet.
+    pub fn new(local: Arc<Local>) -> Self {
+        Self {
+            local,
+            server: ServerTally::new(&zepto_rpc::Config::default()),
+            heartbeats: Arc::default(),
+            switches: metrics::switch_times(),
+            condition: Condition::default(),
+            emptied: Arc::default(),
+            member: OnceLock::new(),
+        }
+    }
+
+    /// Reports on a member from now on, and starts the tasks that watch it.
+    pub fn start(
+        self: &Arc<Self>,
+        joined: &Joined,
+        snapshots: &Arc<Snapshots>,
+        balancer: &Arc<Balancer>,
+        tasks: &mut Tasks,
+    ) {
+        self.member.get_or_init(|| (joined.clone(), Arc::clone(snapshots)));
+        tasks.spawn(events::log_balance(joined.log.clone()));
+        tasks.spawn(limits::log_refusals(Arc::clone(&self.server), joined.shards.clone()));
+        tasks.spawn(count_ticks(Arc::clone(balancer), Arc::clone(&self.emptied)));
+    }
+}
+
+/// Counts the ticks of all partitions again and again, so that a loss has a number. Never returns.
+async fn count_ticks(balancer: Arc<Balancer>, emptied: Arc<EmptiedPartitions>) {
+    let mut counts = tokio::time::interval(COUNT_EVERY);
+    counts.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        counts.tick().await;
+        let loads = balancer.all_loads(0, 0).await;
+        let partitions = loads.values().flat_map(|load| &load.partitions);
+        emptied.count(partitions.map(|one| (one.partition, one.ticks)));
+    }
+}

@@ -1,6 +1,7 @@
 //! Why a node is not alive, or not ready.
 
-use crate::service::{Joined, Service};
+use super::Observer;
+use crate::context::Joined;
 use core::time::Duration;
 use std::sync::atomic::Ordering;
 use zepto_control::ControlLog;
@@ -10,13 +11,13 @@ use zepto_core::topology::MemberState;
 /// Longest time without a leader in which a node stays ready. An election takes less.
 const LEADERLESS_MAX: Duration = Duration::from_secs(5);
 
-impl Service {
+impl Observer {
     /// Why the node is not alive; `None` if it is.
     pub(crate) fn not_alive(&self) -> Option<String> {
-        let joined = self.joined.get()?;
+        let (joined, _) = self.member.get()?;
         let mut rounds: Vec<u64> = joined.shards.iter().map(|port| port.rounds()).collect();
         rounds.push(self.heartbeats.rounds());
-        let (agent, time) = self.condition.stuck(&rounds, self.env.now())?;
+        let (agent, time) = self.condition.stuck(&rounds, self.local.env.now())?;
         let name = match agent < joined.shards.len() {
             true => format!("shard {agent}"),
             false => "the failure detector".to_owned(),
@@ -35,8 +36,8 @@ impl Service {
         if let Some(why) = self.not_alive() {
             return Some(format!("{why}; if this lasts, start the node again"));
         }
-        match self.joined.get() {
-            Some(joined) => self.not_serving(joined),
+        match self.member.get() {
+            Some((joined, _)) => self.not_serving(joined),
             None => Some(self.condition.not_joined()),
         }
     }
@@ -44,7 +45,8 @@ impl Service {
     fn not_serving(&self, joined: &Joined) -> Option<String> {
         let view = joined.log.state().view();
         let member = view.placement().member(joined.node);
-        let Some(member) = member.filter(|member| member.incarnation == self.incarnation) else {
+        let Some(member) = member.filter(|member| member.incarnation == self.local.incarnation)
+        else {
             return Some("this incarnation of the node is not a member of the cluster".to_owned());
         };
         if member.state != MemberState::Active {

@@ -1,20 +1,20 @@
 //! The status of a node, with its opinions of the other members.
 
-use crate::service::{Joined, Service};
+use super::Observer;
+use crate::context::Joined;
+use crate::shards::ShardPort;
 use crate::transport;
 use std::collections::BTreeMap;
 use zepto_control::ControlLog;
 use zepto_control::raft::PeerRole;
 use zepto_core::NodeId;
 use zepto_core::balance;
-use zepto_core::detect::Opinion;
 use zepto_core::topology::{Assignment, Member, MemberState, Placement};
 use zepto_plugin::manager::Report;
-use zepto_plugin::plugins::Plugins;
 use zepto_protocol::message::{LogCounters, MemberStatus, PluginStatus, Status};
 use zepto_store::StoreCounters;
 
-impl Service {
+impl Observer {
     /// The status as of now.
     pub(crate) fn status(&self, joined: &Joined) -> Status {
         let state = joined.log.state();
@@ -39,9 +39,9 @@ impl Service {
         let short = |a: &&Assignment| a.in_sync().count() < usize::from(placement.copies);
         let moving = |a: &&Assignment| balance::is_moving(placement, a);
         Status {
-            name: self.name.clone(),
+            name: self.local.name.clone(),
             node: joined.node,
-            incarnation: self.incarnation,
+            incarnation: self.local.incarnation,
             cluster: format!("{:032x}", joined.cluster),
             version: env!("CARGO_PKG_VERSION").into(),
             leader: joined.log.is_leader(),
@@ -53,10 +53,10 @@ impl Service {
             short_of_copies: partitions.iter().filter(short).count() as u32,
             moving: partitions.iter().filter(moving).count() as u32,
             symbols: state.with_topology(|topology| topology.symbols.count()),
-            transport: self.transport_name().into(),
-            transport_notes: transport::report(&self.transports),
+            transport: transport::name(&self.local.transports).into(),
+            transport_notes: transport::report(&self.local.transports),
             members: members.collect(),
-            store: store_counters(joined),
+            store: store_counters(&joined.shards),
             shards: joined.shards.iter().map(|port| port.counters()).collect(),
             store_limit_bytes: joined.store_limit_bytes,
             heartbeats: self.heartbeats.counters(),
@@ -68,17 +68,17 @@ impl Service {
                 has_leader: consensus.leader.is_some(),
                 calls_failed: consensus.calls_failed,
             },
-            peers: self.peers.counters(),
+            peers: self.local.peers.counters(),
             server: self.server.counters(),
             not_ready: self.not_ready(),
-            uptime_ms: self.env.now().0 / 1_000_000,
+            uptime_ms: self.local.env.now().0 / 1_000_000,
             plugins: self.plugin_status(),
         }
     }
 
     fn plugin_status(&self) -> Vec<PluginStatus> {
-        let reports = self.plugins.get().map(Plugins::reports).unwrap_or_default();
-        let now = self.env.now();
+        let reports = self.local.plugins.get().map(|all| all.reports()).unwrap_or_default();
+        let now = self.local.env.now();
         let status = |report: Report| {
             let discovery = report.discovery.as_ref();
             let answered = discovery.and_then(|discovery| discovery.answered);
@@ -115,16 +115,13 @@ impl Service {
         share: Share,
         votes: bool,
     ) -> MemberStatus {
-        let opinions = joined.opinions.load();
-        let seen = opinions.get(&member.id).filter(|seen| seen.incarnation == member.incarnation);
-        let silent = seen.and_then(|seen| seen.heard).map(|heard| self.env.now().since(heard));
-        let suspect = seen.is_some_and(|seen| seen.opinion != Opinion::Alive);
+        let silent = joined.opinions.silence(member.id, member.incarnation, self.local.env.now());
         MemberStatus {
             name: member.name.clone(),
             node: member.id,
             incarnation: member.incarnation,
             state: member.state,
-            suspect: suspect && member.state != MemberState::Dead,
+            suspect: joined.opinions.suspects(member) && member.state != MemberState::Dead,
             silent_ms: silent.map(|silent| silent.as_millis() as u64),
             address: member.address.clone(),
             partitions: share.owned,
@@ -163,8 +160,8 @@ fn shares(placement: &Placement) -> BTreeMap<NodeId, Share> {
 }
 
 /// The sum of the counters of all shards' stores.
-pub(crate) fn store_counters(joined: &Joined) -> StoreCounters {
-    joined.shards.iter().fold(StoreCounters::default(), |sum, port| {
+pub(super) fn store_counters(shards: &[ShardPort]) -> StoreCounters {
+    shards.iter().fold(StoreCounters::default(), |sum, port| {
         let more = port.reader().counters();
         StoreCounters {
             rows: sum.rows + more.rows,

@@ -4,7 +4,9 @@
 //! know each other never found two clusters.
 
 use super::Seeds;
-use crate::service::Service;
+use super::promise::Founding;
+use crate::context::Local;
+use crate::observe::condition::Condition;
 use core::time::Duration;
 use tokio::time::{Instant, sleep};
 use zepto_plugin::plugins::Plugins;
@@ -32,8 +34,14 @@ enum Round {
 
 /// Whether this node, which belongs to no cluster, must found one; otherwise it must join one.
 /// Waits until that is decided.
-pub(crate) async fn may_found(service: &Service, seeds: &Seeds, expect: Option<u16>) -> bool {
-    service.founding.set_free();
+pub(crate) async fn may_found(
+    local: &Local,
+    founding: &Founding,
+    condition: &Condition,
+    seeds: &Seeds,
+    expect: Option<u16>,
+) -> bool {
+    founding.set_free();
     let (mut logged, mut seen): (Option<Instant>, Option<(Vec<_>, Instant)>) = (None, None);
     loop {
         let others = seeds.discovered();
@@ -44,13 +52,13 @@ pub(crate) async fn may_found(service: &Service, seeds: &Seeds, expect: Option<u
         };
         seen = Some((others.clone(), since));
         let is_stable = expect.is_some() || now >= since + STABLE_AFTER;
-        let why = match round(service, seeds, &others, expect).await {
+        let why = match round(local, founding, seeds, &others, expect).await {
             Round::Join => return false,
             Round::Found if is_stable => return true,
             Round::Found => "discovery to settle".to_owned(),
             Round::Wait(why) => why,
         };
-        service.condition.wait_for(&why);
+        condition.wait_for(&why);
         if logged.is_none_or(|at| now >= at + LOG_EVERY) {
             tracing::info!("not in a cluster yet, waiting for {why}");
             logged = Some(now);
@@ -60,7 +68,8 @@ pub(crate) async fn may_found(service: &Service, seeds: &Seeds, expect: Option<u
 }
 
 async fn round(
-    service: &Service,
+    local: &Local,
+    founding: &Founding,
     seeds: &Seeds,
     others: &[(String, String)],
     expect: Option<u16>,
@@ -68,7 +77,7 @@ async fn round(
     let configured = seeds.configured();
     let mut missing = None;
     for address in &configured {
-        match founding_state(service, address, false).await {
+        match founding_state(local, address, false).await {
             Some(FoundingState::Belongs) => return Round::Join,
             Some(_) => {}
             None => missing = Some(format!("the seed {address}")),
@@ -78,16 +87,16 @@ async fn round(
     if !configured.is_empty() && expect.is_none() {
         return Round::Wait(format!("a cluster at {}", configured.join(", ")));
     }
-    if !service.plugins.get().is_some_and(has_answered) {
+    if !local.plugins.get().is_some_and(|all| has_answered(all)) {
         return Round::Wait("the first answer of discovery".into());
     }
     let (known, wanted) = (others.len() + 1, usize::from(expect.unwrap_or(1)));
-    let lower = others.iter().map(|(id, _)| id).filter(|id| **id < service.name).min();
+    let lower = others.iter().map(|(id, _)| id).filter(|id| **id < local.name).min();
     // Only the future founder asks for promises; the others check whether a cluster exists.
     let claims = known >= wanted && lower.is_none();
     let mut promised = None;
     for (id, address) in others {
-        match founding_state(service, address, claims).await {
+        match founding_state(local, address, claims).await {
             Some(FoundingState::Belongs) => return Round::Join,
             Some(FoundingState::Waits) => {}
             Some(FoundingState::Promised { to }) => promised = Some(format!("{to}, like {id}")),
@@ -103,17 +112,13 @@ async fn round(
     if let Some(node) = promised.or(missing) {
         return Round::Wait(node);
     }
-    if service.founding.claim(&service.name) {
-        Round::Found
-    } else {
-        Round::Wait("another founder".into())
-    }
+    if founding.claim(&local.name) { Round::Found } else { Round::Wait("another founder".into()) }
 }
 
 /// The founding state of another node; `None` if it does not answer.
-async fn founding_state(service: &Service, address: &str, claims: bool) -> Option<FoundingState> {
-    let request = Request::Found { name: service.name.clone(), claims };
-    match ask(&service.peers, address, &request, ASK_WITHIN).await {
+async fn founding_state(local: &Local, address: &str, claims: bool) -> Option<FoundingState> {
+    let request = Request::Bootstrap { name: local.name.clone(), claims };
+    match ask(&local.peers, address, &request, ASK_WITHIN).await {
         Ok(Response::FoundingState(state)) => Some(state),
         _ => None,
     }

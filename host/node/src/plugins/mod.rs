@@ -11,16 +11,18 @@ pub(crate) use listed::forget_unlisted;
 pub(crate) use seeds::Seeds;
 
 use crate::config::Config;
-use crate::service::Service;
+use crate::context::Local;
 use crate::start_error::StartError;
 use crate::tasks::{NodeFailure, Tasks};
 use std::path::Path;
 use std::sync::Arc;
-use zepto_core::env::Env;
+use zepto_core::Refusal;
 use zepto_plugin::config::PluginConfig;
 use zepto_plugin::manager::Spawn;
 use zepto_plugin::plugins::{self, Plugins, Surroundings};
 use zepto_plugin::runner::Opening;
+use zepto_protocol::message::PluginRequest;
+use zepto_rpc::Failure;
 
 /// Directory for the data of plugins, below the node's data directory.
 const DIRECTORY: &str = "plugins";
@@ -28,17 +30,17 @@ const DIRECTORY: &str = "plugins";
 /// process would end.
 const STACK_BYTES: usize = 4 << 20;
 
-/// Starts the plugins and the thread that they need, and hands them to the service.
+/// Starts the plugins and the thread that they need.
 pub(crate) async fn start(
     config: &Config,
-    service: &Service,
+    local: &Local,
     data_dir: &Path,
     tasks: &mut Tasks,
 ) -> Result<(), StartError> {
     if config.plugins.is_empty() {
         return Ok(());
     }
-    let around = surroundings(config, service, data_dir, &tasks.failure());
+    let around = surroundings(config, local, data_dir, &tasks.failure());
     let failed = |error: zepto_plugin::error::LoadError| StartError::Plugin(error.to_string());
     let loader = plugins::loader(&around).map_err(failed)?;
     let ticker = Arc::clone(loader.engines().ticker());
@@ -48,30 +50,28 @@ pub(crate) async fn start(
     for manager in managers {
         tasks.spawn(manager.run());
     }
-    if service.plugins.set(plugins).is_err() {
-        return Err(StartError::Plugin("started twice".into()));
-    }
+    local.plugins.get_or_init(|| Arc::new(plugins));
     Ok(())
 }
 
 fn surroundings(
     config: &Config,
-    service: &Service,
+    local: &Local,
     data_dir: &Path,
     failure: &NodeFailure,
 ) -> Surroundings {
     Surroundings {
-        node_id: service.name.clone(),
+        node_id: local.name.clone(),
         opening: Opening {
-            incarnation: service.incarnation.0,
-            address: service.address.clone(),
+            incarnation: local.incarnation.0,
+            address: local.address.clone(),
             config: String::new(),
             seeds: config.seeds.clone(),
         },
         directory: data_dir.join(DIRECTORY),
         allow_native: config.allow_native,
         signals: !config.embedded,
-        env: Arc::clone(&service.env) as Arc<dyn Env>,
+        env: Arc::clone(&local.env),
         spawn: spawner(),
         fail: failure.sender(),
     }
@@ -84,8 +84,23 @@ fn spawner() -> Spawn {
     })
 }
 
+/// Carries out an operator's request about plugins. Returns what was done.
+pub(crate) async fn answer(
+    plugins: Option<&Arc<Plugins>>,
+    request: PluginRequest,
+) -> Result<String, Failure> {
+    let done = match (plugins, request) {
+        (None, _) => Err("this node has no plugins".to_owned()),
+        (Some(all), PluginRequest::Reload { name, path }) => all.reload(&name, path.as_ref()).await,
+        (Some(all), PluginRequest::Confirm) => {
+            all.confirm().await.map(|held| held.unwrap_or_else(|| "nothing is held".to_owned()))
+        }
+    };
+    done.map_err(|text| Failure::Refused(Refusal::Malformed, text))
+}
+
 /// Reads the files of all plugins again, and puts changed files and configurations into service.
-pub(crate) async fn reload(plugins: Option<&Plugins>, configs: &[PluginConfig]) {
+pub(crate) async fn reload(plugins: Option<&Arc<Plugins>>, configs: &[PluginConfig]) {
     match plugins {
         Some(plugins) => plugins.reload_all(configs).await,
         None => tracing::info!("no plugins to reload"),

@@ -14,6 +14,6 @@ mod scans;
 mod summaries;
 mod turns;
 
-pub use coordinator::Coordinator;
-pub use owner::Owner;
+use coordinator::Coordinator;
+use owner::Owner;
 pub use queue::Queries;

@@ -1,22 +1,19 @@
 //! The owner's part of a query: answers from the stores of its shards, if the coordinator knows the
 //! same epochs.
 
-use crate::shards::{ShardPort, by_shard};
+use crate::shards::{ShardPort, by_shard, confirm, port_of};
 use core::num::NonZeroU64;
-use core::time::Duration;
 use std::sync::Arc;
 use zepto_control::State;
 use zepto_core::limits::{BARS_MAX, RANGE_ROWS_MAX};
 use zepto_core::slot;
 use zepto_core::time_unit::contradiction;
-use zepto_core::view::{View, shard_of};
+use zepto_core::view::View;
 use zepto_core::{Epoch, NodeId, PartitionId, Refusal, fence};
 use zepto_protocol::message::{PartialResult, SeriesQuery};
 use zepto_store::StoreReader;
 use zepto_store::query::TimeRange;
 
-/// Time for the replicas to confirm that this node is the owner.
-const CONFIRM_WITHIN: Duration = Duration::from_secs(1);
 /// Ticks that a scan may read, and that a page may return, in about the time of any request.
 const SHORT_SCAN_ROWS: usize = 16_384;
 const SHORT_PAGE_ROWS: usize = 256;
@@ -88,14 +85,14 @@ impl Owner {
         of: SeriesQuery,
     ) -> Result<Checked, (Refusal, String)> {
         let partition = self.state.view().route(series.0, series.1).partition;
-        let reader = self.reader(partition).clone();
+        let reader = port_of(&self.shards, partition).reader().clone();
         let held = reader.epoch(partition);
         let held = held.ok_or((Refusal::NotOwner, "the partition is not on this node".into()))?;
         fence::check(held, epoch).map_err(|reason| (reason, reason.to_string()))?;
         // At least as new as the view that the shard has installed.
         let view = self.state.view();
         let since = emptied_at(&view, partition, held)?;
-        self.confirm(&view, &[partition])?;
+        confirm(&self.shards, &view, &[partition])?;
         let scan = Scan { reader, partition, held, since, series, range, of };
         if scan.is_long() { Ok(Checked::Long(scan)) } else { scan.run().map(Checked::Answer) }
     }
@@ -110,7 +107,7 @@ impl Owner {
             return Err((Refusal::StaleEpoch, "this node has another view".into()));
         }
         let owned: Vec<PartitionId> = view.placement().owned_by(self.me).collect();
-        self.confirm(&view, &owned)?;
+        confirm(&self.shards, &view, &owned)?;
         let mut rows = Vec::new();
         for (port, owned) in self.shards.iter().zip(by_shard(owned, self.shards.len())) {
             let held: Vec<_> = owned.into_iter().map(|id| (id, view.epoch(id))).collect();
@@ -120,36 +117,6 @@ impl Owner {
             rows.extend(read);
         }
         Ok(PartialResult::Summaries(rows))
-    }
-
-    /// Checks with the replicas that no other node has become the owner: otherwise a node that was
-    /// paused would answer with old ticks. Partitions without another copy need no check. A replica
-    /// in backfill may be in sync by now, which the shard knows.
-    ///
-    /// # Errors
-    /// `NotReady` if a replica does not confirm that.
-    pub(crate) fn confirm(
-        &self,
-        view: &View,
-        partitions: &[PartitionId],
-    ) -> Result<(), (Refusal, String)> {
-        let replicated = |partition: &PartitionId| {
-            let assignment = view.placement().assignment(*partition);
-            assignment.is_some_and(|a| a.replicas().chain(a.filling()).next().is_some())
-        };
-        let replicated = partitions.iter().copied().filter(replicated);
-        for (port, mine) in self.shards.iter().zip(by_shard(replicated, self.shards.len())) {
-            if !mine.is_empty() && !port.confirm(mine, CONFIRM_WITHIN) {
-                let text = "not all nodes with copies answer, so its ticks may be old";
-                return Err((Refusal::NotReady, text.into()));
-            }
-        }
-        Ok(())
-    }
-
-    fn reader(&self, partition: PartitionId) -> &StoreReader {
-        let shard = shard_of(partition, self.shards.len() as u16);
-        self.shards[usize::from(shard)].reader()
     }
 }
 

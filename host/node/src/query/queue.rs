@@ -6,16 +6,18 @@ use super::scans::Scans;
 use super::summaries::Summaries;
 use super::turns::Turns;
 use super::{Coordinator, Owner};
+use crate::context::Joined;
 use crate::log::Log;
 use crate::shards::ShardPort;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, timeout_at};
+use zepto_control::ControlLog;
 use zepto_core::Refusal;
 use zepto_core::limits::QUERIES_MAX;
 use zepto_protocol::message::{PartialResult, Query, QueryKind, Response, SeriesQuery, SubQuery};
-use zepto_rpc::Failure;
+use zepto_rpc::{Failure, Peers};
 
 /// Stands for the partitions of all owners.
 const WHOLE_CLUSTER: u64 = 0;
@@ -42,7 +44,10 @@ pub struct Queries {
 
 impl Queries {
     /// No query runs yet.
-    pub fn new(coordinator: Coordinator<Log>, owner: Arc<Owner>) -> Arc<Self> {
+    pub(crate) fn new(joined: &Joined, peers: Peers) -> Arc<Self> {
+        let Joined { node: me, log, shards, .. } = joined.clone();
+        let owner = Arc::new(Owner { me, state: Arc::clone(log.state()), shards });
+        let coordinator = Coordinator { log, me, peers };
         let any_shard = |is: fn(&ShardPort) -> bool| {
             let shards = owner.shards.clone();
             move || shards.iter().any(is)

@@ -5,7 +5,7 @@ use crate::config::Config;
 use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
-use zepto_core::topology::snapshots::{Snapshots as Known, Stage};
+use zepto_core::topology::snapshots::Stage;
 use zepto_snapshot::SnapshotError;
 
 /// Where a node writes snapshots if a client asks for it.
@@ -65,7 +65,8 @@ fn resolve(path: &Path) -> io::Result<PathBuf> {
 impl Snapshots {
     /// The configured base directory, and those in which the nodes have completed a snapshot. To
     /// name a directory that they refuse gives a client no access to it.
-    pub(super) fn accepted_bases(&self, known: &Known) -> BTreeSet<PathBuf> {
+    pub(super) fn accepted_bases(&self) -> BTreeSet<PathBuf> {
+        let known = self.known();
         let complete = known.iter().filter(|one| matches!(one.stage, Stage::Complete { .. }));
         complete.map(|snapshot| self.base_of(snapshot)).chain([self.base.clone()]).collect()
     }

@@ -1,9 +1,8 @@
 //! Makes snapshots visible or removes them, as the log has decided.
 
 use super::part::blocking;
-use super::{folder, last, tidy};
+use super::{Snapshots, folder, last, tidy};
 use crate::log::wait;
-use crate::service::{Joined, Service};
 use core::time::Duration;
 use std::path::Path;
 use std::sync::Arc;
@@ -21,24 +20,25 @@ const BARRIER_WITHIN: Duration = Duration::from_secs(5);
 const ATTEMPTS: u32 = 3;
 
 /// Runs until the node ends.
-pub(crate) async fn run(service: Arc<Service>) {
-    let Some(joined) = service.joined.get() else { return };
-    let state = joined.log.state();
+pub(super) async fn run(snapshots: Arc<Snapshots>) {
+    let state = snapshots.log.state();
     let (mut cleaned_up, mut returned) = (CleanUp::default(), 0);
     loop {
         let index = state.index();
         if let Some(known) = state.snapshots() {
-            if !end_work(&service, joined, &known).await {
+            if !end_work(&snapshots, &known).await {
                 cleaned_up = CleanUp::default();
             }
-            if cleaned_up.is_due(&known) && clean_up(joined, &known, cleaned_up.is_first()).await {
+            if cleaned_up.is_due(&known)
+                && clean_up(&snapshots, &known, cleaned_up.is_first()).await
+            {
                 cleaned_up = CleanUp::done(&known);
             }
         }
         let returns = Arc::clone(&state.view().placement().returns);
         if !returns.is_running() && returned != returns.changed {
             returned = returns.changed;
-            tidy::after_return(joined).await;
+            tidy::after_return(&snapshots).await;
         }
         wait::for_change(state, index, CHECK_EVERY).await;
     }
@@ -46,28 +46,28 @@ pub(crate) async fn run(service: Arc<Service>) {
 
 /// Ends what earlier incarnations of this node have left; the first time also what the log does not
 /// know any more. Returns false if it has to try again.
-async fn clean_up(joined: &Joined, known: &Known, is_first: bool) -> bool {
+async fn clean_up(snapshots: &Snapshots, known: &Known, is_first: bool) -> bool {
     let (mut left, mut is_done) = (Vec::new(), true);
-    for base in joined.snapshots.bases(known) {
+    for base in snapshots.bases(known) {
         let from = base.clone();
         match blocking(move || directory::unfinished(&from)).await {
             Ok(names) => left.extend(names.into_iter().map(|name| (base.clone(), name))),
             // Another one may have been named by mistake.
-            Err(_) => is_done &= base != joined.snapshots.base,
+            Err(_) => is_done &= base != snapshots.base,
         }
     }
     // Another node that shares the directory may know a newer snapshot than this one.
     let is_current = is_first && !left.is_empty();
-    if is_current && joined.log.read_barrier(BARRIER_WITHIN).await.is_err() {
+    if is_current && snapshots.log.read_barrier(BARRIER_WITHIN).await.is_err() {
         return false;
     }
-    let Some(known) = joined.log.state().snapshots() else { return false };
+    let Some(known) = snapshots.log.state().snapshots() else { return false };
     for (base, name) in left {
         let snapshot = known.named(&name);
         // Another node that shares the directory may be stopping just now.
-        let is_stopping = snapshot.is_none() && last::is_of_other_node(&name, joined.node);
+        let is_stopping = snapshot.is_none() && last::is_of_other_node(&name, snapshots.node);
         if known.has_ended(&name, is_current) && !is_stopping {
-            is_done &= end(joined.cluster, &base, &name, snapshot).await;
+            is_done &= end(snapshots.cluster, &base, &name, snapshot).await;
         }
     }
     is_done
@@ -106,19 +106,18 @@ fn is_abandoned(cluster: u128, base: &Path, name: &str) -> Result<bool, Snapshot
 
 /// Ends the work for a snapshot that is not running any more. Returns false if its directory is
 /// still hidden.
-async fn end_work(service: &Service, joined: &Joined, known: &Known) -> bool {
-    let snapshots = &joined.snapshots;
+async fn end_work(snapshots: &Snapshots, known: &Known) -> bool {
     let Some(work) = snapshots.parts.any() else { return true };
     let snapshot = known.get(work.id);
     if snapshot.is_some_and(Snapshot::is_running) {
         return true;
     }
     work.stop().await;
-    let has_ended = end(joined.cluster, &work.base, &work.name, snapshot).await;
+    let has_ended = end(snapshots.cluster, &work.base, &work.name, snapshot).await;
     drop(snapshots.parts.take());
     if let Some(snapshot) = snapshot {
-        service.tell_end(snapshot, &work).await;
+        snapshots.hook.tell_end(snapshot, &work, &snapshots.name).await;
     }
-    tidy::after_snapshot(service, joined, &work.name).await;
+    tidy::after_snapshot(snapshots, &work.name).await;
     has_ended
 }

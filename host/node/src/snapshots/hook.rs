@@ -4,8 +4,8 @@
 use super::part::Work;
 use super::veto;
 use crate::refusal::refused;
-use crate::service::Service;
 use std::path::Path;
+use std::sync::Arc;
 use zepto_abi::plugin::{
     EV_SNAP_ABORT, EV_SNAP_BEGIN, EV_SNAP_COMMIT, EV_SNAP_DELETE, EV_SNAP_PREPARED,
     EV_SNAP_RESTORE, KIND_SNAPSHOT, PluginStatus,
@@ -14,6 +14,7 @@ use zepto_core::Refusal;
 use zepto_core::topology::snapshots::{Snapshot, Stage};
 use zepto_message::{Snap, SnapDetails, SnapFile, SnapFiles, VetoAnswer};
 use zepto_plugin::manager::{Command, NoReply};
+use zepto_plugin::plugins::Plugins;
 use zepto_plugin::runner::Delivery;
 use zepto_rpc::Failure;
 use zepto_snapshot::directory::{self, label_of};
@@ -68,7 +69,10 @@ fn with_files(snapshot: &Snapshot, base: &Path, directory: &Path, files: &[FileE
     snap.write_all(&details, &files)
 }
 
-impl Service {
+/// The plugins of the node, of which one may be a snapshot hook.
+pub(super) struct Hook(pub Option<Arc<Plugins>>);
+
+impl Hook {
     /// Asks whether a snapshot may begin. Returns the veto.
     pub(super) async fn may_begin(&self, snapshot: &Snapshot, base: &Path) -> Option<String> {
         let uri = uri_of(base, &snapshot.name);
@@ -110,7 +114,7 @@ impl Service {
     }
 
     async fn veto(&self, event: u32, snap: Vec<u8>) -> Option<String> {
-        let plugins = self.plugins.get()?;
+        let plugins = self.0.as_ref()?;
         let (name, _) = plugins.of_kind(KIND_SNAPSHOT)?;
         match plugins.ask(KIND_SNAPSHOT, Delivery::question(event, snap)).await {
             Ok(_) | Err(NoReply::Unsupported(_)) => None,
@@ -134,18 +138,16 @@ impl Service {
     }
 
     /// Tells that this node has written its part, which is still hidden.
-    pub(super) async fn tell_prepared(&self, snapshot: &Snapshot, work: &Work) {
+    pub(super) async fn tell_prepared(&self, snapshot: &Snapshot, work: &Work, node: &str) {
         let hidden = directory::partial(&work.base, &work.name);
-        let snap = with_files(snapshot, &work.base, &hidden, &work.part(&self.name).files);
+        let snap = with_files(snapshot, &work.base, &hidden, &work.part(node).files);
         self.tell(EV_SNAP_PREPARED, PluginStatus::Ok, snap).await;
     }
 
     /// Tells how a snapshot has ended.
-    pub(super) async fn tell_end(&self, snapshot: &Snapshot, work: &Work) {
+    pub(super) async fn tell_end(&self, snapshot: &Snapshot, work: &Work, node: &str) {
         let (event, status, files) = match &snapshot.stage {
-            Stage::Complete { .. } => {
-                (EV_SNAP_COMMIT, PluginStatus::Ok, work.part(&self.name).files)
-            }
+            Stage::Complete { .. } => (EV_SNAP_COMMIT, PluginStatus::Ok, work.part(node).files),
             _ => (EV_SNAP_ABORT, PluginStatus::Canceled, Vec::new()),
         };
         let visible = work.base.join(&work.name);
@@ -153,7 +155,7 @@ impl Service {
     }
 
     async fn tell(&self, event: u32, status: PluginStatus, snap: Vec<u8>) {
-        let Some((name, handle)) = self.plugins.get().and_then(|all| all.of_kind(KIND_SNAPSHOT))
+        let Some((name, handle)) = self.0.as_ref().and_then(|all| all.of_kind(KIND_SNAPSHOT))
         else {
             return;
         };

@@ -3,12 +3,11 @@
 //! [`zepto_core::controllers::stop`] decides what. When the nodes start again, each partition
 //! returns from where it has the most ticks ([`zepto_core::controllers::restore`]).
 
+use super::Snapshots;
 use super::folder::{name_for, saved};
 use super::pace::Pace;
 use super::part::{SHARD_WITHIN, Work, WriteJob, blocking, hold, show};
-use crate::membership::leave::Abandoned;
-use crate::service::{Joined, Service};
-use crate::shards::by_shard;
+use crate::shards::{ShardPort, by_shard};
 use core::fmt;
 use core::time::Duration;
 use std::path::{Path, PathBuf};
@@ -21,7 +20,7 @@ use zepto_core::controllers::stop::{self, Last, Plan};
 use zepto_core::partitions::Partitions;
 use zepto_core::topology::jobs::JobId;
 use zepto_core::view::View;
-use zepto_core::{NodeId, ProducerId};
+use zepto_core::{NodeId, PartitionId, ProducerId};
 use zepto_shard::{Save, ShardCommand};
 use zepto_snapshot::SnapshotError;
 use zepto_snapshot::directory;
@@ -65,40 +64,39 @@ impl fmt::Display for Saved {
     }
 }
 
-impl Service {
-    /// Writes all ticks that this node has and no other node will keep. The shards must take no new
-    /// ones. `interrupt` ends it.
+impl Snapshots {
+    /// Writes the ticks of the partitions that no other node has taken over; if no other node stays
+    /// (`is_last`), all that this node has. The shards must take no new ones. `interrupt` ends it.
     ///
     /// # Errors
     /// Why the ticks are not on disk.
     pub(crate) async fn save(
         &self,
-        joined: &Joined,
-        abandoned: &Abandoned,
+        abandoned: &[PartitionId],
+        is_last: bool,
         interrupt: impl Future<Output = ()>,
     ) -> Result<Saved, String> {
-        let (state, notes) = (joined.log.state(), &joined.snapshots.notes);
-        let is_last = !abandoned.is_avoidable();
+        let (state, notes) = (self.log.state(), &self.notes);
         let wanted: Partitions = match is_last {
-            true => stop::held(state.view().placement(), joined.node),
-            false => abandoned.partitions.iter().copied().collect(),
+            true => stop::held(state.view().placement(), self.node),
+            false => abandoned.iter().copied().collect(),
         };
         // Waits for copies that are being repaired.
-        show(state, &joined.shards, &wanted, |_| None).await;
+        show(state, &self.shards, &wanted, |_| None).await;
         let (feeds, view) = (state.with_topology(|topology| topology.feeds.clone()), state.view());
-        let last = ask_shards(joined, &view, &wanted, stop::counted(&feeds), is_last).await;
-        let plan = stop::plan(view.placement(), &feeds, (joined.node, self.incarnation), last);
+        let last = ask_shards(&self.shards, &view, &wanted, stop::counted(&feeds), is_last).await;
+        let plan = stop::plan(view.placement(), &feeds, (self.node, self.incarnation), last);
         let returning = plan.unsaved.as_ref().map_or(0, |unsaved| unsaved.partitions.len());
         if let Some(unsaved) = plan.unsaved.clone() {
             notes.change(|kept| kept.receipts.add_unsaved(unsaved)).await;
         }
-        let base = joined.snapshots.base.clone();
+        let base = self.base.clone();
         if plan.ends.is_empty() {
             let saved = Saved { ticks: 0, path: base, returning };
             return if returning > 0 { Ok(saved) } else { Err("the shards do not answer".into()) };
         }
-        let manifest = self.write_last(joined, &view, plan, interrupt).await?;
-        notes.change(|kept| kept.receipts.add(saved(joined.node, &manifest))).await;
+        let manifest = self.write_last(&view, plan, interrupt).await?;
+        notes.change(|kept| kept.receipts.add(saved(self.node, &manifest))).await;
         let (ticks, path) = (manifest.ticks, base.join(&manifest.name));
         // It is complete. If it stays hidden, the next start makes it visible.
         match blocking(move || directory::publish(&base, &manifest.name)).await {
@@ -112,12 +110,11 @@ impl Service {
     /// Writes a snapshot that is still hidden. After an error, nothing of it is left.
     async fn write_last(
         &self,
-        joined: &Joined,
         view: &View,
         Plan { writer, mut ends, feeds, numbers, .. }: Plan,
         interrupt: impl Future<Output = ()>,
     ) -> Result<Manifest, String> {
-        let (state, shards) = (Arc::clone(joined.log.state()), joined.shards.clone());
+        let (state, shards) = (Arc::clone(self.log.state()), self.shards.clone());
         let shown = ends.iter().copied().collect();
         let held = tokio::task::spawn_blocking(move || {
             let (held, sources, ticks) = hold(&state, &shards, &shown);
@@ -126,10 +123,10 @@ impl Service {
         });
         let (held, sources, ticks, is_long) = held.await.map_err(|error| error.to_string())?;
         ends.retain(|(partition, _)| held.contains(*partition));
-        let (now_ms, base) = (self.env.wall_ms(), joined.snapshots.base.clone());
+        let (now_ms, base) = (self.env.wall_ms(), self.base.clone());
         let (name, folder) = {
-            let (base, node) = (base.clone(), joined.node);
-            let own = name_for(joined.cluster, self.env.random());
+            let (base, node) = (base.clone(), self.node);
+            let own = name_for(self.cluster, self.env.random());
             blocking(move || {
                 let name = free_name(&base, now_ms, node)?;
                 Ok((name.clone(), directory::begin(&base, &name, &own)?))
@@ -137,7 +134,7 @@ impl Service {
             .await?
         };
         let work = Work::new(JobId(0), (base.clone(), name.clone(), folder.clone()), u64::MAX);
-        work.begin(held, ticks, WriteJob::new(self, joined, sources, is_long, Pace::Full));
+        work.begin(held, ticks, WriteJob::new(self, sources, is_long, Pace::Full));
         let written = tokio::select! {
             written = follow(&work) => written,
             () = interrupt => Err("a second signal ended the wait".to_owned()),
@@ -146,7 +143,7 @@ impl Service {
         let manifest = Manifest {
             format: FORMAT,
             name,
-            cluster: format!("{:032x}", joined.cluster),
+            cluster: format!("{:032x}", self.cluster),
             scheduled: false,
             stop: Some(ends),
             index: view.index(),
@@ -183,14 +180,14 @@ fn free_name(base: &Path, mut time_ms: u64, node: NodeId) -> Result<String, Snap
 
 /// What the shards have of partitions in the end.
 async fn ask_shards(
-    joined: &Joined,
+    shards: &[ShardPort],
     view: &View,
     wanted: &Partitions,
     feeds: Vec<ProducerId>,
     is_last: bool,
 ) -> Vec<Last> {
     let mut answers = Vec::new();
-    for (port, own) in joined.shards.iter().zip(by_shard(wanted.iter(), joined.shards.len())) {
+    for (port, own) in shards.iter().zip(by_shard(wanted.iter(), shards.len())) {
         let since = |partition| Some((partition, view.placement().assignment(partition)?.since));
         let partitions = own.into_iter().filter_map(since).collect();
         let (sender, answer) = sync_channel(1);

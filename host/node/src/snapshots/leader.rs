@@ -1,16 +1,15 @@
 //! Leads a snapshot to its end, while this node leads the log, and begins those that are due. It
 //! drives the controller ([`zepto_core::controllers::snapshot`]).
 
-use super::veto;
+use super::{Snapshots, veto};
 use crate::log::wait;
-use crate::service::{Joined, Service};
 use core::time::Duration;
 use futures_util::future::join_all;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use zepto_control::{Command, ControlLog, Outcome};
 use zepto_core::controllers::snapshot::{Answer, Effect, cut_of, next};
-use zepto_core::topology::snapshots::{Snapshot, SnapshotStep, Snapshots, Stage};
+use zepto_core::topology::snapshots::{Snapshot, SnapshotStep, Snapshots as Known, Stage};
 use zepto_core::topology::{Member, Placement};
 use zepto_protocol::message::{SnapshotAnswer, SnapshotRequest};
 use zepto_snapshot::directory::name_of;
@@ -37,22 +36,21 @@ const SETTLED_MS: u64 = 30_000;
 const DEADLINE: Duration = Duration::from_secs(3600);
 
 /// Runs until the node ends.
-pub(crate) async fn run(service: Arc<Service>) {
-    let Some(joined) = service.joined.get() else { return };
-    let (state, snapshots) = (joined.log.state(), &joined.snapshots);
+pub(super) async fn run(snapshots: Arc<Snapshots>) {
+    let state = snapshots.log.state();
     if snapshots.every.is_some() && snapshots.notes.kept().scheduled_since_ms.is_none() {
-        let now_ms = service.env.wall_ms();
+        let now_ms = snapshots.env.wall_ms();
         snapshots.notes.change(|kept| kept.scheduled_since_ms = Some(now_ms)).await;
     }
     loop {
         let index = state.index();
         let mut pause = CHECK_EVERY;
-        if joined.log.is_leader()
-            && let Some(snapshots) = state.snapshots()
+        if snapshots.log.is_leader()
+            && let Some(known) = state.snapshots()
         {
-            match snapshots.running() {
-                Some(snapshot) => pause = advance(&service, joined, snapshot).await,
-                None => begin_if_due(&service, joined, &snapshots).await,
+            match known.running() {
+                Some(snapshot) => pause = advance(&snapshots, snapshot).await,
+                None => begin_if_due(&snapshots, &known).await,
             }
         }
         wait::for_change(state, index, pause).await;
@@ -60,12 +58,12 @@ pub(crate) async fn run(service: Arc<Service>) {
 }
 
 /// Begins a snapshot if the configured time has passed since the last one.
-async fn begin_if_due(service: &Service, joined: &Joined, snapshots: &Snapshots) {
-    let Some(every) = joined.snapshots.every else { return };
-    let now_ms = service.env.wall_ms();
-    let own = snapshots.iter().rev().filter(|snapshot| snapshot.asked_by.is_empty());
-    let started_ms = joined.snapshots.notes.kept().scheduled_since_ms.unwrap_or(now_ms);
-    if now_ms < due_ms(own, every.as_millis() as u64, started_ms) || is_early(service, joined) {
+async fn begin_if_due(snapshots: &Snapshots, known: &Known) {
+    let Some(every) = snapshots.every else { return };
+    let now_ms = snapshots.env.wall_ms();
+    let own = known.iter().rev().filter(|snapshot| snapshot.asked_by.is_empty());
+    let started_ms = snapshots.notes.kept().scheduled_since_ms.unwrap_or(now_ms);
+    if now_ms < due_ms(own, every.as_millis() as u64, started_ms) || is_early(snapshots) {
         return;
     }
     let begin = SnapshotStep::Begin {
@@ -75,22 +73,21 @@ async fn begin_if_due(service: &Service, joined: &Joined, snapshots: &Snapshots)
         at_ms: now_ms,
         deadline_ms: now_ms + DEADLINE.as_millis() as u64,
     };
-    propose_step(joined, begin).await;
+    propose_step(snapshots, begin).await;
 }
 
 /// Whether ticks are returning, or may be about to. Just after a start, the log still counts on
 /// nodes that have stopped.
-fn is_early(service: &Service, joined: &Joined) -> bool {
-    let (view, opinions) = (joined.log.state().view(), joined.opinions.load());
+fn is_early(snapshots: &Snapshots) -> bool {
+    let view = snapshots.log.state().view();
     let is_heard = |member: &Member| {
-        let seen = opinions.get(&member.id).filter(|seen| seen.incarnation == member.incarnation);
-        member.id == joined.node || seen.is_some_and(|seen| seen.heard.is_some())
+        let seen = snapshots.opinions.of(member.id, member.incarnation);
+        member.id == snapshots.node || seen.is_some_and(|seen| seen.heard.is_some())
     };
     let mut members = view.placement().members.iter().filter(|member| member.takes_part());
     let is_whole = members.all(is_heard) && view.placement().offline().next().is_none();
-    let started_ms = service.condition.started_wall_ns / 1_000_000;
-    (!is_whole && service.env.wall_ms() < started_ms + SETTLED_MS)
-        || service.gaps(joined, None).returning > 0
+    (!is_whole && snapshots.env.wall_ms() < snapshots.started_ms + SETTLED_MS)
+        || snapshots.gaps(None).returning > 0
 }
 
 /// When the cluster begins its next snapshot by itself. `own` has the earlier ones, the newest
@@ -114,8 +111,8 @@ fn due_ms<'a>(own: impl Iterator<Item = &'a Snapshot>, every_ms: u64, started_ms
 }
 
 /// Proposes a step of a snapshot or of a return. Returns whether it took effect.
-pub(super) async fn propose(joined: &Joined, command: Command) -> bool {
-    match joined.log.propose(command, PROPOSE_WITHIN).await {
+pub(super) async fn propose(snapshots: &Snapshots, command: Command) -> bool {
+    match snapshots.log.propose(command, PROPOSE_WITHIN).await {
         Outcome::Committed { .. } => return true,
         Outcome::Refused { why, .. } => tracing::info!(%why, "a step of a snapshot was refused"),
         Outcome::Unknown(why) => tracing::info!(why, "no answer to a step of a snapshot"),
@@ -125,17 +122,17 @@ pub(super) async fn propose(joined: &Joined, command: Command) -> bool {
     false
 }
 
-async fn propose_step(joined: &Joined, step: SnapshotStep) {
-    propose(joined, Command::Snapshot(Box::new(step))).await;
+async fn propose_step(snapshots: &Snapshots, step: SnapshotStep) {
+    propose(snapshots, Command::Snapshot(Box::new(step))).await;
 }
 
 /// Does what is next for a running snapshot. Returns the pause before the next look.
-async fn advance(service: &Service, joined: &Joined, snapshot: &Snapshot) -> Duration {
-    let view = joined.log.state().view();
+async fn advance(snapshots: &Snapshots, snapshot: &Snapshot) -> Duration {
+    let view = snapshots.log.state().view();
     let placement = view.placement();
     let id = snapshot.id.0;
     let request = SnapshotRequest::Part { id };
-    let answers = service.ask_all_about_snapshot(joined, placement, &request, ANSWER_WITHIN).await;
+    let answers = snapshots.ask_all(placement, &request, ANSWER_WITHIN).await;
     let answers: BTreeMap<_, _> = answers
         .into_iter()
         .map(|(member, answer)| {
@@ -147,26 +144,25 @@ async fn advance(service: &Service, joined: &Joined, snapshot: &Snapshot) -> Dur
             (member.id, answer)
         })
         .collect();
-    let now_ms = service.env.wall_ms();
+    let now_ms = snapshots.env.wall_ms();
     let effects = next(placement, snapshot, &answers, now_ms);
     if effects.is_empty() {
         // Each look walks all partitions, so a long snapshot gets fewer looks.
         let age = Duration::from_millis(now_ms.saturating_sub(snapshot.begun_ms));
         return (age / 8).clamp(LOOK_EVERY, CHECK_EVERY / 2);
     }
-    carry_out(service, joined, placement, snapshot, effects).await;
+    carry_out(snapshots, placement, snapshot, effects).await;
     LOOK_EVERY
 }
 
 /// Sends the requests and proposes the steps that the controller has decided on.
 async fn carry_out(
-    service: &Service,
-    joined: &Joined,
+    snapshots: &Snapshots,
     placement: &Placement,
     snapshot: &Snapshot,
     effects: Vec<Effect>,
 ) {
-    let (id, now_ms) = (snapshot.id.0, service.env.wall_ms());
+    let (id, now_ms) = (snapshot.id.0, snapshots.env.wall_ms());
     let mut requests = Vec::new();
     for effect in effects {
         match effect {
@@ -176,11 +172,10 @@ async fn carry_out(
                 let request = SnapshotRequest::Write { id, cut: cut.index, partitions };
                 requests.push((node, request));
             }
-            Effect::Cut => return cut(service, joined, placement, snapshot).await,
+            Effect::Cut => return cut(snapshots, placement, snapshot).await,
             Effect::Seal(node, round) => {
                 if requests.is_empty() {
-                    let Some(manifest) = gather(service, joined, placement, snapshot, round).await
-                    else {
+                    let Some(manifest) = gather(snapshots, placement, snapshot, round).await else {
                         return;
                     };
                     let Ok(manifest) = serde_json::to_vec(&manifest) else { return };
@@ -191,23 +186,23 @@ async fn carry_out(
                 }
             }
             Effect::Commit(round) => {
-                if let Some(manifest) = gather(service, joined, placement, snapshot, round).await {
+                if let Some(manifest) = gather(snapshots, placement, snapshot, round).await {
                     let (id, ticks, bytes) = (snapshot.id, manifest.ticks, manifest.bytes());
                     let commit = SnapshotStep::Commit { id, at_ms: now_ms, ticks, bytes };
-                    propose_step(joined, commit).await;
+                    propose_step(snapshots, commit).await;
                 }
                 return;
             }
             Effect::Abort(why) => {
                 let abort = SnapshotStep::Abort { id: snapshot.id, at_ms: now_ms, why };
-                propose_step(joined, abort).await;
+                propose_step(snapshots, abort).await;
                 return;
             }
         }
     }
     let sent = requests.into_iter().filter_map(|(node, request)| {
         let member = placement.member(node)?;
-        Some(service.ask_about_snapshot(joined, member, request, WORK_WITHIN))
+        Some(snapshots.ask(member, request, WORK_WITHIN))
     });
     for error in join_all(sent).await.into_iter().filter_map(Result::err) {
         tracing::debug!(error, "a node did not take part in a snapshot");
@@ -216,34 +211,29 @@ async fn carry_out(
 
 /// Asks the owners how far they are, and fixes the cut. Partitions may move meanwhile: then the
 /// next look finds the rest.
-async fn cut(service: &Service, joined: &Joined, placement: &Placement, snapshot: &Snapshot) {
+async fn cut(snapshots: &Snapshots, placement: &Placement, snapshot: &Snapshot) {
     let request = SnapshotRequest::Ends { id: snapshot.id.0 };
     let (mut all, mut is_long) = (Vec::new(), false);
-    for (_, answer) in
-        service.ask_all_about_snapshot(joined, placement, &request, WORK_WITHIN).await
-    {
+    for (_, answer) in snapshots.ask_all(placement, &request, WORK_WITHIN).await {
         let Ok(SnapshotAnswer::Ends { ends: told, is_long: long }) = answer else { continue };
         is_long |= long;
         all.extend(told);
     }
     let Some(ends) = cut_of(placement.assignments.len(), all) else { return };
-    let at_ms = service.env.wall_ms();
-    propose_step(joined, SnapshotStep::Cut { id: snapshot.id, at_ms, is_long, ends }).await;
+    let at_ms = snapshots.env.wall_ms();
+    propose_step(snapshots, SnapshotStep::Cut { id: snapshot.id, at_ms, is_long, ends }).await;
 }
 
 /// The manifest of everything that was written in a round.
 async fn gather(
-    service: &Service,
-    joined: &Joined,
+    snapshots: &Snapshots,
     placement: &Placement,
     snapshot: &Snapshot,
     round: u64,
 ) -> Option<Manifest> {
     let request = SnapshotRequest::Files { id: snapshot.id.0 };
     let mut all = BTreeMap::new();
-    for (member, answer) in
-        service.ask_all_about_snapshot(joined, placement, &request, ANSWER_WITHIN).await
-    {
+    for (member, answer) in snapshots.ask_all(placement, &request, ANSWER_WITHIN).await {
         match answer {
             Ok(SnapshotAnswer::Files { part, ticks }) => {
                 let part: Part = serde_json::from_slice(&part).ok()?;
@@ -253,7 +243,7 @@ async fn gather(
         }
     }
     let partitions = placement.assignments.len() as u32;
-    Manifest::of(snapshot, joined.cluster, partitions, all, round)
+    Manifest::of(snapshot, snapshots.cluster, partitions, all, round)
 }
 
 #[cfg(test)]

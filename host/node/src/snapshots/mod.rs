@@ -11,29 +11,39 @@
 //! * [`veto`]: its veto as a text, with the time to begin again.
 //! * [`restore`]: sends ticks back to a cluster.
 //! * [`last`]: what a node writes when it is stopped as one of the last.
-//! * [`comeback`]: brings that back when the nodes start again.
+//! * [`auto_restore`]: brings that back when the nodes start again.
+//! * [`losses`]: which ticks of emptied partitions are returning, and which are lost.
 //! * [`report`]: the snapshots of the cluster, for operators.
 
 mod allowed;
-pub(crate) mod comeback;
+mod auto_restore;
 mod folder;
-pub(crate) mod follow;
+mod follow;
 mod hook;
-pub(crate) mod last;
-pub(crate) mod leader;
+mod last;
+mod leader;
+mod losses;
 mod pace;
-pub(crate) mod part;
-pub(crate) mod report;
+mod part;
+mod report;
 pub mod restore;
 mod tidy;
 mod veto;
 
+pub use last::Saved;
+
 use crate::config::Config;
+use crate::context::{Joined, Local};
+use crate::emptied::EmptiedPartitions;
+use crate::heartbeat::opinions::Opinions;
+use crate::log::Log;
 use crate::refusal::refused;
-use crate::service::{Joined, Service};
+use crate::shards::ShardPort;
+use crate::tasks::Tasks;
 use core::time::Duration;
 use folder::Notes;
 use futures_util::future::{BoxFuture, join_all};
+use hook::Hook;
 use part::Parts;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -42,24 +52,39 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::time::Instant;
 use zepto_client::sending::Gauges;
 use zepto_control::ControlLog;
-use zepto_core::Refusal;
-use zepto_core::controllers::files::Saved;
 use zepto_core::controllers::part::PartStage;
 use zepto_core::controllers::restore::Return;
+use zepto_core::env::Env;
 use zepto_core::partitions::Partitions;
 use zepto_core::topology::jobs::JobId;
 use zepto_core::topology::snapshots::{Snapshot, Snapshots as Known};
 use zepto_core::topology::{Member, Placement};
 use zepto_core::version::Version;
+use zepto_core::{Incarnation, NodeId, Refusal};
 use zepto_protocol::ask;
 use zepto_protocol::message::{Request, Response, SnapshotAnswer, SnapshotList, SnapshotRequest};
-use zepto_rpc::{ClusterSecret, Failure};
+use zepto_rpc::{ClusterSecret, Failure, Peers};
 
 /// Time for ticks in flight to settle when the node stops.
 const STOP_WITHIN: Duration = Duration::from_secs(2);
 
 /// The settings and the state of a node's snapshots.
-pub struct Snapshots {
+pub(crate) struct Snapshots {
+    /// The node's text id, and the address at which it restores ticks as a client.
+    name: String,
+    address: String,
+    node: NodeId,
+    incarnation: Incarnation,
+    cluster: u128,
+    log: Log,
+    shards: Vec<ShardPort>,
+    opinions: Opinions,
+    peers: Peers,
+    env: Arc<dyn Env>,
+    /// When the node started: milliseconds since 1970, UTC.
+    started_ms: u64,
+    emptied: Arc<EmptiedPartitions>,
+    hook: Hook,
     /// The base directory, unless a snapshot names another one.
     base: PathBuf,
     /// The other ones that a snapshot may name.
@@ -89,10 +114,29 @@ pub struct Snapshots {
 
 impl Snapshots {
     /// The snapshots of a node that has just started.
-    pub(crate) fn new(config: &Config, is_new: bool, secret: Option<ClusterSecret>) -> Self {
+    pub(crate) fn new(
+        config: &Config,
+        local: &Local,
+        joined: &Joined,
+        emptied: Arc<EmptiedPartitions>,
+        is_new: bool,
+    ) -> Self {
         let settings = &config.snapshots;
         let minutes = |minutes: u32| Duration::from_secs(60 * u64::from(minutes));
         Self {
+            name: local.name.clone(),
+            address: local.address.clone(),
+            node: joined.node,
+            incarnation: local.incarnation,
+            cluster: joined.cluster,
+            log: joined.log.clone(),
+            shards: joined.shards.clone(),
+            opinions: joined.opinions.clone(),
+            peers: local.peers.clone(),
+            env: Arc::clone(&local.env),
+            started_ms: local.started_wall_ns / 1_000_000,
+            emptied,
+            hook: Hook(local.plugins.get().cloned()),
             base: config.snapshot_dir(),
             allowed: allowed::Allowed::new(config),
             every: settings.every_minutes.map(minutes),
@@ -101,7 +145,7 @@ impl Snapshots {
             is_configured: settings.dir.is_some(),
             which: settings.restore,
             is_new,
-            secret,
+            secret: local.secret.clone(),
             parts: Parts::default(),
             notes: Notes::open(&config.data_dir),
             sending: Mutex::default(),
@@ -110,8 +154,22 @@ impl Snapshots {
         }
     }
 
+    /// Starts the tasks. The node must answer requests by now, because it restores as a client.
+    pub(crate) fn start(self: &Arc<Self>, tasks: &mut Tasks) {
+        if !self.is_configured {
+            tracing::info!(
+                "ticks are lost when all nodes stop; to keep them, set `dir` under [snapshots]"
+            );
+        }
+        tasks.spawn(losses::log(Arc::clone(self)));
+        tasks.spawn(leader::run(Arc::clone(self)));
+        tasks.spawn(follow::run(Arc::clone(self)));
+        tasks.spawn(auto_restore::lead::run(Arc::clone(self)));
+        tasks.spawn(auto_restore::send::run(Arc::clone(self)));
+    }
+
     /// Whether ticks that leave the memory may return by themselves.
-    pub(crate) fn may_return(&self) -> bool {
+    fn may_return(&self) -> bool {
         match self.which {
             Return::Never => false,
             Return::Stopped => self.saves(),
@@ -121,15 +179,20 @@ impl Snapshots {
 
     /// Whether this node writes its ticks when it stops, or has done so.
     fn saves(&self) -> bool {
-        self.is_configured || self.notes.kept().receipts.saved.iter().any(Saved::is_stop)
+        self.is_configured || self.notes.kept().receipts.saved.iter().any(|one| one.is_stop())
     }
 
-    pub(crate) fn expected(&self) -> MutexGuard<'_, Partitions> {
+    fn expected(&self) -> MutexGuard<'_, Partitions> {
         self.expected.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn sending(&self) -> MutexGuard<'_, Option<Arc<Gauges>>> {
         self.sending.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The snapshots that the log knows; none in a cluster of a version without them.
+    fn known(&self) -> Arc<Known> {
+        self.log.state().snapshots().unwrap_or_default()
     }
 
     /// The base directory of a snapshot on this node.
@@ -165,103 +228,89 @@ impl Snapshots {
             work.stop().await;
         }
     }
-}
 
-impl Service {
     /// Answers a request about snapshots.
-    pub(crate) fn snapshot_request<'a>(
-        &'a self,
-        joined: &'a Joined,
+    pub(crate) fn answer(
+        &self,
         request: SnapshotRequest,
-    ) -> BoxFuture<'a, Result<SnapshotAnswer, Failure>> {
+    ) -> BoxFuture<'_, Result<SnapshotAnswer, Failure>> {
         Box::pin(async move {
-            let snapshots = &joined.snapshots;
             Ok(match request {
                 SnapshotRequest::List => {
-                    let snapshots = self.list_snapshots(joined).await;
-                    let restores = self.list_restores(joined);
+                    let snapshots = self.list_snapshots().await;
+                    let restores = self.list_restores();
                     SnapshotAnswer::List(SnapshotList { snapshots, restores })
                 }
                 SnapshotRequest::Part { id } => {
-                    let work = snapshots.parts.of(JobId(id));
+                    let work = self.parts.of(JobId(id));
                     SnapshotAnswer::Part(work.map(|work| work.report()))
                 }
                 SnapshotRequest::Prepare { id } => {
-                    SnapshotAnswer::Part(self.prepare_part(joined, JobId(id)).await)
+                    SnapshotAnswer::Part(self.prepare_part(JobId(id)).await)
                 }
-                SnapshotRequest::Ends { id } => self.ends(joined, id).await,
+                SnapshotRequest::Ends { id } => self.ends(id).await,
                 SnapshotRequest::Write { id, cut, partitions } => {
-                    SnapshotAnswer::Part(self.write_part(joined, JobId(id), cut, partitions).await)
+                    SnapshotAnswer::Part(self.write_part(JobId(id), cut, partitions).await)
                 }
                 SnapshotRequest::Files { id } => {
                     let none = || refused(Refusal::NotReady, "this node has no part in it");
-                    snapshots.parts.of(JobId(id)).ok_or_else(none)?.files(&self.name)?
+                    self.parts.of(JobId(id)).ok_or_else(none)?.files(&self.name)?
                 }
                 SnapshotRequest::Seal { id, round, manifest } => {
-                    let Some(work) = snapshots.parts.of(JobId(id)) else {
+                    let Some(work) = self.parts.of(JobId(id)) else {
                         return Ok(SnapshotAnswer::Part(None));
                     };
                     work.seal(round, &manifest).await;
                     let report = work.report();
-                    let known = joined.log.state().snapshots().unwrap_or_default();
-                    if let Some(snapshot) = known.get(JobId(id))
+                    if let Some(snapshot) = self.known().get(JobId(id))
                         && matches!(report.stage, PartStage::Sealed(_))
                     {
-                        self.tell_prepared(snapshot, &work).await;
+                        self.hook.tell_prepared(snapshot, &work, &self.name).await;
                     }
                     SnapshotAnswer::Part(Some(report))
                 }
                 SnapshotRequest::Offers => {
-                    let saved = snapshots.folder(joined.cluster, joined.node, true).await.saved;
+                    let saved = self.folder(true).await.saved;
                     let present = saved.into_iter().filter(|saved| saved.absence.is_none());
                     SnapshotAnswer::Offers(present.map(|saved| saved.offer).collect())
                 }
                 SnapshotRequest::Folder => {
-                    let with_feeds = joined.log.state().version() < Version::RETURNS;
-                    let folder = snapshots.folder(joined.cluster, joined.node, with_feeds);
-                    SnapshotAnswer::Folder(folder.await)
+                    let with_feeds = self.log.state().version() < Version::RETURNS;
+                    SnapshotAnswer::Folder(self.folder(with_feeds).await)
                 }
-                SnapshotRequest::CancelReturn { asked_by } => {
-                    self.cancel_return(joined, &asked_by).await?
-                }
+                SnapshotRequest::CancelReturn { asked_by } => self.cancel_return(&asked_by).await?,
                 SnapshotRequest::MayRestore { name, path, ticks, bytes } => {
-                    self.may_restore(&name, &path, (ticks, bytes)).await?;
+                    self.hook.may_restore(&name, &path, (ticks, bytes)).await?;
                     SnapshotAnswer::MayRestore
                 }
-                SnapshotRequest::Stored => {
-                    let known = joined.log.state().snapshots().unwrap_or_default();
-                    SnapshotAnswer::Stored(snapshots.stored(&known).await)
-                }
-                SnapshotRequest::Delete { name } => tidy::delete(joined, name).await?,
+                SnapshotRequest::Stored => SnapshotAnswer::Stored(self.stored().await),
+                SnapshotRequest::Delete { name } => tidy::delete(self, name).await?,
             })
         })
     }
 
     /// Sends a request about snapshots to all members that take part, this node included.
-    async fn ask_all_about_snapshot<'a>(
+    async fn ask_all<'a>(
         &self,
-        joined: &Joined,
         placement: &'a Placement,
         request: &SnapshotRequest,
         within: Duration,
     ) -> Vec<(&'a Member, Result<SnapshotAnswer, String>)> {
         let members = placement.members.iter().filter(|member| member.takes_part());
-        let asked = members.map(|member| async move {
-            (member, self.ask_about_snapshot(joined, member, request.clone(), within).await)
-        });
+        let asked = members
+            .map(|member| async move { (member, self.ask(member, request.clone(), within).await) });
         join_all(asked).await
     }
 
     /// Sends a request about snapshots to a member, which may be this node.
-    async fn ask_about_snapshot(
+    async fn ask(
         &self,
-        joined: &Joined,
         member: &Member,
         request: SnapshotRequest,
         within: Duration,
     ) -> Result<SnapshotAnswer, String> {
-        if member.id == joined.node {
-            let answer = tokio::time::timeout(within, self.snapshot_request(joined, request));
+        if member.id == self.node {
+            let answer = tokio::time::timeout(within, self.answer(request));
             return match answer.await {
                 Ok(Ok(answer)) => Ok(answer),
                 Ok(Err(Failure::Refused(_, why) | Failure::Unknown(why))) => Err(why),

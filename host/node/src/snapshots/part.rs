@@ -4,10 +4,10 @@
 //! store keeps for it. Ticks go on arriving meanwhile. The thread gives up before it would make the
 //! store refuse them.
 
+use super::Snapshots;
 use super::pace::Pace;
 use crate::log::wait;
-use crate::service::{Joined, Service};
-use crate::shards::ShardPort;
+use crate::shards::{ShardPort, confirm, port_of};
 use core::time::Duration;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -267,21 +267,15 @@ pub(crate) struct WriteJob {
 }
 
 impl WriteJob {
-    pub fn new(
-        service: &Service,
-        joined: &Joined,
-        sources: Vec<Source>,
-        is_long: bool,
-        pace: Pace,
-    ) -> Self {
+    pub fn new(snapshots: &Snapshots, sources: Vec<Source>, is_long: bool, pace: Pace) -> Self {
         Self {
             sources,
             is_long,
-            node: joined.node.0,
-            incarnation: service.incarnation.0,
+            node: snapshots.node.0,
+            incarnation: snapshots.incarnation.0,
             pace,
-            shards: joined.shards.clone(),
-            env: Arc::clone(&service.env),
+            shards: snapshots.shards.clone(),
+            env: Arc::clone(&snapshots.env),
         }
     }
 }
@@ -321,22 +315,22 @@ fn cut_of(state: &State, id: JobId) -> Option<Cut> {
     }
 }
 
-impl Service {
+impl Snapshots {
     /// Prepares this node's part: asks the snapshot hook, and creates the directory.
-    pub(crate) async fn prepare_part(&self, joined: &Joined, id: JobId) -> Option<PartReport> {
-        let (state, snapshots) = (joined.log.state(), &joined.snapshots);
-        let _turn = snapshots.parts.preparing.lock().await;
-        if let Some(work) = snapshots.parts.of(id) {
+    pub(crate) async fn prepare_part(&self, id: JobId) -> Option<PartReport> {
+        let state = self.log.state();
+        let _turn = self.parts.preparing.lock().await;
+        if let Some(work) = self.parts.of(id) {
             return Some(work.report());
         }
         state.wait_for(id.0, APPLY_WITHIN).await.ok()?;
         // If there is an earlier part, the leader asks again.
-        let has_earlier = snapshots.parts.any().is_some();
+        let has_earlier = self.parts.any().is_some();
         let snapshot = to_prepare(&*state.snapshots()?, id, has_earlier)?.clone();
-        let (base, name) = (snapshots.base_of(&snapshot), snapshot.name.clone());
-        let own = super::folder::name_for(joined.cluster, self.env.random());
+        let (base, name) = (self.base_of(&snapshot), snapshot.name.clone());
+        let own = super::folder::name_for(self.cluster, self.env.random());
         let (folder, mut stage) = {
-            let (base, name, allowed) = (base.clone(), name.clone(), snapshots.allowed.clone());
+            let (base, name, allowed) = (base.clone(), name.clone(), self.allowed.clone());
             let begin =
                 move || allowed.check(&base).and_then(|()| directory::begin(&base, &name, &own));
             match blocking(begin).await {
@@ -344,30 +338,30 @@ impl Service {
                 Err(why) => (String::new(), PartStage::Failed(why)),
             }
         };
-        if let Some(veto) = self.may_begin(&snapshot, &base).await {
+        if let Some(veto) = self.hook.may_begin(&snapshot, &base).await {
             stage = PartStage::Failed(veto);
         }
         let work = Work::new(id, (base, name, folder), snapshot.deadline_ms);
         work.done().part.stage = stage;
         let report = work.report();
-        *snapshots.parts.current() = Some(work);
+        *self.parts.current() = Some(work);
         Some(report)
     }
 
     /// How far the partitions are that this node owns: all ticks that were acknowledged before the
     /// snapshot began are below these sequences.
-    pub(crate) async fn ends(&self, joined: &Joined, id: u64) -> SnapshotAnswer {
+    pub(crate) async fn ends(&self, id: u64) -> SnapshotAnswer {
         let none = SnapshotAnswer::Ends { ends: Vec::new(), is_long: false };
-        let state = joined.log.state();
+        let state = self.log.state();
         if state.wait_for(id, APPLY_WITHIN).await.is_err() {
             return none;
         }
-        let (view, owner) = (state.view(), Arc::clone(&joined.owner));
+        let (view, shards, node) = (state.view(), self.shards.clone(), self.node);
         let told = tokio::task::spawn_blocking(move || {
-            let reader_of = reader_of(&owner.shards);
-            let ends = cut::ends(&view, owner.me, &reader_of);
+            let reader_of = reader_of(&shards);
+            let ends = cut::ends(&view, node, &reader_of);
             // Without the confirmation, the leader asks again.
-            owner.confirm(&view, &cut::to_confirm(&ends)).ok()?;
+            confirm(&shards, &view, &cut::to_confirm(&ends)).ok()?;
             let held = cut::hold(&ends.iter().copied().collect(), reader_of);
             let mut series = held.values().flatten();
             let is_long = series.any(|series| series.ticks().has_long_numbers());
@@ -379,28 +373,27 @@ impl Service {
     /// Writes partitions, as far as this node has all of their ticks.
     pub(crate) async fn write_part(
         &self,
-        joined: &Joined,
         id: JobId,
         cut: u64,
         partitions: Partitions,
     ) -> Option<PartReport> {
-        let (state, snapshots) = (Arc::clone(joined.log.state()), &joined.snapshots);
-        let work = snapshots.parts.of(id)?;
+        let state = Arc::clone(self.log.state());
+        let work = self.parts.of(id)?;
         state.wait_for(cut, APPLY_WITHIN).await.ok()?;
         let cut = cut_of(&state, id)?;
-        let _turn = snapshots.parts.preparing.lock().await;
+        let _turn = self.parts.preparing.lock().await;
         let ends: BTreeMap<PartitionId, u64> =
             work.report().to_write(&partitions, &cut).into_iter().collect();
         let wanted = ends.keys().copied().collect();
-        let shown = show(&state, &joined.shards, &wanted, |p| ends.get(&p).copied()).await;
+        let shown = show(&state, &self.shards, &wanted, |p| ends.get(&p).copied()).await;
         if shown.is_empty() {
             return Some(work.report());
         }
-        let shards = joined.shards.clone();
+        let shards = self.shards.clone();
         let job = tokio::task::spawn_blocking(move || hold(&state, &shards, &shown));
         let (held, sources, of) = job.await.ok()?;
-        let pace = Pace::background(snapshots.bytes_per_s, self.env.wall_ms(), work.deadline_ms);
-        let job = WriteJob::new(self, joined, sources, cut.is_long, pace);
+        let pace = Pace::background(self.bytes_per_s, self.env.wall_ms(), work.deadline_ms);
+        let job = WriteJob::new(self, sources, cut.is_long, pace);
         work.begin(held, of, job);
         Some(work.report())
     }
@@ -469,5 +462,5 @@ pub(super) fn hold(
 
 /// The reader of the shard that has a partition.
 fn reader_of<'a>(shards: &'a [ShardPort]) -> impl Fn(PartitionId) -> &'a StoreReader {
-    move |partition| shards[usize::from(shard_of(partition, shards.len() as u16))].reader()
+    move |partition| port_of(shards, partition).reader()
 }

@@ -2,14 +2,13 @@
 
 use super::Snapshots;
 use super::part::blocking;
-use crate::service::{Joined, Service};
 use core::time::Duration;
 use std::collections::BTreeMap;
 use std::path::Path;
 use zepto_control::ControlLog;
 use zepto_core::topology::restores::{RestoreEnd, RestorePart};
 use zepto_core::topology::returns::{Part, PartStage};
-use zepto_core::topology::snapshots::{Snapshot, Snapshots as Known, Stage};
+use zepto_core::topology::snapshots::{Snapshot, Stage};
 use zepto_protocol::message::{
     RestoreReport, SnapshotAnswer, SnapshotReport, SnapshotRequest, StoredSnapshot,
 };
@@ -30,9 +29,9 @@ async fn listed(base: &Path) -> Vec<Manifest> {
 
 impl Snapshots {
     /// The complete snapshots in this node's folders.
-    pub(super) async fn stored(&self, known: &Known) -> Vec<StoredSnapshot> {
+    pub(super) async fn stored(&self) -> Vec<StoredSnapshot> {
         let mut stored = Vec::new();
-        for base in self.accepted_bases(known) {
+        for base in self.accepted_bases() {
             stored.extend(listed(&base).await.into_iter().map(|manifest| StoredSnapshot {
                 cut_ms: manifest.cut_ms,
                 ticks: manifest.ticks,
@@ -44,19 +43,15 @@ impl Snapshots {
         }
         stored
     }
-}
 
-impl Service {
     /// All snapshots that the log remembers, and those in the folders of the nodes.
-    pub(super) async fn list_snapshots(&self, joined: &Joined) -> Vec<SnapshotReport> {
-        let state = joined.log.state();
-        let view = state.view();
-        let known = state.snapshots().unwrap_or_default();
+    pub(super) async fn list_snapshots(&self) -> Vec<SnapshotReport> {
+        let (view, known) = (self.log.state().view(), self.known());
         let mut reports: BTreeMap<String, SnapshotReport> =
             known.iter().map(|snapshot| (snapshot.name.clone(), describe(snapshot))).collect();
         let placement = view.placement();
         let stored = SnapshotRequest::Stored;
-        let answers = self.ask_all_about_snapshot(joined, placement, &stored, ANSWER_WITHIN);
+        let answers = self.ask_all(placement, &stored, ANSWER_WITHIN);
         for (node, answer) in answers.await {
             let Ok(SnapshotAnswer::Stored(stored)) = answer else { continue };
             for StoredSnapshot { name, cut_ms, ticks, bytes, path, is_stop } in stored {
@@ -75,7 +70,7 @@ impl Service {
             && let Some(report) = reports.get_mut(&running.name)
         {
             let part = SnapshotRequest::Part { id: running.id.0 };
-            let answers = self.ask_all_about_snapshot(joined, placement, &part, ANSWER_WITHIN);
+            let answers = self.ask_all(placement, &part, ANSWER_WITHIN);
             for (_, answer) in answers.await {
                 let Ok(SnapshotAnswer::Part(Some(part))) = answer else { continue };
                 report.ticks += part.ticks;
@@ -89,9 +84,8 @@ impl Service {
     }
 
     /// What has returned by itself, or does so now.
-    pub(super) fn list_restores(&self, joined: &Joined) -> Vec<RestoreReport> {
-        let state = joined.log.state();
-        let (view, known) = (state.view(), state.snapshots().unwrap_or_default());
+    pub(super) fn list_restores(&self) -> Vec<RestoreReport> {
+        let (view, known) = (self.log.state().view(), self.known());
         let returns = &view.placement().returns;
         let describe = |begun_ms: u64, part: &RestorePart| {
             let member = view.placement().member(part.node);
@@ -132,10 +126,7 @@ impl Service {
         let partitions = returns.closed().filter(is_unassigned).count() as u32;
         // A return is complete only when it has ended.
         let is_ending = !returns.parts.is_empty() && !returns.parts.iter().any(Part::is_open);
-        if is_ending
-            || !returns.waits_for.is_empty()
-            || (partitions > 0 && joined.snapshots.may_return())
-        {
+        if is_ending || !returns.waits_for.is_empty() || (partitions > 0 && self.may_return()) {
             let (state, error) = ("RUNNING".to_owned(), waits(&returns.waits_for));
             let rest = RestoreReport { state, error, partitions, begun_ms, ..Default::default() };
             reports.push(RestoreReport { is_whole: true, ..rest });

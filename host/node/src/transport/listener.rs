@@ -4,8 +4,10 @@
 //! answer has the name of the listener's socket and a nonce. The nonce identifies the lane and the
 //! shard; it is valid for one lane and for a few seconds.
 
-use super::uses_listener;
+use super::{lane_command, uses_listener};
 use crate::shards::ShardPort;
+use crate::start_error::StartError;
+use crate::tasks::Tasks;
 use core::time::Duration;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -16,7 +18,7 @@ use zepto_core::limits::LANES_PER_SHARD_MAX;
 use zepto_core::time::Nanos;
 use zepto_protocol::lane::watch_peer;
 use zepto_protocol::message::{LanePurpose, LaneRequest};
-use zepto_shard::{OwnerLaneTerms, ProducerLaneTerms, ShardCommand};
+use zepto_protocol::real::random_128;
 use zepto_transport::{ConnectRequest, Listener};
 
 /// How long a nonce is valid.
@@ -31,18 +33,27 @@ pub struct ExpectedLanes {
     shards: Vec<ShardPort>,
     expected: Mutex<BTreeMap<u128, (LaneRequest, Nanos)>>,
     env: Arc<dyn Env>,
-    runtime: tokio::runtime::Handle,
 }
 
 impl ExpectedLanes {
-    /// Expects lanes at the socket of this name, to these shards.
-    pub fn new(
-        socket: String,
+    /// Starts the thread that accepts the expected lanes to these shards.
+    pub fn start(
         shards: Vec<ShardPort>,
         env: Arc<dyn Env>,
-        runtime: tokio::runtime::Handle,
-    ) -> Self {
-        Self { socket, shards, expected: Mutex::default(), env, runtime }
+        tasks: &mut Tasks,
+    ) -> Result<Arc<Self>, StartError> {
+        let socket = format!("zepto-{:032x}", random_128());
+        let listener = Listener::bind(&socket).map_err(|error| {
+            StartError::system("the listener for shared memory", std::io::Error::other(error))
+        })?;
+        let lanes = Arc::new(Self { socket, shards, expected: Mutex::default(), env });
+        let (served, runtime) = (Arc::clone(&lanes), tokio::runtime::Handle::current());
+        tasks.thread("zepto-listener", move |stop| {
+            // The runtime watches the sockets of the lanes.
+            let _entered = runtime.enter();
+            serve(listener, &served, stop);
+        })?;
+        Ok(lanes)
     }
 
     /// Expects a lane from now on; returns the name of the socket and the nonce. The name is empty
@@ -74,9 +85,7 @@ impl ExpectedLanes {
 }
 
 /// Accepts lanes until `stop` is set. Needs a thread.
-pub fn serve(mut listener: Listener, lanes: &ExpectedLanes, stop: &AtomicBool) {
-    // The runtime watches the sockets of the lanes.
-    let _entered = lanes.runtime.enter();
+fn serve(mut listener: Listener, lanes: &ExpectedLanes, stop: &AtomicBool) {
     while !stop.load(Ordering::Acquire) {
         match listener.accept(STOP_CHECK) {
             Ok(Some(offered)) => accept(offered, lanes),
@@ -111,14 +120,5 @@ fn accept(offered: ConnectRequest, lanes: &ExpectedLanes) {
             return tracing::error!(%error, "cannot watch the peer of a lane; the lane is closed");
         }
     };
-    port.send(match request.purpose {
-        LanePurpose::Producer { memory_only } => {
-            let terms = ProducerLaneTerms { memory_only, hung_up };
-            ShardCommand::ProducerLane(accepted.receiver, terms)
-        }
-        LanePurpose::Replica { owner: node, incarnation } => {
-            let terms = OwnerLaneTerms { node, incarnation, hung_up };
-            ShardCommand::OwnerLane(accepted.receiver.into_transport(), terms)
-        }
-    });
+    port.send(lane_command(request.purpose, accepted.receiver, hung_up));
 }

@@ -6,22 +6,28 @@
 //! A new transport gets a module here, an arm in each `match` of this file, and a variant in
 //! [`AnyTransport`].
 
-pub mod listener;
+mod incoming;
+mod listener;
 #[cfg(feature = "ucx")]
 mod ucx;
+
+pub(crate) use incoming::IncomingLanes;
 
 use crate::config::Config;
 use crate::shards::ShardPort;
 use crate::start_error::StartError;
 use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use zepto_core::Refusal;
 use zepto_core::topology::{Member, MemberState, Placement};
-use zepto_core::{NodeId, Refusal};
 use zepto_protocol::AskError;
 use zepto_protocol::lane::open_lane as open_shm_lane;
 use zepto_protocol::message::{LaneOffer, LanePurpose, LaneRequest};
 use zepto_rpc::Peers;
+use zepto_shard::{AgentCommand, OwnerLaneTerms, ProducerLaneTerms, ShardCommand};
 use zepto_transport::mailbox::Opened;
-use zepto_transport::{AnyTransport, Shm};
+use zepto_transport::{AnyTransport, Receiver, Shm};
 
 /// How to reach other nodes.
 #[derive(Clone)]
@@ -44,6 +50,11 @@ pub fn open(config: &Config, address: SocketAddr) -> Result<Vec<AnyTransport>, S
         name => Err(StartError::Transport(format!("nodes cannot use the transport {name:?}"))),
     };
     (0..config.shards).map(open_one).collect()
+}
+
+/// The name of the transport, as in the configuration.
+pub fn name(transports: &[AnyTransport]) -> &'static str {
+    transports.first().map_or("", AnyTransport::name)
 }
 
 /// Describes the transport for an operator, in lines.
@@ -85,7 +96,7 @@ pub async fn open_lane(
 ///
 /// # Errors
 /// Why the lane is refused.
-pub fn accept_offer(port: &ShardPort, offer: LaneOffer) -> Result<Vec<u8>, (Refusal, String)> {
+fn accept_offer(port: &ShardPort, offer: LaneOffer) -> Result<Vec<u8>, (Refusal, String)> {
     match port.transport() {
         AnyTransport::Shm(_) => {
             drop(offer);
@@ -96,28 +107,21 @@ pub fn accept_offer(port: &ShardPort, offer: LaneOffer) -> Result<Vec<u8>, (Refu
     }
 }
 
-/// Checks that a requested lane leads to a shard of this node.
-///
-/// # Errors
-/// Why it does not.
-pub fn check_lane(
-    request: &LaneRequest,
-    node: NodeId,
-    incarnation: zepto_core::Incarnation,
-    shards: usize,
-) -> Result<(), (Refusal, String)> {
-    if request.node != node || request.incarnation != incarnation {
-        let text = format!(
-            "this is node {node} incarnation {incarnation}, the lane is for node {} \
-             incarnation {}",
-            request.node, request.incarnation
-        );
-        return Err((Refusal::NotOwner, text));
+/// The command that gives a shard the receiving end of a lane in shared memory.
+fn lane_command(
+    purpose: LanePurpose,
+    receiver: Receiver<Shm>,
+    hung_up: Arc<AtomicBool>,
+) -> AgentCommand {
+    match purpose {
+        LanePurpose::Producer { memory_only } => {
+            ShardCommand::ProducerLane(receiver, ProducerLaneTerms { memory_only, hung_up })
+        }
+        LanePurpose::Replica { owner: node, incarnation } => {
+            let terms = OwnerLaneTerms { node, incarnation, hung_up };
+            ShardCommand::OwnerLane(receiver.into_transport(), terms)
+        }
     }
-    if usize::from(request.shard) >= shards {
-        return Err((Refusal::LimitReached, format!("there are {shards} shards here")));
-    }
-    Ok(())
 }
 
 /// Checks that the owner that offers a lane is a running member: a transport trusts the address in
@@ -125,7 +129,7 @@ pub fn check_lane(
 ///
 /// # Errors
 /// The owner is not known yet, or dead. A new member may try again.
-pub fn check_owner(request: &LaneRequest, placement: &Placement) -> Result<(), (Refusal, String)> {
+fn check_owner(request: &LaneRequest, placement: &Placement) -> Result<(), (Refusal, String)> {
     let LanePurpose::Replica { owner, incarnation } = request.purpose else { return Ok(()) };
     let is_running = |m: &&Member| m.incarnation == incarnation && m.state != MemberState::Dead;
     match placement.member(owner).filter(is_running) {
@@ -141,8 +145,8 @@ pub fn check_owner(request: &LaneRequest, placement: &Placement) -> Result<(), (
 #[cfg(test)]
 mod tests {
     use super::*;
-    use zepto_core::Incarnation;
     use zepto_core::topology::{Command, Topology};
+    use zepto_core::{Incarnation, NodeId};
 
     #[test]
     fn unknown_transport_is_refused() {

@@ -82,7 +82,7 @@ pub enum Request {
     /// A command of an operator.
     Operate(Operation),
     /// Asks a node for its state, before a cluster is founded.
-    Found {
+    Bootstrap {
         /// Text id of the node that asks.
         name: String,
         /// Whether that node wants to found a cluster. The other one then promises to wait for it.
@@ -180,7 +180,7 @@ impl Request {
             | Self::Leader
             | Self::Consensus(_)
             | Self::SilenceOf { .. }
-            | Self::Found { .. }
+            | Self::Bootstrap { .. }
             | Self::Plugin(PluginRequest::Reload { .. } | PluginRequest::Confirm)
             | Self::OfferLane(_) => Version::FIRST,
         }
@@ -248,7 +248,7 @@ pub enum Response {
         /// Index of the log entry.
         index: u64,
     },
-    /// To [`Request::Found`].
+    /// To [`Request::Bootstrap`].
     FoundingState(FoundingState),
     /// To [`Request::Plugin`]: what was done.
     Plugin(String),

@@ -7,8 +7,8 @@
 
 mod pages;
 
+use super::Observer;
 use crate::config::{ADMIN_OFF, Config};
-use crate::service::Service;
 use crate::start_error::StartError;
 use axum::Router;
 use core::time::Duration;
@@ -45,7 +45,7 @@ impl Admin {
     /// The address cannot be bound, or other machines could reach it and that is not allowed.
     pub(crate) async fn start(
         config: &Config,
-        service: &Arc<Service>,
+        observer: &Arc<Observer>,
     ) -> Result<Option<Self>, StartError> {
         if config.admin == ADMIN_OFF {
             return Ok(None);
@@ -58,7 +58,7 @@ impl Admin {
             return Err(StartError::InsecureAdmin(address));
         }
         let (stop, stopped) = oneshot::channel();
-        let router = pages::router(Arc::clone(service));
+        let router = pages::router(Arc::clone(observer));
         let server = tokio::spawn(serve(listener, router, stopped));
         tracing::info!(%address, "admin HTTP");
         Ok(Some(Self { address, stop: Some(stop), server: Some(server) }))

@@ -1,7 +1,7 @@
 //! The four pages of the admin HTTP server, and short texts for all other requests.
 
+use crate::observe::Observer;
 use crate::observe::metrics::format::Format;
-use crate::service::Service;
 use axum::Router;
 use axum::extract::{Request, State};
 use axum::http::header::{ACCEPT, ALLOW, CACHE_CONTROL, CONTENT_LENGTH, CONTENT_TYPE};
@@ -19,7 +19,7 @@ const JSON: &str = "application/json";
 const PAGES: &str = "/metrics, /healthz, /readyz, /status";
 
 /// The pages of a node.
-pub(super) fn router(service: Arc<Service>) -> Router {
+pub(super) fn router(observer: Arc<Observer>) -> Router {
     Router::new()
         .route("/metrics", get(metrics))
         .route("/healthz", get(healthz))
@@ -27,7 +27,7 @@ pub(super) fn router(service: Arc<Service>) -> Router {
         .route("/status", get(status))
         .fallback(async || answer(StatusCode::NOT_FOUND, PLAIN, format!("the pages are {PAGES}\n")))
         .layer(from_fn(check_request))
-        .with_state(service)
+        .with_state(observer)
 }
 
 /// Refuses every method except GET and HEAD, and every request with a body.
@@ -47,28 +47,28 @@ async fn check_request(request: Request, next: Next) -> Response {
     next.run(request).await
 }
 
-async fn metrics(State(service): State<Arc<Service>>, headers: HeaderMap) -> Response {
+async fn metrics(State(observer): State<Arc<Observer>>, headers: HeaderMap) -> Response {
     let format = Format::of(headers.get(ACCEPT).and_then(|accept| accept.to_str().ok()));
-    match service.metrics() {
+    match observer.metrics() {
         Ok(page) => answer(StatusCode::OK, format.content_type(), format.convert(page)),
         Err(error) => answer(StatusCode::INTERNAL_SERVER_ERROR, PLAIN, format!("{error}\n")),
     }
 }
 
-async fn healthz(State(service): State<Arc<Service>>) -> Response {
-    health_answer("alive", service.not_alive())
+async fn healthz(State(observer): State<Arc<Observer>>) -> Response {
+    health_answer("alive", observer.not_alive())
 }
 
-async fn readyz(State(service): State<Arc<Service>>) -> Response {
-    health_answer("ready", service.not_ready())
+async fn readyz(State(observer): State<Arc<Observer>>) -> Response {
+    health_answer("ready", observer.not_ready())
 }
 
-async fn status(State(service): State<Arc<Service>>) -> Response {
-    let Some(joined) = service.joined.get() else {
-        return health_answer("", service.not_ready());
+async fn status(State(observer): State<Arc<Observer>>) -> Response {
+    let Some((joined, snapshots)) = observer.member.get() else {
+        return health_answer("", observer.not_ready());
     };
-    let (status, emptied) = (&service.status(joined), service.emptied.last());
-    let gaps = service.gaps(joined, None);
+    let (status, emptied) = (&observer.status(joined), observer.emptied.last());
+    let gaps = snapshots.gaps(None);
     match serde_json::to_string(&StatusWithLosses { status, emptied, gaps }) {
         Ok(object) => answer(StatusCode::OK, JSON, object + "\n"),
         Err(error) => answer(StatusCode::INTERNAL_SERVER_ERROR, PLAIN, format!("{error}\n")),

@@ -6,12 +6,12 @@
 //! * [`attempt`]: one attempt to send a part.
 
 mod attempt;
-pub(crate) mod lead;
-pub(crate) mod send;
+pub(super) mod lead;
+pub(super) mod send;
 
+use super::Snapshots;
 use super::leader::propose;
 use crate::refusal::refused;
-use crate::service::{Joined, Service};
 use core::time::Duration;
 use zepto_control::{Command, ControlLog};
 use zepto_core::Refusal;
@@ -36,23 +36,19 @@ fn members_key(placement: &Placement) -> u64 {
 }
 
 /// Proposes a step of a return. Returns whether it took effect.
-async fn propose_return(joined: &Joined, step: ReturnStep) -> bool {
-    propose(joined, Command::Return(Box::new(step))).await
+async fn propose_return(snapshots: &Snapshots, step: ReturnStep) -> bool {
+    propose(snapshots, Command::Return(Box::new(step))).await
 }
 
 /// The same for a restore in a cluster of an older version.
-async fn propose_restore(joined: &Joined, step: RestoreStep) -> bool {
-    propose(joined, Command::Snapshot(Box::new(SnapshotStep::Restore(step)))).await
+async fn propose_restore(snapshots: &Snapshots, step: RestoreStep) -> bool {
+    propose(snapshots, Command::Snapshot(Box::new(SnapshotStep::Restore(step)))).await
 }
 
-impl Service {
+impl Snapshots {
     /// Gives up the ticks that have not returned yet.
-    pub(super) async fn cancel_return(
-        &self,
-        joined: &Joined,
-        asked_by: &str,
-    ) -> Result<SnapshotAnswer, Failure> {
-        let state = joined.log.state();
+    pub(super) async fn cancel_return(&self, asked_by: &str) -> Result<SnapshotAnswer, Failure> {
+        let state = self.log.state();
         let cancelled_by = if asked_by.is_empty() { "an operator" } else { asked_by };
         let mut has_proposed = false;
         for _ in 0..CANCEL_ATTEMPTS {
@@ -64,10 +60,10 @@ impl Service {
             if returns.is_running() {
                 let (seen, at_ms) = (returns.changed, self.env.wall_ms());
                 let cancelled_by = cancelled_by.to_owned();
-                propose_return(joined, ReturnStep::End { seen, at_ms, cancelled_by }).await;
+                propose_return(self, ReturnStep::End { seen, at_ms, cancelled_by }).await;
             } else if let Some((id, node)) = open {
                 let end = RestoreEnd::Failed(format!("{cancelled_by} has cancelled the return"));
-                propose_restore(joined, RestoreStep::End { id, node, end }).await;
+                propose_restore(self, RestoreStep::End { id, node, end }).await;
             } else if has_proposed {
                 return Ok(SnapshotAnswer::Cancelled { index: state.index() });
             } else {

@@ -3,7 +3,7 @@
 
 use super::{CHECK_EVERY, members_key, propose_restore, propose_return};
 use crate::log::wait;
-use crate::service::{Joined, Service};
+use crate::snapshots::Snapshots;
 use core::time::Duration;
 use futures_util::future::join_all;
 use std::collections::BTreeMap;
@@ -15,7 +15,6 @@ use zepto_core::controllers::files::{Folder, Offer, Saved};
 use zepto_core::controllers::restore::{
     Inputs, PATIENCE, Return, expected_before_returns, next, next_before_returns,
 };
-use zepto_core::detect::Opinion;
 use zepto_core::partitions::Partitions;
 use zepto_core::topology::snapshots::Snapshots as Known;
 use zepto_core::topology::{Member, Placement};
@@ -39,9 +38,8 @@ struct Lead {
 }
 
 /// Runs until the node ends.
-pub(crate) async fn run(service: Arc<Service>) {
-    let Some(joined) = service.joined.get() else { return };
-    let state = joined.log.state();
+pub(crate) async fn run(snapshots: Arc<Snapshots>) {
+    let state = snapshots.log.state();
     let mut lead = Lead { members: (0, Instant::now()), asked: None };
     let mut last_version = state.version();
     loop {
@@ -56,10 +54,10 @@ pub(crate) async fn run(service: Arc<Service>) {
         }
         match state.snapshots() {
             Some(known) if version < Version::RETURNS => {
-                lead.step_before_returns(&service, joined, placement, &known).await;
+                lead.step_before_returns(&snapshots, placement, &known).await;
             }
-            Some(known) if joined.log.is_leader() => {
-                lead.step(&service, joined, placement, &known).await;
+            Some(known) if snapshots.log.is_leader() => {
+                lead.step(&snapshots, placement, &known).await;
             }
             _ => {}
         }
@@ -74,7 +72,7 @@ impl Lead {
 
     fn input<'a>(
         &self,
-        (service, joined): (&Service, &Joined),
+        snapshots: &Snapshots,
         placement: &'a Placement,
         known: &Known,
         folders: &'a BTreeMap<NodeId, Folder>,
@@ -82,33 +80,27 @@ impl Lead {
         Inputs {
             placement,
             folders,
-            which: joined.snapshots.which,
-            is_new: is_new(joined, known),
+            which: snapshots.which,
+            is_new: is_new(snapshots, known),
             is_patient: self.members.1.elapsed() < PATIENCE,
-            now_ms: service.env.wall_ms(),
+            now_ms: snapshots.env.wall_ms(),
         }
     }
 
-    async fn step(
-        &mut self,
-        service: &Service,
-        joined: &Joined,
-        placement: &Placement,
-        known: &Known,
-    ) {
-        let may_resume = joined.snapshots.may_return()
+    async fn step(&mut self, snapshots: &Snapshots, placement: &Placement, known: &Known) {
+        let may_resume = snapshots.may_return()
             && placement.offline().next().is_some()
             && self.members.1.elapsed() >= PATIENCE;
         let is_due = placement.returns.is_running()
-            || (is_new(joined, known) && self.asked.is_none())
+            || (is_new(snapshots, known) && self.asked.is_none())
             || (may_resume && self.is_stale(PATIENCE / 2));
         if !is_due {
             return;
         }
         self.asked = Some(Instant::now());
-        let (folders, _) = folders(service, joined, placement, true).await;
-        if let Some(step) = next(&self.input((service, joined), placement, known, &folders))
-            && !propose_return(joined, step).await
+        let (folders, _) = folders(snapshots, placement, true).await;
+        if let Some(step) = next(&self.input(snapshots, placement, known, &folders))
+            && !propose_return(snapshots, step).await
         {
             self.asked = None;
         }
@@ -118,23 +110,22 @@ impl Lead {
     /// true before the log has the restore.
     async fn step_before_returns(
         &mut self,
-        service: &Service,
-        joined: &Joined,
+        snapshots: &Snapshots,
         placement: &Placement,
         known: &Known,
     ) {
-        let (snapshots, unchanged_for) = (&joined.snapshots, self.members.1.elapsed());
-        let leads = joined.log.is_leader();
+        let unchanged_for = self.members.1.elapsed();
+        let leads = snapshots.log.is_leader();
         let is_due = match snapshots.expected().is_empty() {
             true => self.asked.is_none() || (leads && self.is_stale(PATIENCE / 2)),
             false => self.is_stale(if leads { CHECK_EVERY } else { PATIENCE / 2 }),
         };
-        if !is_due || !placement.member(joined.node).is_some_and(Member::takes_part) {
+        if !is_due || !placement.member(snapshots.node).is_some_and(Member::takes_part) {
             return;
         }
         self.asked = Some(Instant::now());
-        let (folders, has_older) = folders(service, joined, placement, false).await;
-        let input = self.input((service, joined), placement, known, &folders);
+        let (folders, has_older) = folders(snapshots, placement, false).await;
+        let input = self.input(snapshots, placement, known, &folders);
         let is_given_up = has_older && !leads && unchanged_for > OLDER_BEGINS_WITHIN;
         *snapshots.expected() = match snapshots.may_return() && !is_given_up {
             true => expected_before_returns(&input, &known.restores),
@@ -145,26 +136,24 @@ impl Lead {
             && !known.restores.is_sending(placement)
             && let Some(step) = next_before_returns(&input, &known.restores)
         {
-            propose_restore(joined, step).await;
+            propose_restore(snapshots, step).await;
         }
     }
 }
 
 /// Whether the cluster may still begin with the ticks of another one.
-fn is_new(joined: &Joined, known: &Known) -> bool {
-    let snapshots = &joined.snapshots;
+fn is_new(snapshots: &Snapshots, known: &Known) -> bool {
     snapshots.is_new && snapshots.which == Return::Latest && known.restores.iter().next().is_none()
 }
 
 /// What the members that answer have in their folders, and whether any runs an older program.
 async fn folders(
-    service: &Service,
-    joined: &Joined,
+    snapshots: &Snapshots,
     placement: &Placement,
     has_returns: bool,
 ) -> (BTreeMap<NodeId, Folder>, bool) {
     let folder = async |member: &Member| {
-        let ask = |request| service.ask_about_snapshot(joined, member, request, ANSWER_WITHIN);
+        let ask = |request| snapshots.ask(member, request, ANSWER_WITHIN);
         let answer = match ask(SnapshotRequest::Folder).await {
             Err(_) if !has_returns => ask(SnapshotRequest::Offers).await,
             answer => answer,
@@ -182,13 +171,8 @@ async fn folders(
         }
     };
     // Partitions wait meanwhile, so a silent node is not worth the time limit.
-    let opinions = joined.opinions.load_full();
-    let is_silent = |member: &Member| {
-        let seen = opinions.get(&member.id).filter(|seen| seen.incarnation == member.incarnation);
-        seen.is_some_and(|seen| seen.opinion != Opinion::Alive)
-    };
-    let members =
-        placement.members.iter().filter(|member| member.takes_part() && !is_silent(member));
+    let is_heard = |member: &&Member| member.takes_part() && !snapshots.opinions.suspects(member);
+    let members = placement.members.iter().filter(is_heard);
     let answers = join_all(members.map(folder)).await.into_iter().flatten();
     let (folders, older): (_, Vec<bool>) = answers.unzip();
     (folders, older.contains(&true))

@@ -2,7 +2,7 @@
 
 use super::super::restore::{Restore, RestoreError, Restored};
 use crate::log::wait;
-use crate::service::{Joined, Service};
+use crate::snapshots::Snapshots;
 use core::time::Duration;
 use std::path::Path;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use zepto_snapshot::manifest::{Manifest, Source};
 use zepto_snapshot::read::Selection;
 use zepto_snapshot::{SnapshotError, verify};
 
-/// Time to connect to the own cluster.
+/// Time to connect to this node's cluster.
 const CONNECT_WITHIN: Duration = Duration::from_secs(10);
 /// Longest time between two looks whether the ticks are still wanted.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
@@ -44,8 +44,7 @@ pub(super) struct Checked {
 
 /// An attempt to send some partitions of a snapshot in this node's folder.
 pub(super) struct Attempt<'a> {
-    pub service: &'a Service,
-    pub joined: &'a Joined,
+    pub snapshots: &'a Snapshots,
     pub snapshot: &'a str,
     pub partitions: &'a Partitions,
 }
@@ -53,7 +52,7 @@ pub(super) struct Attempt<'a> {
 impl Attempt<'_> {
     /// Compares the files with their checksums, and asks the snapshot hook.
     pub async fn check(&self) -> Result<Checked, Obstacle> {
-        let snapshots = &self.joined.snapshots;
+        let snapshots = self.snapshots;
         let (directory, partitions) = (snapshots.base.join(self.snapshot), self.partitions.clone());
         let path = directory.display().to_string();
         let checked = tokio::task::spawn_blocking(move || check(&directory, &partitions)).await;
@@ -66,7 +65,7 @@ impl Attempt<'_> {
         };
         let checked = checked?;
         let size = (checked.manifest.ticks, checked.manifest.bytes());
-        match self.service.may_restore(self.snapshot, &path, size).await {
+        match snapshots.hook.may_restore(self.snapshot, &path, size).await {
             Err(Failure::Refused(_, why)) => Err(Obstacle::Failed(self.partitions.clone(), why)),
             _ => Ok(checked),
         }
@@ -81,10 +80,10 @@ impl Attempt<'_> {
         producer: Option<ProducerId>,
         is_wanted: impl Fn() -> bool,
     ) -> Result<u64, Obstacle> {
-        let (snapshots, state) = (&self.joined.snapshots, self.joined.log.state());
+        let (snapshots, state) = (self.snapshots, self.snapshots.log.state());
         let cluster = |error: &dyn ToString| Obstacle::Cluster(error.to_string());
         let options = ClientOptions {
-            seeds: vec![self.service.address.clone()],
+            seeds: vec![snapshots.address.clone()],
             name: "restore".into(),
             shared_memory: true,
             secret: snapshots.secret.clone(),

@@ -1,13 +1,9 @@
 //! Remembers which partitions began empty again because no copy of their ticks was left, and how
 //! many ticks they had.
 
-use crate::balance::loads;
-use crate::service::Service;
-use core::time::Duration;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::SystemTime;
-use tokio::time::MissedTickBehavior;
 use zepto_core::partitions::Partitions;
 use zepto_core::topology::{Event, Placement};
 use zepto_core::{Epoch, NodeId, PartitionId};
@@ -15,8 +11,6 @@ use zepto_protocol::message::Emptied;
 
 /// Losses that a status shows.
 const KEPT: usize = 16;
-/// Time between two counts of the ticks of all partitions.
-const COUNT_EVERY: Duration = Duration::from_secs(10);
 
 /// What this node has seen since its start.
 #[derive(Debug, Default)]
@@ -46,6 +40,11 @@ pub(crate) struct Emptying {
 impl EmptiedPartitions {
     fn seen(&self) -> MutexGuard<'_, Seen> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Notes how many ticks partitions have now. The others keep their last number.
+    pub(crate) fn count(&self, ticks: impl IntoIterator<Item = (PartitionId, u64)>) {
+        self.seen().counted.extend(ticks);
     }
 
     /// Notes what an entry of the log has emptied. `placement` includes the entry.
@@ -109,20 +108,6 @@ impl EmptiedPartitions {
     }
 }
 
-/// Counts the ticks of all partitions again and again, so that a loss has a number. Partitions
-/// whose owner does not answer keep their last number. Never returns.
-pub(crate) async fn count(service: Arc<Service>) {
-    let mut counts = tokio::time::interval(COUNT_EVERY);
-    counts.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    loop {
-        counts.tick().await;
-        let Some(joined) = service.joined.get() else { continue };
-        let loads = loads::gather(joined, &service.peers, 0, 0).await;
-        let partitions = loads.values().flat_map(|load| &load.partitions);
-        service.emptied.seen().counted.extend(partitions.map(|one| (one.partition, one.ticks)));
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -154,7 +139,7 @@ mod tests {
         apply(join(1));
         apply(activate(1));
         assert_eq!(emptied.totals(), (0, 0), "new partitions have lost nothing");
-        emptied.seen().counted.extend([(PartitionId(0), 5), (PartitionId(3), 6)]);
+        emptied.count([(PartitionId(0), 5), (PartitionId(3), 6)]);
         apply(join(2));
         apply(activate(2));
         apply(join(3));

@@ -1,8 +1,8 @@
 //! The disk of the control log, and what the node does when it fails.
 
-use super::Log;
-use crate::observe::status::store_counters;
-use crate::service::Service;
+use super::Observer;
+use super::status::store_counters;
+use crate::log::Log;
 use crate::start_error::StartError;
 use crate::tasks::{NodeFailure, Tasks};
 use core::time::Duration;
@@ -20,16 +20,16 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// Runs the loop that writes the log.
 pub(crate) fn run_worker(
     worker: DiskWorker,
-    service: &Arc<Service>,
+    observer: &Arc<Observer>,
     data_dir: &DataDir,
     tasks: &mut Tasks,
 ) -> Result<(), StartError> {
     let (failure, directory) = (tasks.failure(), data_dir.path().to_owned());
-    // The worker runs as long as the service holds the log.
-    let service = Arc::downgrade(service);
+    // The worker runs as long as the log has an owner, and the observer is one.
+    let observer = Arc::downgrade(observer);
     tasks.thread("zepto-log", move |_| {
-        if let (Err(error), Some(service)) = (worker.run(), service.upgrade()) {
-            lose_log(&service, &failure, unwritable(&directory, &error.to_string()));
+        if let (Err(error), Some(observer)) = (worker.run(), observer.upgrade()) {
+            lose_log(&observer, &failure, unwritable(&directory, &error.to_string()));
         }
     })
 }
@@ -37,39 +37,39 @@ pub(crate) fn run_worker(
 /// Watches consensus and the data directory.
 pub(crate) fn watch(
     log: Log,
-    service: &Arc<Service>,
+    observer: &Arc<Observer>,
     data_dir: &DataDir,
     tasks: &mut Tasks,
 ) -> Result<(), StartError> {
     let (held, directory) = (data_dir.held()?, data_dir.path().to_owned());
-    tasks.spawn(watch_directory(log.clone(), service.name.clone(), held, tasks.failure()));
-    tasks.spawn(watch_log(log, Arc::clone(service), directory, tasks.failure()));
+    tasks.spawn(watch_directory(log.clone(), observer.local.name.clone(), held, tasks.failure()));
+    tasks.spawn(watch_log(log, Arc::clone(observer), directory, tasks.failure()));
     Ok(())
 }
 
-async fn watch_log(log: Log, service: Arc<Service>, directory: PathBuf, failure: NodeFailure) {
+async fn watch_log(log: Log, observer: Arc<Observer>, directory: PathBuf, failure: NodeFailure) {
     let why = match (log.ended().await, log.disk_failure()) {
         (Reason::Stopped, _) => return,
         (_, Some(why)) => unwritable(&directory, &why),
         (why, None) => format!("the control log failed: {why}"),
     };
-    lose_log(&service, &failure, why);
+    lose_log(&observer, &failure, why);
 }
 
 /// Ends the node, which would miss all later decisions, unless it is the only one and has ticks.
-fn lose_log(service: &Service, failure: &NodeFailure, why: String) {
-    let Some(joined) = service.joined.get() else { return failure.end_node(why) };
-    let has_ticks = store_counters(joined).rows > 0;
+fn lose_log(observer: &Observer, failure: &NodeFailure, why: String) {
+    let Some((joined, snapshots)) = observer.member.get() else { return failure.end_node(why) };
+    let has_ticks = store_counters(&joined.shards).rows > 0;
     let view = joined.log.state().view();
     if reaction(Broken::Log { has_ticks }, view.placement(), joined.node) == Reaction::End {
         return failure.end_node(why);
     }
-    let keeps = match joined.snapshots.is_configured {
+    let keeps = match snapshots.is_configured {
         true => "a stop with SIGTERM writes them to the folder of snapshots",
         false => "save them with `zepto-host query range` before the stop",
     };
     let text = format!("{why}; the only node goes on, since its ticks would be lost; {keeps}");
-    if service.condition.log_failure.set(text.clone()).is_ok() {
+    if observer.condition.log_failure.set(text.clone()).is_ok() {
         tracing::error!("{text}");
     }
 }

@@ -1,8 +1,8 @@
 //! Tells the ticks of emptied partitions apart: they are returning, back, or lost.
 
-use super::emptied::Emptying;
+use super::Snapshots;
+use crate::emptied::Emptying;
 use crate::log::wait;
-use crate::service::{Joined, Service};
 use core::time::Duration;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use zepto_core::PartitionId;
 use zepto_core::controllers::restore::PATIENCE;
 use zepto_core::limits::LOSS_REPORTED_MS;
 use zepto_core::partitions::Partitions;
-use zepto_core::topology::snapshots::Snapshots;
+use zepto_core::topology::snapshots::Snapshots as Known;
 use zepto_core::version::Version;
 use zepto_core::view::View;
 use zepto_protocol::message::{Emptied, Gaps};
@@ -25,7 +25,7 @@ const BEGINS_WITHIN: Duration = PATIENCE.saturating_mul(2);
 /// What a node knows at one moment.
 struct Sight {
     view: Arc<View>,
-    known: Arc<Snapshots>,
+    known: Arc<Known>,
     /// The newest first.
     emptied: Vec<Arc<Emptying>>,
     /// What this node expected to return while the cluster had an older version.
@@ -38,22 +38,22 @@ struct Sight {
 }
 
 impl Sight {
-    fn of(service: &Service, joined: &Joined) -> Self {
-        let state = joined.log.state();
+    fn of(snapshots: &Snapshots) -> Self {
+        let state = snapshots.log.state();
         // The view is published last, so all else is at least as new.
         let view = state.view();
         let has_returns = view.placement().returns.history(PartitionId(0)).is_some();
-        let mut emptied = service.emptied.all();
+        let mut emptied = snapshots.emptied.all();
         // Only the view tells whether an emptied partition awaits its ticks.
         emptied.retain(|one| one.index <= view.index());
         Self {
             view,
             known: state.snapshots().unwrap_or_default(),
             emptied,
-            expected: joined.snapshots.expected().clone(),
+            expected: snapshots.expected().clone(),
             has_returns,
-            may_return: joined.snapshots.may_return() && state.version() >= Version::SNAPSHOTS,
-            now_ms: service.env.wall_ms(),
+            may_return: snapshots.may_return() && state.version() >= Version::SNAPSHOTS,
+            now_ms: snapshots.env.wall_ms(),
         }
     }
 
@@ -114,14 +114,14 @@ impl Sight {
     }
 }
 
-impl Service {
+impl Snapshots {
     /// The ticks that answers about a symbol of a table may lack, or answers about all symbols.
-    pub(crate) fn gaps(&self, joined: &Joined, series: Option<(u16, String)>) -> Gaps {
-        let sight = Sight::of(self, joined);
+    pub(crate) fn gaps(&self, series: Option<(u16, String)>) -> Gaps {
+        let sight = Sight::of(self);
         let assignments = &sight.view.placement().assignments;
         let of = match series {
             None => None,
-            Some((table, name)) => match joined.log.state().symbol_id(&name) {
+            Some((table, name)) => match self.log.state().symbol_id(&name) {
                 Some(symbol) => Some(sight.view.partition(table, symbol)),
                 None => return Gaps::default(),
             },
@@ -136,18 +136,17 @@ impl Service {
 
     /// When partitions last lost ticks that do not return: milliseconds since 1970, UTC. Zero if
     /// this node has seen no such loss.
-    pub(crate) fn lost_ms(&self, joined: &Joined) -> u64 {
-        Sight::of(self, joined).losses(None).first().map_or(0, |one| one.at_ms)
+    pub(crate) fn lost_ms(&self) -> u64 {
+        Sight::of(self).losses(None).first().map_or(0, |one| one.at_ms)
     }
 }
 
 /// Logs each loss once, as soon as it is certain. Never returns.
-pub(crate) async fn log(service: Arc<Service>) {
-    let Some(joined) = service.joined.get() else { return };
-    let (state, mut decided) = (joined.log.state(), BTreeSet::new());
+pub(super) async fn log(snapshots: Arc<Snapshots>) {
+    let (state, mut decided) = (snapshots.log.state(), BTreeSet::new());
     loop {
         let index = state.index();
-        let sight = Sight::of(&service, joined);
+        let sight = Sight::of(&snapshots);
         decided.retain(|index| sight.emptied.iter().any(|one| one.index == *index));
         for one in &sight.emptied {
             let returns = &sight.view.placement().returns;

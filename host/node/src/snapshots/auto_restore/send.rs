@@ -3,7 +3,7 @@
 use super::attempt::{Attempt, Obstacle};
 use super::{CHECK_EVERY, members_key, propose_restore, propose_return};
 use crate::log::wait;
-use crate::service::{Joined, Service};
+use crate::snapshots::Snapshots;
 use core::time::Duration;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -23,12 +23,11 @@ const MEMORY: &str = "memory: a node is full; start the nodes again with a highe
                       a node";
 
 /// Runs until the node stops.
-pub(crate) async fn run(service: Arc<Service>) {
-    let Some(joined) = service.joined.get() else { return };
-    let state = joined.log.state();
+pub(crate) async fn run(snapshots: Arc<Snapshots>) {
+    let state = snapshots.log.state();
     // Attempts in a row that found no room, with the same members.
     let (mut full, mut members) = (0, 0);
-    while !joined.snapshots.is_stopping.load(Ordering::Acquire) {
+    while !snapshots.is_stopping.load(Ordering::Acquire) {
         let index = state.index();
         let (view, known) = (state.view(), state.snapshots().unwrap_or_default());
         let placement = view.placement();
@@ -36,21 +35,21 @@ pub(crate) async fn run(service: Arc<Service>) {
             full = 0;
         }
         let mut obstacles = Vec::new();
-        let is_own = |part: &&Part| part.is_open() && part.source.node == joined.node;
+        let is_own = |part: &&Part| part.is_open() && part.source.node == snapshots.node;
         // Only an attempt finds that files can be read again, and none comes without a part.
-        joined.snapshots.notes.unreadable().retain(|name, _| {
+        snapshots.notes.unreadable().retain(|name, _| {
             placement.returns.parts.iter().filter(is_own).any(|part| part.source.snapshot == *name)
         });
         for part in placement.returns.parts.iter().filter(is_own) {
-            obstacles.extend(send_part(&service, joined, part, view.index(), full > 0).await.err());
+            obstacles.extend(send_part(&snapshots, part, view.index(), full > 0).await.err());
         }
         for restore in known.restores.iter() {
-            obstacles.extend(send_before_returns(&service, joined, restore).await.err());
+            obstacles.extend(send_before_returns(&snapshots, restore).await.err());
         }
         let pause = if obstacles.iter().any(|obstacle| matches!(obstacle, Obstacle::Memory)) {
             full += 1;
-            MEMORY_PAUSES.pause(full - 1, service.env.random())
-        } else if obstacles.iter().any(|obstacle| waits_for(&service, obstacle).is_some()) {
+            MEMORY_PAUSES.pause(full - 1, snapshots.env.random())
+        } else if obstacles.iter().any(|obstacle| waits_for(&snapshots, obstacle).is_some()) {
             full = 0;
             CHECK_EVERY
         } else {
@@ -70,8 +69,8 @@ pub(crate) async fn run(service: Arc<Service>) {
 }
 
 /// What an obstacle makes the return wait for.
-fn waits_for(service: &Service, obstacle: &Obstacle) -> Option<String> {
-    let node = &service.name;
+fn waits_for(snapshots: &Snapshots, obstacle: &Obstacle) -> Option<String> {
+    let node = &snapshots.name;
     match obstacle {
         Obstacle::Folder(why) => Some(for_folder(node, why)),
         Obstacle::Memory => Some(MEMORY.to_owned()),
@@ -83,19 +82,18 @@ fn waits_for(service: &Service, obstacle: &Obstacle) -> Option<String> {
 /// Sends a part as it was at an index of the log, and tells the log how it went. `was_full` says
 /// that the last attempt found no room, and that this one is unlikely to.
 async fn send_part(
-    service: &Service,
-    joined: &Joined,
+    snapshots: &Snapshots,
     part: &Part,
     begun: u64,
     was_full: bool,
 ) -> Result<(), Obstacle> {
     let (snapshot, partitions) = (part.source.snapshot.as_str(), &part.source.partitions);
-    let attempt = Attempt { service, joined, snapshot, partitions };
+    let attempt = Attempt { snapshots, snapshot, partitions };
     let report = |outcome| {
-        propose_return(joined, ReturnStep::Report { part: part.producer, begun, outcome })
+        propose_return(snapshots, ReturnStep::Report { part: part.producer, begun, outcome })
     };
     let is_wanted = || {
-        let view = joined.log.state().view();
+        let view = snapshots.log.state().view();
         let now = view.placement().returns.part(part.producer);
         now.is_some_and(|now| now.is_open() && now.source == part.source)
             && view.placement().keeps_sent(part, begun)
@@ -118,7 +116,7 @@ async fn send_part(
         Ok(sent) => (Some(sent), Ok(())),
         Err(Obstacle::Failed(partitions, why)) => (Some(Outcome::Failed(partitions, why)), Ok(())),
         Err(obstacle) => {
-            let why = waits_for(service, &obstacle).map(|why| shortened(&why));
+            let why = waits_for(snapshots, &obstacle).map(|why| shortened(&why));
             let news = why.filter(|why| told != PartStage::Open(why.clone()));
             (news.map(Outcome::Waits), Err(obstacle))
         }
@@ -130,19 +128,14 @@ async fn send_part(
 }
 
 /// The same for a restore in a cluster of an older version, if this node has a part in it.
-async fn send_before_returns(
-    service: &Service,
-    joined: &Joined,
-    restore: &Restore,
-) -> Result<(), Obstacle> {
-    let Some(part) = restore.open_part(joined.node) else { return Ok(()) };
-    let state = joined.log.state();
-    let attempt =
-        Attempt { service, joined, snapshot: &part.snapshot, partitions: &part.partitions };
+async fn send_before_returns(snapshots: &Snapshots, restore: &Restore) -> Result<(), Obstacle> {
+    let Some(part) = restore.open_part(snapshots.node) else { return Ok(()) };
+    let state = snapshots.log.state();
+    let attempt = Attempt { snapshots, snapshot: &part.snapshot, partitions: &part.partitions };
     let is_open = || {
         let known = state.snapshots().unwrap_or_default();
         let mut now = known.restores.iter().filter(|now| now.id == restore.id);
-        now.any(|now| now.open_part(joined.node) == Some(part))
+        now.any(|now| now.open_part(snapshots.node) == Some(part))
     };
     let is_kept = || part.is_kept(restore, state.view().placement());
     let sent = async {
@@ -157,12 +150,13 @@ async fn send_before_returns(
         Ok(ticks) => RestoreEnd::Complete(ticks),
         Err(Obstacle::Failed(_, why)) => RestoreEnd::Failed(why),
         Err(obstacle) => {
-            if let Some(why) = waits_for(service, &obstacle) {
+            if let Some(why) = waits_for(snapshots, &obstacle) {
                 tracing::warn!("the return of ticks waits for {why}");
             }
             return Err(obstacle);
         }
     };
-    propose_restore(joined, RestoreStep::End { id: restore.id, node: joined.node, end }).await;
+    propose_restore(snapshots, RestoreStep::End { id: restore.id, node: snapshots.node, end })
+        .await;
     Ok(())
 }

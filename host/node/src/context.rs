@@ -1,0 +1,46 @@
+//! What a node knows about itself. Its parts are made from this, and each keeps what it needs.
+
+use crate::heartbeat::opinions::Opinions;
+use crate::log::Log;
+use crate::shards::ShardPort;
+use std::sync::{Arc, OnceLock};
+use zepto_core::env::Env;
+use zepto_core::{Incarnation, NodeId};
+use zepto_plugin::plugins::Plugins;
+use zepto_rpc::{ClusterSecret, Peers};
+use zepto_transport::AnyTransport;
+
+/// What a node has from its start, before it is a member.
+pub(crate) struct Local {
+    /// The node's text id.
+    pub name: String,
+    pub incarnation: Incarnation,
+    /// The address that other nodes and clients connect to.
+    pub address: String,
+    /// Identifies the processes that can share memory with this one.
+    pub host: Vec<u8>,
+    /// Connections to other nodes.
+    pub peers: Peers,
+    /// Clocks.
+    pub env: Arc<dyn Env>,
+    /// The wall clock at the start, in nanoseconds since the Unix epoch.
+    pub started_wall_ns: u64,
+    /// The transport between nodes, once for each shard.
+    pub transports: Vec<AnyTransport>,
+    pub secret: Option<ClusterSecret>,
+    /// The plugins, if there are any. They start after the servers, and before the node joins.
+    pub plugins: OnceLock<Arc<Plugins>>,
+}
+
+/// What a node has once it is a member.
+#[derive(Clone)]
+pub(crate) struct Joined {
+    pub node: NodeId,
+    pub cluster: u128,
+    pub log: Log,
+    pub shards: Vec<ShardPort>,
+    /// Maximum bytes of the stores of all shards together.
+    pub store_limit_bytes: u64,
+    /// The opinions of the failure detector.
+    pub opinions: Opinions,
+}
