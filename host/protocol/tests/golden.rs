@@ -12,7 +12,7 @@ use zepto_core::topology::{Balancing, Command, FeedPosition, Topology};
 use zepto_core::version::Version;
 use zepto_core::{Epoch, Incarnation, NodeId, PartitionId, ProducerId};
 use zepto_protocol::message::{
-    Answer, AnswerBody, Emptied, FoundingState, Gaps, JobReport, JobsReport, JoinRequest,
+    Access, Answer, AnswerBody, Emptied, FoundingState, Gaps, JobReport, JobsReport, JoinRequest,
     LaneOffer, LanePurpose, LaneRequest, MoveReport, NamedMove, NamedPlan, NodeLoad, Operation,
     PartialResult, PartitionLoad, PluginRequest, Query, QueryKind, Request, Response,
     RestoreReport, Retention, SenderReport, SeriesQuery, SnapshotAnswer, SnapshotList,
@@ -390,11 +390,8 @@ where
     }
 }
 
-#[test]
-fn released_messages_keep_their_bytes() {
-    let mut text = String::new();
-    add(&mut text, requests());
-    add(&mut text, responses());
+/// The examples, in the order of `golden.txt`.
+fn examples() -> Vec<(Vec<Request>, Vec<Response>)> {
     let emptied = Emptied { at_ms: 300, node: "a".into(), partitions: 301, ticks: Some(302) };
     let of_gaps = (
         vec![Request::Gaps { series: Some((2, "a".into())) }],
@@ -412,9 +409,49 @@ fn released_messages_keep_their_bytes() {
         Retention { rows_per_series_max: Some(300), bytes_max: Some(301), age_max_ns: Some(302) };
     let of_retention = (vec![Request::Retention], vec![Response::Retention(retention)]);
     let later = [newer(), of_jobs(), of_snapshots(), of_recovery, of_gaps, of_news, of_retention];
-    for (requests, responses) in later.into_iter().chain([of_returns()]) {
+    [(requests(), responses())].into_iter().chain(later).chain([of_returns()]).collect()
+}
+
+#[test]
+fn released_messages_keep_their_bytes() {
+    let mut text = String::new();
+    for (requests, responses) in examples() {
         add(&mut text, requests);
         add(&mut text, responses);
     }
     assert_eq!(text, include_str!("golden.txt"));
+}
+
+/// A request that moves to a wider group gives more callers access, so each group is pinned.
+#[test]
+fn requests_keep_their_access() {
+    let name = |request: &Request| {
+        let (prefix, text) = match request {
+            Request::Snapshot(inner) => ("Snapshot", format!("{inner:?}")),
+            Request::OpenLane(lane) => ("Lane", format!("{:?}", lane.purpose)),
+            other => ("", format!("{other:?}")),
+        };
+        prefix.chars().chain(text.chars().take_while(char::is_ascii_alphabetic)).collect::<String>()
+    };
+    let mut all: Vec<Request> = examples().into_iter().flat_map(|(requests, _)| requests).collect();
+    let (node, incarnation) = (NodeId(1), Incarnation(1));
+    let lane = |purpose| {
+        Request::OpenLane(LaneRequest { node, incarnation, shard: 0, slots: 64, purpose })
+    };
+    all.push(lane(LanePurpose::Producer { memory_only: false }));
+    all.push(lane(LanePurpose::Replica { owner: node, incarnation }));
+    let group = |access| {
+        let names = all.iter().filter(|request| request.access() == access).map(name);
+        Vec::from_iter(names.collect::<std::collections::BTreeSet<_>>()).join(" ")
+    };
+    assert_eq!(
+        group(Access::Read),
+        "Balance Emptied FeedPositions Gaps Jobs Leader Loads Ping Placement PlacementNews Query \
+         Retention SnapshotList Status Version"
+    );
+    assert_eq!(group(Access::Write), "Intern KeepFeedPosition LaneProducer");
+    assert_eq!(
+        group(Access::Operate),
+        "DecideAlone MakePlan Operate Plugin SnapshotCancelReturn SnapshotDelete SnapshotMayRestore"
+    );
 }

@@ -2,15 +2,18 @@
 //!
 //! The encoding is postcard, after one byte for its version. Variants are only added at the end,
 //! and fields of a released message never change, because programs of different releases
-//! communicate. [`Request::since`] is the version that a peer needs for a request. A message comes
-//! from outside: decoding it may fail, and its receiver checks every limit again.
+//! communicate. [`Request::since`] is the version that a peer needs for a request, and
+//! [`Request::access`] says who may send it. A message comes from outside: decoding it may fail,
+//! and its receiver checks every limit again.
 
+mod access;
 mod jobs;
 mod operation;
 mod query;
 mod snapshots;
 mod status;
 
+pub use access::Access;
 pub use jobs::{
     JobReport, JobsReport, MoveReport, NamedMove, NamedPlan, NodeLoad, PartitionLoad, SenderReport,
     SymbolLoad,
@@ -81,7 +84,7 @@ pub enum Request {
     },
     /// A command of an operator.
     Operate(Operation),
-    /// Asks a node for its state, before a cluster is founded.
+    /// Asks a node whether it belongs to a cluster, before a new one is bootstrapped.
     Bootstrap {
         /// Text id of the node that asks.
         name: String,

@@ -1,0 +1,81 @@
+//! Who may send a request.
+//!
+//! No `match` here has a default arm, so a new request must be given its group.
+
+use super::{LanePurpose, PluginRequest, Request, SnapshotRequest};
+
+/// The group of callers that a request is meant for. Nodes do not enforce it: every caller that has
+/// the cluster secret may send every request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Access {
+    /// Any client. The request changes nothing.
+    Read,
+    /// Producers of ticks.
+    Write,
+    /// Operators.
+    Operate,
+    /// Other nodes.
+    Peer,
+}
+
+impl Request {
+    /// Who may send this request.
+    pub fn access(&self) -> Access {
+        match self {
+            Self::Ping
+            | Self::Leader
+            | Self::Version
+            | Self::Status
+            | Self::Placement { .. }
+            | Self::PlacementNews { .. }
+            | Self::Query(_)
+            | Self::Gaps { .. }
+            | Self::Emptied
+            | Self::Retention
+            | Self::FeedPositions
+            | Self::Balance
+            | Self::Jobs { .. }
+            | Self::Loads { .. } => Access::Read,
+            Self::Intern { .. } | Self::KeepFeedPosition(_) => Access::Write,
+            Self::Operate(_)
+            | Self::DecideAlone { .. }
+            | Self::MakePlan { .. }
+            | Self::Plugin(PluginRequest::Reload { .. } | PluginRequest::Confirm) => {
+                Access::Operate
+            }
+            Self::Bootstrap { .. }
+            | Self::Join(_)
+            | Self::Consensus(_)
+            | Self::SilenceOf { .. }
+            | Self::SubQuery(_)
+            | Self::OfferLane(_)
+            | Self::Copies
+            | Self::Contents(_) => Access::Peer,
+            Self::OpenLane(lane) => match lane.purpose {
+                LanePurpose::Producer { .. } => Access::Write,
+                LanePurpose::Replica { .. } => Access::Peer,
+            },
+            Self::Snapshot(request) => request.access(),
+        }
+    }
+}
+
+impl SnapshotRequest {
+    fn access(&self) -> Access {
+        match self {
+            Self::List => Access::Read,
+            Self::Delete { .. } | Self::MayRestore { .. } | Self::CancelReturn { .. } => {
+                Access::Operate
+            }
+            Self::Part { .. }
+            | Self::Prepare { .. }
+            | Self::Ends { .. }
+            | Self::Write { .. }
+            | Self::Files { .. }
+            | Self::Seal { .. }
+            | Self::Stored
+            | Self::Offers
+            | Self::Folder => Access::Peer,
+        }
+    }
+}
