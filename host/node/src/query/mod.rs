@@ -5,15 +5,9 @@
 //! partial answer, the answer names the missing owners instead. An answer over several partitions
 //! has each of them once, from its owner in one view, but not all as of the same moment.
 
+mod admission;
 mod coordinator;
 mod gather;
-mod line;
 mod owner;
-mod queue;
-mod scans;
-mod summaries;
-mod turns;
 
-use coordinator::Coordinator;
-use owner::Owner;
-pub use queue::Queries;
+pub(crate) use admission::Queries;

@@ -1,7 +1,7 @@
-//! A line of queries that wait for one of a few places.
+//! A queue of queries that wait for one of a few permits.
 //!
-//! A query that would get its place too late is refused, and learns how long the line takes. That
-//! happens at once if the pace of the line is known, and after a second otherwise.
+//! A query that would get its permit too late is refused, and learns how long the queue takes. That
+//! happens at once if the pace of the queue is known, and after a second otherwise.
 
 use crate::refusal::refused;
 use core::pin::pin;
@@ -14,21 +14,23 @@ use tokio::time::{Instant, timeout_at};
 use zepto_core::Refusal;
 use zepto_rpc::Failure;
 
-/// Time between two estimates of the wait that is left.
+/// Interval between two estimates of the wait that is left. It is long enough for several queries
+/// to end, so that the pace means something, and a refusal still comes early.
 const ESTIMATE_EVERY: Duration = Duration::from_secs(1);
-/// Longest time that a refusal names. Most of a line that takes longer is refused, too.
+/// Longest time that a refusal names. Most of a queue that takes longer is refused, too, so it
+/// becomes empty sooner than its pace says.
 const COME_BACK_MAX: Duration = Duration::from_secs(60);
 
-/// The places, and the queries that wait for them, first come, first served.
-pub struct Line {
-    places: Arc<Semaphore>,
+/// The permits, and the queries that wait for them, first come, first served.
+pub struct Queue {
+    permits: Arc<Semaphore>,
     /// The last ticket that a waiting query got.
     last: AtomicU64,
-    /// The last ticket that got a place.
+    /// The last ticket that got a permit.
     front: AtomicU64,
-    /// Queries that got a place after a wait.
+    /// Queries that got a permit after a wait.
     served: AtomicU64,
-    /// Nanoseconds from one query to the next, as last measured; zero at the start of a line.
+    /// Nanoseconds from one query to the next, as last measured; zero at the start of a queue.
     pace_ns: AtomicU64,
     waiting: AtomicU32,
 }
@@ -42,12 +44,12 @@ impl Drop for Waiting<'_> {
     }
 }
 
-impl Line {
-    /// An empty line before so many places.
-    pub fn new(places: usize) -> Self {
+impl Queue {
+    /// An empty queue for `permits` concurrent queries.
+    pub fn new(permits: usize) -> Self {
         let [last, front, served, pace_ns] = [0; 4].map(AtomicU64::new);
-        let places = Arc::new(Semaphore::new(places));
-        Self { places, last, front, served, pace_ns, waiting: AtomicU32::new(0) }
+        let permits = Arc::new(Semaphore::new(permits));
+        Self { permits, last, front, served, pace_ns, waiting: AtomicU32::new(0) }
     }
 
     /// The number of queries that wait.
@@ -55,13 +57,13 @@ impl Line {
         self.waiting.load(Relaxed)
     }
 
-    /// Waits for a place, at most until `latest`.
+    /// Waits for a permit, at most until `latest`.
     ///
     /// # Errors
-    /// `Overloaded`, as soon as the pace of the line shows that the time is too short.
+    /// `Overloaded`, as soon as the pace of the queue shows that the time is too short.
     pub async fn enter(&self, latest: Instant) -> Result<OwnedSemaphorePermit, Failure> {
-        if let Ok(place) = Arc::clone(&self.places).try_acquire_owned() {
-            return Ok(place);
+        if let Ok(permit) = Arc::clone(&self.permits).try_acquire_owned() {
+            return Ok(permit);
         }
         let ahead = self.waiting.fetch_add(1, Relaxed);
         let _waiting = Waiting(&self.waiting);
@@ -71,13 +73,13 @@ impl Line {
         self.check_time(ahead, latest)?;
         let ticket = self.last.fetch_add(1, Relaxed) + 1;
         let (begun, served_before) = (Instant::now(), self.served.load(Relaxed));
-        let mut place = pin!(Arc::clone(&self.places).acquire_owned());
+        let mut permit = pin!(Arc::clone(&self.permits).acquire_owned());
         loop {
             let until = latest.min(Instant::now() + ESTIMATE_EVERY);
-            if let Ok(Ok(place)) = timeout_at(until, &mut place).await {
+            if let Ok(Ok(permit)) = timeout_at(until, &mut permit).await {
                 self.front.fetch_max(ticket, Relaxed);
                 self.served.fetch_add(1, Relaxed);
-                return Ok(place);
+                return Ok(permit);
             }
             let served = (self.served.load(Relaxed) - served_before).max(1);
             self.pace_ns.store(begun.elapsed().as_nanos() as u64 / served, Relaxed);
@@ -88,7 +90,7 @@ impl Line {
         }
     }
 
-    /// Refuses a query behind so many others if its turn would come too late.
+    /// Refuses a query behind `ahead` others if its turn would come too late.
     fn check_time(&self, ahead: u32, latest: Instant) -> Result<(), Failure> {
         let wait = Duration::from_nanos(self.pace_ns.load(Relaxed)) * ahead;
         if wait < latest.saturating_duration_since(Instant::now()) {
@@ -108,46 +110,46 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn query_gets_its_turn_or_an_early_refusal() {
-        let (line, begun) = (Line::new(1), Instant::now());
+        let (queue, begun) = (Queue::new(1), Instant::now());
         // Each takes 101 ms, so half of them can begin in time.
         let outcomes = join_all((0..200).map(|_| async {
-            let place = line.enter(begun + Duration::from_secs(10)).await;
+            let permit = queue.enter(begun + Duration::from_secs(10)).await;
             let waited_ms = begun.elapsed().as_millis();
             sleep(Duration::from_millis(101)).await;
-            (place.map(drop), waited_ms)
+            (permit.map(drop), waited_ms)
         }));
         let outcomes = outcomes.await;
         for (turn, outcome) in (0..).zip(&outcomes[..90]) {
             assert_eq!(*outcome, (Ok(()), 101 * turn));
         }
-        assert!(outcomes[100..].iter().all(|(place, ms)| place.is_err() && *ms == 1_000));
-        // The line takes between 9 and 21 s, depending on how many have left it.
+        assert!(outcomes[100..].iter().all(|(permit, ms)| permit.is_err() && *ms == 1_000));
+        // The queue takes between 9 and 21 s, depending on how many have left it.
         let told = |seconds| {
             let text = format!("the node is busy with other queries; try again in {seconds} s");
             Err(refused(Refusal::Overloaded, &text))
         };
-        assert!(outcomes[100..].iter().all(|(place, _)| (9..=21).any(|s| *place == told(s))));
-        assert_eq!(line.waiting(), 0);
+        assert!(outcomes[100..].iter().all(|(permit, _)| (9..=21).any(|s| *permit == told(s))));
+        assert_eq!(queue.waiting(), 0);
     }
 
     #[tokio::test(start_paused = true)]
     async fn known_pace_refuses_at_once() {
-        let (line, begun) = (Line::new(1), Instant::now());
-        let _taken = line.enter(begun).await.unwrap();
+        let (queue, begun) = (Queue::new(1), Instant::now());
+        let _taken = queue.enter(begun).await.unwrap();
         let late = async {
             sleep(Duration::from_millis(2_500)).await;
-            assert!(line.enter(begun + Duration::from_secs(4)).await.is_err());
+            assert!(queue.enter(begun + Duration::from_secs(4)).await.is_err());
             begun.elapsed().as_millis()
         };
-        let (_, refused_ms) = tokio::join!(line.enter(begun + Duration::from_secs(9)), late);
+        let (_, refused_ms) = tokio::join!(queue.enter(begun + Duration::from_secs(9)), late);
         assert_eq!(refused_ms, 2_500);
     }
 
     #[tokio::test(start_paused = true)]
     async fn wait_ends_at_its_limit() {
-        let (line, latest) = (Line::new(1), Instant::now() + Duration::from_millis(2_500));
-        let _taken = line.enter(latest).await.unwrap();
-        assert!(line.enter(latest).await.is_err());
+        let (queue, latest) = (Queue::new(1), Instant::now() + Duration::from_millis(2_500));
+        let _taken = queue.enter(latest).await.unwrap();
+        assert!(queue.enter(latest).await.is_err());
         assert_eq!(Instant::now(), latest);
     }
 }

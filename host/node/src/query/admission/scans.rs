@@ -1,9 +1,9 @@
 //! The share of the processor that long scans get.
 //!
-//! One scan runs on each core, and further ones wait in line. That leaves shards enough time while
-//! they keep up. When they are behind and the line is long, each scan is followed by a rest.
+//! One scan runs on each core, and further ones wait in a queue. That leaves shards enough time
+//! while they keep up. When they are behind and the queue is long, each scan is followed by a rest.
 
-use super::line::Line;
+use super::queue::Queue;
 use core::time::Duration;
 use std::sync::Arc;
 use tokio::task::spawn_blocking;
@@ -11,25 +11,27 @@ use tokio::time::{Instant, sleep};
 use zepto_protocol::message::PartialResult;
 use zepto_rpc::Failure;
 
-/// Scans that may wait without a rest for any of them, so that a few users never notice it.
-const WAITING_CALM: u32 = 8;
-/// A rest takes this many times as long as the work before it: scans keep 2 % of each core.
+/// Up to this many scans wait without throttling, so that a few users never notice it.
+const UNTHROTTLED_MAX: u32 = 8;
+/// A rest takes this many times as long as the work before it, which leaves scans 2 % of each core.
+/// Producers that wait need nearly all of it; the remainder keeps the queue moving.
 const REST_PER_WORK: u32 = 49;
-/// Time between two looks whether a rest is still needed.
-const NAP: Duration = Duration::from_millis(50);
-/// Work for each tick or bar of an answer after the scan: two nodes encode and send it.
+/// Poll interval while throttled. The shards publish their state as often.
+const POLL_EVERY: Duration = Duration::from_millis(50);
+/// Measured time for two nodes to encode and send one tick or bar. It counts as work of the scan,
+/// because a large page takes longer to send than to read.
 const SEND_ROW: Duration = Duration::from_nanos(800);
 
 /// Runs long scans.
 pub struct Scans {
-    line: Line,
+    queue: Queue,
     is_behind: Box<dyn Fn() -> bool + Send + Sync>,
 }
 
 impl Scans {
     /// `is_behind` tells whether the shards need the processor.
     pub fn new(cores: usize, is_behind: impl Fn() -> bool + Send + Sync + 'static) -> Arc<Self> {
-        Arc::new(Self { line: Line::new(cores), is_behind: Box::new(is_behind) })
+        Arc::new(Self { queue: Queue::new(cores), is_behind: Box::new(is_behind) })
     }
 
     /// Runs a scan on a thread that may block, if its turn comes before `latest`.
@@ -38,7 +40,7 @@ impl Scans {
         latest: Instant,
         scan: impl FnOnce() -> Result<PartialResult, Failure> + Send + 'static,
     ) -> Result<PartialResult, Failure> {
-        let (place, scans) = (self.line.enter(latest).await?, Arc::clone(self));
+        let (permit, scans) = (self.queue.enter(latest).await?, Arc::clone(self));
         let scanned = spawn_blocking(move || {
             let begun = Instant::now();
             let part = scan();
@@ -46,7 +48,7 @@ impl Scans {
             // The answer leaves at once. Only the next scan waits.
             tokio::spawn(async move {
                 scans.rest(work).await;
-                drop(place);
+                drop(permit);
             });
             part
         });
@@ -55,8 +57,9 @@ impl Scans {
 
     async fn rest(&self, work: Duration) {
         let until = Instant::now() + work * REST_PER_WORK;
-        while Instant::now() < until && self.line.waiting() > WAITING_CALM && (self.is_behind)() {
-            sleep(NAP.min(until - Instant::now())).await;
+        while Instant::now() < until && self.queue.waiting() > UNTHROTTLED_MAX && (self.is_behind)()
+        {
+            sleep(POLL_EVERY.min(until - Instant::now())).await;
         }
     }
 }
@@ -87,8 +90,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn scans_rest_only_in_a_crowd_while_shards_are_behind() {
         let rest = SEND_ROW * 10_000 * REST_PER_WORK;
-        assert_eq!(answered_after(WAITING_CALM + 11, true).await, 10 * rest);
-        assert_eq!(answered_after(WAITING_CALM + 11, false).await, Duration::ZERO);
-        assert_eq!(answered_after(WAITING_CALM + 1, true).await, Duration::ZERO);
+        assert_eq!(answered_after(UNTHROTTLED_MAX + 11, true).await, 10 * rest);
+        assert_eq!(answered_after(UNTHROTTLED_MAX + 11, false).await, Duration::ZERO);
+        assert_eq!(answered_after(UNTHROTTLED_MAX + 1, true).await, Duration::ZERO);
     }
 }

@@ -1,15 +1,23 @@
-//! How many queries run at a time, and which of them share their work.
+//! Admission control: queries may not starve ticks and heartbeats, however many clients ask.
+//!
+//! * [`queue`]: at most [`QUERIES_MAX`] queries run at a time. The others wait, or are refused and
+//!   told when to come back.
+//! * [`scans`]: long scans run one for each core, and are throttled while the shards are behind.
+//! * [`summaries`]: concurrent requests for the summary of all symbols share one.
 
-use super::line::Line;
-use super::owner::Checked;
-use super::scans::Scans;
-use super::summaries::Summaries;
-use super::turns::Turns;
-use super::{Coordinator, Owner};
+mod queue;
+mod scans;
+mod summaries;
+
+use super::coordinator::Coordinator;
+use super::owner::{Checked, Owner};
 use crate::context::Joined;
 use crate::log::Log;
 use crate::shards::ShardPort;
+use queue::Queue;
+use scans::Scans;
 use std::sync::Arc;
+use summaries::Summaries;
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, timeout_at};
@@ -19,7 +27,7 @@ use zepto_core::limits::QUERIES_MAX;
 use zepto_protocol::message::{PartialResult, Query, QueryKind, Response, SeriesQuery, SubQuery};
 use zepto_rpc::{Failure, Peers};
 
-/// Stands for the partitions of all owners.
+/// The key of shared answers, which are all about the partitions of all owners.
 const WHOLE_CLUSTER: u64 = 0;
 
 /// The queries of this node.
@@ -27,17 +35,15 @@ pub struct Queries {
     coordinator: Coordinator<Log>,
     owner: Arc<Owner>,
     /// Queries for the newest ticks. They take little time, so they wait for no others.
-    newest: Line,
+    newest: Queue,
     /// All other queries.
-    others: Line,
+    others: Queue,
     /// This node's long parts of queries.
     scans: Arc<Scans>,
-    /// Held by a summary that came while no other summary had it.
+    /// Held by the one summary that is not shared: a lone client keeps its own deadline.
     first: Semaphore,
     /// The encoded answers to all further summaries.
-    shared: Summaries<Arc<Vec<u8>>>,
-    /// The clients whose shared answer is ready.
-    turns: Turns,
+    shared: Summaries<Vec<u8>>,
     /// This node's parts of summaries.
     parts: Summaries<PartialResult>,
 }
@@ -46,20 +52,16 @@ impl Queries {
     /// No query runs yet.
     pub(crate) fn new(joined: &Joined, peers: Peers) -> Arc<Self> {
         let Joined { node: me, log, shards, .. } = joined.clone();
-        let owner = Arc::new(Owner { me, state: Arc::clone(log.state()), shards });
+        let owner = Arc::new(Owner { me, state: Arc::clone(log.state()), shards: shards.clone() });
         let coordinator = Coordinator { log, me, peers };
-        let any_shard = |is: fn(&ShardPort) -> bool| {
-            let shards = owner.shards.clone();
-            move || shards.iter().any(is)
-        };
+        let is_behind = move || shards.iter().any(ShardPort::is_behind);
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         Arc::new(Self {
-            newest: Line::new(QUERIES_MAX),
-            others: Line::new(QUERIES_MAX),
-            scans: Scans::new(cores, any_shard(ShardPort::is_behind)),
+            newest: Queue::new(QUERIES_MAX),
+            others: Queue::new(QUERIES_MAX),
+            scans: Scans::new(cores, is_behind),
             first: Semaphore::new(1),
             shared: Summaries::default(),
-            turns: Turns::new(any_shard(ShardPort::takes_ticks)),
             parts: Summaries::default(),
             coordinator,
             owner,
@@ -73,35 +75,28 @@ impl Queries {
         deadline: Instant,
     ) -> Result<Vec<u8>, Failure> {
         let first = (query.ask == QueryKind::Summary).then(|| self.first.try_acquire());
-        if first.as_ref().is_some_and(|first| first.is_err() || !self.turns.is_empty()) {
+        if let Some(Err(_)) = first {
             let (queries, whole) = (Arc::clone(self), Query { partial: false, ..query.clone() });
-            let make = async move || {
-                // Clients that ask again and again would otherwise keep the owners busy.
-                queries.turns.pass().await;
-                queries.run(whole, deadline).await.map(Arc::new)
-            };
+            let make = async move || queries.run(whole, deadline).await;
             // Only complete answers are shared. A failure depends on the deadline of the client,
             // and on whether it accepts a partial answer.
             let shared = timeout_at(halfway(deadline), self.shared.answer(WHOLE_CLUSTER, make));
             if let Ok(Ok(answer)) = shared.await {
-                self.turns
-                    .wait(answer.len(), || Arc::strong_count(&answer), halfway(deadline))
-                    .await;
-                return Ok(Arc::unwrap_or_clone(answer));
+                return Ok(answer);
             }
         }
         self.run(query, deadline).await
     }
 
-    /// Runs a query. Queries beyond the limit wait in turn, for up to half of their time.
+    /// Runs a query. Queries beyond the limit wait in a queue.
     async fn run(&self, query: Query, deadline: Instant) -> Result<Vec<u8>, Failure> {
-        let line = match &query.ask {
+        let queue = match &query.ask {
             QueryKind::Series { of: SeriesQuery::Last(_) | SeriesQuery::Since { .. }, .. } => {
                 &self.newest
             }
             _ => &self.others,
         };
-        let _place = line.enter(halfway(deadline)).await?;
+        let _permit = queue.enter(halfway(deadline)).await?;
         let local = |part| self.answer_part(part, deadline);
         Ok(Response::Answer(self.coordinator.answer(query, deadline, local).await?).encode())
     }
@@ -141,6 +136,7 @@ async fn block<T: Send + 'static>(
     }
 }
 
+/// The latest time for a query to begin: it needs the other half of its time to run.
 fn halfway(deadline: Instant) -> Instant {
     let now = Instant::now();
     now + deadline.saturating_duration_since(now) / 2
