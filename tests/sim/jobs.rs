@@ -28,7 +28,7 @@ impl World {
         };
         let plan = Plan {
             purpose: Purpose::Plan,
-            asked_by: "operator".into(),
+            asked_by: String::from("operator").into(),
             why: String::new(),
             at_ms: 1,
             for_index: self.log.placed(),
@@ -62,7 +62,7 @@ impl World {
         let Some((moves, _)) = jobs.undo(job.id, self.log.placement()) else { return };
         let plan = Plan {
             purpose: Purpose::Undo(job.id),
-            asked_by: "operator".into(),
+            asked_by: String::from("operator").into(),
             why: String::new(),
             at_ms: 1,
             for_index: self.log.placed(),

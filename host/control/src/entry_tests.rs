@@ -15,7 +15,7 @@ fn plan() -> Plan {
     let one = PlannedMove::new(PartitionId(4095), NodeId(7), NodeId(2), Role::Owner);
     Plan {
         purpose: Purpose::Balance,
-        asked_by: "o".into(),
+        asked_by: String::from("o").into(),
         why: "w".into(),
         at_ms: 300,
         for_index: 9,

@@ -14,10 +14,13 @@ use std::io::{ErrorKind, Read, Write};
 use std::path::{Path, PathBuf};
 use std::thread::sleep;
 use std::time::Duration;
+use zepto_core::NodeId;
 use zepto_core::limits::SNAPSHOT_LABEL_MAX;
 
 /// In the directory of a snapshot that is being written: the name of the folder.
 const FOLDER: &str = "folder";
+/// Begins the label of the snapshot of a stop. The id of the node follows.
+const STOP: &str = "stop";
 /// Attempts to remove a directory into which another node may still write.
 const ATTEMPTS: u32 = 5;
 
@@ -32,6 +35,16 @@ pub fn name_of(time_ms: u64, label: &str) -> String {
 /// The label in a name, or an empty text.
 pub fn label_of(name: &str) -> &str {
     name.split_once('-').map_or("", |(_, label)| label)
+}
+
+/// The name of the snapshot that a node writes when it stops.
+pub fn name_of_stop(time_ms: u64, node: NodeId) -> String {
+    name_of(time_ms, &format!("{STOP}{node}"))
+}
+
+/// The node in a name of [`name_of_stop`]. Only the name tells it until the manifest is written.
+pub fn stopping_node(name: &str) -> Option<NodeId> {
+    label_of(name).strip_prefix(STOP)?.parse().ok().map(NodeId)
 }
 
 /// Whether a name can be that of a directory on every system.

@@ -43,7 +43,7 @@ fn with_job(topology: Topology) -> Topology {
     let one = PlannedMove::new(PartitionId(1), NodeId(1), NodeId(2), Role::Owner);
     let plan = Plan {
         purpose: Purpose::Plan,
-        asked_by: "o".into(),
+        asked_by: String::from("o").into(),
         why: String::new(),
         at_ms: 1,
         for_index: topology.placed,

@@ -2,7 +2,9 @@
 //! the leader of the log. The log decides, so two leaders do no harm.
 
 use crate::balance::{Scope, is_settled, wave};
-use crate::topology::jobs::{Job, JobId, Jobs, Move, Plan, PlannedMove, Purpose, Trigger};
+use crate::topology::jobs::{
+    Job, JobId, Jobs, Move, Plan, PlannedMove, Purpose, Requester, Trigger,
+};
 use crate::topology::{Balancing, Command, Placement};
 use std::collections::BTreeMap;
 
@@ -104,7 +106,7 @@ impl Planner {
         if !moves.is_empty() || has_outdated {
             let plan = Plan {
                 purpose: Purpose::Balance,
-                asked_by: String::new(),
+                asked_by: Requester::Cluster,
                 why: String::new(),
                 at_ms: now_ms,
                 for_index: changed,

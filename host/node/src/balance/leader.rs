@@ -11,7 +11,7 @@ use tokio::time::Instant;
 use zepto_control::{Command, ControlLog, Outcome};
 use zepto_core::PartitionId;
 use zepto_core::controllers::jobs::{Effect, Inputs, Planner};
-use zepto_core::topology::jobs::{JobId, Jobs, Plan, Purpose};
+use zepto_core::topology::jobs::{JobId, Jobs, Plan, Purpose, Requester};
 
 /// Time for the log to decide.
 const PROPOSE_WITHIN: Duration = Duration::from_secs(5);
@@ -100,7 +100,7 @@ impl<'a> Leader<'a> {
         }
         let plan = Plan {
             purpose: Purpose::Balance,
-            asked_by: format!("plugin {by}"),
+            asked_by: Requester::Plugin(by),
             why,
             at_ms: self.balancer.env.wall_ms(),
             for_index: changed,
@@ -134,7 +134,7 @@ impl<'a> Leader<'a> {
     /// Tells the strategy which of its moves are over.
     async fn tell_results(&mut self, jobs: &Jobs) {
         let Some(plugins) = &self.balancer.strategy else { return };
-        let of_plugin = jobs.running().filter(|job| job.asked_by.starts_with("plugin "));
+        let of_plugin = jobs.running().filter(|job| matches!(job.asked_by, Requester::Plugin(_)));
         let open: BTreeMap<PartitionId, JobId> = of_plugin
             .flat_map(|job| job.open.keys().map(|partition| (*partition, job.id)))
             .collect();

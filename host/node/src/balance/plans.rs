@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use zepto_abi::plugin::KIND_MIGRATION;
 use zepto_control::ControlLog;
 use zepto_core::balance::{Scope, wave};
-use zepto_core::topology::jobs::{JobId, Jobs, Plan, PlannedMove, Purpose, Role};
+use zepto_core::topology::jobs::{JobId, Jobs, Plan, PlannedMove, Purpose, Requester, Role};
 use zepto_core::topology::{Command, MemberState, Placement};
 use zepto_core::{NodeId, PartitionId, Refusal};
 use zepto_protocol::message::{NamedMove, NamedPlan};
@@ -50,7 +50,7 @@ pub(crate) fn command_of(
     }
     Ok(Command::Plan(Box::new(Plan {
         purpose: Purpose::Plan,
-        asked_by: plan.asked_by.clone(),
+        asked_by: plan.asked_by.clone().into(),
         why: plan.why.clone(),
         at_ms: now_ms,
         for_index: plan.index,
@@ -105,7 +105,7 @@ pub(crate) fn undo(
     }
     Ok(Command::Plan(Box::new(Plan {
         purpose: Purpose::Undo(id),
-        asked_by: asked_by.to_owned(),
+        asked_by: asked_by.to_owned().into(),
         why: String::new(),
         at_ms: now_ms,
         for_index: placed,
@@ -147,7 +147,7 @@ impl Balancer {
         let wanted = asked.map_err(|why| wrong(format!("{name} gave no plan: {why}")))?;
         Ok(NamedPlan {
             index: wanted.placed,
-            asked_by: format!("plugin {}", wanted.by),
+            asked_by: Requester::Plugin(wanted.by).into(),
             why: wanted.why,
             leave,
             parallel: wanted.parallel,

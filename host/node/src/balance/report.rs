@@ -152,7 +152,7 @@ fn describe(job: &Job, placement: &Placement, is_paused: bool, now_ms: u64) -> J
         kind: job.purpose.word().to_owned(),
         purpose: job.purpose.describe(placement),
         reason: job.reason(placement),
-        asked_by: job.asked_by.clone(),
+        asked_by: job.asked_by.text(),
         state: state.to_owned(),
         total: progress.total as u64,
         done: progress.done as u64,

@@ -152,8 +152,9 @@ fn service_of(pod: &str) -> Option<&str> {
 /// Unless configured otherwise, a node in a pod listens on its address towards the API server.
 fn listen_towards(config: &mut Config, host: &str, port: u16) -> Result<(), ConfigError> {
     let default = Config::default().listen;
-    let (_, own_port) = default.rsplit_once(':').unwrap_or(("", "9000"));
-    let is_open = config.listen.starts_with("0.0.0.0:") || config.listen.starts_with("[::]:");
+    // A host name is neither the default nor a wildcard.
+    let Ok(listen) = config.listen.parse::<SocketAddr>() else { return Ok(()) };
+    let is_open = listen.ip().is_unspecified();
     if config.listen != default && !(is_open && config.advertise.is_empty()) {
         return Ok(());
     }
@@ -161,29 +162,27 @@ fn listen_towards(config: &mut Config, host: &str, port: u16) -> Result<(), Conf
     let local =
         local.map_err(|error| invalid(format!("k8s: no route to {host}:{port}: {error}")))?;
     if is_open {
-        check_family(&config.listen, local)?;
+        check_family(listen, local)?;
         config.advertise = SocketAddr::new(local, 0).to_string();
         tracing::info!(advertise = config.advertise, "the address towards the API server");
     } else {
-        let own_port = own_port.parse().unwrap_or_default();
-        config.listen = SocketAddr::new(local, own_port).to_string();
+        config.listen = SocketAddr::new(local, listen.port()).to_string();
         tracing::info!(listen = config.listen, "the address towards the API server");
     }
     Ok(())
 }
 
 /// Checks that other nodes can connect to the pod's address. 0.0.0.0 is for IPv4 alone.
-fn check_family(listen: &str, own: IpAddr) -> Result<(), ConfigError> {
-    let port = listen.strip_prefix("0.0.0.0:").filter(|_| own.is_ipv6());
-    port.map_or(Ok(()), |port| {
-        Err(ConfigError::Value {
-            key: "listen",
-            text: format!(
-                "{listen} takes only IPv4, and the address of this pod is {own}; give --listen \
-                 [::]:{port} for both, and likewise for --admin"
-            ),
-        })
-    })
+fn check_family(listen: SocketAddr, own: IpAddr) -> Result<(), ConfigError> {
+    if listen.is_ipv6() || own.is_ipv4() {
+        return Ok(());
+    }
+    let text = format!(
+        "{listen} takes only IPv4, and the address of this pod is {own}; give --listen [::]:{} for \
+         both, and likewise for --admin",
+        listen.port()
+    );
+    Err(ConfigError::Value { key: "listen", text })
 }
 
 /// The local address that is used to reach a host. Nothing is sent.

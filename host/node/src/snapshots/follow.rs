@@ -1,7 +1,7 @@
 //! Makes snapshots visible or removes them, as the log has decided.
 
 use super::part::blocking;
-use super::{Snapshots, folder, last, tidy};
+use super::{Snapshots, folder, tidy};
 use crate::log::wait;
 use core::time::Duration;
 use std::path::Path;
@@ -65,7 +65,9 @@ async fn clean_up(snapshots: &Snapshots, known: &Known, is_first: bool) -> bool 
     for (base, name) in left {
         let snapshot = known.named(&name);
         // Another node that shares the directory may be stopping just now.
-        let is_stopping = snapshot.is_none() && last::is_of_other_node(&name, snapshots.node);
+        let is_of_other =
+            directory::stopping_node(&name).is_some_and(|node| node != snapshots.node);
+        let is_stopping = snapshot.is_none() && is_of_other;
         if known.has_ended(&name, is_current) && !is_stopping {
             is_done &= end(snapshots.cluster, &base, &name, snapshot).await;
         }

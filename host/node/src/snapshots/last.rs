@@ -31,15 +31,6 @@ const LOOK_EVERY: Duration = Duration::from_millis(20);
 /// Time between two log lines about the progress.
 const LOG_EVERY: Duration = Duration::from_secs(5);
 
-/// Begins the label of such a snapshot. The id of the node follows.
-const LABEL: &str = "stop";
-
-/// Whether another node writes a snapshot with this name at its end.
-pub(super) fn is_of_other_node(name: &str, me: NodeId) -> bool {
-    let label = name.split_once('-').and_then(|(_, label)| label.strip_prefix(LABEL));
-    label.is_some_and(|node| node.parse() != Ok(me.0) && node.parse::<u32>().is_ok())
-}
-
 /// The snapshot that a node has written at its end.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Saved {
@@ -170,7 +161,7 @@ impl Snapshots {
 /// A name for the snapshot of a stop. Names have whole seconds, and a node may stop twice in one.
 fn free_name(base: &Path, mut time_ms: u64, node: NodeId) -> Result<String, SnapshotError> {
     loop {
-        let name = directory::name_of(time_ms, &format!("{LABEL}{node}"));
+        let name = directory::name_of_stop(time_ms, node);
         if !directory::is_taken(base, &name)? {
             return Ok(name);
         }

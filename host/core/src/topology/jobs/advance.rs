@@ -2,7 +2,7 @@
 
 use super::super::{Assignment, Command, Event, Refused, Topology};
 use super::{
-    Done, End, Ending, Job, JobId, Jobs, Move, Obstacle, Plan, Purpose, Role, Trigger,
+    Done, End, Ending, Job, JobId, Jobs, Move, Obstacle, Plan, Purpose, Requester, Role, Trigger,
     held_by_leaving,
 };
 use crate::limits::{JOB_TEXT_BYTES_MAX, MOVE_ATTEMPTS};
@@ -49,7 +49,7 @@ impl Topology {
         };
         (job.changed, job.trigger) = (changed, trigger);
         job.begun_ms = if job.begun_ms == 0 { plan.at_ms } else { job.begun_ms };
-        if !plan.asked_by.is_empty() {
+        if plan.asked_by != Requester::Cluster {
             (job.asked_by, job.why) = (plan.asked_by.clone(), plan.why.clone());
         }
         job.parallel = plan.parallel;
@@ -70,7 +70,7 @@ impl Topology {
                 "members or partitions have changed since this plan was made; make a new one",
             ));
         }
-        if plan.asked_by.len() > JOB_TEXT_BYTES_MAX || plan.why.len() > JOB_TEXT_BYTES_MAX {
+        if plan.asked_by.text().len() > JOB_TEXT_BYTES_MAX || plan.why.len() > JOB_TEXT_BYTES_MAX {
             return Err(invalid("the texts of a plan have up to 256 bytes"));
         }
         for (node, incarnation) in &plan.leave {
@@ -301,7 +301,7 @@ impl Job {
             purpose,
             changed: 0,
             trigger: Trigger::Asked,
-            asked_by: String::new(),
+            asked_by: Requester::Cluster,
             why: String::new(),
             begun_ms: 0,
             partitions: 0,

@@ -10,7 +10,10 @@
 //! themselves, because nothing may hold them up.
 
 mod advance;
+mod requester;
 mod words;
+
+pub use requester::Requester;
 
 use super::{AssignmentChange, ChangeKind, Member, MemberState, Placement};
 use crate::limits::{JOB_MOVES_MAX, JOB_TEXT_BYTES_MAX, JOBS_KEPT_MAX};
@@ -185,8 +188,8 @@ pub struct Job {
     pub changed: u64,
     /// What that change was.
     pub trigger: Trigger,
-    /// The operator or plugin that asked for it; empty if the cluster began it.
-    pub asked_by: String,
+    /// Who asked for it.
+    pub asked_by: Requester,
     /// The reason that was given for it, or empty.
     pub why: String,
     /// When it began: milliseconds since 1970, UTC; zero if that is not known yet.
@@ -276,8 +279,8 @@ fn refilling(placement: &Placement) -> usize {
 pub struct Plan {
     /// What the plan is for: all but `Leave` and `Refill`.
     pub purpose: Purpose,
-    /// The operator or plugin that asked for it; empty if the cluster did.
-    pub asked_by: String,
+    /// Who asked for it.
+    pub asked_by: Requester,
     /// A reason for operators, or empty.
     pub why: String,
     /// The time of the proposal: milliseconds since 1970, UTC.
@@ -427,7 +430,8 @@ impl Jobs {
     pub fn check(&self, placement: &Placement) -> Result<(), &'static str> {
         let is_known = |partition: &PartitionId| placement.assignment(*partition).is_some();
         for job in &self.list {
-            if job.asked_by.len() > JOB_TEXT_BYTES_MAX || job.why.len() > JOB_TEXT_BYTES_MAX {
+            if job.asked_by.text().len() > JOB_TEXT_BYTES_MAX || job.why.len() > JOB_TEXT_BYTES_MAX
+            {
                 return Err("a job has too long texts");
             }
             if !job.open.keys().chain(job.failed.keys()).all(is_known) {

@@ -67,7 +67,7 @@ impl Log {
         };
         Plan {
             purpose: Purpose::Plan,
-            asked_by: "ops".into(),
+            asked_by: String::from("ops").into(),
             why: "a test".into(),
             at_ms: 5,
             for_index: self.0.placed,
