@@ -12,7 +12,7 @@ use tarpc::server::Channel as _;
 use tokio::runtime::Runtime;
 use zepto_abi::Refusal;
 use zepto_rpc::{
-    Config, Connection, Failure, Handler, Hello, HelloRefusal, Identity, LaneEnd, LaneFailure,
+    Config, Connection, HandlerError, Handler, Hello, HelloRefusal, Identity, LaneEnd, LaneFailure,
     LaneSink, LaneSource, PeerInfo, RefusedRange, Server, Welcome, bind,
 };
 
@@ -201,7 +201,7 @@ impl Handler for OurEcho {
         _: Arc<PeerInfo>,
         request: Vec<u8>,
         _: tokio::time::Instant,
-    ) -> Result<Vec<u8>, Failure> {
+    ) -> Result<Vec<u8>, HandlerError> {
         Ok(request)
     }
 

@@ -14,7 +14,7 @@ use zepto_core::topology::{Command, Placement, Topology};
 use zepto_core::{Incarnation, NodeId, Refusal};
 use zepto_protocol::lane::RingSink;
 use zepto_rpc::{
-    Config, Failure, Handler, Hello, HelloRefusal, Identity, PeerInfo, Server, Welcome,
+    Config, Handler, HandlerError, Hello, HelloRefusal, Identity, PeerInfo, Server, Welcome,
 };
 
 /// A limit that only a hang exceeds.
@@ -54,12 +54,12 @@ impl Handler for Member {
         _: Arc<PeerInfo>,
         request: Vec<u8>,
         deadline: Instant,
-    ) -> Result<Vec<u8>, Failure> {
+    ) -> Result<Vec<u8>, HandlerError> {
         while self.silent.load(Ordering::Acquire) {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
         if self.joining.load(Ordering::Acquire) {
-            return Err(Failure::Refused(Refusal::NotReady, "not joined yet".into()));
+            return Err(HandlerError::Refused(Refusal::NotReady, "not joined yet".into()));
         }
         let response = match message::decode(&request).expect("a request") {
             Request::Ping => {
@@ -78,14 +78,14 @@ impl Handler for Member {
             Request::Intern { names } => {
                 self.asked.fetch_add(1, Ordering::AcqRel);
                 if self.leaderless.load(Ordering::Acquire) {
-                    return Err(Failure::Refused(Refusal::NoLeader, "an election".into()));
+                    return Err(HandlerError::Refused(Refusal::NoLeader, "an election".into()));
                 }
                 Response::Interned { ids: (1..=names.len() as u32).collect() }
             }
             // Like a coordinator that tried until the deadline.
             Request::Query(_) => {
                 tokio::time::sleep_until(deadline - Duration::from_millis(50)).await;
-                return Err(Failure::Refused(Refusal::NotReady, "node \"b\" is not".into()));
+                return Err(HandlerError::Refused(Refusal::NotReady, "node \"b\" is not".into()));
             }
             other => panic!("unexpected request: {other:?}"),
         };

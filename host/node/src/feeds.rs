@@ -8,10 +8,10 @@ use zepto_core::Refusal;
 use zepto_core::topology::FeedPosition;
 use zepto_core::version::Version;
 use zepto_protocol::message::Response;
-use zepto_rpc::Failure;
+use zepto_rpc::HandlerError;
 
 /// All positions that were kept before the call.
-pub(crate) async fn positions(log: &Log, within: Duration) -> Result<Response, Failure> {
+pub(crate) async fn positions(log: &Log, within: Duration) -> Result<Response, HandlerError> {
     if let Some(older) = older_cluster(log, within).await? {
         return Ok(older);
     }
@@ -24,7 +24,7 @@ pub(crate) async fn keep(
     log: &Log,
     position: FeedPosition,
     within: Duration,
-) -> Result<Response, Failure> {
+) -> Result<Response, HandlerError> {
     // This node may learn of an upgrade later than the client.
     if log.state().version() < Version::FEED_POSITIONS
         && let Some(older) = older_cluster(log, within).await?
@@ -37,7 +37,7 @@ pub(crate) async fn keep(
 
 /// Waits until this node knows everything that was decided before the call. If the cluster is too
 /// old to keep positions, returns its version as the answer.
-async fn older_cluster(log: &Log, within: Duration) -> Result<Option<Response>, Failure> {
+async fn older_cluster(log: &Log, within: Duration) -> Result<Option<Response>, HandlerError> {
     let barrier = log.read_barrier(within).await;
     barrier.map_err(|error| refused(Refusal::NoLeader, &error.to_string()))?;
     let (cluster, program) = (log.state().version(), Version::NEWEST);

@@ -16,7 +16,7 @@ use zepto_core::topology::{Member, MemberState, Placement};
 use zepto_core::version::Version;
 use zepto_core::{PartitionId, Refusal};
 use zepto_protocol::message::{Operation, Response};
-use zepto_rpc::Failure;
+use zepto_rpc::HandlerError;
 use zepto_snapshot::directory::{is_valid_name, name_of};
 
 /// Time for the log to remove a peer.
@@ -28,7 +28,7 @@ pub(crate) async fn operate(
     operation: Operation,
     now_ms: u64,
     deadline: Duration,
-) -> Result<Response, Failure> {
+) -> Result<Response, HandlerError> {
     // This node must know everything that the operator has been shown.
     let barrier = log.read_barrier(deadline).await;
     barrier.map_err(|error| refused(Refusal::NoLeader, &error.to_string()))?;
@@ -49,7 +49,7 @@ pub(crate) async fn decide_alone(
     log: &Log,
     lost: Vec<String>,
     deadline: Duration,
-) -> Result<Response, Failure> {
+) -> Result<Response, HandlerError> {
     match log.decide_alone(&lost.into_iter().collect(), deadline).await {
         Outcome::Refused { why: Reason::Invalid(why), .. } => {
             Err(refused(Refusal::Malformed, &why))
@@ -63,7 +63,7 @@ fn command_of(
     placement: &Placement,
     operation: &Operation,
     now_ms: u64,
-) -> Result<Command, Failure> {
+) -> Result<Command, HandlerError> {
     Ok(match operation {
         Operation::Drain { node } => {
             let member = staying_member(placement, node)?;
@@ -122,7 +122,7 @@ fn begin_snapshot(
     directory: &str,
     asked_by: &str,
     (now_ms, within_ms): (u64, u64),
-) -> Result<Command, Failure> {
+) -> Result<Command, HandlerError> {
     let wrong = |text: String| Err(refused(Refusal::Malformed, &text));
     if !label.is_empty() && (!is_valid_name(label) || label.len() > SNAPSHOT_LABEL_MAX) {
         return wrong(format!(
@@ -143,7 +143,7 @@ fn begin_snapshot(
     Ok(Command::Snapshot(Box::new(begin)))
 }
 
-fn member<'a>(placement: &'a Placement, name: &str) -> Result<&'a Member, Failure> {
+fn member<'a>(placement: &'a Placement, name: &str) -> Result<&'a Member, HandlerError> {
     placement.member_named(name).ok_or_else(|| {
         let names: Vec<&str> = placement.members.iter().map(|m| m.name.as_str()).collect();
         let text = format!("there is no member {name:?}; the members are {}", names.join(", "));
@@ -151,7 +151,7 @@ fn member<'a>(placement: &'a Placement, name: &str) -> Result<&'a Member, Failur
     })
 }
 
-fn running_member<'a>(placement: &'a Placement, name: &str) -> Result<&'a Member, Failure> {
+fn running_member<'a>(placement: &'a Placement, name: &str) -> Result<&'a Member, HandlerError> {
     let member = member(placement, name)?;
     if member.state == MemberState::Dead {
         let text = format!(
@@ -162,7 +162,7 @@ fn running_member<'a>(placement: &'a Placement, name: &str) -> Result<&'a Member
     Ok(member)
 }
 
-fn staying_member<'a>(placement: &'a Placement, name: &str) -> Result<&'a Member, Failure> {
+fn staying_member<'a>(placement: &'a Placement, name: &str) -> Result<&'a Member, HandlerError> {
     let member = running_member(placement, name)?;
     if member.state == MemberState::Leaving {
         let text = format!("{name} is already leaving; restart it to keep it in the cluster");
@@ -171,7 +171,7 @@ fn staying_member<'a>(placement: &'a Placement, name: &str) -> Result<&'a Member
     Ok(member)
 }
 
-fn leaving_member<'a>(placement: &'a Placement, name: &str) -> Result<&'a Member, Failure> {
+fn leaving_member<'a>(placement: &'a Placement, name: &str) -> Result<&'a Member, HandlerError> {
     let member = running_member(placement, name)?;
     if member.state != MemberState::Leaving {
         let text = format!("{name} is not being drained");
@@ -181,7 +181,7 @@ fn leaving_member<'a>(placement: &'a Placement, name: &str) -> Result<&'a Member
 }
 
 /// Refuses a command that members with older programs could not read.
-fn readable(command: Command, version: Version) -> Result<Command, Failure> {
+fn readable(command: Command, version: Version) -> Result<Command, HandlerError> {
     if command.since() <= version {
         return Ok(command);
     }
@@ -198,7 +198,7 @@ fn partition(
     placement: &Placement,
     table: u16,
     symbol: &str,
-) -> Result<PartitionId, Failure> {
+) -> Result<PartitionId, HandlerError> {
     let id = log.state().symbol_id(symbol);
     let id = id.ok_or_else(|| {
         refused(Refusal::UnknownSymbol, &format!("there is no symbol {symbol:?}"))

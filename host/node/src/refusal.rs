@@ -2,19 +2,19 @@
 
 use zepto_control::{Outcome, Reason};
 use zepto_core::Refusal;
-use zepto_rpc::Failure;
+use zepto_rpc::HandlerError;
 
 /// A refusal with its text.
-pub(crate) fn refused(reason: Refusal, text: &str) -> Failure {
-    Failure::Refused(reason, text.to_owned())
+pub(crate) fn refused(reason: Refusal, text: &str) -> HandlerError {
+    HandlerError::Refused(reason, text.to_owned())
 }
 
 /// The index of a committed proposal, or the error for the client that asked for it.
-pub(crate) fn committed(outcome: Outcome) -> Result<u64, Failure> {
+pub(crate) fn committed(outcome: Outcome) -> Result<u64, HandlerError> {
     match outcome {
         Outcome::Committed { index } => Ok(index),
         Outcome::Refused { why, .. } => Err(refused(refusal_of(&why), &why.to_string())),
-        Outcome::Unknown(why) => Err(Failure::Unknown(why)),
+        Outcome::Unknown(why) => Err(HandlerError::Unknown(why)),
     }
 }
 

@@ -27,7 +27,7 @@ use zepto_core::version::Version;
 use zepto_core::{NodeId, Refusal};
 use zepto_protocol::lane::RingSink;
 use zepto_protocol::message::{self, MessageError, Request, Response};
-use zepto_rpc::{Failure, Handler, Hello, HelloRefusal, Identity, PeerInfo, Welcome};
+use zepto_rpc::{Handler, HandlerError, Hello, HelloRefusal, Identity, PeerInfo, Welcome};
 
 /// The parts of a node that exist once it is a member.
 pub(crate) struct Parts {
@@ -60,13 +60,13 @@ impl Service {
     }
 
     /// The log, once it is open: its peers need it before the node is a member.
-    fn open_log(&self) -> Result<&Log, Failure> {
+    fn open_log(&self) -> Result<&Log, HandlerError> {
         let not_open = || refused(Refusal::NotReady, "the control log is not open yet");
         self.joining.log.get().ok_or_else(not_open)
     }
 
     /// The encoded answer to a request. The arms are in the groups of [`Request::access`].
-    async fn answer(&self, request: Request, deadline: Instant) -> Result<Vec<u8>, Failure> {
+    async fn answer(&self, request: Request, deadline: Instant) -> Result<Vec<u8>, HandlerError> {
         let (local, member) = (&self.local, self.parts.get().map(|parts| &parts.joined));
         let joined = || self.parts().map(|parts| &parts.joined);
         let log = || joined().map(|joined| &joined.log);
@@ -137,7 +137,9 @@ impl Service {
             // No limit of other requests may delay it.
             Request::Consensus(message) => {
                 let answer = self.open_log()?.handle(message).await;
-                Response::Consensus(answer.map_err(|error| Failure::Unknown(error.to_string()))?)
+                Response::Consensus(
+                    answer.map_err(|error| HandlerError::Unknown(error.to_string()))?,
+                )
             }
             Request::SilenceOf { node, incarnation } => {
                 let silent = joined()?.opinions.silence(node, incarnation, local.env.now());
@@ -210,7 +212,7 @@ impl Handler for Service {
         _peer: Arc<PeerInfo>,
         request: Vec<u8>,
         deadline: Instant,
-    ) -> Result<Vec<u8>, Failure> {
+    ) -> Result<Vec<u8>, HandlerError> {
         self.answer(message::decode(&request).map_err(malformed)?, deadline).await
     }
 

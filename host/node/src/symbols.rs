@@ -7,14 +7,14 @@ use zepto_core::Refusal;
 use zepto_core::limits::INTERN_BATCH_MAX;
 use zepto_core::symbols::SymbolError;
 use zepto_core::topology::Refused;
-use zepto_rpc::Failure;
+use zepto_rpc::HandlerError;
 
 /// The ids of names, in their order. Only new names need an entry in the log.
 pub(crate) async fn intern(
     log: &impl ControlLog,
     names: Vec<String>,
     within: Duration,
-) -> Result<Vec<u32>, Failure> {
+) -> Result<Vec<u32>, HandlerError> {
     if names.len() > INTERN_BATCH_MAX {
         let text = format!("{} names in one request; the limit is {INTERN_BATCH_MAX}", names.len());
         return Err(refused(Refusal::LimitReached, &text));
@@ -27,11 +27,11 @@ pub(crate) async fn intern(
     let new = names.iter().zip(found).filter_map(is_new).collect();
     committed(log.propose(Command::Intern { names: new }, within).await)?;
     let ids = find(log, &names)?.into_iter().collect::<Option<_>>();
-    ids.ok_or_else(|| Failure::Unknown("the log has the names, but no ids".into()))
+    ids.ok_or_else(|| HandlerError::Unknown("the log has the names, but no ids".into()))
 }
 
 /// The ids of names as far as they have any. Fails if one of the names cannot get an id.
-fn find(log: &impl ControlLog, names: &[String]) -> Result<Vec<Option<u32>>, Failure> {
+fn find(log: &impl ControlLog, names: &[String]) -> Result<Vec<Option<u32>>, HandlerError> {
     log.state().with_topology(|topology| {
         let id = |name: &String| {
             topology.symbols.find(name, topology.version).map_err(|error| {
@@ -54,7 +54,7 @@ mod tests {
     use crate::testing::StubLog;
     use zepto_core::version::Version;
 
-    async fn ask(log: &StubLog, names: &[&str]) -> Result<Vec<u32>, Failure> {
+    async fn ask(log: &StubLog, names: &[&str]) -> Result<Vec<u32>, HandlerError> {
         let names = names.iter().map(|name| (*name).to_owned()).collect();
         intern(log, names, Duration::from_secs(1)).await
     }
@@ -72,24 +72,28 @@ mod tests {
         let log = log();
         assert!(matches!(ask(&log, &["B", "A", "B"]).await.as_deref(), Ok([1, 0, 1])));
         let new = ask(&log, &["A", "C"]).await;
-        assert!(matches!(new, Err(Failure::Refused(Refusal::Overloaded, _))), "{new:?}");
+        assert!(matches!(new, Err(HandlerError::Refused(Refusal::Overloaded, _))), "{new:?}");
     }
 
     #[tokio::test]
     async fn clients_wait_for_new_cluster_version() {
         let log = log();
         let asked = ask(&log, &["BRN FMJ0024!"]).await;
-        let Err(Failure::Refused(Refusal::NotReady, text)) = asked else { panic!("{asked:?}") };
+        let Err(HandlerError::Refused(Refusal::NotReady, text)) = asked else {
+            panic!("{asked:?}")
+        };
         assert!(text.contains("\"BRN FMJ0024!\"") && text.contains("version 3"), "{text}");
         log.apply(&Command::Upgrade { version: Version::EXCHANGE_NAMES });
         let asked = ask(&log, &["BRN FMJ0024!"]).await;
-        assert!(matches!(asked, Err(Failure::Refused(Refusal::Overloaded, _))), "{asked:?}");
+        assert!(matches!(asked, Err(HandlerError::Refused(Refusal::Overloaded, _))), "{asked:?}");
     }
 
     #[tokio::test]
     async fn invalid_name_never_reaches_log() {
         let asked = ask(&log(), &["A", " B"]).await;
-        let Err(Failure::Refused(Refusal::Malformed, text)) = asked else { panic!("{asked:?}") };
+        let Err(HandlerError::Refused(Refusal::Malformed, text)) = asked else {
+            panic!("{asked:?}")
+        };
         assert!(text.contains("neither begins nor ends with a space"), "{text}");
     }
 }

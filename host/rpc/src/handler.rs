@@ -26,16 +26,16 @@ pub struct PeerInfo {
 
 /// Why a request has no response.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Failure {
+pub enum HandlerError {
     /// It was not executed.
     Refused(Refusal, String),
     /// It may have been executed.
     Unknown(String),
 }
 
-impl From<(Refusal, String)> for Failure {
-    fn from((reason, text): (Refusal, String)) -> Failure {
-        Failure::Refused(reason, text)
+impl From<(Refusal, String)> for HandlerError {
+    fn from((reason, text): (Refusal, String)) -> HandlerError {
+        HandlerError::Refused(reason, text)
     }
 }
 
@@ -55,7 +55,7 @@ pub trait Handler: Send + Sync + 'static {
         peer: Arc<PeerInfo>,
         request: Vec<u8>,
         deadline: Instant,
-    ) -> impl Future<Output = Result<Vec<u8>, Failure>> + Send;
+    ) -> impl Future<Output = Result<Vec<u8>, HandlerError>> + Send;
 
     /// Opens a lane from the peer.
     fn open_lane(

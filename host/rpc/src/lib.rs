@@ -42,7 +42,7 @@ pub use config::{Config, ConfigError};
 pub use connect::ConnectError;
 pub use counters::{BudgetCounters, PeerCounters, ServerCounters, ServerTally};
 pub use drain::DrainReport;
-pub use handler::{Failure, Handler, PeerInfo};
+pub use handler::{Handler, HandlerError, PeerInfo};
 pub use hello::{Hello, HelloRefusal, HelloReply, Identity, Role, Welcome};
 pub use lane::{Lane, LaneEnd, LaneFailure, LaneSink, LaneSource, RefusedRange};
 pub use pool::Peers;

@@ -15,7 +15,7 @@ use zepto_core::limits::CONNECTION_QUEUE_FRAMES_MAX;
 
 use crate::budget::Charge;
 use crate::frame::{Kind, encode_reason};
-use crate::handler::{Failure, Handler, PeerInfo};
+use crate::handler::{Handler, HandlerError, PeerInfo};
 use crate::hello::Role;
 use crate::lane::LaneEnd;
 use crate::lane::receiver::LaneReceiver;
@@ -167,12 +167,12 @@ impl<H: Handler> CallSlot<H> {
     pub(crate) async fn serve(self, request: Vec<u8>, deadline: Instant) {
         let answer = if Instant::now() >= deadline {
             let text = "the deadline passed before the request was started".to_owned();
-            Err(Failure::Refused(Refusal::Overloaded, text))
+            Err(HandlerError::Refused(Refusal::Overloaded, text))
         } else {
             let session = &self.session;
             let call = session.server.handler.call(Arc::clone(&session.peer), request, deadline);
             timeout_at(deadline, call).await.unwrap_or_else(|_| {
-                Err(Failure::Unknown(
+                Err(HandlerError::Unknown(
                     "the deadline passed while the request was executed".to_owned(),
                 ))
             })
@@ -180,12 +180,12 @@ impl<H: Handler> CallSlot<H> {
         self.answer(answer, deadline).await;
     }
 
-    async fn answer(mut self, answer: Result<Vec<u8>, Failure>, deadline: Instant) {
+    async fn answer(mut self, answer: Result<Vec<u8>, HandlerError>, deadline: Instant) {
         self.release();
         match answer {
             Ok(payload) => self.respond(payload, deadline).await,
-            Err(Failure::Refused(reason, text)) => self.session.refuse(self.id, reason, &text),
-            Err(Failure::Unknown(text)) => self.unknown(&text),
+            Err(HandlerError::Refused(reason, text)) => self.session.refuse(self.id, reason, &text),
+            Err(HandlerError::Unknown(text)) => self.unknown(&text),
         }
         self.answered = true;
     }

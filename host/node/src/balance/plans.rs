@@ -11,14 +11,14 @@ use zepto_core::topology::jobs::{JobId, Jobs, Plan, PlannedMove, Purpose, Reques
 use zepto_core::topology::{Command, MemberState, Placement};
 use zepto_core::{NodeId, PartitionId, Refusal};
 use zepto_protocol::message::{NamedMove, NamedPlan};
-use zepto_rpc::Failure;
+use zepto_rpc::HandlerError;
 
 /// The entry that carries out a plan.
 pub(crate) fn command_of(
     plan: &NamedPlan,
     placement: &Placement,
     now_ms: u64,
-) -> Result<Command, Failure> {
+) -> Result<Command, HandlerError> {
     let node = |name: &str| {
         let member = placement.member_named(name);
         let text = format!("there is no member {name:?} any more; make a new plan");
@@ -44,7 +44,7 @@ pub(crate) fn command_of(
             )
         })
     });
-    let moves = moves.collect::<Result<Vec<_>, Failure>>()?;
+    let moves = moves.collect::<Result<Vec<_>, HandlerError>>()?;
     if moves.is_empty() && leave.is_empty() {
         return Err(refused(Refusal::Malformed, "the plan moves nothing"));
     }
@@ -61,7 +61,10 @@ pub(crate) fn command_of(
 }
 
 /// Checks that the members that stay can take everything that the others have.
-pub(crate) fn check_leave(placement: &Placement, leave: &BTreeSet<NodeId>) -> Result<(), Failure> {
+pub(crate) fn check_leave(
+    placement: &Placement,
+    leave: &BTreeSet<NodeId>,
+) -> Result<(), HandlerError> {
     let members = placement.members.iter();
     let stays = |id: &NodeId| !leave.contains(id);
     let rest = members.filter(|m| m.can_hold() && stays(&m.id)).count();
@@ -85,7 +88,7 @@ pub(crate) fn undo(
     placement: &Placement,
     placed: u64,
     now_ms: u64,
-) -> Result<Command, Failure> {
+) -> Result<Command, HandlerError> {
     let wrong = |text: String| refused(Refusal::Malformed, &text);
     let id = JobId(job);
     let known = jobs.get(id).ok_or_else(|| wrong(format!("there is no job {job}")))?;
@@ -122,7 +125,7 @@ impl Balancer {
         &self,
         strategy: Option<&str>,
         leave: Vec<String>,
-    ) -> Result<NamedPlan, Failure> {
+    ) -> Result<NamedPlan, HandlerError> {
         let (placement, index) = self
             .log
             .state()
@@ -171,7 +174,7 @@ fn named(one: &PlannedMove, placement: &Placement) -> NamedMove {
 }
 
 /// Checks that nodes can be told to leave.
-fn check_members(leave: &[String], placement: &Placement) -> Result<(), Failure> {
+fn check_members(leave: &[String], placement: &Placement) -> Result<(), HandlerError> {
     for name in leave {
         let member = placement.member_named(name);
         if !member.is_some_and(|member| member.state == MemberState::Active) {

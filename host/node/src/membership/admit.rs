@@ -15,7 +15,7 @@ use zepto_core::topology::{Member, MemberState};
 use zepto_core::{Incarnation, NodeId, Refusal};
 use zepto_protocol::message::{JoinRequest, Request, Response};
 use zepto_protocol::{AskError, ask};
-use zepto_rpc::{Failure, Peers};
+use zepto_rpc::{HandlerError, Peers};
 
 /// Time for the log to admit a node.
 pub(crate) const PROPOSE_WITHIN: Duration = Duration::from_secs(5);
@@ -30,7 +30,7 @@ pub(crate) async fn handle_join(
     me: Option<(NodeId, &Opinions)>,
     peers: &Peers,
     request: JoinRequest,
-) -> Result<Response, Failure> {
+) -> Result<Response, HandlerError> {
     let cluster = log.state().view().placement().cluster;
     if !log.is_leader() {
         let address = match request.cluster == Some(cluster) {
@@ -72,7 +72,7 @@ pub(crate) async fn handle_join(
     let view = log.state().view();
     let node = view.placement().member_named(&name).map(|member| member.id);
     let node =
-        node.ok_or_else(|| Failure::Unknown("the node joined, but is not a member".into()))?;
+        node.ok_or_else(|| HandlerError::Unknown("the node joined, but is not a member".into()))?;
     Ok(Response::Joined { node, cluster, index: log.state().index() })
 }
 
@@ -102,7 +102,7 @@ fn check_name(
     log: &impl ControlLog,
     request: &JoinRequest,
     earlier: Option<Incarnation>,
-) -> Result<(), Failure> {
+) -> Result<(), HandlerError> {
     let view = log.state().view();
     let now = view.placement().member_named(&request.name).map(|member| member.incarnation);
     if now == earlier || now == Some(request.incarnation) {

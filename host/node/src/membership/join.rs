@@ -23,7 +23,7 @@ use zepto_core::member_settings::MemberSettings;
 use zepto_core::{NodeId, Refusal};
 use zepto_protocol::message::{JoinRequest, Request, Response};
 use zepto_protocol::{AskError, ask, unexpected};
-use zepto_rpc::{ConnectError, Connection, Failure, HelloRefusal, Peers};
+use zepto_rpc::{ConnectError, Connection, HandlerError, HelloRefusal, Peers};
 
 /// Time for one node to answer.
 const ASK_WITHIN: Duration = Duration::from_secs(2);
@@ -141,10 +141,10 @@ impl<'a> Round<'a> {
         let request = self.request_after(self.logged_settings());
         match handle_join(self.log, None, self.peers, request).await {
             Ok(answer) => self.read("this node", answer),
-            Err(Failure::Refused(Refusal::LimitReached | Refusal::Malformed, text)) => {
+            Err(HandlerError::Refused(Refusal::LimitReached | Refusal::Malformed, text)) => {
                 Err(JoinFailure::Final(text))
             }
-            Err(Failure::Refused(_, text) | Failure::Unknown(text)) => {
+            Err(HandlerError::Refused(_, text) | HandlerError::Unknown(text)) => {
                 Err(JoinFailure::Transient(text))
             }
         }

@@ -22,7 +22,7 @@ use zepto_plugin::manager::Spawn;
 use zepto_plugin::plugins::{self, Plugins, Surroundings};
 use zepto_plugin::runner::Opening;
 use zepto_protocol::message::PluginRequest;
-use zepto_rpc::Failure;
+use zepto_rpc::HandlerError;
 
 /// Directory for the data of plugins, below the node's data directory.
 const DIRECTORY: &str = "plugins";
@@ -88,7 +88,7 @@ fn spawner() -> Spawn {
 pub(crate) async fn answer(
     plugins: Option<&Arc<Plugins>>,
     request: PluginRequest,
-) -> Result<String, Failure> {
+) -> Result<String, HandlerError> {
     let done = match (plugins, request) {
         (None, _) => Err("this node has no plugins".to_owned()),
         (Some(all), PluginRequest::Reload { name, path }) => all.reload(&name, path.as_ref()).await,
@@ -96,7 +96,7 @@ pub(crate) async fn answer(
             all.confirm().await.map(|held| held.unwrap_or_else(|| "nothing is held".to_owned()))
         }
     };
-    done.map_err(|text| Failure::Refused(Refusal::Malformed, text))
+    done.map_err(|text| HandlerError::Refused(Refusal::Malformed, text))
 }
 
 /// Reads the files of all plugins again, and puts changed files and configurations into service.

@@ -14,7 +14,7 @@ use zepto_protocol::message::{
     Answer, AnswerBody, Missing, PartialResult, Query, QueryKind, SubQuery,
 };
 use zepto_protocol::{AskError, ask_part};
-use zepto_rpc::{Failure, Peers};
+use zepto_rpc::{HandlerError, Peers};
 
 /// Pause before an owner is asked again because its view differs. It doubles up to the maximum.
 const RETRY_AFTER: Duration = Duration::from_millis(5);
@@ -26,7 +26,7 @@ const MARGIN: Duration = Duration::from_millis(50);
 
 /// The id of a symbol. If the name is not known here, this node first catches up with the log,
 /// because the id may be new.
-async fn symbol_id(log: &impl ControlLog, name: &str, until: Instant) -> Result<u32, Failure> {
+async fn symbol_id(log: &impl ControlLog, name: &str, until: Instant) -> Result<u32, HandlerError> {
     if let Some(id) = log.state().symbol_id(name) {
         return Ok(id);
     }
@@ -58,9 +58,9 @@ impl<L: ControlLog> Coordinator<L> {
         query: Query,
         deadline: Instant,
         local: impl Fn(SubQuery) -> F,
-    ) -> Result<Answer, Failure>
+    ) -> Result<Answer, HandlerError>
     where
-        F: Future<Output = Result<PartialResult, Failure>>,
+        F: Future<Output = Result<PartialResult, HandlerError>>,
     {
         let until = deadline - MARGIN.min(deadline.saturating_duration_since(Instant::now()) / 4);
         match &query.ask {
@@ -93,9 +93,9 @@ impl<L: ControlLog> Coordinator<L> {
         partial: bool,
         until: Instant,
         local: impl Fn(SubQuery) -> F,
-    ) -> Result<Answer, Failure>
+    ) -> Result<Answer, HandlerError>
     where
-        F: Future<Output = Result<PartialResult, Failure>>,
+        F: Future<Output = Result<PartialResult, HandlerError>>,
     {
         let mut gathered = Gathered::default();
         loop {
@@ -115,7 +115,7 @@ impl<L: ControlLog> Coordinator<L> {
                     (Some(owner), Ok((ownership, PartialResult::Summaries(rows)))) => {
                         gathered.put(owner, ownership, rows);
                     }
-                    (_, Ok(_)) => return Err(Failure::Unknown("wrong kind of answer".into())),
+                    (_, Ok(_)) => return Err(HandlerError::Unknown("wrong kind of answer".into())),
                     (owner, Err(failure)) => drop(failed.insert(owner, failure)),
                 }
             }
@@ -165,7 +165,7 @@ impl<L: ControlLog> Coordinator<L> {
         local: &impl Fn(SubQuery) -> F,
     ) -> Result<(u64, PartialResult), Failed>
     where
-        F: Future<Output = Result<PartialResult, Failure>>,
+        F: Future<Output = Result<PartialResult, HandlerError>>,
     {
         let mut pause = RETRY_AFTER;
         let mut refusal = None;
@@ -178,7 +178,7 @@ impl<L: ControlLog> Coordinator<L> {
                 Err(failure) => failure,
             };
             let view_differs = view_differs(&failure);
-            if !view_differs && !matches!(failure, Failure::Refused(Refusal::Overloaded, _)) {
+            if !view_differs && !matches!(failure, HandlerError::Refused(Refusal::Overloaded, _)) {
                 // The log may already have the reason: the owner has left, or was replaced.
                 let left = until.saturating_duration_since(Instant::now()).min(CAUGHT_UP_WITHIN);
                 let caught_up = self.log.read_barrier(left).await;
@@ -189,7 +189,7 @@ impl<L: ControlLog> Coordinator<L> {
             let is_final = !view_differs && target(&self.log.state().view()).is_ok_and(is_same);
             if is_final || Instant::now() + pause >= until {
                 let why = match &failure {
-                    Failure::Refused(_, text) | Failure::Unknown(text) => text.clone(),
+                    HandlerError::Refused(_, text) | HandlerError::Unknown(text) => text.clone(),
                 };
                 return Err((Missing { node: asked.name, why }, failure));
             }
@@ -205,9 +205,9 @@ impl<L: ControlLog> Coordinator<L> {
         target: &Target,
         until: Instant,
         local: &impl Fn(SubQuery) -> F,
-    ) -> Result<PartialResult, Failure>
+    ) -> Result<PartialResult, HandlerError>
     where
-        F: Future<Output = Result<PartialResult, Failure>>,
+        F: Future<Output = Result<PartialResult, HandlerError>>,
     {
         if target.owner == self.me {
             let late = |_| Err(refused(Refusal::NotReady, "it did not answer in time"));
@@ -238,12 +238,15 @@ impl Target {
 }
 
 /// The part that is missing, and the error if the whole query fails.
-type Failed = (Missing, Failure);
+type Failed = (Missing, HandlerError);
 
 /// Whether the owner refused because its view differs: then it is worth asking again.
-fn view_differs(failure: &Failure) -> bool {
+fn view_differs(failure: &HandlerError) -> bool {
     use Refusal::{AheadEpoch, Draining, NotOwner, NotReady, StaleEpoch};
-    matches!(failure, Failure::Refused(AheadEpoch | Draining | NotOwner | NotReady | StaleEpoch, _))
+    matches!(
+        failure,
+        HandlerError::Refused(AheadEpoch | Draining | NotOwner | NotReady | StaleEpoch, _)
+    )
 }
 
 fn owner_of(view: &View, partition: PartitionId) -> Result<&Member, Missing> {
@@ -261,7 +264,7 @@ fn running_owner(view: &View, owner: Option<NodeId>) -> Result<&Member, Missing>
 }
 
 fn unavailable(missing: Missing) -> Failed {
-    let failure = Failure::Refused(Refusal::Offline, missing.why.clone());
+    let failure = HandlerError::Refused(Refusal::Offline, missing.why.clone());
     (missing, failure)
 }
 
@@ -289,19 +292,19 @@ fn no_owner() -> Missing {
     Missing { node: Missing::NOBODY.into(), why: "some partitions have no owner yet".into() }
 }
 
-fn with_node(missing: &Missing, failure: Failure) -> Failure {
+fn with_node(missing: &Missing, failure: HandlerError) -> HandlerError {
     let text = |why| Missing { node: missing.node.clone(), why }.to_string();
     match failure {
-        Failure::Refused(reason, why) => Failure::Refused(reason, text(why)),
-        Failure::Unknown(why) => Failure::Unknown(text(why)),
+        HandlerError::Refused(reason, why) => HandlerError::Refused(reason, text(why)),
+        HandlerError::Unknown(why) => HandlerError::Unknown(text(why)),
     }
 }
 
-fn into_failure(error: AskError) -> Failure {
+fn into_failure(error: AskError) -> HandlerError {
     match error {
-        AskError::Refused { reason, text } => Failure::Refused(reason, text),
+        AskError::Refused { reason, text } => HandlerError::Refused(reason, text),
         // A read changes nothing, so an unknown outcome is the same as no answer.
-        other => Failure::Refused(Refusal::Offline, other.to_string()),
+        other => HandlerError::Refused(Refusal::Offline, other.to_string()),
     }
 }
 
@@ -365,7 +368,7 @@ mod tests {
         };
         let deadline = within(1_500);
         let whole = coordinator.answer(everything(false), deadline, slow).await;
-        let Err(Failure::Refused(Refusal::NotReady, why)) = whole else { panic!("{whole:?}") };
+        let Err(HandlerError::Refused(Refusal::NotReady, why)) = whole else { panic!("{whole:?}") };
         assert!(why.contains("\"b\""), "{why}");
         assert!(Instant::now() < deadline);
         let deadline = within(1_500);
@@ -401,7 +404,7 @@ mod tests {
         };
         let coordinator = coordinator(A);
         let failed = coordinator.answer(everything(false), within(5_000), local).await;
-        assert!(matches!(failed, Err(Failure::Refused(Refusal::Offline, _))), "{failed:?}");
+        assert!(matches!(failed, Err(HandlerError::Refused(Refusal::Offline, _))), "{failed:?}");
         // The log has declared B dead, and this node learns it when it catches up.
         coordinator.log.at_barrier(Command::DeclareDead { node: B, incarnation: INCARNATION });
         let answer = coordinator.answer(everything(false), within(5_000), local).await;
@@ -413,8 +416,8 @@ mod tests {
     async fn symbol_is_unknown_only_after_barrier() {
         let within = Instant::now() + Duration::from_millis(10);
         let led = symbol_id(&StubLog::new(0), "BTCUSDT", within).await;
-        assert!(matches!(led, Err(Failure::Refused(Refusal::UnknownSymbol, _))), "{led:?}");
+        assert!(matches!(led, Err(HandlerError::Refused(Refusal::UnknownSymbol, _))), "{led:?}");
         let cut_off = symbol_id(&StubLog::without_leader(), "BTCUSDT", within).await;
-        assert!(matches!(cut_off, Err(Failure::Refused(Refusal::NoLeader, _))), "{cut_off:?}");
+        assert!(matches!(cut_off, Err(HandlerError::Refused(Refusal::NoLeader, _))), "{cut_off:?}");
     }
 }

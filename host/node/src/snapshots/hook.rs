@@ -16,7 +16,7 @@ use zepto_message::{Snap, SnapDetails, SnapFile, SnapFiles, VetoAnswer};
 use zepto_plugin::manager::{Command, NoReply};
 use zepto_plugin::plugins::Plugins;
 use zepto_plugin::runner::Delivery;
-use zepto_rpc::Failure;
+use zepto_rpc::HandlerError;
 use zepto_snapshot::directory::{self, label_of};
 use zepto_snapshot::manifest::{self, FileEntry, Manifest};
 
@@ -89,7 +89,7 @@ impl Hook {
         name: &str,
         path: &str,
         (ticks, bytes): (u64, u64),
-    ) -> Result<(), Failure> {
+    ) -> Result<(), HandlerError> {
         let uri = format!("file://{path}");
         let snap = Snap { ticks, bytes, uri: &uri, label: label_of(name), ..Snap::default() };
         match self.veto(EV_SNAP_RESTORE, snap.write()).await {

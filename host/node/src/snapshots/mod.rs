@@ -63,7 +63,7 @@ use zepto_core::version::Version;
 use zepto_core::{Incarnation, NodeId, Refusal};
 use zepto_protocol::ask;
 use zepto_protocol::message::{Request, Response, SnapshotAnswer, SnapshotList, SnapshotRequest};
-use zepto_rpc::{ClusterSecret, Failure, Peers};
+use zepto_rpc::{ClusterSecret, HandlerError, Peers};
 
 /// Time for ticks in flight to settle when the node stops.
 const STOP_WITHIN: Duration = Duration::from_secs(2);
@@ -233,7 +233,7 @@ impl Snapshots {
     pub(crate) fn answer(
         &self,
         request: SnapshotRequest,
-    ) -> BoxFuture<'_, Result<SnapshotAnswer, Failure>> {
+    ) -> BoxFuture<'_, Result<SnapshotAnswer, HandlerError>> {
         Box::pin(async move {
             Ok(match request {
                 SnapshotRequest::List => {
@@ -313,7 +313,7 @@ impl Snapshots {
             let answer = tokio::time::timeout(within, self.answer(request));
             return match answer.await {
                 Ok(Ok(answer)) => Ok(answer),
-                Ok(Err(Failure::Refused(_, why) | Failure::Unknown(why))) => Err(why),
+                Ok(Err(HandlerError::Refused(_, why) | HandlerError::Unknown(why))) => Err(why),
                 Err(_) => Err("it did not answer in time".into()),
             };
         }

@@ -24,7 +24,7 @@ use zepto_core::topology::snapshots::{Cut, Stage};
 use zepto_core::view::shard_of;
 use zepto_core::{Epoch, PartitionId};
 use zepto_protocol::message::SnapshotAnswer;
-use zepto_rpc::Failure;
+use zepto_rpc::HandlerError;
 use zepto_shard::{ShardCommand, cut};
 use zepto_snapshot::manifest::{FileEntry, Manifest, Part, digest_of};
 use zepto_snapshot::write::{Progress, Source, Target, write};
@@ -141,10 +141,10 @@ impl Work {
     }
 
     /// The same for the leader.
-    pub fn files(&self, node: &str) -> Result<SnapshotAnswer, Failure> {
+    pub fn files(&self, node: &str) -> Result<SnapshotAnswer, HandlerError> {
         let (part, done) = (self.part(node), self.done());
         let part =
-            serde_json::to_vec(&part).map_err(|error| Failure::Unknown(error.to_string()))?;
+            serde_json::to_vec(&part).map_err(|error| HandlerError::Unknown(error.to_string()))?;
         let ticks = done.ticks.iter().map(|(partition, ticks)| (*partition, *ticks)).collect();
         Ok(SnapshotAnswer::Files { part, ticks })
     }

@@ -10,7 +10,7 @@ use zepto_control::ControlLog;
 use zepto_core::Refusal;
 use zepto_core::controllers::files::{Saved, replaced, rotated};
 use zepto_protocol::message::SnapshotAnswer;
-use zepto_rpc::Failure;
+use zepto_rpc::HandlerError;
 use zepto_snapshot::directory;
 
 /// Removes a snapshot from a folder. Returns whether it was there.
@@ -25,7 +25,10 @@ async fn remove(snapshots: &Snapshots, base: PathBuf, name: &str) -> Result<bool
 }
 
 /// Removes a snapshot that an operator has named from this node's folders.
-pub(super) async fn delete(snapshots: &Snapshots, name: String) -> Result<SnapshotAnswer, Failure> {
+pub(super) async fn delete(
+    snapshots: &Snapshots,
+    name: String,
+) -> Result<SnapshotAnswer, HandlerError> {
     if !directory::is_valid_name(&name) {
         return Err(refused(Refusal::Malformed, &format!("{name:?} is no snapshot")));
     }
@@ -40,7 +43,7 @@ pub(super) async fn delete(snapshots: &Snapshots, name: String) -> Result<Snapsh
     }
     let mut is_removed = false;
     for base in snapshots.accepted_bases() {
-        is_removed |= remove(snapshots, base, &name).await.map_err(Failure::Unknown)?;
+        is_removed |= remove(snapshots, base, &name).await.map_err(HandlerError::Unknown)?;
     }
     Ok(SnapshotAnswer::Deleted(is_removed))
 }

@@ -15,7 +15,7 @@ use zepto_core::{Incarnation, NodeId, Refusal};
 use zepto_protocol::lane::RingSink;
 use zepto_protocol::message::{LaneOffer, LaneRequest, Response};
 use zepto_protocol::real::random_128;
-use zepto_rpc::Failure;
+use zepto_rpc::HandlerError;
 use zepto_transport::Shm;
 use zepto_transport::mailbox::{self, LaneSpec};
 
@@ -39,7 +39,7 @@ impl IncomingLanes {
     }
 
     /// Tells a process on this machine where to open a lane over shared memory.
-    pub fn expect(&self, request: LaneRequest) -> Result<Response, Failure> {
+    pub fn expect(&self, request: LaneRequest) -> Result<Response, HandlerError> {
         self.port(&request)?;
         let (socket, nonce) =
             self.expected.expect(request).map_err(|why| refused(why, TOO_MANY))?;
@@ -47,12 +47,12 @@ impl IncomingLanes {
     }
 
     /// Accepts a lane that an owner offers, on a thread that may block: the transport may connect.
-    pub async fn accept_offer(&self, offer: LaneOffer) -> Result<Response, Failure> {
+    pub async fn accept_offer(&self, offer: LaneOffer) -> Result<Response, HandlerError> {
         let port = self.port(&offer.lane)?.clone();
         check_owner(&offer.lane, self.log.state().view().placement())?;
         match tokio::task::spawn_blocking(move || accept_offer(&port, offer)).await {
             Ok(address) => Ok(Response::OfferLane { address: address? }),
-            Err(error) => Err(Failure::Unknown(error.to_string())),
+            Err(error) => Err(HandlerError::Unknown(error.to_string())),
         }
     }
 

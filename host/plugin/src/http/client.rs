@@ -49,16 +49,16 @@ pub struct Part {
 
 /// An error that ends a request.
 #[derive(Debug)]
-struct Failure {
+struct HttpError {
     status: PluginStatus,
     text: String,
 }
 
-fn failure(status: PluginStatus, text: impl ToString) -> Failure {
-    Failure { status, text: text.to_string() }
+fn failure(status: PluginStatus, text: impl ToString) -> HttpError {
+    HttpError { status, text: text.to_string() }
 }
 
-fn io(text: impl ToString) -> Failure {
+fn io(text: impl ToString) -> HttpError {
     failure(PluginStatus::Io, text)
 }
 
@@ -101,7 +101,7 @@ async fn exchange(
     request: &Prepared,
     code: &mut u16,
     parts: &PartSender<'_>,
-) -> Result<(), Failure> {
+) -> Result<(), HttpError> {
     let origin = &request.target.origin;
     let stream = connect(request).await?;
     let (mut sender, _connection) = if origin.is_tls {
@@ -144,7 +144,7 @@ async fn exchange(
 }
 
 /// Bytes that a message has for the body, next to the headers.
-fn room(message_max: usize, head: &[(String, String)]) -> Result<usize, Failure> {
+fn room(message_max: usize, head: &[(String, String)]) -> Result<usize, HttpError> {
     let head = head.iter().map(|(name, value)| name.len() + value.len() + HEADER_BYTES);
     let taken = MESSAGE_BYTES + head.sum::<usize>();
     message_max.checked_sub(taken).ok_or_else(|| {
@@ -158,7 +158,7 @@ async fn stream_body(
     (code, headers): (u16, Vec<(String, String)>),
     room: usize,
     parts: &PartSender<'_>,
-) -> Result<(), Failure> {
+) -> Result<(), HttpError> {
     let part = |flags, headers, body| Part { code, flags, headers, body, status: PluginStatus::Ok };
     if !parts.send(part(HTTP_FIRST, headers, Vec::new())).await {
         return Ok(());
@@ -176,7 +176,7 @@ async fn stream_body(
 }
 
 /// Reads a body of at most `most` bytes. The flags say whether it was cut.
-async fn collect(mut body: Incoming, most: usize) -> Result<(Vec<u8>, u32), Failure> {
+async fn collect(mut body: Incoming, most: usize) -> Result<(Vec<u8>, u32), HttpError> {
     let mut bytes = Vec::new();
     while let Some(frame) = body.frame().await {
         let Ok(data) = frame.map_err(io)?.into_data() else { continue };
@@ -198,7 +198,7 @@ impl Drop for Connection {
     }
 }
 
-async fn handshake<S>(stream: S) -> Result<(http1::SendRequest<Full<Bytes>>, Connection), Failure>
+async fn handshake<S>(stream: S) -> Result<(http1::SendRequest<Full<Bytes>>, Connection), HttpError>
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
@@ -214,7 +214,7 @@ where
 }
 
 /// Connects to the first address of the host that is allowed and accepts the connection.
-async fn connect(request: &Prepared) -> Result<TcpStream, Failure> {
+async fn connect(request: &Prepared) -> Result<TcpStream, HttpError> {
     let origin = &request.target.origin;
     let looking = timeout(CONNECT_WITHIN, lookup_host((origin.host.as_str(), origin.port))).await;
     let found = looking.map_err(|_| failure(PluginStatus::Timeout, "name lookup"))?.map_err(io)?;
@@ -242,7 +242,7 @@ async fn connect(request: &Prepared) -> Result<TcpStream, Failure> {
 }
 
 /// The TLS configuration. The certificates are read for each request, since they may be rotated.
-async fn tls(ca: Option<&Path>) -> Result<Arc<ClientConfig>, Failure> {
+async fn tls(ca: Option<&Path>) -> Result<Arc<ClientConfig>, HttpError> {
     let ca = ca.map(Path::to_owned);
     let read = tokio::task::spawn_blocking(move || match ca {
         Some(path) => roots_of(&path),

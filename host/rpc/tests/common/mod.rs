@@ -20,9 +20,9 @@ use tokio::time::Instant;
 use zepto_abi::Refusal;
 use zepto_rpc::frame::{Body, Frame, FrameReader, Kind, Unmetered, encode_frame};
 use zepto_rpc::{
-    Authentication, CallError, ClusterSecret, Config, Connection, DrainReport, Failure, Handler,
-    Hello, HelloRefusal, HelloReply, Identity, LaneEnd, LaneFailure, LaneSink, PeerInfo, Peers,
-    RefusedRange, Server, Welcome,
+    Authentication, CallError, ClusterSecret, Config, Connection, DrainReport, Handler,
+    HandlerError, Hello, HelloRefusal, HelloReply, Identity, LaneEnd, LaneFailure, LaneSink,
+    PeerInfo, Peers, RefusedRange, Server, Welcome,
 };
 
 pub const SECOND: Duration = Duration::from_secs(1);
@@ -107,7 +107,7 @@ impl Handler for TestHandler {
         peer: Arc<PeerInfo>,
         request: Vec<u8>,
         _: Instant,
-    ) -> Result<Vec<u8>, Failure> {
+    ) -> Result<Vec<u8>, HandlerError> {
         self.started.fetch_add(1, Ordering::SeqCst);
         *self.authentication.lock().unwrap() = Some(peer.authentication);
         let number = || u16::from_le_bytes([request[1], request[2]]);

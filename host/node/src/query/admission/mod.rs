@@ -25,7 +25,7 @@ use zepto_control::ControlLog;
 use zepto_core::Refusal;
 use zepto_core::limits::QUERIES_MAX;
 use zepto_protocol::message::{PartialResult, Query, QueryKind, Response, SeriesQuery, SubQuery};
-use zepto_rpc::{Failure, Peers};
+use zepto_rpc::{HandlerError, Peers};
 
 /// The key of shared answers, which are all about the partitions of all owners.
 const WHOLE_CLUSTER: u64 = 0;
@@ -73,7 +73,7 @@ impl Queries {
         self: &Arc<Self>,
         query: Query,
         deadline: Instant,
-    ) -> Result<Vec<u8>, Failure> {
+    ) -> Result<Vec<u8>, HandlerError> {
         let first = (query.ask == QueryKind::Summary).then(|| self.first.try_acquire());
         if let Some(Err(_)) = first {
             let (queries, whole) = (Arc::clone(self), Query { partial: false, ..query.clone() });
@@ -89,7 +89,7 @@ impl Queries {
     }
 
     /// Runs a query. Queries beyond the limit wait in a queue.
-    async fn run(&self, query: Query, deadline: Instant) -> Result<Vec<u8>, Failure> {
+    async fn run(&self, query: Query, deadline: Instant) -> Result<Vec<u8>, HandlerError> {
         let queue = match &query.ask {
             QueryKind::Series { of: SeriesQuery::Last(_) | SeriesQuery::Since { .. }, .. } => {
                 &self.newest
@@ -106,7 +106,7 @@ impl Queries {
         &self,
         part: SubQuery,
         deadline: Instant,
-    ) -> Result<PartialResult, Failure> {
+    ) -> Result<PartialResult, HandlerError> {
         let owner = Arc::clone(&self.owner);
         match part {
             SubQuery::Summary { ownership } => {
@@ -129,10 +129,10 @@ impl Queries {
 /// Runs work that waits for replicas, on a thread that may block.
 async fn block<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, (Refusal, String)> + Send + 'static,
-) -> Result<T, Failure> {
+) -> Result<T, HandlerError> {
     match spawn_blocking(work).await {
         Ok(done) => Ok(done?),
-        Err(error) => Err(Failure::Unknown(error.to_string())),
+        Err(error) => Err(HandlerError::Unknown(error.to_string())),
     }
 }
 

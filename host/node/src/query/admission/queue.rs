@@ -12,7 +12,7 @@ use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout_at};
 use zepto_core::Refusal;
-use zepto_rpc::Failure;
+use zepto_rpc::HandlerError;
 
 /// Interval between two estimates of the wait that is left. It is long enough for several queries
 /// to end, so that the pace means something, and a refusal still comes early.
@@ -61,7 +61,7 @@ impl Queue {
     ///
     /// # Errors
     /// `Overloaded`, as soon as the pace of the queue shows that the time is too short.
-    pub async fn enter(&self, latest: Instant) -> Result<OwnedSemaphorePermit, Failure> {
+    pub async fn enter(&self, latest: Instant) -> Result<OwnedSemaphorePermit, HandlerError> {
         if let Ok(permit) = Arc::clone(&self.permits).try_acquire_owned() {
             return Ok(permit);
         }
@@ -91,7 +91,7 @@ impl Queue {
     }
 
     /// Refuses a query behind `ahead` others if its turn would come too late.
-    fn check_time(&self, ahead: u32, latest: Instant) -> Result<(), Failure> {
+    fn check_time(&self, ahead: u32, latest: Instant) -> Result<(), HandlerError> {
         let wait = Duration::from_nanos(self.pace_ns.load(Relaxed)) * ahead;
         if wait < latest.saturating_duration_since(Instant::now()) {
             return Ok(());

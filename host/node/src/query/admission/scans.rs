@@ -9,7 +9,7 @@ use std::sync::Arc;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 use zepto_protocol::message::PartialResult;
-use zepto_rpc::Failure;
+use zepto_rpc::HandlerError;
 
 /// Up to this many scans wait without throttling, so that a few users never notice it.
 const UNTHROTTLED_MAX: u32 = 8;
@@ -38,8 +38,8 @@ impl Scans {
     pub async fn run(
         self: &Arc<Self>,
         latest: Instant,
-        scan: impl FnOnce() -> Result<PartialResult, Failure> + Send + 'static,
-    ) -> Result<PartialResult, Failure> {
+        scan: impl FnOnce() -> Result<PartialResult, HandlerError> + Send + 'static,
+    ) -> Result<PartialResult, HandlerError> {
         let (permit, scans) = (self.queue.enter(latest).await?, Arc::clone(self));
         let scanned = spawn_blocking(move || {
             let begun = Instant::now();
@@ -52,7 +52,7 @@ impl Scans {
             });
             part
         });
-        scanned.await.map_err(|error| Failure::Unknown(error.to_string()))?
+        scanned.await.map_err(|error| HandlerError::Unknown(error.to_string()))?
     }
 
     async fn rest(&self, work: Duration) {

@@ -7,9 +7,9 @@ use core::future::Future;
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, Shared};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use zepto_rpc::Failure;
+use zepto_rpc::HandlerError;
 
-type Made<T> = Result<T, Failure>;
+type Made<T> = Result<T, HandlerError>;
 /// A summary that has not begun yet, and the digest of the partitions that it is about.
 type Next<T> = Option<(u64, Shared<BoxFuture<'static, Made<T>>>)>;
 
@@ -54,7 +54,7 @@ impl<T: Clone + Send + Sync + 'static> Summaries<T> {
                         read().await
                     });
                     let failed =
-                        |error: tokio::task::JoinError| Failure::Unknown(error.to_string());
+                        |error: tokio::task::JoinError| HandlerError::Unknown(error.to_string());
                     let answer = task.map(move |part| part.map_err(failed)?).boxed().shared();
                     *next = Some((ownership, answer.clone()));
                     answer

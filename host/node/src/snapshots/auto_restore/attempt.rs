@@ -12,7 +12,7 @@ use zepto_client::{Client, ClientOptions};
 use zepto_control::ControlLog;
 use zepto_core::partitions::Partitions;
 use zepto_core::{ProducerId, Refusal};
-use zepto_rpc::Failure;
+use zepto_rpc::HandlerError;
 use zepto_snapshot::manifest::{Manifest, Source};
 use zepto_snapshot::read::Selection;
 use zepto_snapshot::{SnapshotError, verify};
@@ -66,7 +66,9 @@ impl Attempt<'_> {
         let checked = checked?;
         let size = (checked.manifest.ticks, checked.manifest.bytes());
         match snapshots.hook.may_restore(self.snapshot, &path, size).await {
-            Err(Failure::Refused(_, why)) => Err(Obstacle::Failed(self.partitions.clone(), why)),
+            Err(HandlerError::Refused(_, why)) => {
+                Err(Obstacle::Failed(self.partitions.clone(), why))
+            }
             _ => Ok(checked),
         }
     }

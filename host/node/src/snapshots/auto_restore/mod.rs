@@ -21,7 +21,7 @@ use zepto_core::topology::restores::{RestoreEnd, RestoreStep};
 use zepto_core::topology::returns::ReturnStep;
 use zepto_core::topology::snapshots::SnapshotStep;
 use zepto_protocol::message::SnapshotAnswer;
-use zepto_rpc::Failure;
+use zepto_rpc::HandlerError;
 
 /// Longest time between two looks at the log.
 const CHECK_EVERY: Duration = Duration::from_secs(1);
@@ -47,7 +47,10 @@ async fn propose_restore(snapshots: &Snapshots, step: RestoreStep) -> bool {
 
 impl Snapshots {
     /// Gives up the ticks that have not returned yet.
-    pub(super) async fn cancel_return(&self, asked_by: &str) -> Result<SnapshotAnswer, Failure> {
+    pub(super) async fn cancel_return(
+        &self,
+        asked_by: &str,
+    ) -> Result<SnapshotAnswer, HandlerError> {
         let state = self.log.state();
         let cancelled_by = if asked_by.is_empty() { "an operator" } else { asked_by };
         let mut has_proposed = false;
@@ -71,6 +74,8 @@ impl Snapshots {
             }
             has_proposed = true;
         }
-        Err(Failure::Unknown("the control log has not ended the return; repeat the command".into()))
+        Err(HandlerError::Unknown(
+            "the control log has not ended the return; repeat the command".into(),
+        ))
     }
 }
