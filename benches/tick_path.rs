@@ -7,9 +7,9 @@ use std::hint::black_box;
 use std::sync::Arc;
 use zepto_benches::{append_all, store_of, symbols, tick, topology, view};
 use zepto_core::PartitionId;
+use zepto_core::balance::ownership::{Candidate, Holder, plan};
 use zepto_core::balance::{Scope, wave};
 use zepto_core::hash::mix64;
-use zepto_core::placement::{Candidate, Holder, plan};
 use zepto_transport::mailbox::{LaneSpec, lane};
 use zepto_transport::{Heap, Receiver, Sender, Shm, Transport};
 

@@ -314,12 +314,12 @@ impl World {
             let missing = mine.filter(|(partition, _)| !shown.contains_key(*partition));
             let of: Vec<_> = missing
                 .filter_map(|(partition, end)| {
-                    cut::to_show(view.placement(), *partition, Some(*end))
+                    cut::watermark(view.placement(), *partition, Some(*end))
                 })
                 .collect();
             let (sender, answer) = sync_channel(1);
             answers.push(answer);
-            commands.push((shard, ShardCommand::Show(of, sender)));
+            commands.push((shard, ShardCommand::RaiseWatermark(of, sender)));
         }
         for (shard, command) in commands {
             send(&self.machines[node], shard, command);

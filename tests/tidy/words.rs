@@ -17,6 +17,7 @@ const REPLACED: &[(&str, &str)] = &[
     ("inlet", "producer lane"),
     ("keeper", "replication controller"),
     ("knock", "connect request"),
+    ("office", "leadership"),
     ("outlet", "window"),
     ("untold", "not sent yet"),
     ("whoever", "the noun that is meant"),

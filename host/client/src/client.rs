@@ -436,7 +436,7 @@ impl Inner {
             let asked = self.ask_any(request, each, until).await;
             let left = until.saturating_duration_since(Instant::now());
             match asked {
-                Err(error) if error.is_passing() && left > TRY_PAUSES.first => {
+                Err(error) if error.is_transient() && left > TRY_PAUSES.first => {
                     tracing::debug!(%error, "asking again");
                     tokio::time::sleep(TRY_PAUSES.pause(failures, random()).min(left / 2)).await;
                     failures += 1;

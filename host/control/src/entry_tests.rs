@@ -101,7 +101,7 @@ fn every_command() -> Vec<(Command, &'static str)> {
         ),
         (Command::Copies { copies: 3 }, "07 16 03"),
         (
-            Command::Found { cluster: 0x0123_4567_89ab_cdef, bits: 12, copies: 0 },
+            Command::CreateCluster { cluster: 0x0123_4567_89ab_cdef, bits: 12, copies: 0 },
             "07 17 ef9bafcdf8acd19101 0c 00",
         ),
         (Command::Return(Box::new(ReturnStep::Wait("w".into()))), "0b 18 01 01 77"),
@@ -201,7 +201,7 @@ fn number(command: &Command) -> usize {
         Command::LimitBalancing { .. } => 20,
         Command::Snapshot(_) => 21,
         Command::Copies { .. } => 22,
-        Command::Found { .. } => 23,
+        Command::CreateCluster { .. } => 23,
         Command::Return(_) => 24,
     }
 }

@@ -106,7 +106,7 @@ impl Subject {
     pub(crate) fn all_of(command: &Command, placement: &Placement) -> Vec<Self> {
         match command {
             Command::Bootstrap { .. }
-            | Command::Found { .. }
+            | Command::CreateCluster { .. }
             | Command::Copies { .. }
             | Command::Upgrade { .. }
             | Command::Balance { .. }

@@ -69,7 +69,7 @@ impl Sequences {
 
     /// Whether a lane is the producer's current one.
     #[inline]
-    pub fn speaks(&self, lane: u32) -> bool {
+    pub fn is_current_lane(&self, lane: u32) -> bool {
         self.session == lane
     }
 

@@ -4,10 +4,10 @@
 //! takes events and returns effects. Code for each tick is a small inlined function that the shard
 //! calls in batches. Time comes in as [`time::Nanos`], randomness as seeds.
 //!
-//! * [`hash`], [`ring`], [`placement`], [`view`]: which node owns a series.
+//! * [`hash`], [`view`]: which node owns a series.
 //! * [`topology`]: the replicated control state, its commands, and the function that applies them.
 //! * [`version`]: what the programs of all members support.
-//! * [`balance`]: what an owner should change, so that every member has its share.
+//! * [`balance`]: plans owners and copies, so that every member has its share.
 //! * [`controllers`]: state machines for members, copies and owners.
 //! * [`copying`]: how far copies are, and what they hold.
 //! * [`partitions`]: sets of partitions.
@@ -36,10 +36,8 @@ pub mod heartbeat;
 pub mod limits;
 pub mod member_settings;
 pub mod partitions;
-pub mod placement;
 pub mod progress;
 pub mod refusals;
-pub mod ring;
 pub mod room;
 pub mod settle;
 pub mod size;

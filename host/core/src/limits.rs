@@ -1,4 +1,5 @@
-//! Every maximum of zepto, in one place. Relations between them are checked at compile time.
+//! The limits that several crates or nodes must agree on, and those that users can meet. Relations
+//! between them are checked at compile time. Other limits are at the top of their module.
 //!
 //! Users may lower some limits in the configuration; the largest allowed values are here.
 

@@ -60,18 +60,18 @@ impl EmptiedPartitions {
         let name = |node: &NodeId| {
             placement.member(*node).map_or_else(|| node.to_string(), |member| member.name.clone())
         };
-        let since = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+        let base_epoch = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
         let mut seen = self.seen();
         if index < seen.from {
             return;
         }
         let all = (0..).map(PartitionId).zip(&placement.assignments);
         let emptied: Partitions =
-            all.filter(|(_, one)| one.since == Epoch(index)).map(|(one, _)| one).collect();
+            all.filter(|(_, one)| one.base_epoch == Epoch(index)).map(|(one, _)| one).collect();
         let counted: Vec<u64> =
             emptied.iter().filter_map(|partition| seen.counted.remove(&partition)).collect();
         let one = Emptied {
-            at_ms: since.as_millis() as u64,
+            at_ms: base_epoch.as_millis() as u64,
             node: nodes.iter().map(name).collect::<Vec<_>>().join(", "),
             partitions: partitions.iter().sum(),
             ticks: (!counted.is_empty()).then(|| counted.iter().sum()),

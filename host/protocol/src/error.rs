@@ -48,7 +48,7 @@ fn reason_suffix(reason: Refusal) -> String {
 impl AskError {
     /// Whether another member, or the same one later, may succeed. Only for requests that are
     /// harmless if they are executed twice.
-    pub fn is_passing(&self) -> bool {
+    pub fn is_transient(&self) -> bool {
         use Refusal::{Draining, NoLeader, NotReady, Overloaded};
         match self {
             Self::Unknown(_) => true,
@@ -57,6 +57,12 @@ impl AskError {
             }
             _ => false,
         }
+    }
+
+    /// The former name of [`Self::is_transient`].
+    #[deprecated(note = "use `is_transient`")]
+    pub fn is_passing(&self) -> bool {
+        self.is_transient()
     }
 }
 

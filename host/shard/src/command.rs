@@ -33,10 +33,9 @@ pub enum ShardCommand<T: Transport, P: Transport = T> {
     Confirm(Vec<PartitionId>, SyncSender<bool>),
     /// Answers what these partitions hold.
     Contents(Vec<ContentsOf>, SyncSender<ContentsAnswer>),
-    /// Shows readers the ticks of partitions below a sequence, which are settled, or all:
-    /// (partition, epoch at which it last started empty, sequence). Answers with the partitions of
-    /// which this shard has all these ticks, and the sequences.
-    Show(Vec<(PartitionId, Epoch, Option<u64>)>, SyncSender<Vec<(PartitionId, u64)>>),
+    /// Makes settled ticks of partitions readable. Answers with the partitions of which this shard
+    /// has all these ticks, and their ends.
+    RaiseWatermark(Vec<Watermark>, SyncSender<Vec<(PartitionId, u64)>>),
     /// Shows readers all ticks of partitions, for the snapshot of a stop. Follows [`Self::Drain`].
     Save(Save, SyncSender<Vec<Last>>),
     /// Limits how fast this shard sends copies that only balance the nodes: bytes per second, zero
@@ -48,10 +47,21 @@ pub enum ShardCommand<T: Transport, P: Transport = T> {
     Drain,
 }
 
+/// How far the ticks of a partition are to become readable.
+#[derive(Clone, Copy, Debug)]
+pub struct Watermark {
+    /// The partition.
+    pub partition: PartitionId,
+    /// The epoch at which it last started empty. A copy with another one has other ticks.
+    pub base_epoch: Epoch,
+    /// The first sequence that may stay hidden; `None` for all ticks.
+    pub end: Option<u64>,
+}
+
 /// What a node saves when it stops.
 #[derive(Clone, Debug)]
 pub struct Save {
-    /// The partitions, and the epochs at which they last started empty.
+    /// The partitions, and their base epochs.
     pub partitions: Vec<(PartitionId, Epoch)>,
     /// The feeds whose rows are counted.
     pub feeds: Vec<ProducerId>,
@@ -87,13 +97,12 @@ impl<T: Transport, P: Transport> Shard<T, P> {
                 self.barriers.begin(Barrier::Confirm(partitions, answer), &mut self.ledger);
             }
             ShardCommand::Contents(of, answer) => self.contents.ask(of, answer),
-            ShardCommand::Show(of, answer) => {
-                let show = |(partition, since, end)| {
-                    Some((partition, self.ledger.show(partition, since, end)?))
+            ShardCommand::RaiseWatermark(watermarks, answer) => {
+                let raise = |Watermark { partition, base_epoch, end }| {
+                    Some((partition, self.ledger.raise_checked(partition, base_epoch, end)?))
                 };
-                let shown = of.into_iter().filter_map(show).collect();
-                if answer.send(shown).is_err() {
-                    tracing::debug!("nobody waits for shown partitions any more");
+                if answer.send(watermarks.into_iter().filter_map(raise).collect()).is_err() {
+                    tracing::debug!("nobody waits for raised watermarks any more");
                 }
             }
             ShardCommand::Save(Save { partitions, feeds, is_last }, answer) => {

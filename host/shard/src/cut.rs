@@ -3,11 +3,12 @@
 //!
 //! Every function gets the reader of the shard that has a partition.
 
+use crate::Watermark;
 use std::collections::BTreeMap;
 use zepto_core::defect::Defect;
 use zepto_core::topology::{Assignment, Placement};
 use zepto_core::view::View;
-use zepto_core::{Epoch, NodeId, PartitionId};
+use zepto_core::{NodeId, PartitionId};
 use zepto_store::{HeldSeries, StoreReader};
 
 /// How far the partitions are that this node owns: all ticks that were acknowledged when the view
@@ -39,14 +40,13 @@ pub fn to_confirm(ends: &[(PartitionId, u64)]) -> Vec<PartitionId> {
     all.map(|(partition, _)| *partition).collect()
 }
 
-/// The question with which a shard shows a partition below an end, or all of it
-/// ([`ShardCommand::Show`](crate::ShardCommand::Show)).
-pub fn to_show(
+/// The watermark that makes a partition readable below an end, or all of it.
+pub fn watermark(
     placement: &Placement,
     partition: PartitionId,
     end: Option<u64>,
-) -> Option<(PartitionId, Epoch, Option<u64>)> {
-    Some((partition, placement.assignment(partition)?.since, end))
+) -> Option<Watermark> {
+    Some(Watermark { partition, base_epoch: placement.assignment(partition)?.base_epoch, end })
 }
 
 /// Holds the ticks of partitions below their ends. Partitions that are not here any more are

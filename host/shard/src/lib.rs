@@ -48,7 +48,7 @@ mod terms;
 mod watermarks;
 
 pub use agent::{Agent, AgentCommand};
-pub use command::{Save, ShardCommand};
+pub use command::{Save, ShardCommand, Watermark};
 pub use contents::ContentsAnswer;
 pub use terms::{OwnerLaneTerms, ProducerLaneTerms};
 

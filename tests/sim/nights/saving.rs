@@ -153,9 +153,9 @@ impl World {
         };
         let ask = |shard| {
             let own = wanted.iter().filter(|partition| shard_of(*partition, shards) == shard);
-            let since = |one| Some((one, view.placement().assignment(one)?.since));
+            let base_epoch = |one| Some((one, view.placement().assignment(one)?.base_epoch));
             let feeds = stop::counted(self.log.feeds_at(view.index()));
-            let save = Save { partitions: own.filter_map(since).collect(), feeds, is_last };
+            let save = Save { partitions: own.filter_map(base_epoch).collect(), feeds, is_last };
             let (sender, answer) = sync_channel(1);
             send(machine, shard, ShardCommand::Save(save, sender));
             answer

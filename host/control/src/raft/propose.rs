@@ -91,7 +91,7 @@ impl Raft {
         let (version, subjects) = self.state.with_topology(|topology| {
             (topology.version, Subject::all_of(command, &topology.placement))
         });
-        let begins = matches!(command, Command::Upgrade { .. } | Command::Found { .. });
+        let begins = matches!(command, Command::Upgrade { .. } | Command::CreateCluster { .. });
         if command.since() > version && !begins {
             let since = command.since();
             let text = format!(

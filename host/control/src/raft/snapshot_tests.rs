@@ -65,7 +65,7 @@ fn with_return(topology: Topology) -> Topology {
 
 #[test]
 fn new_cluster_keeps_its_open_copies_and_first_id() {
-    let found = Command::Found { cluster: 0xC1, bits: 4, copies: 0 };
+    let found = Command::CreateCluster { cluster: 0xC1, bits: 4, copies: 0 };
     let join = crate::testing::join("a", 1);
     let topology = after(Topology::empty(), [found, join, activate(1, 1), intern("x")]);
     assert_eq!((topology.symbols.id("x"), topology.copies_are_open), (Some(1), true));

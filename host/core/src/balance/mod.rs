@@ -9,6 +9,8 @@
 //! owner computes the same plan there, and proposes its own part.
 
 mod detours;
+pub mod ownership;
+pub mod ring;
 mod shares;
 
 pub use detours::Detours;

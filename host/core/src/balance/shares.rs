@@ -2,8 +2,8 @@
 //!
 //! Moves in progress count as done, so the policy wants the same while it is carried out.
 
+use super::ownership::{self, Candidate, Holder};
 use super::{change, is_leaving, owner_of};
-use crate::placement::{self, Candidate, Holder};
 use crate::topology::{Assignment, AssignmentChange, ChangeKind, Member, MemberState, Placement};
 use zepto_abi::{NodeId, PartitionId};
 
@@ -62,7 +62,7 @@ pub(super) fn owner_moves(placement: &Placement, givers: Givers) -> Vec<Assignme
             false => Holder::Movable(holder as u16),
         });
     }
-    let moves = placement::plan(&holders, &candidates).into_iter();
+    let moves = ownership::plan(&holders, &candidates).into_iter();
     changes.extend(moves.filter_map(|step| {
         let from = members[usize::from(step.from?)];
         let assignment = placement.assignment(step.partition)?;
@@ -157,7 +157,7 @@ fn copy_quotas(candidates: &[Candidate], held: &[usize], partitions: usize) -> V
     let mut open = candidates.to_vec();
     let (mut left, mut quotas) = (held.iter().sum::<usize>(), vec![0; held.len()]);
     while open.iter().any(|candidate| candidate.weight > 0) {
-        let shares = placement::quotas(left, &open, held);
+        let shares = ownership::quotas(left, &open, held);
         let is_full = |member: &usize| shares[*member] > partitions;
         let full: Vec<usize> = (0..shares.len()).filter(is_full).collect();
         if full.is_empty() {

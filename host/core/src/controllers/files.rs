@@ -177,7 +177,7 @@ pub fn replaced<'a>(placement: &Placement, saved: &'a [Saved]) -> Vec<&'a Saved>
 pub fn rotated<'a>(placement: &Placement, found: &'a [Saved], keep: usize) -> Vec<&'a Saved> {
     let partitions = || (0..placement.assignments.len() as u32).map(PartitionId);
     let origin = partitions().map(|partition| placement.origin(partition)).max().unwrap_or(0);
-    let began = placement.assignments.iter().map(|one| one.since.0).max().unwrap_or(0);
+    let began = placement.assignments.iter().map(|one| one.base_epoch.0).max().unwrap_or(0);
     let is_own = |one: &&Saved| one.is_scheduled && one.offer.cluster == placement.cluster;
     let mut own: Vec<&Saved> = found.iter().filter(is_own).collect();
     own.retain(|one| one.offer.index >= origin);

@@ -14,6 +14,7 @@ pub mod replication;
 pub mod restore;
 pub mod snapshot;
 pub mod stop;
+pub mod upgrade;
 
 /// The result of a proposal to the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

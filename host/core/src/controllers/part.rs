@@ -1,6 +1,6 @@
 //! The part of one node in a snapshot: what it writes when the leader asks for it.
 //!
-//! A leader may lose its office while its requests are on their way. So a request may come late,
+//! Leadership may change while requests of the leader are on their way. So a request may come late,
 //! twice, or from two leaders.
 
 use super::snapshot::Written;

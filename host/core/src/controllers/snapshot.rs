@@ -120,7 +120,9 @@ pub fn next(
     if offline > 0 {
         return vec![Effect::Abort(format!("{offline} partitions are offline"))];
     }
-    if let Some(partition) = placement.assignments.iter().position(|a| a.since.0 > snapshot.id.0) {
+    if let Some(partition) =
+        placement.assignments.iter().position(|a| a.base_epoch.0 > snapshot.id.0)
+    {
         return vec![Effect::Abort(format!("partition {partition} has lost its ticks"))];
     }
     if placement.returns.closed().next().is_some() {

@@ -57,7 +57,7 @@ pub fn plan(
     (node, incarnation): (NodeId, Incarnation),
     mut all: Vec<Last>,
 ) -> Plan {
-    let generation = placement.assignments.iter().map(|one| one.since.0).max().unwrap_or(0);
+    let generation = placement.assignments.iter().map(|one| one.base_epoch.0).max().unwrap_or(0);
     let writer = Writer { node, incarnation, generation };
     all.sort_by_key(|last| last.partition);
     let (returning, own): (Vec<Last>, Vec<Last>) =

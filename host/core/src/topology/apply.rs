@@ -63,14 +63,14 @@ impl Topology {
         if let Command::Bootstrap { cluster, bits, copies } = command {
             return placement.bootstrap(*cluster, *bits, *copies);
         }
-        if let Command::Found { cluster, bits, copies } = command {
+        if let Command::CreateCluster { cluster, bits, copies } = command {
             return self.found(*cluster, *bits, *copies);
         }
         if placement.cluster == 0 {
             return Err(Refused::NotBootstrapped);
         }
         match command {
-            Command::Bootstrap { .. } | Command::Found { .. } => Err(Refused::Bootstrapped),
+            Command::Bootstrap { .. } | Command::CreateCluster { .. } => Err(Refused::Bootstrapped),
             Command::Join { .. } => placement.join(epoch, command),
             Command::Activate { node, incarnation } => {
                 placement.activate(epoch, *node, *incarnation)

@@ -63,7 +63,7 @@ impl Placement {
     }
 
     fn check_assignment(&self, assignment: &Assignment) -> Result {
-        let known = assignment.since <= assignment.epoch && assignment.epoch.0 <= self.index;
+        let known = assignment.base_epoch <= assignment.epoch && assignment.epoch.0 <= self.index;
         rule(known, || "an epoch from the future".into())?;
         // No allocation: every client checks every partition after each change.
         let (mut nodes, mut count) = ([NodeId(0); IN_SYNC_MAX + COPIES_MAX], 0);

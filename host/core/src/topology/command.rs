@@ -164,7 +164,7 @@ pub enum Command {
         copies: u8,
     },
     /// Creates a cluster of version [`Version::COPIES`], in place of [`Self::Bootstrap`].
-    Found {
+    CreateCluster {
         /// The random id of the cluster.
         cluster: u128,
         /// The cluster has 2^bits partitions, which never changes.
@@ -201,7 +201,7 @@ impl Command {
             | Self::LimitBalancing { .. } => Version::JOBS,
             Self::Snapshot(_) => Version::SNAPSHOTS,
             Self::Return(_) => Version::RETURNS,
-            Self::Copies { .. } | Self::Found { .. } => Version::COPIES,
+            Self::Copies { .. } | Self::CreateCluster { .. } => Version::COPIES,
             Self::Change { changes, .. } if changes.iter().any(AssignmentChange::gives_up) => {
                 Version::JOBS
             }

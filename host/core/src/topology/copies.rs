@@ -7,9 +7,9 @@
 
 use super::event::Event;
 use super::{Assignment, AssignmentChange, ChangeKind, Member, MemberState, Placement, Refused};
+use crate::balance::ownership::{self, Candidate, Holder};
+use crate::balance::ring::Ring;
 use crate::limits::{CHANGES_MAX, COPIES_MAX};
-use crate::placement::{self, Candidate, Holder};
-use crate::ring::Ring;
 use crate::version::Version;
 use zepto_abi::{Epoch, Incarnation, NodeId, PartitionId};
 
@@ -113,7 +113,8 @@ impl Placement {
             remove(&mut new, node);
             if new.in_sync().next().is_none() {
                 // The backfills of other members are incomplete: they cannot take over.
-                let alone = Assignment { since: old.since, ..Assignment::of(epoch, &[node]) };
+                let alone =
+                    Assignment { base_epoch: old.base_epoch, ..Assignment::of(epoch, &[node]) };
                 if old.count() > 1 {
                     self.assignments[partition] = alone;
                 }
@@ -158,7 +159,7 @@ impl Placement {
     ) {
         let copies = usize::from(self.copies);
         while new.count() < copies {
-            let token = placement::token_of(PartitionId(partition as u32), self.assignments.len());
+            let token = ownership::token_of(PartitionId(partition as u32), self.assignments.len());
             let used: Vec<u32> =
                 new.in_sync().chain(new.filling()).map(|node| self.zone_number(node)).collect();
             let walk = ring.walk(token).map(|i| candidates[usize::from(i)].node);
@@ -262,7 +263,7 @@ impl Placement {
             Some(_) => Holder::Outside,
         };
         let holders: Vec<Holder> = self.assignments.iter().map(holder).collect();
-        for step in placement::plan(&holders, &candidates) {
+        for step in ownership::plan(&holders, &candidates) {
             let owner = candidates[usize::from(step.to)].node;
             self.assignments[step.partition.0 as usize] = Assignment::of(epoch, &[owner]);
             self.note_served(epoch, step.partition.0 as usize, None);

@@ -31,12 +31,14 @@ pub struct FeedPosition {
 impl FeedPosition {
     /// Whether all partitions still have their rows of the feed.
     pub fn is_whole(&self, placement: &Placement) -> bool {
-        placement.assignments.iter().all(|assignment| assignment.since <= self.since)
+        placement.assignments.iter().all(|assignment| assignment.base_epoch <= self.since)
     }
 
     /// Whether a partition still has its rows of the feed.
     pub fn is_kept(&self, partition: PartitionId, placement: &Placement) -> bool {
-        placement.assignment(partition).is_some_and(|assignment| assignment.since <= self.since)
+        placement
+            .assignment(partition)
+            .is_some_and(|assignment| assignment.base_epoch <= self.since)
     }
 }
 
@@ -74,7 +76,7 @@ impl FeedPositions {
     ) {
         let all = (0u32..).map(PartitionId).zip(&placement.assignments);
         let others = all.filter(|(partition, _)| !is_back(*partition));
-        let emptied = others.map(|(_, assignment)| assignment.since).max().unwrap_or_default();
+        let emptied = others.map(|(_, assignment)| assignment.base_epoch).max().unwrap_or_default();
         for position in positions {
             let known = self.0.iter().find(|known| known.feed == position.feed).copied();
             // The feed may have gone on since, and have sent the lost rows again.

@@ -90,7 +90,7 @@ pub struct Assignment {
     /// Index of the entry that last changed the owner or the copies.
     pub epoch: Epoch,
     /// Index of the entry that last made the partition empty. Older ticks are not part of it.
-    pub since: Epoch,
+    pub base_epoch: Epoch,
     /// The owner first, then the in-sync replicas; [`NodeId`] zero where there is none. There is
     /// room for one more copy than a cluster may declare: while a copy moves, the old one stays
     /// until the new one is complete.
@@ -105,7 +105,7 @@ impl Assignment {
     /// A partition without an owner.
     pub const NOBODY: Self = Self {
         epoch: Epoch(0),
-        since: Epoch(0),
+        base_epoch: Epoch(0),
         copies: [NodeId(0); IN_SYNC_MAX],
         filling: [NodeId(0); COPIES_MAX],
         target: NodeId(0),
@@ -113,7 +113,7 @@ impl Assignment {
 
     /// An empty partition at an epoch, held by these members, the owner first.
     pub fn of(epoch: Epoch, nodes: &[NodeId]) -> Self {
-        let mut assignment = Self { epoch, since: epoch, ..Self::NOBODY };
+        let mut assignment = Self { epoch, base_epoch: epoch, ..Self::NOBODY };
         for (copy, node) in assignment.copies.iter_mut().zip(nodes) {
             *copy = *node;
         }

@@ -97,7 +97,7 @@ impl RestorePart {
         let mut all = (0..).map(PartitionId).zip(&placement.assignments);
         all.all(|(partition, assignment)| {
             let is_own = restore.is_foreign || self.partitions.contains(partition);
-            !is_own || assignment.since.0 < restore.id.0
+            !is_own || assignment.base_epoch.0 < restore.id.0
         })
     }
 }
@@ -143,15 +143,15 @@ impl Restores {
 
     /// Whether all ticks return of a partition that an entry of the log has emptied. They do from
     /// what nodes wrote when they stopped, and from the snapshot that a new cluster began with.
-    pub fn has_all(&self, partition: PartitionId, emptied_at: u64) -> bool {
+    pub fn has_all(&self, partition: PartitionId, base_epoch: u64) -> bool {
         let is_good = |part: &RestorePart| !matches!(part.end, Some(RestoreEnd::Failed(_)));
-        self.after(emptied_at).any(|one| one.is_foreign && one.parts.iter().all(is_good))
-            || self.parts_with(partition, emptied_at).any(|part| part.is_stop && is_good(part))
+        self.after(base_epoch).any(|one| one.is_foreign && one.parts.iter().all(is_good))
+            || self.parts_with(partition, base_epoch).any(|part| part.is_stop && is_good(part))
     }
 
     /// Whether any ticks of such a partition have returned.
-    pub fn has_some(&self, partition: PartitionId, emptied_at: u64) -> bool {
-        let mut parts = self.parts_with(partition, emptied_at);
+    pub fn has_some(&self, partition: PartitionId, base_epoch: u64) -> bool {
+        let mut parts = self.parts_with(partition, base_epoch);
         parts.any(|part| matches!(part.end, Some(RestoreEnd::Complete(_))))
     }
 
@@ -178,10 +178,10 @@ impl Restores {
     }
 
     /// Whether a node still sends ticks of a partition that an entry of the log has emptied.
-    pub fn is_returning(&self, partition: PartitionId, emptied_at: u64) -> bool {
+    pub fn is_returning(&self, partition: PartitionId, base_epoch: u64) -> bool {
         // Another cluster had its symbols in other partitions.
-        self.after(emptied_at).any(|restore| restore.is_foreign && restore.is_running())
-            || self.parts_with(partition, emptied_at).any(|part| part.end.is_none())
+        self.after(base_epoch).any(|restore| restore.is_foreign && restore.is_running())
+            || self.parts_with(partition, base_epoch).any(|part| part.end.is_none())
     }
 
     /// The restores that began after an entry of the log.
@@ -211,8 +211,8 @@ impl Topology {
                 restores.push(Restore { id, at_ms, is_foreign, parts: parts.clone() });
                 let (restores, placement) = (&self.snapshots.restores, &self.placement);
                 let is_back = |partition: PartitionId| {
-                    let since = placement.assignments[partition.0 as usize].since;
-                    is_foreign || restores.has_returned(partition, since.0)
+                    let base_epoch = placement.assignments[partition.0 as usize].base_epoch;
+                    is_foreign || restores.has_returned(partition, base_epoch.0)
                 };
                 self.feeds.bring_back(Epoch(index), feeds, &self.placement, is_back);
                 let partitions = parts.iter().map(|part| part.partitions.len()).sum();
@@ -257,7 +257,7 @@ impl Topology {
             for partition in part.partitions.iter() {
                 let assignment = self.placement.assignment(partition);
                 let has_returned = !is_foreign
-                    && assignment.is_none_or(|a| restores.has_returned(partition, a.since.0));
+                    && assignment.is_none_or(|a| restores.has_returned(partition, a.base_epoch.0));
                 if !seen.insert(partition) || has_returned {
                     return invalid(format!("the ticks of partition {partition} return already"));
                 }
@@ -288,8 +288,8 @@ mod tests {
             part("3", false, Some(RestoreEnd::Complete(5))),
         ];
         let restores = Restores(vec![Restore { id: JobId(9), at_ms: 0, is_foreign: false, parts }]);
-        let whole = |emptied_at| -> Vec<u32> {
-            (0..5).filter(|id| restores.has_all(PartitionId(*id), emptied_at)).collect()
+        let whole = |base_epoch| -> Vec<u32> {
+            (0..5).filter(|id| restores.has_all(PartitionId(*id), base_epoch)).collect()
         };
         assert_eq!(whole(8), [0, 1]);
         assert!(whole(9).is_empty(), "emptied again since then");

@@ -246,7 +246,7 @@ impl Topology {
                     return invalid("the cut has another number of partitions");
                 }
                 // The sequences of a partition begin again when it is emptied.
-                let emptied = assignments.iter().position(|a| a.since.0 > id.0);
+                let emptied = assignments.iter().position(|a| a.base_epoch.0 > id.0);
                 if let Some(partition) = emptied.map(|partition| PartitionId(partition as u32)) {
                     let epoch = assignments[partition.0 as usize].epoch;
                     return Err(Refused::Changed { partition, epoch });

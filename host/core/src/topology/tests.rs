@@ -74,7 +74,7 @@ fn first_member_owns_everything() {
 #[test]
 fn second_member_brings_second_copy() {
     let mut log = Log { topology: Topology::empty() };
-    log.ok(&Command::Found { cluster: 7, bits: 6, copies: 0 });
+    log.ok(&Command::CreateCluster { cluster: 7, bits: 6, copies: 0 });
     assert_eq!(log.topology.version, Version::COPIES);
     let a = log.active("a", 1);
     assert_eq!(log.topology.placement.copies, 1);
@@ -95,7 +95,7 @@ fn second_member_brings_second_copy() {
 fn declared_copies_hold_from_the_start() {
     for copies in [1, 3] {
         let mut log = Log { topology: Topology::empty() };
-        log.ok(&Command::Found { cluster: 7, bits: 6, copies });
+        log.ok(&Command::CreateCluster { cluster: 7, bits: 6, copies });
         for name in ["a", "b"] {
             log.active(name, 1);
         }

@@ -17,7 +17,7 @@ use zepto_core::topology::jobs::{JobId, Jobs, Plan, Purpose, Requester};
 const PROPOSE_WITHIN: Duration = Duration::from_secs(5);
 /// Pause after a proposal that the log did not take.
 const PROPOSE_AGAIN_AFTER: Duration = Duration::from_millis(200);
-/// Longest time between two looks.
+/// Longest time between two checks.
 const CHECK_EVERY: Duration = Duration::from_secs(1);
 
 /// Runs until the node ends.
@@ -41,7 +41,7 @@ struct Leader<'a> {
     planner: Planner,
     /// When the strategy wants to be asked again.
     ask_again_at: Option<Instant>,
-    /// The moves of the strategy that were not over at the last look.
+    /// The moves of the strategy that were not over at the last check.
     watched: BTreeMap<PartitionId, JobId>,
 }
 

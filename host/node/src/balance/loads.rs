@@ -1,5 +1,5 @@
 //! Measures how busy partitions are. Nothing is counted for this on the path of a tick: a partition
-//! numbers its ticks, so two looks at the number give the rate.
+//! numbers its ticks, so two readings of the number give the rate.
 
 use super::Balancer;
 use crate::shards::{ShardPort, port_of};

@@ -141,7 +141,7 @@ pub(crate) async fn activate_first(
 async fn bootstrap(config: &Config, log: &Log) -> Result<(), StartError> {
     log.bootstrap().await.map_err(|why| StartError::Log(why.to_string()))?;
     let cluster = random_128();
-    let command = Command::Found {
+    let command = Command::CreateCluster {
         cluster,
         bits: config.cluster.partition_bits,
         copies: config.cluster.copies.unwrap_or(0),

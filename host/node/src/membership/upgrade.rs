@@ -8,8 +8,9 @@ use core::time::Duration;
 use std::collections::BTreeMap;
 use zepto_control::{Command, ControlLog, Outcome};
 use zepto_core::NodeId;
+use zepto_core::controllers::upgrade::{Upgrade, upgrade};
 use zepto_core::topology::Member;
-use zepto_core::version::{Upgrade, Version, upgrade};
+use zepto_core::version::Version;
 use zepto_rpc::Peers;
 
 /// Time between two checks.

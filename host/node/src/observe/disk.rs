@@ -14,8 +14,8 @@ use zepto_control::raft::DiskWorker;
 use zepto_control::{ControlLog, Reason};
 use zepto_core::breakdown::{Broken, Reaction, reaction};
 
-/// Time between two looks at the data directory.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// Time between two checks of the data directory.
+const POLL_EVERY: Duration = Duration::from_secs(1);
 
 /// Runs the loop that writes the log.
 pub(crate) fn run_worker(
@@ -76,10 +76,10 @@ fn lose_log(observer: &Observer, failure: &NodeFailure, why: String) {
 
 async fn watch_directory(log: Log, name: String, held: Held, failure: NodeFailure) {
     let mut is_known = false;
-    let mut looks = tokio::time::interval(LOOK_EVERY);
-    looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut checks = tokio::time::interval(POLL_EVERY);
+    checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
-        looks.tick().await;
+        checks.tick().await;
         let held = held.clone();
         // A disk may take long to answer.
         match tokio::task::spawn_blocking(move || held.check()).await {

@@ -11,7 +11,7 @@ use zepto_core::balance::{self, Guide};
 use zepto_core::topology::restores::RestoreEnd;
 use zepto_core::topology::{Assignment, Event, Placement};
 
-/// Longest time between two looks at the placement.
+/// Longest time between two checks of the placement.
 const CHECK_EVERY: Duration = Duration::from_secs(30);
 
 /// Writes the events of the topology to the program's log.

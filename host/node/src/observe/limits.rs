@@ -7,7 +7,7 @@ use std::sync::Arc;
 use zepto_core::Refusal;
 use zepto_rpc::{HelloRefusal, ServerTally};
 
-/// Time between two looks at the counters, and so between two lines.
+/// Time between two checks of the counters, and so between two lines.
 const CHECK_EVERY: Duration = Duration::from_secs(5);
 /// Refused requests that need no line: a change of voters refuses a few, and they are repeated.
 const REQUESTS_ORDINARY: u64 = 10;

@@ -64,7 +64,13 @@ mod tests {
             let mut copies = [NodeId(0); IN_SYNC_MAX];
             copies[0] = owner;
             let (epoch, target) = (Epoch(epoch), NodeId(0));
-            Assignment { epoch, since: epoch, copies, filling: [NodeId(0); COPIES_MAX], target }
+            Assignment {
+                epoch,
+                base_epoch: epoch,
+                copies,
+                filling: [NodeId(0); COPIES_MAX],
+                target,
+            }
         });
         let placement = Topology::empty().placement;
         View::compile(Placement { bits: 2, assignments: assignments.to_vec(), ..placement })

@@ -42,7 +42,7 @@ pub struct Scan {
     partition: PartitionId,
     /// The epoch of the partition, and the one in which it was last empty.
     held: Epoch,
-    since: Epoch,
+    base_epoch: Epoch,
     series: (u16, u32),
     range: TimeRange,
     of: SeriesQuery,
@@ -54,7 +54,7 @@ impl Scan {
     /// # Errors
     /// `NotOwner` if the partition has changed since the check.
     pub fn run(&self) -> Result<PartialResult, (Refusal, String)> {
-        let read = || read(&self.reader, self.series, self.range, &self.of, self.since);
+        let read = || read(&self.reader, self.series, self.range, &self.of, self.base_epoch);
         read_unchanged(&self.reader, self.partition, self.held, read)
     }
 
@@ -91,9 +91,9 @@ impl Owner {
         fence::check(held, epoch).map_err(|reason| (reason, reason.to_string()))?;
         // At least as new as the view that the shard has installed.
         let view = self.state.view();
-        let since = emptied_at(&view, partition, held)?;
+        let base_epoch = base_epoch(&view, partition, held)?;
         confirm(&self.shards, &view, &[partition])?;
-        let scan = Scan { reader, partition, held, since, series, range, of };
+        let scan = Scan { reader, partition, held, base_epoch, series, range, of };
         if scan.is_long() { Ok(Checked::Long(scan)) } else { scan.run().map(Checked::Answer) }
     }
 
@@ -126,7 +126,7 @@ fn read(
     (table, symbol): (u16, u32),
     range: TimeRange,
     of: &SeriesQuery,
-    since: Epoch,
+    base_epoch: Epoch,
 ) -> Result<PartialResult, (Refusal, String)> {
     check_units(reader, (table, symbol), range)?;
     let rows = |limit: u32| (limit as usize).clamp(1, RANGE_ROWS_MAX);
@@ -154,11 +154,11 @@ fn read(
         }
         SeriesQuery::Since { life: known, from, limit } => {
             // After the partition was emptied, earlier sequences mean nothing: all ticks are new.
-            let from = if known.is_none_or(|known| known == since) { *from } else { 1 };
+            let from = if known.is_none_or(|known| known == base_epoch) { *from } else { 1 };
             let new = reader.since(table, symbol, from, rows(*limit));
             let new = new.ok_or_else(moved)?;
             let ticks = new.ticks.iter().map(slot::slot_of).collect();
-            PartialResult::Since { ticks, life: since, next: new.next }
+            PartialResult::Since { ticks, life: base_epoch, next: new.next }
         }
     })
 }
@@ -181,7 +181,7 @@ fn check_units(
 
 /// The epoch in which the partition was last empty, if the view has the same epoch as the shard.
 /// Otherwise the shard is about to install another view, in which this node may not be the owner.
-fn emptied_at(
+fn base_epoch(
     view: &View,
     partition: PartitionId,
     held: Epoch,
@@ -189,7 +189,7 @@ fn emptied_at(
     let assignment = view.placement().assignment(partition);
     let current = assignment.filter(|assignment| assignment.epoch == held);
     let other = || (Refusal::StaleEpoch, "this node has another view".into());
-    current.map(|assignment| assignment.since).ok_or_else(other)
+    current.map(|assignment| assignment.base_epoch).ok_or_else(other)
 }
 
 /// The result of `read`, if the partition has not changed meanwhile. Otherwise it may have been
@@ -263,11 +263,11 @@ mod tests {
         topology.apply(1, 0, &Command::Bootstrap { cluster: 1, bits: 1, copies: 1 });
         let mut placement = topology.placement;
         placement.assignments[0].epoch = Epoch(7);
-        placement.assignments[0].since = Epoch(4);
+        placement.assignments[0].base_epoch = Epoch(4);
         let view = View::compile(placement);
-        assert_eq!(emptied_at(&view, PartitionId(0), Epoch(7)), Ok(Epoch(4)));
+        assert_eq!(base_epoch(&view, PartitionId(0), Epoch(7)), Ok(Epoch(4)));
         // The log has given the partition to another owner, and the shard does not know it yet.
-        let late = emptied_at(&view, PartitionId(0), Epoch(6));
+        let late = base_epoch(&view, PartitionId(0), Epoch(6));
         assert!(matches!(late, Err((Refusal::StaleEpoch, _))), "{late:?}");
     }
 
@@ -293,6 +293,6 @@ mod tests {
         };
         assert_eq!(count(Some(Epoch(9))), 2, "ticks 4 and 5");
         assert_eq!(count(None), 2);
-        assert_eq!(count(Some(Epoch(3))), 5, "the partition was emptied since then");
+        assert_eq!(count(Some(Epoch(3))), 5, "the partition was emptied base_epoch then");
     }
 }

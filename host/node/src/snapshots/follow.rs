@@ -12,11 +12,11 @@ use zepto_core::topology::snapshots::{Snapshot, Snapshots as Known, Stage};
 use zepto_snapshot::manifest::Manifest;
 use zepto_snapshot::{SnapshotError, directory};
 
-/// Longest time between two looks at the log.
+/// Longest time between two checks of the log.
 const CHECK_EVERY: Duration = Duration::from_secs(10);
 /// Time for this node to learn what the log has decided.
 const BARRIER_WITHIN: Duration = Duration::from_secs(5);
-/// Attempts in a row to end a snapshot. The next ones come with later looks at the log.
+/// Attempts in a row to end a snapshot. The next ones come with later checks of the log.
 const ATTEMPTS: u32 = 3;
 
 /// Runs until the node ends.

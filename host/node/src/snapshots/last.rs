@@ -26,8 +26,8 @@ use zepto_snapshot::SnapshotError;
 use zepto_snapshot::directory;
 use zepto_snapshot::manifest::{FORMAT, Manifest};
 
-/// Time between two looks at the writer.
-const LOOK_EVERY: Duration = Duration::from_millis(20);
+/// Time between two checks of the writer.
+const POLL_EVERY: Duration = Duration::from_millis(20);
 /// Time between two log lines about the progress.
 const LOG_EVERY: Duration = Duration::from_secs(5);
 
@@ -73,7 +73,7 @@ impl Snapshots {
             false => abandoned.iter().copied().collect(),
         };
         // Waits for copies that are being repaired.
-        show(state, &self.shards, &wanted, |_| None).await;
+        raise_watermarks(state, &self.shards, &wanted, |_| None).await;
         let (feeds, view) = (state.with_topology(|topology| topology.feeds.clone()), state.view());
         let last = ask_shards(&self.shards, &view, &wanted, stop::counted(&feeds), is_last).await;
         let plan = stop::plan(view.placement(), &feeds, (self.node, self.incarnation), last);
@@ -106,9 +106,9 @@ impl Snapshots {
         interrupt: impl Future<Output = ()>,
     ) -> Result<Manifest, String> {
         let (state, shards) = (Arc::clone(self.log.state()), self.shards.clone());
-        let shown = ends.iter().copied().collect();
+        let raised = ends.iter().copied().collect();
         let held = tokio::task::spawn_blocking(move || {
-            let (held, sources, ticks) = hold(&state, &shards, &shown);
+            let (held, sources, ticks) = hold(&state, &shards, &raised);
             let is_long = sources.iter().any(|source| source.held.ticks().has_long_numbers());
             (held, sources, ticks, is_long)
         });
@@ -179,8 +179,9 @@ async fn ask_shards(
 ) -> Vec<Last> {
     let mut answers = Vec::new();
     for (port, own) in shards.iter().zip(by_shard(wanted.iter(), shards.len())) {
-        let since = |partition| Some((partition, view.placement().assignment(partition)?.since));
-        let partitions = own.into_iter().filter_map(since).collect();
+        let base_epoch =
+            |partition| Some((partition, view.placement().assignment(partition)?.base_epoch));
+        let partitions = own.into_iter().filter_map(base_epoch).collect();
         let (sender, answer) = sync_channel(1);
         if port.send(ShardCommand::Save(Save { partitions, feeds: feeds.clone(), is_last }, sender))
         {
@@ -208,6 +209,6 @@ async fn follow(work: &Work) -> Result<(), String> {
             logged = Instant::now();
             tracing::info!("writing ticks: {} of {}", report.ticks, report.of);
         }
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_EVERY).await;
     }
 }

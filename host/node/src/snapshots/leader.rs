@@ -21,9 +21,9 @@ const PROPOSE_WITHIN: Duration = Duration::from_secs(5);
 const ANSWER_WITHIN: Duration = Duration::from_secs(2);
 /// Time for a node to prepare, to look at all its ticks, or to write a manifest.
 const WORK_WITHIN: Duration = Duration::from_secs(60);
-/// Shortest pause between two looks at a running snapshot.
-const LOOK_EVERY: Duration = Duration::from_millis(50);
-/// Longest time between two looks whether one is due.
+/// Shortest pause between two checks of a running snapshot.
+const POLL_EVERY: Duration = Duration::from_millis(50);
+/// Longest time between two checks whether one is due.
 const CHECK_EVERY: Duration = Duration::from_secs(1);
 /// Pause after a snapshot of the cluster was given up. It doubles with each further one, so that a
 /// plugin that allows none for hours is not asked all the time.
@@ -118,7 +118,7 @@ pub(super) async fn propose(snapshots: &Snapshots, command: Command) -> bool {
         Outcome::Unknown(why) => tracing::info!(why, "no answer to a step of a snapshot"),
     }
     // A refused entry counts as a change of the log, so the caller would try again at once.
-    tokio::time::sleep(LOOK_EVERY).await;
+    tokio::time::sleep(POLL_EVERY).await;
     false
 }
 
@@ -126,7 +126,7 @@ async fn propose_step(snapshots: &Snapshots, step: SnapshotStep) {
     propose(snapshots, Command::Snapshot(Box::new(step))).await;
 }
 
-/// Does what is next for a running snapshot. Returns the pause before the next look.
+/// Does what is next for a running snapshot. Returns the pause before the next check.
 async fn advance(snapshots: &Snapshots, snapshot: &Snapshot) -> Duration {
     let view = snapshots.log.state().view();
     let placement = view.placement();
@@ -147,12 +147,12 @@ async fn advance(snapshots: &Snapshots, snapshot: &Snapshot) -> Duration {
     let now_ms = snapshots.env.wall_ms();
     let effects = next(placement, snapshot, &answers, now_ms);
     if effects.is_empty() {
-        // Each look walks all partitions, so a long snapshot gets fewer looks.
+        // Each check walks all partitions, so a long snapshot gets fewer checks.
         let age = Duration::from_millis(now_ms.saturating_sub(snapshot.begun_ms));
-        return (age / 8).clamp(LOOK_EVERY, CHECK_EVERY / 2);
+        return (age / 8).clamp(POLL_EVERY, CHECK_EVERY / 2);
     }
     carry_out(snapshots, placement, snapshot, effects).await;
-    LOOK_EVERY
+    POLL_EVERY
 }
 
 /// Sends the requests and proposes the steps that the controller has decided on.
@@ -210,7 +210,7 @@ async fn carry_out(
 }
 
 /// Asks the owners how far they are, and fixes the cut. Partitions may move meanwhile: then the
-/// next look finds the rest.
+/// next check finds the rest.
 async fn cut(snapshots: &Snapshots, placement: &Placement, snapshot: &Snapshot) {
     let request = SnapshotRequest::Ends { id: snapshot.id.0 };
     let (mut all, mut is_long) = (Vec::new(), false);

@@ -16,7 +16,7 @@ use zepto_core::version::Version;
 use zepto_core::view::View;
 use zepto_protocol::message::{Emptied, Gaps};
 
-/// Longest time between two looks for losses.
+/// Longest time between two checks for losses.
 const CHECK_EVERY: Duration = Duration::from_secs(1);
 /// Time in which the leader begins a restore, in a cluster of a version without returns. The log of
 /// such a cluster does not tell that nothing returns.
@@ -72,13 +72,13 @@ impl Sight {
                     || (self.may_return && (!awaited.is_mixed || is_expected || emptying.is_some()))
             });
         }
-        let since = placement.assignment(partition).map_or(0, |one| one.since.0);
+        let base_epoch = placement.assignment(partition).map_or(0, |one| one.base_epoch.0);
         let is_recent = |one: &Emptying| {
             Duration::from_millis(self.now_ms.saturating_sub(one.report.at_ms)) < BEGINS_WITHIN
         };
-        restores.is_returning(partition, since)
+        restores.is_returning(partition, base_epoch)
             || (self.may_return
-                && !restores.has_begun(partition, since)
+                && !restores.has_begun(partition, base_epoch)
                 && (is_expected || emptying.is_some_and(is_recent)))
     }
 
@@ -128,7 +128,8 @@ impl Snapshots {
         };
         let partitions = || of.map_or(0..assignments.len() as u32, |of| of.0..of.0 + 1);
         let returning = partitions().filter(|one| sight.is_returning(PartitionId(*one))).count();
-        let began = partitions().filter_map(|one| Some(assignments.get(one as usize)?.since.0));
+        let began =
+            partitions().filter_map(|one| Some(assignments.get(one as usize)?.base_epoch.0));
         let mut lost = sight.losses(of);
         lost.retain(|one| sight.now_ms.saturating_sub(one.at_ms) < LOSS_REPORTED_MS);
         Gaps { lost, returning: returning as u32, generation: began.max().unwrap_or(0) }

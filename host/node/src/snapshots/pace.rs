@@ -10,7 +10,7 @@ use core::cell::Cell;
 use core::time::Duration;
 use zepto_core::env::Env;
 
-/// Longest sleep between two looks whether the writer has to stop.
+/// Longest sleep between two checks whether the writer has to stop.
 const NAP: Duration = Duration::from_millis(50);
 /// Shortest time for which the writer keeps a core.
 const TURN_MIN: Duration = Duration::from_micros(100);

@@ -16,13 +16,13 @@ use std::sync::mpsc::sync_channel;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 use zepto_control::{ControlLog, State};
+use zepto_core::PartitionId;
 use zepto_core::controllers::part::{PartReport, PartStage, to_prepare};
 use zepto_core::env::Env;
 use zepto_core::partitions::Partitions;
 use zepto_core::topology::jobs::JobId;
 use zepto_core::topology::snapshots::{Cut, Stage};
 use zepto_core::view::shard_of;
-use zepto_core::{Epoch, PartitionId};
 use zepto_protocol::message::SnapshotAnswer;
 use zepto_rpc::HandlerError;
 use zepto_shard::{ShardCommand, cut};
@@ -34,9 +34,9 @@ use zepto_store::{HeldSeries, StoreReader};
 /// Time for this node to apply an entry of the log that another node knows.
 const APPLY_WITHIN: Duration = Duration::from_secs(5);
 /// Time for a copy to receive the last ticks below the cut.
-const SHOW_WITHIN: Duration = Duration::from_secs(5);
-/// Pause between two looks whether it has.
-const SHOW_AGAIN_AFTER: Duration = Duration::from_millis(10);
+const RAISE_WITHIN: Duration = Duration::from_secs(5);
+/// Poll interval meanwhile.
+const RAISE_AGAIN_AFTER: Duration = Duration::from_millis(10);
 /// Time for a shard to answer.
 pub(super) const SHARD_WITHIN: Duration = Duration::from_secs(5);
 /// Time after the deadline of a snapshot after which a node gives up by itself.
@@ -385,12 +385,13 @@ impl Snapshots {
         let ends: BTreeMap<PartitionId, u64> =
             work.report().to_write(&partitions, &cut).into_iter().collect();
         let wanted = ends.keys().copied().collect();
-        let shown = show(&state, &self.shards, &wanted, |p| ends.get(&p).copied()).await;
-        if shown.is_empty() {
+        let raised =
+            raise_watermarks(&state, &self.shards, &wanted, |p| ends.get(&p).copied()).await;
+        if raised.is_empty() {
             return Some(work.report());
         }
         let shards = self.shards.clone();
-        let job = tokio::task::spawn_blocking(move || hold(&state, &shards, &shown));
+        let job = tokio::task::spawn_blocking(move || hold(&state, &shards, &raised));
         let (held, sources, of) = job.await.ok()?;
         let pace = Pace::background(self.bytes_per_s, self.env.wall_ms(), work.deadline_ms);
         let job = WriteJob::new(self, sources, cut.is_long, pace);
@@ -401,25 +402,25 @@ impl Snapshots {
 
 /// Makes the ticks below an end readable in the copies of this node, or all. Returns the partitions
 /// of which it has all of them, and the ends.
-pub(super) async fn show(
+pub(super) async fn raise_watermarks(
     state: &State,
     shards: &[ShardPort],
     partitions: &Partitions,
     end_of: impl Fn(PartitionId) -> Option<u64>,
 ) -> BTreeMap<PartitionId, u64> {
-    let until = tokio::time::Instant::now() + SHOW_WITHIN;
-    let mut shown: BTreeMap<PartitionId, u64> = BTreeMap::new();
+    let until = tokio::time::Instant::now() + RAISE_WITHIN;
+    let mut raised: BTreeMap<PartitionId, u64> = BTreeMap::new();
     loop {
         let index = state.index();
         let view = state.view();
         let mut open = Vec::new();
         for (shard, port) in (0u16..).zip(shards) {
             let mine = partitions.iter().filter(|p| shard_of(*p, shards.len() as u16) == shard);
-            let missing = mine.filter(|partition| !shown.contains_key(partition));
-            let of: Vec<(PartitionId, Epoch, Option<u64>)> =
-                missing.filter_map(|p| cut::to_show(view.placement(), p, end_of(p))).collect();
+            let missing = mine.filter(|partition| !raised.contains_key(partition));
+            let of: Vec<_> =
+                missing.filter_map(|p| cut::watermark(view.placement(), p, end_of(p))).collect();
             let (sender, answer) = sync_channel(1);
-            if !of.is_empty() && port.send(ShardCommand::Show(of, sender)) {
+            if !of.is_empty() && port.send(ShardCommand::RaiseWatermark(of, sender)) {
                 open.push(tokio::task::spawn_blocking(move || answer.recv_timeout(SHARD_WITHIN)));
             }
         }
@@ -427,14 +428,14 @@ pub(super) async fn show(
             break;
         }
         for answer in open {
-            shown.extend(answer.await.ok().and_then(Result::ok).unwrap_or_default());
+            raised.extend(answer.await.ok().and_then(Result::ok).unwrap_or_default());
         }
-        if shown.len() == partitions.len() || tokio::time::Instant::now() > until {
+        if raised.len() == partitions.len() || tokio::time::Instant::now() > until {
             break;
         }
-        wait::for_change(state, index, SHOW_AGAIN_AFTER).await;
+        wait::for_change(state, index, RAISE_AGAIN_AFTER).await;
     }
-    shown
+    raised
 }
 
 /// Holds the ticks of partitions below their ends. Returns the partitions that are still here,

@@ -60,8 +60,8 @@ pub enum SeriesQuery {
     },
     /// The ticks in the order of arrival. The time range is ignored.
     Since {
-        /// The `life` of the last answer, or `None` at first. If the partition has started again
-        /// since then, all its ticks are new.
+        /// The partition's base epoch in the last answer, or `None` at first. If the partition has
+        /// started empty again since then, all its ticks are new.
         life: Option<Epoch>,
         /// Ticks from this sequence of the partition on. A number above all of them returns no
         /// tick.
@@ -137,7 +137,8 @@ pub enum PartialResult {
     Since {
         /// The ticks, in the order of arrival.
         ticks: Vec<[u64; 8]>,
-        /// The epoch at which the partition last started empty.
+        /// The partition's base epoch: the one at which it last started empty. Sequences count
+        /// from there, so the next question passes it back.
         life: Epoch,
         /// The sequence from which the next ticks are new.
         next: u64,

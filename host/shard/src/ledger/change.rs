@@ -82,12 +82,14 @@ impl Ledger {
     pub fn install(&mut self, me: Identity, view: &View) {
         self.roles.resize(view.partitions(), PartitionRole::Outside);
         self.epochs.resize(view.partitions(), Epoch(0));
-        self.since.resize(view.partitions(), Epoch(0));
+        self.base_epochs.resize(view.partitions(), Epoch(0));
         for partition in (0..view.partitions() as u32).map(PartitionId) {
             let next = PartitionRole::of(view, me, partition);
             let assignment = view.placement().assignment(partition);
-            let since = assignment.map_or(Epoch(0), |assignment| assignment.since);
-            if core::mem::replace(&mut self.since[partition.0 as usize], since) != since {
+            let base_epoch = assignment.map_or(Epoch(0), |assignment| assignment.base_epoch);
+            if core::mem::replace(&mut self.base_epochs[partition.0 as usize], base_epoch)
+                != base_epoch
+            {
                 // The partition started again, empty. The ticks here are not part of it.
                 self.change(partition, PartitionRole::Outside, Epoch(0));
             }
@@ -187,7 +189,12 @@ impl Ledger {
 
     /// Shows readers the ticks of an in-sync copy below a sequence, which are settled; without one,
     /// all that there are. Returns the sequence, or `None` if this shard does not have all of them.
-    pub fn show(&mut self, partition: PartitionId, since: Epoch, end: Option<u64>) -> Option<u64> {
+    pub fn raise_checked(
+        &mut self,
+        partition: PartitionId,
+        base_epoch: Epoch,
+        end: Option<u64>,
+    ) -> Option<u64> {
         let is_in_sync = matches!(
             self.role(partition),
             PartitionRole::SoleOwner
@@ -196,7 +203,7 @@ impl Ledger {
                 | PartitionRole::Fenced
                 | PartitionRole::Replica
         );
-        let is_same = self.since.get(partition.0 as usize) == Some(&since);
+        let is_same = self.base_epochs.get(partition.0 as usize) == Some(&base_epoch);
         let next = self.store.next_sequence(partition)?;
         let end = end.unwrap_or(next);
         let is_shown = is_in_sync && is_same && end <= next && !self.is_incoming(partition);

@@ -52,7 +52,7 @@ pub(super) struct Ledger {
     roles: Vec<PartitionRole>,
     epochs: Vec<Epoch>,
     /// By partition: the epoch at which it last started empty.
-    since: Vec<Epoch>,
+    base_epochs: Vec<Epoch>,
     incoming: IncomingCopies,
     /// For each copy here: the owner whose ticks it has, and the last lane that bound it.
     owners: BTreeMap<PartitionId, LaneOrigin>,
@@ -82,7 +82,7 @@ impl Ledger {
             lap_starts: LapStarts::default(),
             roles: Vec::new(),
             epochs: Vec::new(),
-            since: Vec::new(),
+            base_epochs: Vec::new(),
             incoming: IncomingCopies::default(),
             owners: BTreeMap::new(),
             commit_watermarks: BTreeMap::new(),
@@ -165,7 +165,7 @@ impl Ledger {
         let last =
             producer.filter(|bound| takes && self.is_open(partition, *bound)).and_then(|bound| {
                 let sequences = self.producers.get_mut(bound.index)?;
-                sequences.speaks(bound.lane).then(|| sequences.last(partition))
+                sequences.is_current_lane(bound.lane).then(|| sequences.last(partition))
             });
         last.is_some_and(|last| judge(last, slot::producer_of(slot).1) != Verdict::Duplicate)
     }
@@ -190,7 +190,7 @@ impl Ledger {
         let sequences = self.producers.get_mut(bound.index);
         // A lane that the producer has replaced no longer counts: the producer may already have
         // learned through the new lane that this tick is refused.
-        let sequences = sequences.filter(|sequences| sequences.speaks(bound.lane));
+        let sequences = sequences.filter(|sequences| sequences.is_current_lane(bound.lane));
         let sequences = sequences.ok_or(Refusal::UnknownProducer)?;
         let last = sequences.last(partition);
         match judge(last, slot::producer_of(slot).1) {
@@ -219,13 +219,13 @@ impl Ledger {
         last: u64,
         since: Epoch,
     ) {
-        let began = self.since.get(partition.0 as usize).copied();
+        let began = self.base_epochs.get(partition.0 as usize).copied();
         let is_kept = began.is_some_and(|began| began <= since);
         if !self.owns(partition) || !(is_kept || Defect::ContinuesAfterLoss.planted()) {
             return;
         }
         let sequences = self.producers.get_mut(bound.index);
-        if let Some(sequences) = sequences.filter(|sequences| sequences.speaks(bound.lane))
+        if let Some(sequences) = sequences.filter(|sequences| sequences.is_current_lane(bound.lane))
             && sequences.last(partition) < last
         {
             sequences.accept(partition, last);
@@ -363,7 +363,7 @@ mod tests {
         let mut ledger = Ledger::new(store);
         ledger.roles = vec![role, PartitionRole::Outside];
         ledger.epochs = vec![Epoch(3), Epoch(0)];
-        ledger.since = ledger.epochs.clone();
+        ledger.base_epochs = ledger.epochs.clone();
         let symbol = (0..).find(|symbol| zepto_core::hash::partition_of(0, *symbol, 1) == P);
         (ledger, symbol.unwrap())
     }

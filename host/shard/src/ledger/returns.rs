@@ -70,8 +70,8 @@ impl Ledger {
         placement: &Placement,
     ) -> Vec<Last> {
         let mut all: Vec<Last> = Vec::new();
-        for &(partition, since) in partitions {
-            let Some(end) = self.show(partition, since, None) else { continue };
+        for &(partition, base_epoch) in partitions {
+            let Some(end) = self.raise_checked(partition, base_epoch, None) else { continue };
             let parts = placement.returns.parts_of(partition);
             let sent: u64 =
                 parts.map(|part| self.producers.last_of(part.producer, partition)).sum();

@@ -42,7 +42,7 @@ impl Attempt {
         Ok(kept.iter().any(|kept| {
             self.ids.contains(&kept.feed.0)
                 && kept.checksum != self.sources
-                && view.placement().assignments.iter().any(|now| now.since <= kept.since)
+                && view.placement().assignments.iter().any(|now| now.base_epoch <= kept.since)
         }))
     }
 

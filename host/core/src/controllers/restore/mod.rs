@@ -137,7 +137,7 @@ fn resumable(input: &Inputs<'_>) -> Partitions {
         else {
             return false;
         };
-        let own = Awaited::of(assignment.since.0, u64::MAX, history.served);
+        let own = Awaited::of(assignment.base_epoch.0, u64::MAX, history.served);
         let awaited = history.awaited.unwrap_or(own);
         // A node that has stopped alone left its ticks because they did not fit elsewhere.
         let is_copy = |saved: &Saved| {

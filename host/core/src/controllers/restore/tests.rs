@@ -62,7 +62,7 @@ impl World {
 
     fn writer(&self) -> Writer {
         let (incarnation, generation) =
-            (self.placement().members[0].incarnation, self.placement().assignments[0].since.0);
+            (self.placement().members[0].incarnation, self.placement().assignments[0].base_epoch.0);
         Writer { node: NODE, incarnation, generation }
     }
 

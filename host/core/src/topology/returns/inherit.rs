@@ -14,9 +14,10 @@ impl Returns {
     /// The state that follows from the restores of an older cluster version.
     pub fn inherited(placement: &Placement, restores: &Restores) -> Self {
         let history = |(partition, assignment): (PartitionId, &super::Assignment)| {
-            let since = assignment.since.0;
-            let served = Served { index: since, by: None, holders: assignment.copies };
-            let is_open = assignment.owner().is_some() && !restores.has_begun(partition, since);
+            let base_epoch = assignment.base_epoch.0;
+            let served = Served { index: base_epoch, by: None, holders: assignment.copies };
+            let is_open =
+                assignment.owner().is_some() && !restores.has_begun(partition, base_epoch);
             let awaited = is_open.then(|| {
                 let earlier = || restores.ends_of(partition);
                 let is_complete = |end| matches!(end, Some(&RestoreEnd::Complete(_)));
@@ -25,15 +26,15 @@ impl Returns {
                 let unfinished = earlier().map(|(id, _)| id).find(|id| *id > from);
                 Awaited {
                     from,
-                    to: since,
+                    to: base_epoch,
                     served: Served::default(),
                     is_interrupted: false,
                     is_mixed: true,
                     inherited: Some(unfinished.unwrap_or(u64::MAX)),
                 }
             });
-            let source = restores.has_some(partition, since).then_some(since);
-            History { origin: since, source, returned: None, served, awaited }
+            let source = restores.has_some(partition, base_epoch).then_some(base_epoch);
+            History { origin: base_epoch, source, returned: None, served, awaited }
         };
         let histories = (0..).map(PartitionId).zip(&placement.assignments).map(history).collect();
         Self { histories, changed: placement.index, ..Self::default() }

@@ -278,7 +278,7 @@ impl Returns {
 impl Placement {
     /// The first index of a file whose ticks a partition is known to have.
     pub fn origin(&self, partition: PartitionId) -> u64 {
-        let since = || self.assignment(partition).map_or(u64::MAX, |one| one.since.0);
+        let since = || self.assignment(partition).map_or(u64::MAX, |one| one.base_epoch.0);
         self.returns.history(partition).map_or_else(since, |history| history.origin)
     }
 
@@ -299,13 +299,13 @@ impl Placement {
     pub fn has_rows(&self, position: &FeedPosition) -> bool {
         (0..).map(PartitionId).zip(&self.assignments).all(|(partition, assignment)| {
             let awaited = self.returns.awaits(partition).filter(|awaited| !awaited.is_mixed);
-            awaited.map_or(assignment.since.0, |awaited| awaited.from) <= position.since.0
+            awaited.map_or(assignment.base_epoch.0, |awaited| awaited.from) <= position.since.0
         })
     }
 
     /// Whether a partition was last empty before an entry of the log.
     fn is_older(&self, partition: PartitionId, index: u64) -> bool {
-        self.assignment(partition).is_some_and(|assignment| assignment.since.0 < index)
+        self.assignment(partition).is_some_and(|assignment| assignment.base_epoch.0 < index)
     }
 
     /// Whether the log keeps the history of partitions.
@@ -356,9 +356,10 @@ impl Placement {
         let is_foreign = returns.parts.iter().any(|part| part.source.is_foreign);
         let mut began_again = Vec::new();
         for partition in partitions {
-            let Assignment { since, .. } = self.assignments[partition.0 as usize];
+            let Assignment { base_epoch, .. } = self.assignments[partition.0 as usize];
             let history = &mut returns.histories[partition.0 as usize];
-            let new = Awaited { is_interrupted, ..Awaited::of(since.0, epoch.0, history.served) };
+            let new =
+                Awaited { is_interrupted, ..Awaited::of(base_epoch.0, epoch.0, history.served) };
             history.awaited = Some(match history.awaited {
                 _ if Defect::ReturnForgotten.planted() => new,
                 // Its own ticks may have been saved, so the choice of a file begins again.

@@ -156,12 +156,12 @@ impl Topology {
         let mut histories = before.histories.clone();
         for (partition, awaited) in before.awaited() {
             let history = &mut histories[partition.0 as usize];
-            let since = self.placement.assignments[partition.0 as usize].since.0;
+            let base_epoch = self.placement.assignments[partition.0 as usize].base_epoch.0;
             let source = sent(partition).map(|part| &part.source).filter(|one| !one.is_foreign);
             history.origin = match source.filter(|source| source.is_newest) {
                 Some(source) => history.origin.min(source.index),
                 None if Defect::LossReplacesFiles.planted() => history.origin,
-                None => since,
+                None => base_epoch,
             };
             history.source = source.map(|source| match source.index >= awaited.from {
                 true => awaited.from,
@@ -292,7 +292,7 @@ impl Placement {
     /// Whether the partitions of a part still have what they took from an index of the log on.
     pub fn keeps_sent(&self, part: &Part, begun: u64) -> bool {
         let mut all = (0..).map(PartitionId).zip(&self.assignments);
-        all.all(|(partition, one)| one.since.0 <= begun || !part.feeds(partition))
+        all.all(|(partition, one)| one.base_epoch.0 <= begun || !part.feeds(partition))
     }
 
     /// The numbers of feeds that the log keeps after the end of a return, the newest first.

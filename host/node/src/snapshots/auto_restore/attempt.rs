@@ -19,8 +19,8 @@ use zepto_snapshot::{SnapshotError, verify};
 
 /// Time to connect to this node's cluster.
 const CONNECT_WITHIN: Duration = Duration::from_secs(10);
-/// Longest time between two looks whether the ticks are still wanted.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+/// Longest time between two checks whether the ticks are still wanted.
+const POLL_EVERY: Duration = Duration::from_millis(100);
 
 /// Why an attempt has not sent all ticks.
 pub(super) enum Obstacle {
@@ -111,7 +111,7 @@ impl Attempt<'_> {
             }
             tokio::select! {
                 sent = &mut sending => break sent,
-                () = wait::for_change(state, index, LOOK_EVERY) => {}
+                () = wait::for_change(state, index, POLL_EVERY) => {}
             }
         };
         *snapshots.sending() = None;

@@ -106,7 +106,7 @@ impl Lead {
         }
     }
 
-    /// In a cluster of an older version, every node looks what will return, so that its reports are
+    /// In a cluster of an older version, every node finds out what will return, so that its reports are
     /// true before the log has the restore.
     async fn step_before_returns(
         &mut self,

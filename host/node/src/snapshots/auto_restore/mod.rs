@@ -23,7 +23,7 @@ use zepto_core::topology::snapshots::SnapshotStep;
 use zepto_protocol::message::SnapshotAnswer;
 use zepto_rpc::HandlerError;
 
-/// Longest time between two looks at the log.
+/// Longest time between two checks of the log.
 const CHECK_EVERY: Duration = Duration::from_secs(1);
 /// Attempts to cancel a return whose parts advance meanwhile.
 const CANCEL_ATTEMPTS: usize = 5;

@@ -5,7 +5,7 @@
 //! ring picks which. Nothing moves between two nodes within their quotas: adding one node to N
 //! moves 1/(N+1) of the partitions, all of them to the new node.
 
-use crate::ring::Ring;
+use super::ring::Ring;
 use zepto_abi::{NodeId, PartitionId};
 
 /// A node that may own partitions.
