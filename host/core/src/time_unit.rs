@@ -46,24 +46,14 @@ impl fmt::Display for TimeUnit {
 }
 
 /// Why a number is not accepted as nanoseconds since 1970. The text tells how to correct it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
 pub enum NotNanoseconds {
     /// By its size, the number is in this unit.
+    #[error("is in {0}, not in nanoseconds since 1970; multiply it by {factor}", factor = .0.nanoseconds())]
     In(TimeUnit),
     /// In every unit, the number is before 1973.
+    #[error("is before 1973; write a time in nanoseconds since 1970")]
     TooEarly,
-}
-
-impl fmt::Display for NotNanoseconds {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::In(unit) => {
-                let factor = unit.nanoseconds();
-                write!(f, "is in {unit}, not in nanoseconds since 1970; multiply it by {factor}")
-            }
-            Self::TooEarly => f.write_str("is before 1973; write a time in nanoseconds since 1970"),
-        }
-    }
 }
 
 /// Accepts a whole number as nanoseconds since 1970, unless its size shows another unit.
@@ -90,27 +80,17 @@ pub fn unit_beside(number: u64, time_ns: u64) -> Option<TimeUnit> {
 }
 
 /// A time range and ticks whose times are in different units.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Contradiction {
     /// A bound of the range is in this unit; the ticks are in nanoseconds.
+    #[error("the time range has {0}, which {unit}", unit = NotNanoseconds::In(*.1))]
     Range(u64, TimeUnit),
     /// The ticks are in this unit, the last of them at this time; the range is in nanoseconds.
+    #[error(
+        "no tick is in the time range, because the ticks were sent with times in {1}, the last \
+         with {0}; send nanoseconds since 1970"
+    )]
     Ticks(u64, TimeUnit),
-}
-
-impl fmt::Display for Contradiction {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Range(bound, unit) => {
-                write!(f, "the time range has {bound}, which {}", NotNanoseconds::In(*unit))
-            }
-            Self::Ticks(last, unit) => write!(
-                f,
-                "no tick is in the time range, because the ticks were sent with times in {unit}, \
-                 the last with {last}; send nanoseconds since 1970"
-            ),
-        }
-    }
 }
 
 /// Finds different units in a range and in the times of the first and the last tick. Without a

@@ -202,143 +202,121 @@ pub enum FeedError {
 }
 
 /// The reason why a line or record is malformed. Skipped ones are counted by reason.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Error)]
 #[non_exhaustive]
 pub enum Fault {
     /// More or fewer fields than the header.
+    #[error("not as many fields as the first line")]
     FieldCount,
     /// Longer than a line may be.
+    #[error("line longer than {CSV_LINE_BYTES_MAX} bytes")]
     LineTooLong,
     /// The time is neither a whole number nor a date.
+    #[error("the time is neither a whole number of nanoseconds since 1970 nor ISO 8601")]
     TimeNotANumber,
     /// The time looks like a date, but is invalid.
+    #[error("the time is not ISO 8601, as in 2024-08-08T23:55:00Z")]
     TimeNotIso,
     /// The time lost its last digits to a spreadsheet or a float.
+    #[error("the time was rounded, as spreadsheets and floats do; export it as text again")]
     TimeRounded,
     /// The time is not in the unit that the column or the user promised.
+    #[error("the time is not in {0} since 1970")]
     TimeUnit(TimeUnit),
     /// The time does not fit 64 bits.
+    #[error("the time does not fit 64 bits")]
     TimeOverflow,
     /// The time is after 2200.
+    #[error("the time is after 2200; write a date as ISO 8601, as in 2024-08-08T23:55:00Z")]
     TimeTooLate,
     /// The time is in another unit, or before 1973.
+    #[error("the time {0}{hint}", hint = unit_hint(*.0))]
     TimeNotNanoseconds(NotNanoseconds),
     /// No symbol.
+    #[error("symbol is empty")]
     SymbolEmpty,
     /// The symbol is longer than a name may be.
+    #[error("symbol is longer than {SYMBOL_NAME_BYTES_MAX} bytes")]
     SymbolTooLong,
     /// The symbol is not UTF-8.
+    #[error("symbol is not UTF-8")]
     SymbolNotUtf8,
     /// The symbol holds white space, a control character or a quotation mark.
+    #[error("symbol holds white space, a control character or a quotation mark")]
     SymbolCharacter,
     /// The kind is unknown.
+    #[error(
+        "kind is none of trade, bid, ask, fill, clear, other; add --kind trade if all rows are \
+         trades, or --columns side=NAME if it is the side of a trade"
+    )]
     KindUnknown,
     /// The side is unknown.
+    #[error("side is none of buy, sell, bid, ask")]
     TradeSideUnknown,
     /// Both commas and points are used as decimal marks.
+    #[error("the decimal mark is a comma here and a point elsewhere, or vice versa")]
     DecimalMark,
     /// There is no price.
+    #[error("price is empty")]
     PriceEmpty,
     /// There is no size.
+    #[error("size is empty")]
     SizeEmpty,
     /// The price is not a plain decimal number.
+    #[error("price is not a decimal number")]
     PriceNotANumber,
     /// The price has a decimal point, and earlier ones are whole numbers in units of 1e-9.
+    #[error(
+        "price has a decimal point, but the first price is a whole number of 1e-9; add \
+         --price-scale 1 if whole numbers are prices, too, else --price-scale 1e-9"
+    )]
     PriceScale,
     /// The price is finer than 1e-9.
+    #[error("price has more than 9 decimals; add --round")]
     PriceTooFine,
     /// The price does not fit.
+    #[error("price is beyond 9,223,372,036.85, the largest that a tick can have")]
     PriceOverflow,
     /// The size is not a plain decimal number.
+    #[error("size is not a decimal number")]
     SizeNotANumber,
     /// The size is finer than 1e-9.
+    #[error("size has more than 9 decimals; add --round")]
     SizeTooFine,
     /// The size does not fit.
+    #[error("size is beyond 18,446,744,073.71, the largest that a tick can have")]
     SizeOverflow,
     /// The size is below zero.
+    #[error("size is negative")]
     SizeNegative,
     /// The file ends within the record.
+    #[error("the file ends within the record")]
     RecordTruncated,
     /// The record is shorter than its type requires.
+    #[error("the record is shorter than its type requires")]
     RecordLength,
     /// DBN has no such type of record.
+    #[error("DBN has no record of this type")]
     RecordType,
     /// DBN has no such action.
+    #[error("action is none of A, C, F, M, N, R, T")]
     ActionUnknown,
     /// DBN has no such side.
+    #[error("side is none of A, B, N")]
     SideUnknown,
     /// The record has no event time.
+    #[error("ts_event is undefined")]
     TimeUndefined,
     /// A trade or a fill has no price.
+    #[error("a trade or fill has no price")]
     PriceUndefined,
     /// An event that must have a size has none.
+    #[error("size is undefined")]
     SizeUndefined,
 }
 
-impl fmt::Display for Fault {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::FieldCount => f.write_str("not as many fields as the first line"),
-            Self::LineTooLong => write!(f, "line longer than {CSV_LINE_BYTES_MAX} bytes"),
-            Self::TimeNotANumber => f.write_str(
-                "the time is neither a whole number of nanoseconds since 1970 nor ISO 8601",
-            ),
-            Self::TimeNotIso => f.write_str("the time is not ISO 8601, as in 2024-08-08T23:55:00Z"),
-            Self::TimeRounded => f.write_str(
-                "the time was rounded, as spreadsheets and floats do; export it as text again",
-            ),
-            Self::TimeUnit(unit) => write!(f, "the time is not in {unit} since 1970"),
-            Self::TimeOverflow => f.write_str("the time does not fit 64 bits"),
-            Self::TimeTooLate => f.write_str(
-                "the time is after 2200; write a date as ISO 8601, as in 2024-08-08T23:55:00Z",
-            ),
-            Self::TimeNotNanoseconds(reason @ NotNanoseconds::In(_)) => {
-                write!(f, "the time {reason}, or add --time-unit auto")
-            }
-            Self::TimeNotNanoseconds(reason) => write!(f, "the time {reason}"),
-            Self::SymbolEmpty => f.write_str("symbol is empty"),
-            Self::SymbolTooLong => {
-                write!(f, "symbol is longer than {SYMBOL_NAME_BYTES_MAX} bytes")
-            }
-            Self::SymbolNotUtf8 => f.write_str("symbol is not UTF-8"),
-            Self::SymbolCharacter => {
-                f.write_str("symbol holds white space, a control character or a quotation mark")
-            }
-            Self::KindUnknown => f.write_str(
-                "kind is none of trade, bid, ask, fill, clear, other; add --kind trade if all rows \
-                 are trades, or --columns side=NAME if it is the side of a trade",
-            ),
-            Self::TradeSideUnknown => f.write_str("side is none of buy, sell, bid, ask"),
-            Self::DecimalMark => {
-                f.write_str("the decimal mark is a comma here and a point elsewhere, or vice versa")
-            }
-            Self::PriceEmpty => f.write_str("price is empty"),
-            Self::SizeEmpty => f.write_str("size is empty"),
-            Self::PriceNotANumber => f.write_str("price is not a decimal number"),
-            Self::PriceScale => f.write_str(
-                "price has a decimal point, but the first price is a whole number of 1e-9; add \
-                 --price-scale 1 if whole numbers are prices, too, else --price-scale 1e-9",
-            ),
-            Self::PriceTooFine => f.write_str("price has more than 9 decimals; add --round"),
-            Self::PriceOverflow => {
-                f.write_str("price is beyond 9,223,372,036.85, the largest that a tick can have")
-            }
-            Self::SizeNotANumber => f.write_str("size is not a decimal number"),
-            Self::SizeTooFine => f.write_str("size has more than 9 decimals; add --round"),
-            Self::SizeOverflow => {
-                f.write_str("size is beyond 18,446,744,073.71, the largest that a tick can have")
-            }
-            Self::SizeNegative => f.write_str("size is negative"),
-            Self::RecordTruncated => f.write_str("the file ends within the record"),
-            Self::RecordLength => f.write_str("the record is shorter than its type requires"),
-            Self::RecordType => f.write_str("DBN has no record of this type"),
-            Self::ActionUnknown => f.write_str("action is none of A, C, F, M, N, R, T"),
-            Self::SideUnknown => f.write_str("side is none of A, B, N"),
-            Self::TimeUndefined => f.write_str("ts_event is undefined"),
-            Self::PriceUndefined => f.write_str("a trade or fill has no price"),
-            Self::SizeUndefined => f.write_str("size is undefined"),
-        }
-    }
+fn unit_hint(reason: NotNanoseconds) -> &'static str {
+    if reason == NotNanoseconds::TooEarly { "" } else { ", or add --time-unit auto" }
 }
 
 /// A malformed line or record.

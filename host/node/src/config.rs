@@ -44,13 +44,11 @@ pub struct Config {
     pub data_dir: PathBuf,
     /// File with the cluster secret: one key, or two during a rotation. Without it there is neither
     /// authentication nor encryption.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub secret_file: Option<PathBuf>,
     /// Threads that append ticks: 1, 2, 4, 8 or 16.
     pub shards: u16,
     /// Weight of this node's share of the partitions; 100 is normal, 0 owns nothing. Without it,
     /// the one that an operator has set, or 100.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub weight: Option<u16>,
     /// The zone of this node; copies are spread over zones. If it is empty, the one that an
     /// operator has set, or that discovery finds.
@@ -60,7 +58,6 @@ pub struct Config {
     /// Allows native plugins, which are trusted code.
     pub allow_native: bool,
     /// Nodes, including this one, that discovery must find before they found a new cluster.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub expect: Option<u16>,
     /// How long a new node looks for its cluster, in milliseconds. With discovery, or after a
     /// restart, the node looks without a limit, and logs at this interval that it is still looking.
@@ -98,7 +95,6 @@ pub struct ClusterConfig {
     pub partition_bits: u8,
     /// Declared copies of every partition: 1 to 4. A tick is acknowledged once this many nodes have
     /// it. By default there is one, and there are two once the cluster has a second node.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub copies: Option<u8>,
 }
 
@@ -126,13 +122,10 @@ pub enum ProfileName {
 #[serde(deny_unknown_fields, default)]
 pub struct RetentionConfig {
     /// Number of newest ticks kept per symbol.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub ticks_per_symbol: Option<u64>,
     /// Bytes kept on this node; the oldest ticks are dropped first.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub bytes: Option<Size>,
     /// Maximum age of ticks by event time, in milliseconds.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub age_ms: Option<u64>,
 }
 
@@ -142,20 +135,15 @@ pub struct RetentionConfig {
 pub struct SnapshotsConfig {
     /// The base directory, which nodes may share. If it is missing, `snapshots` in the data
     /// directory. If it is given, the last nodes that stop write their ticks there.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub dir: Option<PathBuf>,
     /// The directories in and below which `snapshot create --dir` may write, beside the base
     /// directory. If it is missing, all. The data directory is never among them.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub allowed_dirs: Option<Vec<PathBuf>>,
     /// Minutes between two snapshots that the cluster makes by itself.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub every_minutes: Option<u32>,
     /// Number of these snapshots that are kept.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub keep: Option<u32>,
     /// Bytes that each node writes per second at most.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub bytes_per_s: Option<Size>,
     /// What returns by itself after the cluster has lost ticks. `stopped`: what the nodes wrote
     /// when they were stopped. `latest`: also the newest other snapshot, and into a new cluster.

@@ -5,7 +5,7 @@ use crate::grant::Grant;
 use core::fmt;
 use core::str::FromStr;
 use core::time::Duration;
-use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
+use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
 use zepto_core::limits::{
     PLUGIN_CONFIG_BYTES_MAX, PLUGIN_EVENT_MS_DEFAULT, PLUGIN_EVENT_MS_MAX, PLUGIN_GRANTS_MAX,
@@ -266,23 +266,7 @@ fn duration(text: &str) -> Result<Duration, String> {
     if duration <= LONGEST { Ok(duration) } else { Err(wrong()) }
 }
 
-macro_rules! as_text {
-    ($($name:ident)*) => {$(
-        impl Serialize for $name {
-            fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-                serializer.collect_str(self)
-            }
-        }
-
-        impl<'de> Deserialize<'de> for $name {
-            fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-                String::deserialize(deserializer)?.parse().map_err(de::Error::custom)
-            }
-        }
-    )*};
-}
-
-as_text! { Limits OnFailure }
+crate::text::as_text! { Limits OnFailure }
 
 /// Reads the value of `--plugin`: `NAME=FILE`, or a file that also gives the name.
 ///

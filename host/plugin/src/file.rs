@@ -3,7 +3,6 @@
 use crate::error::LoadError;
 use core::fmt;
 use core::str::FromStr;
-use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use sha2::{Digest, Sha256 as Hasher};
 use std::fs::OpenOptions;
 use std::io::Read;
@@ -59,17 +58,7 @@ impl FromStr for Sha256 {
     }
 }
 
-impl Serialize for Sha256 {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_str(self)
-    }
-}
-
-impl<'de> Deserialize<'de> for Sha256 {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        String::deserialize(deserializer)?.parse().map_err(de::Error::custom)
-    }
-}
+crate::text::as_text! { Sha256 }
 
 /// The kind of code in a plugin.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

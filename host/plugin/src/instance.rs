@@ -3,7 +3,6 @@
 use crate::context::Context;
 use crate::native::NativeInstance;
 use crate::wasm::WasmInstance;
-use core::fmt;
 use core::time::Duration;
 
 /// Why an instance ended.
@@ -35,7 +34,8 @@ impl FaultKind {
 }
 
 /// The end of an instance. The host does not call it again.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, thiserror::Error)]
+#[error("{}: {text}", .kind.text())]
 pub struct Fault {
     /// The kind of fault.
     pub kind: FaultKind,
@@ -46,12 +46,6 @@ pub struct Fault {
 impl Fault {
     pub(crate) fn new(kind: FaultKind, text: String) -> Self {
         Self { kind, text }
-    }
-}
-
-impl fmt::Display for Fault {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}", self.kind.text(), self.text)
     }
 }
 

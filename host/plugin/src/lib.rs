@@ -28,6 +28,7 @@ pub mod native;
 pub mod plugins;
 pub mod runner;
 pub mod stock;
+mod text;
 pub mod verdict;
 pub mod vet;
 pub mod wasm;

@@ -239,6 +239,15 @@ impl Plugins {
         answer.await.unwrap_or(Err(NoReply::Down))
     }
 
+    /// Gives the plugin of this kind, if there is one, an event that needs no reply.
+    pub async fn notify(&self, kind: u32, event: Delivery) {
+        if let Some((name, handle)) = self.of_kind(kind)
+            && handle.commands.send(Command::Deliver(event)).await.is_err()
+        {
+            tracing::debug!(plugin = name, "the plugin has stopped");
+        }
+    }
+
     /// Stops all plugins at the same time and waits until they have stopped.
     pub async fn stop(&self) {
         let stops = self.handles.values().map(|handle| async {

@@ -88,7 +88,7 @@ struct PendingCall<'a> {
 
 impl<'a> PendingCall<'a> {
     fn new(cell: CallCell, tally: &'a PeerTally) -> PendingCall<'a> {
-        tally.began();
+        tally.requests.one();
         PendingCall { cell: Arc::new(cell), tally, counted: false }
     }
 

@@ -142,7 +142,7 @@ impl Role for ClientRole {
         let Some(left) = cell.commit(now) else {
             return false;
         };
-        self.shared.tally.committed();
+        self.shared.tally.sent.one();
         // Rounded up, so that the server does not give up before the client.
         frame.deadline_ms = u32::try_from(left.as_millis() + 1).unwrap_or(u32::MAX);
         frame.id = self.next_id;

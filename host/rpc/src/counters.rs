@@ -112,27 +112,19 @@ counters! {
 #[derive(Debug, Default)]
 pub(crate) struct PeerTally {
     pub traffic: Traffic,
-    requests: Count,
-    sent: Count,
+    pub(crate) requests: Count,
+    pub(crate) sent: Count,
     answered: Count,
     refused: Count,
     timed_out: Count,
     unknown: Count,
     not_sent: Count,
-    connects: Count,
-    connect_failures: Count,
-    stale_connections: Count,
+    pub(crate) connects: Count,
+    pub(crate) connect_failures: Count,
+    pub(crate) stale_connections: Count,
 }
 
 impl PeerTally {
-    pub(crate) fn began(&self) {
-        self.requests.one();
-    }
-
-    pub(crate) fn committed(&self) {
-        self.sent.one();
-    }
-
     pub(crate) fn ended(&self, outcome: &Outcome) {
         match outcome {
             Ok(_) => self.answered.one(),
@@ -145,20 +137,8 @@ impl PeerTally {
 
     /// A request for which there was no connection.
     pub(crate) fn unreachable(&self) {
-        self.began();
+        self.requests.one();
         self.not_sent.one();
-    }
-
-    pub(crate) fn connected(&self) {
-        self.connects.one();
-    }
-
-    pub(crate) fn connect_failed(&self) {
-        self.connect_failures.one();
-    }
-
-    pub(crate) fn found_stale(&self) {
-        self.stale_connections.one();
     }
 
     pub(crate) fn read(&self, address: &str, connected: bool) -> PeerCounters {
@@ -285,16 +265,16 @@ pub struct ServerTally {
     pub(crate) request_budget: Arc<ByteBudget>,
     pub(crate) answer_budget: Arc<ByteBudget>,
     connections: AtomicU64,
-    accepted: Count,
+    pub(crate) accepted: Count,
     turned_away: [Count; TURNED_AWAY.len()],
     ended_faulty: Count,
     ended_silent: Count,
     ended_slow: Count,
-    accept_pauses: Count,
-    requests: Count,
-    answered: Count,
+    pub(crate) accept_pauses: Count,
+    pub(crate) requests: Count,
+    pub(crate) answered: Count,
     refused: [Count; Refusals::PLACES],
-    unknown: Count,
+    pub(crate) unknown: Count,
 }
 
 impl ServerTally {
@@ -344,10 +324,6 @@ impl ServerTally {
         }
     }
 
-    pub(crate) fn connection_accepted(&self) {
-        self.accepted.one();
-    }
-
     pub(crate) fn turned_away(&self, why: TurnedAway) {
         self.count_of(why).into_iter().for_each(Count::one);
     }
@@ -370,24 +346,8 @@ impl ServerTally {
         }
     }
 
-    pub(crate) fn accept_paused(&self) {
-        self.accept_pauses.one();
-    }
-
-    pub(crate) fn request_came(&self) {
-        self.requests.one();
-    }
-
-    pub(crate) fn request_answered(&self) {
-        self.answered.one();
-    }
-
     pub(crate) fn request_refused(&self, code: u16) {
         self.refused[place_of(code)].one();
-    }
-
-    pub(crate) fn request_unknown(&self) {
-        self.unknown.one();
     }
 }
 
@@ -434,7 +394,7 @@ mod tests {
             Err(CallError::NotSent(NotSent::Busy)),
         ];
         for outcome in &outcomes {
-            tally.began();
+            tally.requests.one();
             tally.ended(outcome);
         }
         tally.unreachable();

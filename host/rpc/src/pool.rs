@@ -186,7 +186,7 @@ impl Pool {
             Link::Connecting(attempt) => return Next::WaitFor(attempt.clone()),
             Link::Up(connection) => {
                 if connection.ended_idle() {
-                    peer.tally.found_stale();
+                    peer.tally.stale_connections.one();
                 }
                 if connection.has_served() {
                     state.failures = 0;
@@ -223,12 +223,12 @@ impl Pool {
             let mut state = peer.lock();
             match &result {
                 Ok(connection) => {
-                    peer.tally.connected();
+                    peer.tally.connects.one();
                     state.paused = None;
                     state.link = Link::Up(connection.clone());
                 }
                 Err(error) => {
-                    peer.tally.connect_failed();
+                    peer.tally.connect_failures.one();
                     state.link = Link::Down;
                     self.failed(&mut state, error.clone());
                 }

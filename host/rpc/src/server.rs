@@ -191,7 +191,7 @@ impl<H: Handler> AcceptLoop<H> {
     fn admit(&mut self, stream: TcpStream, from: SocketAddr) {
         self.paused = None;
         self.accepted += 1;
-        self.shared.tally.connection_accepted();
+        self.shared.tally.accepted.one();
         let config = &self.shared.config;
         let connections_max = config.connections_max;
         let refusal = if self.shared.stage() > Stage::Serving {
@@ -224,7 +224,7 @@ impl<H: Handler> AcceptLoop<H> {
         if matches!(error.kind(), ConnectionAborted | ConnectionReset | Interrupted) {
             return;
         }
-        self.shared.tally.accept_paused();
+        self.shared.tally.accept_pauses.one();
         let pause = match self.paused {
             None => {
                 tracing::warn!(%error, "cannot accept connections; retrying");

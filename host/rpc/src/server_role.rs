@@ -70,7 +70,7 @@ impl<H: Handler> ServerRole<H> {
             return Err(CloseReason::Protocol(format!("request id {id} after id {last}")));
         }
         self.last_request = id;
-        self.session.server.tally.request_came();
+        self.session.server.tally.requests.one();
         let payload = match body {
             Body::Whole(payload) => payload,
             Body::Discarded => {

@@ -204,16 +204,16 @@ impl<H: Handler> CallSlot<H> {
         frame.hold = Hold::Charge(charge);
         // There is nearly always room. A peer that does not read has time until the deadline.
         let frame = match self.session.outbox.push(Class::Call, frame) {
-            Ok(()) => return server.tally.request_answered(),
-            Err(Rejected::Closed(_)) => return server.tally.request_unknown(),
+            Ok(()) => return server.tally.answered.one(),
+            Err(Rejected::Closed(_)) => return server.tally.unknown.one(),
             Err(Rejected::Full(frame)) => frame,
         };
         self.session.admitted.fetch_add(1, Ordering::AcqRel);
         self.admitted = true;
         let pushed = self.session.outbox.push_when_room(Class::Call, frame);
         match timeout_at(deadline, pushed).await {
-            Ok(Ok(())) => self.session.server.tally.request_answered(),
-            Ok(Err(_)) => self.session.server.tally.request_unknown(),
+            Ok(Ok(())) => self.session.server.tally.answered.one(),
+            Ok(Err(_)) => self.session.server.tally.unknown.one(),
             Err(_) => self.unknown("executed, but the peer did not read the response in time"),
         }
     }
@@ -226,7 +226,7 @@ impl<H: Handler> CallSlot<H> {
     }
 
     fn unknown(&self, text: &str) {
-        self.session.server.tally.request_unknown();
+        self.session.server.tally.unknown.one();
         self.session.send(OutFrame::new(Kind::Unknown, self.id, encode_reason(0, text)));
     }
 }

@@ -14,7 +14,6 @@ use zepto_core::topology::jobs::{Jobs, Move, Obstacle, PlannedMove, Role, Trigge
 use zepto_core::topology::{Assignment, MemberState, Placement};
 use zepto_core::{NodeId, PartitionId};
 use zepto_message as abi;
-use zepto_plugin::manager::Command;
 use zepto_plugin::plugins::Plugins;
 use zepto_plugin::runner::Delivery;
 use zepto_plugin::vet::{Question, vet_plan};
@@ -115,7 +114,12 @@ pub(crate) async fn ask(
 /// Tells the plugin that its plan was refused.
 pub(crate) async fn refuse(plugins: &Plugins, why: &str) {
     let status = PluginStatus::Invalid.code();
-    notify(plugins, Delivery::notice(EV_MIG_REFUSED, 0, status, why.as_bytes().to_vec())).await;
+    plugins
+        .notify(
+            KIND_MIGRATION,
+            Delivery::notice(EV_MIG_REFUSED, 0, status, why.as_bytes().to_vec()),
+        )
+        .await;
 }
 
 /// Tells the plugin how a move has ended.
@@ -133,15 +137,7 @@ pub(crate) async fn tell_result(
     };
     let event =
         Delivery::notice(EV_MIG_RESULT, partition.0.into(), status.code(), why.into_bytes());
-    notify(plugins, event).await;
-}
-
-async fn notify(plugins: &Plugins, event: Delivery) {
-    if let Some((name, handle)) = plugins.of_kind(KIND_MIGRATION)
-        && handle.commands.send(Command::Deliver(event)).await.is_err()
-    {
-        tracing::debug!(plugin = name, "the plugin has stopped");
-    }
+    plugins.notify(KIND_MIGRATION, event).await;
 }
 
 /// The request for a plan.

@@ -18,13 +18,14 @@ use std::sync::Arc;
 use tokio::sync::mpsc::Sender;
 use zepto_control::State;
 use zepto_core::breakdown::{Broken, Reaction, reaction};
-use zepto_core::detect::{Detector, Observed, Opinion, Profile, Transition};
+use zepto_core::detect::{Detector, Ignored, Observed, Opinion, Profile, Transition};
 use zepto_core::env::Env;
 use zepto_core::heartbeat::{BYTES, Heartbeat, Trailer};
 use zepto_core::progress::Progress;
 use zepto_core::time::Nanos;
 use zepto_core::topology::MemberState;
 use zepto_core::{Incarnation, NodeId};
+use zepto_protocol::message::HeartbeatCounters;
 use zepto_rpc::HeartbeatKeys;
 
 /// Heartbeat address of each member, resolved by another task.
@@ -77,6 +78,8 @@ pub struct FailureDetector {
     skipped: u32,
     progress: Progress,
     undelivered: Vec<Transition>,
+    /// Every received packet counts once: as heard, or under one reason.
+    counters: HeartbeatCounters,
 }
 
 impl FailureDetector {
@@ -98,6 +101,7 @@ impl FailureDetector {
             skipped: 0,
             progress: Progress::default(),
             undelivered: Vec::new(),
+            counters: HeartbeatCounters::default(),
         })
     }
 
@@ -111,7 +115,7 @@ impl FailureDetector {
         self.publish();
         self.deliver(changes);
         self.send(now);
-        self.setup.heartbeats.round();
+        self.setup.heartbeats.round(self.counters);
     }
 
     /// Watches the members of the newest view.
@@ -159,7 +163,7 @@ impl FailureDetector {
         let heartbeat = match Heartbeat::decode(bytes) {
             Ok(heartbeat) => heartbeat,
             Err(error) => {
-                self.setup.heartbeats.malformed();
+                self.counters.malformed += 1;
                 tracing::debug!(%from, %error, "ignored a packet that is not a heartbeat");
                 return;
             }
@@ -167,14 +171,19 @@ impl FailureDetector {
         if let Some(keys) = &mut self.setup.keys
             && !keys.accepts(bytes)
         {
-            self.setup.heartbeats.unauthenticated();
+            self.counters.unauthenticated += 1;
             tracing::debug!(%from, "ignored a heartbeat without the right signature");
             return;
         }
         let incarnation = heartbeat.trailer.as_ref().map(|trailer| trailer.incarnation);
         let now = self.setup.env.now();
         let heard = self.detector.heard(heartbeat.node, incarnation, heartbeat.seq, now);
-        self.setup.heartbeats.heard(heard.err());
+        match heard {
+            Ok(_) => self.counters.heard += 1,
+            Err(Ignored::Stranger) => self.counters.stranger += 1,
+            Err(Ignored::OtherIncarnation) => self.counters.other_incarnation += 1,
+            Err(Ignored::Replayed) => self.counters.replayed += 1,
+        }
         match heard {
             Ok(change) => self.deliver(change.into_iter().collect()),
             Err(why) => tracing::trace!(node = %heartbeat.node, %from, ?why, "ignored a heartbeat"),
@@ -191,7 +200,7 @@ impl FailureDetector {
             // Every round gets here, but a skipped interval counts once.
             if self.held_back.is_none_or(|last| now.since(last) >= self.setup.profile.interval) {
                 self.held_back = Some(now);
-                self.setup.heartbeats.held_back();
+                self.counters.held_back += 1;
                 self.skip();
             }
             return;
@@ -218,7 +227,8 @@ impl FailureDetector {
         for address in self.setup.addresses.load().values() {
             // Lost heartbeats are expected: the suspicion time allows for them.
             let sent = self.setup.socket.send_to(&bytes[..length], address);
-            self.setup.heartbeats.sent(sent.is_ok());
+            self.counters.sent += u64::from(sent.is_ok());
+            self.counters.unsent += u64::from(sent.is_err());
             if let Err(error) = sent {
                 tracing::trace!(%address, %error, "a heartbeat was not sent");
             }

@@ -87,7 +87,7 @@ impl Membership {
                 // Proposals get lost, so repeat those that are still due.
                 _ = retry.tick() => {
                     self.carry_out(|inputs| inputs.again()).await;
-                    self.carry_out(|inputs| inputs.alone().into_iter().collect()).await;
+                    self.carry_out(|inputs| inputs.alone()).await;
                 }
             }
         }
@@ -98,8 +98,7 @@ impl Membership {
             Transition::Heard(node, incarnation) => {
                 let name = self.name(node);
                 tracing::info!(name, %node, %incarnation, "received the first heartbeat");
-                self.carry_out(|inputs| inputs.heard(node, incarnation).into_iter().collect())
-                    .await;
+                self.carry_out(|inputs| inputs.heard(node, incarnation)).await;
             }
             Transition::Cleared(node, incarnation) => {
                 let name = self.name(node);
@@ -110,8 +109,7 @@ impl Membership {
                 tracing::warn!(name, %node, %incarnation, "SUSPECT: silent");
             }
             Transition::TimedOut(node, incarnation) => {
-                self.carry_out(|inputs| inputs.timed_out(node, incarnation).into_iter().collect())
-                    .await;
+                self.carry_out(|inputs| inputs.timed_out(node, incarnation)).await;
             }
         }
     }
@@ -123,9 +121,11 @@ impl Membership {
     }
 
     /// Carries out the effects that the controller decides.
-    async fn carry_out(&self, decide: impl FnOnce(&Inputs<'_>) -> Vec<Effect>) {
-        let effects = self.decide(decide);
-        for effect in effects {
+    async fn carry_out<E: IntoIterator<Item = Effect>>(
+        &self,
+        decide: impl FnOnce(&Inputs<'_>) -> E,
+    ) {
+        for effect in self.decide(decide) {
             match effect {
                 Effect::Activate(node, incarnation) => {
                     self.propose(Command::Activate { node, incarnation }).await;

@@ -21,18 +21,14 @@ use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::Registry;
 use std::sync::Arc;
 use zepto_control::ControlLog;
-use zepto_core::PartitionId;
 use zepto_core::counters::{Metric, MetricKind};
-use zepto_core::time::Nanos;
-use zepto_core::topology::jobs::Jobs;
-use zepto_core::topology::snapshots::Snapshots;
-use zepto_core::topology::{Balancing, MemberState};
-use zepto_core::view::OFFLINE;
-use zepto_plugin::manager::Report;
+use zepto_core::topology::MemberState;
+use zepto_core::view::{OFFLINE, View};
+use zepto_core::{NodeId, PartitionId};
 use zepto_protocol::message::{
     HeartbeatCounters, LogCounters, MemberStatus, ShardCounters, Status,
 };
-use zepto_rpc::{BudgetCounters, ClusterSecret, KeyId, PeerCounters, ServerCounters};
+use zepto_rpc::{BudgetCounters, ClusterSecret, PeerCounters, ServerCounters};
 
 /// Upper bounds for the times in which a partition takes no ticks while its owner changes.
 const SWITCH_SECONDS: [f64; 10] = [0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.5, 1.0, 5.0];
@@ -42,43 +38,18 @@ pub(super) fn switch_times() -> Histogram {
     Histogram::new(SWITCH_SECONDS)
 }
 
-/// The numbers of one page.
-#[derive(Debug)]
+/// One page. What the status has is read once, so that these numbers fit each other.
 struct Numbers {
-    transport: &'static str,
-    started_s: f64,
-    ready: bool,
-    alive: bool,
+    observer: Arc<Observer>,
     server: ServerCounters,
-    peers: Vec<PeerCounters>,
-    heartbeats: HeartbeatCounters,
     /// Present once the node is a member.
-    joined: Option<(Box<Status>, Placed)>,
-    switches: Histogram,
-    plugins: Vec<Report>,
-    /// The ids of the keys in force.
-    keys: Vec<KeyId>,
-    /// Partitions, and their ticks.
-    emptied: (u64, u64),
-    now: Nanos,
-    wall_s: f64,
+    status: Option<Status>,
 }
 
-/// What the view says about this node.
-#[derive(Debug)]
-struct Placed {
-    view_index: u64,
-    owned: u64,
-    offline: u64,
-    epoch_max: u64,
-    /// The jobs, and whether an operator has paused the balancing.
-    jobs: (Arc<Jobs>, Balancing),
-    /// `None` if the cluster has a version without them.
-    snapshots: Option<Arc<Snapshots>>,
-    /// See [`crate::snapshots::Snapshots::lost_ms`].
-    lost_ms: u64,
-    /// Whether ticks are returning from snapshots.
-    is_returning: bool,
+impl fmt::Debug for Numbers {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Numbers").finish_non_exhaustive()
+    }
 }
 
 impl Observer {
@@ -86,42 +57,9 @@ impl Observer {
     ///
     /// # Errors
     /// None are known: a string accepts everything.
-    pub(crate) fn metrics(&self) -> Result<String, fmt::Error> {
-        let joined = self.member.get().map(|(joined, snapshots)| {
-            let view = joined.log.state().view();
-            let owned = || view.placement().owned_by(joined.node);
-            let all = (0..view.partitions() as u32).map(PartitionId);
-            let placed = Placed {
-                view_index: view.index(),
-                owned: owned().count() as u64,
-                offline: all.filter(|p| view.destination(*p) == OFFLINE).count() as u64,
-                epoch_max: owned().map(|p| view.epoch(p).0).max().unwrap_or_default(),
-                jobs: joined
-                    .log
-                    .state()
-                    .with_topology(|topology| (Arc::clone(&topology.jobs), topology.balancing)),
-                snapshots: joined.log.state().snapshots(),
-                lost_ms: snapshots.lost_ms(),
-                is_returning: snapshots.gaps(None).returning > 0,
-            };
-            (Box::new(self.status(joined)), placed)
-        });
-        let numbers = Numbers {
-            transport: transport::name(&self.local.transports),
-            started_s: self.local.started_wall_ns as f64 / 1e9,
-            ready: self.not_ready().is_none(),
-            alive: self.not_alive().is_none(),
-            server: self.server.counters(),
-            peers: self.local.peers.counters(),
-            heartbeats: self.heartbeats.counters(),
-            switches: self.switches.clone(),
-            joined,
-            plugins: self.local.plugins.get().map(|all| all.reports()).unwrap_or_default(),
-            keys: self.local.secret.as_ref().map(ClusterSecret::key_ids).unwrap_or_default(),
-            emptied: self.emptied.totals(),
-            now: self.local.env.now(),
-            wall_s: self.local.env.wall_ns() as f64 / 1e9,
-        };
+    pub(crate) fn metrics(self: Arc<Self>) -> Result<String, fmt::Error> {
+        let status = self.member.get().map(|(joined, _)| self.status(joined));
+        let numbers = Numbers { server: self.server.counters(), status, observer: self };
         let mut registry = Registry::default();
         registry.register_collector(Box::new(numbers));
         let mut page = String::new();
@@ -135,11 +73,21 @@ impl Collector for Numbers {
         let mut page = Page(encoder);
         self.process(&mut page)?;
         self.topology(&mut page)?;
-        let jobs = self.joined.as_ref().map(|(_, placed)| (&*placed.jobs.0, placed.jobs.1));
-        jobs::write(&mut page, jobs, &self.switches)?;
-        let known = self.joined.as_ref().and_then(|(_, placed)| placed.snapshots.as_deref());
-        let is_returning = self.joined.as_ref().is_some_and(|(_, placed)| placed.is_returning);
-        snapshots::write(&mut page, known, is_returning)?;
+        let Observer { local, member, switches, .. } = &*self.observer;
+        let state = member.get().map(|(joined, _)| joined.log.state());
+        let jobs =
+            state.map(|state| state.with_topology(|all| (Arc::clone(&all.jobs), all.balancing)));
+        jobs::write(
+            &mut page,
+            jobs.as_ref().map(|(jobs, balancing)| (&**jobs, *balancing)),
+            switches,
+        )?;
+        let is_returning = member.get().is_some_and(|(_, own)| own.gaps(None).returning > 0);
+        snapshots::write(
+            &mut page,
+            state.and_then(|state| state.snapshots()).as_deref(),
+            is_returning,
+        )?;
         self.heartbeats(&mut page)?;
         self.shards(&mut page)?;
         self.store(&mut page)?;
@@ -147,7 +95,8 @@ impl Collector for Numbers {
         self.server(&mut page)?;
         self.peers(&mut page)?;
         self.keys(&mut page)?;
-        plugins::write(&mut page, &self.plugins, (self.now, self.wall_s))
+        let reports = local.plugins.get().map(|all| all.reports()).unwrap_or_default();
+        plugins::write(&mut page, &reports, (local.env.now(), local.env.wall_ns() as f64 / 1e9))
     }
 }
 
@@ -233,59 +182,70 @@ fn by<N, const LENGTH: usize>(
 }
 
 impl Numbers {
-    fn status(&self) -> Option<&Status> {
-        self.joined.as_ref().map(|(status, _)| &**status)
-    }
-
     fn process(&self, page: &mut Page<'_>) -> fmt::Result {
+        let (observer, local) = (&self.observer, &self.observer.local);
+        let flag = |is_set: bool| plain(f64::from(u8::from(is_set)));
         let build = vec![
             ("version", env!("CARGO_PKG_VERSION").to_owned()),
-            ("transport", self.transport.to_owned()),
+            ("transport", transport::name(&local.transports).to_owned()),
         ];
         page.gauge("zepto_build_info", "Always 1; the labels say what runs", [(build, 1.0)])?;
         let help = "When the process started, in seconds since the Unix epoch";
-        page.gauge("zepto_process_start_time_seconds", help, plain(self.started_s))?;
+        page.gauge(
+            "zepto_process_start_time_seconds",
+            help,
+            plain(local.started_wall_ns as f64 / 1e9),
+        )?;
         let help = "1 while every thread of the node makes progress (/healthz)";
-        page.gauge("zepto_node_alive", help, plain(f64::from(u8::from(self.alive))))?;
+        page.gauge("zepto_node_alive", help, flag(observer.not_alive().is_none()))?;
         let help = "1 while the node serves and has its share of the partitions (/readyz)";
-        page.gauge("zepto_node_ready", help, plain(f64::from(u8::from(self.ready))))
+        page.gauge("zepto_node_ready", help, flag(observer.not_ready().is_none()))
     }
 
     fn topology(&self, page: &mut Page<'_>) -> fmt::Result {
-        let placed = || self.joined.iter().map(|(_, placed)| placed);
-        let status = || self.status().into_iter();
+        let (member, emptied) = (self.observer.member.get(), self.observer.emptied.totals());
+        let view = member.map(|(joined, _)| (joined.log.state().view(), joined.node));
+        let of_view = |number: fn(&View, NodeId) -> u64| {
+            view.iter().map(move |(view, node)| (Labels::new(), number(view, *node) as f64))
+        };
+        let status = || self.status.iter();
         let one = |value: u64| (Labels::new(), value as f64);
         let help = "Partitions of the cluster";
         let samples = status().map(|status| one(status.partitions.into()));
         page.gauge("zepto_partitions", help, samples)?;
         let help = "Partitions that this node owns";
-        page.gauge("zepto_partitions_owned", help, placed().map(|p| one(p.owned)))?;
+        page.gauge(
+            "zepto_partitions_owned",
+            help,
+            of_view(|view, node| view.placement().owned_by(node).count() as u64),
+        )?;
         let help = "Partitions without a running owner; above 0, some ticks are refused";
-        page.gauge("zepto_partitions_offline", help, placed().map(|p| one(p.offline)))?;
+        page.gauge("zepto_partitions_offline", help, of_view(offline))?;
         let help = "Partitions with fewer in-sync copies than declared; above 0 after a loss, \
                     until new replicas are filled";
         let samples = status().map(|status| one(status.short_of_copies.into()));
         page.gauge("zepto_partitions_short_of_copies", help, samples)?;
         let help = "Partitions that began empty again since the start of this node, because no copy \
                     of their ticks was left";
-        page.counter("zepto_partitions_emptied", help, [(Labels::new(), self.emptied.0)])?;
+        page.counter("zepto_partitions_emptied", help, [(Labels::new(), emptied.0)])?;
         let help = "Ticks of partitions that began empty again, as this node had last counted them";
-        page.counter("zepto_ticks_emptied", help, [(Labels::new(), self.emptied.1)])?;
+        page.counter("zepto_ticks_emptied", help, [(Labels::new(), emptied.1)])?;
         let help = "When partitions last began empty again whose ticks do not all return by \
                     themselves, in seconds since the Unix epoch; 0 if this node has seen none";
-        let samples = placed().map(|placed| (Labels::new(), placed.lost_ms as f64 / 1e3));
+        let samples =
+            member.map(|(_, snapshots)| (Labels::new(), snapshots.lost_ms() as f64 / 1e3));
         page.gauge("zepto_ticks_lost_timestamp_seconds", help, samples)?;
         let help = "Partitions that move to another owner, or have a copy that moves";
         let samples = status().map(|status| one(status.moving.into()));
         page.gauge("zepto_partitions_moving", help, samples)?;
         let help = "Highest epoch of the partitions that this node owns";
-        page.gauge("zepto_partition_epoch_max", help, placed().map(|p| one(p.epoch_max)))?;
+        page.gauge("zepto_partition_epoch_max", help, of_view(epoch_max))?;
         let help = "Index of the newest view of this node";
-        page.gauge("zepto_view_index", help, placed().map(|p| one(p.view_index)))?;
+        page.gauge("zepto_view_index", help, of_view(|view, _| view.index()))?;
         let help = "Symbols with an id";
         page.gauge("zepto_symbols", help, status().map(|status| one(status.symbols.into())))?;
         let help = "Members by state; suspect is the opinion of this node";
-        page.gauge("zepto_members", help, self.status().map(members).into_iter().flatten())?;
+        page.gauge("zepto_members", help, self.status.as_ref().map(members).into_iter().flatten())?;
         let help = "1 on the node that leads the control log";
         let samples = status().map(|status| one(u64::from(status.leader)));
         page.gauge("zepto_control_log_leader", help, samples)?;
@@ -293,7 +253,7 @@ impl Numbers {
     }
 
     fn heartbeats(&self, page: &mut Page<'_>) -> fmt::Result {
-        let heartbeats = &self.heartbeats;
+        let heartbeats = &self.observer.heartbeats.counters();
         page.all(HeartbeatCounters::metrics(), core::iter::once((Labels::new(), heartbeats)))?;
         let ignored = [
             ("malformed", heartbeats.malformed),
@@ -307,7 +267,7 @@ impl Numbers {
     }
 
     fn shards(&self, page: &mut Page<'_>) -> fmt::Result {
-        let shards = self.status().map_or(&[][..], |status| &status.shards);
+        let shards = self.status.as_ref().map_or(&[][..], |status| &status.shards);
         let label = |shard: usize| vec![("shard", shard.to_string())];
         let labelled = shards.iter().enumerate().map(|(shard, counters)| (label(shard), counters));
         page.all(ShardCounters::metrics(), labelled)?;
@@ -320,7 +280,7 @@ impl Numbers {
     }
 
     fn store(&self, page: &mut Page<'_>) -> fmt::Result {
-        let store = || self.status().into_iter().map(|status| &status.store);
+        let store = || self.status.iter().map(|status| &status.store);
         let one = |value: u64| (Labels::new(), value as f64);
         page.gauge("zepto_store_ticks", "Stored ticks", store().map(|s| one(s.rows)))?;
         page.gauge("zepto_store_series", "Stored series", store().map(|s| one(s.series)))?;
@@ -338,7 +298,7 @@ impl Numbers {
     }
 
     fn budgets(&self, page: &mut Page<'_>) -> fmt::Result {
-        let ticks = self.status().map(|status| BudgetCounters {
+        let ticks = self.status.as_ref().map(|status| BudgetCounters {
             limit_bytes: status.store_limit_bytes,
             used_bytes: status.store.bytes,
             refused: status.store.refused_full,
@@ -377,7 +337,8 @@ impl Numbers {
     }
 
     fn keys(&self, page: &mut Page<'_>) -> fmt::Result {
-        let keys = self.keys.iter().zip(["connect", "accept"]);
+        let ids = self.observer.local.secret.iter().flat_map(ClusterSecret::key_ids);
+        let keys = ids.zip(["connect", "accept"]);
         let keys = keys
             .map(|(id, purpose)| (vec![("key", id.to_string()), ("use", purpose.to_owned())], 1.0));
         let help = "Always 1; the labels are the ids of the keys in the cluster secret. The node \
@@ -386,11 +347,12 @@ impl Numbers {
     }
 
     fn peers(&self, page: &mut Page<'_>) -> fmt::Result {
+        let peers = self.observer.local.peers.counters();
         let label = |peer: &PeerCounters| vec![("peer", peer.address.clone())];
-        page.all(PeerCounters::metrics(), self.peers.iter().map(|peer| (label(peer), peer)))?;
+        page.all(PeerCounters::metrics(), peers.iter().map(|peer| (label(peer), peer)))?;
         // There is no round trip before the first ping is answered.
         let seconds = |ns: u64| ns as f64 / 1e9;
-        let measured = || self.peers.iter().filter(|peer| peer.rtt_last_ns > 0);
+        let measured = || peers.iter().filter(|peer| peer.rtt_last_ns > 0);
         let last = measured().map(|peer| (label(peer), seconds(peer.rtt_last_ns)));
         let help = "Last round trip of a ping; absent before the first";
         page.gauge("zepto_peer_rtt_last_seconds", help, last)?;
@@ -398,6 +360,15 @@ impl Numbers {
         let help = "Mean round trip of pings, in which the last one weighs an eighth";
         page.gauge("zepto_peer_rtt_smoothed_seconds", help, smoothed)
     }
+}
+
+fn offline(view: &View, _: NodeId) -> u64 {
+    let all = (0..view.partitions() as u32).map(PartitionId);
+    all.filter(|partition| view.destination(*partition) == OFFLINE).count() as u64
+}
+
+fn epoch_max(view: &View, node: NodeId) -> u64 {
+    view.placement().owned_by(node).map(|owned| view.epoch(owned).0).max().unwrap_or_default()
 }
 
 fn members(status: &Status) -> [(Labels, f64); 5] {

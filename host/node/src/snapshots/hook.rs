@@ -13,7 +13,7 @@ use zepto_abi::plugin::{
 use zepto_core::Refusal;
 use zepto_core::topology::snapshots::{Snapshot, Stage};
 use zepto_message::{Snap, SnapDetails, SnapFile, SnapFiles, VetoAnswer};
-use zepto_plugin::manager::{Command, NoReply};
+use zepto_plugin::manager::NoReply;
 use zepto_plugin::plugins::Plugins;
 use zepto_plugin::runner::Delivery;
 use zepto_rpc::HandlerError;
@@ -155,13 +155,8 @@ impl Hook {
     }
 
     async fn tell(&self, event: u32, status: PluginStatus, snap: Vec<u8>) {
-        let Some((name, handle)) = self.0.as_ref().and_then(|all| all.of_kind(KIND_SNAPSHOT))
-        else {
-            return;
-        };
-        let event = Delivery::notice(event, 0, status.code(), snap);
-        if handle.commands.send(Command::Deliver(event)).await.is_err() {
-            tracing::debug!(plugin = name, "the plugin has stopped");
+        if let Some(plugins) = &self.0 {
+            plugins.notify(KIND_SNAPSHOT, Delivery::notice(event, 0, status.code(), snap)).await;
         }
     }
 }

@@ -20,7 +20,6 @@ pub use udp::UdpGrant;
 
 use core::fmt;
 use core::str::FromStr;
-use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use zepto_abi::plugin::{CAP_HTTP, CAP_KV, CAP_METRIC, CAP_RANDOM, CAP_UDP};
 use zepto_core::limits::{PLUGIN_KV_BYTES_DEFAULT, PLUGIN_KV_BYTES_MAX};
 use zepto_core::size::Size;
@@ -80,17 +79,7 @@ impl fmt::Display for Grant {
     }
 }
 
-impl Serialize for Grant {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_str(self)
-    }
-}
-
-impl<'de> Deserialize<'de> for Grant {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        String::deserialize(deserializer)?.parse().map_err(de::Error::custom)
-    }
-}
+crate::text::as_text! { Grant }
 
 /// All permissions of one plugin.
 #[derive(Clone, Debug, Default)]

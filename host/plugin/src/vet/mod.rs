@@ -8,12 +8,12 @@ pub use nodes::{Answer, Discovered};
 pub use plan::{Question, vet_plan};
 pub use roster::{Change, Held, Offer, Roster};
 
-use core::fmt;
 use zepto_abi::plugin::PluginStatus;
 use zepto_message::Malformed;
 
 /// The reason why an answer is refused.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{text} ({reason})")]
 pub struct Rejected {
     /// The label in metrics.
     pub reason: &'static str,
@@ -26,12 +26,6 @@ pub struct Rejected {
 impl Rejected {
     fn new(reason: &'static str, status: PluginStatus, text: String) -> Self {
         Self { reason, status, text }
-    }
-}
-
-impl fmt::Display for Rejected {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} ({})", self.text, self.reason)
     }
 }
 
