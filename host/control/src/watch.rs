@@ -8,7 +8,8 @@ use core::task::{Context, Poll, Waker};
 use openraft::async_runtime::watch as raft;
 use openraft::{OptionalSend, OptionalSync};
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard};
+use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard};
+use zepto_core::lock::Lock;
 
 /// Changes the value. When the last clone is dropped, all waits end.
 #[derive(Debug)]
@@ -58,10 +59,6 @@ pub fn channel<T>(value: T) -> (Sender<T>, Receiver<T>) {
 }
 
 impl<T> Slot<T> {
-    fn waiting(&self) -> MutexGuard<'_, Waiting> {
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn read(&self) -> RwLockReadGuard<'_, T> {
         self.value.read().unwrap_or_else(PoisonError::into_inner)
     }
@@ -76,7 +73,7 @@ impl<T> Slot<T> {
 
     fn wake(&self, change: impl FnOnce(&mut Waiting)) {
         let wakers = {
-            let mut waiting = self.waiting();
+            let mut waiting = self.waiting.locked();
             change(&mut waiting);
             core::mem::take(&mut waiting.wakers)
         };
@@ -96,15 +93,15 @@ impl<T> Sender<T> {
 
 impl<T> Clone for Sender<T> {
     fn clone(&self) -> Self {
-        self.0.waiting().senders += 1;
+        self.0.waiting.locked().senders += 1;
         Self(Arc::clone(&self.0))
     }
 }
 
 impl<T> Drop for Sender<T> {
     fn drop(&mut self) {
-        self.0.waiting().senders -= 1;
-        if self.0.waiting().senders == 0 {
+        self.0.waiting.locked().senders -= 1;
+        if self.0.waiting.locked().senders == 0 {
             self.0.wake(|_| {});
         }
     }
@@ -137,7 +134,7 @@ impl<T> Receiver<T> {
 
 impl<T> Place<'_, T> {
     fn poll(&mut self, seen: u64, context: &Context<'_>) -> Poll<Result<u64, Closed>> {
-        let mut waiting = self.slot.waiting();
+        let mut waiting = self.slot.waiting.locked();
         if waiting.version > seen {
             return Poll::Ready(Ok(waiting.version));
         }
@@ -154,7 +151,7 @@ impl<T> Place<'_, T> {
 impl<T> Drop for Place<'_, T> {
     fn drop(&mut self) {
         if let Some(number) = self.number {
-            self.slot.waiting().wakers.remove(&number);
+            self.slot.waiting.locked().wakers.remove(&number);
         }
     }
 }
@@ -187,7 +184,7 @@ impl<T: OptionalSend + OptionalSync> raft::WatchSender<Watch, T> for Sender<T> {
     }
 
     fn subscribe(&self) -> Receiver<T> {
-        Receiver { slot: Arc::clone(&self.0), seen: self.0.waiting().version }
+        Receiver { slot: Arc::clone(&self.0), seen: self.0.waiting.locked().version }
     }
 }
 
@@ -201,7 +198,7 @@ impl<T: OptionalSend + OptionalSync> raft::WatchReceiver<Watch, T> for Receiver<
     }
 
     fn borrow_and_update(&mut self) -> RwLockReadGuard<'_, T> {
-        self.seen = self.slot.waiting().version;
+        self.seen = self.slot.waiting.locked().version;
         self.slot.read()
     }
 }
@@ -233,7 +230,7 @@ mod tests {
             for task in tasks {
                 task.await.unwrap();
             }
-            assert!(receiver.slot.waiting().wakers.is_empty());
+            assert!(receiver.slot.waiting.locked().wakers.is_empty());
             assert_eq!(*receiver.borrow(), 1);
         }));
         assert_eq!(*order.lock().unwrap(), (0..50).collect::<Vec<_>>());
@@ -245,7 +242,7 @@ mod tests {
             let (_sender, mut receiver) = channel(0);
             let short = core::time::Duration::from_millis(1);
             tokio::time::timeout(short, receiver.wait()).await.unwrap_err();
-            assert!(receiver.slot.waiting().wakers.is_empty());
+            assert!(receiver.slot.waiting.locked().wakers.is_empty());
         });
     }
 }

@@ -34,6 +34,7 @@ pub mod forecast;
 pub mod hash;
 pub mod heartbeat;
 pub mod limits;
+pub mod lock;
 pub mod member_settings;
 pub mod partitions;
 pub mod progress;

@@ -2,8 +2,9 @@
 //! many ticks they had.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::SystemTime;
+use zepto_core::lock::Lock;
 use zepto_core::partitions::Partitions;
 use zepto_core::topology::{Event, Placement};
 use zepto_core::{Epoch, NodeId, PartitionId};
@@ -38,13 +39,9 @@ pub(crate) struct Emptying {
 }
 
 impl EmptiedPartitions {
-    fn seen(&self) -> MutexGuard<'_, Seen> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Notes how many ticks partitions have now. The others keep their last number.
     pub(crate) fn count(&self, ticks: impl IntoIterator<Item = (PartitionId, u64)>) {
-        self.seen().counted.extend(ticks);
+        self.0.locked().counted.extend(ticks);
     }
 
     /// Notes what an entry of the log has emptied. `placement` includes the entry.
@@ -61,7 +58,7 @@ impl EmptiedPartitions {
             placement.member(*node).map_or_else(|| node.to_string(), |member| member.name.clone())
         };
         let base_epoch = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
-        let mut seen = self.seen();
+        let mut seen = self.0.locked();
         if index < seen.from {
             return;
         }
@@ -85,7 +82,7 @@ impl EmptiedPartitions {
     /// Forgets the losses before an entry of the log. A new node reads all earlier entries at once,
     /// and would report an old loss as a loss of today.
     pub(crate) fn forget_before(&self, index: u64) {
-        let mut seen = self.seen();
+        let mut seen = self.0.locked();
         seen.from = index;
         seen.last.retain(|one| one.index >= index);
         seen.partitions = seen.last.iter().map(|one| u64::from(one.report.partitions)).sum();
@@ -93,18 +90,18 @@ impl EmptiedPartitions {
 
     /// The numbers of partitions, and of their ticks as far as they were counted.
     pub(crate) fn totals(&self) -> (u64, u64) {
-        let seen = self.seen();
+        let seen = self.0.locked();
         (seen.partitions, seen.ticks)
     }
 
     /// The last losses, the newest first.
     pub(crate) fn last(&self) -> Vec<Emptied> {
-        self.seen().last.iter().map(|one| one.report.clone()).collect()
+        self.0.locked().last.iter().map(|one| one.report.clone()).collect()
     }
 
     /// The same with their partitions.
     pub(crate) fn all(&self) -> Vec<Arc<Emptying>> {
-        self.seen().last.iter().cloned().collect()
+        self.0.locked().last.iter().cloned().collect()
     }
 }
 

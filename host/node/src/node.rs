@@ -26,12 +26,13 @@ use core::fmt;
 use core::time::Duration;
 use futures_util::future::BoxFuture;
 use std::net::{SocketAddr, UdpSocket};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock};
 use tokio::net::TcpListener;
 use tokio::sync::{oneshot, watch};
 use zepto_control::ControlLog;
 use zepto_control::datadir::DataDir;
 use zepto_core::env::Env;
+use zepto_core::lock::Lock;
 use zepto_core::topology::MemberState;
 use zepto_plugin::config::PluginConfig;
 use zepto_protocol::host;
@@ -278,7 +279,7 @@ impl Node {
     /// The rounds of the node's shards, if they are polled. The caller must run them all the time,
     /// also while the node stops.
     pub fn take_rounds(&self) -> Vec<Round> {
-        core::mem::take(&mut *self.rounds.lock().unwrap_or_else(PoisonError::into_inner))
+        core::mem::take(&mut *self.rounds.locked())
     }
 
     /// The address of the admin HTTP server, if there is one.

@@ -1,9 +1,10 @@
 //! Tells clients the placement. All clients ask for it at the same moment, after each change.
 
 use core::time::Duration;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use tokio::time::Instant;
 use zepto_control::State;
+use zepto_core::lock::Lock;
 use zepto_protocol::message::Response;
 
 /// The index of a view, and the number of symbols.
@@ -18,7 +19,7 @@ impl PlacementAnswers {
     pub fn whole(&self, state: &State) -> Vec<u8> {
         let (view, symbols) = (state.view(), state.symbols_len());
         let key = Some((view.index(), symbols));
-        let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = self.0.locked();
         if last.0 != key {
             let placement = Box::new(view.placement().clone());
             *last = (key, Response::Placement { placement, symbols }.encode());

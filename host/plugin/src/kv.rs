@@ -10,9 +10,10 @@ use std::fs::{self, OpenOptions};
 use std::io::{self, Read, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use zepto_abi::plugin::PluginStatus;
 use zepto_core::limits::{PLUGIN_KV_BYTES_MAX, PLUGIN_KV_KEY_BYTES_MAX};
+use zepto_core::lock::Lock;
 
 /// First bytes of the file: format and version.
 const HEAD: [u8; 8] = *b"ZPKV\0\0\0\x01";
@@ -41,13 +42,9 @@ impl Kv {
         Self(Arc::new(Mutex::new(pairs)))
     }
 
-    fn lock(&self) -> MutexGuard<'_, Pairs> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// The value of a key.
     pub fn get(&self, key: &[u8]) -> Option<Vec<u8>> {
-        self.lock().pairs.get(key).cloned()
+        self.0.locked().pairs.get(key).cloned()
     }
 
     /// Sets a value.
@@ -61,7 +58,7 @@ impl Kv {
         if key.len() > PLUGIN_KV_KEY_BYTES_MAX {
             return Err(PluginStatus::TooBig);
         }
-        let mut kv = self.lock();
+        let mut kv = self.0.locked();
         let old = kv.pairs.get(key).map_or(0, |old| size(key, old));
         let bytes = kv.bytes - old + size(key, value);
         if bytes > kv.limit {
@@ -75,7 +72,7 @@ impl Kv {
 
     /// Removes a key. Returns whether it existed.
     pub fn delete(&self, key: &[u8]) -> bool {
-        let mut kv = self.lock();
+        let mut kv = self.0.locked();
         let Some(value) = kv.pairs.remove(key) else { return false };
         kv.bytes -= size(key, &value);
         kv.is_dirty = true;
@@ -84,7 +81,7 @@ impl Kv {
 
     /// The new content of the file, if a value changed since the last call.
     pub fn take_changes(&self) -> Option<Vec<u8>> {
-        let mut kv = self.lock();
+        let mut kv = self.0.locked();
         if !core::mem::take(&mut kv.is_dirty) {
             return None;
         }
@@ -149,7 +146,7 @@ fn parse(bytes: &[u8]) -> Option<BTreeMap<Vec<u8>, Vec<u8>>> {
 pub fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
     // All threads use the same temporary name.
     static REPLACING: Mutex<()> = Mutex::new(());
-    let _one_at_a_time = REPLACING.lock().unwrap_or_else(PoisonError::into_inner);
+    let _one_at_a_time = REPLACING.locked();
     let mut new: PathBuf = path.to_owned();
     new.as_mut_os_string().push(".new");
     let mut options = OpenOptions::new();
@@ -179,7 +176,7 @@ mod tests {
         let again = Kv::read(&path, 1000).unwrap();
         assert_eq!(again.get(b"a"), Some(b"22".to_vec()));
         assert_eq!((again.get(b"b"), again.get(b"d")), (Some(Vec::new()), None));
-        assert_eq!(again.lock().bytes, kv.lock().bytes);
+        assert_eq!(again.0.locked().bytes, kv.0.locked().bytes);
     }
 
     #[test]

@@ -13,11 +13,12 @@ use crate::vet::Discovered;
 use core::time::Duration;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use tokio::sync::{mpsc, oneshot, watch};
 use zepto_abi::plugin::KIND_DISCOVERY;
 use zepto_core::env::Env;
 use zepto_core::limits::{PLUGIN_STOP_MS, PLUGINS_MAX};
+use zepto_core::lock::Lock;
 
 /// What a node provides to its plugins.
 pub struct Surroundings {
@@ -135,10 +136,6 @@ async fn read(path: &Path) -> Result<PluginFile, LoadError> {
 }
 
 impl Plugins {
-    fn files(&self) -> MutexGuard<'_, BTreeMap<String, PathBuf>> {
-        self.files.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// The report of each plugin.
     pub fn reports(&self) -> Vec<Report> {
         self.handles.values().map(|handle| handle.report.borrow().clone()).collect()
@@ -187,13 +184,13 @@ impl Plugins {
         let (reply, answer) = oneshot::channel();
         send(&handle.commands, Command::Reload(Box::new(file), reply)).await?;
         let reloaded = answer.await.unwrap_or_else(|_| Err("the plugin is stopping".into()))?;
-        self.files().insert(name.to_owned(), path.to_owned());
+        self.files.locked().insert(name.to_owned(), path.to_owned());
         Ok(reloaded)
     }
 
     /// Reloads all plugins whose files changed, and passes changed configurations to their plugins.
     pub async fn reload_all(&self, configs: &[PluginConfig]) {
-        let files = self.files().clone();
+        let files = self.files.locked().clone();
         for (name, path) in &files {
             match self.reload(name, path).await {
                 Ok(text) => tracing::info!(plugin = name, text, "reloaded"),

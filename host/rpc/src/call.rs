@@ -4,13 +4,14 @@
 //! separates the last two. Before it, the frame can be withdrawn, and the call was not executed.
 //! After it, only the peer knows. A response that arrives after the caller gave up is dropped.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use thiserror::Error;
 use tokio::time::Instant;
 use zepto_abi::Refusal;
+use zepto_core::lock::Lock;
 
 use crate::close::CloseReason;
 use crate::hello::HelloRefusal;
@@ -127,7 +128,7 @@ impl CallCell {
     /// Called before the frame is written. Returns the time left until the deadline, or `None` if
     /// the frame must not be sent.
     pub(crate) fn commit(&self, now: Instant) -> Option<Duration> {
-        let mut state = self.lock();
+        let mut state = self.state.locked();
         if !matches!(state.stage, Stage::Queued) {
             return None;
         }
@@ -142,7 +143,7 @@ impl CallCell {
 
     /// Sets the outcome, unless the call already has one or its caller gave up.
     pub(crate) fn finish(&self, outcome: Outcome) {
-        let state = self.lock();
+        let state = self.state.locked();
         if matches!(state.stage, Stage::Queued | Stage::Committed) {
             self.set(state, outcome);
         }
@@ -150,7 +151,7 @@ impl CallCell {
 
     /// The connection ended: a queued call was not sent, a committed call is unknown.
     pub(crate) fn connection_lost(&self, reason: &CloseReason) {
-        let state = self.lock();
+        let state = self.state.locked();
         let error = match state.stage {
             Stage::Queued => CallError::NotSent(NotSent::Closed(reason.clone())),
             Stage::Committed => CallError::Unknown(Unknown::ConnectionLost(reason.clone())),
@@ -161,7 +162,7 @@ impl CallCell {
 
     /// The caller stops waiting. Returns the outcome as of now.
     pub(crate) fn give_up(&self) -> Outcome {
-        let mut state = self.lock();
+        let mut state = self.state.locked();
         match std::mem::replace(&mut state.stage, Stage::Over) {
             Stage::Queued => Err(CallError::NotSent(NotSent::Deadline)),
             Stage::Committed | Stage::Over => Err(CallError::Unknown(Unknown::Deadline)),
@@ -171,11 +172,11 @@ impl CallCell {
 
     /// True when no caller waits for the outcome.
     pub(crate) fn is_over(&self) -> bool {
-        matches!(self.lock().stage, Stage::Over)
+        matches!(self.state.locked().stage, Stage::Over)
     }
 
     pub(crate) fn poll(&self, cx: &mut Context<'_>) -> Poll<Outcome> {
-        let mut state = self.lock();
+        let mut state = self.state.locked();
         match std::mem::replace(&mut state.stage, Stage::Over) {
             Stage::Done(outcome) => Poll::Ready(outcome),
             stage => {
@@ -195,10 +196,6 @@ impl CallCell {
         if let Some(waker) = waker {
             waker.wake();
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -7,8 +7,9 @@
 
 use std::collections::VecDeque;
 use std::ops::Deref;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::{Context, Poll, Waker};
+use zepto_core::lock::Lock;
 
 use tokio::sync::{Notify, OwnedSemaphorePermit};
 
@@ -137,7 +138,7 @@ impl Outbox {
 
     /// Queues a frame. Control and lane frames always fit: each source queues only a few.
     pub(crate) fn push(&self, class: Class, frame: OutFrame) -> Result<(), Rejected> {
-        let mut queues = self.lock();
+        let mut queues = self.queues.locked();
         match &queues.stage {
             Stage::Open => {}
             Stage::Finishing => return Err(Rejected::Closed(CloseReason::Finished)),
@@ -180,7 +181,7 @@ impl Outbox {
 
     /// Ready when frames are queued or after [`Outbox::signal`].
     pub(crate) fn poll_work(&self, cx: &mut Context<'_>) -> Poll<()> {
-        let mut queues = self.lock();
+        let mut queues = self.queues.locked();
         if std::mem::take(&mut queues.signalled) || !queues.is_empty() {
             return Poll::Ready(());
         }
@@ -192,14 +193,14 @@ impl Outbox {
 
     /// Wakes the connection's task, so that it checks for changes made elsewhere.
     pub(crate) fn signal(&self) {
-        let mut queues = self.lock();
+        let mut queues = self.queues.locked();
         queues.signalled = true;
         wake(queues);
     }
 
     /// Moves the next batch to `out`.
     pub(crate) fn take(&self, out: &mut Vec<OutFrame>) {
-        let mut queues = self.lock();
+        let mut queues = self.queues.locked();
         let mut bytes = 0;
         while bytes < BATCH_BYTES
             && let Some(frame) = queues.control.pop_front()
@@ -224,7 +225,7 @@ impl Outbox {
 
     /// Releases the charge of frames that were written or withdrawn.
     pub(crate) fn release(&self, bytes: usize, frames: usize) {
-        let mut queues = self.lock();
+        let mut queues = self.queues.locked();
         queues.bytes -= bytes;
         queues.frames -= frames;
         let roomy = queues.bytes <= self.bytes_max / 2;
@@ -236,25 +237,25 @@ impl Outbox {
 
     /// True when a server should stop reading requests.
     pub(crate) fn is_congested(&self) -> bool {
-        let queues = self.lock();
+        let queues = self.queues.locked();
         queues.frames >= self.frames_max || queues.bytes >= self.bytes_max
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.lock().is_empty()
+        self.queues.locked().is_empty()
     }
 
     pub(crate) fn is_open(&self) -> bool {
-        matches!(self.lock().stage, Stage::Open)
+        matches!(self.queues.locked().stage, Stage::Open)
     }
 
     pub(crate) fn is_finishing(&self) -> bool {
-        matches!(self.lock().stage, Stage::Finishing)
+        matches!(self.queues.locked().stage, Stage::Finishing)
     }
 
     /// Accepts no more frames. Queued frames are still written.
     pub(crate) fn finish(&self) {
-        let mut queues = self.lock();
+        let mut queues = self.queues.locked();
         if matches!(queues.stage, Stage::Open) {
             queues.stage = Stage::Finishing;
             queues.signalled = true;
@@ -265,7 +266,7 @@ impl Outbox {
 
     /// Closes the queue and returns the frames that were never committed.
     pub(crate) fn close(&self, reason: CloseReason) -> Vec<OutFrame> {
-        let mut queues = self.lock();
+        let mut queues = self.queues.locked();
         queues.stage = Stage::Closed(reason);
         let mut left = Vec::new();
         left.extend(queues.control.drain(..));
@@ -274,10 +275,6 @@ impl Outbox {
         drop(queues);
         self.room.notify_waiters();
         left
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Queues> {
-        self.queues.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

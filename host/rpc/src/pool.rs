@@ -8,13 +8,14 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout_at};
 use zepto_core::hash::mix;
 use zepto_core::limits::PEERS_MAX;
+use zepto_core::lock::Lock;
 
 use crate::backoff::Backoff;
 use crate::call::{CallError, NotSent};
@@ -140,27 +141,27 @@ impl Peers {
 
     /// The counters of every peer.
     pub fn counters(&self) -> Vec<PeerCounters> {
-        let peers: Vec<Arc<Peer>> = self.pool.peers().values().cloned().collect();
+        let peers: Vec<Arc<Peer>> = self.pool.peers.locked().values().cloned().collect();
         peers.iter().map(|peer| peer.tally.read(&peer.address, peer.is_connected())).collect()
     }
 
     /// Removes the peers at all other addresses, with their counters. Their connections close when
     /// the last caller drops them.
     pub fn keep_only(&self, is_kept: impl Fn(&str) -> bool) {
-        self.pool.peers().retain(|address, _| is_kept(address));
+        self.pool.peers.locked().retain(|address, _| is_kept(address));
     }
 }
 
 impl fmt::Debug for Peers {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let peers = self.pool.peers().len();
+        let peers = self.pool.peers.locked().len();
         f.debug_struct("Peers").field("peers", &peers).finish_non_exhaustive()
     }
 }
 
 impl Pool {
     fn peer(&self, address: &str) -> Result<Arc<Peer>, ConnectError> {
-        let mut peers = self.peers();
+        let mut peers = self.peers.locked();
         if let Some(peer) = peers.get(address) {
             return Ok(Arc::clone(peer));
         }
@@ -178,7 +179,7 @@ impl Pool {
     }
 
     fn next(self: &Arc<Self>, peer: &Arc<Peer>) -> Next {
-        let mut state = peer.lock();
+        let mut state = peer.state.locked();
         match &state.link {
             Link::Up(connection) if connection.is_usable() => {
                 return Next::Use(connection.clone());
@@ -220,7 +221,7 @@ impl Pool {
         let (config, tally) = (Arc::clone(&self.config), Arc::clone(&peer.tally));
         let result = Connection::connect_counted(&peer.address, &hello, config, time, tally).await;
         {
-            let mut state = peer.lock();
+            let mut state = peer.state.locked();
             match &result {
                 Ok(connection) => {
                     peer.tally.connects.one();
@@ -239,7 +240,7 @@ impl Pool {
 
     /// Counts a request that got no connection, if the peer has counters.
     fn unreachable(&self, address: &str) {
-        if let Some(peer) = self.peers().get(address) {
+        if let Some(peer) = self.peers.locked().get(address) {
             peer.tally.unreachable();
         }
     }
@@ -255,19 +256,11 @@ impl Pool {
         let draw = mix(self.seed ^ self.draws.fetch_add(1, Ordering::Relaxed));
         Backoff { first, longest }.pause(failures, draw)
     }
-
-    fn peers(&self) -> MutexGuard<'_, BTreeMap<String, Arc<Peer>>> {
-        self.peers.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 impl Peer {
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn is_connected(&self) -> bool {
-        matches!(&self.lock().link, Link::Up(connection) if connection.is_usable())
+        matches!(&self.state.locked().link, Link::Up(connection) if connection.is_usable())
     }
 
     fn deadline(&self) -> Result<Connection, ConnectError> {
@@ -276,7 +269,7 @@ impl Peer {
 
     /// The attempt was dropped with its runtime.
     fn abandoned(&self) -> Result<Connection, ConnectError> {
-        let mut state = self.lock();
+        let mut state = self.state.locked();
         if matches!(&state.link, Link::Connecting(attempt) if attempt.has_changed().is_err()) {
             state.link = Link::Down;
         }

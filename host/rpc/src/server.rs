@@ -11,7 +11,7 @@ use std::future::Future;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU8, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tokio::net::{TcpListener, TcpStream};
@@ -19,6 +19,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 use zepto_core::limits::REFUSING_MAX;
+use zepto_core::lock::Lock;
 
 use crate::config::{Config, ConfigError};
 use crate::counters::{Open, ServerTally, TurnedAway};
@@ -50,17 +51,13 @@ pub(crate) struct Shared<H: Handler> {
 }
 
 impl<H: Handler> Shared<H> {
-    fn sessions(&self) -> MutexGuard<'_, BTreeMap<u64, Arc<Session<H>>>> {
-        self.sessions.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn stage(&self) -> Stage {
         Stage::from_code(self.stage.load(Ordering::Acquire))
     }
 
     /// Raises the stage of the server and of all sessions, even of those being registered.
     fn raise_stage(&self, stage: Stage) {
-        let sessions = self.sessions();
+        let sessions = self.sessions.locked();
         self.stage.store(stage as u8, Ordering::Release);
         for session in sessions.values() {
             session.raise_stage(stage);
@@ -68,7 +65,7 @@ impl<H: Handler> Shared<H> {
     }
 
     fn register(&self, number: u64, session: &Arc<Session<H>>) {
-        let mut sessions = self.sessions();
+        let mut sessions = self.sessions.locked();
         sessions.insert(number, Arc::clone(session));
         if self.stage() > Stage::Serving {
             session.raise_stage(self.stage());
@@ -82,7 +79,7 @@ struct Registered<H: Handler>(Arc<Session<H>>);
 impl<H: Handler> Drop for Registered<H> {
     fn drop(&mut self) {
         let session = &self.0;
-        session.server.sessions().remove(&session.peer.connection);
+        session.server.sessions.locked().remove(&session.peer.connection);
         session.server.handler.closed(&session.peer);
     }
 }
@@ -239,7 +236,7 @@ impl<H: Handler> AcceptLoop<H> {
         let began = Instant::now();
         let shared = Arc::clone(&self.shared);
         let mut report = DrainReport {
-            connections: shared.sessions().len(),
+            connections: shared.sessions.locked().len(),
             in_flight: shared.tally.load.requests(),
             ..DrainReport::default()
         };
@@ -253,7 +250,7 @@ impl<H: Handler> AcceptLoop<H> {
         }
         // Phase 4: report.
         let now = Instant::now();
-        for session in shared.sessions().values() {
+        for session in shared.sessions.locked().values() {
             let (count, oldest) = session.in_flight();
             report.left += count;
             report.lanes_left += session.lanes().len();

@@ -7,11 +7,12 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU8, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use tokio::time::{Instant, timeout_at};
 use zepto_abi::Refusal;
 use zepto_core::limits::CONNECTION_QUEUE_FRAMES_MAX;
+use zepto_core::lock::Lock;
 
 use crate::budget::Charge;
 use crate::frame::{Kind, encode_reason};
@@ -94,12 +95,12 @@ impl<H: Handler> Session<H> {
 
     /// The number of requests in flight, and the arrival time of the oldest.
     pub(crate) fn in_flight(&self) -> (usize, Option<Instant>) {
-        let in_flight = lock(&self.in_flight);
+        let in_flight = self.in_flight.locked();
         (in_flight.len(), in_flight.values().next().copied())
     }
 
     pub(crate) fn is_idle(&self) -> bool {
-        lock(&self.in_flight).is_empty()
+        self.in_flight.locked().is_empty()
     }
 
     pub(crate) fn admitted(&self) -> usize {
@@ -107,7 +108,7 @@ impl<H: Handler> Session<H> {
     }
 
     pub(crate) fn lanes(&self) -> MutexGuard<'_, BTreeMap<u64, Entry<H::Sink>>> {
-        lock(&self.lanes)
+        self.lanes.locked()
     }
 
     pub(crate) fn refuse(&self, id: u64, reason: Refusal, text: &str) {
@@ -123,7 +124,7 @@ impl<H: Handler> Session<H> {
     }
 
     pub(crate) fn remove_lane(&self, id: u64) -> Option<Entry<H::Sink>> {
-        let entry = lock(&self.lanes).remove(&id)?;
+        let entry = self.lanes.locked().remove(&id)?;
         self.server.tally.load.lane_ended();
         Some(entry)
     }
@@ -157,7 +158,7 @@ impl<H: Handler> CallSlot<H> {
         charge: Option<Charge>,
         now: Instant,
     ) -> CallSlot<H> {
-        lock(&session.in_flight).insert(id, now);
+        session.in_flight.locked().insert(id, now);
         session.admitted.fetch_add(1, Ordering::AcqRel);
         session.server.tally.load.request_began();
         CallSlot { session, id, _charge: charge, admitted: true, answered: false }
@@ -240,14 +241,10 @@ impl<H: Handler> Drop for CallSlot<H> {
                 false => "the server aborted the request",
             });
         }
-        lock(&self.session.in_flight).remove(&self.id);
+        self.session.in_flight.locked().remove(&self.id);
         self.session.server.tally.load.request_ended();
         if self.session.stage() == Stage::Closing {
             self.session.outbox.signal();
         }
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -2,8 +2,9 @@
 
 use crate::claims::Claims;
 use crate::outcome::{Reason, Subject};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use zepto_core::limits::PROPOSALS_MAX;
+use zepto_core::lock::Lock;
 
 /// All proposals without an outcome.
 #[derive(Debug, Default)]
@@ -34,7 +35,7 @@ impl Flights {
     /// # Errors
     /// Stopped, failed, in flight or overloaded.
     pub fn take(self: &Arc<Self>, bytes: usize, subjects: Vec<Subject>) -> Result<Flight, Reason> {
-        let mut inner = self.lock();
+        let mut inner = self.inner.locked();
         if let Some(closed) = &inner.closed {
             return Err(closed.clone());
         }
@@ -46,22 +47,18 @@ impl Flights {
 
     /// Refuses all further proposals. The first reason stays.
     pub fn close(&self, reason: Reason) {
-        self.lock().closed.get_or_insert(reason);
+        self.inner.locked().closed.get_or_insert(reason);
     }
 
     /// Why proposals are refused, after [`Self::close`].
     pub fn closed(&self) -> Option<Reason> {
-        self.lock().closed.clone()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Inner> {
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+        self.inner.locked().closed.clone()
     }
 }
 
 impl Drop for Flight {
     fn drop(&mut self) {
-        let mut inner = self.flights.lock();
+        let mut inner = self.flights.inner.locked();
         inner.claims.release(self.bytes, &self.subjects);
         inner.count -= 1;
     }

@@ -12,7 +12,7 @@ use crate::outcome::{BarrierError, Outcome, Reason};
 use core::time::Duration;
 use futures_util::future::BoxFuture;
 use openraft::raft::{AppendEntriesResponse, SnapshotResponse};
-use std::sync::{MutexGuard, PoisonError};
+use zepto_core::lock::Lock;
 
 /// Why a message has no answer. Nothing changed, unless the variant mentions it.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -68,7 +68,7 @@ impl Raft {
             Request::Append(append) => {
                 if !append.entries.is_empty() {
                     // The leader sends entries again, so no snapshot is in flight.
-                    *self.incoming() = None;
+                    *self.incoming.locked() = None;
                 }
                 if self.is_contradicted(&append) {
                     return Err(self.end_contradicted().await);
@@ -143,7 +143,7 @@ impl Raft {
         self.note_leader();
         let (vote, meta) = (chunk.vote, chunk.meta.clone());
         let bytes = {
-            let mut incoming = self.incoming();
+            let mut incoming = self.incoming.locked();
             match Incoming::take(&mut incoming, &chunk) {
                 Some(have) => return Ok(ChunkAnswer::Have(have)),
                 None => incoming.take().map(|incoming| incoming.bytes).unwrap_or_default(),
@@ -159,10 +159,6 @@ impl Raft {
         let snapshot = Snapshot { meta, snapshot: Bytes(bytes.into()) };
         let answer = self.core.install_full_snapshot(vote, snapshot).await;
         answer.map(ChunkAnswer::Done).map_err(ended)
-    }
-
-    fn incoming(&self) -> MutexGuard<'_, Option<Incoming>> {
-        self.incoming.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -24,10 +24,11 @@ use openraft::raft::{TransferLeaderRequest, TransferLeaderResponse};
 use openraft::raft::{VoteRequest, VoteResponse};
 use openraft::type_config::alias::WatchReceiverOf;
 use openraft::{OptionalSend, RaftMetrics};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use tokio::time::timeout;
 use zepto_core::hash::digest;
 use zepto_core::limits::{APPEND_MIB_MS, SNAPSHOT_CHUNK_BYTES, SNAPSHOT_CHUNK_MS};
+use zepto_core::lock::Lock;
 
 /// The node's link, and the id of this peer.
 pub(crate) struct Wire {
@@ -65,7 +66,7 @@ impl Wire {
     }
 
     pub fn places(&self) -> MutexGuard<'_, Places> {
-        self.places.lock().unwrap_or_else(PoisonError::into_inner)
+        self.places.locked()
     }
 
     /// Sends a request and returns the answer.

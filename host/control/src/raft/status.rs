@@ -8,8 +8,8 @@ use core::sync::atomic::Ordering;
 use core::time::Duration;
 use openraft::async_runtime::WatchReceiver;
 use openraft::{Instant as _, RaftMetrics};
-use std::sync::PoisonError;
 use tokio::time::Instant;
+use zepto_core::lock::Lock;
 
 /// The state of consensus on this peer.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -132,7 +132,7 @@ impl Raft {
 
     /// Notes that a leader has sent something.
     pub(super) fn note_leader(&self) {
-        *self.led.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+        *self.led.locked() = Some(Instant::now());
     }
 
     /// Whether a majority has answered this node within this time, or the leader was heard if
@@ -143,7 +143,7 @@ impl Raft {
             true if metrics.membership_config.membership().voter_ids().count() < 2 => return true,
             true => metrics.last_quorum_acked.as_ref().map(|at| at.elapsed()),
             false => {
-                let led = *self.led.lock().unwrap_or_else(PoisonError::into_inner);
+                let led = *self.led.locked();
                 led.map(|at| at.elapsed())
             }
         };

@@ -14,9 +14,10 @@ use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use openraft::{OptionalSend, RaftLogReader};
 use std::collections::VecDeque;
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock};
 use tokio::sync::{mpsc, oneshot};
 use zepto_core::limits::{APPEND_BYTES_MAX, APPLY_BATCH_MAX, LOG_CACHE_BYTES};
+use zepto_core::lock::Lock;
 
 /// The log of one voter. All clones share it.
 #[derive(Clone, Debug)]
@@ -68,15 +69,11 @@ impl Shared {
     /// Notes that a change is on disk.
     pub fn written(&self, change: &Change) {
         if let Change::Append(entries) = change {
-            let mut mirror = self.lock();
+            let mut mirror = self.mirror.locked();
             let end = entries.last().map_or(0, |entry| entry.log_id.index + 1);
             mirror.durable = mirror.durable.max(end);
             mirror.trim();
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Mirror> {
-        self.mirror.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -170,7 +167,7 @@ impl LogStore {
 
     fn read(&self, range: Range<u64>, bytes_max: usize) -> io::Result<Vec<Entry>> {
         let (range, from_memory) = {
-            let mirror = self.shared.lock();
+            let mirror = self.shared.mirror.locked();
             let range = range.start.max(mirror.first)..range.end.min(next(mirror.last));
             if range.is_empty() {
                 return Ok(Vec::new());
@@ -211,7 +208,7 @@ impl RaftLogReader<Types> for LogStore {
     }
 
     async fn read_vote(&mut self) -> Result<Option<Vote>, io::Error> {
-        Ok(self.shared.lock().vote)
+        Ok(self.shared.mirror.locked().vote)
     }
 
     async fn limited_get_log_entries(
@@ -254,7 +251,7 @@ impl RaftLogStorage<Types> for LogStore {
     type LogReader = Self;
 
     async fn get_log_state(&mut self) -> Result<LogState<Types>, io::Error> {
-        let mirror = self.shared.lock();
+        let mirror = self.shared.mirror.locked();
         Ok(LogState { last_purged_log_id: mirror.purged, last_log_id: mirror.last })
     }
 
@@ -264,18 +261,18 @@ impl RaftLogStorage<Types> for LogStore {
 
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
         self.write(Change::Vote(*vote)).await?;
-        self.shared.lock().vote = Some(*vote);
+        self.shared.mirror.locked().vote = Some(*vote);
         Ok(())
     }
 
     /// Does not wait: the note is written with the next change.
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), io::Error> {
-        self.shared.lock().committed = committed;
+        self.shared.mirror.locked().committed = committed;
         self.send(Write::Change(Change::Committed(committed), Notify::Nobody)).await
     }
 
     async fn read_committed(&mut self) -> Result<Option<LogId>, io::Error> {
-        Ok(self.shared.lock().committed)
+        Ok(self.shared.mirror.locked().committed)
     }
 
     async fn append<I>(&mut self, entries: I, done: IOFlushed<Types>) -> Result<(), io::Error>
@@ -285,7 +282,7 @@ impl RaftLogStorage<Types> for LogStore {
     {
         let entries: Vec<Entry> = entries.into_iter().collect();
         {
-            let mut mirror = self.shared.lock();
+            let mut mirror = self.shared.mirror.locked();
             for entry in &entries {
                 // An empty log may begin at any index.
                 if mirror.last.is_some() && entry.log_id.index != next(mirror.last) {
@@ -303,13 +300,13 @@ impl RaftLogStorage<Types> for LogStore {
     async fn truncate_after(&mut self, after: Option<LogId>) -> Result<(), io::Error> {
         // Nothing is appended before this returns, so all earlier appends are on disk by then.
         self.write(Change::Truncate(after)).await?;
-        self.shared.lock().truncate(after);
+        self.shared.mirror.locked().truncate(after);
         Ok(())
     }
 
     async fn purge(&mut self, upto: LogId) -> Result<(), io::Error> {
         self.write(Change::Purge(upto)).await?;
-        self.shared.lock().purge(upto);
+        self.shared.mirror.locked().purge(upto);
         Ok(())
     }
 }

@@ -6,8 +6,9 @@
 
 use core::time::Duration;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Mutex, OnceLock, PoisonError};
+use std::sync::{Mutex, OnceLock};
 use zepto_core::limits::AGENT_STUCK_MS;
+use zepto_core::lock::Lock;
 use zepto_core::time::Nanos;
 
 /// What the node remembers between two checks.
@@ -34,12 +35,12 @@ impl Condition {
 
     /// Notes what the node waits for before it can join.
     pub(crate) fn wait_for(&self, what: &str) {
-        what.clone_into(&mut self.waits_for.lock().unwrap_or_else(PoisonError::into_inner));
+        what.clone_into(&mut self.waits_for.locked());
     }
 
     /// Why a node that has not joined a cluster is not ready.
     pub(crate) fn not_joined(&self) -> String {
-        let waits_for = self.waits_for.lock().unwrap_or_else(PoisonError::into_inner);
+        let waits_for = self.waits_for.locked();
         let what = if waits_for.is_empty() { "" } else { ": it waits for " };
         format!("this node has not joined a cluster yet{what}{waits_for}")
     }
@@ -56,7 +57,7 @@ impl Condition {
 
     /// The first agent without progress for too long, as an index into `rounds`, and for how long.
     pub(super) fn stuck(&self, rounds: &[u64], now: Nanos) -> Option<(usize, Duration)> {
-        let mut known = self.rounds.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.rounds.locked();
         known.resize(rounds.len(), (u64::MAX, now));
         for (known, rounds) in known.iter_mut().zip(rounds) {
             if known.0 != *rounds {

@@ -1,8 +1,9 @@
 //! The promise of a node without a cluster: to wait for one founder, and for no other.
 
 use core::time::Duration;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use tokio::time::Instant;
+use zepto_core::lock::Lock;
 use zepto_protocol::message::FoundingState;
 
 /// How long a promise is valid unless it is renewed.
@@ -25,7 +26,7 @@ enum State {
 
 impl Founding {
     fn with<R>(&self, act: impl FnOnce(&mut State) -> R) -> R {
-        act(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
+        act(&mut self.0.locked())
     }
 
     /// The node belongs to no cluster: its log is empty and its data directory is new.

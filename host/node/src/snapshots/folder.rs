@@ -7,9 +7,10 @@ use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use zepto_core::NodeId;
 use zepto_core::controllers::files::{Folder, Offer, Receipts, Saved};
+use zepto_core::lock::Lock;
 use zepto_snapshot::SnapshotError;
 use zepto_snapshot::directory::{self, Survey};
 use zepto_snapshot::manifest::Manifest;
@@ -29,11 +30,12 @@ pub(super) struct Kept {
 /// [`Kept`] and its file.
 pub(super) struct Notes {
     path: PathBuf,
-    kept: Mutex<Kept>,
+    /// Changed only through [`Self::change`].
+    pub kept: Mutex<Kept>,
     /// Held while the file is written, so that readers do not wait for the disk.
     writing: Mutex<()>,
     /// Snapshots whose files the system has just refused to read, and why.
-    unreadable: Mutex<BTreeMap<String, String>>,
+    pub unreadable: Mutex<BTreeMap<String, String>>,
 }
 
 impl Notes {
@@ -51,17 +53,9 @@ impl Notes {
         Arc::new(Self { path, kept: Mutex::new(kept), writing, unreadable })
     }
 
-    pub fn kept(&self) -> MutexGuard<'_, Kept> {
-        self.kept.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    pub fn unreadable(&self) -> MutexGuard<'_, BTreeMap<String, String>> {
-        self.unreadable.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Changes what is kept, and writes the file.
     pub async fn change<T>(self: &Arc<Self>, change: impl FnOnce(&mut Kept) -> T) -> T {
-        let changed = change(&mut self.kept());
+        let changed = change(&mut self.kept.locked());
         let notes = Arc::clone(self);
         let written = tokio::task::spawn_blocking(move || notes.write()).await;
         if let Err(error) = written.unwrap_or_else(|error| Err(error.into())) {
@@ -72,8 +66,8 @@ impl Notes {
     }
 
     fn write(&self) -> io::Result<()> {
-        let _turn = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
-        let bytes = serde_json::to_vec(&*self.kept())?;
+        let _turn = self.writing.locked();
+        let bytes = serde_json::to_vec(&*self.kept.locked())?;
         let draft = self.path.with_extension("new");
         let mut file = File::create(&draft)?;
         file.write_all(&bytes)?;
@@ -143,7 +137,7 @@ impl Snapshots {
         let error = error.or_else(|| refused.map(|(_, error)| error.to_string()));
         let found = |manifest: Manifest| {
             let mut saved = saved(node, &manifest);
-            saved.absence = self.notes.unreadable().get(&manifest.name).cloned();
+            saved.absence = self.notes.unreadable.locked().get(&manifest.name).cloned();
             saved.offer.feeds = if with_feeds { manifest.feeds } else { Vec::new() };
             saved
         };
@@ -153,7 +147,7 @@ impl Snapshots {
             _ => error.clone().or_else(|| Some(self.not_there(name))),
         };
         let found = manifests.into_iter().map(found).collect();
-        let folder = self.notes.kept().receipts.folder(found, absence);
+        let folder = self.notes.kept.locked().receipts.folder(found, absence);
         Folder { saves: self.saves(), error, ..folder }
     }
 

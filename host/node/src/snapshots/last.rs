@@ -6,7 +6,7 @@
 use super::Snapshots;
 use super::folder::{name_for, saved};
 use super::pace::Pace;
-use super::part::{SHARD_WITHIN, Work, WriteJob, blocking, hold, show};
+use super::part::{SHARD_WITHIN, Work, WriteJob, blocking, hold, raise_watermarks};
 use crate::shards::{ShardPort, by_shard};
 use core::fmt;
 use core::time::Duration;

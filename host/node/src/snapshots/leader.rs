@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use zepto_control::{Command, ControlLog, Outcome};
 use zepto_core::controllers::snapshot::{Answer, Effect, cut_of, next};
+use zepto_core::lock::Lock;
 use zepto_core::topology::snapshots::{Snapshot, SnapshotStep, Snapshots as Known, Stage};
 use zepto_core::topology::{Member, Placement};
 use zepto_protocol::message::{SnapshotAnswer, SnapshotRequest};
@@ -38,7 +39,7 @@ const DEADLINE: Duration = Duration::from_secs(3600);
 /// Runs until the node ends.
 pub(super) async fn run(snapshots: Arc<Snapshots>) {
     let state = snapshots.log.state();
-    if snapshots.every.is_some() && snapshots.notes.kept().scheduled_since_ms.is_none() {
+    if snapshots.every.is_some() && snapshots.notes.kept.locked().scheduled_since_ms.is_none() {
         let now_ms = snapshots.env.wall_ms();
         snapshots.notes.change(|kept| kept.scheduled_since_ms = Some(now_ms)).await;
     }
@@ -62,7 +63,7 @@ async fn begin_if_due(snapshots: &Snapshots, known: &Known) {
     let Some(every) = snapshots.every else { return };
     let now_ms = snapshots.env.wall_ms();
     let own = known.iter().rev().filter(|snapshot| snapshot.asked_by.is_empty());
-    let started_ms = snapshots.notes.kept().scheduled_since_ms.unwrap_or(now_ms);
+    let started_ms = snapshots.notes.kept.locked().scheduled_since_ms.unwrap_or(now_ms);
     if now_ms < due_ms(own, every.as_millis() as u64, started_ms) || is_early(snapshots) {
         return;
     }

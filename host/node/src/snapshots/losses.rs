@@ -10,6 +10,7 @@ use zepto_control::ControlLog;
 use zepto_core::PartitionId;
 use zepto_core::controllers::restore::PATIENCE;
 use zepto_core::limits::LOSS_REPORTED_MS;
+use zepto_core::lock::Lock;
 use zepto_core::partitions::Partitions;
 use zepto_core::topology::snapshots::Snapshots as Known;
 use zepto_core::version::Version;
@@ -50,7 +51,7 @@ impl Sight {
             view,
             known: state.snapshots().unwrap_or_default(),
             emptied,
-            expected: snapshots.expected().clone(),
+            expected: snapshots.expected.locked().clone(),
             has_returns,
             may_return: snapshots.may_return() && state.version() >= Version::SNAPSHOTS,
             now_ms: snapshots.env.wall_ms(),

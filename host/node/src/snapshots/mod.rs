@@ -48,13 +48,14 @@ use part::Parts;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use tokio::time::Instant;
 use zepto_client::sending::Gauges;
 use zepto_control::ControlLog;
 use zepto_core::controllers::part::PartStage;
 use zepto_core::controllers::restore::Return;
 use zepto_core::env::Env;
+use zepto_core::lock::Lock;
 use zepto_core::partitions::Partitions;
 use zepto_core::topology::jobs::JobId;
 use zepto_core::topology::snapshots::{Snapshot, Snapshots as Known};
@@ -179,15 +180,8 @@ impl Snapshots {
 
     /// Whether this node writes its ticks when it stops, or has done so.
     fn saves(&self) -> bool {
-        self.is_configured || self.notes.kept().receipts.saved.iter().any(|one| one.is_stop())
-    }
-
-    fn expected(&self) -> MutexGuard<'_, Partitions> {
-        self.expected.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn sending(&self) -> MutexGuard<'_, Option<Arc<Gauges>>> {
-        self.sending.lock().unwrap_or_else(PoisonError::into_inner)
+        self.is_configured
+            || self.notes.kept.locked().receipts.saved.iter().any(|one| one.is_stop())
     }
 
     /// The snapshots that the log knows; none in a cluster of a version without them.
@@ -214,7 +208,7 @@ impl Snapshots {
         self.is_stopping.store(true, Ordering::Release);
         let until = Instant::now() + STOP_WITHIN;
         loop {
-            match &*self.sending() {
+            match &*self.sending.locked() {
                 Some(gauges) => gauges.stop(),
                 None => break,
             }

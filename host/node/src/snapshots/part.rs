@@ -13,12 +13,13 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::sync_channel;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use zepto_control::{ControlLog, State};
 use zepto_core::PartitionId;
 use zepto_core::controllers::part::{PartReport, PartStage, to_prepare};
 use zepto_core::env::Env;
+use zepto_core::lock::Lock;
 use zepto_core::partitions::Partitions;
 use zepto_core::topology::jobs::JobId;
 use zepto_core::topology::snapshots::{Cut, Stage};
@@ -58,23 +59,19 @@ pub(crate) struct Parts {
 }
 
 impl Parts {
-    fn current(&self) -> MutexGuard<'_, Option<Arc<Work>>> {
-        self.current.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// The work for a snapshot.
     pub fn of(&self, id: JobId) -> Option<Arc<Work>> {
-        self.current().clone().filter(|work| work.id == id)
+        self.current.locked().clone().filter(|work| work.id == id)
     }
 
     /// The work for any snapshot.
     pub fn any(&self) -> Option<Arc<Work>> {
-        self.current().clone()
+        self.current.locked().clone()
     }
 
     /// The work for any snapshot, which is forgotten.
     pub fn take(&self) -> Option<Arc<Work>> {
-        self.current().take()
+        self.current.locked().take()
     }
 }
 
@@ -120,18 +117,14 @@ impl Work {
         Arc::new(Self { id, name, base, deadline_ms, is_stopped, done, thread })
     }
 
-    fn done(&self) -> MutexGuard<'_, Done> {
-        self.done.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// How far the work is.
     pub fn report(&self) -> PartReport {
-        self.done().part.clone()
+        self.done.locked().part.clone()
     }
 
     /// What the manifest says about this node.
     pub fn part(&self, node: &str) -> Part {
-        let done = self.done();
+        let done = self.done.locked();
         Part {
             node: node.to_owned(),
             folder: done.part.folder.clone(),
@@ -142,7 +135,7 @@ impl Work {
 
     /// The same for the leader.
     pub fn files(&self, node: &str) -> Result<SnapshotAnswer, HandlerError> {
-        let (part, done) = (self.part(node), self.done());
+        let (part, done) = (self.part(node), self.done.locked());
         let part =
             serde_json::to_vec(&part).map_err(|error| HandlerError::Unknown(error.to_string()))?;
         let ticks = done.ticks.iter().map(|(partition, ticks)| (*partition, *ticks)).collect();
@@ -151,25 +144,25 @@ impl Work {
 
     /// Writes the manifest, which then covers everything that was written.
     pub async fn seal(self: &Arc<Self>, round: u64, manifest: &[u8]) {
-        if !self.done().part.is_written() {
+        if !self.done.locked().part.is_written() {
             return;
         }
         let sealed = match serde_json::from_slice::<Manifest>(manifest) {
             Ok(manifest) => {
-                let folder = self.done().part.folder.clone();
+                let folder = self.done.locked().part.folder.clone();
                 let manifest = Manifest { folder, ..manifest };
                 let base = self.base.clone();
                 blocking(move || directory::seal(&base, &manifest)).await
             }
             Err(error) => Err(error.to_string()),
         };
-        self.done().part.seal(round, sealed);
+        self.done.locked().part.seal(round, sealed);
     }
 
     /// Stops writing, and waits until that has ended.
     pub async fn stop(&self) {
         self.is_stopped.store(true, Ordering::Release);
-        let thread = self.thread.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let thread = self.thread.locked().take();
         let Some(thread) = thread else { return };
         if tokio::task::spawn_blocking(move || thread.join().is_err()).await.unwrap_or(true) {
             tracing::error!("the writer of a snapshot panicked");
@@ -179,7 +172,7 @@ impl Work {
     /// Writes partitions on a thread of its own.
     pub fn begin(self: &Arc<Self>, partitions: Partitions, of: u64, job: WriteJob) {
         let number = {
-            let mut done = self.done();
+            let mut done = self.done.locked();
             done.part.begin(&partitions, of);
             done.writes += 1;
             done.writes
@@ -188,7 +181,7 @@ impl Work {
         let thread = std::thread::Builder::new().name("zepto-snapshot".into());
         let spawned = thread.spawn(move || {
             let written = work.write(number, job);
-            let mut done = work.done();
+            let mut done = work.done.locked();
             done.before = (done.part.ticks, done.part.bytes);
             let digest = written.map_err(|error| explain(&error)).map(|written| {
                 done.files.extend(written.files);
@@ -199,9 +192,11 @@ impl Work {
         });
         match spawned {
             Ok(thread) => {
-                *self.thread.lock().unwrap_or_else(PoisonError::into_inner) = Some(thread);
+                *self.thread.locked() = Some(thread);
             }
-            Err(error) => self.done().part.stage = PartStage::Failed(format!("no thread: {error}")),
+            Err(error) => {
+                self.done.locked().part.stage = PartStage::Failed(format!("no thread: {error}"))
+            }
         }
     }
 
@@ -221,7 +216,7 @@ impl Work {
         };
         let expired_before = expired(&shards);
         let mut step = |progress: Progress| {
-            self.done().progress(progress);
+            self.done.locked().progress(progress);
             loop {
                 if self.is_stopped.load(Ordering::Acquire) {
                     return Err("the snapshot was given up".into());
@@ -342,9 +337,9 @@ impl Snapshots {
             stage = PartStage::Failed(veto);
         }
         let work = Work::new(id, (base, name, folder), snapshot.deadline_ms);
-        work.done().part.stage = stage;
+        work.done.locked().part.stage = stage;
         let report = work.report();
-        *self.parts.current() = Some(work);
+        *self.parts.current.locked() = Some(work);
         Some(report)
     }
 

@@ -9,6 +9,7 @@ use std::path::PathBuf;
 use zepto_control::ControlLog;
 use zepto_core::Refusal;
 use zepto_core::controllers::files::{Saved, replaced, rotated};
+use zepto_core::lock::Lock;
 use zepto_protocol::message::SnapshotAnswer;
 use zepto_rpc::HandlerError;
 use zepto_snapshot::directory;
@@ -17,7 +18,7 @@ use zepto_snapshot::directory;
 async fn remove(snapshots: &Snapshots, base: PathBuf, name: &str) -> Result<bool, String> {
     let (notes, owned) = (&snapshots.notes, name.to_owned());
     // A receipt without its snapshot would make the next return wait for it.
-    let is_noted = notes.kept().receipts.saved.iter().any(|one| one.offer.snapshot == name);
+    let is_noted = notes.kept.locked().receipts.saved.iter().any(|one| one.offer.snapshot == name);
     if is_noted {
         notes.change(|kept| kept.receipts.remove(name)).await;
     }

@@ -11,10 +11,11 @@ use crate::tasks::Tasks;
 use core::time::Duration;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use zepto_core::Refusal;
 use zepto_core::env::Env;
 use zepto_core::limits::LANES_PER_SHARD_MAX;
+use zepto_core::lock::Lock;
 use zepto_core::time::Nanos;
 use zepto_protocol::lane::watch_peer;
 use zepto_protocol::message::{LanePurpose, LaneRequest};
@@ -67,7 +68,7 @@ impl ExpectedLanes {
             return Ok((String::new(), 0));
         }
         let now = self.env.now();
-        let mut expected = self.expected.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut expected = self.expected.locked();
         expected.retain(|_, (_, since)| now.since(*since) < NONCE_LIFETIME);
         if expected.len() >= LANES_PER_SHARD_MAX {
             return Err(Refusal::Overloaded);
@@ -78,7 +79,7 @@ impl ExpectedLanes {
     }
 
     fn take(&self, nonce: u128) -> Option<LaneRequest> {
-        let mut expected = self.expected.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut expected = self.expected.locked();
         let (request, since) = expected.remove(&nonce)?;
         (self.env.now().since(since) < NONCE_LIFETIME).then_some(request)
     }

@@ -14,8 +14,9 @@ use std::fs::{self, DirBuilder};
 use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use zepto_abi::plugin::PluginStatus;
+use zepto_core::lock::Lock;
 
 pub(super) type OpenFn = unsafe extern "C" fn(u64, *const c_void, u32) -> i64;
 pub(super) type EventFn = unsafe extern "C" fn(i64, *const c_void, u32) -> i32;
@@ -102,15 +103,15 @@ type Waker = Arc<dyn Fn() + Send + Sync>;
 static WAKERS: Mutex<BTreeMap<u64, Waker>> = Mutex::new(BTreeMap::new());
 
 pub(super) fn register(handle: u64, waker: Waker) {
-    WAKERS.lock().unwrap_or_else(PoisonError::into_inner).insert(handle, waker);
+    WAKERS.locked().insert(handle, waker);
 }
 
 pub(super) fn unregister(handle: u64) {
-    WAKERS.lock().unwrap_or_else(PoisonError::into_inner).remove(&handle);
+    WAKERS.locked().remove(&handle);
 }
 
 pub(super) fn wake(handle: u64) -> i32 {
-    let wakers = WAKERS.lock().unwrap_or_else(PoisonError::into_inner);
+    let wakers = WAKERS.locked();
     let Some(waker) = wakers.get(&handle).cloned() else {
         return PluginStatus::BadHandle.code();
     };

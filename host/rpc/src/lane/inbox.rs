@@ -4,11 +4,12 @@
 //! sent, and refusals are only for unsettled slots. The window limits what waits for a pump.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use tokio::sync::{Notify, Semaphore};
 use zepto_abi::Refusal;
 use zepto_core::limits::{LANE_FRAMES_QUEUED_MAX, LANE_SLOTS_MAX};
+use zepto_core::lock::Lock;
 
 use crate::call::{CallError, NotSent, Unknown};
 use crate::close::CloseReason;
@@ -121,7 +122,7 @@ impl Inbox {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.locked()
     }
 }
 
@@ -235,7 +236,7 @@ impl Lanes {
     }
 
     fn lock(&self) -> MutexGuard<'_, Table> {
-        self.table.lock().unwrap_or_else(PoisonError::into_inner)
+        self.table.locked()
     }
 }
 

@@ -4,11 +4,12 @@
 //! the settled index that was last sent to the peer, because the peer may not know a newer one. The
 //! sink is notified exactly once that the lane ended.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tokio::sync::{Notify, Semaphore};
 use zepto_core::limits::LANE_REFUSALS;
+use zepto_core::lock::Lock;
 
 use crate::frame::{Kind, SLOT_BYTES};
 use crate::lane::{Credit, Idle, LaneEnd, LaneSink, RefusedRange};
@@ -61,19 +62,19 @@ impl<S: LaneSink> LaneReceiver<S> {
     }
 
     pub(crate) fn window(&self) -> u64 {
-        self.lock().window
+        self.state.locked().window
     }
 
     /// Handles the payload of a LaneData frame. After an error, the caller must end the lane.
     pub(crate) fn data(&self, payload: &[u8]) -> Result<(), LaneEnd> {
-        self.lock().data(payload)?;
+        self.state.locked().data(payload)?;
         self.arrived.notify_one();
         Ok(())
     }
 
     /// Notifies the sink that the lane ended. Only the first call has an effect.
     pub(crate) fn close(&self, end: &LaneEnd) {
-        let mut state = self.lock();
+        let mut state = self.state.locked();
         if !std::mem::replace(&mut state.over, true) {
             state.sink.closed(end);
         }
@@ -89,11 +90,11 @@ impl<S: LaneSink> LaneReceiver<S> {
         interval: Duration,
     ) -> Result<(), LaneEnd> {
         let gate = Arc::new(Semaphore::new(1));
-        let mut idle = Idle::new(interval, self.lock().sink.wake());
+        let mut idle = Idle::new(interval, self.state.locked().sink.wake());
         let mut refusals = Vec::new();
         loop {
-            let before = self.lock().reported();
-            let step = self.lock().step(&mut refusals)?;
+            let before = self.state.locked().reported();
+            let step = self.state.locked().step(&mut refusals)?;
             match step {
                 Step::Send { consumed, settled } => {
                     idle.reset();
@@ -117,10 +118,6 @@ impl<S: LaneSink> LaneReceiver<S> {
                 Step::Over => return Ok(()),
             }
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State<S>> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

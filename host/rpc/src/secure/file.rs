@@ -10,7 +10,7 @@ use std::fs::{File, Metadata};
 use std::io::{self, Read as _};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use thiserror::Error;
@@ -19,6 +19,7 @@ use zepto_core::limits::{
     SECRET_FILE_BYTES_MAX, SECRET_KEY_CHARACTERS_MAX, SECRET_KEY_CHARACTERS_MIN, SECRET_REREAD_MS,
     SECRET_REREAD_PAUSE_MS,
 };
+use zepto_core::lock::Lock;
 use zeroize::Zeroizing;
 
 use super::counts::{Counters, SecretCounts};
@@ -122,7 +123,7 @@ impl ClusterSecret {
     }
 
     pub(crate) fn keys(&self) -> Arc<Keys> {
-        Arc::clone(&lock(&self.inner.keys))
+        Arc::clone(&self.inner.keys.locked())
     }
 
     pub(crate) fn counters(&self) -> &Counters {
@@ -167,8 +168,8 @@ impl ClusterSecret {
     }
 
     fn install(&self, keys: Keys) {
-        *lock(&self.inner.last_error) = None;
-        let mut current = lock(&self.inner.keys);
+        *self.inner.last_error.locked() = None;
+        let mut current = self.inner.keys.locked();
         if current.ids() != keys.ids() {
             tracing::info!(keys = ?keys.ids(), "the cluster secret has changed");
             *current = Arc::new(keys);
@@ -176,7 +177,7 @@ impl ClusterSecret {
     }
 
     fn warn_once(&self, text: String) {
-        let mut last_error = lock(&self.inner.last_error);
+        let mut last_error = self.inner.last_error.locked();
         if last_error.as_ref() != Some(&text) {
             tracing::warn!(
                 error = text,
@@ -218,10 +219,6 @@ fn read(path: &Path) -> Result<(Keys, Metadata), SecretError> {
     }
     let keys = Keys::parse(&bytes).map_err(malformed)?;
     Ok((keys, metadata))
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

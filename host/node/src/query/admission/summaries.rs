@@ -6,7 +6,8 @@
 use core::future::Future;
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, Shared};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
+use zepto_core::lock::Lock;
 use zepto_rpc::HandlerError;
 
 type Made<T> = Result<T, HandlerError>;
@@ -18,10 +19,6 @@ pub struct Summaries<T> {
     next: Arc<Mutex<Next<T>>>,
     /// Held while a summary is made.
     running: Arc<tokio::sync::Mutex<()>>,
-}
-
-fn lock<T>(next: &Mutex<Next<T>>) -> MutexGuard<'_, Next<T>> {
-    next.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl<T> Default for Summaries<T> {
@@ -42,7 +39,7 @@ impl<T: Clone + Send + Sync + 'static> Summaries<T> {
         F: Future<Output = Made<T>> + Send + 'static,
     {
         let answer = {
-            let mut next = lock(&self.next);
+            let mut next = self.next.locked();
             match &*next {
                 Some((of, answer)) if *of == ownership => answer.clone(),
                 _ => {
@@ -50,7 +47,7 @@ impl<T: Clone + Send + Sync + 'static> Summaries<T> {
                     // A task, so that it ends even if nobody waits for it any more.
                     let task = tokio::spawn(async move {
                         let _running = running.lock().await;
-                        drop(lock(&waiting).take());
+                        drop(waiting.locked().take());
                         read().await
                     });
                     let failed =

@@ -10,6 +10,7 @@ use std::sync::atomic::Ordering;
 use zepto_client::sending::{Gauges, SendError};
 use zepto_client::{Client, ClientOptions};
 use zepto_control::ControlLog;
+use zepto_core::lock::Lock;
 use zepto_core::partitions::Partitions;
 use zepto_core::{ProducerId, Refusal};
 use zepto_rpc::HandlerError;
@@ -59,9 +60,9 @@ impl Attempt<'_> {
         let checked = checked.unwrap_or_else(|error| Err(Obstacle::Folder(error.to_string())));
         match &checked {
             Err(Obstacle::Folder(why)) => {
-                snapshots.notes.unreadable().insert(self.snapshot.to_owned(), why.clone())
+                snapshots.notes.unreadable.locked().insert(self.snapshot.to_owned(), why.clone())
             }
-            _ => snapshots.notes.unreadable().remove(self.snapshot),
+            _ => snapshots.notes.unreadable.locked().remove(self.snapshot),
         };
         let checked = checked?;
         let size = (checked.manifest.ticks, checked.manifest.bytes());
@@ -98,7 +99,7 @@ impl Attempt<'_> {
             None => restore.earlier(&client, CONNECT_WITHIN).await.map_err(|e| cluster(&e))?,
         };
         let gauges = Arc::new(Gauges::default());
-        *snapshots.sending() = Some(Arc::clone(&gauges));
+        *snapshots.sending.locked() = Some(Arc::clone(&gauges));
         let inside = Arc::clone(&gauges);
         let mut sending = tokio::task::spawn_blocking(move || match producer {
             Some(producer) => restore.run_as(&client, producer, &inside),
@@ -114,7 +115,7 @@ impl Attempt<'_> {
                 () = wait::for_change(state, index, POLL_EVERY) => {}
             }
         };
-        *snapshots.sending() = None;
+        *snapshots.sending.locked() = None;
         let Restored { account, ticks, end } = sent.map_err(|error| cluster(&error))?;
         match (end, account.refused.keys().next()) {
             (Ok(()), None) => Ok(ticks),

@@ -15,6 +15,7 @@ use zepto_core::controllers::files::{Folder, Offer, Saved};
 use zepto_core::controllers::restore::{
     Inputs, PATIENCE, Return, expected_before_returns, next, next_before_returns,
 };
+use zepto_core::lock::Lock;
 use zepto_core::partitions::Partitions;
 use zepto_core::topology::snapshots::Snapshots as Known;
 use zepto_core::topology::{Member, Placement};
@@ -116,7 +117,7 @@ impl Lead {
     ) {
         let unchanged_for = self.members.1.elapsed();
         let leads = snapshots.log.is_leader();
-        let is_due = match snapshots.expected().is_empty() {
+        let is_due = match snapshots.expected.locked().is_empty() {
             true => self.asked.is_none() || (leads && self.is_stale(PATIENCE / 2)),
             false => self.is_stale(if leads { CHECK_EVERY } else { PATIENCE / 2 }),
         };
@@ -127,7 +128,7 @@ impl Lead {
         let (folders, has_older) = folders(snapshots, placement, false).await;
         let input = self.input(snapshots, placement, known, &folders);
         let is_given_up = has_older && !leads && unchanged_for > OLDER_BEGINS_WITHIN;
-        *snapshots.expected() = match snapshots.may_return() && !is_given_up {
+        *snapshots.expected.locked() = match snapshots.may_return() && !is_given_up {
             true => expected_before_returns(&input, &known.restores),
             false => Partitions::default(),
         };

@@ -10,6 +10,7 @@ use std::sync::atomic::Ordering;
 use tokio::time::Instant;
 use zepto_control::ControlLog;
 use zepto_core::controllers::restore::for_folder;
+use zepto_core::lock::Lock;
 use zepto_core::topology::Placement;
 use zepto_core::topology::restores::{INTERRUPTED, Restore, RestoreEnd, RestoreStep};
 use zepto_core::topology::returns::{Outcome, Part, PartStage, ReturnStep, shortened};
@@ -37,7 +38,7 @@ pub(crate) async fn run(snapshots: Arc<Snapshots>) {
         let mut obstacles = Vec::new();
         let is_own = |part: &&Part| part.is_open() && part.source.node == snapshots.node;
         // Only an attempt finds that files can be read again, and none comes without a part.
-        snapshots.notes.unreadable().retain(|name, _| {
+        snapshots.notes.unreadable.locked().retain(|name, _| {
             placement.returns.parts.iter().filter(is_own).any(|part| part.source.snapshot == *name)
         });
         for part in placement.returns.parts.iter().filter(is_own) {
