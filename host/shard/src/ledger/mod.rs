@@ -14,7 +14,7 @@ use super::terms::LaneOrigin;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use zepto_core::counters::ShardCounters;
-use zepto_core::dedupe::{Producers, Verdict, judge};
+use zepto_core::dedupe::{Producers, Sequences, Verdict, judge};
 use zepto_core::defect::Defect;
 use zepto_core::slot::{self, Slot};
 use zepto_core::time::Nanos;
@@ -70,6 +70,13 @@ pub(super) struct Ledger {
     /// Partitions whose ticks are returning, and the only producers that they take ticks of.
     closed: BTreeMap<PartitionId, Vec<ProducerId>>,
     draining: bool,
+}
+
+/// The sequences of a producer, unless it has replaced this lane: it may already have learned
+/// through the new lane that a tick of this one is refused.
+#[inline(always)]
+fn current(producers: &mut Producers, bound: Bound) -> Option<&mut Sequences> {
+    producers.get_mut(bound.index).filter(|sequences| sequences.is_current_lane(bound.lane))
 }
 
 impl Ledger {
@@ -161,13 +168,21 @@ impl Ledger {
         partition: PartitionId,
         producer: Option<Bound>,
     ) -> bool {
-        let takes = self.role(partition).takes() && !self.draining;
-        let last =
-            producer.filter(|bound| takes && self.is_open(partition, *bound)).and_then(|bound| {
-                let sequences = self.producers.get_mut(bound.index)?;
-                sequences.is_current_lane(bound.lane).then(|| sequences.last(partition))
-            });
-        last.is_some_and(|last| judge(last, slot::producer_of(slot).1) != Verdict::Duplicate)
+        let Ok(bound) = self.admit(partition, producer) else { return false };
+        current(&mut self.producers, bound).is_some_and(|sequences| {
+            judge(sequences.last(partition), slot::producer_of(slot).1) != Verdict::Duplicate
+        })
+    }
+
+    /// Checks that this shard takes ticks of a partition from a producer.
+    #[inline(always)]
+    fn admit(&mut self, partition: PartitionId, producer: Option<Bound>) -> Result<Bound, Refusal> {
+        let role = self.role(partition);
+        if !role.takes() || self.draining {
+            return Err(self.refusal_of(role));
+        }
+        let bound = producer.ok_or(Refusal::UnknownProducer)?;
+        if self.is_open(partition, bound) { Ok(bound) } else { Err(Refusal::NotReady) }
     }
 
     /// Checks a tick of an owned partition, and appends it if it is new.
@@ -179,19 +194,8 @@ impl Ledger {
         partition: PartitionId,
         producer: Option<Bound>,
     ) -> Result<Taken, Refusal> {
-        let role = self.role(partition);
-        if !role.takes() || self.draining {
-            return Err(self.refusal_of(role));
-        }
-        let bound = producer.ok_or(Refusal::UnknownProducer)?;
-        if !self.is_open(partition, bound) {
-            return Err(Refusal::NotReady);
-        }
-        let sequences = self.producers.get_mut(bound.index);
-        // A lane that the producer has replaced no longer counts: the producer may already have
-        // learned through the new lane that this tick is refused.
-        let sequences = sequences.filter(|sequences| sequences.is_current_lane(bound.lane));
-        let sequences = sequences.ok_or(Refusal::UnknownProducer)?;
+        let (role, bound) = (self.role(partition), self.admit(partition, producer)?);
+        let sequences = current(&mut self.producers, bound).ok_or(Refusal::UnknownProducer)?;
         let last = sequences.last(partition);
         match judge(last, slot::producer_of(slot).1) {
             Verdict::New => {}
@@ -224,8 +228,7 @@ impl Ledger {
         if !self.owns(partition) || !(is_kept || Defect::ContinuesAfterLoss.planted()) {
             return;
         }
-        let sequences = self.producers.get_mut(bound.index);
-        if let Some(sequences) = sequences.filter(|sequences| sequences.is_current_lane(bound.lane))
+        if let Some(sequences) = current(&mut self.producers, bound)
             && sequences.last(partition) < last
         {
             sequences.accept(partition, last);
