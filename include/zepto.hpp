@@ -243,6 +243,12 @@ struct query {
   }
 };
 
+// Something that is wrong in the cluster.
+struct problem {
+  uint32_t kind;     // ZEPTO_PROBLEM_*
+  std::string text;  // what is wrong, and what helps
+};
+
 // Reports changes of the topology until it is destroyed.
 class watch {
  private:
@@ -397,24 +403,21 @@ class client {
   }
   // Returns all bars of a range, fetched page by page.
   std::vector<zepto_aggregate> ohlcv(query question, nanoseconds interval) const {
-    std::vector<zepto_aggregate> all;
-    for (;;) {
-      const zepto_query q = question.raw();
-      zepto_bars *handle = nullptr;
-      zepto_error *why = nullptr;
-      const zepto_status code =
-          zepto_ohlcv(handle_.get(), &q, detail::ns(interval), &handle, &why);
-      detail::check(code, why);
-      const detail::owned<zepto_bars, zepto_bars_free> bars(handle);
-      for (size_t i = 0; i < zepto_bars_count(bars.get()); i++) {
-        zepto_aggregate a{};
-        a.struct_size = sizeof a;
-        detail::check(zepto_bars_at(bars.get(), i, &a), nullptr);
-        all.push_back(a);
-      }
-      question.from_ns = zepto_bars_next_ns(bars.get());
-      if (question.from_ns == 0) return all;
-    }
+    return all_bars(question, [&](const zepto_query *q, zepto_bars **out, zepto_error **why) {
+      return zepto_ohlcv(handle_.get(), q, detail::ns(interval), out, why);
+    });
+  }
+  // The same by the clocks of a time zone: bars({"ES"}, "1d", "America/Chicago", 17h).  A length is
+  // a duration such as "5m", or "1d", or "1w".  Bars begin `offset` after the full interval,
+  // midnight or Monday.
+  std::vector<zepto_aggregate> bars(query question, std::string_view length,
+                                    std::string_view timezone = "UTC",
+                                    nanoseconds offset = {}) const {
+    if (offset.count() < 0) throw error(ZEPTO_E_INVALID, "the offset of bars is negative");
+    return all_bars(question, [&](const zepto_query *q, zepto_bars **out, zepto_error **why) {
+      return zepto_ohlcv_calendar(handle_.get(), q, detail::str(length), detail::str(timezone),
+                                  detail::ns(offset), out, why);
+    });
   }
   // Calls page(const tick *, size_t) with every page of a range.
   template <class F>
@@ -441,6 +444,20 @@ class client {
     const detail::owned<zepto_text, zepto_text_free> text(handle);
     return std::string(detail::view(zepto_text_str(text.get())));
   }
+  // The worst problem that a member sees; nothing if all is well.  An empty address selects any
+  // member.
+  std::optional<problem> diagnose(std::string_view address = {},
+                                  nanoseconds within = std::chrono::seconds(5)) const {
+    uint32_t kind = ZEPTO_PROBLEM_NONE;
+    zepto_text *handle = nullptr;
+    zepto_error *why = nullptr;
+    const zepto_status code = zepto_diagnose(handle_.get(), detail::str(address),
+                                             detail::ns(within), &kind, &handle, &why);
+    detail::check(code, why);
+    const detail::owned<zepto_text, zepto_text_free> text(handle);
+    if (kind == ZEPTO_PROBLEM_NONE) return std::nullopt;
+    return problem{kind, std::string(detail::view(zepto_text_str(text.get())))};
+  }
   // Returns JSON like `zepto-host rebalance status --json`: what moves between nodes.
   std::string jobs(bool history = false, nanoseconds within = std::chrono::seconds(5)) const {
     zepto_text *handle = nullptr;
@@ -465,6 +482,26 @@ class client {
     const zepto_status code = function(handle_.get(), &q, &answer, &why);
     detail::check(code, why);
     return answer;
+  }
+  template <class Fetch>
+  static std::vector<zepto_aggregate> all_bars(query &question, Fetch fetch) {
+    std::vector<zepto_aggregate> all;
+    for (;;) {
+      const zepto_query q = question.raw();
+      zepto_bars *handle = nullptr;
+      zepto_error *why = nullptr;
+      const zepto_status code = fetch(&q, &handle, &why);
+      detail::check(code, why);
+      const detail::owned<zepto_bars, zepto_bars_free> bars(handle);
+      for (size_t i = 0; i < zepto_bars_count(bars.get()); i++) {
+        zepto_aggregate a{};
+        a.struct_size = sizeof a;
+        detail::check(zepto_bars_at(bars.get(), i, &a), nullptr);
+        all.push_back(a);
+      }
+      question.from_ns = zepto_bars_next_ns(bars.get());
+      if (question.from_ns == 0) return all;
+    }
   }
   detail::owned<zepto_client, zepto_client_free> handle_;
 };

@@ -30,6 +30,7 @@ const ORDER: &[&str] = &[
     "zepto-shard",
     "zepto-protocol",
     "zepto-client",
+    "zepto-load",
     "zepto-node",
     "zepto-console",
     "zepto-demo",
@@ -141,6 +142,36 @@ fn an_edge_that_goes_up_or_sideways_or_nowhere_is_a_violation() {
     assert!(edge("zepto-core", "zepto-node").is_some_and(|text| text.contains("above it")));
     assert!(edge("zepto-core", "zepto-core").is_some());
     assert!(edge("zepto-new", "zepto-core").is_some_and(|text| text.contains("zepto-new")));
+}
+
+/// The programs and libraries that only parse, call the client and format.
+const FRONT_ENDS: [&str; 4] =
+    ["host/cli/src/", "host/capi/src/", "host/console/src/", "host/demo/src/"];
+/// What a file has that builds messages, or takes them apart.
+const MESSAGES: [&str; 7] = [
+    "Request::",
+    "Response::",
+    "QueryKind",
+    "SeriesQuery",
+    "PartialResult",
+    "ask_once",
+    "zepto_protocol",
+];
+
+#[test]
+fn front_ends_reach_a_cluster_only_through_the_client() {
+    let (files, mut violations) = (crate::tree::files(), Vec::new());
+    for folder in FRONT_ENDS {
+        let mut files = files.iter().filter(|file| file.path.starts_with(folder)).peekable();
+        assert!(files.peek().is_some(), "{folder} has no files");
+        for file in files {
+            let found = MESSAGES.iter().filter(|word| file.text.contains(**word));
+            violations.extend(found.map(|word| {
+                format!("{}: has {word}; add a typed call to zepto-client, and use that", file.path)
+            }));
+        }
+    }
+    none(&violations);
 }
 
 #[test]

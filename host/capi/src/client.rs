@@ -7,7 +7,6 @@ use crate::sized::{self, extensible};
 use crate::status::*;
 use crate::text::{write_json, zepto_str, zepto_text};
 use crate::version::ZEPTO_ABI_MAJOR;
-use ::zepto_client::message::PluginRequest;
 use ::zepto_client::{Client, ClientOptions, ClusterSecret};
 use core::future::Future;
 use core::time::Duration;
@@ -74,6 +73,11 @@ impl Shared {
         Ok(runtime.block_on(future))
     }
 
+    /// The client of the member at this address, or of any member for an empty one.
+    pub fn member(&self, address: &str) -> Client {
+        if address.is_empty() { self.client.clone() } else { self.client.at(address) }
+    }
+
     /// Runs a task on the library's threads.
     pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         if let Some(runtime) = &self.runtime {
@@ -99,12 +103,12 @@ pub(crate) fn release(state: &HandleState, shared: Arc<Shared>) {
     }
 }
 
-struct ConnectRequest {
+struct Connect {
     options: ClientOptions,
     within: Duration,
 }
 
-impl ConnectRequest {
+impl Connect {
     /// # Safety
     /// Same as `zepto_client_open`.
     unsafe fn read(options: *const zepto_client_options) -> Result<Self, Failure> {
@@ -193,7 +197,7 @@ impl zepto_client {
     /// Opens a client of a node in this process.
     pub(crate) fn of_node(address: &str, secret_file: &str) -> Result<Self, Failure> {
         let seeds = vec![address.to_owned()];
-        ConnectRequest::new(seeds, "libzepto", true, secret_file, CONNECT_WITHIN)?.connect()
+        Connect::new(seeds, "libzepto", true, secret_file, CONNECT_WITHIN)?.connect()
     }
 }
 
@@ -212,7 +216,7 @@ pub unsafe extern "C" fn zepto_client_open(
         // SAFETY: guaranteed by the caller.
         unsafe { clear(out, "out") }?;
         // SAFETY: guaranteed by the caller.
-        let request = unsafe { ConnectRequest::read(options) }?;
+        let request = unsafe { Connect::read(options) }?;
         // SAFETY: guaranteed by the caller; `clear` has checked for NULL.
         unsafe { hand_out(out, request.connect()?) };
         Ok(())
@@ -239,7 +243,7 @@ pub unsafe extern "C" fn zepto_client_open_toml(
         let text = unsafe { toml.read("toml") }?;
         let config: ClientConfig = toml::from_str(text).map_err(Failure::invalid)?;
         let within = config.connect_timeout_ms.map_or(CONNECT_WITHIN, Duration::from_millis);
-        let request = ConnectRequest::new(
+        let request = Connect::new(
             config.seeds,
             &config.name,
             config.shared_memory,
@@ -296,12 +300,12 @@ pub unsafe extern "C" fn zepto_plugin_load(
         // SAFETY: guaranteed by the caller.
         let address = unsafe { address.read("address") }?;
         // SAFETY: guaranteed by the caller.
-        let name = unsafe { name.read("name") }?.to_owned();
+        let name = unsafe { name.read("name") }?;
         // SAFETY: guaranteed by the caller.
-        let path = unsafe { path.read("path") }?.to_owned();
+        let path = unsafe { path.read("path") }?;
         let (shared, within) = (&client.shared, Duration::from_nanos(timeout_ns));
-        let request = PluginRequest::Reload { name, path };
-        let done = shared.block_on(shared.client.plugin_at(address, request, within))??;
+        let done = shared
+            .block_on(shared.client.at(address).within(within).reload_plugin(name, path))??;
         if !out.is_null() {
             // SAFETY: guaranteed by the caller.
             unsafe { out.write(zepto_text::new(done)) };
@@ -350,12 +354,8 @@ pub unsafe extern "C" fn zepto_status_json(
         unsafe { clear(out, "out") }?;
         // SAFETY: guaranteed by the caller.
         let address = unsafe { address.read("address") }?;
-        let shared = &client.shared;
-        let within = Duration::from_nanos(timeout_ns);
-        let status = match address {
-            "" => shared.block_on(shared.client.status(within))?,
-            address => shared.block_on(shared.client.status_at(address, within))?,
-        }?;
+        let (shared, within) = (&client.shared, Duration::from_nanos(timeout_ns));
+        let status = shared.block_on(shared.member(address).status(within))??;
         // SAFETY: guaranteed by the caller; `clear` has checked for NULL.
         unsafe { write_json(out, &status) }
     };

@@ -53,7 +53,7 @@ impl From<ClientError> for Failure {
             ClientError::Unreachable(_) => ZEPTO_E_IO,
             ClientError::Refused { reason: Refusal::UnknownSymbol, .. } => ZEPTO_E_NOT_FOUND,
             ClientError::Refused { reason: Refusal::Malformed, .. } => ZEPTO_E_INVALID,
-            ClientError::Refused { .. } => ZEPTO_E_REFUSED,
+            ClientError::Refused { .. } | ClientError::Failed(_) => ZEPTO_E_REFUSED,
             ClientError::Unknown(_) | ClientError::NotReady(_) => ZEPTO_E_TIMEOUT,
             ClientError::Protocol(_) => ZEPTO_E_VERSION,
             ClientError::Denied(_) => ZEPTO_E_DENIED,

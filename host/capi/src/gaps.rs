@@ -1,10 +1,11 @@
 //! Acknowledged ticks that answers may lack.
 
-use crate::client::zepto_client;
+use crate::client::{Shared, zepto_client};
 use crate::error::zepto_error;
 use crate::query::{ParsedQuery, with_query, zepto_query};
 use crate::sized::{self, extensible};
 use crate::status::zepto_status;
+use std::sync::Arc;
 
 /// Acknowledged ticks that answers may lack, although the queries succeed.
 #[derive(Clone, Copy)]
@@ -35,9 +36,9 @@ pub unsafe extern "C" fn zepto_gaps_get(
     out: *mut zepto_gaps,
     error: *mut *mut zepto_error,
 ) -> zepto_status {
-    let body = |client: &zepto_client, ParsedQuery { table, symbol, within, .. }| {
-        let series = (!symbol.is_empty()).then_some((table, symbol));
-        let gaps = client.shared.block_on(client.shared.client.gaps(series, within))??;
+    let body = |shared: &Arc<Shared>, ParsedQuery { client, series, within, .. }| {
+        let series = (!series.symbol.is_empty()).then_some((series.table, series.symbol));
+        let gaps = shared.block_on(client.gaps(series, within))??;
         let gaps = zepto_gaps {
             struct_size: size_of::<zepto_gaps>() as u32,
             returning_partitions: gaps.returning,

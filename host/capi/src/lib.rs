@@ -8,6 +8,7 @@
 
 pub mod account;
 pub mod arrow;
+pub mod bars;
 pub mod client;
 pub mod error;
 mod fork;
@@ -18,6 +19,7 @@ mod listener;
 pub mod log;
 pub mod members;
 pub mod node;
+pub mod problem;
 pub mod producer;
 pub mod query;
 mod sigpipe;

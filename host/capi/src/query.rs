@@ -1,16 +1,17 @@
 //! Queries about the ticks of one series.
 
-use crate::client::{self, zepto_client};
+use crate::client::{self, Shared, zepto_client};
 use crate::error::{Failure, zepto_error};
-use crate::handle::{clear, get, hand_out};
 use crate::sized::{self, extensible};
 use crate::status::*;
 use crate::text::zepto_str;
 use crate::tick::zepto_tick;
-use ::zepto_client::message::{AnswerBody, PartialResult, Query, QueryKind, SeriesQuery};
+use ::zepto_client::Client;
+use ::zepto_client::query::{Aggregate, KindSet, Series};
+use core::ops::Range;
 use core::time::Duration;
-use zepto_core::slot::tick_of;
-use zepto_store::query::{Aggregate, Bar, KindSet, TimeRange};
+use std::sync::Arc;
+use zepto_core::limits::TABLES_MAX;
 
 /// Default time for an answer.
 const TIMEOUT_DEFAULT: Duration = Duration::from_secs(10);
@@ -77,20 +78,12 @@ pub struct zepto_aggregate {
 }
 extensible!(zepto_aggregate = 96);
 
-/// Bars in order of time, without intervals that have no volume. Free them with `zepto_bars_free`.
-pub struct zepto_bars {
-    bars: Vec<Bar>,
-    next_ns: u64,
-}
-
 /// A query, checked and converted.
 pub(crate) struct ParsedQuery {
-    pub table: u16,
-    pub symbol: String,
-    range: TimeRange,
-    kinds: KindSet,
-    /// The kinds that the caller set, if any.
-    pub requested_kinds: Option<KindSet>,
+    /// The client, with the timeout of the query.
+    pub client: Client,
+    pub series: Series,
+    pub range: Range<u64>,
     pub within: Duration,
     pub limit: u32,
 }
@@ -98,51 +91,28 @@ pub(crate) struct ParsedQuery {
 impl ParsedQuery {
     /// # Safety
     /// `query` and its symbol must be readable.
-    pub unsafe fn read(query: *const zepto_query) -> Result<Self, Failure> {
+    unsafe fn read(client: &Client, query: *const zepto_query) -> Result<Self, Failure> {
         // SAFETY: guaranteed by the caller.
         let query = unsafe { sized::read(query) }?;
         // SAFETY: guaranteed by the caller.
         let symbol = unsafe { query.symbol.read("symbol") }?.to_owned();
-        let table = u16::try_from(query.table);
-        let table =
-            table.map_err(|_| Failure::invalid(format!("table {} is above 65535", query.table)))?;
+        let too_high =
+            |_| Failure::invalid(format!("table {} is not below {TABLES_MAX}", query.table));
+        let table = u16::try_from(query.table).map_err(too_high)?;
         if query.reserved != 0 {
             let text = "reserved field that this version of the library does not know";
             return Err(Failure::new(ZEPTO_E_UNSUPPORTED, text));
         }
-        let to_ns = if query.to_ns == 0 { TimeRange::NO_END } else { query.to_ns };
-        let requested_kinds = match query.kinds {
-            [0, 0, 0, 0] => None,
-            words => Some(KindSet::of_words(words)),
-        };
-        let kinds = requested_kinds.unwrap_or(KindSet::TRADES);
+        let range = query.from_ns..if query.to_ns == 0 { u64::MAX } else { query.to_ns };
+        let kinds = (query.kinds != [0; 4]).then(|| KindSet::of_words(query.kinds));
         let within = match query.timeout_ns {
             0 => TIMEOUT_DEFAULT,
             ns => Duration::from_nanos(ns),
         };
         let limit = if query.limit == 0 { LIMIT_DEFAULT } else { query.limit };
-        let range = TimeRange { from_ns: query.from_ns, to_ns };
-        Ok(Self { table, symbol, range, kinds, requested_kinds, within, limit })
+        let series = Series { table, symbol, kinds };
+        Ok(Self { client: client.within(within), series, range, within, limit })
     }
-
-    pub fn run(
-        self,
-        client: &zepto_client,
-        series_query: SeriesQuery,
-    ) -> Result<PartialResult, Failure> {
-        let Self { table, symbol, range, within, .. } = self;
-        let kind = QueryKind::Series { table, symbol, range, of: series_query };
-        let answer = client.shared.client.query(Query { ask: kind, partial: false }, within);
-        let answer = client.shared.block_on(answer)??;
-        match answer.body {
-            AnswerBody::Series(Some(part)) => Ok(part),
-            _ => Err(unexpected_answer()),
-        }
-    }
-}
-
-pub(crate) fn unexpected_answer() -> Failure {
-    Failure::new(ZEPTO_E_VERSION, "the answer does not match the query")
 }
 
 /// Runs the body of a function that takes a query.
@@ -153,11 +123,11 @@ pub(crate) unsafe fn with_query(
     client: *const zepto_client,
     query: *const zepto_query,
     error: *mut *mut zepto_error,
-    body: impl FnOnce(&zepto_client, ParsedQuery) -> Result<(), Failure>,
+    body: impl FnOnce(&Arc<Shared>, ParsedQuery) -> Result<(), Failure>,
 ) -> zepto_status {
-    let body = |client: &zepto_client| {
+    let body = |zepto_client { shared, .. }: &zepto_client| {
         // SAFETY: guaranteed by the caller.
-        body(client, unsafe { ParsedQuery::read(query) }?)
+        body(shared, unsafe { ParsedQuery::read(&shared.client, query) }?)
     };
     // SAFETY: guaranteed by the caller.
     unsafe { client::with_client(client, error, body) }
@@ -176,11 +146,8 @@ pub unsafe extern "C" fn zepto_aggregate_get(
     out: *mut zepto_aggregate,
     error: *mut *mut zepto_error,
 ) -> zepto_status {
-    let body = |client: &zepto_client, parsed: ParsedQuery| {
-        let series_query = SeriesQuery::Aggregate(parsed.kinds);
-        let PartialResult::Aggregate(aggregate) = parsed.run(client, series_query)? else {
-            return Err(unexpected_answer());
-        };
+    let body = |shared: &Arc<Shared>, ParsedQuery { client, series, range, .. }| {
+        let aggregate = shared.block_on(client.aggregate(series, range))??;
         // SAFETY: guaranteed by the caller.
         unsafe { sized::write(out, &aggregate_of(&aggregate, 0)) }
     };
@@ -188,7 +155,7 @@ pub unsafe extern "C" fn zepto_aggregate_get(
     unsafe { with_query(client, query, error, body) }
 }
 
-fn aggregate_of(aggregate: &Aggregate, start_ns: u64) -> zepto_aggregate {
+pub(crate) fn aggregate_of(aggregate: &Aggregate, start_ns: u64) -> zepto_aggregate {
     let vwap = aggregate.vwap();
     let (first, last) = (aggregate.first, aggregate.last);
     zepto_aggregate {
@@ -219,14 +186,11 @@ pub unsafe extern "C" fn zepto_count(
     out: *mut u64,
     error: *mut *mut zepto_error,
 ) -> zepto_status {
-    let body = |client: &zepto_client, parsed: ParsedQuery| {
+    let body = |shared: &Arc<Shared>, ParsedQuery { client, series, range, .. }| {
         if out.is_null() {
             return Err(Failure::null("out"));
         }
-        let series_query = SeriesQuery::Aggregate(parsed.kinds);
-        let PartialResult::Aggregate(aggregate) = parsed.run(client, series_query)? else {
-            return Err(unexpected_answer());
-        };
+        let aggregate = shared.block_on(client.aggregate(series, range))??;
         // SAFETY: guaranteed by the caller.
         unsafe { out.write(aggregate.count) };
         Ok(())
@@ -247,109 +211,17 @@ pub unsafe extern "C" fn zepto_last(
     out: *mut zepto_tick,
     error: *mut *mut zepto_error,
 ) -> zepto_status {
-    let body = |client: &zepto_client, parsed: ParsedQuery| {
+    let body = |shared: &Arc<Shared>, ParsedQuery { client, series, range, .. }| {
         if out.is_null() {
             return Err(Failure::null("out"));
         }
-        let series_query = SeriesQuery::Last(parsed.kinds);
-        let PartialResult::Last(last) = parsed.run(client, series_query)? else {
-            return Err(unexpected_answer());
-        };
+        let last = shared.block_on(client.last(series, range))??;
         let last =
             last.ok_or_else(|| Failure::new(ZEPTO_E_NOT_FOUND, "the series has no such tick"))?;
         // SAFETY: guaranteed by the caller.
-        unsafe { out.write(zepto_tick::of(&tick_of(&last))) };
+        unsafe { out.write(zepto_tick::of(&last)) };
         Ok(())
     };
     // SAFETY: guaranteed by the caller.
     unsafe { with_query(client, query, error, body) }
-}
-
-/// Returns the bars of a series, one for each `interval_ns`. If one page cannot hold them all,
-/// `zepto_bars_next_ns` returns where the next page begins. [any thread] [not callback-safe]
-///
-/// # Safety
-/// `client` must be a valid handle, `query` readable, `out` writable, `error` NULL or writable.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn zepto_ohlcv(
-    client: *const zepto_client,
-    query: *const zepto_query,
-    interval_ns: u64,
-    out: *mut *mut zepto_bars,
-    error: *mut *mut zepto_error,
-) -> zepto_status {
-    let body = |client: &zepto_client, parsed: ParsedQuery| {
-        // SAFETY: guaranteed by the caller.
-        unsafe { clear(out, "out") }?;
-        if interval_ns == 0 {
-            return Err(Failure::invalid("interval_ns is 0"));
-        }
-        let series_query =
-            SeriesQuery::Bars { interval_ns, kinds: parsed.kinds, limit: parsed.limit };
-        let PartialResult::Bars { mut bars, next_ns } = parsed.run(client, series_query)? else {
-            return Err(unexpected_answer());
-        };
-        // The struct of a bar cannot say that there is no price.
-        bars.retain(|bar| bar.aggregate.first.is_some());
-        // SAFETY: guaranteed by the caller; `clear` has checked for NULL.
-        unsafe { hand_out(out, zepto_bars { bars, next_ns: next_ns.unwrap_or(0) }) };
-        Ok(())
-    };
-    // SAFETY: guaranteed by the caller.
-    unsafe { with_query(client, query, error, body) }
-}
-
-/// Returns the number of bars; 0 for NULL. [any thread] [callback-safe]
-///
-/// # Safety
-/// `bars` must be NULL or a valid handle.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn zepto_bars_count(bars: *const zepto_bars) -> usize {
-    // SAFETY: guaranteed by the caller.
-    unsafe { bars.as_ref() }.map_or(0, |bars| bars.bars.len())
-}
-
-/// Returns the `from_ns` for the next page; 0 after the last page. [any thread] [callback-safe]
-///
-/// # Safety
-/// Same as `zepto_bars_count`.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn zepto_bars_next_ns(bars: *const zepto_bars) -> u64 {
-    // SAFETY: guaranteed by the caller.
-    unsafe { bars.as_ref() }.map_or(0, |bars| bars.next_ns)
-}
-
-/// Returns the bar at index `place`, from 0. [any thread] [callback-safe]
-///
-/// # Safety
-/// `bars` must be a valid handle, `out` writable with `struct_size` set.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn zepto_bars_at(
-    bars: *const zepto_bars,
-    place: usize,
-    out: *mut zepto_aggregate,
-) -> zepto_status {
-    let body = || {
-        // SAFETY: guaranteed by the caller.
-        let bars = unsafe { get(bars, "bars") }?;
-        let bar = bars.bars.get(place);
-        let bar =
-            bar.ok_or_else(|| Failure::new(ZEPTO_E_NOT_FOUND, format!("no bar at index {place}")))?;
-        // SAFETY: guaranteed by the caller.
-        unsafe { sized::write(out, &aggregate_of(&bar.aggregate, bar.start_ns)) }
-    };
-    // SAFETY: `error` may be NULL.
-    unsafe { crate::handle::call(None, core::ptr::null_mut(), body) }
-}
-
-/// Frees bars. [any thread] [callback-safe]
-///
-/// # Safety
-/// `bars` must be NULL or a valid handle, and must not be used afterwards.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn zepto_bars_free(bars: *mut zepto_bars) {
-    if !bars.is_null() {
-        // SAFETY: guaranteed by the caller; the pointer comes from `Box::into_raw`.
-        drop(unsafe { Box::from_raw(bars) });
-    }
 }

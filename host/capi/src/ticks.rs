@@ -1,14 +1,13 @@
 //! The ticks of a series, page by page.
 
-use crate::client::zepto_client;
+use crate::client::{Shared, zepto_client};
 use crate::error::{Failure, zepto_error};
 use crate::handle::{clear, hand_out};
-use crate::query::{ParsedQuery, unexpected_answer, with_query, zepto_query};
+use crate::query::{ParsedQuery, with_query, zepto_query};
 use crate::status::*;
 use crate::tick::zepto_tick;
-use ::zepto_client::message::{PartialResult, SeriesQuery};
-use zepto_core::slot::tick_of;
-use zepto_store::query::Position;
+use ::zepto_client::query::{Position, TickPage};
+use std::sync::Arc;
 
 /// Ticks in order of event time and sequence. Free them with `zepto_ticks_free`.
 pub struct zepto_ticks {
@@ -41,29 +40,16 @@ pub unsafe extern "C" fn zepto_range(
     out: *mut *mut zepto_ticks,
     error: *mut *mut zepto_error,
 ) -> zepto_status {
-    let body = |client: &zepto_client, parsed: ParsedQuery| {
+    let body = |shared: &Arc<Shared>, ParsedQuery { client, series, range, limit, .. }| {
         // SAFETY: guaranteed by the caller.
         unsafe { clear(out, "out") }?;
         // SAFETY: guaranteed by the caller.
         let after = unsafe { after.as_ref() };
-        let after =
-            match after {
-                None => None,
-                Some(previous) => {
-                    let next = previous.next;
-                    Some(next.ok_or_else(|| {
-                        Failure::new(ZEPTO_E_NOT_FOUND, "`after` was the last page")
-                    })?)
-                }
-            };
-        let (kinds, symbol) = (parsed.requested_kinds, parsed.symbol.clone());
-        let series_query = SeriesQuery::Range { after, limit: parsed.limit };
-        let PartialResult::Range { ticks, next } = parsed.run(client, series_query)? else {
-            return Err(unexpected_answer());
-        };
-        let ticks = ticks.iter().map(|words| zepto_tick::of(&tick_of(words)));
-        let ticks = ticks.filter(|tick| kinds.is_none_or(|kinds| kinds.contains(tick.kind)));
-        let ticks = ticks.collect();
+        let was_last = || Failure::new(ZEPTO_E_NOT_FOUND, "`after` was the last page");
+        let after = after.map(|page| page.next.ok_or_else(was_last)).transpose()?;
+        let (symbol, pages) = (series.symbol.clone(), client.ticks(series, range));
+        let TickPage { ticks, next } = shared.block_on(pages.page_after(after, limit))??;
+        let ticks = ticks.iter().map(zepto_tick::of).collect();
         // SAFETY: guaranteed by the caller; `clear` has checked for NULL.
         unsafe { hand_out(out, zepto_ticks { symbol, ticks, next }) };
         Ok(())

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// The sources, in the order of the header.
-const SOURCES: [&str; 19] = [
+const SOURCES: [&str; 21] = [
     "version",
     "status",
     "text",
@@ -18,7 +18,9 @@ const SOURCES: [&str; 19] = [
     "members",
     "watch",
     "query",
+    "bars",
     "gaps",
+    "problem",
     "ticks",
     "subscription",
     "arrow",

@@ -13,27 +13,29 @@ use zepto_host::plugin::PluginFlags;
 use zepto_node::config::{Config, ProfileName};
 use zepto_node::plugins::preset::{self, Place};
 
-/// Run a node of a partitioned, replicated, in-memory tick store, or manage a cluster
-///
-/// Without a command, zepto-host runs a node
+/// A cluster host with WebAssembly plugins that keeps market ticks
 #[derive(Debug, Parser)]
 #[command(
     name = "zepto-host",
     version,
     args_conflicts_with_subcommands = true,
-    after_help = "\
-Examples:
-  zepto-host demo                                        try it on this machine
-  zepto-host --node-id a                                 the first node of a new cluster
-  zepto-host --node-id b --listen 127.0.0.1:9001 --seed 127.0.0.1:9000
-  zepto-host feed ticks.csv.zst --to 127.0.0.1:9000
-  zepto-host query summary --at 127.0.0.1:9000
-  zepto-host --plugin k8s.wasm                           find other nodes in Kubernetes
-  zepto-host --plugin gossip.wasm --seed 10.0.0.1:9000   find other nodes by gossip
-  zepto-host drain b --at 127.0.0.1:9000
+    // It has no list of flags: those of a node would fill three screens.
+    help_template = "\
+{about}
 
-Exit codes: 0 success; 1 failure or inexact result; 2 wrong usage or configuration; 3 no node can be
-reached; 130 interrupted by Ctrl-C (a node that shuts down cleanly exits with 0)."
+Usage: zepto-host [FLAGS]    run a node; `zepto-host run --help` has the flags
+       zepto-host COMMAND [--help]
+
+{subcommands}
+
+Examples: zepto-host demo
+          zepto-host --plugin k8s.wasm
+          zepto-host query vwap ES --at 10.0.0.1:9000
+
+--at and --to default to $ZEPTO_AT, then to 127.0.0.1:9000.
+Exit codes: 0 success; 1 failure or inexact result; 2 wrong usage or
+configuration; 3 no node can be reached; 130 interrupted by Ctrl-C.
+"
 )]
 pub struct Cli {
     #[command(subcommand)]
@@ -62,11 +64,14 @@ pub enum Command {
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "\
 Examples:
-  zepto-host run --node-id a --data-dir /var/lib/zepto
+  zepto-host --node-id a                                 the first node of a new cluster
+  zepto-host --node-id b --listen 127.0.0.1:9001 --seed 127.0.0.1:9000
+  zepto-host --plugin k8s.wasm                           find other nodes in Kubernetes
+  zepto-host --plugin gossip.wasm --seed 10.0.0.1:9000   find other nodes by gossip
   zepto-host run --config node.toml --memory 8GiB --print-config
 
-SIGINT and SIGTERM shut the node down cleanly: first, other nodes take over its partitions. A second
-signal ends the wait for other nodes, and the next signal ends the process at once.")]
+SIGINT and SIGTERM shut the node down cleanly, with exit code 0: first, other nodes take over its
+partitions. A second signal ends the wait for other nodes, and the next one ends the process at once.")]
 pub struct RunArgs {
     /// Configuration file in TOML; flags override it
     #[arg(long, value_name = "FILE.toml")]

@@ -10,25 +10,26 @@ use std::sync::Arc;
 use clap::Args;
 use indicatif::ProgressBar;
 use serde_json::json;
-use zepto_client::{Client, ClientError, ClientOptions, FeedPosition, ProducerOptions};
+use zepto_client::{Client, ClientError, FeedPosition, ProducerOptions};
 
-use crate::retention::Watch;
-use crate::{full, progress};
+use crate::{cluster, progress, retention};
 use zepto_console::argument::{TableArgs, show_kind, show_time};
 use zepto_console::failure::Failure;
 use zepto_console::format::{self, Align, Table};
 use zepto_console::input::InputArgs;
-use zepto_console::pump::{self, Gauges, PumpError, Pumped, SendError, Target};
 use zepto_console::pumped::{report_skipped, unacknowledged};
 use zepto_console::secret::SecretArgs;
 use zepto_console::signal::Signals;
 use zepto_core::Refusal;
 use zepto_feed::decimal::Units;
-use zepto_feed::{self as feed, Feed, FeedError, Position, ProgressUnit, Row};
+use zepto_feed::{self as feed, Feed, FeedError, ProgressUnit, Row};
+use zepto_load::pump::{self, Gauges, PumpError, Pumped, SendError, Target};
+use zepto_load::retention::Watch;
+use zepto_load::start::{self, Earlier, Start, StartError};
 use zepto_store::query::NO_PRICE;
 
-/// Time for the first node to answer.
-const CONNECT_WITHIN: Duration = Duration::from_secs(10);
+/// Time for a node to tell how full its memory is.
+const MEMORY_WITHIN: Duration = Duration::from_secs(2);
 /// Time between two updates of the progress bar.
 const DRAW_EVERY: Duration = Duration::from_millis(100);
 /// Rows that `--dry-run` shows.
@@ -51,8 +52,10 @@ pub struct FeedArgs {
     /// CSV or DBN files; - is standard input
     #[arg(required = true, value_name = "FILE")]
     pub files: Vec<PathBuf>,
-    /// Address of a node, host:port; may be repeated, and one answer is enough
-    #[arg(long = "to", value_name = "ADDR", required_unless_present = "dry_run")]
+    /// Address of a node, host:port; may be repeated, and one answer is enough [default: $ZEPTO_AT,
+    /// or 127.0.0.1:9000]
+    #[arg(long, value_name = "ADDR", default_values_t = cluster::addresses())]
+    #[arg(hide_default_value = true)]
     pub to: Vec<String>,
     /// Show the first rows as they would be stored, and how the file is read; send nothing
     #[arg(long)]
@@ -105,26 +108,11 @@ pub async fn run(args: FeedArgs) -> Result<(), Failure> {
         }
     }
     let mut signals = Signals::listen()?;
-    let options = ClientOptions {
-        seeds: args.to.clone(),
-        name: "feed".into(),
-        shared_memory: true,
-        secret: args.secret.read()?.cloned(),
-    };
-    let connected = tokio::select! {
-        connected = Client::connect(options, CONNECT_WITHIN) => connected,
-        () = signals.next() => return Err(Failure::Interrupted),
-    };
     let doing = format!("feed to {}", args.to.join(", "));
-    let client = connected.map_err(|error| Failure::of_client(&doing, &error))?;
+    let client = cluster::connect(("feed", &doing), (&args.to, &args.secret), &mut signals).await?;
     let (mut first_row, mut skip_rows) = (args.rows_from, args.skip_rows);
     for (file, feed) in feeds {
-        tokio::select! {
-            waited = crate::gaps::wait_for_return(&client, CONNECT_WITHIN) => {
-                waited.map_err(|error| Failure::of_client(&doing, &error))?;
-            }
-            () = signals.next() => return Err(Failure::Interrupted),
-        }
+        cluster::wait_for_return(&client, &doing, &mut signals).await?;
         let from = match feed.progress().total {
             Some(_) if skip_rows == 0 => start(&args, &client, file).await?,
             _ => None,
@@ -137,52 +125,45 @@ pub async fn run(args: FeedArgs) -> Result<(), Failure> {
     Ok(())
 }
 
-/// The position at which the feed of a file starts: behind the rows that an earlier feed of the
-/// same bytes has stored. `None` if a node of the cluster runs a program that keeps no positions.
+/// Says where the feed of a file starts. `None` if a node of the cluster runs a program that keeps
+/// no positions.
 async fn start(
     args: &FeedArgs,
     client: &Client,
     file: &Path,
 ) -> Result<Option<FeedPosition>, Failure> {
-    let failed = |error: FeedError| Failure::failed("feed", error);
-    let table = args.table.table;
-    let first_row = feed::first_row(file, &args.reading.options()).map_err(failed)?;
-    let mut kept = match client.feed_positions(CONNECT_WITHIN).await {
-        Ok(kept) => kept,
-        Err(ClientError::Unsupported(_)) => return Ok(None),
-        Err(error) => return Err(Failure::of_client("feed: positions of earlier feeds", &error)),
-    };
-    let is_known = |kept: &FeedPosition| kept.table == table && Some(kept.first_row) == first_row;
-    kept.retain(|kept| !args.again && is_known(kept));
-    let as_read = |kept: &FeedPosition| Position { bytes: kept.bytes, checksum: kept.checksum };
-    let positions: Vec<Position> = kept.iter().map(as_read).collect();
-    let name = file.display();
-    let Some(found) = feed::furthest(file, &positions).map_err(failed)? else {
-        if !kept.is_empty() {
-            eprintln!(
-                "zepto-host: {name} has changed since it was fed: it is a new feed, and all its \
-                 rows are sent, also those that are stored already"
-            );
+    let (options, name) = (args.reading.options(), file.display());
+    let found = start::find(client, (file, &options), args.table.table, args.again).await;
+    let Start { from, earlier, is_inside_line } = match found {
+        Ok(start) => start,
+        Err(StartError::Cluster(ClientError::Unsupported(_))) => return Ok(None),
+        Err(StartError::Cluster(error)) => {
+            return Err(Failure::of_client("feed: positions of earlier feeds", &error));
         }
-        return Ok(Some(client.new_feed(table, first_row.unwrap_or_default())));
+        Err(StartError::Feed(error)) => return Err(Failure::failed("feed", error)),
     };
-    let from = kept.into_iter().rev().find(|kept| as_read(kept) == found.position);
-    if from.is_some_and(|from| from.rows > 0 && !from.is_whole(client.view().placement())) {
-        eprintln!("zepto-host: {name} was fed before; rows that may be lost since are sent again");
-    } else if let Some(FeedPosition { rows: rows @ 1.., .. }) = from {
-        eprintln!(
+    match earlier {
+        Earlier::Nothing => {}
+        Earlier::Changed => eprintln!(
+            "zepto-host: {name} has changed since it was fed: it is a new feed, and all its rows \
+             are sent, also those that are stored already"
+        ),
+        Earlier::Lost => eprintln!(
+            "zepto-host: {name} was fed before; rows that may be lost since are sent again"
+        ),
+        Earlier::Stored => eprintln!(
             "zepto-host: {name} continues after row {}, the last one that was stored; use --again \
              to send all rows",
-            format::count(rows),
-        );
+            format::count(from.rows),
+        ),
     }
-    if found.is_inside_line {
+    if is_inside_line {
         eprintln!(
             "zepto-host: {name}: the last stored row came from a line without an end, which has \
              more characters now; the row keeps its old values"
         );
     }
-    Ok(from)
+    Ok(Some(from))
 }
 
 fn open(file: &Path, args: &FeedArgs) -> Result<Box<dyn Feed>, Failure> {
@@ -213,7 +194,7 @@ async fn send(
     let mut pumping = tokio::task::spawn_blocking(move || {
         let pumped = pump::pump(producer, &mut *feed, target, &inside, |sent| {
             if watch.note(sent.rows) && reports_early {
-                watch.report();
+                retention::report(&watch);
             }
         });
         (pumped, feed, watch)
@@ -236,7 +217,10 @@ async fn send(
     let (pumped, feed, watch) = finished.map_err(|error| Failure::failed("feed", error))?;
     match report(args, &pumped, &*feed, target.from, &watch) {
         Err(Failure::Failed(text)) if pumped.account.refused.contains_key(&Refusal::Overloaded) => {
-            Err(Failure::Failed(format!("{text}; {}", full::describe(client).await)))
+            Err(Failure::Failed(format!(
+                "{text}; {}",
+                client.within(MEMORY_WITHIN).full_memory().await
+            )))
         }
         reported => reported.map(|()| pumped.rows),
     }
@@ -322,7 +306,7 @@ fn report(
     let unknown = account.in_flight + account.parked;
     let speed = format::per_second(account.settled, pumped.elapsed);
     report_skipped(feed);
-    watch.report();
+    retention::report(watch);
     if args.json {
         let refused: serde_json::Map<_, _> =
             account.refused.iter().map(|(why, n)| (why.to_string(), json!(n))).collect();
@@ -335,7 +319,7 @@ fn report(
             "not_sent": pumped.not_sent,
             "skipped": feed.skipped().total(),
             "notes": feed.notes().counts(),
-            "beyond_retention": watch.json(),
+            "beyond_retention": retention::json(watch),
             "ticks_per_s": speed,
             "seconds": pumped.elapsed.as_millis() as f64 / 1e3,
         });

@@ -1,16 +1,14 @@
 //! The commands of `zepto-host` for a cluster.
 //!
-//! Architecture invariant: no protocol of its own, and no node in its process.
+//! Architecture invariant: parses, calls the client and formats; no node in its process.
 #![forbid(unsafe_code)]
 
+mod cluster;
 pub mod command;
 mod feed;
-mod full;
-mod gaps;
 mod loads;
 mod operate;
 pub mod plugin;
-mod problem;
 mod progress;
 mod query;
 mod retention;

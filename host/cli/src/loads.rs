@@ -1,65 +1,23 @@
-//! How busy partitions are: asks every node, and shows the busiest partitions.
+//! `status --hot`: shows the busiest partitions.
 
-use std::collections::BTreeMap;
-
-use futures_util::future::join_all;
 use serde_json::json;
-use zepto_client::message::{PartitionLoad, Request, Response};
-use zepto_client::{ClientError, ClusterSecret, ask_once, unexpected};
-use zepto_core::PartitionId;
-use zepto_core::topology::Placement;
+use zepto_client::message::PartitionLoad;
+use zepto_client::{Client, ClientError};
 
-use crate::status::ANSWER_WITHIN;
 use zepto_console::format::{self, Align, Table};
 
-/// How long the load is measured, in milliseconds.
-const WINDOW_MS: u32 = 1_000;
 /// Partitions to show.
 const SHOWN: usize = 20;
 /// Symbols to show for each.
 const SYMBOLS: u16 = 3;
 
-/// The loads of partitions.
-pub type Loads = BTreeMap<PartitionId, PartitionLoad>;
-
-/// Asks every member how busy its partitions are, and for their busiest symbols.
-///
-/// # Errors
-/// A member does not answer, or runs an older program.
-pub async fn measure(
-    secret: Option<&ClusterSecret>,
-    placement: &Placement,
-    symbols: u16,
-) -> Result<Loads, ClientError> {
-    let request = &Request::Loads { window_ms: WINDOW_MS, symbols };
-    let members = placement.members.iter().filter(|member| member.takes_part());
-    let answers = members.map(|member| async move {
-        match ask_once(&member.address, secret, request, 2 * ANSWER_WITHIN).await? {
-            Response::Loads(load) => Ok(load.partitions),
-            other => Err(unexpected(&other)),
-        }
-    });
-    let mut loads = Loads::new();
-    for answer in join_all(answers).await {
-        loads.extend(answer?.into_iter().map(|load| (load.partition, load)));
-    }
-    Ok(loads)
-}
-
 /// The busiest partitions of the cluster, as a table or as JSON.
 ///
 /// # Errors
-/// As for [`measure`].
-pub async fn busiest(
-    address: &str,
-    secret: Option<&ClusterSecret>,
-    is_json: bool,
-) -> Result<String, ClientError> {
-    let placement = match ask_once(address, secret, &Request::Balance, ANSWER_WITHIN).await? {
-        Response::Balance { placement, .. } => placement,
-        other => return Err(unexpected(&other)),
-    };
-    let loads = measure(secret, &placement, SYMBOLS).await?;
+/// A member does not answer, or runs an older program.
+pub async fn busiest(client: &Client, is_json: bool) -> Result<String, ClientError> {
+    let (_, placement) = client.balancing().await?;
+    let loads = client.loads(&placement, SYMBOLS).await?;
     let mut busiest: Vec<&PartitionLoad> = loads.values().filter(|load| load.ticks > 0).collect();
     busiest.sort_by_key(|load| (u64::MAX - load.ticks_per_s, u64::MAX - load.bytes));
     let owner = |load: &PartitionLoad| {

@@ -4,26 +4,19 @@ use core::time::Duration;
 
 use clap::Args;
 use jiff::Timestamp;
-use zepto_client::message::{
-    Emptied, Gaps, MemberStatus, Request, Response, SnapshotAnswer, SnapshotList, SnapshotRequest,
-    Status, StatusWithLosses,
-};
-use zepto_client::{ask_once, unexpected};
+use zepto_client::admin::Report;
+use zepto_client::message::{Emptied, MemberStatus, SnapshotList, Status};
 use zepto_core::limits::WEIGHT_DEFAULT;
 use zepto_core::version::Version;
 
-use crate::gaps;
+use crate::cluster::{ANSWER_WITHIN, ClusterArgs};
 use crate::loads;
+use crate::operate::time;
 use crate::plugin;
-use crate::problem;
 use zepto_console::failure::Failure;
 use zepto_console::format::{self, Align, Table, show_state};
-use zepto_console::secret::SecretArgs;
 
-/// Time for the node to answer.
-pub(crate) const ANSWER_WITHIN: Duration = Duration::from_secs(5);
-
-/// Show the state of a node, the members of its cluster, and its store
+/// Show what is wrong, and the state of a node and its cluster
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "\
 Examples:
@@ -34,75 +27,46 @@ Examples:
 JOINING, ACTIVE, LEAVING and DEAD are decisions of the whole cluster; SUSPECT is the opinion of the
 node that answers.")]
 pub struct StatusArgs {
-    /// Address of the node, host:port
-    #[arg(long, value_name = "ADDR")]
-    pub at: String,
     /// Show the busiest partitions of the cluster instead, measured for a second
     #[arg(long)]
     pub hot: bool,
-    /// Print JSON
-    #[arg(long)]
-    pub json: bool,
-    /// The cluster secret
+    /// The cluster
     #[command(flatten)]
-    pub secret: SecretArgs,
+    pub cluster: ClusterArgs,
 }
 
 /// Runs the command.
 ///
 /// # Errors
 /// The node does not answer.
-pub async fn run(args: StatusArgs) -> Result<(), Failure> {
-    let doing = format!("status at {}", args.at);
-    let secret = args.secret.read()?;
-    if args.hot {
-        let busiest = loads::busiest(&args.at, secret, args.json).await;
-        return format::print(&busiest.map_err(|error| Failure::of_client(&doing, &error))?);
+pub async fn run(StatusArgs { hot, cluster }: StatusArgs) -> Result<(), Failure> {
+    let (client, doing) = (cluster.client()?, cluster.doing("status"));
+    let failed = |error| Failure::of_client(&doing, &error);
+    if hot {
+        return format::print(&loads::busiest(client, cluster.json).await.map_err(failed)?);
     }
-    let response = ask_once(&args.at, secret, &Request::Status, ANSWER_WITHIN).await;
-    let status = match response {
-        Ok(Response::Status(status)) => Ok(status),
-        Ok(other) => Err(unexpected(&other)),
-        Err(error) => Err(error),
-    };
-    let status = status.map_err(|error| Failure::of_client(&doing, &error))?;
-    let response = ask_once(&args.at, secret, &Request::Emptied, ANSWER_WITHIN).await;
-    let emptied = match response {
-        Ok(Response::Emptied(emptied)) => emptied,
-        // An older program does not know.
-        _ => Vec::new(),
-    };
-    let response = ask_once(&args.at, secret, &Request::Gaps { series: None }, ANSWER_WITHIN).await;
-    let gaps = gaps::of(response).map_err(|error| Failure::of_client(&doing, &error))?;
-    if args.json {
-        let object = serde_json::to_string(&StatusWithLosses { status: &status, emptied, gaps });
-        let object = object.map_err(|error| Failure::failed(&doing, error))?;
+    let report = client.report().await.map_err(failed)?;
+    if cluster.json {
+        let object = serde_json::to_string(&report).map_err(|e| Failure::failed(&doing, e))?;
         return format::print(&format!("{object}\n"));
     }
-    let response = ask_once(&args.at, secret, &Request::Version, ANSWER_WITHIN).await;
-    let version = match response {
-        Ok(Response::Version { cluster, .. }) => cluster,
-        // The first release does not know this request.
-        _ => Version::FIRST,
-    };
-    let request = Request::Snapshot(SnapshotRequest::List);
-    let response = ask_once(&args.at, secret, &request, ANSWER_WITHIN).await;
-    let snapshots = match response {
-        Ok(Response::Snapshot(SnapshotAnswer::List(list))) => list,
-        // An older program has none.
-        _ => SnapshotList::default(),
-    };
-    let lines = emptied_lines(&emptied) + &snapshots_line(&snapshots, Timestamp::now());
-    let running = snapshots.restores.iter().rev().filter(|one| one.state == "RUNNING");
-    let waits = running.map(|one| one.error.as_str()).find(|waits| !waits.is_empty());
-    format::print(&text(&status, (&gaps, waits), version, &lines))
+    // The rest is shown even if the node cannot tell these.
+    let version = client.cluster_version().await.unwrap_or(Version::FIRST);
+    let snapshots = client.snapshots(ANSWER_WITHIN).await.unwrap_or_default();
+    let lines = emptied_lines(&report.emptied) + &snapshots_line(&snapshots, Timestamp::now());
+    format::print(&text(&report, version, &lines))
+}
+
+/// The first line of `status` and of `member list`, if something is wrong.
+pub(crate) fn problem_line(report: &Report) -> String {
+    report.problem.iter().map(|problem| format!("problem    {problem}\n")).collect()
 }
 
 /// Which partitions have lost their ticks.
 fn emptied_lines(emptied: &[Emptied]) -> String {
     let line = |one: &Emptied| {
         let partitions = format::counted(one.partitions.into(), "partition");
-        let at = gaps::time(one);
+        let at = time(Some(one.at_ms));
         let ticks = match one.ticks {
             Some(ticks) => format!("their {}", format::counted(ticks, "tick")),
             None => "their ticks, which this node had not counted".to_owned(),
@@ -114,7 +78,7 @@ fn emptied_lines(emptied: &[Emptied]) -> String {
 
 /// How old the newest snapshot is, and what returns from snapshots or is missing since.
 fn snapshots_line(list: &SnapshotList, now: Timestamp) -> String {
-    let newest = list.snapshots.iter().rev().find(|report| report.state == "COMPLETE");
+    let newest = list.snapshots.iter().rev().find(|report| report.is_complete());
     let mut text = match newest.and_then(|newest| Some((newest, newest.cut_ms?))) {
         Some((newest, cut_ms)) => {
             let age_s = now.as_second().saturating_sub((cut_ms / 1000) as i64).max(0);
@@ -127,10 +91,12 @@ fn snapshots_line(list: &SnapshotList, now: Timestamp) -> String {
     let Some(begun_ms) = list.restores.last().map(|last| last.begun_ms) else { return text };
     for one in list.restores.iter().filter(|one| one.begun_ms == begun_ms) {
         let name = &one.snapshot;
-        match one.state.as_str() {
-            "RUNNING" if name.is_empty() => {}
-            "RUNNING" => text += &format!("returning  ticks of {name} on {}\n", one.node),
-            "FAILED" => {
+        match one {
+            _ if one.is_running() && name.is_empty() => {}
+            _ if one.is_running() => {
+                text += &format!("returning  ticks of {name} on {}\n", one.node)
+            }
+            _ if one.has_failed() => {
                 text += &format!("failed     ticks of {name} on {}: {}\n", one.node, one.error)
             }
             _ if !one.is_whole => {
@@ -146,15 +112,11 @@ fn snapshots_line(list: &SnapshotList, now: Timestamp) -> String {
     text
 }
 
-fn text(
-    status: &Status,
-    (gaps, waits): (&Gaps, Option<&str>),
-    version: Version,
-    snapshots: &str,
-) -> String {
+fn text(report: &Report, version: Version, snapshots: &str) -> String {
+    let status = &report.status;
     let log = if status.leader { ", leads the control log" } else { "" };
     let (store, log_counters) = (&status.store, &status.log);
-    let mut text = problem::line(status, gaps, waits);
+    let mut text = problem_line(report);
     text += &format!(
         "node       {} (id {}, incarnation {}){log}\n\
          cluster    {}, version {version}, {}, copies {}, {}\n\
@@ -380,7 +342,7 @@ fn shards(status: &Status) -> String {
 #[cfg(test)]
 pub(crate) mod tests {
     use zepto_client::message::{
-        HeartbeatCounters, LogCounters, PeerCounters, ServerCounters, ShardCounters,
+        Gaps, HeartbeatCounters, LogCounters, PeerCounters, ServerCounters, ShardCounters,
     };
     use zepto_core::{Incarnation, NodeId};
     use zepto_store::StoreCounters;
@@ -463,9 +425,13 @@ pub(crate) mod tests {
         }
     }
 
+    fn text(status: Status) -> String {
+        super::text(&Report::new(status, Vec::new(), Gaps::default(), &[]), Version::FIRST, "")
+    }
+
     #[test]
     fn text_shows_members_and_shards() {
-        let text = text(&status(), (&Gaps::default(), None), Version::FIRST, "");
+        let text = text(status());
         assert!(text.starts_with("problem    no majority of the 3 voters is there (b missing)"));
         assert!(text.contains("\nnode       a (id 1, incarnation 7), leads the control log\n"));
         assert!(text.contains("1,000,000 ticks, 3.0 MiB"), "{text}");
@@ -489,11 +455,7 @@ pub(crate) mod tests {
             let mut status = Status { short_of_copies: 0, not_ready: None, ..status() };
             status.members[1].suspect = false;
             change(&mut status);
-            text(&status, (&Gaps::default(), None), Version::FIRST, "")
-                .lines()
-                .next()
-                .unwrap()
-                .to_owned()
+            text(status).lines().next().unwrap().to_owned()
         };
         assert!(first(&|status| status.offline = 0).starts_with("node "));
         assert!(first(&|_| ()).contains("5 partitions are offline"));
@@ -519,7 +481,7 @@ pub(crate) mod tests {
 
     #[test]
     fn text_shows_traffic_with_peers() {
-        let text = text(&status(), (&Gaps::default(), None), Version::FIRST, "");
+        let text = text(status());
         let peer = text.lines().find(|line| line.starts_with("127.0.0.1:9002")).unwrap();
         let peer: Vec<&str> = peer.split_whitespace().collect();
         assert_eq!(peer[..4], ["127.0.0.1:9002", "up", "1,500", "0"]);

@@ -5,15 +5,36 @@
 //! faster one. A client begins with the member that it is connected to and with a random other one,
 //! so that many clients spread over all members.
 
-use crate::client::{Inner, TRY_PAUSES};
+use crate::ClientError;
+use crate::ask::TRY_PAUSES;
+use crate::client::{Client, Inner};
+use crate::message::Request;
+use crate::placement::ANSWER_WITHIN;
 use crate::real::random;
 use core::time::Duration;
-use std::sync::{Mutex, PoisonError, Weak};
+use std::sync::{Arc, Mutex, PoisonError, Weak};
+use tokio::time::Instant;
 
 /// Members that are followed at the same time, each by one task.
-pub(crate) const FOLLOWED: usize = 2;
+const FOLLOWED: usize = 2;
 /// How long a member may wait before it answers a poll.
 const POLL_WAIT: Duration = Duration::from_secs(5);
+/// Time for a round over all seeds; the caller's deadline is usually shorter.
+const FIRST_WITHIN: Duration = Duration::from_secs(60);
+
+impl Client {
+    /// Gets the placement from any seed, and starts the tasks that follow it.
+    pub(crate) async fn begin_to_follow(&self) -> Result<(), ClientError> {
+        let (inner, request) = (&self.inner, Request::Placement { after: 0, wait_ms: 0 });
+        inner.take(self.ask_any(&request, ANSWER_WITHIN, Instant::now() + FIRST_WITHIN).await?)?;
+        let answered = inner.answered.lock().unwrap_or_else(PoisonError::into_inner);
+        inner.followed.begin(inner.active_members(), &answered, random());
+        for task in 0..FOLLOWED {
+            tokio::spawn(follow(Arc::downgrade(inner), task));
+        }
+        Ok(())
+    }
+}
 
 /// The address that each task follows.
 #[derive(Default)]
@@ -22,7 +43,7 @@ pub(crate) struct Followed(Mutex<[Option<String>; FOLLOWED]>);
 impl Followed {
     /// Lets the tasks begin with the `connected` address if a member has it, and with members that
     /// the random number `draw` selects.
-    pub fn begin(&self, mut members: Vec<String>, connected: &str, draw: u64) {
+    fn begin(&self, mut members: Vec<String>, connected: &str, draw: u64) {
         let first = members.iter().position(|member| member == connected);
         let first = first.map(|place| members.remove(place));
         let start = draw as usize % members.len().max(1);
@@ -58,7 +79,7 @@ fn next<'a>(
 }
 
 /// Follows one member at a time, until the last client handle is dropped.
-pub(crate) async fn follow(client: Weak<Inner>, task: usize) {
+async fn follow(client: Weak<Inner>, task: usize) {
     let mut failures = 0;
     while let Some(inner) = client.upgrade() {
         let polled = match inner.followed.choose(task, &inner.addresses(), failures > 0) {

@@ -1,22 +1,57 @@
-//! The client library of C programs, `feed` and `demo`: producers, and requests to the cluster.
+//! The client of a zepto cluster. Everything that a program can do with a cluster is a typed call
+//! here; the command line and `libzepto` parse, call and format.
+//!
+//! ```no_run
+//! use std::time::{Duration, SystemTime};
+//! use zepto_client::{Client, ClientOptions, Kind, ProducerOptions, Tick};
+//!
+//! fn main() -> Result<(), Box<dyn std::error::Error>> {
+//!     let (runtime, within) = (tokio::runtime::Runtime::new()?, Duration::from_secs(10));
+//!     let options = ClientOptions::new(["127.0.0.1:9000"]);
+//!     let client = runtime.block_on(Client::connect(options, within))?;
+//!
+//!     // A producer belongs to a thread that may block, not to a Tokio task.
+//!     let mut producer = client.producer(ProducerOptions::default());
+//!     let symbol = producer.symbols(&["ES".to_owned()], within)?[0];
+//!     let event_time_ns = SystemTime::UNIX_EPOCH.elapsed()?.as_nanos() as u64;
+//!     let (kind, price, size) = (Kind::TRADE, 5_300_250_000_000, 2_000_000_000); // 2 at 5300.25
+//!     let tick = Tick { event_time_ns, symbol, kind, price, size, ..Tick::default() };
+//!     producer.ingest_wait(&tick, within)?;
+//!     assert_eq!(producer.flush(within).settled, 1);
+//!
+//!     assert_eq!(runtime.block_on(client.vwap("ES", event_time_ns..))?, Some(price));
+//!     Ok(())
+//! }
+//! ```
+//!
+//! * [`Client`] connects, and has all calls.
+//! * [`TickProducer`] writes ticks.
+//! * [`query`] reads them, and a [`Subscription`] delivers new ones.
+//! * [`admin`] has what operators do.
 //!
 //! Architecture invariant: owns no partition, starts no thread.
 #![forbid(unsafe_code)]
 
+pub mod admin;
+mod ask;
 mod client;
 mod connect;
+mod feeds;
 mod follow;
-mod jobs;
 pub mod message;
+mod placement;
 pub mod producer;
+pub mod query;
 pub mod sending;
-mod snapshots;
+mod subscribe;
 mod ticks;
 
 pub use client::{Client, ClientOptions};
 pub use connect::Connector;
+pub use subscribe::Subscription;
 pub use ticks::{ProducerOptions, TickProducer};
 pub use zepto_core::topology::FeedPosition;
+pub use zepto_core::{Kind, Refusal, Tick};
 /// The name of `ask_part` in the first release.
 #[doc(hidden)]
 pub use zepto_protocol::ask_part as ask_leg;

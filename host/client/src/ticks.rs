@@ -104,7 +104,7 @@ impl TickProducer {
         &mut self,
         task: impl Future<Output = Result<T, ClientError>> + Send + 'static,
     ) -> Result<T, ClientError> {
-        let runtime = self.client.runtime().clone();
+        let runtime = self.client.inner.runtime.clone();
         let waiting = runtime.spawn(task);
         self.producer.publish();
         let mut rounds = 0;

@@ -7,10 +7,10 @@ use core::time::Duration;
 use std::io::Write as _;
 
 use crate::failure::Failure;
-use bytesize::ByteSize;
 use comfy_table::ColumnConstraint::LowerBoundary;
 use comfy_table::presets::NOTHING;
 use comfy_table::{CellAlignment, Width};
+pub use zepto_core::text::{bytes, count, counted};
 use zepto_core::topology::MemberState;
 
 /// Decimals of a price times a size.
@@ -85,28 +85,6 @@ pub fn notional(units: i128) -> String {
     format!("{sign}{whole}.{}", decimals.trim_end_matches('0'))
 }
 
-/// A count with its digits in groups of three: `2,062,415`.
-pub fn count(number: u64) -> String {
-    let digits = number.to_string();
-    let mut text = String::with_capacity(digits.len() * 4 / 3 + 1);
-    for (position, digit) in digits.chars().enumerate() {
-        if position > 0 && (digits.len() - position).is_multiple_of(3) {
-            text.push(',');
-        }
-        text.push(digit);
-    }
-    text
-}
-
-/// A count with its noun: `1 tick`, `2,062,415 ticks`, `2 copies`.
-pub fn counted(number: u64, noun: &str) -> String {
-    match (number, noun.strip_suffix('y')) {
-        (1, _) => format!("1 {noun}"),
-        (_, Some(stem)) => format!("{} {stem}ies", count(number)),
-        (_, None) => format!("{} {noun}s", count(number)),
-    }
-}
-
 /// Items per second, or zero if no time has passed.
 pub fn per_second(items: u64, elapsed: Duration) -> u64 {
     let nanos = elapsed.as_nanos();
@@ -114,11 +92,6 @@ pub fn per_second(items: u64, elapsed: Duration) -> u64 {
         return 0;
     }
     u64::try_from(u128::from(items) * 1_000_000_000 / nanos).unwrap_or(u64::MAX)
-}
-
-/// Bytes in the largest binary unit that leaves at least one: `12.3 MiB`.
-pub fn bytes(number: u64) -> String {
-    ByteSize(number).display().iec().to_string()
 }
 
 /// A duration in seconds, with milliseconds.

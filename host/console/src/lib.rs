@@ -7,7 +7,6 @@ pub mod failure;
 pub mod format;
 pub mod input;
 pub mod launch;
-pub mod pump;
 pub mod pumped;
 pub mod secret;
 pub mod signal;

@@ -1,15 +1,8 @@
 //! Messages about rows that were skipped or not acknowledged.
 
 use crate::format;
-use crate::pump::Pumped;
 use zepto_feed::Feed;
-
-impl Pumped {
-    /// Rows that were sent and have no outcome: they may be stored.
-    pub fn unknown(&self) -> u64 {
-        self.account.in_flight + self.account.parked - self.not_sent
-    }
-}
+use zepto_load::pump::Pumped;
 
 /// Prints how many lines or records were skipped, and the notes of the feed, if there are any.
 pub fn report_skipped(feed: &dyn Feed) {

@@ -35,6 +35,20 @@ impl Signals {
             _ = self.terminate.recv() => {}
         }
     }
+
+    /// Waits for a future.
+    ///
+    /// # Errors
+    /// [`Failure::Interrupted`] if a signal comes first.
+    pub async fn unless_interrupted<T>(
+        &mut self,
+        future: impl Future<Output = T>,
+    ) -> Result<T, Failure> {
+        tokio::select! {
+            done = future => Ok(done),
+            () = self.next() => Err(Failure::Interrupted),
+        }
+    }
 }
 
 /// SIGHUP, the request to read files again.

@@ -16,7 +16,7 @@
 //! * [`member_settings`]: who decides about the weight and the zone of a member.
 //! * [`slot`], [`dedupe`], [`fence`], [`settle`]: the parts of a lane.
 //! * [`heartbeat`], [`detect`], [`progress`]: which members are alive.
-//! * [`size`], [`refusals`]: sizes as text, and counts of refusals.
+//! * [`size`], [`text`], [`refusals`]: sizes and numbers as text, and counts of refusals.
 #![forbid(unsafe_code)]
 
 pub mod balance;
@@ -44,6 +44,7 @@ pub mod settle;
 pub mod size;
 pub mod slot;
 pub mod symbols;
+pub mod text;
 pub mod time;
 pub mod time_unit;
 pub mod topology;

@@ -15,8 +15,8 @@ use zepto_client::message::{MemberStatus, Status};
 use super::cluster::Cluster;
 use zepto_console::format;
 use zepto_console::format::show_state;
-use zepto_console::pump::Gauges;
 use zepto_feed::{Progress, ProgressUnit};
+use zepto_load::pump::Gauges;
 
 /// Time between two updates of the bar.
 const DRAW_EVERY: Duration = Duration::from_millis(100);

@@ -21,7 +21,7 @@ use super::form::{is_complete, shares};
 use super::outage::Outage;
 use zepto_console::failure::Failure;
 use zepto_console::launch::log_tail;
-use zepto_console::pump::Gauges;
+use zepto_load::pump::Gauges;
 
 /// Time for a signal to take effect.
 const SIGNAL_WITHIN: Duration = Duration::from_secs(5);

@@ -25,8 +25,7 @@ use std::sync::Arc;
 
 pub use args::{DemoArgs, Kill};
 use tokio::time::timeout;
-use zepto_client::message::Request;
-use zepto_client::{Client, ProducerOptions, ask_once};
+use zepto_client::{Client, ClientOptions, ProducerOptions};
 
 use crate::tally::Tally;
 use cluster::Cluster;
@@ -38,10 +37,10 @@ use outcome::{Failover, Outcome, Verified, conclude};
 use verify::{Symbol, TABLE, verify};
 use zepto_console::failure::Failure;
 use zepto_console::format;
-use zepto_console::pump::{self, BATCH_ROWS, Gauges, PumpError, Pumped, Target};
 use zepto_console::pumped::report_skipped;
 use zepto_console::signal::Signals;
 use zepto_feed::{self as feed, Feed, FeedError, GeneratedFeed};
+use zepto_load::pump::{self, BATCH_ROWS, Gauges, PumpError, Pumped, Target};
 
 /// Time to check whether a failure was caused by a node that ended.
 const EXIT_SHOWS_WITHIN: Duration = Duration::from_millis(500);
@@ -118,12 +117,13 @@ async fn name_silent_nodes(
     members: &[(String, String)],
 ) -> Failure {
     let secret = match args.secret.read() {
-        Ok(secret) => secret,
+        Ok(secret) => secret.cloned(),
         Err(unreadable) => return unreadable,
     };
     let mut silent = Vec::new();
     for (name, address) in members.iter().filter(|(_, address)| !address.is_empty()) {
-        if ask_once(address, secret, &Request::Ping, PING_WITHIN).await.is_err() {
+        let options = ClientOptions { secret: secret.clone(), ..ClientOptions::new([address]) };
+        if Client::direct(options).within(PING_WITHIN).ping().await.is_err() {
             silent.push(name.as_str());
         }
     }

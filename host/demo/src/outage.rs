@@ -19,7 +19,7 @@ use zepto_core::topology::Placement;
 use zepto_core::view::View;
 
 use super::verify::TABLE;
-use zepto_console::pump::{BATCH_ROWS, Sent};
+use zepto_load::pump::{BATCH_ROWS, Sent};
 
 /// A tick that waits this long for its acknowledgement was delayed by the outage.
 const HELD_UP: Duration = Duration::from_millis(100);

@@ -8,8 +8,8 @@ use super::outage::Measured;
 use super::verify::Findings;
 use zepto_console::failure::Failure;
 use zepto_console::format;
-use zepto_console::pump::Pumped;
 use zepto_console::pumped::unacknowledged;
+use zepto_load::pump::Pumped;
 
 /// The result, with the fields of `--json`.
 #[derive(Clone, Debug, Serialize)]

@@ -9,11 +9,8 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use tokio::task::JoinSet;
-use zepto_client::message::{AnswerBody, PartialResult, Query, QueryKind, SeriesQuery};
-use zepto_client::{Client, ClientError};
-use zepto_core::limits::RANGE_ROWS_MAX;
-use zepto_core::slot;
-use zepto_store::query::{Position, Summary, TimeRange};
+use zepto_client::query::{Position, Series, Summary};
+use zepto_client::{Client, ClientError, Tick};
 
 use super::display::Display;
 use crate::rows::{RowSet, Seen};
@@ -85,18 +82,8 @@ async fn summaries(
     client: &Client,
     address: &str,
 ) -> Result<BTreeMap<String, Summary>, ClientError> {
-    let query = Query { ask: QueryKind::Summary, partial: false };
-    let answer = client.query_at(address, query, ANSWER_WITHIN).await?;
-    match answer.body {
-        AnswerBody::Summaries(rows) => Ok(rows
-            .into_iter()
-            .filter(|(table, _, _)| *table == TABLE)
-            .map(|(_, name, summary)| (name, summary))
-            .collect()),
-        AnswerBody::Series(_) => {
-            Err(ClientError::Protocol("the answer does not match the query".into()))
-        }
-    }
+    let rows = client.at(address).within(ANSWER_WITHIN).summaries().await?.rows.into_iter();
+    Ok(rows.filter(|row| row.0 == TABLE).map(|(_, name, summary)| (name, summary)).collect())
 }
 
 /// A symbol that was sent.
@@ -157,50 +144,27 @@ async fn read_symbol(
 ) -> Result<(), Failure> {
     let failed =
         |error| Failure::of_client(&format!("reading {} at {address}", symbol.name), &error);
-    let (mut after, mut last) = (None, None);
-    loop {
-        let of = SeriesQuery::Range { after, limit: RANGE_ROWS_MAX as u32 };
-        let series = QueryKind::Series {
-            table: TABLE,
-            symbol: symbol.name.clone(),
-            range: TimeRange::ALL,
-            of,
-        };
-        let query = Query { ask: series, partial: false };
-        let answer = client.query_at(address, query, ANSWER_WITHIN).await.map_err(failed)?;
-        let AnswerBody::Series(Some(PartialResult::Range { ticks, next })) = answer.body else {
-            return Err(failed(ClientError::Protocol(
-                "the answer does not match the query".into(),
-            )));
-        };
-        {
-            let mut state = state.lock().unwrap_or_else(PoisonError::into_inner);
-            check_page(&mut state, symbol, &ticks, &mut last);
-        }
-        match next {
-            None => return Ok(()),
-            Some(next) if after < Some(next) => after = Some(next),
-            Some(_) => {
-                return Err(failed(ClientError::Protocol(
-                    "the next page does not follow this one".into(),
-                )));
-            }
-        }
+    let series = Series { table: TABLE, ..symbol.name.as_str().into() };
+    let (mut ticks, mut last) = (client.at(address).within(ANSWER_WITHIN).ticks(series, ..), None);
+    while let Some(page) = ticks.next_page().await.map_err(failed)? {
+        let mut state = state.lock().unwrap_or_else(PoisonError::into_inner);
+        check_page(&mut state, symbol, &page, &mut last);
     }
+    Ok(())
 }
 
 /// Marks the rows of a page, and checks that ticks are in order.
 fn check_page(
     state: &mut ReadState,
     symbol: &Symbol,
-    ticks: &[slot::Slot],
+    ticks: &[Tick],
     last: &mut Option<(Position, u64)>,
 ) {
     let ReadState { rows, findings } = state;
     let name = &symbol.name;
     findings.stored += ticks.len() as u64;
-    for tick in ticks.iter().map(slot::tick_of) {
-        let (position, row) = (Position::of(&tick), tick.user[0]);
+    for tick in ticks {
+        let (position, row) = (Position::of(tick), tick.user[0]);
         if tick.symbol != symbol.id {
             findings.mismatch(format!("{name}: row {row} has symbol id {}", tick.symbol));
         }
@@ -220,17 +184,15 @@ fn check_page(
 
 #[cfg(test)]
 mod tests {
-    use zepto_abi::Tick;
-
     use super::*;
 
     fn state(rows: u64) -> ReadState {
         ReadState { rows: RowSet::new(rows).unwrap(), findings: Findings::default() }
     }
 
-    fn tick(time_ns: u64, sequence: u64, row: u64) -> slot::Slot {
+    fn tick(time_ns: u64, sequence: u64, row: u64) -> Tick {
         let user = [row, 0];
-        slot::slot_of(&Tick { event_time_ns: time_ns, sequence, user, ..Tick::default() })
+        Tick { event_time_ns: time_ns, sequence, user, ..Tick::default() }
     }
 
     fn symbol() -> Symbol {

@@ -1,6 +1,6 @@
 //! Why a request to the cluster failed.
 
-use crate::message::MessageError;
+use crate::message::{MessageError, Missing};
 use zepto_core::Refusal;
 use zepto_rpc::{CallError, HelloRefusal, NotSent};
 
@@ -35,6 +35,12 @@ pub enum AskError {
     /// The deadline passed before the cluster was ready.
     #[error("not ready in time: {0}")]
     NotReady(String),
+    /// The cluster has begun a longer operation, which has not succeeded.
+    #[error("{0}")]
+    Failed(String),
+    /// The owner of a series has failed, and the query accepts a partial answer.
+    #[error("no answer from the owner: {}", .0.iter().map(Missing::to_string).collect::<String>())]
+    Missing(Vec<Missing>),
 }
 
 /// The reason in brackets. *Malformed* adds nothing to the text of a request that is impossible.

@@ -3,7 +3,7 @@
 use clap::Args;
 use serde_json::json;
 
-use super::{ClusterArgs, room};
+use super::{ClusterArgs, check_room};
 use zepto_client::message::Operation;
 use zepto_console::failure::Failure;
 use zepto_core::limits::COPIES_MAX;
@@ -35,7 +35,7 @@ pub struct CopiesArgs {
 pub async fn copies(args: CopiesArgs) -> Result<(), Failure> {
     let CopiesArgs { copies, force, cluster } = args;
     if !force {
-        room::check(&cluster, "copies", &[], Some(copies)).await?;
+        check_room(&cluster, "copies", &[], Some(copies)).await?;
     }
     let index = cluster.operate("copies", Operation::Copies { copies }).await?;
     let sentence = match copies {

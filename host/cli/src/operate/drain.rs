@@ -3,22 +3,20 @@
 use core::time::Duration;
 
 use clap::Args;
-use indicatif::ProgressBar;
 use serde_json::json;
-use zepto_client::message::{MemberStatus, Operation, Request, Response, Status};
+use tokio::time::timeout;
+use zepto_client::Client;
+use zepto_client::message::{MemberStatus, Operation, Status};
 use zepto_core::topology::MemberState;
 
-use super::{ClusterArgs, STATUS_WITHIN, room};
+use super::{ClusterArgs, check_room};
 use crate::progress;
 use zepto_console::argument::parse_wait;
 use zepto_console::failure::Failure;
 use zepto_console::format;
 use zepto_console::signal::Signals;
 
-/// Time between two status requests.
-const POLL_EVERY: Duration = Duration::from_millis(200);
-
-/// Move all partitions off a node, so that it can be stopped without loss
+/// Move all partitions off a node, so that it can stop safely
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "\
 Examples:
@@ -78,9 +76,8 @@ pub async fn drain(args: DrainArgs) -> Result<(), Failure> {
     let mut signals = Signals::listen()?;
     // The node, once its drain has started.
     let mut leaving = None;
-    tokio::select! {
-        done = start_and_wait(&args, &mut leaving) => return done,
-        () = signals.next() => {}
+    if let Ok(done) = signals.unless_interrupted(start_and_wait(&args, &mut leaving)).await {
+        return done;
     }
     if let Some(node) = leaving {
         eprintln!("zepto-host: the drain of {node} continues; repeat the command to watch it");
@@ -109,7 +106,7 @@ async fn start_and_wait(args: &DrainArgs, leaving: &mut Option<String>) -> Resul
         Some(member) if member.state == MemberState::Leaving => before.topology_index,
         _ => {
             if !args.force {
-                room::check(cluster, "drain", core::slice::from_ref(node), None).await?;
+                check_room(cluster, "drain", core::slice::from_ref(node), None).await?;
             }
             cluster.operate("drain", Operation::Drain { node: node.clone() }).await?
         }
@@ -124,11 +121,19 @@ async fn start_and_wait(args: &DrainArgs, leaving: &mut Option<String>) -> Resul
     }
     let held = member.map_or(0, |member| u64::from(member.copies));
     let bar = progress::bar(Some(held), progress::COUNT);
-    let waited = tokio::time::timeout(args.timeout, wait(args, node, held, &bar)).await;
+    let draw = |member: &MemberStatus| {
+        bar.set_position(held.saturating_sub(member.copies.into()));
+        bar.set_message(format!(
+            "{} and {} left at {node}",
+            format::counted(member.partitions.into(), "partition"),
+            format::counted(member.copies.into(), "copy"),
+        ));
+    };
+    let waited = timeout(args.timeout, cluster.client()?.wait_for_drain(node, draw)).await;
     bar.finish_and_clear();
     match waited {
-        Ok(waited) => waited?,
-        Err(_) => return Err(timed_out(args, node).await),
+        Ok(waited) => cluster.explain("drain", waited)?,
+        Err(_) => return Err(timed_out(args, cluster.client()?, node).await),
     }
     let seconds = bar.elapsed();
     let object = json!({
@@ -145,44 +150,7 @@ async fn start_and_wait(args: &DrainArgs, leaving: &mut Option<String>) -> Resul
     cluster.print_result(index, object, &sentence)
 }
 
-/// Polls until the node is empty.
-async fn wait(args: &DrainArgs, node: &str, held: u64, bar: &ProgressBar) -> Result<(), Failure> {
-    let mut polls = tokio::time::interval(POLL_EVERY);
-    loop {
-        polls.tick().await;
-        let status = match args.cluster.status("drain").await {
-            Ok(status) => status,
-            // The node may be unreachable for a moment; `--timeout` is the limit.
-            Err(Failure::Unreachable(_)) => continue,
-            Err(failure) => return Err(failure),
-        };
-        let doing = args.cluster.doing("drain");
-        let Some(member) = member_of(&status, node) else {
-            return Err(Failure::failed(&doing, format!("{node} was removed from the cluster")));
-        };
-        match member.state {
-            MemberState::Leaving if is_empty(member) => return Ok(()),
-            MemberState::Leaving => {}
-            // The answering node has not applied the decision yet.
-            MemberState::Joining | MemberState::Active => {}
-            MemberState::Dead => {
-                let text = format!(
-                    "{node} stopped before it was empty; `zepto-host status` shows whether \
-                     partitions are offline"
-                );
-                return Err(Failure::failed(&doing, text));
-            }
-        }
-        bar.set_position(held.saturating_sub(member.copies.into()));
-        bar.set_message(format!(
-            "{} and {} left at {node}",
-            format::counted(member.partitions.into(), "partition"),
-            format::counted(member.copies.into(), "copy"),
-        ));
-    }
-}
-
-async fn timed_out(args: &DrainArgs, node: &str) -> Failure {
+async fn timed_out(args: &DrainArgs, client: &Client, node: &str) -> Failure {
     let status = args.cluster.status("drain").await;
     let left = status.ok().and_then(|status| member_of(&status, node).cloned());
     let left = left.map_or_else(
@@ -192,27 +160,15 @@ async fn timed_out(args: &DrainArgs, node: &str) -> Failure {
             format!("it still has {partitions}, {}", format::counted(member.copies.into(), "copy"))
         },
     );
-    let next = match obstacle(&args.cluster).await {
-        Some(obstacle) => format!("the drain continues, but {obstacle}"),
-        None => "the drain continues, so repeat the command with a longer --timeout".to_owned(),
+    let next = match client.drain_obstacle().await {
+        Ok(Some(obstacle)) => format!("the drain continues, but {obstacle}"),
+        _ => "the drain continues, so repeat the command with a longer --timeout".to_owned(),
     };
     let text =
         format!("{node} is not empty after {}: {left}; {next}", format::seconds(args.timeout));
     Failure::failed(&args.cluster.doing("drain"), text)
 }
 
-/// What holds up the nodes that leave, if the cluster knows it.
-async fn obstacle(cluster: &ClusterArgs) -> Option<String> {
-    let asked = cluster.ask(&Request::Jobs { history: false }, STATUS_WITHIN).await;
-    let Ok(Response::Jobs(report)) = asked else { return None };
-    let leaves = report.jobs.into_iter().filter(|job| job.kind == "leave");
-    leaves.map(|job| job.error).find(|error| !error.is_empty())
-}
-
 fn member_of<'a>(status: &'a Status, name: &str) -> Option<&'a MemberStatus> {
     status.members.iter().find(|member| member.name == name)
-}
-
-fn is_empty(member: &MemberStatus) -> bool {
-    member.partitions == 0 && member.copies == 0 && member.filling == 0
 }

@@ -2,10 +2,11 @@
 
 use clap::{Args, Subcommand};
 use serde_json::json;
-use zepto_client::message::{MemberStatus, Operation, PluginRequest, Request, Response, Status};
+use zepto_client::message::{MemberStatus, Operation, Status};
 
-use super::{ClusterArgs, STATUS_WITHIN};
-use crate::problem;
+use crate::cluster::{ClusterArgs, DECIDE_WITHIN};
+use crate::status::problem_line;
+use zepto_client::Client;
 use zepto_console::failure::Failure;
 use zepto_console::format::{self, Align, Table, show_state};
 
@@ -84,11 +85,9 @@ pub async fn member(args: MemberArgs) -> Result<(), Failure> {
             cluster.print_result(index, json!({"node": node}), &sentence)
         }
         MemberCommand::Confirm(cluster) => {
-            let text = cluster.plugin_request("member confirm", PluginRequest::Confirm).await?;
-            if cluster.json {
-                return format::print(&format!("{}\n", json!({"confirmed": text})));
-            }
-            format::print(&format!("{text}\n"))
+            let client = cluster.client()?.within(DECIDE_WITHIN);
+            let text = cluster.explain("member confirm", client.confirm_removals().await)?;
+            cluster.print(&json!({"confirmed": text}), &text)
         }
     }
 }
@@ -100,33 +99,30 @@ fn has_old_voter(status: &Status) -> bool {
 }
 
 async fn list(cluster: &ClusterArgs) -> Result<(), Failure> {
-    let status = cluster.status("member list").await?;
+    let report = cluster.explain("member list", cluster.client()?.report().await)?;
+    let status = &report.status;
     if cluster.json {
         let members = serde_json::to_string(&status.members);
         let members = members.map_err(|e| Failure::failed(&cluster.doing("member list"), e))?;
         return format::print(&format!("{members}\n"));
     }
-    let leader = leader(cluster, &status).await;
+    let leader = leader(cluster.client()?, status).await;
     format::print(&format!(
         "{}{}{}",
-        problem::line(&status, &cluster.gaps("member list").await?, None),
+        problem_line(&report),
         table(&status.members),
-        summary(&status, leader.as_deref())
+        summary(status, leader.as_deref())
     ))
 }
 
 /// The leader of the control log, if the node knows it: its name, or its address without a name.
-async fn leader(cluster: &ClusterArgs, status: &Status) -> Option<String> {
+async fn leader(client: &Client, status: &Status) -> Option<String> {
     match (status.log.has_leader, status.leader) {
         (false, _) => return None,
         (true, true) => return Some(status.name.clone()),
         (true, false) => {}
     }
-    let Ok(Response::Leader { address: Some(address) }) =
-        cluster.ask(&Request::Leader, STATUS_WITHIN).await
-    else {
-        return None;
-    };
+    let address = client.leader().await.ok()??;
     let named = status.members.iter().find(|member| member.address == address);
     Some(named.map_or(address, |member| member.name.clone()))
 }

@@ -1,31 +1,22 @@
 //! The commands for operators: `rebalance`, `drain`, `member`, `pin`, `unpin`, `weight`, `zone`,
 //! `copies`, `snapshot` and `recover`.
-//!
-//! Any node accepts an operation and proposes it to the control log. The operation is done once the
-//! log has committed it. The cluster then moves partitions on its own.
 
 mod copies;
 mod drain;
 mod member;
 mod rebalance;
 mod recover;
-mod room;
 mod snapshot;
-
-use core::time::Duration;
 
 use clap::Args;
 use jiff::Timestamp;
-use serde_json::{Value, json};
-use zepto_client::message::{Gaps, Operation, PluginRequest, Request, Response, Status};
-use zepto_client::{ClientError, ask_once, unexpected};
-use zepto_core::Refusal;
+use serde_json::json;
+use zepto_client::admin::{Operation, Shortage};
 use zepto_core::limits::WEIGHT_MAX;
 
+use crate::cluster::ClusterArgs;
 use zepto_console::argument::TableArgs;
 use zepto_console::failure::Failure;
-use zepto_console::format;
-use zepto_console::secret::SecretArgs;
 
 pub use copies::{CopiesArgs, copies};
 pub use drain::{DrainArgs, drain};
@@ -34,103 +25,24 @@ pub use rebalance::{RebalanceArgs, rebalance};
 pub use recover::{RecoverArgs, recover};
 pub use snapshot::{SnapshotArgs, snapshot};
 
-/// Time for the control log to commit an operation.
-const DECIDE_WITHIN: Duration = Duration::from_secs(15);
-/// Time for a node to send its status.
-const STATUS_WITHIN: Duration = Duration::from_secs(5);
-
-/// The nodes to ask, and the format of the answer.
-#[derive(Args, Clone, Debug)]
-pub struct ClusterArgs {
-    /// Address of a node, host:port; may be repeated, and one answer is enough
-    #[arg(long, value_name = "ADDR", required = true)]
-    pub at: Vec<String>,
-    /// Print JSON
-    #[arg(long)]
-    pub json: bool,
-    /// The cluster secret
-    #[command(flatten)]
-    pub secret: SecretArgs,
-}
-
-impl ClusterArgs {
-    /// Asks the nodes one after another until one can be reached and is not stopping. Its answer is
-    /// final, even if it is an error.
-    async fn ask(&self, request: &Request, within: Duration) -> Result<Response, AskError> {
-        let secret = self.secret.read().map_err(AskError::Failure)?;
-        let mut last = ClientError::Unreachable("no address was given".into());
-        for address in &self.at {
-            match ask_once(address, secret, request, within).await {
-                Ok(response) => return Ok(response),
-                Err(
-                    error @ (ClientError::Unreachable(_)
-                    | ClientError::Refused { reason: Refusal::Draining, .. }),
-                ) => last = error,
-                Err(error) => return Err(AskError::Client(error)),
-            }
+/// Fails if some copies would have room on no node once these members have left and the partitions
+/// have this many copies, and warns if nodes would be full. Everything else is for the cluster to
+/// refuse.
+async fn check_room(
+    cluster: &ClusterArgs,
+    what: &str,
+    leaving: &[String],
+    copies: Option<u8>,
+) -> Result<(), Failure> {
+    match cluster.client()?.shortage(leaving, copies).await {
+        Ok(Some(Shortage { is_final: true, text })) => {
+            let text = format!("{text}; nothing was changed, and --force begins nevertheless");
+            return Err(Failure::failed(&cluster.doing(what), text));
         }
-        Err(AskError::Client(last))
+        Ok(Some(Shortage { text, .. })) => eprintln!("zepto-host: {text}"),
+        Ok(None) | Err(_) => {}
     }
-
-    pub(crate) fn doing(&self, what: &str) -> String {
-        format!("{what} at {}", self.at.join(", "))
-    }
-
-    /// Requests the status of a node.
-    pub(crate) async fn status(&self, what: &str) -> Result<Box<Status>, Failure> {
-        match self.ask(&Request::Status, STATUS_WITHIN).await {
-            Ok(Response::Status(status)) => Ok(status),
-            Ok(other) => Err(Failure::of_client(&self.doing(what), &unexpected(&other))),
-            Err(error) => Err(error.into_failure(&self.doing(what))),
-        }
-    }
-
-    /// Asks a node which ticks the cluster lacks.
-    async fn gaps(&self, what: &str) -> Result<Gaps, Failure> {
-        let response = match self.ask(&Request::Gaps { series: None }, STATUS_WITHIN).await {
-            Ok(response) => Ok(response),
-            Err(AskError::Client(error)) => Err(error),
-            Err(AskError::Failure(failure)) => return Err(failure),
-        };
-        crate::gaps::of(response).map_err(|error| Failure::of_client(&self.doing(what), &error))
-    }
-
-    /// Carries out an operation. Returns the index of its entry in the control log.
-    async fn operate(&self, what: &str, operation: Operation) -> Result<u64, Failure> {
-        self.command(what, &Request::Operate(operation)).await
-    }
-
-    /// Sends a request that changes the cluster. Returns the index of its entry in the control log.
-    async fn command(&self, what: &str, request: &Request) -> Result<u64, Failure> {
-        match self.ask(request, DECIDE_WITHIN).await {
-            Ok(Response::Operated { index }) => Ok(index),
-            Ok(other) => Err(Failure::of_client(&self.doing(what), &unexpected(&other))),
-            Err(error) => Err(error.into_failure(&self.doing(what))),
-        }
-    }
-
-    /// Sends a request about the plugins of a node. Returns the answer.
-    pub(crate) async fn plugin_request(
-        &self,
-        what: &str,
-        request: PluginRequest,
-    ) -> Result<String, Failure> {
-        match self.ask(&Request::Plugin(request), DECIDE_WITHIN).await {
-            Ok(Response::Plugin(text)) => Ok(text),
-            Ok(other) => Err(Failure::of_client(&self.doing(what), &unexpected(&other))),
-            Err(error) => Err(error.into_failure(&self.doing(what))),
-        }
-    }
-
-    /// Prints the sentence, or with `--json` the object with the index of the log entry.
-    fn print_result(&self, index: u64, object: Value, sentence: &str) -> Result<(), Failure> {
-        if !self.json {
-            return format::print(&format!("{sentence}\n"));
-        }
-        let mut object = object;
-        object["index"] = json!(index);
-        format::print(&format!("{object}\n"))
-    }
+    Ok(())
 }
 
 /// The operator, for the history of jobs and snapshots.
@@ -143,39 +55,9 @@ fn operator() -> String {
 }
 
 /// A time in milliseconds since 1970, to the second.
-fn time(ms: Option<u64>) -> String {
+pub(crate) fn time(ms: Option<u64>) -> String {
     let time = ms.and_then(|ms| Timestamp::from_second((ms / 1000) as i64).ok());
     time.map_or_else(|| "-".to_owned(), |time| time.to_string())
-}
-
-/// Why no node answered a request.
-enum AskError {
-    Failure(Failure),
-    Client(ClientError),
-}
-
-impl AskError {
-    /// Converts the error, and adds a hint where the error of the node has none.
-    fn into_failure(self, doing: &str) -> Failure {
-        let error = match self {
-            Self::Failure(failure) => return failure,
-            Self::Client(error) => error,
-        };
-        let hint = match &error {
-            ClientError::Refused { reason: Refusal::NoLeader, .. } => {
-                "nothing can be decided without a majority of the voters; `zepto-host status` \
-                 shows which members are missing"
-            }
-            ClientError::Refused { reason: Refusal::UnknownSymbol, .. } => {
-                "`zepto-host query summary` lists the known symbols"
-            }
-            ClientError::Unknown(_) => {
-                "the operation may have been carried out; check with `zepto-host status`"
-            }
-            _ => return Failure::of_client(doing, &error),
-        };
-        Failure::Failed(format!("{doing}: {error}; {hint}"))
-    }
 }
 
 /// Keep the partition of a symbol on one node
@@ -215,7 +97,7 @@ pub async fn pin(args: PinArgs) -> Result<(), Failure> {
     cluster.print_result(index, json!({"symbol": symbol, "table": table, "node": node}), &sentence)
 }
 
-/// Undo a pin, so that the partition of the symbol may move again
+/// Let the partition of a pinned symbol move again
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "Example:\n  zepto-host unpin spot:BTCUSDT --at localhost:9000")]
 pub struct UnpinArgs {

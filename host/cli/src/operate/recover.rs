@@ -4,19 +4,12 @@
 //! The operation carries the number of offline partitions that was shown to the operator. The
 //! cluster refuses the operation if the number has changed.
 
-use core::fmt;
-use std::collections::BTreeMap;
-
 use clap::Args;
 use serde_json::json;
-use zepto_client::message::{Operation, Request, Response};
-use zepto_client::unexpected;
-use zepto_core::topology::Placement;
+use zepto_client::admin::{Operation, Problem};
 
-use super::{ClusterArgs, STATUS_WITHIN};
-use crate::problem;
+use crate::cluster::{ClusterArgs, DECIDE_WITHIN};
 use zepto_console::failure::Failure;
-use zepto_console::format;
 
 /// Go on after the loss of too many nodes
 #[derive(Args, Clone, Debug)]
@@ -52,13 +45,6 @@ pub struct RecoverArgs {
     pub cluster: ClusterArgs,
 }
 
-/// The offline partitions: how many there are, and how many each member owned.
-#[derive(Debug, PartialEq, Eq)]
-struct Offline {
-    partitions: u32,
-    held_by: BTreeMap<String, u32>,
-}
-
 /// Recovers offline partitions, or lets a node decide alone.
 ///
 /// # Errors
@@ -68,10 +54,10 @@ pub async fn recover(args: RecoverArgs) -> Result<(), Failure> {
     if !without.is_empty() {
         return decide_alone(without, &cluster).await;
     }
-    if let Some(problem) = problem::no_majority(&*cluster.status("recover").await?) {
+    if let Some(problem) = Problem::of_log(&cluster.status("recover").await?) {
         return Err(Failure::failed(&cluster.doing("recover"), problem));
     }
-    let offline = Offline::fetch(&cluster).await?;
+    let offline = cluster.explain("recover", cluster.client()?.offline().await)?;
     if !accept_loss && offline.partitions > 0 {
         return Err(Failure::Usage(format!(
             "recover: {offline}; they would restart empty, and their ticks would be lost for good \
@@ -80,7 +66,8 @@ pub async fn recover(args: RecoverArgs) -> Result<(), Failure> {
     }
     let wanted = partitions.unwrap_or(offline.partitions);
     if offline.partitions == 0 && wanted == 0 || !accept_loss {
-        return cluster.print_nothing_offline();
+        let nothing = "no partition is offline; nothing was done";
+        return cluster.print(&json!({"recovered": 0}), nothing);
     }
     // An older program has no snapshots.
     let list = super::snapshot::snapshots(&cluster, "recover").await.unwrap_or_default();
@@ -100,81 +87,10 @@ pub async fn recover(args: RecoverArgs) -> Result<(), Failure> {
 
 async fn decide_alone(lost: Vec<String>, cluster: &ClusterArgs) -> Result<(), Failure> {
     let names = lost.join(" and ");
-    let request = Request::DecideAlone { lost: lost.clone() };
-    let index = cluster.command("recover", &request).await?;
+    let client = cluster.client()?.within(DECIDE_WITHIN);
+    let index = cluster.explain("recover", client.decide_alone(lost.clone()).await)?;
     let sentence = format!(
         "the node decides alone now, without {names}; `zepto-host status` shows what is still wrong"
     );
     cluster.print_result(index, json!({"lost": lost}), &sentence)
-}
-
-impl Offline {
-    async fn fetch(cluster: &ClusterArgs) -> Result<Self, Failure> {
-        let request = Request::Placement { after: 0, wait_ms: 0 };
-        match cluster.ask(&request, STATUS_WITHIN).await {
-            Ok(Response::Placement { placement, .. }) => Ok(Self::of(&placement)),
-            Ok(other) => Err(Failure::of_client(&cluster.doing("recover"), &unexpected(&other))),
-            Err(error) => Err(error.into_failure(&cluster.doing("recover"))),
-        }
-    }
-
-    fn of(placement: &Placement) -> Self {
-        let mut offline = Self { partitions: 0, held_by: BTreeMap::new() };
-        let owners = placement.offline().filter_map(|p| placement.assignment(p)?.owner());
-        for owner in owners {
-            let member = placement.member(owner);
-            let name = member.map_or_else(|| format!("id {owner}"), |member| member.name.clone());
-            offline.partitions += 1;
-            *offline.held_by.entry(name).or_default() += 1;
-        }
-        offline
-    }
-}
-
-impl fmt::Display for Offline {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let held = self.held_by.iter().map(|(name, partitions)| format!("{partitions} by {name}"));
-        let held: Vec<String> = held.collect();
-        let partitions = format::counted(self.partitions.into(), "partition");
-        let are = if self.partitions == 1 { "is" } else { "are" };
-        write!(f, "{partitions} {are} offline, held last: {}", held.join(", "))
-    }
-}
-
-impl ClusterArgs {
-    fn print_nothing_offline(&self) -> Result<(), Failure> {
-        let object = json!({"recovered": 0});
-        let text = "no partition is offline; nothing was done";
-        format::print(&if self.json { format!("{object}\n") } else { format!("{text}\n") })
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use zepto_core::topology::{Assignment, Member, MemberState, Topology};
-    use zepto_core::{Epoch, Incarnation, NodeId};
-
-    use super::*;
-
-    #[test]
-    fn offline_partitions_are_counted_by_owner() {
-        let member = |id, name: &str, state| Member {
-            id: NodeId(id),
-            name: name.into(),
-            incarnation: Incarnation(1),
-            state,
-            address: "h:1".into(),
-            shards: 1,
-            weight: 100,
-            zone: String::new(),
-        };
-        let at = |node| Assignment::of(Epoch(2), &[NodeId(node)]);
-        let mut placement = Topology::empty().placement;
-        placement.members =
-            vec![member(1, "a", MemberState::Active), member(2, "b", MemberState::Dead)];
-        placement.assignments = vec![at(1), at(2), at(2), at(2)];
-        let offline = Offline::of(&placement);
-        assert_eq!(offline.to_string(), "3 partitions are offline, held last: 3 by b");
-        assert_eq!(offline.partitions, 3);
-    }
 }

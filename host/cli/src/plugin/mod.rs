@@ -7,9 +7,9 @@ mod trial;
 
 use clap::{Args, Subcommand};
 use serde_json::json;
-use zepto_client::message::{PluginRequest, PluginStatus};
+use zepto_client::message::PluginStatus;
 
-use crate::operate::ClusterArgs;
+use crate::cluster::{ClusterArgs, DECIDE_WITHIN};
 use zepto_console::failure::Failure;
 use zepto_console::format::{self, Align, Table};
 
@@ -17,7 +17,7 @@ pub use check::{CheckArgs, check};
 pub use flags::PluginFlags;
 pub use trial::{TrialArgs, try_plugin};
 
-/// Check or try a plugin, list the plugins of a node, or replace one
+/// Check, try, list and replace plugins
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "\
 Examples:
@@ -76,12 +76,10 @@ pub async fn plugin(args: PluginArgs) -> Result<(), Failure> {
         PluginCommand::Try(args) => try_plugin(args).await,
         PluginCommand::List(cluster) => list(&cluster).await,
         PluginCommand::Reload(ReloadArgs { name, file, cluster }) => {
-            let request = PluginRequest::Reload { name: name.clone(), path: file };
-            let text = cluster.plugin_request("plugin reload", request).await?;
-            if cluster.json {
-                return format::print(&format!("{}\n", json!({"plugin": name, "version": text})));
-            }
-            format::print(&format!("{name}: {text}\n"))
+            let client = cluster.client()?.within(DECIDE_WITHIN);
+            let text =
+                cluster.explain("plugin reload", client.reload_plugin(&name, &file).await)?;
+            cluster.print(&json!({"plugin": name, "version": text}), &format!("{name}: {text}"))
         }
     }
 }

@@ -4,8 +4,6 @@
 //! may lack the results of some owners; the JSON and standard error name them. A range is read and
 //! printed page by page, so `--limit` bounds its length, not memory.
 
-mod bars;
-mod calendar;
 mod show;
 
 use core::time::Duration;
@@ -13,23 +11,17 @@ use std::collections::BTreeMap;
 
 use clap::{Args, ValueEnum};
 use jiff::tz::TimeZone;
-use zepto_client::message::{
-    Answer, AnswerBody, Gaps, Missing, PartialResult, Query, QueryKind, Request, Response,
-    SeriesQuery,
-};
-use zepto_client::{ask_once, unexpected};
-use zepto_core::limits::RANGE_ROWS_MAX;
-use zepto_core::slot;
-use zepto_store::query::{KindSet, Summary, TimeRange};
+use zepto_client::admin::Problem;
+use zepto_client::query::{BarLength, Calendar, CalendarError, KindSet, Series, Summary};
+use zepto_client::{Client, ClientError};
+use zepto_store::query::TimeRange;
 
-use crate::gaps;
-use calendar::{BarLength, Calendar, parse_bar_length};
+use crate::cluster::ClusterArgs;
 use show::MissingNodes;
 use zepto_console::argument::{
     TableArgs, WrittenTime, parse_interval, parse_kinds, parse_time, parse_wait, parse_zone,
 };
 use zepto_console::failure::Failure;
-use zepto_console::secret::SecretArgs;
 
 /// Query a cluster through any of its nodes
 #[derive(Args, Clone, Debug)]
@@ -52,9 +44,6 @@ pub struct QueryArgs {
     pub query: QueryName,
     /// Name of the symbol; without it, summary and count cover all symbols
     pub symbol: Option<String>,
-    /// Address of a node, host:port
-    #[arg(long, value_name = "ADDR")]
-    pub at: String,
     /// The table
     #[command(flatten)]
     pub table: TableArgs,
@@ -69,7 +58,7 @@ pub struct QueryArgs {
     #[arg(long, value_name = "ZONE", value_parser = parse_zone)]
     pub timezone: Option<TimeZone>,
     /// Length of an ohlcv bar: 500ms, 1s, 1m, 1h, 1d, 1w (from Monday) [default: 1m]
-    #[arg(long, value_name = "LENGTH", value_parser = parse_bar_length)]
+    #[arg(long, value_name = "LENGTH")]
     pub interval: Option<BarLength>,
     /// Begin ohlcv bars this much later than at the full interval, midnight or Monday: 9h30m
     #[arg(long, value_name = "LENGTH", value_parser = parse_interval)]
@@ -86,12 +75,9 @@ pub struct QueryArgs {
     /// How long to wait for an answer
     #[arg(long, value_name = "LENGTH", default_value = "30s", value_parser = parse_wait)]
     pub timeout: Duration,
-    /// Print JSON
-    #[arg(long)]
-    pub json: bool,
-    /// The cluster secret
+    /// The cluster
     #[command(flatten)]
-    pub secret: SecretArgs,
+    pub cluster: ClusterArgs,
 }
 
 /// The queries.
@@ -131,7 +117,30 @@ impl QueryArgs {
 
     fn calendar(&self) -> Result<Calendar, Failure> {
         let length = self.interval.unwrap_or(INTERVAL_DEFAULT);
-        Calendar::new(length, self.offset.unwrap_or(0), self.zone()).map_err(|why| usage(&why))
+        let (offset, zone) = (Duration::from_nanos(self.offset.unwrap_or(0)), self.zone());
+        Calendar::new(length, offset, zone.iana_name().unwrap_or("UTC")).map_err(|why| match why {
+            CalendarError::Offset => usage(
+                "--offset must be shorter than --interval: write how long after the full interval, \
+                 midnight or Monday a bar begins",
+            ),
+            why => usage(&why.to_string()),
+        })
+    }
+
+    fn failure(&self, error: &ClientError) -> Failure {
+        Failure::of_client(&self.cluster.doing("query"), error)
+    }
+
+    /// The result of the owner, or with `--partial` the nodes that failed.
+    fn result<T>(
+        &self,
+        result: Result<T, ClientError>,
+    ) -> Result<(Option<T>, MissingNodes), Failure> {
+        match result {
+            Ok(result) => Ok((Some(result), MissingNodes::default())),
+            Err(ClientError::Missing(missing)) => Ok((None, MissingNodes::warn(missing))),
+            Err(error) => Err(self.failure(&error)),
+        }
     }
 }
 
@@ -145,33 +154,27 @@ fn usage(text: &str) -> Failure {
 /// The arguments are invalid, no node answers, or an owner failed.
 pub async fn run(args: QueryArgs) -> Result<(), Failure> {
     check(&args)?;
-    let before = ask_gaps(&args).await?;
+    let client = args.cluster.client()?.within(args.timeout);
+    let client = if args.partial { client.partial() } else { client };
+    let (table, kinds) = (args.table.table, args.kinds);
+    let series = args.symbol.clone().map(|symbol| Series { table, symbol, kinds });
+    let gaps = async || client.known_gaps(series.as_ref()).await.map_err(|e| args.failure(&e));
+    let before = gaps().await?;
     let warn = |text: &str| eprintln!("zepto-host: warning: the answer may be incomplete: {text}");
     // A known gap comes first, because the output may end early.
-    let known = gaps::describe(&before).inspect(|text| warn(text));
-    match (args.query, args.symbol.clone()) {
-        (QueryName::Summary | QueryName::Count, None) => all_symbols(&args).await,
-        (QueryName::Ohlcv, Some(symbol)) => bars::bars(&args, &symbol).await,
-        (QueryName::Range, Some(symbol)) => range(&args, &symbol).await,
-        (_, Some(symbol)) => one_symbol(&args, &symbol).await,
-        (_, None) => Err(usage("SYMBOL is missing")),
-    }?;
+    let known = Problem::of_gaps(&before).inspect(|gap| warn(&gap.text));
+    match series.clone() {
+        Some(series) => one_symbol(&args, &client, series).await?,
+        None => all_symbols(&args, &client).await?,
+    }
     if known.is_none() {
         // Partitions may have come back empty meanwhile.
-        match ask_gaps(&args).await {
-            Ok(after) => gaps::describe_between(&before, &after).iter().for_each(|text| warn(text)),
+        match gaps().await {
+            Ok(after) => Problem::between(&before, &after).iter().for_each(|gap| warn(&gap.text)),
             Err(failure) => warn(&format!("the check for lost ticks failed: {failure}")),
         }
     }
     Ok(())
-}
-
-/// The acknowledged ticks that an answer would lack now.
-async fn ask_gaps(args: &QueryArgs) -> Result<Gaps, Failure> {
-    let series = args.symbol.clone().map(|symbol| (args.table.table, symbol));
-    let request = Request::Gaps { series };
-    let response = ask_once(&args.at, args.secret.read()?, &request, args.timeout).await;
-    gaps::of(response).map_err(|error| Failure::of_client(&doing(args), &error))
 }
 
 /// Refuses flags that the query would ignore.
@@ -205,49 +208,12 @@ fn check(args: &QueryArgs) -> Result<(), Failure> {
     Ok(())
 }
 
-fn doing(args: &QueryArgs) -> String {
-    format!("query at {}", args.at)
-}
-
-async fn ask(args: &QueryArgs, ask: QueryKind) -> Result<Answer, Failure> {
-    let request = Request::Query(Query { ask, partial: args.partial });
-    let secret = args.secret.read()?;
-    let answer = match ask_once(&args.at, secret, &request, args.timeout).await {
-        Ok(Response::Answer(answer)) => Ok(answer),
-        Ok(other) => Err(unexpected(&other)),
-        Err(error) => Err(error),
-    };
-    answer.map_err(|error| Failure::of_client(&doing(args), &error))
-}
-
-/// The result of the owner, or the nodes that failed.
-async fn ask_series(
-    args: &QueryArgs,
-    symbol: &str,
-    range: TimeRange,
-    of: SeriesQuery,
-) -> Result<Result<PartialResult, Vec<Missing>>, Failure> {
-    let series =
-        QueryKind::Series { table: args.table.table, symbol: symbol.to_owned(), range, of };
-    let answer = ask(args, series).await?;
-    match answer.body {
-        AnswerBody::Series(Some(part)) => Ok(Ok(part)),
-        AnswerBody::Series(None) => Ok(Err(answer.missing)),
-        AnswerBody::Summaries(_) => Err(wrong_answer(args)),
-    }
-}
-
-fn wrong_answer(args: &QueryArgs) -> Failure {
-    Failure::failed(&doing(args), "the answer does not match the query")
-}
-
 /// Queries a summary or a count of all symbols of the table.
-async fn all_symbols(args: &QueryArgs) -> Result<(), Failure> {
-    let answer = ask(args, QueryKind::Summary).await?;
-    let AnswerBody::Summaries(rows) = answer.body else { return Err(wrong_answer(args)) };
+async fn all_symbols(args: &QueryArgs, client: &Client) -> Result<(), Failure> {
+    let answer = client.summaries().await.map_err(|error| args.failure(&error))?;
     let mut others = BTreeMap::<u16, u64>::new();
     let mut answers = BTreeMap::<String, Summary>::new();
-    for (table, name, summary) in rows {
+    for (table, name, summary) in answer.rows {
         if table == args.table.table {
             answers.entry(name).or_default().merge(&summary);
         } else {
@@ -269,67 +235,50 @@ async fn all_symbols(args: &QueryArgs) -> Result<(), Failure> {
     }
 }
 
-/// Runs a query about one symbol that has a single result.
-async fn one_symbol(args: &QueryArgs, symbol: &str) -> Result<(), Failure> {
-    let kinds = args.kinds.unwrap_or(KindSet::TRADES);
-    let of = match args.query {
-        QueryName::Last => SeriesQuery::Last(kinds),
-        QueryName::Vwap => SeriesQuery::Aggregate(kinds),
-        QueryName::Count if args.kinds.is_some() => SeriesQuery::Aggregate(kinds),
-        _ => SeriesQuery::Summary,
-    };
-    let (part, missing) = match ask_series(args, symbol, args.times()?, of).await? {
-        Ok(part) => (Some(part), MissingNodes::default()),
-        Err(missing) => (None, MissingNodes::warn(missing)),
-    };
-    match (args.query, part) {
-        (QueryName::Summary, Some(PartialResult::Summary(summary))) => {
-            show::summary(args, &BTreeMap::from([(symbol.to_owned(), summary)]), &missing)
+/// Runs a query about one symbol.
+async fn one_symbol(args: &QueryArgs, client: &Client, series: Series) -> Result<(), Failure> {
+    let (symbol, TimeRange { from_ns, to_ns }) = (&series.symbol.clone(), args.times()?);
+    let (range, limit) = (from_ns..to_ns, args.limit.unwrap_or(LIMIT_DEFAULT));
+    match args.query {
+        QueryName::Summary => {
+            let (summary, missing) = args.result(client.summary(series, range).await)?;
+            let named = summary.map(|summary| (symbol.clone(), summary));
+            show::summary(args, &named.into_iter().collect(), &missing)
         }
-        (QueryName::Summary, None) => show::summary(args, &BTreeMap::new(), &missing),
-        (QueryName::Count, Some(PartialResult::Summary(summary))) => {
-            show::count(args, Some(symbol), Some(summary.ticks), &missing)
+        QueryName::Count => {
+            let (ticks, missing) = args.result(client.count(series, range).await)?;
+            show::count(args, Some(symbol), ticks, &missing)
         }
-        (QueryName::Count, Some(PartialResult::Aggregate(some))) => {
-            show::count(args, Some(symbol), Some(some.count), &missing)
+        QueryName::Vwap => {
+            let (aggregate, missing) = args.result(client.aggregate(series, range).await)?;
+            show::vwap(args, symbol, aggregate.as_ref(), &missing)
         }
-        (QueryName::Count, None) => show::count(args, Some(symbol), None, &missing),
-        (QueryName::Vwap, Some(PartialResult::Aggregate(aggregate))) => {
-            show::vwap(args, symbol, Some(&aggregate), &missing)
+        QueryName::Last => {
+            let (last, missing) = args.result(client.last(series, range).await)?;
+            show::last(args, symbol, last.flatten(), &missing)
         }
-        (QueryName::Vwap, None) => show::vwap(args, symbol, None, &missing),
-        (QueryName::Last, Some(PartialResult::Last(last))) => {
-            show::last(args, symbol, last.as_ref().map(slot::tick_of), &missing)
-        }
-        (QueryName::Last, None) => show::last(args, symbol, None, &missing),
-        _ => Err(wrong_answer(args)),
-    }
-}
-
-async fn range(args: &QueryArgs, symbol: &str) -> Result<(), Failure> {
-    let kinds = args.kinds.unwrap_or(KindSet::ALL);
-    let mut left = args.limit.unwrap_or(LIMIT_DEFAULT);
-    let (times, mut after) = (args.times()?, None);
-    let mut show = show::Ticks::new(args, symbol);
-    loop {
-        // Kinds are filtered here, so a page may have fewer ticks than requested.
-        let wanted = if kinds == KindSet::ALL { left } else { RANGE_ROWS_MAX as u64 };
-        let limit = wanted.min(RANGE_ROWS_MAX as u64) as u32;
-        match ask_series(args, symbol, times, SeriesQuery::Range { after, limit }).await? {
-            Ok(PartialResult::Range { ticks, next }) => {
-                let ticks = ticks.iter().map(slot::tick_of).filter(|t| kinds.contains(t.kind));
-                let mut ticks: Vec<_> = ticks.collect();
-                let is_cut = ticks.len() as u64 > left;
-                ticks.truncate(usize::try_from(left).unwrap_or(usize::MAX));
-                show.page(&ticks)?;
-                left -= ticks.len() as u64;
-                match next {
-                    Some(next) if left > 0 && after < Some(next) => after = Some(next),
-                    next => return show.end(is_cut || next.is_some(), &MissingNodes::default()),
+        QueryName::Ohlcv => {
+            let calendar = args.calendar()?;
+            let mut show = show::Bars::new(args, symbol, calendar.length_ns());
+            let mut bars = client.bars(series, range, calendar).limit(limit);
+            loop {
+                match args.result(bars.next_page().await)? {
+                    (Some(Some(page)), _) => show.page(&page)?,
+                    (_, missing) => return show.end(bars.next_start_ns(), &missing),
                 }
             }
-            Ok(_) => return Err(wrong_answer(args)),
-            Err(missing) => return show.end(false, &MissingNodes::warn(missing)),
+        }
+        QueryName::Range => {
+            let mut show = show::Ticks::new(args, symbol);
+            let mut ticks = client.ticks(series, range).limit(limit);
+            loop {
+                match args.result(ticks.next_page().await)? {
+                    (Some(Some(page)), _) => show.page(&page)?,
+                    (page, missing) => {
+                        return show.end(page.is_some() && ticks.has_more(), &missing);
+                    }
+                }
+            }
         }
     }
 }
@@ -373,7 +322,6 @@ mod tests {
             ("ohlcv A --at h:1 --offset 1m", "shorter than --interval"),
             ("ohlcv A --at h:1 --interval 60", "unit"),
             ("median A --at h:1", "vwap"),
-            ("summary", "--at"),
         ];
         for (line, text) in cases {
             let error = args(line).unwrap_err();

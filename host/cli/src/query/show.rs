@@ -59,7 +59,7 @@ pub(super) fn summary(
     missing: &MissingNodes,
 ) -> Result<(), Failure> {
     let report = Report::of_answers(answers);
-    if args.json {
+    if args.cluster.json {
         return format::print(&summary_json(&report, missing)?);
     }
     use Align::{Left, Right};
@@ -119,7 +119,7 @@ pub(super) fn count(
     ticks: Option<u64>,
     missing: &MissingNodes,
 ) -> Result<(), Failure> {
-    if args.json {
+    if args.cluster.json {
         return print_object(json!({"symbol": symbol, "ticks": ticks}), missing);
     }
     let text = ticks.map_or_else(|| DASH.to_owned(), |ticks| ticks.to_string());
@@ -134,7 +134,7 @@ pub(super) fn vwap(
 ) -> Result<(), Failure> {
     let vwap = aggregate.and_then(Aggregate::vwap);
     let notional = aggregate.filter(|some| !some.overflow()).map(|some| some.notional);
-    if args.json {
+    if args.cluster.json {
         let object = json!({
             "symbol": symbol,
             "vwap_1e9_rounded_down": vwap,
@@ -162,7 +162,7 @@ pub(super) fn last(
     tick: Option<Tick>,
     missing: &MissingNodes,
 ) -> Result<(), Failure> {
-    if args.json {
+    if args.cluster.json {
         let tick = tick.as_ref().map(tick_json);
         return print_object(json!({"symbol": symbol, "tick": tick}), missing);
     }
@@ -197,7 +197,7 @@ impl Bars {
             ("VWAP", Right),
             ("TICKS", Right),
         ]);
-        Self { json: args.json, start, interval_ns, zone: args.zone(), printed: 0, table }
+        Self { json: args.cluster.json, start, interval_ns, zone: args.zone(), printed: 0, table }
     }
 
     pub(super) fn page(&mut self, bars: &[Bar]) -> Result<(), Failure> {
@@ -245,7 +245,7 @@ pub(super) struct Ticks {
 impl Ticks {
     pub(super) fn new(args: &QueryArgs, symbol: &str) -> Self {
         let start = format!("{{\"symbol\":{},\"ticks\":[", json!(symbol));
-        Self { json: args.json, start, zone: args.zone(), printed: 0, table: tick_table() }
+        Self { json: args.cluster.json, start, zone: args.zone(), printed: 0, table: tick_table() }
     }
 
     pub(super) fn page(&mut self, ticks: &[Tick]) -> Result<(), Failure> {

@@ -9,7 +9,6 @@
 //! * [`tidy`]: deletes snapshots whose ticks are in newer ones.
 //! * [`hook`]: asks the plugin with the snapshot hooks.
 //! * [`veto`]: its veto as a text, with the time to begin again.
-//! * [`restore`]: sends ticks back to a cluster.
 //! * [`last`]: what a node writes when it is stopped as one of the last.
 //! * [`auto_restore`]: brings that back when the nodes start again.
 //! * [`losses`]: which ticks of emptied partitions are returning, and which are lost.
@@ -26,7 +25,6 @@ mod losses;
 mod pace;
 mod part;
 mod report;
-pub mod restore;
 mod tidy;
 mod veto;
 

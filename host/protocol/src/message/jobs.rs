@@ -86,6 +86,13 @@ pub struct JobReport {
     pub left_s: Option<u64>,
 }
 
+impl JobReport {
+    /// Whether it moves everything away from nodes that leave.
+    pub fn is_leave(&self) -> bool {
+        self.kind == "leave"
+    }
+}
+
 /// A move that is not done.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MoveReport {

@@ -187,6 +187,18 @@ pub struct RestoreReport {
     pub error: String,
 }
 
+impl RestoreReport {
+    /// Whether ticks are still returning.
+    pub fn is_running(&self) -> bool {
+        self.state == "RUNNING"
+    }
+
+    /// Whether the ticks have not returned, and will not.
+    pub fn has_failed(&self) -> bool {
+        self.state == "FAILED"
+    }
+}
+
 /// A snapshot.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SnapshotReport {
@@ -214,4 +226,16 @@ pub struct SnapshotReport {
     pub bytes: u64,
     /// The nodes that have it, and its directory on each.
     pub stored: Vec<(String, String)>,
+}
+
+impl SnapshotReport {
+    /// Whether it has all ticks of the cluster. What one node wrote at its stop has not.
+    pub fn is_complete(&self) -> bool {
+        self.state == "COMPLETE"
+    }
+
+    /// Whether it was given up.
+    pub fn is_aborted(&self) -> bool {
+        self.state == "ABORTED"
+    }
 }

@@ -6,24 +6,16 @@ use std::path::PathBuf;
 
 use clap::Args;
 use serde_json::{Value, json};
-use zepto_client::message::{NamedPlan, Operation, Request, Response};
-use zepto_client::{ClientError, unexpected};
+use zepto_client::admin::{Cost, Goal, Loads, Operation, Plan};
+use zepto_client::message::NamedPlan;
+use zepto_core::NodeId;
 use zepto_core::forecast::{Forecast, Transfer};
 use zepto_core::room::Sizes;
-use zepto_core::slot::SLOT_BYTES;
-use zepto_core::topology::jobs::{PlannedMove, Role};
-use zepto_core::topology::{Balancing, MemberState, Placement};
-use zepto_core::{NodeId, PartitionId};
+use zepto_core::topology::{Balancing, Placement};
 
-use super::super::room::{self, Shortage};
-use super::super::{AskError, ClusterArgs, STATUS_WITHIN, operator};
-use super::show::placement;
-use crate::loads::{self, Loads};
+use super::super::{ClusterArgs, check_room, operator};
 use zepto_console::failure::Failure;
 use zepto_console::format::{self, Align, Table};
-
-/// Bytes per second that a node is expected to send without a limit.
-const BYTES_PER_S: u64 = 200 << 20;
 
 /// What to plan.
 #[derive(Args, Clone, Debug)]
@@ -71,45 +63,17 @@ pub struct ApplyArgs {
 
 pub(super) async fn plan(args: &PlanArgs) -> Result<(), Failure> {
     let cluster = &args.cluster;
-    let doing = cluster.doing("rebalance plan");
-    let (_, now) = placement(cluster).await?;
-    let leave = match &args.zone {
-        None => args.drain.clone(),
-        Some(zone) => in_zone(&now, zone).ok_or_else(|| {
-            Failure::failed(&doing, format!("no active node is in zone {zone:?}"))
-        })?,
+    let goal = match (args.strategy.clone(), args.zone.clone()) {
+        (Some(name), _) => Goal::Strategy(name),
+        (_, Some(zone)) => Goal::DrainZone(zone),
+        _ if args.drain.is_empty() => Goal::Balance,
+        _ => Goal::Drain(args.drain.clone()),
     };
-    let request = Request::MakePlan { strategy: args.strategy.clone(), leave: leave.clone() };
-    // A strategy measures the load first.
-    let made = match cluster.ask(&request, 4 * STATUS_WITHIN).await {
-        Ok(Response::Plan(plan)) => Some(*plan),
-        Ok(other) => return Err(Failure::of_client(&doing, &unexpected(&other))),
-        // The node runs an older program, which cannot carry out plans.
-        Err(AskError::Client(ClientError::Unsupported(_))) if args.strategy.is_none() => None,
-        Err(error) => return Err(error.into_failure(&doing)),
-    };
-    let loads = loads::measure(cluster.secret.read()?, &now, 0).await.ok();
-    let sizes = room::sizes(cluster, &now).await?;
-    let id = |name: &String| now.member_named(name).map(|member| member.id);
-    let leaving: Option<Vec<NodeId>> = leave.iter().map(id).collect();
-    let forecast = match (&made, leave.is_empty()) {
-        (Some(made), true) if args.strategy.is_some() => {
-            Forecast::of_moves(now.clone(), &moves_of(made, &now))
-        }
-        (_, true) => Forecast::of(now),
-        (_, false) => {
-            let forecast = leaving.as_ref().and_then(|nodes| Forecast::without(now, nodes));
-            forecast.ok_or_else(|| {
-                Failure::failed(&doing, format!("{} is not an active member", leave.join(", ")))
-            })?
-        }
-    };
-    let size = loads.as_ref().map(|loads| Size::of(&forecast, loads));
-    let shortage = Shortage::of(&forecast, &leaving.unwrap_or_default(), &sizes);
+    let plan = cluster.explain("rebalance plan", cluster.client()?.plan(goal).await)?;
+    let Plan { named, forecast, loads, cost, sizes, shortage, .. } = plan;
     if cluster.json {
-        let mut object = forecast_json(&forecast, size);
-        let plan = serde_json::to_value(&made).map_err(|error| Failure::failed(&doing, error))?;
-        (object["plan"], object["seconds"]) = (plan, json!(size.map(|size| size.seconds)));
+        let mut object = forecast_json(&forecast, cost);
+        (object["plan"], object["seconds"]) = (json!(named), json!(cost.map(|cost| cost.seconds)));
         object["fits"] = json!(shortage.as_ref().is_none_or(|shortage| !shortage.is_final));
         object["shortage"] = json!(shortage.map(|shortage| shortage.text));
         object["memory"] = memory_json(&forecast, &sizes);
@@ -125,11 +89,11 @@ pub(super) async fn plan(args: &PlanArgs) -> Result<(), Failure> {
             if owners == 1 { "gets" } else { "get" },
             format::counted(copies, "copy"),
             if copies == 1 { "is" } else { "are" },
-            size.map_or_else(String::new, |size| format!(
+            cost.map_or_else(String::new, |cost| format!(
                 ": {}, {}, about {} s",
-                format::counted(size.ticks, "tick"),
-                format::bytes(size.bytes),
-                size.seconds
+                format::counted(cost.ticks, "tick"),
+                format::bytes(cost.bytes),
+                cost.seconds
             )),
         ),
     };
@@ -148,22 +112,6 @@ fn memory_json(forecast: &Forecast, sizes: &Sizes) -> Value {
         })
     });
     nodes.collect()
-}
-
-fn in_zone(placement: &Placement, zone: &str) -> Option<Vec<String>> {
-    let members = placement.members.iter();
-    let there = members.filter(|m| m.state == MemberState::Active && m.zone == zone);
-    let names: Vec<String> = there.map(|member| member.name.clone()).collect();
-    (!names.is_empty()).then_some(names)
-}
-
-fn moves_of(plan: &NamedPlan, placement: &Placement) -> Vec<PlannedMove> {
-    let id = |name: &str| placement.member_named(name).map(|member| member.id);
-    let planned = plan.moves.iter().filter_map(|one| {
-        let role = Role::named(&one.role)?;
-        Some(PlannedMove::new(PartitionId(one.partition), id(&one.from)?, id(&one.to)?, role))
-    });
-    planned.collect()
 }
 
 pub(super) async fn apply(ApplyArgs { plan, force, cluster }: &ApplyArgs) -> Result<(), Failure> {
@@ -188,13 +136,10 @@ pub(super) async fn apply(ApplyArgs { plan, force, cluster }: &ApplyArgs) -> Res
     }
     let (moves, leave) = (named.moves.len(), named.leave.clone());
     if !force {
-        room::check(cluster, "rebalance apply", &leave, None).await?;
+        check_room(cluster, "rebalance apply", &leave, None).await?;
     }
     let index = cluster.operate("rebalance apply", Operation::Apply(Box::new(named))).await?;
-    let is_paused = match placement(cluster).await {
-        Ok((balancing, _)) => balancing == Balancing::Paused,
-        Err(_) => false,
-    };
+    let is_paused = matches!(cluster.client()?.balancing().await, Ok((Balancing::Paused, _)));
     let sentence = match (leave.is_empty(), is_paused) {
         (false, _) if leave.len() == 1 => format!("{} hands over its partitions", leave[0]),
         (false, _) => format!("{} hand over their partitions", leave.join(", ")),
@@ -206,29 +151,6 @@ pub(super) async fn apply(ApplyArgs { plan, force, cluster }: &ApplyArgs) -> Res
         }
     };
     cluster.print_result(index, json!({"job": index, "moves": moves, "leave": leave}), &sentence)
-}
-
-/// What has to be sent.
-#[derive(Clone, Copy)]
-pub(super) struct Size {
-    ticks: u64,
-    bytes: u64,
-    seconds: u64,
-}
-
-impl Size {
-    fn of(forecast: &Forecast, loads: &Loads) -> Self {
-        let mut size = Self { ticks: 0, bytes: 0, seconds: 0 };
-        let mut by_sender: BTreeMap<NodeId, u64> = BTreeMap::new();
-        for copy in forecast.copies() {
-            let Some(load) = loads.get(&copy.partition) else { continue };
-            size.ticks += load.ticks;
-            size.bytes += load.bytes;
-            *by_sender.entry(copy.from).or_default() += load.ticks * SLOT_BYTES;
-        }
-        size.seconds = by_sender.into_values().max().unwrap_or_default().div_ceil(BYTES_PER_S);
-        size
-    }
 }
 
 fn held(placement: &Placement, node: NodeId) -> usize {
@@ -306,7 +228,7 @@ pub(super) fn transfers(forecast: &Forecast) -> String {
     table.take_text()
 }
 
-pub(super) fn forecast_json(forecast: &Forecast, size: Option<Size>) -> Value {
+pub(super) fn forecast_json(forecast: &Forecast, cost: Option<Cost>) -> Value {
     let Forecast { before, after } = forecast;
     let members = before.members.iter().filter(|member| member.takes_part());
     let nodes = members.map(|member| {
@@ -328,8 +250,8 @@ pub(super) fn forecast_json(forecast: &Forecast, size: Option<Size>) -> Value {
     json!({
         "nodes": nodes.collect::<Vec<_>>(),
         "owners": list(&mut forecast.owners()),
-        "ticks": size.map(|size| size.ticks),
-        "bytes": size.map(|size| size.bytes),
+        "ticks": cost.map(|cost| cost.ticks),
+        "bytes": cost.map(|cost| cost.bytes),
         "copies": list(&mut forecast.copies()),
     })
 }

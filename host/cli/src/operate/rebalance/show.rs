@@ -2,47 +2,36 @@
 
 use core::time::Duration;
 
-use serde_json::{Value, json};
-use zepto_client::message::{JobReport, JobsReport, Request, Response};
-use zepto_client::{ClientError, unexpected};
+use serde_json::json;
+use zepto_client::ClientError;
+use zepto_client::message::{JobReport, JobsReport};
 use zepto_core::forecast::Forecast;
-use zepto_core::topology::{Balancing, Placement};
+use zepto_core::topology::Balancing;
 
-use super::super::{AskError, ClusterArgs, STATUS_WITHIN, time};
+use super::super::time;
 use super::plan::{forecast_json, transfers};
+use crate::cluster::{ANSWER_WITHIN, ClusterArgs};
 use zepto_console::failure::Failure;
 use zepto_console::format::{self, Align, Table};
 
-/// The placement, and whether the balancing is paused.
-pub(super) async fn placement(cluster: &ClusterArgs) -> Result<(Balancing, Placement), Failure> {
-    let doing = cluster.doing("rebalance");
-    match cluster.ask(&Request::Balance, STATUS_WITHIN).await {
-        Ok(Response::Balance { balancing, placement }) => Ok((balancing, *placement)),
-        Ok(other) => Err(Failure::of_client(&doing, &unexpected(&other))),
-        Err(error) => Err(error.into_failure(&doing)),
-    }
-}
-
-/// The jobs; `None` if the node runs a program that has none.
-async fn jobs(cluster: &ClusterArgs, history: bool) -> Result<Option<JobsReport>, Failure> {
-    let doing = cluster.doing("rebalance");
-    match cluster.ask(&Request::Jobs { history }, STATUS_WITHIN).await {
-        Ok(Response::Jobs(report)) => Ok(Some(*report)),
-        Ok(other) => Err(Failure::of_client(&doing, &unexpected(&other))),
-        Err(AskError::Client(ClientError::Unsupported(_))) => Ok(None),
-        Err(error) => Err(error.into_failure(&doing)),
+/// The jobs. A node with an older program has none.
+async fn jobs(cluster: &ClusterArgs, history: bool) -> Result<JobsReport, Failure> {
+    match cluster.client()?.jobs(history, ANSWER_WITHIN).await {
+        Err(ClientError::Unsupported(_)) => Ok(JobsReport::default()),
+        report => cluster.explain("rebalance", report),
     }
 }
 
 pub(super) async fn status(cluster: &ClusterArgs) -> Result<(), Failure> {
-    let (balancing, placement) = placement(cluster).await?;
-    let report = jobs(cluster, false).await?.unwrap_or_default();
+    let (balancing, placement) =
+        cluster.explain("rebalance", cluster.client()?.balancing().await)?;
+    let report = jobs(cluster, false).await?;
     let forecast = Forecast::of(placement);
     let is_paused = balancing == Balancing::Paused;
     if cluster.json {
         let mut object = forecast_json(&forecast, None);
         object["paused"] = json!(is_paused);
-        for (key, value) in to_json(&report)?.as_object().into_iter().flatten() {
+        for (key, value) in json!(report).as_object().into_iter().flatten() {
             object[key] = value.clone();
         }
         return format::print(&format!("{object}\n"));
@@ -60,18 +49,14 @@ pub(super) async fn status(cluster: &ClusterArgs) -> Result<(), Failure> {
 }
 
 pub(super) async fn history(cluster: &ClusterArgs) -> Result<(), Failure> {
-    let report = jobs(cluster, true).await?.unwrap_or_default();
+    let report = jobs(cluster, true).await?;
     if cluster.json {
-        return format::print(&format!("{}\n", to_json(&report.jobs)?));
+        return format::print(&format!("{}\n", json!(report.jobs)));
     }
     match report.jobs.is_empty() {
         true => format::print("there were no jobs yet\n"),
         false => format::print(&table_of(&report.jobs, true)),
     }
-}
-
-fn to_json(report: &impl serde::Serialize) -> Result<Value, Failure> {
-    serde_json::to_value(report).map_err(|error| Failure::failed("rebalance", error))
 }
 
 /// How fast nodes send, and how fast they may.

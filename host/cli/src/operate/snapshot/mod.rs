@@ -1,6 +1,5 @@
 //! `zepto-host snapshot`: makes, shows, checks, restores and deletes snapshots.
 
-mod attempt;
 mod create;
 mod restore;
 mod show;
@@ -11,13 +10,9 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use serde_json::json;
-use zepto_client::message::{
-    Operation, Request, Response, SnapshotAnswer, SnapshotList, SnapshotRequest,
-};
-use zepto_client::{ask_once, unexpected};
-use zepto_core::topology::Placement;
+use zepto_client::message::{Operation, SnapshotList};
 
-use super::{ClusterArgs, STATUS_WITHIN, operator};
+use super::{ClusterArgs, operator};
 use restore::RestoreArgs;
 use zepto_console::argument::parse_wait;
 use zepto_console::failure::Failure;
@@ -152,13 +147,9 @@ async fn cancel(cluster: &ClusterArgs) -> Result<(), Failure> {
 }
 
 async fn cancel_return(cluster: &ClusterArgs) -> Result<(), Failure> {
-    let doing = cluster.doing("snapshot cancel-return");
-    let request = Request::Snapshot(SnapshotRequest::CancelReturn { asked_by: operator() });
-    let index = match cluster.ask(&request, LIST_WITHIN).await {
-        Ok(Response::Snapshot(SnapshotAnswer::Cancelled { index })) => index,
-        Ok(other) => return Err(Failure::of_client(&doing, &unexpected(&other))),
-        Err(error) => return Err(error.into_failure(&doing)),
-    };
+    let client = cluster.client()?.within(LIST_WITHIN);
+    let index =
+        cluster.explain("snapshot cancel-return", client.cancel_return(operator()).await)?;
     let sentence =
         "the return is given up; the files stay, and `zepto-host snapshot list` shows them";
     cluster.print_result(index, json!({}), sentence)
@@ -166,52 +157,14 @@ async fn cancel_return(cluster: &ClusterArgs) -> Result<(), Failure> {
 
 /// All snapshots of the cluster, the oldest first, and what has returned by itself.
 pub(super) async fn snapshots(cluster: &ClusterArgs, what: &str) -> Result<SnapshotList, Failure> {
-    let request = Request::Snapshot(SnapshotRequest::List);
-    match cluster.ask(&request, LIST_WITHIN).await {
-        Ok(Response::Snapshot(SnapshotAnswer::List(list))) => Ok(list),
-        Ok(other) => Err(Failure::of_client(&cluster.doing(what), &unexpected(&other))),
-        Err(error) => Err(error.into_failure(&cluster.doing(what))),
-    }
+    cluster.explain(what, cluster.client()?.snapshots(LIST_WITHIN).await)
 }
 
 /// Deletes a snapshot on all members.
 async fn delete(NameArgs { name, cluster }: &NameArgs) -> Result<(), Failure> {
-    let doing = cluster.doing("snapshot delete");
-    let placement: Placement =
-        match cluster.ask(&Request::Placement { after: 0, wait_ms: 0 }, STATUS_WITHIN).await {
-            Ok(Response::Placement { placement, .. }) => *placement,
-            Ok(other) => return Err(Failure::of_client(&doing, &unexpected(&other))),
-            Err(error) => return Err(error.into_failure(&doing)),
-        };
-    let (secret, mut deleted) = (cluster.secret.read()?, Vec::new());
-    let request = Request::Snapshot(SnapshotRequest::Delete { name: name.clone() });
-    for member in placement.members.iter().filter(|member| member.takes_part()) {
-        match ask_once(&member.address, secret, &request, LIST_WITHIN).await {
-            Ok(Response::Snapshot(SnapshotAnswer::Deleted(true))) => {
-                deleted.push(member.name.clone());
-            }
-            Ok(Response::Snapshot(SnapshotAnswer::Deleted(false))) => {}
-            Ok(other) => return Err(Failure::of_client(&doing, &unexpected(&other))),
-            Err(error) => {
-                let text = format!("{}: {error}; repeat the command", member.name);
-                return Err(Failure::failed(&doing, text));
-            }
-        }
-    }
-    let absent = placement.members.iter().filter(|member| !member.takes_part());
-    let absent: Vec<&str> = absent.map(|member| member.name.as_str()).collect();
-    if !absent.is_empty() {
-        let text = format!(
-            "no running node has snapshot {name} any more, but these are not running and may have \
-             it: {}; repeat the command when they are back",
-            absent.join(", ")
-        );
-        return Err(Failure::failed(&doing, text));
-    }
-    if deleted.is_empty() {
-        let text = format!("no node has a snapshot {name}; `zepto-host snapshot list` shows them");
-        return Err(Failure::failed(&doing, text));
-    }
+    let client = cluster.client()?.within(LIST_WITHIN);
+    let (index, deleted) =
+        cluster.explain("snapshot delete", client.delete_snapshot(name).await)?;
     let sentence = format!("snapshot {name} was deleted on {}", deleted.join(", "));
-    cluster.print_result(placement.index, json!({"name": name, "nodes": deleted}), &sentence)
+    cluster.print_result(index, json!({"name": name, "nodes": deleted}), &sentence)
 }

@@ -1,35 +1,27 @@
 //! `snapshot restore`: sends the ticks of a snapshot to a cluster.
 
 use core::time::Duration;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use clap::Args;
 use jiff::tz::TimeZone;
 use serde_json::json;
-use zepto_client::message::{AnswerBody, Query, QueryKind};
 use zepto_client::sending::{Gauges, SendError};
-use zepto_client::{Client, ClientOptions, FeedPosition};
 use zepto_core::limits::TABLES_MAX;
-use zepto_node::snapshots::restore::{Restore, RestoreError, Restored};
+use zepto_load::restore::{Begin, Import, ImportError, RestoreError, Restored};
 use zepto_snapshot::choice::{Choice, choose};
-use zepto_snapshot::read::{Selection, Ticks};
-use zepto_snapshot::totals::{self, Total};
-use zepto_store::query::{Summary, TimeRange};
+use zepto_snapshot::read::Selection;
+use zepto_store::query::TimeRange;
 
-use super::ClusterArgs;
-use super::attempt::Attempt;
-use crate::{gaps, progress};
+use crate::cluster::{self, ClusterArgs, DECIDE_WITHIN};
+use crate::progress;
 use zepto_console::argument::{WrittenTime, parse_time};
 use zepto_console::failure::Failure;
 use zepto_console::format;
 use zepto_console::signal::Signals;
 
-/// Time for the first node to answer.
-const CONNECT_WITHIN: Duration = Duration::from_secs(10);
-/// Time for a summary of all symbols.
-const SUMMARY_WITHIN: Duration = Duration::from_secs(60);
 /// Time between two updates of the progress bar.
 const DRAW_EVERY: Duration = Duration::from_millis(100);
 
@@ -98,49 +90,23 @@ pub(super) async fn restore(args: RestoreArgs) -> Result<(), Failure> {
     let failed = |error| Failure::failed("snapshot restore", error);
     let choice = choose(&args.directories, &selection).map_err(failed)?;
     warn(&choice);
-    let manifest = &choice.manifest;
-    let totals = totals::of(&choice.sources).map_err(failed)?;
-    let wanted: Vec<&Total> =
-        totals.iter().filter(|total| is_selected(total, &selection)).collect();
-    if wanted.is_empty() {
-        let text = format!("snapshot {} has no such ticks", manifest.name);
+    let import = Arc::new(Import::new(choice, selection).map_err(failed)?);
+    if import.totals.is_empty() {
+        let text = format!("snapshot {} has no such ticks", import.choice.manifest.name);
         return Err(Failure::failed("snapshot restore", text));
     }
     let mut signals = Signals::listen()?;
-    let options = ClientOptions {
-        seeds: args.cluster.at.clone(),
-        name: "restore".into(),
-        shared_memory: true,
-        secret: args.cluster.secret.read()?.cloned(),
-    };
-    let connected = Client::connect(options, CONNECT_WITHIN).await;
-    let client = connected.map_err(|error| Failure::of_client(&doing, &error))?;
-    tokio::select! {
-        waited = gaps::wait_for_return(&client, CONNECT_WITHIN) => {
-            waited.map_err(|error| Failure::of_client(&doing, &error))?;
-        }
-        () = signals.next() => return Err(Failure::Interrupted),
-    }
-    let restore = Arc::new(Restore::new(manifest, choice.sources.clone(), selection.clone()));
-    let from = restore.earlier(&client, CONNECT_WITHIN).await;
-    let from = from.map_err(|error| Failure::of_client(&doing, &error))?;
-    let attempt = Attempt::new(&choice, &selection);
-    let is_other = attempt.follows_another(&client, CONNECT_WITHIN).await;
-    let is_other = is_other.map_err(|error| Failure::of_client(&doing, &error))?;
-    let twice = match !is_other && (from.is_some() || args.add) {
-        true => Vec::new(),
-        false => stored(&client, &wanted, &selection, &doing).await?,
-    };
-    if is_other && !twice.is_empty() {
-        let text = "the cluster has ticks from an earlier restore of this snapshot, which has read \
-                    other copies of its files, so they would be stored twice; to continue, name \
-                    the directories that it has read, in the same order, and replace damaged \
-                    files from a backup; or restore into an empty cluster";
-        return Err(Failure::failed(&doing, text));
-    }
+    let ClusterArgs { at, secret, .. } = &args.cluster;
+    let client = cluster::connect(("restore", &doing), (at, secret), &mut signals).await?;
+    cluster::wait_for_return(&client, &doing, &mut signals).await?;
+    let begin = import.check(&client, args.add).await.map_err(|error| match error {
+        ImportError::Cluster(error) => Failure::of_client(&doing, &error),
+        ImportError::OtherCopies => Failure::failed(&doing, error),
+    })?;
     if args.dry_run {
-        return preview(&args, &restore, &choice, from, &twice);
+        return preview(&args, &import, &begin);
     }
+    let Begin { from, twice } = begin;
     if let Some(first) = twice.first() {
         let text = format!(
             "the cluster has ticks of {} from the same time, such as {first}; they may be the \
@@ -149,18 +115,14 @@ pub(super) async fn restore(args: RestoreArgs) -> Result<(), Failure> {
         );
         return Err(Failure::failed(&doing, text));
     }
-    let (path, size) =
-        (args.directories[0].display().to_string(), (manifest.ticks, manifest.bytes()));
-    let allowed = client.may_restore(&manifest.name, &path, size, CONNECT_WITHIN).await;
-    allowed.map_err(|error| Failure::of_client(&doing, &error))?;
-    let kept = attempt.keep(&client, CONNECT_WITHIN).await;
-    kept.map_err(|error| Failure::of_client(&doing, &error))?;
-    let ticks = wanted.iter().map(|total| total.ticks).sum();
+    let announced = import.announce(&client, &args.directories[0].display().to_string()).await;
+    announced.map_err(|error| Failure::of_client(&doing, &error))?;
+    let ticks = import.totals.iter().map(|total| total.ticks).sum();
     let bar = progress::bar(Some(ticks), progress::COUNT);
     let gauges = Arc::new(Gauges::default());
     let mut sending = {
-        let (restore, client, gauges) = (Arc::clone(&restore), client.clone(), Arc::clone(&gauges));
-        tokio::task::spawn_blocking(move || restore.run(&client, from, &gauges))
+        let (import, client, gauges) = (Arc::clone(&import), client.clone(), Arc::clone(&gauges));
+        tokio::task::spawn_blocking(move || import.restore.run(&client, from, &gauges))
     };
     let mut draw = tokio::time::interval(DRAW_EVERY);
     let restored = loop {
@@ -177,8 +139,8 @@ pub(super) async fn restore(args: RestoreArgs) -> Result<(), Failure> {
     let elapsed = bar.elapsed();
     bar.finish_and_clear();
     let restored = restored.map_err(|error| Failure::failed(&doing, error))?;
-    report(&args, &choice, &restored, elapsed)?;
-    let kept = restore.keep_feeds(&client, CONNECT_WITHIN).await;
+    report(&args, &import.choice, &restored, elapsed)?;
+    let kept = import.restore.keep_feeds(&client, DECIDE_WITHIN).await;
     kept.map_err(|error| Failure::of_client(&doing, &error))
 }
 
@@ -201,57 +163,12 @@ fn damaged(choice: &Choice) -> Vec<String> {
     choice.damaged.iter().map(ToString::to_string).collect()
 }
 
-fn is_selected(total: &Total, selection: &Selection) -> bool {
-    let Selection { table, symbols, range } = selection;
-    let last = range.last_ns().unwrap_or_default();
-    table.is_none_or(|table| table == total.table)
-        && (symbols.is_empty() || symbols.contains(&total.symbol))
-        && total.first_ns <= last
-        && range.from_ns <= total.last_ns
-}
-
-/// Symbols of which the cluster has ticks from the same time.
-async fn stored(
-    client: &Client,
-    wanted: &[&Total],
-    selection: &Selection,
-    doing: &str,
-) -> Result<Vec<String>, Failure> {
-    let query = Query { ask: QueryKind::Summary, partial: false };
-    let answer = client.query(query, SUMMARY_WITHIN).await;
-    let answer = answer.map_err(|error| Failure::of_client(doing, &error))?;
-    let AnswerBody::Summaries(rows) = answer.body else { return Ok(Vec::new()) };
-    let known: BTreeMap<(u16, String), Summary> =
-        rows.into_iter().map(|(table, name, summary)| ((table, name), summary)).collect();
-    let last = selection.range.last_ns().unwrap_or_default();
-    let is_stored = |total: &&&Total| {
-        let summary = known.get(&(total.table, total.symbol.clone()));
-        let times = summary.and_then(|summary| summary.first_time_ns.zip(summary.last_time_ns));
-        times.is_some_and(|(first_ns, last_ns)| {
-            first_ns <= total.last_ns.min(last)
-                && total.first_ns.max(selection.range.from_ns) <= last_ns
-        })
-    };
-    Ok(wanted.iter().filter(is_stored).map(|total| total.symbol.clone()).collect())
-}
-
 /// Counts what would be restored.
-fn preview(
-    args: &RestoreArgs,
-    restore: &Restore,
-    choice: &Choice,
-    from: Option<FeedPosition>,
-    twice: &[String],
-) -> Result<(), Failure> {
-    let failed = |error| Failure::failed("snapshot restore", error);
-    let mut all = Ticks::new(&restore.sources, restore.selection.clone()).map_err(failed)?;
-    let (mut batch, mut ticks) = (Vec::new(), 0);
-    while all.next_batch(&mut batch).map_err(failed)? {
-        ticks += batch.len() as u64;
-        batch.clear();
-    }
-    let name = &choice.manifest.name;
-    let (symbols, before) = (all.names().len() as u64, from.map_or(0, |from| from.rows));
+fn preview(args: &RestoreArgs, import: &Import, begin: &Begin) -> Result<(), Failure> {
+    let (Import { choice, .. }, Begin { from, twice }) = (import, begin);
+    let counted = import.count().map_err(|error| Failure::failed("snapshot restore", error));
+    let (ticks, symbols) = counted?;
+    let (name, before) = (&choice.manifest.name, from.map_or(0, |from| from.rows));
     if args.cluster.json {
         let object = json!({
             "name": name,

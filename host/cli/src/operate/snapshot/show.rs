@@ -31,7 +31,7 @@ pub(super) async fn list(cluster: &ClusterArgs) -> Result<(), Failure> {
     for report in &all {
         let mut nodes: Vec<&str> = report.stored.iter().map(|(node, _)| node.as_str()).collect();
         nodes.sort_unstable();
-        let is_gone = report.state == "COMPLETE" && nodes.is_empty();
+        let is_gone = report.is_complete() && nodes.is_empty();
         table.row([
             report.name.clone(),
             if is_gone { "DELETED".to_owned() } else { report.state.clone() },

@@ -1,6 +1,5 @@
 //! One attempt to send a part: checks its files, then sends their ticks.
 
-use super::super::restore::{Restore, RestoreError, Restored};
 use crate::log::wait;
 use crate::snapshots::Snapshots;
 use core::time::Duration;
@@ -13,6 +12,7 @@ use zepto_control::ControlLog;
 use zepto_core::lock::Lock;
 use zepto_core::partitions::Partitions;
 use zepto_core::{ProducerId, Refusal};
+use zepto_load::restore::{Restore, RestoreError, Restored};
 use zepto_rpc::HandlerError;
 use zepto_snapshot::manifest::{Manifest, Source};
 use zepto_snapshot::read::Selection;

@@ -1,14 +1,34 @@
 //! Where bars begin: equal intervals, days and weeks, by the clock of a time zone.
 
+use core::str::FromStr;
+use core::time::Duration;
+
 use jiff::civil::{Date, DateTime, Time};
 use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Timestamp, ToSpan};
-use zepto_console::argument::parse_interval;
 
 const SECOND_NS: u64 = 1_000_000_000;
 const DAY_NS: u64 = 86_400 * SECOND_NS;
 
-/// The length of a bar.
+/// Why there is no such calendar.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum CalendarError {
+    /// The length is zero, or its text is no duration.
+    #[error("a bar must be longer than zero, and needs a unit: 500ms, 1s, 1m, 1h, 1d, 1w")]
+    Length,
+    /// The length is another number of days or weeks than one.
+    #[error("days and weeks must be 1d or 1w; write several days in hours: 48h")]
+    Days,
+    /// The offset is as long as a bar, or longer.
+    #[error("the offset must be shorter than a bar")]
+    Offset,
+    /// The time zone is unknown.
+    #[error("{0:?} is not in the time zone database; write a name such as America/New_York")]
+    Zone(String),
+}
+
+/// The length of a bar. It parses from a duration such as `500ms` or `5m`, from `1d` and from `1w`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BarLength {
     /// Nanoseconds, not zero.
@@ -30,25 +50,19 @@ impl BarLength {
     }
 }
 
-/// Parses the length of a bar: a duration, `1d` or `1w`.
-///
-/// # Errors
-/// What to write instead.
-pub fn parse_bar_length(text: &str) -> Result<BarLength, String> {
-    match text {
-        "1d" => return Ok(BarLength::Day),
-        "1w" => return Ok(BarLength::Week),
-        _ => {}
-    }
-    match text.strip_suffix(['d', 'w']) {
-        Some(number) if number.bytes().all(|byte| byte.is_ascii_digit()) && !number.is_empty() => {
-            Err("must be 1d or 1w; write several days in hours: 48h".to_owned())
+impl FromStr for BarLength {
+    type Err = CalendarError;
+
+    fn from_str(text: &str) -> Result<Self, CalendarError> {
+        let is_number = |number: &str| number.parse::<u64>().is_ok();
+        let length = text.parse::<SignedDuration>().ok();
+        match (text, length.and_then(|length| u64::try_from(length.as_nanos()).ok())) {
+            ("1d", _) | (_, Some(DAY_NS)) => Ok(Self::Day),
+            ("1w", _) => Ok(Self::Week),
+            (_, Some(length_ns @ 1..)) => Ok(Self::Interval(length_ns)),
+            _ if text.strip_suffix(['d', 'w']).is_some_and(is_number) => Err(CalendarError::Days),
+            _ => Err(CalendarError::Length),
         }
-        _ => match parse_interval(text) {
-            Ok(DAY_NS) => Ok(BarLength::Day),
-            Ok(length_ns) => Ok(BarLength::Interval(length_ns)),
-            Err(why) => Err(format!("{why}, 1d, 1w")),
-        },
     }
 }
 
@@ -62,16 +76,15 @@ pub struct Calendar {
 }
 
 impl Calendar {
-    /// Bars that begin `shift_ns` after the full interval, midnight or Monday.
-    ///
-    /// # Errors
-    /// What to write instead of a shift that is as long as a bar.
-    pub fn new(length: BarLength, shift_ns: u64, zone: TimeZone) -> Result<Self, String> {
-        if shift_ns >= length.nanoseconds() {
-            return Err("--offset must be shorter than --interval: write how long after the full \
-                        interval, midnight or Monday a bar begins"
-                .to_owned());
-        }
+    /// Bars that begin `offset` after the full interval, midnight or Monday on the clocks of a time
+    /// zone, such as `UTC` or `America/New_York`.
+    pub fn new(length: BarLength, offset: Duration, zone: &str) -> Result<Self, CalendarError> {
+        let zone = TimeZone::get(zone).map_err(|_| CalendarError::Zone(zone.to_owned()))?;
+        let shift_ns = match u64::try_from(offset.as_nanos()) {
+            _ if length.nanoseconds() == 0 => return Err(CalendarError::Length),
+            Ok(shift_ns) if shift_ns < length.nanoseconds() => shift_ns,
+            _ => return Err(CalendarError::Offset),
+        };
         let unit_ns = unit_ns(length, shift_ns, &zone);
         let shift = SignedDuration::from_nanos_i128(shift_ns.into());
         Ok(Self { length, shift, zone, unit_ns })
@@ -97,7 +110,7 @@ impl Calendar {
 
     /// The start of every bar is a multiple of this interval in UTC. So bars of this interval add
     /// up to those of the calendar.
-    pub fn unit_ns(&self) -> u64 {
+    pub(super) fn unit_ns(&self) -> u64 {
         self.unit_ns
     }
 
@@ -162,15 +175,12 @@ fn greatest_common_divisor(a: u64, b: u64) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use zepto_console::argument::{parse_time, parse_zone, show_time_in};
-
     use super::*;
 
     const HOUR_NS: u64 = 3600 * SECOND_NS;
 
     fn calendar(length: &str, shift_ns: u64, zone: &str) -> Calendar {
-        let length = parse_bar_length(length).unwrap();
-        Calendar::new(length, shift_ns, parse_zone(zone).unwrap()).unwrap()
+        Calendar::new(length.parse().unwrap(), Duration::from_nanos(shift_ns), zone).unwrap()
     }
 
     #[test]
@@ -205,9 +215,8 @@ mod tests {
         ];
         for (length, shift_ns, zone, time, expected) in cases {
             let calendar = calendar(length, shift_ns, zone);
-            let time_ns = parse_time(time).unwrap().nanoseconds(&TimeZone::UTC).unwrap();
-            let start = show_time_in(calendar.start_of(time_ns), &calendar.zone);
-            assert_eq!(start.replace(".000000000", ""), expected, "{length} in {zone} at {time}");
+            let ns = |text: &str| text.parse::<Timestamp>().unwrap().as_nanosecond() as u64;
+            assert_eq!(calendar.start_of(ns(time)), ns(expected), "{length} in {zone} at {time}");
         }
     }
 
@@ -228,14 +237,16 @@ mod tests {
     }
 
     #[test]
-    fn wrong_length_or_offset_is_explained() {
-        for (text, reason) in
-            [("2d", "48h"), ("0w", "1w"), ("d", "1d"), ("60", "unit"), ("0s", "longer than zero")]
-        {
-            let error = parse_bar_length(text).unwrap_err();
-            assert!(error.contains(reason), "{text}: {error}");
+    fn wrong_length_offset_or_zone_is_refused() {
+        use CalendarError::{Days, Length, Offset, Zone};
+        let texts = [("2d", Days), ("0w", Days), ("d", Length), ("60", Length), ("0s", Length)];
+        for (text, error) in texts {
+            assert_eq!(text.parse::<BarLength>(), Err(error), "{text}");
         }
-        let error = Calendar::new(BarLength::Day, DAY_NS, TimeZone::UTC).unwrap_err();
-        assert!(error.contains("shorter than --interval"), "{error}");
+        let error = |length, offset, zone| Calendar::new(length, offset, zone).unwrap_err();
+        assert_eq!(error(BarLength::Day, Duration::from_nanos(DAY_NS), "UTC"), Offset);
+        assert_eq!(error(BarLength::Day, Duration::MAX, "UTC"), Offset);
+        assert_eq!(error(BarLength::Interval(0), Duration::ZERO, "UTC"), Length);
+        assert_eq!(error(BarLength::Day, Duration::ZERO, "Mars"), Zone("Mars".into()));
     }
 }

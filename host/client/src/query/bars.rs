@@ -1,44 +1,92 @@
 //! Bars of any calendar, made of the equal intervals that owners answer with.
 //!
-//! An owner knows only bars that begin at multiples of their length in UTC. So the command asks for
+//! An owner knows only bars that begin at multiples of their length in UTC. So the client asks for
 //! shorter ones that add up to those of the [`Calendar`], and merges them page by page.
 
-use zepto_client::message::{PartialResult, SeriesQuery};
-use zepto_console::failure::Failure;
+use super::{Bar, Calendar, Selection, Series, ask_series, mismatch};
+use crate::message::{PartialResult, SeriesQuery};
+use crate::{Client, ClientError};
+use core::ops::RangeBounds;
 use zepto_core::limits::BARS_MAX;
-use zepto_store::query::{Bar, KindSet};
 
-use super::calendar::Calendar;
-use super::show::{self, MissingNodes};
-use super::{LIMIT_DEFAULT, QueryArgs, ask_series, wrong_answer};
+/// Reads the bars that have volume, in order. It holds one page at a time.
+#[derive(Clone, Debug)]
+pub struct Bars {
+    selection: Selection,
+    merge: Merge,
+    then: Then,
+}
 
-/// Prints the bars of a symbol.
-pub(super) async fn bars(args: &QueryArgs, symbol: &str) -> Result<(), Failure> {
-    let kinds = args.kinds.unwrap_or(KindSet::TRADES);
-    let mut range = args.times()?;
-    let mut merge = Merge::new(args.calendar()?, args.limit.unwrap_or(LIMIT_DEFAULT));
-    let interval_ns = merge.calendar.unit_ns();
-    let mut show = show::Bars::new(args, symbol, merge.calendar.length_ns());
-    loop {
-        let of = SeriesQuery::Bars { interval_ns, kinds, limit: merge.limit() };
-        let (bars, next_ns) = match ask_series(args, symbol, range, of).await? {
-            Ok(PartialResult::Bars { bars, next_ns }) => (bars, next_ns),
-            Ok(_) => return Err(wrong_answer(args)),
-            Err(missing) => return show.end(None, &MissingNodes::warn(missing)),
-        };
-        if next_ns.is_some_and(|next_ns| next_ns <= range.from_ns) {
-            return Err(wrong_answer(args));
+impl Client {
+    /// The bars of a range. Nothing is asked before the first page.
+    ///
+    /// ```no_run
+    /// # async fn example(client: zepto_client::Client) -> Result<(), Box<dyn std::error::Error>> {
+    /// use std::time::Duration;
+    /// use zepto_client::query::Calendar;
+    ///
+    /// // The trading day of futures begins at 17:00 in Chicago, in summer and in winter.
+    /// let days = Calendar::new("1d".parse()?, Duration::from_hours(17), "America/Chicago")?;
+    /// for bar in client.bars("ES", .., days).all().await? {
+    ///     println!("{} {:?}", bar.start_ns, bar.aggregate.high);
+    /// }
+    /// # Ok(()) }
+    /// ```
+    pub fn bars(
+        &self,
+        series: impl Into<Series>,
+        range: impl RangeBounds<u64>,
+        calendar: Calendar,
+    ) -> Bars {
+        let selection = Selection::new(self, series.into(), range);
+        let then = Then::Ask { from_ns: selection.range.from_ns };
+        Bars { selection, merge: Merge::new(calendar, u64::MAX), then }
+    }
+}
+
+impl Bars {
+    /// Ends after this many bars.
+    #[must_use]
+    pub fn limit(mut self, bars: u64) -> Self {
+        self.merge.left = bars;
+        self
+    }
+
+    /// After the last page: the start of the first bar beyond the limit, if there is one.
+    pub fn next_start_ns(&self) -> Option<u64> {
+        if let Then::End { next_ns } = self.then { next_ns } else { None }
+    }
+
+    /// The next page, which may be empty; `None` after the last one. After an error, the same page
+    /// can be asked for again.
+    pub async fn next_page(&mut self) -> Result<Option<Vec<Bar>>, ClientError> {
+        let Then::Ask { from_ns } = self.then else { return Ok(None) };
+        let (of, merge) = (&mut self.selection, &mut self.merge);
+        of.range.from_ns = from_ns;
+        let (interval_ns, kinds) = (merge.calendar.unit_ns(), of.priced());
+        let query = SeriesQuery::Bars { interval_ns, kinds, limit: merge.limit() };
+        let (bars, next_ns) =
+            ask_series!(of, query, PartialResult::Bars { bars, next_ns } => (bars, next_ns))?;
+        if next_ns.is_some_and(|next_ns| next_ns <= from_ns) {
+            return Err(mismatch());
         }
         let page = merge.add(bars, next_ns);
-        show.page(&page.bars)?;
-        match page.then {
-            Then::Ask { from_ns } => range.from_ns = from_ns,
-            Then::End { next_ns } => return show.end(next_ns, &MissingNodes::default()),
+        self.then = page.then;
+        Ok(Some(page.bars))
+    }
+
+    /// The bars of all remaining pages.
+    pub async fn all(&mut self) -> Result<Vec<Bar>, ClientError> {
+        let mut all = Vec::new();
+        while let Some(page) = self.next_page().await? {
+            all.extend(page);
         }
+        Ok(all)
     }
 }
 
 /// Merges the bars of an owner into those of a calendar. It keeps one bar between two pages.
+#[derive(Clone, Debug)]
 struct Merge {
     calendar: Calendar,
     /// Number of bars that the user still wants.
@@ -53,7 +101,7 @@ struct Page {
     then: Then,
 }
 
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Then {
     /// The owner has more bars from this time on.
     Ask { from_ns: u64 },
@@ -101,19 +149,19 @@ impl Merge {
 #[cfg(test)]
 mod tests {
     use core::num::NonZeroU64;
+    use core::time::Duration;
     use std::collections::BTreeMap;
 
     use jiff::civil::{Weekday, date};
     use jiff::tz::TimeZone;
     use jiff::{SignedDuration, Timestamp};
     use proptest::prelude::*;
-    use zepto_abi::{Epoch, Kind, PartitionId, Tick};
-    use zepto_console::argument::parse_zone;
-    use zepto_store::query::{Aggregate, Edge, TimeRange};
+    use zepto_core::{Epoch, Kind, PartitionId, Tick};
+    use zepto_store::query::{Aggregate, Edge, KindSet, TimeRange};
     use zepto_store::{Retention, StoreConfig, StoreReader};
 
     use super::*;
-    use crate::query::calendar::{BarLength, parse_bar_length};
+    use crate::query::BarLength;
 
     const MINUTE_NS: u64 = 60_000_000_000;
     const HOUR_NS: u64 = 60 * MINUTE_NS;
@@ -176,7 +224,7 @@ mod tests {
         reader
     }
 
-    /// Asks for up to `limit` bars, like the command, from an owner with pages of `page_max` bars.
+    /// Asks for up to `limit` bars, like [`Bars`], from an owner with pages of `page_max` bars.
     fn ask(
         reader: &StoreReader,
         calendar: &Calendar,
@@ -214,10 +262,10 @@ mod tests {
         prop::collection::vec(tick, 0..150)
     }
 
-    fn case() -> impl Strategy<Value = (TimeZone, Timestamp, Vec<Tick>)> {
+    fn case() -> impl Strategy<Value = (&'static str, Timestamp, Vec<Tick>)> {
         prop::sample::select(&CHANGES[..]).prop_flat_map(|(zone, moment)| {
             let moment = moment.parse().unwrap();
-            (Just(parse_zone(zone).unwrap()), Just(moment), ticks(moment))
+            (Just(zone), Just(moment), ticks(moment))
         })
     }
 
@@ -230,9 +278,9 @@ mod tests {
             shift_ns in prop::sample::select(&SHIFTS_NS[..]),
             limits in (1u64..20, 1usize..50),
         ) {
-            let length = parse_bar_length(length).unwrap();
+            let length: BarLength = length.parse().unwrap();
             let shift_ns = shift_ns % length.nanoseconds();
-            let starts = starts(length, shift_ns, &zone, moment);
+            let starts = starts(length, shift_ns, &TimeZone::get(zone).unwrap(), moment);
             let mut expected: BTreeMap<u64, Aggregate> = BTreeMap::new();
             for (sequence, tick) in (1..).zip(&ticks).filter(|(_, tick)| tick.kind == Kind::TRADE) {
                 let time_ns = tick.event_time_ns;
@@ -245,7 +293,7 @@ mod tests {
             let expected = expected.map(|(start_ns, aggregate)| Bar { start_ns, aggregate });
 
             let reader = store_of(&ticks);
-            let calendar = Calendar::new(length, shift_ns, zone).unwrap();
+            let calendar = Calendar::new(length, Duration::from_nanos(shift_ns), zone).unwrap();
             let (mut bars, mut next_ns) = (Vec::new(), Some(0));
             while let Some(from_ns) = next_ns {
                 let (part, then_ns) = ask(&reader, &calendar, from_ns, limits);

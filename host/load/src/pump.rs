@@ -7,10 +7,9 @@
 use core::time::Duration;
 
 use thiserror::Error;
-use zepto_abi::Tick;
 use zepto_client::producer::Account;
 use zepto_client::sending::{STALLED_AFTER, Sending};
-use zepto_client::{ClientError, FeedPosition, TickProducer};
+use zepto_client::{ClientError, FeedPosition, Tick, TickProducer};
 use zepto_core::time::Nanos;
 use zepto_feed::{Feed, FeedError, Position, Row};
 
@@ -83,6 +82,13 @@ pub struct Pumped {
     pub elapsed: Duration,
     /// The error that ended the feed, if any.
     pub end: Result<(), PumpError>,
+}
+
+impl Pumped {
+    /// Rows that were sent and have no outcome: they may be stored.
+    pub fn unknown(&self) -> u64 {
+        self.account.in_flight + self.account.parked - self.not_sent
+    }
 }
 
 /// Sends the whole feed and waits until every row is acknowledged or refused. Call it on a thread

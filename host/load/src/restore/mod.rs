@@ -4,6 +4,11 @@
 //! far they got. So a restore that was interrupted continues, and one that is repeated sends only
 //! what the cluster has lost since.
 
+mod attempt;
+mod import;
+
+pub use import::{Begin, Import, ImportError};
+
 use core::time::Duration;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use zepto_client::producer::Account;
@@ -24,9 +29,9 @@ const BATCHES: usize = 2;
 #[derive(Clone, Debug)]
 pub struct Restore {
     /// The parts to read.
-    pub sources: Vec<Source>,
+    sources: Vec<Source>,
     /// Which of their ticks.
-    pub selection: Selection,
+    selection: Selection,
     /// Identifies both.
     id: u64,
     /// How far feeds were, if everything is restored.

@@ -1,0 +1,92 @@
+//! What is wrong in a cluster.
+
+use crate::client::{with_client, zepto_client};
+use crate::error::{Failure, zepto_error};
+use crate::handle::clear;
+use crate::status::zepto_status;
+use crate::text::{zepto_str, zepto_text};
+use core::time::Duration;
+
+/// Nothing is wrong.
+pub const ZEPTO_PROBLEM_NONE: u32 = 0;
+/// Too many voters are missing, so nothing can be decided.
+pub const ZEPTO_PROBLEM_NO_MAJORITY: u32 = 1;
+/// The control log has no leader.
+pub const ZEPTO_PROBLEM_NO_LEADER: u32 = 2;
+/// No running node has a copy of some partitions.
+pub const ZEPTO_PROBLEM_OFFLINE: u32 = 3;
+/// There are fewer nodes than copies, so ticks are refused.
+pub const ZEPTO_PROBLEM_TOO_FEW_NODES: u32 = 4;
+/// A node is silent, and has not been replaced yet.
+pub const ZEPTO_PROBLEM_SILENT_NODE: u32 = 5;
+/// Ticks are still returning from snapshots.
+pub const ZEPTO_PROBLEM_RETURNING: u32 = 6;
+/// Acknowledged ticks were lost within the last day.
+pub const ZEPTO_PROBLEM_LOST_TICKS: u32 = 7;
+/// Some partitions have fewer copies than declared.
+pub const ZEPTO_PROBLEM_SHORT_OF_COPIES: u32 = 8;
+/// The node is not ready.
+pub const ZEPTO_PROBLEM_NOT_READY: u32 = 9;
+/// The node has refused ticks, because its memory was full.
+pub const ZEPTO_PROBLEM_FULL_MEMORY: u32 = 10;
+
+/// Returns the worst problem that a member sees: the first line of `zepto-host status`. An empty
+/// `address` selects any member. `kind` receives a `ZEPTO_PROBLEM_*`; later versions may add some.
+/// `text` receives what is wrong and what helps, or an empty text; free it with `zepto_text_free`.
+/// Since 1.5. [any thread] [not callback-safe]
+///
+/// # Safety
+/// `client` must be a valid handle, `address` readable, `kind` and `text` writable, `error` NULL or
+/// writable.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn zepto_diagnose(
+    client: *const zepto_client,
+    address: zepto_str,
+    timeout_ns: u64,
+    kind: *mut u32,
+    text: *mut *mut zepto_text,
+    error: *mut *mut zepto_error,
+) -> zepto_status {
+    let body = |zepto_client { shared, .. }: &zepto_client| {
+        // SAFETY: guaranteed by the caller.
+        unsafe { clear(text, "text") }?;
+        // SAFETY: guaranteed by the caller.
+        let kind = unsafe { kind.as_mut() }.ok_or_else(|| Failure::null("kind"))?;
+        // SAFETY: guaranteed by the caller.
+        let member = shared.member(unsafe { address.read("address") }?);
+        let report =
+            shared.block_on(member.within(Duration::from_nanos(timeout_ns)).report())??;
+        *kind = report.problem.as_ref().map_or(ZEPTO_PROBLEM_NONE, |problem| problem.kind as u32);
+        let words = report.problem.map_or_else(String::new, |problem| problem.text);
+        // SAFETY: guaranteed by the caller; `clear` has checked for NULL.
+        unsafe { text.write(zepto_text::new(words)) };
+        Ok(())
+    };
+    // SAFETY: guaranteed by the caller.
+    unsafe { with_client(client, error, body) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use ::zepto_client::admin::ProblemKind::*;
+
+    #[test]
+    fn kinds_have_the_numbers_of_the_header() {
+        let kinds = [
+            (NoMajority, ZEPTO_PROBLEM_NO_MAJORITY),
+            (NoLeader, ZEPTO_PROBLEM_NO_LEADER),
+            (Offline, ZEPTO_PROBLEM_OFFLINE),
+            (TooFewNodes, ZEPTO_PROBLEM_TOO_FEW_NODES),
+            (SilentNode, ZEPTO_PROBLEM_SILENT_NODE),
+            (Returning, ZEPTO_PROBLEM_RETURNING),
+            (LostTicks, ZEPTO_PROBLEM_LOST_TICKS),
+            (ShortOfCopies, ZEPTO_PROBLEM_SHORT_OF_COPIES),
+            (NotReady, ZEPTO_PROBLEM_NOT_READY),
+            (FullMemory, ZEPTO_PROBLEM_FULL_MEMORY),
+        ];
+        for (kind, number) in kinds {
+            assert_eq!(kind as u32, number, "{kind:?}");
+        }
+    }
+}

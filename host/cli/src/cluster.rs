@@ -1,0 +1,133 @@
+//! The flags that name a cluster, and the client of a command.
+
+use core::time::Duration;
+use std::sync::OnceLock;
+
+use clap::Args;
+use serde_json::{Value, json};
+use zepto_client::admin::{Operation, Problem};
+use zepto_client::message::Status;
+use zepto_client::{Client, ClientError, ClientOptions, Refusal};
+use zepto_console::failure::Failure;
+use zepto_console::format;
+use zepto_console::secret::SecretArgs;
+use zepto_console::signal::Signals;
+
+/// Where a node listens unless it is told otherwise.
+const ADDRESS_DEFAULT: &str = "127.0.0.1:9000";
+/// Time for a node to answer with what it knows.
+pub const ANSWER_WITHIN: Duration = Duration::from_secs(5);
+/// Time for the control log to commit an operation.
+pub const DECIDE_WITHIN: Duration = Duration::from_secs(15);
+/// Time for the first node to answer a command that sends ticks.
+const CONNECT_WITHIN: Duration = Duration::from_secs(10);
+
+/// The nodes to ask, and the format of the answer.
+#[derive(Args, Clone, Debug)]
+pub struct ClusterArgs {
+    /// Address of a node, host:port; may be repeated, and one answer is enough [default: $ZEPTO_AT,
+    /// or 127.0.0.1:9000]
+    #[arg(long, value_name = "ADDR", default_values_t = addresses(), hide_default_value = true)]
+    pub at: Vec<String>,
+    /// Print JSON
+    #[arg(long)]
+    pub json: bool,
+    /// The cluster secret
+    #[command(flatten)]
+    pub secret: SecretArgs,
+    #[arg(skip)]
+    client: OnceLock<Client>,
+}
+
+/// The addresses of a command that names none: those in `$ZEPTO_AT`, between commas.
+pub fn addresses() -> Vec<String> {
+    let list = std::env::var_os("ZEPTO_AT").unwrap_or_default();
+    let list = list.to_string_lossy();
+    let list = if list.trim().is_empty() { ADDRESS_DEFAULT } else { &list };
+    list.split(',').map(|address| address.trim().to_owned()).collect()
+}
+
+/// Connects for a command that sends ticks.
+pub async fn connect(
+    (name, doing): (&str, &str),
+    (seeds, secret): (&[String], &SecretArgs),
+    signals: &mut Signals,
+) -> Result<Client, Failure> {
+    let (name, secret) = (name.to_owned(), secret.read()?.cloned());
+    let options = ClientOptions { name, secret, ..ClientOptions::new(seeds) };
+    let connected = signals.unless_interrupted(Client::connect(options, CONNECT_WITHIN)).await?;
+    connected.map_err(|error| Failure::of_client(doing, &error))
+}
+
+/// Waits until no ticks are returning from snapshots, and says so.
+pub async fn wait_for_return(
+    client: &Client,
+    doing: &str,
+    signals: &mut Signals,
+) -> Result<(), Failure> {
+    let waiting = client.wait_for_return(|gaps| {
+        Problem::of_gaps(gaps).iter().for_each(|why| eprintln!("zepto-host: waiting: {why}"));
+    });
+    signals.unless_interrupted(waiting).await?.map_err(|error| Failure::of_client(doing, &error))
+}
+
+impl ClusterArgs {
+    /// The client, which asks only the given nodes.
+    pub fn client(&self) -> Result<&Client, Failure> {
+        let options =
+            ClientOptions { secret: self.secret.read()?.cloned(), ..ClientOptions::new(&self.at) };
+        Ok(self.client.get_or_init(|| Client::direct(options).within(ANSWER_WITHIN)))
+    }
+
+    /// The result of a call of the command `what`. An error gets a hint where the node gives none.
+    pub fn explain<T>(&self, what: &str, result: Result<T, ClientError>) -> Result<T, Failure> {
+        let doing = self.doing(what);
+        result.map_err(|error| {
+            let hint = match &error {
+                ClientError::Refused { reason: Refusal::NoLeader, .. } => {
+                    "nothing can be decided without a majority of the voters; `zepto-host status` \
+                     shows which members are missing"
+                }
+                ClientError::Refused { reason: Refusal::UnknownSymbol, .. } => {
+                    "`zepto-host query summary` lists the known symbols"
+                }
+                ClientError::Unknown(_) => {
+                    "the operation may have been carried out; check with `zepto-host status`"
+                }
+                _ => return Failure::of_client(&doing, &error),
+            };
+            Failure::Failed(format!("{doing}: {error}; {hint}"))
+        })
+    }
+
+    /// The command and its addresses, for the beginning of an error.
+    pub fn doing(&self, what: &str) -> String {
+        format!("{what} at {}", self.at.join(", "))
+    }
+
+    /// The status of a node.
+    pub async fn status(&self, what: &str) -> Result<Status, Failure> {
+        self.explain(what, self.client()?.status(ANSWER_WITHIN).await)
+    }
+
+    /// Carries out an operation. Returns the index of its entry in the control log.
+    pub async fn operate(&self, what: &str, operation: Operation) -> Result<u64, Failure> {
+        self.explain(what, self.client()?.operate(operation, DECIDE_WITHIN).await)
+    }
+
+    /// Prints the sentence, or with `--json` the object.
+    pub fn print(&self, object: &Value, sentence: &str) -> Result<(), Failure> {
+        format::print(&if self.json { format!("{object}\n") } else { format!("{sentence}\n") })
+    }
+
+    /// The same for an operation: the object gets the index of its entry in the control log.
+    pub fn print_result(
+        &self,
+        index: u64,
+        mut object: Value,
+        sentence: &str,
+    ) -> Result<(), Failure> {
+        object["index"] = json!(index);
+        self.print(&object, sentence)
+    }
+}

@@ -1,0 +1,109 @@
+//! What operators do: read the state of a cluster and what is wrong with it, change it, plan moves,
+//! and make snapshots.
+//!
+//! Any member accepts an operation and proposes it to the control log. The operation is done once
+//! the log has committed it. The cluster then moves partitions on its own.
+//!
+//! ```no_run
+//! # async fn example() -> Result<(), zepto_client::ClientError> {
+//! use zepto_client::admin::{Goal, Operation};
+//! use zepto_client::{Client, ClientOptions};
+//!
+//! let client = Client::direct(ClientOptions::new(["10.0.0.1:9000", "10.0.0.2:9000"]));
+//! if let Some(problem) = client.report().await?.problem {
+//!     println!("{problem}");
+//! }
+//! let plan = client.plan(Goal::Drain(vec!["c".into()])).await?;
+//! if plan.shortage.is_none() {
+//!     let drain = Operation::Drain { node: "c".into() };
+//!     client.operate(drain, std::time::Duration::from_secs(15)).await?;
+//!     client.wait_for_drain("c", |c| println!("{} copies are left", c.copies)).await?;
+//! }
+//! # Ok(()) }
+//! ```
+
+mod drain;
+mod offline;
+mod plan;
+mod problem;
+mod room;
+mod snapshots;
+mod status;
+
+pub use crate::message::Operation;
+pub use offline::Offline;
+pub use plan::{Cost, Goal, Loads, Plan};
+pub use problem::{Problem, ProblemKind};
+pub use room::Shortage;
+pub use status::Report;
+
+use crate::ask::answer;
+use crate::message::{JobsReport, PluginRequest, Request, Response};
+use crate::{Client, ClientError};
+use core::time::Duration;
+
+impl Client {
+    /// Carries out an operation. Returns the index of its entry in the control log, which is also
+    /// the number of the job that it begins.
+    ///
+    /// # Errors
+    /// It is refused, or no member answers. After [`ClientError::Unknown`], it may have been
+    /// carried out.
+    pub async fn operate(
+        &self,
+        operation: Operation,
+        within: Duration,
+    ) -> Result<u64, ClientError> {
+        let response = self.within(within).ask(Request::Operate(operation)).await?;
+        answer!(response, Response::Operated { index } => index)
+    }
+
+    /// Lets the member that is asked decide alone, because these nodes, a majority of the voters,
+    /// are lost for good. If they still run, there may be two clusters afterwards.
+    pub async fn decide_alone(&self, lost: Vec<String>) -> Result<u64, ClientError> {
+        answer!(self.ask(Request::DecideAlone { lost }).await?, Response::Operated { index } => index)
+    }
+
+    /// What moves between nodes; with `history`, the jobs that have ended as well.
+    ///
+    /// # Errors
+    /// No member answers, or it runs an older program.
+    pub async fn jobs(&self, history: bool, within: Duration) -> Result<JobsReport, ClientError> {
+        let response = self.within(within).ask(Request::Jobs { history }).await?;
+        answer!(response, Response::Jobs(report) => *report)
+    }
+
+    /// Replaces a plugin of the member that is asked by a file on its machine. Returns what was
+    /// done, in words.
+    pub async fn reload_plugin(&self, name: &str, path: &str) -> Result<String, ClientError> {
+        self.plugin(PluginRequest::Reload { name: name.into(), path: path.into() }).await
+    }
+
+    /// Approves the removals that the discovery of the member that is asked holds back. Returns
+    /// what was done, in words.
+    pub async fn confirm_removals(&self) -> Result<String, ClientError> {
+        self.plugin(PluginRequest::Confirm).await
+    }
+
+    async fn plugin(&self, request: PluginRequest) -> Result<String, ClientError> {
+        answer!(self.ask(Request::Plugin(request)).await?, Response::Plugin(text) => text)
+    }
+
+    /// Sends a command about plugins to one member. Returns a description of what was done.
+    ///
+    /// # Errors
+    /// Why it was not done.
+    pub async fn plugin_at(
+        &self,
+        address: &str,
+        request: PluginRequest,
+        deadline: Duration,
+    ) -> Result<String, ClientError> {
+        self.at(address).within(deadline).plugin(request).await
+    }
+}
+
+/// The error for a request that the cluster cannot fulfil as it is.
+fn impossible(text: String) -> ClientError {
+    ClientError::Refused { reason: zepto_core::Refusal::Malformed, text }
+}

@@ -1,0 +1,239 @@
+//! What is wrong in a cluster, and which command helps. Every front end says it in these words.
+
+use super::room::ADVICE;
+use crate::message::{Gaps, MemberStatus, RestoreReport, Status};
+use jiff::Timestamp;
+use zepto_core::text;
+use zepto_core::topology::MemberState;
+
+/// Something that is wrong.
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, thiserror::Error)]
+#[error("{text}")]
+#[non_exhaustive]
+pub struct Problem {
+    /// What it is, for programs.
+    pub kind: ProblemKind,
+    /// What it is and what helps, for people. The words may change.
+    pub text: String,
+}
+
+/// The kinds of problems, the worst first. The numbers are those of `ZEPTO_PROBLEM_*` in C.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum ProblemKind {
+    /// Too many voters are missing, so nothing can be decided.
+    NoMajority = 1,
+    /// The control log has no leader.
+    NoLeader = 2,
+    /// No running node has a copy of some partitions.
+    Offline = 3,
+    /// There are fewer nodes than copies, so ticks are refused.
+    TooFewNodes = 4,
+    /// A node is silent, and has not been replaced yet.
+    SilentNode = 5,
+    /// Ticks are still returning from snapshots.
+    Returning = 6,
+    /// Acknowledged ticks were lost within the last day.
+    LostTicks = 7,
+    /// Some partitions have fewer copies than declared.
+    ShortOfCopies = 8,
+    /// The node is not ready.
+    NotReady = 9,
+    /// The node has refused ticks, because its memory was full.
+    FullMemory = 10,
+}
+
+impl ProblemKind {
+    fn of(self, text: Option<String>) -> Option<Problem> {
+        text.map(|text| Problem { kind: self, text })
+    }
+}
+
+impl Problem {
+    /// The worst problem that a member sees. `restores` tell what a return of ticks waits for.
+    pub(super) fn worst(status: &Status, gaps: &Gaps, restores: &[RestoreReport]) -> Option<Self> {
+        let running = restores.iter().rev().filter(|one| one.is_running());
+        let waits = running.map(|one| one.error.as_str()).find(|waits| !waits.is_empty());
+        let returning = returning(gaps, waits);
+        let outage = Self::of_log(status)
+            .or_else(|| ProblemKind::Offline.of(offline(status)))
+            .or_else(|| ProblemKind::TooFewNodes.of(too_few_nodes(status)))
+            .or_else(|| ProblemKind::SilentNode.of(silent(status)));
+        if let Some(mut outage) = outage {
+            outage.text.extend(returning.map(|returning| format!("; {returning}")));
+            return Some(outage);
+        }
+        let not_ready = status.not_ready.as_ref().map(|why| format!("not ready: {why}"));
+        ProblemKind::Returning
+            .of(returning)
+            .or_else(|| Self::of_gaps(gaps))
+            .or_else(|| ProblemKind::ShortOfCopies.of(short_of_copies(status)))
+            .or_else(|| ProblemKind::NotReady.of(not_ready))
+            .or_else(|| ProblemKind::FullMemory.of(full_memory(status)))
+    }
+
+    /// Why the cluster can decide nothing, if so.
+    pub fn of_log(status: &Status) -> Option<Self> {
+        let is_missing =
+            |member: &&MemberStatus| member.state == MemberState::Dead || member.suspect;
+        let (missing, there): (Vec<&MemberStatus>, Vec<&MemberStatus>) =
+            status.members.iter().filter(|member| member.votes).partition(is_missing);
+        let missing: Vec<&str> = missing.into_iter().map(|member| member.name.as_str()).collect();
+        let voters = status.log.voters as usize;
+        if !missing.is_empty() && 2 * there.len() <= voters {
+            return ProblemKind::NoMajority.of(Some(format!(
+                "no majority of the {voters} voters is there ({} missing), so nothing can be \
+                 decided, and ticks are refused after a while; start the missing nodes again, or, \
+                 if they are lost for good, let this node decide alone with `zepto-host recover \
+                 --without {}`",
+                missing.join(", "),
+                missing.join(",")
+            )));
+        }
+        ProblemKind::NoLeader.of((!status.log.has_leader).then(|| match &status.not_ready {
+            // This node needs no other, so its own log has failed, or is just being opened.
+            Some(why) if voters == 1 && there.iter().any(|voter| voter.node == status.node) => {
+                why.clone()
+            }
+            _ => "the control log has no leader, so nothing can be decided; an election takes a \
+                  few seconds, so if this lasts, check the connections between the nodes"
+                .to_owned(),
+        }))
+    }
+
+    /// What answers lack, if anything.
+    pub fn of_gaps(gaps: &Gaps) -> Option<Self> {
+        ProblemKind::Returning
+            .of(returning(gaps, None))
+            .or_else(|| ProblemKind::LostTicks.of(lost(gaps)))
+    }
+
+    /// What an answer may lack that was made between two reports, the first without a gap.
+    pub fn between(before: &Gaps, after: &Gaps) -> Option<Self> {
+        let was_emptied = before.generation != 0 && after.generation > before.generation;
+        let returned = || "ticks returned from snapshots during the query; repeat it".into();
+        Self::of_gaps(after).or_else(|| ProblemKind::Returning.of(was_emptied.then(returned)))
+    }
+}
+
+fn returning(gaps: &Gaps, waits: Option<&str>) -> Option<String> {
+    let partitions = text::counted(gaps.returning.into(), "partition");
+    let next = match waits {
+        Some(waits) => format!(
+            "the return {waits}; or give the ticks up with `zepto-host snapshot cancel-return`"
+        ),
+        None => "`zepto-host snapshot list` shows how far they are".to_owned(),
+    };
+    let text = format!("ticks of {partitions} are still returning from snapshots; {next}");
+    (gaps.returning > 0).then_some(text)
+}
+
+fn lost(gaps: &Gaps) -> Option<String> {
+    let at = Timestamp::from_second((gaps.lost.first()?.at_ms / 1000) as i64);
+    let at = at.unwrap_or(Timestamp::MAX);
+    let partitions = gaps.lost.iter().map(|one| u64::from(one.partitions)).sum();
+    let ticks = match gaps.lost.iter().map(|one| one.ticks).sum::<Option<u64>>() {
+        Some(ticks @ 1..) => format!(" ({} at the last count)", text::count(ticks)),
+        _ => String::new(),
+    };
+    Some(format!(
+        "{} lost their ticks{ticks}, noticed at {at}; to bring them back, repeat the feeds or run \
+         `zepto-host snapshot restore`",
+        text::counted(partitions, "partition")
+    ))
+}
+
+fn offline(status: &Status) -> Option<String> {
+    (status.offline > 0).then(|| {
+        format!(
+            "{} offline, because the nodes with the last copies are gone; start these nodes again, \
+             or let the partitions begin empty with `zepto-host recover`",
+            are(status.offline)
+        )
+    })
+}
+
+fn too_few_nodes(status: &Status) -> Option<String> {
+    let can_hold = |member: &&MemberStatus| {
+        member.state == MemberState::Active && !member.suspect && member.weight > 0
+    };
+    let (holders, copies) = (status.members.iter().filter(can_hold).count(), status.copies);
+    (status.short_of_copies > 0 && holders > 0 && holders < usize::from(copies)).then(|| {
+        format!(
+            "{} short of copies and refuse ticks: {copies} copies need {copies} nodes, and there \
+             are {holders}; start another node, or lower the number with `zepto-host copies \
+             {holders}`",
+            are(status.short_of_copies)
+        )
+    })
+}
+
+fn silent(status: &Status) -> Option<String> {
+    let mut living = status.members.iter().filter(|member| member.state != MemberState::Dead);
+    let member = living.find(|member| member.suspect && member.copies > 0)?;
+    Some(format!(
+        "node {} is silent, so ticks and queries for {} wait; other nodes take over within \
+         seconds, so if this lasts, check that node and the network",
+        member.name,
+        text::counted(member.copies.into(), "partition")
+    ))
+}
+
+fn short_of_copies(status: &Status) -> Option<String> {
+    (status.short_of_copies > 0).then(|| {
+        format!(
+            "{} short of copies, so the loss of another node may lose ticks; `zepto-host \
+             rebalance status` shows how far the new copies are",
+            are(status.short_of_copies)
+        )
+    })
+}
+
+fn full_memory(status: &Status) -> Option<String> {
+    (status.store.refused_full > 0).then(|| {
+        format!(
+            "this node has refused at least {} since its start, because its memory was full ({} of \
+             {} used now); {ADVICE}",
+            text::counted(status.store.refused_full, "tick"),
+            text::bytes(status.store.bytes),
+            text::bytes(status.store_limit_bytes)
+        )
+    })
+}
+
+fn are(partitions: u32) -> String {
+    let verb = if partitions == 1 { "is" } else { "are" };
+    format!("{} {verb}", text::counted(partitions.into(), "partition"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::message::Emptied;
+
+    #[test]
+    fn gaps_have_partitions_time_and_ticks() {
+        let loss = |at_ms, ticks| Emptied { at_ms, node: "b".into(), partitions: 600, ticks };
+        let text = |lost, returning| {
+            let problem = Problem::of_gaps(&Gaps { lost, returning, generation: 1 });
+            problem.map_or_else(String::new, |problem| problem.text)
+        };
+        assert_eq!(text(vec![], 0), "");
+        let both = text(vec![loss(61_000, Some(5)), loss(0, Some(6))], 0);
+        assert!(both.starts_with("1,200 partitions lost their ticks (11 at the last"), "{both}");
+        assert!(both.contains("1970-01-01T00:01:01Z"), "{both}");
+        let unknown = text(vec![loss(0, Some(5)), loss(0, None)], 0);
+        assert!(!unknown.contains("count"), "{unknown}");
+        assert!(text(vec![loss(0, None)], 7).starts_with("ticks of 7 partitions are still"));
+    }
+
+    #[test]
+    fn ticks_that_return_during_a_query_are_reported() {
+        let gaps = |(returning, generation)| Gaps { lost: vec![], returning, generation };
+        let warns = |before, after| Problem::between(&gaps(before), &gaps(after)).is_some();
+        assert!(warns((0, 5), (1, 9)) && warns((0, 5), (0, 9)));
+        assert!(!warns((0, 5), (0, 5)));
+        assert!(!warns((0, 0), (0, 5)), "the symbol is new");
+    }
+}

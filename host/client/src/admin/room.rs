@@ -1,0 +1,126 @@
+//! Whether ticks fit the memory of the nodes: beforehand, and after ticks were refused.
+
+use crate::message::Status;
+use crate::{Client, ClientError};
+use core::time::Duration;
+use futures_util::future::join_all;
+use zepto_core::forecast::Forecast;
+use zepto_core::room::{Memory, Sizes};
+use zepto_core::topology::{Member, Placement};
+use zepto_core::{NodeId, text};
+
+/// What helps if ticks do not fit.
+pub(super) const ADVICE: &str = "raise --memory, add a node, or set [retention]";
+/// Time for owners to tell a replica about the ticks that they have refused for it.
+const TOLD_WITHIN: Duration = Duration::from_millis(100);
+
+/// Why the ticks do not fit, or only with full nodes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Shortage {
+    /// Some copies have room on no node.
+    pub is_final: bool,
+    /// The reason, and what helps.
+    pub text: String,
+}
+
+impl Shortage {
+    /// The shortage at the end of a forecast in which these members leave, if there is one.
+    pub(super) fn of(forecast: &Forecast, leaving: &[NodeId], sizes: &Sizes) -> Option<Self> {
+        let Forecast { before, after } = forecast;
+        let needs = sizes.overfull(forecast).into_iter().filter_map(|(node, bytes)| {
+            let (name, limit) = (&before.member(node)?.name, sizes.members.get(&node)?.limit);
+            Some(format!("{name} would need {} and has {}", text::bytes(bytes), text::bytes(limit)))
+        });
+        let needs = needs.collect::<Vec<_>>().join(", ");
+        if needs.is_empty() {
+            return None;
+        }
+        let missing = sizes.missing(before, leaving, after.copies);
+        let text = match missing {
+            0 => format!(
+                "the ticks fit only with nodes whose memory is full, which then refuse new ticks: \
+                 {needs}; lower their weights, {ADVICE}"
+            ),
+            _ => format!(
+                "the ticks do not fit the memory of the nodes, by {}: {needs}; {ADVICE}",
+                text::bytes(missing)
+            ),
+        };
+        Some(Self { is_final: missing > 0, text })
+    }
+}
+
+impl Client {
+    /// Whether memory would be short once these members have left, or once the partitions have this
+    /// many copies. A change that the cluster would refuse has no shortage.
+    pub async fn shortage(
+        &self,
+        leaving: &[String],
+        copies: Option<u8>,
+    ) -> Result<Option<Shortage>, ClientError> {
+        let (_, placement) = self.balancing().await?;
+        let id = |name: &String| placement.member_named(name).map(|member| member.id);
+        let leaving: Vec<NodeId> = leaving.iter().filter_map(id).collect();
+        let staying = placement.members.iter().filter(|m| m.can_hold() && !leaving.contains(&m.id));
+        let forecast = match copies {
+            Some(copies) if copies > placement.copies => Forecast::with_copies(placement, copies),
+            None if !leaving.is_empty() && staying.count() >= usize::from(placement.copies) => {
+                Forecast::without(placement, &leaving)
+            }
+            _ => None,
+        };
+        let Some(forecast) = forecast else { return Ok(None) };
+        Ok(Shortage::of(&forecast, &leaving, &self.sizes(&forecast.before).await))
+    }
+
+    /// The sizes that the members tell. Those that do not answer are left out.
+    pub(super) async fn sizes(&self, placement: &Placement) -> Sizes {
+        let ask = async |Member { id, address, .. }: &Member| {
+            // Without a time to measure, the answer may be some seconds old.
+            let load = self.at(address).load(1, 0).await.ok()?;
+            let kept = match self.retention_at(address, self.timeout).await {
+                Ok(retention) => retention.bytes_max,
+                // An older program does not tell, but its counters show whether it drops ticks.
+                Err(_) => {
+                    let status = self.status_at(address, self.timeout).await;
+                    status.is_ok_and(|status| status.store.expired_by_bytes > 0).then_some(0)
+                }
+            };
+            let (used, limit) = (load.used_bytes, load.capacity_bytes);
+            let makes_room = kept.is_some_and(|bytes| bytes < limit);
+            Some((*id, Memory { used, limit, makes_room }, load.partitions))
+        };
+        let members = placement.members.iter().filter(|member| member.takes_part());
+        let mut sizes = Sizes::default();
+        for (node, memory, partitions) in join_all(members.map(ask)).await.into_iter().flatten() {
+            sizes.members.insert(node, memory);
+            sizes.partitions.extend(partitions.iter().map(|load| (load.partition, load.bytes)));
+        }
+        sizes
+    }
+
+    /// Says which memory is full and what helps, after ticks were refused as overloaded.
+    pub async fn full_memory(&self) -> String {
+        tokio::time::sleep(TOLD_WITHIN).await;
+        let view = self.view();
+        let members = view.placement().members.iter().filter(|member| member.takes_part());
+        let answers = members.map(|member| self.status_at(&member.address, self.timeout));
+        let mut full: Vec<Status> = join_all(answers).await.into_iter().flatten().collect();
+        full.retain(|status| status.store.refused_full > 0);
+        // The others have refused ticks earlier, or have one full shard, or no room for a large copy.
+        let is_nearly_used =
+            |status: &Status| status.store.bytes >= status.store_limit_bytes / 10 * 9;
+        if full.iter().any(is_nearly_used) {
+            full.retain(is_nearly_used);
+        }
+        let names = full.iter().map(|status| {
+            let [used, limit] = [status.store.bytes, status.store_limit_bytes].map(text::bytes);
+            format!("node {} ({used} of {limit})", status.name)
+        });
+        let names = match names.collect::<Vec<_>>() {
+            names if names.is_empty() => "a node".to_owned(),
+            names => names.join(" and "),
+        };
+        format!("the memory of {names} is full; {ADVICE}")
+    }
+}

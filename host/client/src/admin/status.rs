@@ -1,0 +1,135 @@
+//! What a member knows about itself and the cluster.
+
+use super::Problem;
+use crate::ask::{answer, if_supported};
+use crate::message::{Emptied, Gaps, Request, Response, RestoreReport, Retention, Status};
+use crate::placement::ANSWER_WITHIN;
+use crate::{Client, ClientError};
+use core::time::Duration;
+use zepto_core::topology::{Balancing, Placement};
+use zepto_core::version::Version;
+
+/// The status of a member with its diagnosis. As JSON, it is what `zepto-host status --json` and
+/// the route `/status` give.
+#[derive(Clone, Debug, serde::Serialize)]
+#[non_exhaustive]
+pub struct Report {
+    /// The status.
+    #[serde(flatten)]
+    pub status: Status,
+    /// The last partitions that began empty again, the newest first.
+    pub emptied: Vec<Emptied>,
+    /// The ticks that answers may lack.
+    pub gaps: Gaps,
+    /// The worst problem that the member sees, if it sees one.
+    pub problem: Option<Problem>,
+}
+
+impl Report {
+    /// The report of a member that has told all this.
+    pub fn new(
+        status: Status,
+        emptied: Vec<Emptied>,
+        gaps: Gaps,
+        restores: &[RestoreReport],
+    ) -> Self {
+        Self { problem: Problem::worst(&status, &gaps, restores), status, emptied, gaps }
+    }
+}
+
+impl Client {
+    /// The status of any member, what the cluster has lost, and what is wrong.
+    pub async fn report(&self) -> Result<Report, ClientError> {
+        let status = self.status(self.timeout).await?;
+        let emptied = match if_supported(self.ask(Request::Emptied).await)? {
+            Some(response) => answer!(response, Response::Emptied(emptied) => emptied)?,
+            None => Vec::new(),
+        };
+        let gaps = self.known_gaps(None).await?;
+        // The list only adds what a return waits for, and it makes all members read their folders.
+        let list = if gaps.returning > 0 { self.snapshots(self.timeout).await.ok() } else { None };
+        Ok(Report::new(status, emptied, gaps, &list.unwrap_or_default().restores))
+    }
+
+    /// The status of any member.
+    ///
+    /// # Errors
+    /// No member answers.
+    pub async fn status(&self, deadline: Duration) -> Result<Status, ClientError> {
+        let response = self.within(deadline).ask(Request::Status).await?;
+        answer!(response, Response::Status(status) => *status)
+    }
+
+    /// The status of one member.
+    ///
+    /// # Errors
+    /// The member does not answer.
+    pub async fn status_at(
+        &self,
+        address: &str,
+        deadline: Duration,
+    ) -> Result<Status, ClientError> {
+        self.at(address).status(deadline).await
+    }
+
+    /// Checks that a member answers, even one that has not joined yet.
+    pub async fn ping(&self) -> Result<(), ClientError> {
+        answer!(self.ask(Request::Ping).await?, Response::Pong { .. } => ())
+    }
+
+    /// The newest version that the programs of all members know.
+    pub async fn cluster_version(&self) -> Result<Version, ClientError> {
+        match if_supported(self.ask(Request::Version).await)? {
+            Some(response) => answer!(response, Response::Version { cluster, .. } => cluster),
+            None => Ok(Version::FIRST),
+        }
+    }
+
+    /// The address of the leader of the control log, if the member knows one.
+    pub async fn leader(&self) -> Result<Option<String>, ClientError> {
+        answer!(self.ask(Request::Leader).await?, Response::Leader { address } => address)
+    }
+
+    /// The placement, and whether an operator has paused the balancing.
+    pub async fn balancing(&self) -> Result<(Balancing, Placement), ClientError> {
+        let response = self.ask(Request::Balance).await?;
+        answer!(response, Response::Balance { balancing, placement } => (balancing, *placement))
+    }
+
+    /// The placement, once its index is above `after` or `wait` has passed.
+    pub(super) async fn placement(
+        &self,
+        after: u64,
+        wait: Duration,
+    ) -> Result<Placement, ClientError> {
+        let request = Request::Placement { after, wait_ms: wait.as_millis() as u32 };
+        let response = self.within(wait + ANSWER_WITHIN).ask(request).await?;
+        answer!(response, Response::Placement { placement, .. } => *placement)
+    }
+
+    /// The placement of one member, once its index is above `after` or `wait` has passed.
+    ///
+    /// # Errors
+    /// The member does not answer.
+    pub async fn placement_at(
+        &self,
+        address: &str,
+        after: u64,
+        wait: Duration,
+    ) -> Result<Placement, ClientError> {
+        self.at(address).placement(after, wait).await
+    }
+
+    /// Which ticks one member drops to make room.
+    ///
+    /// # Errors
+    /// The member does not answer, or runs an older program.
+    pub async fn retention_at(
+        &self,
+        address: &str,
+        deadline: Duration,
+    ) -> Result<Retention, ClientError> {
+        let response = self.at(address).within(deadline).ask(Request::Retention).await?;
+        answer!(response, Response::Retention(retention) => retention)
+    }
+}

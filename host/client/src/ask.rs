@@ -1,0 +1,178 @@
+//! Which member gets a request, and when another one gets it: the one retry policy of all calls.
+
+use crate::ClientError;
+use crate::client::{Client, Inner};
+use crate::message::{Request, Response, SnapshotRequest};
+use crate::real::random;
+use core::time::Duration;
+use std::sync::PoisonError;
+use tokio::time::Instant;
+use zepto_core::Refusal;
+use zepto_core::topology::MemberState;
+use zepto_protocol::{ask, ask_living, unexpected};
+use zepto_rpc::Backoff;
+
+/// Time for a member to reach the control log. It may be waiting for a leader that is gone, while
+/// another attempt finds the new one.
+pub(crate) const LOG_TRY: Duration = Duration::from_millis(700);
+/// Remaining time below which no other member is asked.
+const TIME_FOR_ANOTHER: Duration = Duration::from_millis(200);
+/// Pauses between attempts.
+pub(crate) const TRY_PAUSES: Backoff =
+    Backoff { first: Duration::from_millis(50), longest: Duration::from_secs(1) };
+
+/// The value of a response that matches the pattern, or the error for any other response.
+macro_rules! answer {
+    ($response:expr, $pattern:pat $(if $guard:expr)? => $value:expr) => {
+        match $response {
+            $pattern $(if $guard)? => Ok($value),
+            other => Err($crate::ask::mismatch(&other)),
+        }
+    };
+}
+pub(crate) use answer;
+
+/// The error for a response that is not the expected one. A member of an older cluster answers with
+/// the version.
+pub(crate) fn mismatch(response: &Response) -> ClientError {
+    match response {
+        Response::Version { cluster, .. } => ClientError::Unsupported(format!(
+            "the cluster has version {cluster} until the last node runs a newer program"
+        )),
+        other => unexpected(other),
+    }
+}
+
+/// `None` instead of the error of a member whose program is too old for a request.
+pub(crate) fn if_supported<T>(result: Result<T, ClientError>) -> Result<Option<T>, ClientError> {
+    match result {
+        Err(ClientError::Unsupported(_)) => Ok(None),
+        result => result.map(Some),
+    }
+}
+
+/// Whether a request must not be sent again once a member may have executed it.
+fn is_command(request: &Request) -> bool {
+    use Request::{DecideAlone, Operate, Plugin, Snapshot};
+    use SnapshotRequest::CancelReturn;
+    matches!(request, Operate(_) | DecideAlone { .. } | Plugin(_) | Snapshot(CancelReturn { .. }))
+}
+
+impl Client {
+    /// Sends a request with the timeout of this handle.
+    pub(crate) async fn ask(&self, request: Request) -> Result<Response, ClientError> {
+        let turns = self.given.as_ref().map_or(1, |given| given.len() as u32);
+        self.ask_any(&request, self.timeout, Instant::now() + self.timeout * turns).await
+    }
+
+    /// Asks the addresses in order, for at most `each`, until one gives a final answer, which may
+    /// be a refusal. Members are skipped as soon as they are silent; an address that the caller has
+    /// given has all its time. A command goes to the next address only if it was certainly not
+    /// executed.
+    pub(crate) async fn ask_any(
+        &self,
+        request: &Request,
+        each: Duration,
+        until: Instant,
+    ) -> Result<Response, ClientError> {
+        let mut last = ClientError::Unreachable("there is no address to ask".into());
+        let (inner, is_command) = (&self.inner, is_command(request));
+        if let Some([only]) = self.given.as_deref() {
+            return ask(&inner.peers, only, request, each).await;
+        }
+        let addresses = inner.by_preference();
+        for (address, others) in addresses.iter().zip((0..addresses.len()).rev()) {
+            let left = until.saturating_duration_since(Instant::now()).min(each);
+            if left.is_zero() {
+                break;
+            }
+            let asked = match others > 0 && self.given.is_none() && !is_command {
+                true => ask_living(&inner.peers, address, request, left).await,
+                false => ask(&inner.peers, address, request, left).await,
+            };
+            inner.prefer(address, asked.is_ok());
+            let Err(error) = asked else { return asked };
+            let has_time = until.saturating_duration_since(Instant::now()) > TIME_FOR_ANOTHER;
+            match error {
+                ClientError::Unknown(_) if is_command => return Err(error),
+                // The member has not joined yet. A member that has joined waits until the deadline,
+                // and then names the node that is not ready.
+                ClientError::Refused { reason: Refusal::NotReady, .. } if has_time => last = error,
+                ClientError::Unreachable(_)
+                | ClientError::Denied(_)
+                | ClientError::Unknown(_)
+                | ClientError::Refused { reason: Refusal::Draining, .. } => {
+                    // One member may have executed the request, whatever the others answer.
+                    if !matches!(last, ClientError::Unknown(_)) {
+                        last = error;
+                    }
+                }
+                final_error => return Err(final_error),
+            }
+        }
+        Err(last)
+    }
+
+    /// Asks any member, and repeats the request while the error may be temporary.
+    pub(crate) async fn ask_again(
+        &self,
+        request: &Request,
+        each: Duration,
+        until: Instant,
+    ) -> Result<Response, ClientError> {
+        let mut failures = 0;
+        loop {
+            let asked = self.ask_any(request, each, until).await;
+            let left = until.saturating_duration_since(Instant::now());
+            match asked {
+                Err(error) if error.is_transient() && left > TRY_PAUSES.first => {
+                    tracing::debug!(%error, "asking again");
+                    tokio::time::sleep(TRY_PAUSES.pause(failures, random()).min(left / 2)).await;
+                    failures += 1;
+                }
+                done => return done,
+            }
+        }
+    }
+}
+
+impl Inner {
+    /// All addresses, beginning with the member that answered last.
+    fn by_preference(&self) -> Vec<String> {
+        let mut addresses = self.addresses();
+        let answered = self.answered.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(place) = addresses.iter().position(|address| *address == *answered) {
+            addresses[..=place].rotate_right(1);
+        }
+        addresses
+    }
+
+    /// Remembers a member that answered, and forgets one that did not.
+    fn prefer(&self, address: &str, has_answered: bool) {
+        let mut answered = self.answered.lock().unwrap_or_else(PoisonError::into_inner);
+        match (*answered == address, has_answered) {
+            (false, true) => address.clone_into(&mut answered),
+            (true, false) => answered.clear(),
+            _ => {}
+        }
+    }
+
+    /// The addresses of the active members.
+    pub(crate) fn active_members(&self) -> Vec<String> {
+        let view = self.views.load();
+        let members = view.placement().members.iter();
+        let active = members.filter(|member| member.state == MemberState::Active);
+        active.map(|member| member.address.clone()).collect()
+    }
+
+    /// Active members, then the seeds.
+    pub(crate) fn addresses(&self) -> Vec<String> {
+        let mut addresses = self.active_members();
+        for seed in &self.seeds {
+            if !addresses.contains(seed) {
+                addresses.push(seed.clone());
+            }
+        }
+        addresses
+    }
+}

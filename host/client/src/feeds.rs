@@ -1,0 +1,49 @@
+//! The positions of feeds, which the control log keeps so that a feed can continue.
+
+use crate::ask::{LOG_TRY, answer};
+use crate::message::{Request, Response};
+use crate::real::random;
+use crate::{Client, ClientError, FeedPosition};
+use core::time::Duration;
+use tokio::time::Instant;
+use zepto_core::{Epoch, ProducerId};
+
+impl Client {
+    /// The start of a feed into a table. `first_row` is a checksum of the first row that the input
+    /// gives.
+    pub fn new_feed(&self, table: u16, first_row: u64) -> FeedPosition {
+        let (feed, since) = (ProducerId(random()), Epoch(self.view().index()));
+        FeedPosition { feed, table, first_row, bytes: 0, checksum: 0, rows: 0, since }
+    }
+
+    /// How far each feed got, the oldest position first. To continue at one, open a producer with
+    /// it; see [`crate::ProducerOptions::feed`].
+    ///
+    /// # Errors
+    /// [`ClientError::Unsupported`] if a node of the cluster runs a program that is too old; then
+    /// there are no positions. Otherwise, the control log cannot be reached.
+    pub async fn feed_positions(&self, within: Duration) -> Result<Vec<FeedPosition>, ClientError> {
+        let until = Instant::now() + within;
+        let answer = self.ask_again(&Request::FeedPositions, LOG_TRY, until).await?;
+        let (positions, index) =
+            answer!(answer, Response::FeedPositions { positions, index } => (positions, index))?;
+        // The view shows which partitions have lost rows since.
+        let left = until.saturating_duration_since(Instant::now());
+        self.wait_until("the newest placement", left, |now| now.index >= index).await?;
+        Ok(positions)
+    }
+
+    /// Keeps how far a feed got, in place of its earlier position.
+    ///
+    /// # Errors
+    /// As for [`Client::feed_positions`]. The position may be kept nevertheless.
+    pub async fn keep_feed_position(
+        &self,
+        position: &FeedPosition,
+        within: Duration,
+    ) -> Result<(), ClientError> {
+        let until = Instant::now() + within;
+        let request = Request::KeepFeedPosition(*position);
+        answer!(self.ask_again(&request, LOG_TRY, until).await?, Response::FeedPositionKept => ())
+    }
+}

@@ -1,0 +1,48 @@
+//! Acknowledged ticks that answers may lack: lost ticks, and ticks that are still returning from
+//! snapshots.
+
+use super::Series;
+use crate::ask::{answer, if_supported};
+use crate::message::{Gaps, Request, Response};
+use crate::{Client, ClientError};
+use core::time::Duration;
+
+/// Time between two questions whether ticks are still returning.
+const ASK_EVERY: Duration = Duration::from_millis(100);
+
+impl Client {
+    /// The acknowledged ticks that answers about a symbol of a table may lack, or answers about all
+    /// symbols. Ask before and after a query; see [`Gaps::generation`].
+    ///
+    /// # Errors
+    /// No member answers, or [`ClientError::Unsupported`] if the member runs an older program.
+    pub async fn gaps(
+        &self,
+        series: Option<(u16, String)>,
+        deadline: Duration,
+    ) -> Result<Gaps, ClientError> {
+        let response = self.within(deadline).ask(Request::Gaps { series }).await?;
+        answer!(response, Response::Gaps(gaps) => gaps)
+    }
+
+    /// Like [`Client::gaps`], but a member with an older program reports none.
+    /// [`Problem::of_gaps`](crate::admin::Problem::of_gaps) puts them into words.
+    pub async fn known_gaps(&self, series: Option<&Series>) -> Result<Gaps, ClientError> {
+        let series = series.map(|series| (series.table, series.symbol.clone()));
+        Ok(if_supported(self.gaps(series, self.timeout).await)?.unwrap_or_default())
+    }
+
+    /// Waits until no ticks are returning from snapshots; what a program sends meanwhile could be
+    /// among them. Calls `waiting` once, if there is anything to wait for.
+    pub async fn wait_for_return(&self, waiting: impl FnOnce(&Gaps)) -> Result<(), ClientError> {
+        let mut gaps = self.known_gaps(None).await?;
+        if gaps.returning > 0 {
+            waiting(&gaps);
+        }
+        while gaps.returning > 0 {
+            tokio::time::sleep(ASK_EVERY).await;
+            gaps = self.known_gaps(None).await?;
+        }
+        Ok(())
+    }
+}

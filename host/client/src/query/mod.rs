@@ -1,0 +1,220 @@
+//! Queries. Answers are exact integers: times in nanoseconds since 1970, prices and sizes in units
+//! of 1e-9.
+//!
+//! A query names a [`Series`], or just its symbol, and a range of event times: `from..to`, `from..`
+//! or `..`.
+
+mod bars;
+mod calendar;
+mod gaps;
+mod pages;
+
+pub use bars::Bars;
+pub use calendar::{BarLength, Calendar, CalendarError};
+pub use pages::{TickPage, Ticks};
+pub use zepto_store::query::{Aggregate, Bar, Edge, KindSet, Position, Summary, price_of};
+
+use crate::ask::answer;
+use crate::message::{
+    Answer, AnswerBody, Missing, PartialResult, Query, QueryKind, Request, Response, SeriesQuery,
+};
+use crate::{Client, ClientError};
+use core::ops::{Bound, RangeBounds};
+use core::time::Duration;
+use zepto_core::{Tick, slot, symbols};
+use zepto_store::query::TimeRange;
+
+/// The ticks of one symbol in one table. A name converts to the series of table 0.
+///
+/// ```
+/// use zepto_client::Kind;
+/// use zepto_client::query::{KindSet, Series};
+///
+/// let bids = Series { table: 3, kinds: Some(KindSet::of(Kind::BID)), .."ES".into() };
+/// assert_eq!(bids.symbol, "ES");
+/// ```
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Series {
+    /// The table.
+    pub table: u16,
+    /// The name of the symbol.
+    pub symbol: String,
+    /// The kinds of ticks. `None` means trades for prices and bars, and all kinds for counts, ticks
+    /// and subscriptions.
+    pub kinds: Option<KindSet>,
+}
+
+impl From<&str> for Series {
+    fn from(symbol: &str) -> Self {
+        Self { table: 0, symbol: symbol.to_owned(), kinds: None }
+    }
+}
+
+/// The summaries of all symbols. They are not a snapshot of one moment.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Summaries {
+    /// Table, symbol and summary, sorted.
+    pub rows: Vec<(u16, String, Summary)>,
+    /// The owners whose symbols are missing; empty unless the client is [`Client::partial`].
+    pub missing: Vec<Missing>,
+}
+
+/// A series and a range of times, ready to be asked about.
+#[derive(Clone, Debug)]
+pub(crate) struct Selection {
+    client: Client,
+    series: Series,
+    range: TimeRange,
+}
+
+/// Asks about a [`Selection`], and takes the result out of the answer that matches the pattern.
+macro_rules! ask_series {
+    ($selection:expr, $query:expr, $pattern:pat => $value:expr) => {
+        match $selection.ask($query).await? {
+            $pattern => Ok($value),
+            _ => Err($crate::query::mismatch()),
+        }
+    };
+}
+pub(crate) use ask_series;
+
+impl Selection {
+    pub(crate) fn new(client: &Client, series: Series, range: impl RangeBounds<u64>) -> Self {
+        let from_ns = match range.start_bound() {
+            Bound::Included(from_ns) => *from_ns,
+            Bound::Excluded(before_ns) => before_ns.saturating_add(1),
+            Bound::Unbounded => 0,
+        };
+        let to_ns = match range.end_bound() {
+            Bound::Included(last_ns) => last_ns.saturating_add(1),
+            Bound::Excluded(to_ns) => *to_ns,
+            Bound::Unbounded => TimeRange::NO_END,
+        };
+        Self { client: client.clone(), series, range: TimeRange { from_ns, to_ns } }
+    }
+
+    /// The kinds whose prices count.
+    fn priced(&self) -> KindSet {
+        self.series.kinds.unwrap_or(KindSet::TRADES)
+    }
+
+    /// Unpacks the ticks of an answer, and keeps those of the selected kinds.
+    pub(crate) fn ticks(&self, slots: &[slot::Slot]) -> Vec<Tick> {
+        let kinds = self.series.kinds.unwrap_or(KindSet::ALL);
+        slots.iter().map(slot::tick_of).filter(|tick| kinds.contains(tick.kind)).collect()
+    }
+
+    pub(crate) async fn ask(&self, of: SeriesQuery) -> Result<PartialResult, ClientError> {
+        let Self { client, series: Series { table, symbol, .. }, range } = self;
+        let ask = QueryKind::Series { table: *table, symbol: symbol.clone(), range: *range, of };
+        let answer =
+            client.query(Query { ask, partial: client.is_partial }, client.timeout).await?;
+        match answer.body {
+            AnswerBody::Series(part) => part.ok_or(ClientError::Missing(answer.missing)),
+            AnswerBody::Summaries(_) => Err(mismatch()),
+        }
+    }
+}
+
+pub(crate) fn mismatch() -> ClientError {
+    ClientError::Protocol("the answer does not match the query".into())
+}
+
+/// A query fails with [`ClientError::Refused`] if the symbol is unknown, or if an owner has failed;
+/// the error names the owner.
+impl Client {
+    /// The volume-weighted average price, rounded down; `None` without volume, or if the sum of
+    /// price times size exceeds 128 bits.
+    ///
+    /// ```no_run
+    /// # async fn example(client: zepto_client::Client) -> Result<(), zepto_client::ClientError> {
+    /// let (open_ns, close_ns) = (1_723_123_800_000_000_000, 1_723_147_200_000_000_000);
+    /// let session = client.vwap("ES", open_ns..close_ns).await?;
+    /// let ever = client.vwap("ES", ..).await?;
+    /// # Ok(()) }
+    /// ```
+    pub async fn vwap(
+        &self,
+        series: impl Into<Series>,
+        range: impl RangeBounds<u64>,
+    ) -> Result<Option<i64>, ClientError> {
+        Ok(self.aggregate(series, range).await?.vwap())
+    }
+
+    /// Count, open, high, low, close, volume and notional.
+    pub async fn aggregate(
+        &self,
+        series: impl Into<Series>,
+        range: impl RangeBounds<u64>,
+    ) -> Result<Aggregate, ClientError> {
+        let of = Selection::new(self, series.into(), range);
+        ask_series!(of, SeriesQuery::Aggregate(of.priced()), PartialResult::Aggregate(all) => all)
+    }
+
+    /// The number of ticks.
+    pub async fn count(
+        &self,
+        series: impl Into<Series>,
+        range: impl RangeBounds<u64>,
+    ) -> Result<u64, ClientError> {
+        match series.into() {
+            all @ Series { kinds: None, .. } => Ok(self.summary(all, range).await?.ticks),
+            some => Ok(self.aggregate(some, range).await?.count),
+        }
+    }
+
+    /// The last tick in the order of event time and sequence, if there is one.
+    pub async fn last(
+        &self,
+        series: impl Into<Series>,
+        range: impl RangeBounds<u64>,
+    ) -> Result<Option<Tick>, ClientError> {
+        let of = Selection::new(self, series.into(), range);
+        let last =
+            ask_series!(of, SeriesQuery::Last(of.priced()), PartialResult::Last(last) => last);
+        Ok(last?.as_ref().map(slot::tick_of))
+    }
+
+    /// Counts by kind, the time span, and the aggregate of the trades. It covers all kinds.
+    pub async fn summary(
+        &self,
+        series: impl Into<Series>,
+        range: impl RangeBounds<u64>,
+    ) -> Result<Summary, ClientError> {
+        let of = Selection::new(self, series.into(), range);
+        ask_series!(of, SeriesQuery::Summary, PartialResult::Summary(summary) => summary)
+    }
+
+    /// The summary of every symbol in every table.
+    pub async fn summaries(&self) -> Result<Summaries, ClientError> {
+        let query = Query { ask: QueryKind::Summary, partial: self.is_partial };
+        match self.query(query, self.timeout).await? {
+            Answer { body: AnswerBody::Summaries(rows), missing } => {
+                Ok(Summaries { rows, missing })
+            }
+            Answer { body: AnswerBody::Series(_), .. } => Err(mismatch()),
+        }
+    }
+
+    /// Sends a query as the message that it is. The other calls are built on this one.
+    pub async fn query(&self, query: Query, deadline: Duration) -> Result<Answer, ClientError> {
+        let response = self.within(deadline).ask(Request::Query(query)).await?;
+        let mut answer = answer!(response, Response::Answer(answer) => answer)?;
+        if let AnswerBody::Series(Some(part)) = &mut answer.body {
+            for tick in part.ticks_mut() {
+                *tick = slot::with_symbol(tick, symbols::for_programs(slot::series_of(tick).1));
+            }
+        }
+        Ok(answer)
+    }
+
+    /// Sends a query to one member.
+    pub async fn query_at(
+        &self,
+        address: &str,
+        query: Query,
+        deadline: Duration,
+    ) -> Result<Answer, ClientError> {
+        self.at(address).query(query, deadline).await
+    }
+}

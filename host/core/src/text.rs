@@ -1,0 +1,30 @@
+//! Numbers in messages for people.
+
+use bytesize::ByteSize;
+
+/// A count with its digits in groups of three: `2,062,415`.
+pub fn count(number: u64) -> String {
+    let digits = number.to_string();
+    let mut text = String::with_capacity(digits.len() * 4 / 3 + 1);
+    for (position, digit) in digits.chars().enumerate() {
+        if position > 0 && (digits.len() - position).is_multiple_of(3) {
+            text.push(',');
+        }
+        text.push(digit);
+    }
+    text
+}
+
+/// A count with its noun: `1 tick`, `2,062,415 ticks`, `2 copies`.
+pub fn counted(number: u64, noun: &str) -> String {
+    match (number, noun.strip_suffix('y')) {
+        (1, _) => format!("1 {noun}"),
+        (_, Some(stem)) => format!("{} {stem}ies", count(number)),
+        (_, None) => format!("{} {noun}s", count(number)),
+    }
+}
+
+/// Bytes in the largest binary unit that leaves at least one: `12.3 MiB`.
+pub fn bytes(number: u64) -> String {
+    ByteSize(number).display().iec().to_string()
+}

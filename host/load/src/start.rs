@@ -1,0 +1,68 @@
+//! Where the feed of a file starts: behind the rows that an earlier feed of the same bytes stored.
+
+use core::time::Duration;
+use std::path::Path;
+use zepto_client::{Client, ClientError, FeedPosition};
+use zepto_feed::{FeedError, Options, Position};
+
+/// Time for the control log to tell the positions of feeds.
+const POSITIONS_WITHIN: Duration = Duration::from_secs(10);
+
+/// Where a feed starts, and why.
+#[derive(Clone, Copy, Debug)]
+pub struct Start {
+    /// The position for [`Target::from`](crate::pump::Target::from).
+    pub from: FeedPosition,
+    /// What earlier feeds of the file have left.
+    pub earlier: Earlier,
+    /// The last stored row came from a line without an end, which has more characters now.
+    pub is_inside_line: bool,
+}
+
+/// What earlier feeds of a file have left.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Earlier {
+    /// No rows.
+    Nothing,
+    /// Rows of a file that has changed since, so all its rows are sent.
+    Changed,
+    /// Rows of which some may be lost since; these are sent again.
+    Lost,
+    /// The rows before the position.
+    Stored,
+}
+
+/// Why the start of a feed is unknown.
+#[derive(Debug, thiserror::Error)]
+pub enum StartError {
+    /// The file cannot be read.
+    #[error(transparent)]
+    Feed(#[from] FeedError),
+    /// The cluster does not tell the positions, or is too old to keep any.
+    #[error(transparent)]
+    Cluster(#[from] ClientError),
+}
+
+/// Finds where the feed of a file into a table starts; with `again`, at its first row.
+pub async fn find(
+    client: &Client,
+    (file, options): (&Path, &Options),
+    table: u16,
+    again: bool,
+) -> Result<Start, StartError> {
+    let first_row = zepto_feed::first_row(file, options)?;
+    let mut kept = client.feed_positions(POSITIONS_WITHIN).await?;
+    kept.retain(|kept| !again && kept.table == table && Some(kept.first_row) == first_row);
+    let as_read = |kept: &FeedPosition| Position { bytes: kept.bytes, checksum: kept.checksum };
+    let found = zepto_feed::furthest(file, &kept.iter().map(as_read).collect::<Vec<_>>())?;
+    let is_found = |kept: &&FeedPosition| found.is_some_and(|at| at.position == as_read(kept));
+    let from = kept.iter().rev().find(is_found).copied();
+    let earlier = match from {
+        None if !kept.is_empty() => Earlier::Changed,
+        None | Some(FeedPosition { rows: 0, .. }) => Earlier::Nothing,
+        Some(from) if from.is_whole(client.view().placement()) => Earlier::Stored,
+        Some(_) => Earlier::Lost,
+    };
+    let from = from.unwrap_or_else(|| client.new_feed(table, first_row.unwrap_or_default()));
+    Ok(Start { from, earlier, is_inside_line: found.is_some_and(|at| at.is_inside_line) })
+}
