@@ -45,7 +45,8 @@ pub struct Ended {
 /// A command with `zepto-host` and these arguments.
 pub fn zepto_host<S: AsRef<OsStr>>(arguments: impl IntoIterator<Item = S>) -> Command {
     let mut command = Command::new(binary::path());
-    command.args(arguments);
+    // A command that names no node must not reach one that runs on this machine.
+    command.args(arguments).env("ZEPTO_AT", "no-address");
     command
 }
 

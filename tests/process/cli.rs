@@ -1,7 +1,7 @@
-//! The command line: help, completions, and errors of commands that reach no node.
+//! The command line: help, completions, default addresses, and errors of commands that reach no node.
 
 use std::net::TcpListener;
-use zepto_tests::harness::{LONG, SOON, Watchdog, data, run};
+use zepto_tests::harness::{Host, LONG, Process, SOON, Watchdog, data, run, zepto_host};
 
 const COMMANDS: [&str; 14] = [
     "run",
@@ -31,6 +31,48 @@ fn every_command_has_help() {
     }
     let version = run(["--version"], SOON).code(0).stdout;
     assert!(version.starts_with("zepto-host "), "{version}");
+}
+
+#[test]
+fn help_fits_a_screen_and_run_has_the_flags_of_a_node() {
+    let _watchdog = Watchdog::new(LONG);
+    let help = |arguments: &[&str]| {
+        let mut command = zepto_host(arguments);
+        command.env("COLUMNS", "80");
+        Process::spawn(command).wait(SOON).code(0).stdout
+    };
+    for flag in ["--help", "-h"] {
+        let help = help(&[flag]);
+        let width = help.lines().map(str::len).max();
+        assert!(help.lines().count() <= 32 && width <= Some(80), "{help}");
+    }
+    let of_run = help(&["run", "--help"]);
+    for flag in ["--node-id", "--listen", "--seed", "--memory", "--plugin", "--config", "--log"] {
+        assert!(of_run.contains(flag), "{flag} is not in:\n{of_run}");
+    }
+}
+
+#[test]
+fn address_comes_from_the_flag_or_else_the_environment() {
+    let _watchdog = Watchdog::new(LONG);
+    let directory = tempfile::tempdir().expect("a directory");
+    let node = Host::start("a", &directory.path().join("a"), &[], &[]);
+    node.wait_ready();
+    let gone = TcpListener::bind("127.0.0.1:0").expect("a port").local_addr().expect("its address");
+    let with = |addresses: &str, arguments: &[&str]| {
+        let mut command = zepto_host(arguments);
+        command.env("ZEPTO_AT", addresses);
+        Process::spawn(command).wait(LONG)
+    };
+    let made = data::make(directory.path(), 100);
+    let both = format!("{gone},{}", node.address);
+    with(&both, &["feed", &made.file.to_string_lossy()]).code(0);
+    assert_eq!(with(&both, &["query", "count"]).code(0).stdout, "100\n");
+    assert_eq!(with(&both, &["status", "--json"]).code(0).json()["name"], "a");
+    with(&node.address, &["member", "list"]).code(0);
+    let gone = gone.to_string();
+    with(&gone, &["status"]).code(3).reports(&[&gone]);
+    with(&node.address, &["status", "--at", &gone]).code(3).reports(&[&gone]);
 }
 
 #[test]

@@ -41,9 +41,11 @@ pub struct ClusterArgs {
 
 /// The addresses of a command that names none: those in `$ZEPTO_AT`, between commas.
 pub fn addresses() -> Vec<String> {
-    let list = std::env::var_os("ZEPTO_AT").unwrap_or_default();
-    let list = list.to_string_lossy();
-    let list = if list.trim().is_empty() { ADDRESS_DEFAULT } else { &list };
+    addresses_in(&std::env::var_os("ZEPTO_AT").unwrap_or_default().to_string_lossy())
+}
+
+fn addresses_in(list: &str) -> Vec<String> {
+    let list = if list.trim().is_empty() { ADDRESS_DEFAULT } else { list };
     list.split(',').map(|address| address.trim().to_owned()).collect()
 }
 
@@ -129,5 +131,17 @@ impl ClusterArgs {
     ) -> Result<(), Failure> {
         object["index"] = json!(index);
         self.print(&object, sentence)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn default_address_is_that_of_a_node_without_flags() {
+        let listen = zepto_node::config::Config::default().listen;
+        assert_eq!([addresses_in(""), addresses_in(" ")], [[listen.clone()], [listen]]);
+        assert_eq!(addresses_in("a:1, [::1]:2"), ["a:1", "[::1]:2"]);
     }
 }

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use tokio::net::TcpListener;
 use tokio::time::{Instant, timeout};
-use zepto_client::message::{self, Query, QueryKind, Request, Response};
+use zepto_client::message::{self, Operation, Query, QueryKind, Request, Response};
 use zepto_client::{Client, ClientError, ClientOptions};
 use zepto_core::topology::{Command, Placement, Topology};
 use zepto_core::{Incarnation, NodeId, Refusal};
@@ -86,6 +86,13 @@ impl Handler for Member {
             Request::Query(_) => {
                 tokio::time::sleep_until(deadline - Duration::from_millis(50)).await;
                 return Err(HandlerError::Refused(Refusal::NotReady, "node \"b\" is not".into()));
+            }
+            Request::Operate(_) => {
+                self.asked.fetch_add(1, Ordering::AcqRel);
+                if self.leaderless.load(Ordering::Acquire) {
+                    core::future::pending::<()>().await;
+                }
+                Response::Operated { index: 7 }
             }
             other => panic!("unexpected request: {other:?}"),
         };
@@ -209,4 +216,19 @@ async fn slow_member_is_not_skipped() {
     intern(&client).await.expect("ids");
     let asked = [&slow, &other].map(|member| member.asked.load(Ordering::Acquire));
     assert_eq!(asked, [1, 0]);
+}
+
+#[tokio::test]
+async fn operation_goes_to_the_next_member_only_if_it_was_not_carried_out() {
+    let ((joining, a), (stuck, b), (healthy, c)) = (member().await, member().await, member().await);
+    joining.joining.store(true, Ordering::Release);
+    stuck.leaderless.store(true, Ordering::Release);
+    let operate = async |seeds: [&String; 2]| {
+        let client = Client::direct(ClientOptions::new(seeds));
+        client.operate(Operation::Drain { node: "c".into() }, Duration::from_secs(1)).await
+    };
+    let unknown = operate([&b, &c]).await;
+    assert!(matches!(unknown, Err(ClientError::Unknown(_))), "{unknown:?}");
+    assert_eq!(healthy.asked.load(Ordering::Acquire), 0);
+    assert_eq!(operate([&a, &c]).await.expect("carried out"), 7);
 }

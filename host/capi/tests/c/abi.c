@@ -486,6 +486,22 @@ static void test_ingest_and_queries(void) {
   all.struct_size = 4;
   EXPECT(zepto_bars_at(bars, 9, &all) == ZEPTO_E_INVALID);
   zepto_bars_free(bars);
+  // The ticks come just after midnight in UTC, which is 19:00 in Chicago.
+  GIVES(ZEPTO_OK, zepto_ohlcv_calendar(client, &query, str("1d"), str("America/Chicago"),
+                                       17 * 3600 * SECOND, &bars, &error));
+  all.struct_size = sizeof all;
+  EXPECT(zepto_bars_count(bars) == 1 && zepto_bars_at(bars, 0, &all) == ZEPTO_OK);
+  EXPECT(all.count == COUNT && all.start_ns == (1723075200 - 2 * 3600) * SECOND);
+  zepto_bars_free(bars);
+  GIVES(ZEPTO_OK, zepto_ohlcv_calendar(client, &query, str("1w"), str(""), 0, &bars, &error));
+  EXPECT(zepto_bars_at(bars, 0, &all) == ZEPTO_OK && all.start_ns == 1722816000 * SECOND);
+  zepto_bars_free(bars);
+  GIVES(ZEPTO_E_INVALID, zepto_ohlcv_calendar(client, &query, str("2d"), str(""), 0, &bars, &error));
+  GIVES(ZEPTO_E_INVALID,
+        zepto_ohlcv_calendar(client, &query, str("1d"), str("Mars"), 0, &bars, &error));
+  GIVES(ZEPTO_E_INVALID,
+        zepto_ohlcv_calendar(client, &query, str("1s"), str(""), SECOND, &bars, &error));
+  EXPECT(bars == NULL);
   query.from_ns = 1723075200 * SECOND / 1000;
   GIVES(ZEPTO_E_INVALID, zepto_count(client, &query, &count, &error));
   query.from_ns = 0;
@@ -512,6 +528,14 @@ static void test_ingest_and_queries(void) {
   GIVES(ZEPTO_OK, zepto_status_json(client, str(""), 5 * SECOND, &text, &error));
   EXPECT(zepto_text_str(text).len > 100 && zepto_text_str(text).ptr[0] == '{');
   zepto_text_free(text);
+  {
+    uint32_t kind = ZEPTO_PROBLEM_OFFLINE;
+    GIVES(ZEPTO_OK, zepto_diagnose(client, str(""), 5 * SECOND, &kind, &text, &error));
+    EXPECT(kind == ZEPTO_PROBLEM_NONE && zepto_text_str(text).len == 0);
+    zepto_text_free(text);
+    GIVES(ZEPTO_E_INVALID, zepto_diagnose(client, str(""), 5 * SECOND, NULL, &text, &error));
+    GIVES(ZEPTO_E_IO, zepto_diagnose(client, str("no port"), 5 * SECOND, &kind, &text, &error));
+  }
   GIVES(ZEPTO_OK, zepto_balancing_pause(client, 1, 5 * SECOND, &error));
   GIVES(ZEPTO_OK, zepto_balancing_limit(client, 1 << 20, 5 * SECOND, &error));
   GIVES(ZEPTO_OK, zepto_jobs_json(client, 0, 5 * SECOND, &text, &error));

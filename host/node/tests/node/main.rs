@@ -4,3 +4,4 @@ mod admin;
 mod cluster;
 mod feeds;
 mod secret;
+mod typed;
