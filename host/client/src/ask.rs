@@ -2,7 +2,7 @@
 
 use crate::ClientError;
 use crate::client::{Client, Inner};
-use crate::message::{Request, Response, SnapshotRequest};
+use crate::message::{Access, Request, Response, SnapshotRequest};
 use crate::real::random;
 use core::time::Duration;
 use std::sync::PoisonError;
@@ -53,9 +53,11 @@ pub(crate) fn if_supported<T>(result: Result<T, ClientError>) -> Result<Option<T
 
 /// Whether a request must not be sent again once a member may have executed it.
 fn is_command(request: &Request) -> bool {
-    use Request::{DecideAlone, Operate, Plugin, Snapshot};
-    use SnapshotRequest::CancelReturn;
-    matches!(request, Operate(_) | DecideAlone { .. } | Plugin(_) | Snapshot(CancelReturn { .. }))
+    let only_asks = matches!(
+        request,
+        Request::MakePlan { .. } | Request::Snapshot(SnapshotRequest::MayRestore { .. })
+    );
+    request.access() == Access::Operate && !only_asks
 }
 
 impl Client {

@@ -23,7 +23,7 @@ mod refusal;
 mod replication;
 mod service;
 mod shards;
-pub mod snapshots;
+mod snapshots;
 mod start_error;
 mod symbols;
 mod tasks;

@@ -84,7 +84,7 @@ impl Snapshots {
     }
 
     /// What has returned by itself, or does so now.
-    pub(super) fn list_restores(&self) -> Vec<RestoreReport> {
+    pub(crate) fn list_restores(&self) -> Vec<RestoreReport> {
         let (view, known) = (self.log.state().view(), self.known());
         let returns = &view.placement().returns;
         let describe = |begun_ms: u64, part: &RestorePart| {

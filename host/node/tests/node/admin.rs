@@ -7,11 +7,11 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
+use zepto_client::{Client, ClientOptions};
 use zepto_core::limits::{ADMIN_CONNECTIONS_MAX, ADMIN_HEAD_BYTES_MAX};
 use zepto_node::config::{Config, HeartbeatConfig, ProfileName};
 use zepto_node::{Node, StartError};
 use zepto_plugin::config::PluginConfig;
-use zepto_protocol::message::{Gaps, Request, Response, StatusWithLosses};
 
 const SOON: Duration = Duration::from_secs(30);
 
@@ -219,11 +219,8 @@ async fn metrics_agree_with_the_status() {
     let (code, status) = get(admin(&first), "/status").await;
     assert_eq!(code, 200);
     let status: Value = serde_json::from_str(&status).expect("one JSON object");
-    let rpc = first.address().to_string();
-    let asked = zepto_protocol::ask_once(&rpc, None, &Request::Status, SOON);
-    let Ok(Response::Status(over_rpc)) = asked.await else { panic!("no status") };
-    let printed = StatusWithLosses { status: &over_rpc, emptied: vec![], gaps: Gaps::default() };
-    let over_rpc = serde_json::to_value(&printed).expect("JSON");
+    let client = Client::direct(ClientOptions::new([first.address().to_string()]));
+    let over_rpc = serde_json::to_value(client.report().await.expect("a report")).expect("JSON");
     let keys = |object: &Value| -> Vec<String> {
         object.as_object().expect("an object").keys().cloned().collect()
     };

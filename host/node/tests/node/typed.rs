@@ -45,7 +45,10 @@ async fn queries_take_a_symbol_and_a_range() {
     assert_eq!(client.count(bids(), ..at(5)).await.unwrap(), 5);
     let last = client.last("ES", ..).await.unwrap().unwrap();
     assert_eq!((last.kind, last.price), (Kind::TRADE, 47));
-    assert_eq!(client.summaries().await.unwrap().rows[0].2, client.summary("ES", ..).await.unwrap());
+    assert_eq!(
+        client.summaries().await.unwrap().rows[0].2,
+        client.summary("ES", ..).await.unwrap()
+    );
     let unknown = client.vwap("NQ", ..).await;
     assert!(matches!(unknown, Err(ClientError::Refused { reason: Refusal::UnknownSymbol, .. })));
 

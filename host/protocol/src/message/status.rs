@@ -204,7 +204,7 @@ pub struct Gaps {
     pub generation: u64,
 }
 
-/// The JSON object of `zepto-host status --json` and of the route `/status`.
+/// A status with its losses, as one JSON object. The client's `Report` adds the diagnosis.
 #[derive(Debug, Serialize)]
 pub struct StatusWithLosses<'a> {
     /// The status.

@@ -11,8 +11,8 @@ use axum::middleware::{Next, from_fn};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::get;
 use std::sync::Arc;
+use zepto_client::admin::Report;
 use zepto_core::limits::ADMIN_ANSWER_BYTES_MAX;
-use zepto_protocol::message::StatusWithLosses;
 
 const PLAIN: &str = "text/plain; charset=utf-8";
 const JSON: &str = "application/json";
@@ -67,9 +67,9 @@ async fn status(State(observer): State<Arc<Observer>>) -> Response {
     let Some((joined, snapshots)) = observer.member.get() else {
         return health_answer("", observer.not_ready());
     };
-    let (status, emptied) = (&observer.status(joined), observer.emptied.last());
-    let gaps = snapshots.gaps(None);
-    match serde_json::to_string(&StatusWithLosses { status, emptied, gaps }) {
+    let (status, emptied) = (observer.status(joined), observer.emptied.last());
+    let report = Report::new(status, emptied, snapshots.gaps(None), &snapshots.list_restores());
+    match serde_json::to_string(&report) {
         Ok(object) => answer(StatusCode::OK, JSON, object + "\n"),
         Err(error) => answer(StatusCode::INTERNAL_SERVER_ERROR, PLAIN, format!("{error}\n")),
     }
