@@ -5,21 +5,20 @@
 
 use core::time::Duration;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 use clap::Args;
-use indicatif::ProgressBar;
 use serde_json::json;
 use zepto_client::{Client, ClientError, FeedPosition, ProducerOptions};
 
 use crate::{cluster, progress, retention};
 use zepto_console::argument::{TableArgs, show_kind, show_time};
 use zepto_console::failure::Failure;
-use zepto_console::format::{self, Align, Table};
+use zepto_console::format;
 use zepto_console::input::InputArgs;
 use zepto_console::pumped::{report_skipped, unacknowledged};
 use zepto_console::secret::SecretArgs;
 use zepto_console::signal::Signals;
+use zepto_console::table::{Table, or_dash};
 use zepto_core::Refusal;
 use zepto_feed::decimal::Units;
 use zepto_feed::{self as feed, Feed, FeedError, ProgressUnit, Row};
@@ -30,8 +29,6 @@ use zepto_store::query::NO_PRICE;
 
 /// Time for a node to tell how full its memory is.
 const MEMORY_WITHIN: Duration = Duration::from_secs(2);
-/// Time between two updates of the progress bar.
-const DRAW_EVERY: Duration = Duration::from_millis(100);
 /// Rows that `--dry-run` shows.
 const ROWS_SHOWN: usize = 10;
 
@@ -183,38 +180,25 @@ async fn send(
         ProgressUnit::Rows => progress::COUNT,
     };
     let bar = progress::bar(feed.progress().total, amount);
-    let gauges = Arc::new(Gauges::default());
-    let inside = Arc::clone(&gauges);
     let options =
         ProducerOptions { memory_only: args.memory_only, feed: target.from, ..Default::default() };
     let producer = client.producer(options);
     let mut watch = Watch::begin(client, &target).await;
     // A pipe may never end.
     let reports_early = feed.progress().total.is_none();
-    let mut pumping = tokio::task::spawn_blocking(move || {
-        let pumped = pump::pump(producer, &mut *feed, target, &inside, |sent| {
+    let send = move |gauges: &Gauges| {
+        let pumped = pump::pump(producer, &mut *feed, target, gauges, |sent| {
             if watch.note(sent.rows) && reports_early {
                 retention::report(&watch);
             }
         });
         (pumped, feed, watch)
-    });
-    let mut draw = tokio::time::interval(DRAW_EVERY);
-    let finished = loop {
-        tokio::select! {
-            finished = &mut pumping => break finished,
-            () = signals.next() => {
-                if gauges.is_stopped() {
-                    // A feed that waits for input cannot stop, so a second signal ends it.
-                    return Err(Failure::Interrupted);
-                }
-                gauges.stop();
-            }
-            _ = draw.tick() => draw_progress(&bar, &gauges),
-        }
     };
-    bar.finish_and_clear();
-    let (pumped, feed, watch) = finished.map_err(|error| Failure::failed("feed", error))?;
+    let message = |gauges: &Gauges| {
+        let [sent, acked] = [gauges.sent(), gauges.settled()].map(format::count);
+        format!("{sent} rows sent, {acked} acknowledged, ")
+    };
+    let (pumped, feed, watch) = progress::while_sending((&bar, message), signals, send).await?;
     match report(args, &pumped, &*feed, target.from, &watch) {
         Err(Failure::Failed(text)) if pumped.account.refused.contains_key(&Refusal::Overloaded) => {
             Err(Failure::Failed(format!(
@@ -257,20 +241,13 @@ fn preview(file: &Path, args: &FeedArgs) -> Result<(), Failure> {
         for (name, fact) in feed.facts() {
             text += &format!("  {name}: {fact}\n");
         }
-        use Align::{Left, Right};
-        let columns =
-            [("TIME", Left), ("SYMBOL", Left), ("KIND", Left), ("PRICE", Right), ("SIZE", Right)];
-        let mut table = Table::new(&columns);
-        for row in &rows {
-            table.row([
-                show_time(row.event_time_ns),
-                feed.names()[row.symbol as usize].clone(),
-                show_kind(row.kind),
-                price(row).unwrap_or_else(|| "-".to_owned()),
-                Units(row.size.into()).to_string(),
-            ]);
-        }
-        format::print(&format!("{text}{}", table.take_text()))?;
+        let table = Table::of(&rows)
+            .left("TIME", |row| show_time(row.event_time_ns))
+            .left("SYMBOL", |row| &*feed.names()[row.symbol as usize])
+            .left("KIND", |row| show_kind(row.kind))
+            .right("PRICE", |row| or_dash(price(row)))
+            .right("SIZE", |row| Units(row.size.into()));
+        format::print(&format!("{text}{}", table.text()))?;
     }
     report_skipped(&*feed);
     end.map(|_| ()).map_err(|error| Failure::failed("feed", error))
@@ -280,17 +257,6 @@ fn preview(file: &Path, args: &FeedArgs) -> Result<(), Failure> {
 fn price(row: &Row) -> Option<String> {
     let has_price = row.flags & NO_PRICE == 0 || row.price != 0;
     has_price.then(|| Units(row.price.into()).to_string())
-}
-
-fn draw_progress(bar: &ProgressBar, gauges: &Gauges) {
-    bar.set_position(gauges.input_done());
-    let speed = format::per_second(gauges.settled(), bar.elapsed());
-    bar.set_message(format!(
-        "{} rows sent, {} acknowledged, {} ticks/s",
-        format::count(gauges.sent()),
-        format::count(gauges.settled()),
-        format::count(speed),
-    ));
 }
 
 /// Prints the result. Fails unless every row was acknowledged.

@@ -4,7 +4,8 @@ use serde_json::json;
 use zepto_client::message::PartitionLoad;
 use zepto_client::{Client, ClientError};
 
-use zepto_console::format::{self, Align, Table};
+use zepto_console::format;
+use zepto_console::table::{Table, or_dash};
 
 /// Partitions to show.
 const SHOWN: usize = 20;
@@ -22,8 +23,7 @@ pub async fn busiest(client: &Client, is_json: bool) -> Result<String, ClientErr
     busiest.sort_by_key(|load| (u64::MAX - load.ticks_per_s, u64::MAX - load.bytes));
     let owner = |load: &PartitionLoad| {
         let owner = placement.assignment(load.partition).and_then(|a| a.owner());
-        let member = owner.and_then(|owner| placement.member(owner));
-        member.map_or_else(|| "-".to_owned(), |member| member.name.clone())
+        or_dash(owner.and_then(|owner| Some(&placement.member(owner)?.name)))
     };
     if is_json {
         let object = |load: &&PartitionLoad| {
@@ -37,26 +37,15 @@ pub async fn busiest(client: &Client, is_json: bool) -> Result<String, ClientErr
     if busiest.is_empty() {
         return Ok("no partition has ticks\n".to_owned());
     }
-    use Align::{Left, Right};
-    let columns = [
-        ("PARTITION", Right),
-        ("NODE", Left),
-        ("TICKS/S", Right),
-        ("TICKS", Right),
-        ("BYTES", Right),
-        ("BUSIEST SYMBOLS", Left),
-    ];
-    let mut table = Table::new(&columns);
-    for load in busiest.iter().take(SHOWN) {
-        let symbols: Vec<&str> = load.symbols.iter().map(|symbol| &*symbol.symbol).collect();
-        table.row([
-            load.partition.to_string(),
-            owner(load),
-            format::count(load.ticks_per_s),
-            format::count(load.ticks),
-            format::bytes(load.bytes),
-            symbols.join(", "),
-        ]);
-    }
-    Ok(table.take_text())
+    let symbols = |load: &PartitionLoad| {
+        load.symbols.iter().map(|symbol| &*symbol.symbol).collect::<Vec<_>>().join(", ")
+    };
+    let table = Table::of(busiest.into_iter().take(SHOWN))
+        .right("PARTITION", |load| load.partition)
+        .left("NODE", |load| owner(load))
+        .count("TICKS/S", |load| load.ticks_per_s)
+        .count("TICKS", |load| load.ticks)
+        .right("BYTES", |load| format::bytes(load.bytes))
+        .left("BUSIEST SYMBOLS", |load| symbols(load));
+    Ok(table.text())
 }

@@ -1,7 +1,16 @@
 //! Progress bars.
 
+use core::time::Duration;
 use indicatif::{ProgressBar, ProgressStyle};
 use std::io::{IsTerminal, stderr};
+use std::sync::Arc;
+use zepto_client::sending::Gauges;
+use zepto_console::failure::Failure;
+use zepto_console::format;
+use zepto_console::signal::Signals;
+
+/// Time between two updates of a bar.
+const DRAW_EVERY: Duration = Duration::from_millis(100);
 
 /// Shows numbers.
 pub const COUNT: &str = "{human_pos}/{human_len}";
@@ -22,4 +31,33 @@ pub fn bar(total: Option<u64>, amount: &str) -> ProgressBar {
         Ok(style) => bar.with_style(style),
         Err(_) => bar,
     }
+}
+
+/// Sends ticks on a thread that may block, and shows its gauges in the bar with a message. A signal
+/// asks it to stop. It cannot while it waits for input, so a second signal ends the wait for it.
+pub async fn while_sending<T: Send + 'static>(
+    (bar, message): (&ProgressBar, impl Fn(&Gauges) -> String),
+    signals: &mut Signals,
+    send: impl FnOnce(&Gauges) -> T + Send + 'static,
+) -> Result<T, Failure> {
+    let gauges = Arc::new(Gauges::default());
+    let inside = Arc::clone(&gauges);
+    let mut sending = tokio::task::spawn_blocking(move || send(&inside));
+    let mut draw = tokio::time::interval(DRAW_EVERY);
+    let sent = loop {
+        tokio::select! {
+            sent = &mut sending => break sent,
+            () = signals.next() => match gauges.is_stopped() {
+                true => return Err(Failure::Interrupted),
+                false => gauges.stop(),
+            },
+            _ = draw.tick() => {
+                let speed = format::count(format::per_second(gauges.settled(), bar.elapsed()));
+                bar.set_position(gauges.input_done());
+                bar.set_message(format!("{}{speed} ticks/s", message(&gauges)));
+            }
+        }
+    };
+    bar.finish_and_clear();
+    sent.map_err(|error| Failure::failed("sending ticks", error))
 }

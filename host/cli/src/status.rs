@@ -14,7 +14,8 @@ use crate::loads;
 use crate::operate::time;
 use crate::plugin;
 use zepto_console::failure::Failure;
-use zepto_console::format::{self, Align, Table, show_state};
+use zepto_console::format::{self, show_state};
+use zepto_console::table::{Table, or_dash};
 
 /// Show what is wrong, and the state of a node and its cluster
 #[derive(Args, Clone, Debug)]
@@ -184,41 +185,22 @@ fn leader(status: &Status) -> &'static str {
 
 /// The connections on which the node sends requests.
 fn peers(status: &Status) -> String {
-    use Align::{Left, Right};
-    let mut table = Table::new(&[
-        ("PEER", Left),
-        ("LINK", Left),
-        ("SENT", Right),
-        ("ANSWERED", Right),
-        ("REFUSED", Right),
-        ("TIMED OUT", Right),
-        ("UNKNOWN", Right),
-        ("NOT SENT", Right),
-        ("RECONNECTS", Right),
-        ("STALE", Right),
-        ("OUT", Right),
-        ("IN", Right),
-        ("RTT", Right),
-    ]);
-    for peer in &status.peers {
-        let rtt = Some(peer.rtt_smoothed_ns).filter(|rtt| *rtt > 0);
-        table.row([
-            peer.address.clone(),
-            if peer.connected { "up" } else { "down" }.to_owned(),
-            format::count(peer.sent),
-            format::count(peer.answered),
-            format::count(peer.refused),
-            format::count(peer.timed_out),
-            format::count(peer.unknown),
-            format::count(peer.not_sent),
-            format::count(peer.reconnects),
-            format::count(peer.stale_connections),
-            format::bytes(peer.sent_bytes),
-            format::bytes(peer.received_bytes),
-            rtt.map_or_else(|| "-".to_owned(), |rtt| format!("{} us", rtt / 1000)),
-        ]);
-    }
-    table.take_text()
+    let rtt = |ns: u64| or_dash((ns > 0).then(|| format!("{} us", ns / 1000)));
+    Table::of(&status.peers)
+        .left("PEER", |peer| &*peer.address)
+        .left("LINK", |peer| if peer.connected { "up" } else { "down" })
+        .count("SENT", |peer| peer.sent)
+        .count("ANSWERED", |peer| peer.answered)
+        .count("REFUSED", |peer| peer.refused)
+        .count("TIMED OUT", |peer| peer.timed_out)
+        .count("UNKNOWN", |peer| peer.unknown)
+        .count("NOT SENT", |peer| peer.not_sent)
+        .count("RECONNECTS", |peer| peer.reconnects)
+        .count("STALE", |peer| peer.stale_connections)
+        .right("OUT", |peer| format::bytes(peer.sent_bytes))
+        .right("IN", |peer| format::bytes(peer.received_bytes))
+        .right("RTT", |peer| rtt(peer.rtt_smoothed_ns))
+        .text()
 }
 
 /// The requests and heartbeats that the node receives.
@@ -258,34 +240,18 @@ fn expired(status: &Status) -> u64 {
 }
 
 fn members(status: &Status) -> String {
-    use Align::{Left, Right};
-    let mut table = Table::new(&[
-        ("MEMBER", Left),
-        ("ID", Right),
-        ("INCARNATION", Right),
-        ("STATE", Left),
-        ("SILENT", Right),
-        ("PARTITIONS", Right),
-        ("COPIES", Right),
-        ("FILLING", Right),
-        ("ADDRESS", Left),
-        ("", Left),
-    ]);
-    for member in &status.members {
-        table.row([
-            member.name.clone(),
-            member.node.to_string(),
-            member.incarnation.to_string(),
-            show_state(member.state, member.suspect).to_owned(),
-            member.silent_ms.map_or_else(|| "-".to_owned(), |ms| format!("{ms} ms")),
-            member.partitions.to_string(),
-            member.copies.to_string(),
-            member.filling.to_string(),
-            member.address.clone(),
-            notes(member),
-        ]);
-    }
-    table.take_text()
+    Table::of(&status.members)
+        .left("MEMBER", |member| &*member.name)
+        .right("ID", |member| member.node)
+        .right("INCARNATION", |member| member.incarnation)
+        .left("STATE", |member| show_state(member.state, member.suspect))
+        .right("SILENT", |member| or_dash(member.silent_ms.map(|ms| format!("{ms} ms"))))
+        .right("PARTITIONS", |member| member.partitions)
+        .right("COPIES", |member| member.copies)
+        .right("FILLING", |member| member.filling)
+        .left("ADDRESS", |member| &*member.address)
+        .left("", |member| notes(member))
+        .text()
 }
 
 /// Whether a member votes, and its weight and zone if they are not the defaults.
@@ -304,39 +270,20 @@ fn notes(member: &MemberStatus) -> String {
 }
 
 fn shards(status: &Status) -> String {
-    use Align::Right;
-    let mut table = Table::new(&[
-        ("SHARD", Right),
-        ("LANES", Right),
-        ("APPENDED", Right),
-        ("DUPLICATES", Right),
-        ("REFUSED", Right),
-        ("REPLICATED", Right),
-        ("CORRUPT LANES", Right),
-        ("REFUSED LANES", Right),
-        ("BROKEN LANES", Right),
-        ("FILLS", Right),
-        ("ROWS FILLED", Right),
-        ("ROWS COPIED", Right),
-    ]);
-    for (number, shard) in status.shards.iter().enumerate() {
-        let counts = [
-            number as u64,
-            shard.lanes,
-            shard.appended,
-            shard.duplicates,
-            shard.refused,
-            shard.replicated,
-            shard.corrupt_lanes,
-            shard.refused_lanes,
-            shard.broken_lanes,
-            shard.fills_begun,
-            shard.rows_filled,
-            shard.rows_copied,
-        ];
-        table.row(counts.map(format::count));
-    }
-    table.take_text()
+    Table::of((0..).zip(&status.shards))
+        .count("SHARD", |(number, _)| *number)
+        .count("LANES", |(_, shard)| shard.lanes)
+        .count("APPENDED", |(_, shard)| shard.appended)
+        .count("DUPLICATES", |(_, shard)| shard.duplicates)
+        .count("REFUSED", |(_, shard)| shard.refused)
+        .count("REPLICATED", |(_, shard)| shard.replicated)
+        .count("CORRUPT LANES", |(_, shard)| shard.corrupt_lanes)
+        .count("REFUSED LANES", |(_, shard)| shard.refused_lanes)
+        .count("BROKEN LANES", |(_, shard)| shard.broken_lanes)
+        .count("FILLS", |(_, shard)| shard.fills_begun)
+        .count("ROWS FILLED", |(_, shard)| shard.rows_filled)
+        .count("ROWS COPIED", |(_, shard)| shard.rows_copied)
+        .text()
 }
 
 #[cfg(test)]

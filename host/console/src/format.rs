@@ -1,4 +1,4 @@
-//! Text output: aligned tables, decimals, counts and sizes.
+//! Text output: decimals, counts and sizes.
 //!
 //! Prices, sizes and their products are formatted from integers, without floating point. Only
 //! measurements, such as speeds, are rounded.
@@ -7,71 +7,11 @@ use core::time::Duration;
 use std::io::Write as _;
 
 use crate::failure::Failure;
-use comfy_table::ColumnConstraint::LowerBoundary;
-use comfy_table::presets::NOTHING;
-use comfy_table::{CellAlignment, Width};
 pub use zepto_core::text::{bytes, count, counted};
 use zepto_core::topology::MemberState;
 
 /// Decimals of a price times a size.
 const NOTIONAL_DECIMALS: usize = 18;
-
-/// The alignment of a column.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Align {
-    /// For text.
-    Left,
-    /// For numbers.
-    Right,
-}
-
-/// Rows of text under headings, each column as wide as its widest cell.
-#[derive(Debug)]
-pub struct Table {
-    columns: Vec<(&'static str, CellAlignment)>,
-    rows: comfy_table::Table,
-    is_continued: bool,
-}
-
-impl Table {
-    /// A table without rows.
-    pub fn new(columns: &[(&'static str, Align)]) -> Self {
-        let align = |side| match side {
-            Align::Left => CellAlignment::Left,
-            Align::Right => CellAlignment::Right,
-        };
-        let columns = columns.iter().map(|(name, side)| (*name, align(*side))).collect();
-        let mut table = Self { columns, rows: comfy_table::Table::new(), is_continued: false };
-        table.clear(&[]);
-        table
-    }
-
-    /// Removes all rows. The columns stay at least as wide as `widths`.
-    fn clear(&mut self, widths: &[u16]) {
-        self.rows = comfy_table::Table::new();
-        self.rows.load_style(NOTHING).set_header(self.columns.iter().map(|(name, _)| *name));
-        self.rows.discover_columns();
-        for (column, (_, align)) in self.rows.column_iter_mut().zip(&self.columns) {
-            column.set_padding((0, 2)).set_cell_alignment(*align);
-        }
-        let least = widths.iter().map(|width| LowerBoundary(Width::Fixed(width + 2)));
-        self.rows.set_constraints(least);
-    }
-
-    /// Adds a row. Missing cells are empty.
-    pub fn row(&mut self, cells: impl IntoIterator<Item = String>) {
-        self.rows.add_row(cells);
-    }
-
-    /// Takes the text of the rows so far. Later rows continue the table without headings, for
-    /// answers that arrive page by page.
-    pub fn take_text(&mut self) -> String {
-        let (text, widths) = (self.rows.trim_fmt(), self.rows.column_max_content_widths());
-        self.clear(&widths);
-        let headings = usize::from(core::mem::replace(&mut self.is_continued, true));
-        text.lines().skip(headings).flat_map(|line| [line, "\n"]).collect()
-    }
-}
 
 /// A product of price and size, in units of 1e-18, as the shortest exact decimal.
 pub fn notional(units: i128) -> String {
@@ -133,28 +73,6 @@ pub fn show_state(state: MemberState, is_suspect: bool) -> &'static str {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn columns_fit_their_widest_cell() {
-        let mut table = Table::new(&[("NAME", Align::Left), ("N", Align::Right)]);
-        table.row(["a".into(), "1".into()]);
-        table.row(["longer".into(), "1000".into()]);
-        table.row(["b".into()]);
-        assert_eq!(table.take_text(), "NAME       N\na          1\nlonger  1000\nb\n");
-        table.row(["c".into(), "2".into()]);
-        assert_eq!(table.take_text(), "c          2\n", "a second page has no heading");
-    }
-
-    #[test]
-    fn cells_keep_their_spaces() {
-        let mut table = Table::new(&[("SYMBOL", Align::Left), ("N", Align::Right)]);
-        table.row(["AAPL  250221C00250000".into(), "1".into()]);
-        table.row(["OED1 SI 20260320 PS EU C 138 0".into(), "2".into()]);
-        let text = table.take_text();
-        let rows: Vec<&str> = text.lines().skip(1).collect();
-        assert!(rows[0].starts_with("AAPL  250221C00250000  "), "{text}");
-        assert_eq!(rows[1], "OED1 SI 20260320 PS EU C 138 0  2");
-    }
 
     #[test]
     fn notional_is_exact() {

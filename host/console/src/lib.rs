@@ -10,3 +10,4 @@ pub mod launch;
 pub mod pumped;
 pub mod secret;
 pub mod signal;
+pub mod table;

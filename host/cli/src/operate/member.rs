@@ -8,7 +8,8 @@ use crate::cluster::{ClusterArgs, DECIDE_WITHIN};
 use crate::status::problem_line;
 use zepto_client::Client;
 use zepto_console::failure::Failure;
-use zepto_console::format::{self, Align, Table, show_state};
+use zepto_console::format::{self, show_state};
+use zepto_console::table::{Table, or_dash};
 
 /// Follows the sentence about a removed voter that no other node can replace.
 const KEEPS_VOTE: &str = ", but keeps its vote until another node can replace it; with fewer than \
@@ -143,38 +144,20 @@ fn summary(status: &Status, leader: Option<&str>) -> String {
 }
 
 fn table(members: &[MemberStatus]) -> String {
-    use Align::{Left, Right};
-    let mut table = Table::new(&[
-        ("MEMBER", Left),
-        ("ID", Right),
-        ("INCARNATION", Right),
-        ("STATE", Left),
-        ("ZONE", Left),
-        ("WEIGHT", Right),
-        ("VOTES", Left),
-        ("PARTITIONS", Right),
-        ("COPIES", Right),
-        ("FILLING", Right),
-        ("SILENT", Right),
-        ("ADDRESS", Left),
-    ]);
-    for member in members {
-        table.row([
-            member.name.clone(),
-            member.node.to_string(),
-            member.incarnation.to_string(),
-            show_state(member.state, member.suspect).to_owned(),
-            if member.zone.is_empty() { "-" } else { &member.zone }.to_owned(),
-            member.weight.to_string(),
-            if member.votes { "yes" } else { "no" }.to_owned(),
-            member.partitions.to_string(),
-            member.copies.to_string(),
-            member.filling.to_string(),
-            member.silent_ms.map_or_else(|| "-".to_owned(), |ms| format!("{ms} ms")),
-            member.address.clone(),
-        ]);
-    }
-    table.take_text()
+    Table::of(members)
+        .left("MEMBER", |member| &*member.name)
+        .right("ID", |member| member.node)
+        .right("INCARNATION", |member| member.incarnation)
+        .left("STATE", |member| show_state(member.state, member.suspect))
+        .left("ZONE", |member| or_dash(Some(&member.zone)))
+        .right("WEIGHT", |member| member.weight)
+        .left("VOTES", |member| if member.votes { "yes" } else { "no" })
+        .right("PARTITIONS", |member| member.partitions)
+        .right("COPIES", |member| member.copies)
+        .right("FILLING", |member| member.filling)
+        .right("SILENT", |member| or_dash(member.silent_ms.map(|ms| format!("{ms} ms"))))
+        .left("ADDRESS", |member| &*member.address)
+        .text()
 }
 
 #[cfg(test)]

@@ -17,6 +17,7 @@ use zepto_core::limits::WEIGHT_MAX;
 use crate::cluster::ClusterArgs;
 use zepto_console::argument::TableArgs;
 use zepto_console::failure::Failure;
+use zepto_console::table::or_dash;
 
 pub use copies::{CopiesArgs, copies};
 pub use drain::{DrainArgs, drain};
@@ -56,8 +57,7 @@ fn operator() -> String {
 
 /// A time in milliseconds since 1970, to the second.
 pub(crate) fn time(ms: Option<u64>) -> String {
-    let time = ms.and_then(|ms| Timestamp::from_second((ms / 1000) as i64).ok());
-    time.map_or_else(|| "-".to_owned(), |time| time.to_string())
+    or_dash(ms.and_then(|ms| Timestamp::from_second((ms / 1000) as i64).ok()))
 }
 
 /// Keep the partition of a symbol on one node

@@ -11,7 +11,8 @@ use zepto_client::message::PluginStatus;
 
 use crate::cluster::{ClusterArgs, DECIDE_WITHIN};
 use zepto_console::failure::Failure;
-use zepto_console::format::{self, Align, Table};
+use zepto_console::format;
+use zepto_console::table::{Table, or_dash};
 
 pub use check::{CheckArgs, check};
 pub use flags::PluginFlags;
@@ -99,38 +100,20 @@ async fn list(cluster: &ClusterArgs) -> Result<(), Failure> {
 
 /// A row for each plugin, and then the last errors.
 pub(crate) fn table(plugins: &[PluginStatus]) -> String {
-    use Align::{Left, Right};
-    let mut table = Table::new(&[
-        ("PLUGIN", Left),
-        ("STATE", Left),
-        ("VERSION", Left),
-        ("KINDS", Left),
-        ("TARGET", Left),
-        ("EVENTS", Right),
-        ("FAULTS", Right),
-        ("REFUSED", Right),
-        ("NODES", Right),
-        ("ANSWER", Right),
-        ("HELD", Right),
-    ]);
-    let or_dash = |number: Option<u64>| number.map_or_else(|| "-".to_owned(), format::count);
-    for plugin in plugins {
-        let age = plugin.answer_age_ms.map(core::time::Duration::from_millis);
-        table.row([
-            plugin.name.clone(),
-            plugin.state.clone(),
-            plugin.version.clone(),
-            plugin.kinds.join(","),
-            plugin.target.clone(),
-            format::count(plugin.events),
-            format::count(plugin.faults),
-            format::count(plugin.refused),
-            or_dash(plugin.nodes.map(u64::from)),
-            age.map_or_else(|| "-".to_owned(), |age| format!("{} ago", format::seconds(age))),
-            or_dash(plugin.held.map(u64::from)),
-        ]);
-    }
-    let mut text = table.take_text();
+    let ago = |ms| format!("{} ago", format::seconds(core::time::Duration::from_millis(ms)));
+    let mut text = Table::of(plugins)
+        .left("PLUGIN", |plugin| &*plugin.name)
+        .left("STATE", |plugin| &*plugin.state)
+        .left("VERSION", |plugin| &*plugin.version)
+        .left("KINDS", |plugin| plugin.kinds.join(","))
+        .left("TARGET", |plugin| &*plugin.target)
+        .count("EVENTS", |plugin| plugin.events)
+        .count("FAULTS", |plugin| plugin.faults)
+        .count("REFUSED", |plugin| plugin.refused)
+        .right("NODES", |plugin| or_dash(plugin.nodes.map(u64::from).map(format::count)))
+        .right("ANSWER", |plugin| or_dash(plugin.answer_age_ms.map(ago)))
+        .right("HELD", |plugin| or_dash(plugin.held.map(u64::from).map(format::count)))
+        .text();
     for plugin in plugins.iter().filter(|plugin| !plugin.last_error.is_empty()) {
         let first = plugin.last_error.lines().next().unwrap_or_default();
         text.push_str(&format!("{}: {first}\n", plugin.name));

@@ -26,7 +26,8 @@ use zepto_plugin::stock;
 use zepto_plugin::vet::{Question, vet_plan};
 
 use zepto_console::failure::Failure;
-use zepto_console::format::{self, Align, Table};
+use zepto_console::format;
+use zepto_console::table::Table;
 
 /// Ask a migration strategy for a plan, without a cluster
 #[derive(Args, Clone, Debug)]
@@ -325,28 +326,15 @@ fn load_of(node: &Node) -> NodeLoad<'_> {
 }
 
 fn text(wanted: &Wanted) -> String {
-    use Align::{Left, Right};
-    let columns = [
-        ("PARTITION", Right),
-        ("FROM", Left),
-        ("TO", Left),
-        ("PRIORITY", Right),
-        ("GETS", Left),
-        ("GROUP", Right),
-    ];
-    let mut table = Table::new(&columns);
-    for one in &wanted.moves {
-        table.row([
-            one.partition.to_string(),
-            one.from.clone(),
-            one.to.clone(),
-            one.priority.to_string(),
-            if one.role == 0 { "the partition" } else { "a copy" }.to_owned(),
-            one.group.to_string(),
-        ]);
-    }
+    let table = Table::of(&wanted.moves)
+        .right("PARTITION", |one| one.partition)
+        .left("FROM", |one| &*one.from)
+        .left("TO", |one| &*one.to)
+        .right("PRIORITY", |one| one.priority)
+        .left("GETS", |one| if one.role == 0 { "the partition" } else { "a copy" })
+        .right("GROUP", |one| one.group);
     let moves = format::counted(wanted.moves.len() as u64, "move");
     let why = if wanted.why.is_empty() { String::new() } else { format!(": {}", wanted.why) };
-    let table = if wanted.moves.is_empty() { String::new() } else { table.take_text() };
+    let table = if wanted.moves.is_empty() { String::new() } else { table.text() };
     format!("{table}{moves} in {} us{why}; a node would accept the plan\n", wanted.micros)
 }

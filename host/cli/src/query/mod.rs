@@ -17,9 +17,10 @@ use zepto_client::{Client, ClientError};
 use zepto_store::query::TimeRange;
 
 use crate::cluster::ClusterArgs;
-use show::MissingNodes;
+use show::{MissingNodes, Pages};
 use zepto_console::argument::{
     TableArgs, WrittenTime, parse_interval, parse_kinds, parse_time, parse_wait, parse_zone,
+    show_time_in,
 };
 use zepto_console::failure::Failure;
 
@@ -258,27 +259,33 @@ async fn one_symbol(args: &QueryArgs, client: &Client, series: Series) -> Result
             show::last(args, symbol, last.flatten(), &missing)
         }
         QueryName::Ohlcv => {
-            let calendar = args.calendar()?;
-            let mut show = show::Bars::new(args, symbol, calendar.length_ns());
+            let (calendar, zone) = (args.calendar()?, args.zone());
+            let length = calendar.length_ns();
+            let mut show = Pages::new(args, symbol, &format!("\"interval_ns\":{length},\"bars\""));
             let mut bars = client.bars(series, range, calendar).limit(limit);
-            loop {
+            let missing = loop {
                 match args.result(bars.next_page().await)? {
-                    (Some(Some(page)), _) => show.page(&page)?,
-                    (_, missing) => return show.end(bars.next_start_ns(), &missing),
+                    (Some(Some(page)), _) => show.bars(&page)?,
+                    (_, missing) => break missing,
                 }
-            }
+            };
+            let more = bars.next_start_ns().map(|next| show_time_in(next, &zone)).map(|next| {
+                let hint = format!("continue with --from {next}, or raise --limit");
+                format!("more bars of {length} ns follow; {hint}")
+            });
+            show.end(("next_start_ns", bars.next_start_ns().into()), more, &missing)
         }
         QueryName::Range => {
-            let mut show = show::Ticks::new(args, symbol);
+            let mut show = Pages::new(args, symbol, "\"ticks\"");
             let mut ticks = client.ticks(series, range).limit(limit);
-            loop {
+            let (has_more, missing) = loop {
                 match args.result(ticks.next_page().await)? {
-                    (Some(Some(page)), _) => show.page(&page)?,
-                    (page, missing) => {
-                        return show.end(page.is_some() && ticks.has_more(), &missing);
-                    }
+                    (Some(Some(page)), _) => show.ticks(&page)?,
+                    (page, missing) => break (page.is_some() && ticks.has_more(), missing),
                 }
-            }
+            };
+            let more = "more ticks follow; raise --limit or narrow --from and --to";
+            show.end(("more", has_more.into()), has_more.then(|| more.into()), &missing)
         }
     }
 }

@@ -14,11 +14,10 @@ use zepto_store::query::{Aggregate, Bar, Summary, price_of};
 use super::QueryArgs;
 use zepto_console::argument::{show_kind, show_time_in};
 use zepto_console::failure::Failure;
-use zepto_console::format::{self, Align, Table};
+use zepto_console::format;
+use zepto_console::table::{Table, or_dash};
 use zepto_demo::report::Report;
 use zepto_feed::decimal::Units;
-
-const DASH: &str = "-";
 
 /// The nodes whose results an answer lacks.
 #[derive(Debug, Default)]
@@ -62,38 +61,21 @@ pub(super) fn summary(
     if args.cluster.json {
         return format::print(&summary_json(&report, missing)?);
     }
-    use Align::{Left, Right};
-    let mut table = Table::new(&[
-        ("SYMBOL", Left),
-        ("TICKS", Right),
-        ("TRADES", Right),
-        ("BIDS", Right),
-        ("ASKS", Right),
-        ("VOLUME", Right),
-        ("FIRST", Right),
-        ("HIGH", Right),
-        ("LOW", Right),
-        ("LAST", Right),
-        ("VWAP", Right),
-    ]);
-    for (name, symbol) in &report.symbols {
-        table.row([
-            name.clone(),
-            symbol.ticks.to_string(),
-            symbol.trades.to_string(),
-            symbol.bids.to_string(),
-            symbol.asks.to_string(),
-            size(symbol.trade_size),
-            price(symbol.first_trade_price),
-            price(symbol.high),
-            price(symbol.low),
-            price(symbol.last_trade_price),
-            price(symbol.vwap),
-        ]);
-    }
+    let table = Table::of(&report.symbols)
+        .left("SYMBOL", |(name, _)| name.as_str())
+        .right("TICKS", |(_, symbol)| symbol.ticks)
+        .right("TRADES", |(_, symbol)| symbol.trades)
+        .right("BIDS", |(_, symbol)| symbol.bids)
+        .right("ASKS", |(_, symbol)| symbol.asks)
+        .right("VOLUME", |(_, symbol)| size(symbol.trade_size))
+        .right("FIRST", |(_, symbol)| price(symbol.first_trade_price))
+        .right("HIGH", |(_, symbol)| price(symbol.high))
+        .right("LOW", |(_, symbol)| price(symbol.low))
+        .right("LAST", |(_, symbol)| price(symbol.last_trade_price))
+        .right("VWAP", |(_, symbol)| price(symbol.vwap));
     let ticks = format::counted(report.total_ticks, "tick");
     let symbols = format::counted(report.symbols.len() as u64, "symbol");
-    format::print(&format!("{}{ticks} of {symbols}\n", table.take_text()))
+    format::print(&format!("{}{ticks} of {symbols}\n", table.text()))
 }
 
 /// The JSON of a summary. A complete answer is exactly the output of [`Report::write_json`].
@@ -122,8 +104,7 @@ pub(super) fn count(
     if args.cluster.json {
         return print_object(json!({"symbol": symbol, "ticks": ticks}), missing);
     }
-    let text = ticks.map_or_else(|| DASH.to_owned(), |ticks| ticks.to_string());
-    format::print(&format!("{text}\n"))
+    format::print(&format!("{}\n", or_dash(ticks)))
 }
 
 pub(super) fn vwap(
@@ -167,120 +148,63 @@ pub(super) fn last(
         return print_object(json!({"symbol": symbol, "tick": tick}), missing);
     }
     let Some(tick) = tick else { return format::print("no tick\n") };
-    let mut table = tick_table();
-    table.row(tick_cells(&tick, &args.zone()));
-    format::print(&table.take_text())
+    format::print(&tick_table(&[tick], &args.zone()).text())
 }
 
-/// Prints bars page by page, and nothing before the first page, since the query may fail.
-pub(super) struct Bars {
-    json: bool,
-    start: String,
-    interval_ns: u64,
+/// Prints ticks or bars page by page, and nothing before the first page, since the query may fail.
+pub(super) struct Pages {
+    /// With `--json`: the beginning of the object, until it is printed.
+    start: Option<String>,
+    has_rows: bool,
+    widths: Vec<u16>,
     zone: TimeZone,
-    printed: u64,
-    table: Table,
 }
 
-impl Bars {
-    pub(super) fn new(args: &QueryArgs, symbol: &str, interval_ns: u64) -> Self {
-        let symbol = json!(symbol);
-        let start = format!("{{\"symbol\":{symbol},\"interval_ns\":{interval_ns},\"bars\":[");
-        use Align::{Left, Right};
-        let table = Table::new(&[
-            ("START                         ", Left),
-            ("OPEN", Right),
-            ("HIGH", Right),
-            ("LOW", Right),
-            ("CLOSE", Right),
-            ("VOLUME", Right),
-            ("VWAP", Right),
-            ("TICKS", Right),
-        ]);
-        Self { json: args.cluster.json, start, interval_ns, zone: args.zone(), printed: 0, table }
+impl Pages {
+    /// `list` opens the list of the JSON object, after any fields before it.
+    pub(super) fn new(args: &QueryArgs, symbol: &str, list: &str) -> Self {
+        let start = args.cluster.json.then(|| format!("{{\"symbol\":{},{list}:[", json!(symbol)));
+        Self { start, has_rows: false, widths: Vec::new(), zone: args.zone() }
     }
 
-    pub(super) fn page(&mut self, bars: &[Bar]) -> Result<(), Failure> {
-        let mut text = core::mem::take(&mut self.start);
-        for Bar { start_ns, aggregate } in bars {
-            if self.json {
-                separate(&mut text, self.printed);
-                text.push_str(&bar_json(*start_ns, aggregate).to_string());
-            } else {
-                self.table.row(bar_cells(*start_ns, aggregate, &self.zone));
-            }
-            self.printed += 1;
-        }
-        if !self.json {
-            text = self.table.take_text();
+    pub(super) fn bars(&mut self, bars: &[Bar]) -> Result<(), Failure> {
+        self.page(bars, bar_json, bar_table)
+    }
+
+    pub(super) fn ticks(&mut self, ticks: &[Tick]) -> Result<(), Failure> {
+        self.page(ticks, tick_json, tick_table)
+    }
+
+    fn page<'a, R>(
+        &mut self,
+        rows: &'a [R],
+        object: fn(&R) -> Value,
+        table: fn(&'a [R], &TimeZone) -> Table<&'a R>,
+    ) -> Result<(), Failure> {
+        let Some(mut text) = self.start.as_mut().map(core::mem::take) else {
+            return format::print(&table(rows, &self.zone).page(&mut self.widths));
+        };
+        for row in rows {
+            let comma = if core::mem::replace(&mut self.has_rows, true) { "," } else { "" };
+            text += &format!("{comma}{}", object(row));
         }
         format::print(&text)
     }
 
-    pub(super) fn end(self, next_ns: Option<u64>, missing: &MissingNodes) -> Result<(), Failure> {
-        if self.json {
-            let mut fields = missing.fields();
-            fields.insert("next_start_ns".into(), json!(next_ns));
-            return format::print(&format!("{}]{}\n", self.start, last_fields(&fields)));
-        }
-        if let Some(next_ns) = next_ns {
-            let (length, next) = (self.interval_ns, show_time_in(next_ns, &self.zone));
-            eprintln!(
-                "more bars of {length} ns follow; continue with --from {next}, or raise --limit"
-            );
-        }
-        Ok(())
-    }
-}
-
-/// Prints ticks page by page, like [`Bars`].
-pub(super) struct Ticks {
-    json: bool,
-    start: String,
-    zone: TimeZone,
-    printed: u64,
-    table: Table,
-}
-
-impl Ticks {
-    pub(super) fn new(args: &QueryArgs, symbol: &str) -> Self {
-        let start = format!("{{\"symbol\":{},\"ticks\":[", json!(symbol));
-        Self { json: args.cluster.json, start, zone: args.zone(), printed: 0, table: tick_table() }
-    }
-
-    pub(super) fn page(&mut self, ticks: &[Tick]) -> Result<(), Failure> {
-        let mut text = core::mem::take(&mut self.start);
-        for tick in ticks {
-            if self.json {
-                separate(&mut text, self.printed);
-                text.push_str(&tick_json(tick).to_string());
-            } else {
-                self.table.row(tick_cells(tick, &self.zone));
-            }
-            self.printed += 1;
-        }
-        if !self.json {
-            text = self.table.take_text();
-        }
-        format::print(&text)
-    }
-
-    pub(super) fn end(self, has_more: bool, missing: &MissingNodes) -> Result<(), Failure> {
-        if self.json {
-            let mut fields = missing.fields();
-            fields.insert("more".into(), Value::Bool(has_more));
-            return format::print(&format!("{}]{}\n", self.start, last_fields(&fields)));
-        }
-        if has_more {
-            eprintln!("more ticks follow; raise --limit or narrow --from and --to");
-        }
-        Ok(())
-    }
-}
-
-fn separate(text: &mut String, printed: u64) {
-    if printed > 0 {
-        text.push(',');
+    /// Ends the JSON object with this field, or else prints the hint that there is more.
+    pub(super) fn end(
+        self,
+        (key, value): (&str, Value),
+        more: Option<String>,
+        missing: &MissingNodes,
+    ) -> Result<(), Failure> {
+        let Some(start) = self.start else {
+            more.iter().for_each(|more| eprintln!("{more}"));
+            return Ok(());
+        };
+        let mut fields = missing.fields();
+        fields.insert(key.into(), value);
+        format::print(&format!("{start}]{}\n", last_fields(&fields)))
     }
 }
 
@@ -290,7 +214,7 @@ fn last_fields(fields: &Map<String, Value>) -> String {
     format!("{fields}}}")
 }
 
-fn bar_json(start_ns: u64, aggregate: &Aggregate) -> Value {
+fn bar_json(Bar { start_ns, aggregate }: &Bar) -> Value {
     json!({
         "start_ns": start_ns,
         "open_1e9": aggregate.first.map(|edge| edge.price),
@@ -303,17 +227,16 @@ fn bar_json(start_ns: u64, aggregate: &Aggregate) -> Value {
     })
 }
 
-fn bar_cells(start_ns: u64, aggregate: &Aggregate, zone: &TimeZone) -> [String; 8] {
-    [
-        show_time_in(start_ns, zone),
-        price(aggregate.first.map(|edge| edge.price)),
-        price(aggregate.high),
-        price(aggregate.low),
-        price(aggregate.last.map(|edge| edge.price)),
-        size(aggregate.size),
-        price(aggregate.vwap()),
-        aggregate.count.to_string(),
-    ]
+fn bar_table<'a>(bars: &'a [Bar], zone: &TimeZone) -> Table<&'a Bar> {
+    Table::of(bars)
+        .left("START                         ", |bar| show_time_in(bar.start_ns, zone))
+        .right("OPEN", |bar| price(bar.aggregate.first.map(|edge| edge.price)))
+        .right("HIGH", |bar| price(bar.aggregate.high))
+        .right("LOW", |bar| price(bar.aggregate.low))
+        .right("CLOSE", |bar| price(bar.aggregate.last.map(|edge| edge.price)))
+        .right("VOLUME", |bar| size(bar.aggregate.size))
+        .right("VWAP", |bar| price(bar.aggregate.vwap()))
+        .right("TICKS", |bar| bar.aggregate.count)
 }
 
 fn tick_json(tick: &Tick) -> Value {
@@ -329,29 +252,17 @@ fn tick_json(tick: &Tick) -> Value {
     })
 }
 
-fn tick_table() -> Table {
-    use Align::{Left, Right};
-    Table::new(&[
-        ("EVENT TIME                    ", Left),
-        ("KIND ", Left),
-        ("       PRICE", Right),
-        ("        SIZE", Right),
-        ("    USER", Right),
-    ])
-}
-
-fn tick_cells(tick: &Tick, zone: &TimeZone) -> [String; 5] {
-    [
-        show_time_in(tick.event_time_ns, zone),
-        show_kind(tick.kind),
-        price(price_of(tick)),
-        Units(tick.size.into()).to_string(),
-        tick.user[0].to_string(),
-    ]
+fn tick_table<'a>(ticks: &'a [Tick], zone: &TimeZone) -> Table<&'a Tick> {
+    Table::of(ticks)
+        .left("EVENT TIME                    ", |tick| show_time_in(tick.event_time_ns, zone))
+        .left("KIND ", |tick| show_kind(tick.kind))
+        .right("       PRICE", |tick| price(price_of(tick)))
+        .right("        SIZE", |tick| Units(tick.size.into()))
+        .right("    USER", |tick| tick.user[0])
 }
 
 fn price(price: Option<i64>) -> String {
-    price.map_or_else(|| DASH.to_owned(), |price| Units(price.into()).to_string())
+    or_dash(price.map(|price| Units(price.into())))
 }
 
 fn size(size: u128) -> String {
@@ -370,6 +281,11 @@ mod tests {
     use zepto_store::query::NO_PRICE;
 
     use super::*;
+
+    fn tick_cells(tick: Tick) -> Vec<String> {
+        let text = tick_table(&[tick], &TimeZone::UTC).text();
+        text.lines().skip(1).flat_map(str::split_whitespace).map(str::to_owned).collect()
+    }
 
     fn missing() -> MissingNodes {
         MissingNodes(vec![Missing { node: "b".into(), why: "gone".into() }])
@@ -407,7 +323,7 @@ mod tests {
             "user": [7, u64::MAX],
         });
         assert_eq!(tick_json(&tick), expected);
-        let cells = tick_cells(&tick, &TimeZone::UTC);
+        let cells = tick_cells(tick);
         assert_eq!(cells[..4], ["2024-08-08T23:59:59.999231384Z", "200", "-1.5", "0.000000001"]);
     }
 
@@ -419,7 +335,7 @@ mod tests {
             assert_eq!(tick_json(&tick)["price_1e9"], json!(expected), "{tick:?}");
         }
         let tick = Tick { kind: Kind::BID, flags: NO_PRICE, ..Tick::default() };
-        assert_eq!(tick_cells(&tick, &TimeZone::UTC)[1..4], ["bid", "-", "0"]);
+        assert_eq!(tick_cells(tick)[1..4], ["bid", "-", "0"]);
     }
 
     #[test]

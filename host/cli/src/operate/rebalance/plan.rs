@@ -15,7 +15,8 @@ use zepto_core::topology::{Balancing, Placement};
 
 use super::super::{ClusterArgs, check_room, operator};
 use zepto_console::failure::Failure;
-use zepto_console::format::{self, Align, Table};
+use zepto_console::format;
+use zepto_console::table::{Table, or_dash};
 
 /// What to plan.
 #[derive(Args, Clone, Debug)]
@@ -153,8 +154,8 @@ pub(super) async fn apply(ApplyArgs { plan, force, cluster }: &ApplyArgs) -> Res
     cluster.print_result(index, json!({"job": index, "moves": moves, "leave": leave}), &sentence)
 }
 
-fn held(placement: &Placement, node: NodeId) -> usize {
-    placement.assignments.iter().filter(|assignment| assignment.holds(node)).count()
+fn held(placement: &Placement, node: NodeId) -> u64 {
+    placement.assignments.iter().filter(|assignment| assignment.holds(node)).count() as u64
 }
 
 fn name(placement: &Placement, node: NodeId) -> &str {
@@ -169,41 +170,22 @@ fn rate(placement: &Placement, node: NodeId, loads: &Loads) -> u64 {
 
 /// Partitions, copies, load and memory of every node, now and in the end.
 fn shares(forecast: &Forecast, loads: Option<&Loads>, sizes: &Sizes) -> String {
-    use Align::{Left, Right};
-    let columns = [
-        ("NODE", Left),
-        ("PARTITIONS", Right),
-        ("THEN", Right),
-        ("COPIES", Right),
-        ("THEN", Right),
-        ("TICKS/S", Right),
-        ("THEN", Right),
-        ("MEMORY", Right),
-        ("THEN", Right),
-        ("LIMIT", Right),
-    ];
-    let mut table = Table::new(&columns);
     let Forecast { before, after } = forecast;
-    for member in before.members.iter().filter(|member| member.takes_part()) {
-        let numbers = [
-            before.owned_by(member.id).count(),
-            after.owned_by(member.id).count(),
-            held(before, member.id),
-            held(after, member.id),
-        ];
-        let rates = [before, after].map(|placement| match loads {
-            Some(loads) => format::count(rate(placement, member.id, loads)),
-            None => "-".to_owned(),
-        });
-        let [a, b, c, d] = numbers.map(|number| format::count(number as u64));
-        let [e, f] = rates;
-        let memory = sizes.members.get(&member.id);
-        let then = sizes.used_after(forecast, member.id);
-        let bytes = [memory.map(|memory| memory.used), then, memory.map(|memory| memory.limit)];
-        let [g, h, i] = bytes.map(|bytes| bytes.map_or_else(|| "-".to_owned(), format::bytes));
-        table.row([member.name.clone(), a, b, c, d, e, f, g, h, i]);
-    }
-    table.take_text()
+    let rate =
+        |placement, node| or_dash(loads.map(|all| format::count(rate(placement, node, all))));
+    let bytes = |bytes: Option<u64>| or_dash(bytes.map(format::bytes));
+    Table::of(before.members.iter().filter(|member| member.takes_part()))
+        .left("NODE", |node| &*node.name)
+        .count("PARTITIONS", |node| before.owned_by(node.id).count() as u64)
+        .count("THEN", |node| after.owned_by(node.id).count() as u64)
+        .count("COPIES", |node| held(before, node.id))
+        .count("THEN", |node| held(after, node.id))
+        .right("TICKS/S", |node| rate(before, node.id))
+        .right("THEN", |node| rate(after, node.id))
+        .right("MEMORY", |node| bytes(sizes.members.get(&node.id).map(|memory| memory.used)))
+        .right("THEN", |node| bytes(sizes.used_after(forecast, node.id)))
+        .right("LIMIT", |node| bytes(sizes.members.get(&node.id).map(|memory| memory.limit)))
+        .text()
 }
 
 /// What still has to go from which node to which.
@@ -217,15 +199,12 @@ pub(super) fn transfers(forecast: &Forecast) -> String {
     if sums.is_empty() {
         return String::new();
     }
-    use Align::{Left, Right};
-    let columns = [("FROM", Left), ("TO", Left), ("PARTITIONS", Right), ("COPIES", Right)];
-    let mut table = Table::new(&columns);
-    for ((from, to), sums) in sums {
-        let [partitions, copies] = sums.map(format::count);
-        let [from, to] = [from, to].map(|node| name(&forecast.before, node).to_owned());
-        table.row([from, to, partitions, copies]);
-    }
-    table.take_text()
+    Table::of(sums)
+        .left("FROM", |((from, _), _)| name(&forecast.before, *from))
+        .left("TO", |((_, to), _)| name(&forecast.before, *to))
+        .count("PARTITIONS", |(_, [partitions, _])| *partitions)
+        .count("COPIES", |(_, [_, copies])| *copies)
+        .text()
 }
 
 pub(super) fn forecast_json(forecast: &Forecast, cost: Option<Cost>) -> Value {

@@ -12,7 +12,8 @@ use super::super::time;
 use super::plan::{forecast_json, transfers};
 use crate::cluster::{ANSWER_WITHIN, ClusterArgs};
 use zepto_console::failure::Failure;
-use zepto_console::format::{self, Align, Table};
+use zepto_console::format;
+use zepto_console::table::{Table, or_dash};
 
 /// The jobs. A node with an older program has none.
 async fn jobs(cluster: &ClusterArgs, history: bool) -> Result<JobsReport, Failure> {
@@ -73,41 +74,24 @@ fn speeds(report: &JobsReport) -> String {
 
 /// A row for each job, and then why moves failed.
 fn table_of(jobs: &[JobReport], is_history: bool) -> String {
-    use Align::{Left, Right};
     if jobs.is_empty() {
         return String::new();
     }
-    let last = if is_history { ("ENDED", Left) } else { ("LEFT", Right) };
-    let columns = [
-        ("JOB", Right),
-        ("PURPOSE", Left),
-        ("STATE", Left),
-        ("DONE", Right),
-        ("OF", Right),
-        ("FAILED", Right),
-        ("BEGUN", Left),
-        last,
-        ("ASKED BY", Left),
-        ("REASON", Left),
-    ];
-    let or_dash = |text: &str| if text.is_empty() { "-".to_owned() } else { text.to_owned() };
-    let mut table = Table::new(&columns);
-    for job in jobs {
-        let left = job.left_s.map(|s| format::seconds(Duration::from_secs(s)).replace(".000", ""));
-        table.row([
-            job.id.to_string(),
-            job.purpose.clone(),
-            job.state.clone(),
-            format::count(job.done),
-            format::count(job.total),
-            format::count(job.failed),
-            time(job.begun_ms),
-            if is_history { time(job.ended_ms) } else { left.unwrap_or_else(|| "-".into()) },
-            or_dash(&job.asked_by),
-            or_dash(&job.reason),
-        ]);
-    }
-    let mut text = table.take_text();
+    let left = |seconds| format::seconds(Duration::from_secs(seconds)).replace(".000", "");
+    let table = Table::of(jobs)
+        .right("JOB", |job| job.id)
+        .left("PURPOSE", |job| &*job.purpose)
+        .left("STATE", |job| &*job.state)
+        .count("DONE", |job| job.done)
+        .count("OF", |job| job.total)
+        .count("FAILED", |job| job.failed)
+        .left("BEGUN", |job| time(job.begun_ms));
+    let table = match is_history {
+        true => table.left("ENDED", |job| time(job.ended_ms)),
+        false => table.right("LEFT", |job| or_dash(job.left_s.map(left))),
+    };
+    let table = table.left("ASKED BY", |job| or_dash(Some(&job.asked_by)));
+    let mut text = table.left("REASON", |job| or_dash(Some(&job.reason))).text();
     for job in jobs.iter().filter(|job| !job.error.is_empty()) {
         text += &format!("job {}: {}\n", job.id, job.error);
     }

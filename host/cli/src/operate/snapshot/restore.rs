@@ -22,9 +22,6 @@ use zepto_console::failure::Failure;
 use zepto_console::format;
 use zepto_console::signal::Signals;
 
-/// Time between two updates of the progress bar.
-const DRAW_EVERY: Duration = Duration::from_millis(100);
-
 /// What to restore, and where.
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "\
@@ -119,27 +116,10 @@ pub(super) async fn restore(args: RestoreArgs) -> Result<(), Failure> {
     announced.map_err(|error| Failure::of_client(&doing, &error))?;
     let ticks = import.totals.iter().map(|total| total.ticks).sum();
     let bar = progress::bar(Some(ticks), progress::COUNT);
-    let gauges = Arc::new(Gauges::default());
-    let mut sending = {
-        let (import, client, gauges) = (Arc::clone(&import), client.clone(), Arc::clone(&gauges));
-        tokio::task::spawn_blocking(move || import.restore.run(&client, from, &gauges))
-    };
-    let mut draw = tokio::time::interval(DRAW_EVERY);
-    let restored = loop {
-        tokio::select! {
-            restored = &mut sending => break restored,
-            () = signals.next() => gauges.stop(),
-            _ = draw.tick() => {
-                bar.set_position(gauges.input_done());
-                let speed = format::per_second(gauges.settled(), bar.elapsed());
-                bar.set_message(format!("{} ticks/s", format::count(speed)));
-            }
-        }
-    };
-    let elapsed = bar.elapsed();
-    bar.finish_and_clear();
-    let restored = restored.map_err(|error| Failure::failed(&doing, error))?;
-    report(&args, &import.choice, &restored, elapsed)?;
+    let (inside, sender) = (Arc::clone(&import), client.clone());
+    let send = move |gauges: &Gauges| inside.restore.run(&sender, from, gauges);
+    let restored = progress::while_sending((&bar, |_| String::new()), &mut signals, send).await?;
+    report(&args, &import.choice, &restored, bar.elapsed())?;
     let kept = import.restore.keep_feeds(&client, DECIDE_WITHIN).await;
     kept.map_err(|error| Failure::of_client(&doing, &error))
 }

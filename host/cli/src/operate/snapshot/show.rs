@@ -6,7 +6,8 @@ use zepto_client::message::{RestoreReport, SnapshotList, SnapshotReport};
 use super::super::time;
 use super::{ClusterArgs, NameArgs, snapshots};
 use zepto_console::failure::Failure;
-use zepto_console::format::{self, Align, Table};
+use zepto_console::format;
+use zepto_console::table::{Table, or_dash};
 
 pub(super) async fn list(cluster: &ClusterArgs) -> Result<(), Failure> {
     let all = snapshots(cluster, "snapshot list").await?;
@@ -17,32 +18,21 @@ pub(super) async fn list(cluster: &ClusterArgs) -> Result<(), Failure> {
     if all.is_empty() && restores.is_empty() {
         return format::print("there are no snapshots\n");
     }
-    use Align::{Left, Right};
-    let columns = [
-        ("NAME", Left),
-        ("STATE", Left),
-        ("TIME", Left),
-        ("TICKS", Right),
-        ("BYTES", Right),
-        ("NODES", Left),
-        ("ASKED BY", Left),
-    ];
-    let mut table = Table::new(&columns);
-    for report in &all {
-        let mut nodes: Vec<&str> = report.stored.iter().map(|(node, _)| node.as_str()).collect();
+    let is_gone = |one: &SnapshotReport| one.is_complete() && one.stored.is_empty();
+    let nodes = |one: &SnapshotReport| {
+        let mut nodes: Vec<&str> = one.stored.iter().map(|(node, _)| node.as_str()).collect();
         nodes.sort_unstable();
-        let is_gone = report.is_complete() && nodes.is_empty();
-        table.row([
-            report.name.clone(),
-            if is_gone { "DELETED".to_owned() } else { report.state.clone() },
-            time(report.cut_ms.or(report.begun_ms)),
-            format::count(report.ticks),
-            format::bytes(report.bytes),
-            if nodes.is_empty() { "-".to_owned() } else { nodes.join(",") },
-            if report.asked_by.is_empty() { "-".to_owned() } else { report.asked_by.clone() },
-        ]);
-    }
-    let mut text = table.take_text();
+        nodes.join(",")
+    };
+    let mut text = Table::of(&all)
+        .left("NAME", |one| &*one.name)
+        .left("STATE", |one| if is_gone(one) { "DELETED" } else { &one.state })
+        .left("TIME", |one| time(one.cut_ms.or(one.begun_ms)))
+        .count("TICKS", |one| one.ticks)
+        .right("BYTES", |one| format::bytes(one.bytes))
+        .left("NODES", |one| or_dash(Some(nodes(one))))
+        .left("ASKED BY", |one| or_dash(Some(&one.asked_by)))
+        .text();
     for report in all.iter().filter(|report| !report.error.is_empty()) {
         text += &format!("{}: {}\n", report.name, report.error);
     }
@@ -54,35 +44,20 @@ pub(super) async fn list(cluster: &ClusterArgs) -> Result<(), Failure> {
 
 /// The ticks that have returned by themselves.
 fn returned(restores: &[RestoreReport]) -> String {
-    use Align::{Left, Right};
-    let columns = [
-        ("RETURNED FROM", Left),
-        ("NODE", Left),
-        ("STATE", Left),
-        ("BEGUN", Left),
-        ("PARTITIONS", Right),
-        ("TICKS", Right),
-        ("MAY BE MISSING", Left),
-    ];
-    let mut table = Table::new(&columns);
-    let or_dash = |text: &str| if text.is_empty() { "-".to_owned() } else { text.to_owned() };
-    for one in restores {
-        let missing = match one.is_whole {
-            true if one.error.is_empty() => "nothing".to_owned(),
-            true => one.error.clone(),
-            false => format!("ticks after {} {}", time(Some(one.cut_ms)), one.error),
-        };
-        table.row([
-            or_dash(&one.snapshot),
-            or_dash(&one.node),
-            one.state.clone(),
-            time(Some(one.begun_ms)),
-            format::count(one.partitions.into()),
-            format::count(one.ticks),
-            missing.trim_end().to_owned(),
-        ]);
-    }
-    table.take_text()
+    let missing = |one: &RestoreReport| match one.is_whole {
+        true if one.error.is_empty() => "nothing".to_owned(),
+        true => one.error.clone(),
+        false => format!("ticks after {} {}", time(Some(one.cut_ms)), one.error),
+    };
+    Table::of(restores)
+        .left("RETURNED FROM", |one| or_dash(Some(&one.snapshot)))
+        .left("NODE", |one| or_dash(Some(&one.node)))
+        .left("STATE", |one| &*one.state)
+        .left("BEGUN", |one| time(Some(one.begun_ms)))
+        .count("PARTITIONS", |one| one.partitions.into())
+        .count("TICKS", |one| one.ticks)
+        .left("MAY BE MISSING", |one| missing(one).trim_end().to_owned())
+        .text()
 }
 
 pub(super) async fn show(NameArgs { name, cluster }: &NameArgs) -> Result<(), Failure> {
