@@ -4,7 +4,8 @@
 #
 # Besides Rust, it needs C compilers (gcc; clang and lld for wasm32), Rust for wasm32, and iproute2
 # and iptables for the tests with network namespaces. As root on a machine with apt, it installs
-# missing packages; elsewhere it lists them in one line.
+# missing packages; elsewhere it lists them in one line. The check of dependencies needs cargo-deny,
+# or micromamba to install it.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -86,6 +87,27 @@ join() {
     done
 }
 
+# Checks the dependencies against deny.toml. It never compiles cargo-deny, which takes minutes.
+dependencies() {
+    local tools
+    tools=$(realpath -m "${CARGO_TARGET_DIR:-target}/cargo-deny")
+    local PATH=$PATH:$tools/bin
+    if ! command -v cargo-deny >/dev/null && command -v micromamba >/dev/null; then
+        timeout 120 micromamba create -q -y -p "$tools" -c conda-forge cargo-deny=0.19 || rm -rf "$tools"
+    fi
+    if ! command -v cargo-deny >/dev/null; then
+        echo 'SKIPPED dependencies: there is no cargo-deny (install: cargo install --locked cargo-deny)'
+        return
+    fi
+    # A warning is an exception in deny.toml that nothing needs any more.
+    cargo-deny --locked check --deny warnings licenses bans sources || return
+    if timeout 30 cargo-deny fetch db >/dev/null 2>&1; then
+        cargo-deny --locked check --disable-fetch advisories
+    else
+        echo 'SKIPPED advisories of the dependencies: their database cannot be reached'
+    fi
+}
+
 provide "cc=gcc libc6-dev" "c++=g++" "ip=iproute2" "iptables=iptables" "unshare=util-linux" "clang=clang" "wasm-ld=lld" \
     "nm=binutils" "cmake=cmake make" "pkg-config=pkg-config" "valgrind=valgrind libc6-dbg" \
     "abidiff=abigail-tools" "ucx_info=ucx-utils" "dpkg-shlibdeps=dpkg-dev"
@@ -106,6 +128,7 @@ step format cargo fmt --all --check
 # targets would change the features of shared crates. Tests run the programs and native plugins.
 targets=(--lib --bins --tests)
 step build cargo build --profile ci --workspace "${targets[@]}" --locked
+step dependencies dependencies
 step packages packaging/test.sh
 # The committed .wasm files of the stock plugins match their sources.
 step plugins plugins/build.sh --check
