@@ -2,7 +2,7 @@
 //! with its own [account] after each of them. It uses only commands, signals and files.
 //!
 //! A seed fixes the steps, but not the timing of the nodes: a failure may need several runs.
-//! `docs/architecture.md` has the environment variables that choose seeds and operations.
+//! `docs/testing.md` has the environment variables that choose seeds and operations.
 
 mod account;
 mod folders;
