@@ -1,5 +1,5 @@
-/* A minimal discovery plugin that always reports the same two nodes.  docs/plugins.md explains the
- * rules, and how to build it as native code and for wasm32. */
+/* A minimal discovery plugin that always reports the same two nodes.  docs/writing-plugins.md
+ * explains the rules, and how to build it as native code and for wasm32. */
 #include "zepto_plugin.h"
 
 /* kinds; required and optional capabilities; state version, oldest version that it imports */

@@ -1,6 +1,6 @@
 /* Snapshot hooks.  They forbid snapshots in the first seconds after the start of the node, whose number
  * is their configuration, and log each file of this node, where others would begin an upload.
- * docs/plugins.md explains how to build it as native code and for wasm32. */
+ * docs/writing-plugins.md explains how to build it as native code and for wasm32. */
 #define ZP_TARGET_MINOR 3 /* for the files; older hosts do not load this plugin */
 #include "zepto_plugin.h"
 

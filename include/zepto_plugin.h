@@ -5,7 +5,7 @@
  * invokes ZP_PLUGIN(...) once.  The host opens it, then delivers events; the plugin answers with
  * zp_emit (new members) and zp_reply (the answer that an event requires).  The comment above
  * ZP_HOST_FNS_0 describes the host functions.  Helpers at the end of this file write and read
- * messages; docs/plugins.md has two complete plugins.
+ * messages; docs/writing-plugins.md has two complete plugins.
  *
  * Rules that never change inside major 1:
  *  R1 Every message is ONE flat little-endian buffer, 8-aligned.  Inside a buffer there are no

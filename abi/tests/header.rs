@@ -147,7 +147,7 @@ fn structs_of_first_version_keep_their_sizes() {
 
 #[test]
 fn documented_plugins_compile_everywhere() {
-    let readme = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/plugins.md");
+    let readme = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/writing-plugins.md");
     let text = std::fs::read_to_string(readme).expect("the page");
     let blocks: Vec<&str> =
         text.split("```c\n").skip(1).filter_map(|behind| behind.split("```").next()).collect();

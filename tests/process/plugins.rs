@@ -123,7 +123,7 @@ fn discovery_founds_one_cluster() {
     assert_eq!(back.status()["cluster"], nodes[0].status()["cluster"]);
 }
 
-/// Arguments of a compiler, as docs/plugins.md has them.
+/// Arguments of a compiler, as docs/writing-plugins.md has them.
 const NATIVE: [&str; 4] = ["-fPIC", "-shared", "-fvisibility=hidden", "-Wl,-z,nodelete"];
 const WASM: [&str; 5] =
     ["--target=wasm32", "-nostdlib", "-ffreestanding", "-mbulk-memory", "-Wl,--no-entry"];

@@ -25,9 +25,9 @@
 //! A panic ends the instance and is logged. Handlers must not block: start long work with a timer
 //! or a request, whose result arrives as a later event.
 
-/// Compiles the Rust example in `docs/plugins.md`.
+/// Compiles the Rust example in `docs/writing-plugins.md`.
 #[cfg(doctest)]
-#[doc = include_str!("../../../docs/plugins.md")]
+#[doc = include_str!("../../../docs/writing-plugins.md")]
 mod readme {}
 
 mod error;

@@ -1,5 +1,5 @@
-//! Builds the example of `docs/plugins.md` as that page shows, in C and in C++ for both targets,
-//! and runs it.
+//! Builds the example of `docs/writing-plugins.md` as that page shows, in C and in C++ for both
+//! targets, and runs it.
 
 #![expect(clippy::unwrap_used, reason = "a test, and clippy sees tests only in #[test] functions")]
 
@@ -19,7 +19,7 @@ fn top() -> PathBuf {
 
 /// The page's source in C.
 fn source() -> String {
-    let text = std::fs::read_to_string(top().join("docs/plugins.md")).unwrap();
+    let text = std::fs::read_to_string(top().join("docs/writing-plugins.md")).unwrap();
     let (_, behind) = text.split_once("```c\n").unwrap();
     behind.split_once("```").unwrap().0.to_owned()
 }
