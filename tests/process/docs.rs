@@ -93,6 +93,8 @@ fn every_documented_command_works() {
             let mut command = Command::new("bash");
             command.args(["-c", block]).current_dir(&place).env("PATH", &path);
             command.env("HOME", &place).env("PROGRAM", binary::path()).env("NOTES", &notes);
+            // A command without an address must not reach a node that runs on the default port.
+            command.env("ZEPTO_AT", &cluster.nodes[0].address);
             Process::spawn(command).wait(LONG);
         }
         let done = fs::read_to_string(&notes).unwrap_or_default();
