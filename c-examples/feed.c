@@ -11,9 +11,11 @@ static zepto_str str(const char *text) {
   return s;
 }
 
-/* Prints an error and exits if a call failed. */
-static void check(zepto_status status, zepto_error *error, const char *what) {
+/* Prints an error and exits if a call failed. It takes the address of the error, because C may
+ * evaluate this argument before the call that sets it. */
+static void check(zepto_status status, zepto_error **set, const char *what) {
   if (status == ZEPTO_OK) return;
+  zepto_error *error = set ? *set : NULL;
   zepto_str why = zepto_error_message(error);
   fprintf(stderr, "feed: %s: %.*s (%d)\n", what, (int)why.len, why.ptr ? why.ptr : "", (int)status);
   zepto_error_free(error);
@@ -36,9 +38,9 @@ int main(int argc, char **argv) {
   options.seeds = seeds;
   options.seeds_len = 1;
   options.name = str("feed.c");
-  check(zepto_client_open(&options, &client, &error), error, "open");
-  check(zepto_producer_open(client, NULL, &producer, &error), error, "producer");
-  check(zepto_symbol(producer, str(name), 10 * second, &symbol, &error), error, "symbol");
+  check(zepto_client_open(&options, &client, &error), &error, "open");
+  check(zepto_producer_open(client, NULL, &producer, &error), &error, "producer");
+  check(zepto_symbol(producer, str(name), 10 * second, &symbol, &error), &error, "symbol");
 
   for (long i = 0; i < count; i++) {
     zepto_tick tick = { .event_time_ns = 1723075200 * second + (uint64_t)i * 1000,
@@ -56,7 +58,7 @@ int main(int argc, char **argv) {
 
   zepto_query query = { .struct_size = sizeof query, .symbol = str(name) };
   zepto_aggregate all = { .struct_size = sizeof all };
-  check(zepto_aggregate_get(client, &query, &all, &error), error, "aggregate");
+  check(zepto_aggregate_get(client, &query, &all, &error), &error, "aggregate");
   printf("%s: %llu trades, vwap %.9f\n", name, (unsigned long long)all.count,
          (double)all.vwap / 1e9);
 
