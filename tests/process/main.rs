@@ -6,6 +6,7 @@
 mod capi;
 mod cli;
 mod config;
+mod config_page;
 mod demo;
 mod docs;
 mod failover;
