@@ -13,7 +13,7 @@ use zepto_tests::harness::{
     system,
 };
 
-fn top() -> PathBuf {
+pub(crate) fn top() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("a workspace").to_owned()
 }
 
@@ -33,7 +33,7 @@ fn prefix() -> &'static Path {
 }
 
 /// Builds a program from one source file, with the flags that pkg-config would print.
-fn build(directory: &Path, compiler: &str, source: &str, flags: &[&str]) -> PathBuf {
+pub(crate) fn build(directory: &Path, compiler: &str, source: &str, flags: &[&str]) -> PathBuf {
     let source = top().join(source);
     let stem = source.file_stem().expect("a name").to_string_lossy().into_owned();
     let program = directory.join(format!("{stem}-{}", compiler.replace('+', "p")));

@@ -11,6 +11,7 @@ mod demo;
 mod docs;
 mod failover;
 mod feeds;
+mod guide;
 mod kubernetes;
 mod memory;
 mod nights;
