@@ -77,6 +77,7 @@ fn documented_programs_work() {
     let open = Host::start("a", &directory.join("a"), &[], &[]);
     let flags = ["--secret-file", &secret.to_string_lossy()];
     let secured = Host::start("b", &directory.join("b"), &[], &flags);
+    open.wait_ready();
     let nodes = [("127.0.0.1:9000", &open), ("10.0.0.1:9000", &secured)];
 
     for language in ["cpp", "c"] {
