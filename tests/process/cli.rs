@@ -1,7 +1,8 @@
 //! The command line: help, completions, default addresses, and errors of commands that reach no node.
 
 use std::net::TcpListener;
-use zepto_tests::harness::{Host, LONG, Process, SOON, Watchdog, data, run, zepto_host};
+use zepto_tests::harness::process::zepto_host;
+use zepto_tests::harness::{Host, LONG, Process, SOON, Watchdog, data, run};
 
 const COMMANDS: [&str; 14] = [
     "run",
