@@ -43,6 +43,11 @@ pub(crate) fn mismatch(response: &Response) -> ClientError {
     }
 }
 
+/// The error for a request that the cluster cannot fulfil as it is.
+pub(crate) fn impossible(text: String) -> ClientError {
+    ClientError::Refused { reason: Refusal::Malformed, text }
+}
+
 /// `None` instead of the error of a member whose program is too old for a request.
 pub(crate) fn if_supported<T>(result: Result<T, ClientError>) -> Result<Option<T>, ClientError> {
     match result {

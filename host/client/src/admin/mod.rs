@@ -102,8 +102,3 @@ impl Client {
         self.at(address).within(deadline).plugin(request).await
     }
 }
-
-/// The error for a request that the cluster cannot fulfil as it is.
-fn impossible(text: String) -> ClientError {
-    ClientError::Refused { reason: zepto_core::Refusal::Malformed, text }
-}

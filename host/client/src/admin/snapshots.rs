@@ -1,7 +1,6 @@
 //! Snapshots of the ticks. [`Client::operate`] begins and cancels them.
 
-use super::impossible;
-use crate::ask::answer;
+use crate::ask::{answer, impossible};
 use crate::message::{
     Request, Response, SnapshotAnswer, SnapshotList, SnapshotReport, SnapshotRequest,
 };

@@ -14,13 +14,14 @@ pub use calendar::{BarLength, Calendar, CalendarError};
 pub use pages::{TickPage, Ticks};
 pub use zepto_store::query::{Aggregate, Bar, Edge, KindSet, Position, Summary, price_of};
 
-use crate::ask::answer;
+use crate::ask::{answer, impossible};
 use crate::message::{
     Answer, AnswerBody, Missing, PartialResult, Query, QueryKind, Request, Response, SeriesQuery,
 };
 use crate::{Client, ClientError};
 use core::ops::{Bound, RangeBounds};
 use core::time::Duration;
+use zepto_core::limits::TABLES_MAX;
 use zepto_core::{Tick, slot, symbols};
 use zepto_store::query::TimeRange;
 
@@ -35,7 +36,7 @@ use zepto_store::query::TimeRange;
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Series {
-    /// The table.
+    /// The table, 0 to 255.
     pub table: u16,
     /// The name of the symbol.
     pub symbol: String,
@@ -106,6 +107,9 @@ impl Selection {
 
     pub(crate) async fn ask(&self, of: SeriesQuery) -> Result<PartialResult, ClientError> {
         let Self { client, series: Series { table, symbol, .. }, range } = self;
+        if *table >= TABLES_MAX {
+            return Err(impossible(format!("table {table} is not below {TABLES_MAX}")));
+        }
         let ask = QueryKind::Series { table: *table, symbol: symbol.clone(), range: *range, of };
         let answer =
             client.query(Query { ask, partial: client.is_partial }, client.timeout).await?;

@@ -51,6 +51,8 @@ async fn queries_take_a_symbol_and_a_range() {
     );
     let unknown = client.vwap("NQ", ..).await;
     assert!(matches!(unknown, Err(ClientError::Refused { reason: Refusal::UnknownSymbol, .. })));
+    let no_table = client.count(Series { table: 256, .."ES".into() }, ..).await.unwrap_err();
+    assert_eq!(no_table.to_string(), "table 256 is not below 256");
 
     for (limit, count, has_more) in [(0, 0, true), (5, 5, true), (48, 48, false), (99, 48, false)] {
         let (mut ticks, mut prices) = (client.ticks(bids(), ..).limit(limit), Vec::new());
