@@ -32,7 +32,7 @@
 #define ZEPTO_ABI_MAJOR 1
 
 // Minor version of the interface: adds functions and fields.
-#define ZEPTO_ABI_MINOR 4
+#define ZEPTO_ABI_MINOR 5
 
 // Success.
 #define ZEPTO_OK 0
@@ -132,6 +132,39 @@
 
 // Has left, or was declared dead.
 #define ZEPTO_MEMBER_DEAD 4
+
+// Nothing is wrong.
+#define ZEPTO_PROBLEM_NONE 0
+
+// Too many voters are missing, so nothing can be decided.
+#define ZEPTO_PROBLEM_NO_MAJORITY 1
+
+// The control log has no leader.
+#define ZEPTO_PROBLEM_NO_LEADER 2
+
+// No running node has a copy of some partitions.
+#define ZEPTO_PROBLEM_OFFLINE 3
+
+// There are fewer nodes than copies, so ticks are refused.
+#define ZEPTO_PROBLEM_TOO_FEW_NODES 4
+
+// A node is silent, and has not been replaced yet.
+#define ZEPTO_PROBLEM_SILENT_NODE 5
+
+// Ticks are still returning from snapshots.
+#define ZEPTO_PROBLEM_RETURNING 6
+
+// Acknowledged ticks were lost within the last day.
+#define ZEPTO_PROBLEM_LOST_TICKS 7
+
+// Some partitions have fewer copies than declared.
+#define ZEPTO_PROBLEM_SHORT_OF_COPIES 8
+
+// The node is not ready.
+#define ZEPTO_PROBLEM_NOT_READY 9
+
+// The node has refused ticks, because its memory was full.
+#define ZEPTO_PROBLEM_FULL_MEMORY 10
 
 // Missing values are null: a receive time of 0, and the price of a tick without one.
 #define ZEPTO_ARROW_NULLS 1
@@ -825,6 +858,23 @@ zepto_status zepto_ohlcv(const struct zepto_client *client,
                          struct zepto_bars **out,
                          struct zepto_error **error);
 
+// Like `zepto_ohlcv`, but by the clocks of a time zone, as `zepto-host query ohlcv` makes them.
+// `length` is a duration such as "500ms" or "5m", or "1d" for days of the calendar, or "1w" for
+// weeks from Monday. `zone` is a name such as "America/Chicago"; empty is UTC. Bars begin
+// `offset_ns` after the full interval, midnight or Monday. Since 1.5.
+// [any thread] [not callback-safe]
+//
+// Requirements:
+// Same as `zepto_ohlcv`; `length` and `zone` must be valid texts.
+ZEPTO_API
+zepto_status zepto_ohlcv_calendar(const struct zepto_client *client,
+                                  const struct zepto_query *query,
+                                  struct zepto_str length,
+                                  struct zepto_str zone,
+                                  uint64_t offset_ns,
+                                  struct zepto_bars **out,
+                                  struct zepto_error **error);
+
 // Returns the number of bars; 0 for NULL. [any thread] [callback-safe]
 //
 // Requirements:
@@ -863,6 +913,22 @@ ZEPTO_API
 zepto_status zepto_gaps_get(const struct zepto_client *client,
                             const struct zepto_query *query,
                             struct zepto_gaps *out,
+                            struct zepto_error **error);
+
+// Returns the worst problem that a member sees: the first line of `zepto-host status`. An empty
+// `address` selects any member. `kind` receives a `ZEPTO_PROBLEM_*`; later versions may add some.
+// `text` receives what is wrong and what helps, or an empty text; free it with `zepto_text_free`.
+// Since 1.5. [any thread] [not callback-safe]
+//
+// Requirements:
+// `client` must be a valid handle, `address` readable, `kind` and `text` writable, `error` NULL or
+// writable.
+ZEPTO_API
+zepto_status zepto_diagnose(const struct zepto_client *client,
+                            struct zepto_str address,
+                            uint64_t timeout_ns,
+                            uint32_t *kind,
+                            struct zepto_text **text,
                             struct zepto_error **error);
 
 // Returns a page of the ticks of a series: the page after `after`, or the first one if `after` is

@@ -411,11 +411,11 @@ class client {
   // a duration such as "5m", or "1d", or "1w".  Bars begin `offset` after the full interval,
   // midnight or Monday.
   std::vector<zepto_aggregate> bars(query question, std::string_view length,
-                                    std::string_view timezone = "UTC",
+                                    std::string_view zone = "UTC",
                                     nanoseconds offset = {}) const {
     if (offset.count() < 0) throw error(ZEPTO_E_INVALID, "the offset of bars is negative");
     return all_bars(question, [&](const zepto_query *q, zepto_bars **out, zepto_error **why) {
-      return zepto_ohlcv_calendar(handle_.get(), q, detail::str(length), detail::str(timezone),
+      return zepto_ohlcv_calendar(handle_.get(), q, detail::str(length), detail::str(zone),
                                   detail::ns(offset), out, why);
     });
   }

@@ -1,4 +1,4 @@
-//! The command line: help, completions, default addresses, and errors of commands that reach no node.
+//! The command line: help, completions, default addresses, and errors without a node.
 
 use std::net::TcpListener;
 use zepto_tests::harness::process::zepto_host;

@@ -40,18 +40,18 @@ pub unsafe extern "C" fn zepto_ohlcv(
 
 /// Like `zepto_ohlcv`, but by the clocks of a time zone, as `zepto-host query ohlcv` makes them.
 /// `length` is a duration such as "500ms" or "5m", or "1d" for days of the calendar, or "1w" for
-/// weeks from Monday. `timezone` is a name such as "America/Chicago"; empty is UTC. Bars begin
+/// weeks from Monday. `zone` is a name such as "America/Chicago"; empty is UTC. Bars begin
 /// `offset_ns` after the full interval, midnight or Monday. Since 1.5.
 /// [any thread] [not callback-safe]
 ///
 /// # Safety
-/// Same as `zepto_ohlcv`; `length` and `timezone` must be valid texts.
+/// Same as `zepto_ohlcv`; `length` and `zone` must be valid texts.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zepto_ohlcv_calendar(
     client: *const zepto_client,
     query: *const zepto_query,
     length: zepto_str,
-    timezone: zepto_str,
+    zone: zepto_str,
     offset_ns: u64,
     out: *mut *mut zepto_bars,
     error: *mut *mut zepto_error,
@@ -60,7 +60,7 @@ pub unsafe extern "C" fn zepto_ohlcv_calendar(
         // SAFETY: guaranteed by the caller.
         let length = unsafe { length.read("length") }?.parse()?;
         // SAFETY: guaranteed by the caller.
-        let zone = unsafe { timezone.read("timezone") }?;
+        let zone = unsafe { zone.read("zone") }?;
         let zone = if zone.is_empty() { "UTC" } else { zone };
         Ok(Calendar::new(length, Duration::from_nanos(offset_ns), zone)?)
     };

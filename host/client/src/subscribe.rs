@@ -1,7 +1,7 @@
 //! The new ticks of a series. A subscription polls the owner.
 
 use crate::message::{PartialResult, SeriesQuery};
-use crate::query::{Selection, Series, ask_series};
+use crate::query::{Selection, Series, mismatch};
 use crate::{Client, ClientError};
 use core::time::Duration;
 use zepto_core::limits::RANGE_ROWS_MAX;
@@ -75,10 +75,11 @@ impl Subscription {
         self.pause = RETRY_INTERVAL;
         let query =
             SeriesQuery::Since { life: self.base_epoch, from: self.from, limit: self.limit };
-        let of = &self.selection;
-        let (slots, life, next) = ask_series!(of, query, PartialResult::Since { ticks, life, next } => (ticks, life, next))?;
+        let PartialResult::Since { ticks, life, next } = self.selection.ask(query).await? else {
+            return Err(mismatch());
+        };
         (self.base_epoch, self.from) = (Some(life), next);
-        self.pause = if slots.is_empty() { POLL_INTERVAL } else { Duration::ZERO };
-        Ok(of.ticks(&slots))
+        self.pause = if ticks.is_empty() { POLL_INTERVAL } else { Duration::ZERO };
+        Ok(self.selection.ticks(&ticks))
     }
 }

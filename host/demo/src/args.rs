@@ -15,7 +15,7 @@ const NODES_MAX: i64 = 64;
 /// The smallest cluster that keeps a majority when one node is lost.
 const KILL_NODES_MIN: u16 = 3;
 
-/// Start a cluster on this machine, feed it, and verify that nothing was lost
+/// Start a cluster here, feed it, and check every answer
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "\
 Examples:

@@ -61,7 +61,8 @@ impl Client {
     /// Lets the member that is asked decide alone, because these nodes, a majority of the voters,
     /// are lost for good. If they still run, there may be two clusters afterwards.
     pub async fn decide_alone(&self, lost: Vec<String>) -> Result<u64, ClientError> {
-        answer!(self.ask(Request::DecideAlone { lost }).await?, Response::Operated { index } => index)
+        let response = self.ask(Request::DecideAlone { lost }).await?;
+        answer!(response, Response::Operated { index } => index)
     }
 
     /// What moves between nodes; with `history`, the jobs that have ended as well.

@@ -112,7 +112,8 @@ impl Client {
         leave: &[String],
     ) -> Result<NamedPlan, ClientError> {
         let (strategy, leave) = (strategy.map(str::to_owned), leave.to_vec());
-        answer!(self.ask(Request::MakePlan { strategy, leave }).await?, Response::Plan(plan) => *plan)
+        let response = self.ask(Request::MakePlan { strategy, leave }).await?;
+        answer!(response, Response::Plan(plan) => *plan)
     }
 
     /// Asks every member of a placement how busy its partitions are during a second, and for this
@@ -132,7 +133,8 @@ impl Client {
     }
 
     pub(super) async fn load(&self, window_ms: u32, symbols: u16) -> Result<NodeLoad, ClientError> {
-        answer!(self.ask(Request::Loads { window_ms, symbols }).await?, Response::Loads(load) => *load)
+        let response = self.ask(Request::Loads { window_ms, symbols }).await?;
+        answer!(response, Response::Loads(load) => *load)
     }
 }
 

@@ -107,7 +107,7 @@ impl Client {
         let answers = members.map(|member| self.status_at(&member.address, self.timeout));
         let mut full: Vec<Status> = join_all(answers).await.into_iter().flatten().collect();
         full.retain(|status| status.store.refused_full > 0);
-        // The others have refused ticks earlier, or have one full shard, or no room for a large copy.
+        // The others have refused ticks earlier, or have one full shard, or lack room for a copy.
         let is_nearly_used =
             |status: &Status| status.store.bytes >= status.store_limit_bytes / 10 * 9;
         if full.iter().any(is_nearly_used) {

@@ -122,6 +122,7 @@ impl Client {
     ) -> Result<(), ClientError> {
         let (name, path) = (name.to_owned(), path.to_owned());
         let request = Request::Snapshot(SnapshotRequest::MayRestore { name, path, ticks, bytes });
-        answer!(self.within(within).ask(request).await?, Response::Snapshot(SnapshotAnswer::MayRestore) => ())
+        let response = self.within(within).ask(request).await?;
+        answer!(response, Response::Snapshot(SnapshotAnswer::MayRestore) => ())
     }
 }

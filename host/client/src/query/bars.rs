@@ -3,7 +3,7 @@
 //! An owner knows only bars that begin at multiples of their length in UTC. So the client asks for
 //! shorter ones that add up to those of the [`Calendar`], and merges them page by page.
 
-use super::{Bar, Calendar, Selection, Series, ask_series, mismatch};
+use super::{Bar, Calendar, Selection, Series, mismatch};
 use crate::message::{PartialResult, SeriesQuery};
 use crate::{Client, ClientError};
 use core::ops::RangeBounds;
@@ -65,8 +65,9 @@ impl Bars {
         of.range.from_ns = from_ns;
         let (interval_ns, kinds) = (merge.calendar.unit_ns(), of.priced());
         let query = SeriesQuery::Bars { interval_ns, kinds, limit: merge.limit() };
-        let (bars, next_ns) =
-            ask_series!(of, query, PartialResult::Bars { bars, next_ns } => (bars, next_ns))?;
+        let PartialResult::Bars { bars, next_ns } = of.ask(query).await? else {
+            return Err(mismatch());
+        };
         if next_ns.is_some_and(|next_ns| next_ns <= from_ns) {
             return Err(mismatch());
         }

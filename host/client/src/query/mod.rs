@@ -68,17 +68,6 @@ pub(crate) struct Selection {
     range: TimeRange,
 }
 
-/// Asks about a [`Selection`], and takes the result out of the answer that matches the pattern.
-macro_rules! ask_series {
-    ($selection:expr, $query:expr, $pattern:pat => $value:expr) => {
-        match $selection.ask($query).await? {
-            $pattern => Ok($value),
-            _ => Err($crate::query::mismatch()),
-        }
-    };
-}
-pub(crate) use ask_series;
-
 impl Selection {
     pub(crate) fn new(client: &Client, series: Series, range: impl RangeBounds<u64>) -> Self {
         let from_ns = match range.start_bound() {
@@ -152,7 +141,8 @@ impl Client {
         range: impl RangeBounds<u64>,
     ) -> Result<Aggregate, ClientError> {
         let of = Selection::new(self, series.into(), range);
-        ask_series!(of, SeriesQuery::Aggregate(of.priced()), PartialResult::Aggregate(all) => all)
+        let part = of.ask(SeriesQuery::Aggregate(of.priced())).await?;
+        if let PartialResult::Aggregate(all) = part { Ok(all) } else { Err(mismatch()) }
     }
 
     /// The number of ticks.
@@ -174,9 +164,10 @@ impl Client {
         range: impl RangeBounds<u64>,
     ) -> Result<Option<Tick>, ClientError> {
         let of = Selection::new(self, series.into(), range);
-        let last =
-            ask_series!(of, SeriesQuery::Last(of.priced()), PartialResult::Last(last) => last);
-        Ok(last?.as_ref().map(slot::tick_of))
+        let PartialResult::Last(last) = of.ask(SeriesQuery::Last(of.priced())).await? else {
+            return Err(mismatch());
+        };
+        Ok(last.as_ref().map(slot::tick_of))
     }
 
     /// Counts by kind, the time span, and the aggregate of the trades. It covers all kinds.
@@ -185,8 +176,8 @@ impl Client {
         series: impl Into<Series>,
         range: impl RangeBounds<u64>,
     ) -> Result<Summary, ClientError> {
-        let of = Selection::new(self, series.into(), range);
-        ask_series!(of, SeriesQuery::Summary, PartialResult::Summary(summary) => summary)
+        let part = Selection::new(self, series.into(), range).ask(SeriesQuery::Summary).await?;
+        if let PartialResult::Summary(summary) = part { Ok(summary) } else { Err(mismatch()) }
     }
 
     /// The summary of every symbol in every table.

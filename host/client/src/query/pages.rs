@@ -1,6 +1,6 @@
 //! The ticks of a series, page by page.
 
-use super::{KindSet, Position, Selection, Series, ask_series, mismatch};
+use super::{KindSet, Position, Selection, Series, mismatch};
 use crate::message::{PartialResult, SeriesQuery};
 use crate::{Client, ClientError};
 use core::ops::RangeBounds;
@@ -78,13 +78,14 @@ impl Ticks {
         after: Option<Position>,
         limit: u32,
     ) -> Result<TickPage, ClientError> {
-        let (of, query) = (&self.selection, SeriesQuery::Range { after, limit });
-        let (slots, next) =
-            ask_series!(of, query, PartialResult::Range { ticks, next } => (ticks, next))?;
+        let query = SeriesQuery::Range { after, limit };
+        let PartialResult::Range { ticks, next } = self.selection.ask(query).await? else {
+            return Err(mismatch());
+        };
         // A page that does not advance would be asked for again and again.
         if next.is_some() && next <= after {
             return Err(mismatch());
         }
-        Ok(TickPage { ticks: of.ticks(&slots), next })
+        Ok(TickPage { ticks: self.selection.ticks(&ticks), next })
     }
 }
