@@ -49,7 +49,10 @@ impl fmt::Display for TimeUnit {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
 pub enum NotNanoseconds {
     /// By its size, the number is in this unit.
-    #[error("is in {0}, not in nanoseconds since 1970; multiply it by {factor}", factor = .0.nanoseconds())]
+    #[error(
+        "is in {0}, not in nanoseconds since 1970; multiply it by {factor}",
+        factor = .0.nanoseconds()
+    )]
     In(TimeUnit),
     /// In every unit, the number is before 1973.
     #[error("is before 1973; write a time in nanoseconds since 1970")]

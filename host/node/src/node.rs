@@ -211,8 +211,8 @@ async fn close(server: tokio::task::JoinHandle<DrainReport>, admin: Option<Admin
     }
 }
 
-/// Starts the parts of a member, each with its threads and tasks. Returns the shards' rounds if they
-/// are polled.
+/// Starts the parts of a member, each with its threads and tasks. Returns the shards' rounds if
+/// they are polled.
 fn assemble(
     config: &Config,
     service: &Service,

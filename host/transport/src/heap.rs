@@ -1,4 +1,4 @@
-//! Regions of this process's heap: two ends of a lane in one process, and the form that loom checks.
+//! Regions of the local heap: two ends of a lane in one process, and the form that loom checks.
 //!
 //! Invariant: the same access code as shared memory, on memory that the process owns. Lacks any
 //! isolation: both ends live and die together.
@@ -13,7 +13,7 @@ use crate::transport::{Line, Region, Remote, Transport, TransportError, checked_
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Heap;
 
-/// A region of this process's heap. `Send`, one writer.
+/// A region of the local heap. `Send`, one writer.
 pub struct HeapRegion {
     lines: Arc<[SharedLine]>,
 }

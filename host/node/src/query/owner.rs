@@ -293,6 +293,6 @@ mod tests {
         };
         assert_eq!(count(Some(Epoch(9))), 2, "ticks 4 and 5");
         assert_eq!(count(None), 2);
-        assert_eq!(count(Some(Epoch(3))), 5, "the partition was emptied base_epoch then");
+        assert_eq!(count(Some(Epoch(3))), 5, "the partition was emptied since then");
     }
 }

@@ -107,8 +107,8 @@ impl Lead {
         }
     }
 
-    /// In a cluster of an older version, every node finds out what will return, so that its reports are
-    /// true before the log has the restore.
+    /// In a cluster of an older version, every node finds out what will return, so that its reports
+    /// are true before the log has the restore.
     async fn step_before_returns(
         &mut self,
         snapshots: &Snapshots,
