@@ -1,6 +1,6 @@
 //! The real environment: clocks, random numbers, and a way to wait.
 //!
-//! Outside tests, only this file reads the time.
+//! Code that the simulator runs reads the time only through this environment.
 
 use core::time::Duration;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
