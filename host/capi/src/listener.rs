@@ -5,7 +5,8 @@ use crate::handle::{HandleState, catch_panic, not_in_callback, run_callback};
 use crate::status::*;
 use crate::watch::zepto_drop_fn;
 use core::ffi::c_void;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
+use zepto_core::lock::Lock;
 
 /// A function pointer of the program, with its argument.
 pub(crate) struct Callback<F> {
@@ -39,7 +40,7 @@ impl<F> Clone for SharedCallback<F> {
 impl<F> SharedCallback<F> {
     /// Passes the callback to `act`, or returns `None` once the handle is freed.
     pub fn with<R>(&self, act: impl FnOnce(&Callback<F>) -> R) -> Option<R> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).as_ref().map(act)
+        self.0.locked().as_ref().map(act)
     }
 }
 
@@ -77,7 +78,7 @@ impl<F> Listener<F> {
             return ZEPTO_OK;
         }
         let freed = catch_panic(None, || {
-            drop(callback.0.lock().unwrap_or_else(PoisonError::into_inner).take());
+            drop(callback.0.locked().take());
             release(&state, shared);
         });
         freed.map_or(ZEPTO_E_PANIC, |()| ZEPTO_OK)

@@ -5,9 +5,9 @@ use crate::client::{Client, Inner};
 use crate::message::{Access, Request, Response, SnapshotRequest};
 use crate::real::random;
 use core::time::Duration;
-use std::sync::PoisonError;
 use tokio::time::Instant;
 use zepto_core::Refusal;
+use zepto_core::lock::Lock;
 use zepto_core::topology::MemberState;
 use zepto_protocol::{ask, ask_living, unexpected};
 use zepto_rpc::Backoff;
@@ -147,7 +147,7 @@ impl Inner {
     /// All addresses, beginning with the member that answered last.
     fn by_preference(&self) -> Vec<String> {
         let mut addresses = self.addresses();
-        let answered = self.answered.lock().unwrap_or_else(PoisonError::into_inner);
+        let answered = self.answered.locked();
         if let Some(place) = addresses.iter().position(|address| *address == *answered) {
             addresses[..=place].rotate_right(1);
         }
@@ -156,7 +156,7 @@ impl Inner {
 
     /// Remembers a member that answered, and forgets one that did not.
     fn prefer(&self, address: &str, has_answered: bool) {
-        let mut answered = self.answered.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut answered = self.answered.locked();
         match (*answered == address, has_answered) {
             (false, true) => address.clone_into(&mut answered),
             (true, false) => answered.clear(),

@@ -12,8 +12,9 @@ use crate::message::Request;
 use crate::placement::ANSWER_WITHIN;
 use crate::real::random;
 use core::time::Duration;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 use tokio::time::Instant;
+use zepto_core::lock::Lock;
 
 /// Members that are followed at the same time, each by one task.
 const FOLLOWED: usize = 2;
@@ -27,7 +28,7 @@ impl Client {
     pub(crate) async fn begin_to_follow(&self) -> Result<(), ClientError> {
         let (inner, request) = (&self.inner, Request::Placement { after: 0, wait_ms: 0 });
         inner.take(self.ask_any(&request, ANSWER_WITHIN, Instant::now() + FIRST_WITHIN).await?)?;
-        let answered = inner.answered.lock().unwrap_or_else(PoisonError::into_inner);
+        let answered = inner.answered.locked();
         inner.followed.begin(inner.active_members(), &answered, random());
         for task in 0..FOLLOWED {
             tokio::spawn(follow(Arc::downgrade(inner), task));
@@ -49,14 +50,13 @@ impl Followed {
         let start = draw as usize % members.len().max(1);
         members.rotate_left(start);
         let mut chosen = first.into_iter().chain(members);
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) =
-            core::array::from_fn(|_| chosen.next());
+        *self.0.locked() = core::array::from_fn(|_| chosen.next());
     }
 
     /// Chooses a member that no other task follows: the current one, or the next one if that
     /// failed.
     fn choose(&self, task: usize, addresses: &[String], failed: bool) -> Option<String> {
-        let mut followed = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut followed = self.0.locked();
         let mine = followed[task].take();
         let others = |address: &String| followed.iter().flatten().any(|other| other == address);
         let chosen = next(addresses, mine.as_deref(), failed, others).cloned();

@@ -21,6 +21,7 @@ use super::args::DemoArgs;
 use super::node::Node;
 use zepto_console::failure::Failure;
 use zepto_console::launch::{Announcement, log_tail, node_command};
+use zepto_core::lock::Lock;
 
 /// Time for a node to serve.
 const START_WITHIN: Duration = Duration::from_secs(30);
@@ -67,7 +68,7 @@ impl Cluster {
     }
 
     fn nodes(&self) -> MutexGuard<'_, Vec<Node>> {
-        self.nodes.lock().unwrap_or_else(PoisonError::into_inner)
+        self.nodes.locked()
     }
 
     /// The names and addresses of the nodes, in the order of their first start.

@@ -10,10 +10,11 @@
 //! long for its acknowledgement.
 
 use core::time::Duration;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use tokio::time::Instant;
 use zepto_core::NodeId;
+use zepto_core::lock::Lock;
 use zepto_core::slot::{self, Slot};
 use zepto_core::topology::Placement;
 use zepto_core::view::View;
@@ -81,7 +82,7 @@ impl Outage {
     }
 
     fn notes(&self) -> MutexGuard<'_, Notes> {
-        self.notes.lock().unwrap_or_else(PoisonError::into_inner)
+        self.notes.locked()
     }
 
     fn partition_of(&self, table: u16, symbol: u32) -> usize {

@@ -6,11 +6,12 @@
 
 use core::time::Duration;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use tokio::task::JoinSet;
 use zepto_client::query::{Position, Series, Summary};
 use zepto_client::{Client, ClientError, Tick};
+use zepto_core::lock::Lock;
 
 use super::display::Display;
 use crate::rows::{RowSet, Seen};
@@ -124,7 +125,7 @@ async fn read_back(
             Some(Err(error)) => return Err(Failure::failed("reading back", error)),
         }
     }
-    let mut state = state.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut state = state.locked();
     let mut findings = core::mem::take(&mut state.findings);
     findings.lost = state.rows.lost_count();
     findings.duplicates = state.rows.duplicates();
@@ -147,7 +148,7 @@ async fn read_symbol(
     let series = Series { table: TABLE, ..symbol.name.as_str().into() };
     let (mut ticks, mut last) = (client.at(address).within(ANSWER_WITHIN).ticks(series, ..), None);
     while let Some(page) = ticks.next_page().await.map_err(failed)? {
-        let mut state = state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = state.locked();
         check_page(&mut state, symbol, &page, &mut last);
     }
     Ok(())

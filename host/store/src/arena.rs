@@ -21,6 +21,7 @@ use std::ptr::{self, NonNull};
 use std::sync::{Mutex, PoisonError};
 
 use rustix::mm::{Advice, MapFlags, ProtFlags, madvise, mmap_anonymous, munmap};
+use zepto_core::lock::Lock;
 
 /// Bytes of a region: a huge page, and the largest block.
 const REGION_BYTES: usize = 2 << 20;
@@ -91,7 +92,7 @@ impl Arena {
         if order >= ORDERS {
             return None;
         }
-        let mut free = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut free = self.0.locked();
         let found = (order..ORDERS).find_map(|from| Some((from, free.blocks[from].pop_first()?)));
         let (mut from, address) = match found {
             Some(found) => found,
@@ -107,7 +108,7 @@ impl Arena {
 
     /// Returns a block to the arena.
     pub(crate) fn give_back(&self, block: Block) {
-        let mut free = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut free = self.0.locked();
         let (mut address, mut order) = (block.start.as_ptr().addr(), usize::from(block.order));
         while order < ORDERS - 1
             && free.blocks[order].remove(&(address ^ (BLOCK_BYTES_MIN << order)))

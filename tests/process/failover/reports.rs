@@ -37,6 +37,9 @@ pub fn assert_trouble(node: &Host, words: &[&str], is_ready: bool) -> Value {
             && is_named(&["member", "list"])
             && NUMBERS.iter().all(is_equal)
             && ["emptied", "gaps"].iter().all(|key| page[key] == status[key])
+            && page["problem"]["kind"] == status["problem"]["kind"]
+            && page["problem"].is_null() == words.is_empty()
+            && words.iter().all(|word| page["problem"]["text"].to_string().contains(word))
             && status["not_ready"].is_null() == is_ready
             && node.metric("zepto_node_ready") == f64::from(is_ready)
             && node.page("/readyz").0 == if is_ready { 200 } else { 503 };
@@ -58,7 +61,9 @@ fn reports_agree_when_two_nodes_die_at_once() {
     }
     let a = cluster.get("a");
     let words = ["no majority of the 3 voters", "b, c missing", "recover --without b,c"];
-    assert_eq!(assert_trouble(a, &words, false)["log"]["has_leader"], false);
+    let status = assert_trouble(a, &words, false);
+    assert_eq!(status["log"]["has_leader"], false);
+    assert_eq!(status["problem"]["kind"], "no_majority");
     a.run(&["query", "count", "--timeout", "3s"]).code(1);
     a.run(&["recover"]).code(1).reports(&["no majority"]);
 

@@ -16,10 +16,11 @@ use core::ops::Deref;
 use std::collections::{BTreeMap, VecDeque};
 use std::hash::RandomState;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use zepto_core::limits::{
     UCX_ADDRESS_BYTES_MAX, UCX_MESSAGE_LINES_MAX, UCX_REGIONS_MAX, UCX_REPLIES_MAX,
 };
+use zepto_core::lock::Lock;
 
 /// Lines of a region in its reader's memory.
 pub(super) enum Lines {
@@ -217,7 +218,7 @@ pub struct Arrivals(Mutex<Tables>);
 
 impl Arrivals {
     fn lock(&self) -> MutexGuard<'_, Tables> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.locked()
     }
 
     /// Registers a region that waits for its reader's reply, and returns its number. The flag is

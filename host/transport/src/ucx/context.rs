@@ -10,9 +10,10 @@ use core::ptr::{NonNull, null, null_mut};
 use core::time::Duration;
 use std::ffi::CString;
 use std::io;
-use std::sync::{Mutex, OnceLock, PoisonError};
+use std::sync::{Mutex, OnceLock};
 use zepto_core::hash::digest;
 use zepto_core::limits::UCX_LAST_WORD_TIMEOUT_MS;
+use zepto_core::lock::Lock;
 
 /// libucp with its context. It lives as long as the process, because addresses that other processes
 /// have received cannot be revoked.
@@ -71,7 +72,7 @@ impl Context {
     /// # Errors
     /// See [`UcxError`]. A retry may succeed; it may use other options only if no context is open.
     pub fn get(options: &UcxOptions) -> Result<&'static Self, UcxError> {
-        let mut opened = OPENED.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut opened = OPENED.locked();
         match *opened {
             Some(context) if context.process != std::process::id() => Err(UcxError::Forked),
             Some(context) if context.options == *options => Ok(context),
@@ -88,7 +89,7 @@ impl Context {
 
     /// The process's context, if it is open.
     pub fn opened() -> Option<&'static Self> {
-        *OPENED.lock().unwrap_or_else(PoisonError::into_inner)
+        *OPENED.locked()
     }
 
     fn open(options: &UcxOptions) -> Result<Self, UcxError> {

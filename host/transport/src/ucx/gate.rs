@@ -9,6 +9,7 @@ use crate::transport::TransportError;
 use core::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use core::time::Duration;
 use std::sync::{Mutex, PoisonError, RwLock, RwLockReadGuard, TryLockError};
+use zepto_core::lock::Lock;
 
 /// Every thread holds a read lock while it is in UCX.
 static GATE: RwLock<()> = RwLock::new(());
@@ -53,12 +54,12 @@ pub fn too_late(call: &'static str) -> TransportError {
 
 /// Registers an open worker. The caller holds a pass.
 pub fn register_worker(worker: WorkerHandle, destroy: unsafe extern "C" fn(WorkerHandle)) {
-    OPEN.lock().unwrap_or_else(PoisonError::into_inner).push(Open { worker, destroy });
+    OPEN.locked().push(Open { worker, destroy });
 }
 
 /// Removes a worker that is about to be destroyed. The caller holds a pass.
 pub fn unregister_worker(worker: WorkerHandle) {
-    OPEN.lock().unwrap_or_else(PoisonError::into_inner).retain(|open| open.worker != worker);
+    OPEN.locked().retain(|open| open.worker != worker);
 }
 
 /// Closes the gate when the process exits. Call this after loading UCX: the last handler runs
@@ -87,7 +88,7 @@ extern "C" fn close() {
 }
 
 fn end_workers() {
-    let open = core::mem::take(&mut *OPEN.lock().unwrap_or_else(PoisonError::into_inner));
+    let open = core::mem::take(&mut *OPEN.locked());
     for Open { worker, destroy } in open {
         // SAFETY: the worker was not destroyed, and no thread uses it now or later.
         unsafe { destroy(worker) };

@@ -16,6 +16,7 @@ use core::ffi::c_uint;
 use core::ptr::{NonNull, null_mut};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, TryLockError};
 use zepto_core::limits::UCX_CHANNELS_MAX;
+use zepto_core::lock::Lock;
 
 /// Id of the message handler. There is only one kind of message for UCX.
 pub const HANDLER: c_uint = 1;
@@ -120,7 +121,7 @@ impl Worker {
     /// Locks the worker; `None` once the process exits.
     fn lock(&self) -> Option<(MutexGuard<'_, Inner>, Pass)> {
         let pass = gate::enter()?;
-        Some((self.inner.lock().unwrap_or_else(PoisonError::into_inner), pass))
+        Some((self.inner.locked(), pass))
     }
 
     /// Drives outstanding work, unless another thread is doing so.
