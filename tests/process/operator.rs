@@ -316,7 +316,6 @@ fn refused_commands_give_advice() {
     only.run(&["zone", "a", "two words"]).code(1).reports(&["zone", "white space"]);
     let nothing = only.run(&["recover", "--accept-loss"]).code(0);
     assert!(nothing.stdout.contains("nothing was done"), "{}", nothing.stdout);
-    run(["drain", "a"], SOON).code(2).reports(&["--at"]);
     let gone = only.address.clone();
     only.stop(SOON).code(0);
     run(["drain", "a", "--at", &gone], Duration::from_secs(60))

@@ -9,6 +9,7 @@ const REPLACED: &[(&str, &str)] = &[
     ("anew", "again"),
     ("bell", "wakeup"),
     ("bury", "declare dead"),
+    ("comeback", "automatic restore"),
     ("conductor", "detector"),
     ("door", "listener"),
     ("doubt", "commit watermark"),

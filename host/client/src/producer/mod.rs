@@ -17,7 +17,7 @@
 //! * *numbering cannot continue*, because an owner lost ticks that it had acknowledged from memory,
 //!   or a lane broke before it had settled numbers that would be used again: the partition
 //!   continues under a new producer id, from one. So no number ever means two ticks.
-//! * *the ticks are the rows of a feed*: see [`feed`].
+//! * *the ticks are the rows of a feed*: see `feed`.
 //!
 //! One thread owns the producer. It never blocks and never reads a clock; the client adds
 //! deadlines.

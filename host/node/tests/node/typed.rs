@@ -97,7 +97,16 @@ async fn direct_client_operates_and_reads_but_does_not_write() {
     let direct = Client::direct(ClientOptions::new([nodes[1].address().to_string()]));
     assert_eq!(direct.report().await.unwrap().status.name, "b");
     assert_eq!(direct.count("ES", ..).await.unwrap(), 20);
-    let plan = direct.plan(Goal::Drain(vec!["c".into()])).await.unwrap();
+    // Every call can run in a task of its own.
+    let operator = direct.clone();
+    let planned = tokio::spawn(async move {
+        assert_eq!(operator.shortage(&["c".into()], None).await.unwrap(), None);
+        assert!(operator.full_memory().await.contains("a node"), "none is full");
+        assert!(operator.delete_snapshot("none").await.is_err());
+        assert_eq!(operator.vwap("ES", ..).await.unwrap(), Some(4));
+        operator.plan(Goal::Drain(vec!["c".into()])).await
+    });
+    let plan = planned.await.unwrap().unwrap();
     assert_eq!(plan.named.unwrap().leave, ["c"]);
     assert!(plan.forecast.owners().count() > 0 && plan.shortage.is_none());
     assert!(direct.plan(Goal::DrainZone("nowhere".into())).await.is_err());
