@@ -918,7 +918,7 @@ zepto_status zepto_gaps_get(const struct zepto_client *client,
 // Returns the worst problem that a member sees: the first line of `zepto-host status`. An empty
 // `address` selects any member. `kind` receives a `ZEPTO_PROBLEM_*`; later versions may add some.
 // `text` receives what is wrong and what helps, or an empty text; free it with `zepto_text_free`.
-// Since 1.5. [any thread] [not callback-safe]
+// A `timeout_ns` of 0 is 10 seconds. Since 1.5. [any thread] [not callback-safe]
 //
 // Requirements:
 // `client` must be a valid handle, `address` readable, `kind` and `text` writable, `error` NULL or

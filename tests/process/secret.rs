@@ -53,6 +53,7 @@ fn peers_without_secret_are_refused() {
     joins("d", &[]).code(1).reports(&["this cluster has a secret", VARIABLE, "--secret-file"]);
     status(&a.address, &[]).code(1).reports(&["this cluster has a secret", VARIABLE]);
     status(&a.address, &other).code(1).reports(&["is not known to this node"]);
+    status(&a.address, &["--at", "no-address"]).code(1).reports(&["this cluster has a secret"]);
     let feed = directory.path().join("feed.csv");
     let row = format!("{}{},A,trade,1.5,2\n", data::HEADER, data::START_NS);
     fs::write(&feed, row).expect("a file");

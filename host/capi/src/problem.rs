@@ -33,7 +33,7 @@ pub const ZEPTO_PROBLEM_FULL_MEMORY: u32 = 10;
 /// Returns the worst problem that a member sees: the first line of `zepto-host status`. An empty
 /// `address` selects any member. `kind` receives a `ZEPTO_PROBLEM_*`; later versions may add some.
 /// `text` receives what is wrong and what helps, or an empty text; free it with `zepto_text_free`.
-/// Since 1.5. [any thread] [not callback-safe]
+/// A `timeout_ns` of 0 is 10 seconds. Since 1.5. [any thread] [not callback-safe]
 ///
 /// # Safety
 /// `client` must be a valid handle, `address` readable, `kind` and `text` writable, `error` NULL or
@@ -54,8 +54,9 @@ pub unsafe extern "C" fn zepto_diagnose(
         let kind = unsafe { kind.as_mut() }.ok_or_else(|| Failure::null("kind"))?;
         // SAFETY: guaranteed by the caller.
         let member = shared.member(unsafe { address.read("address") }?);
-        let report =
-            shared.block_on(member.within(Duration::from_nanos(timeout_ns)).report())??;
+        let within = Duration::from_nanos(timeout_ns);
+        let member = if timeout_ns == 0 { member } else { member.within(within) };
+        let report = shared.block_on(member.report())??;
         *kind = report.problem.as_ref().map_or(ZEPTO_PROBLEM_NONE, |problem| problem.kind as u32);
         let words = report.problem.map_or_else(String::new, |problem| problem.text);
         // SAFETY: guaranteed by the caller; `clear` has checked for NULL.

@@ -3,6 +3,7 @@
 use crate::ClientError;
 use crate::client::{Client, Inner};
 use crate::message::{Access, Request, Response, SnapshotRequest};
+use crate::placement::ANSWER_WITHIN;
 use crate::real::random;
 use core::time::Duration;
 use tokio::time::Instant;
@@ -73,38 +74,40 @@ impl Client {
     }
 
     /// Asks the addresses in order, for at most `each`, until one gives a final answer, which may
-    /// be a refusal. Members are skipped as soon as they are silent; an address that the caller has
-    /// given has all its time. A command goes to the next address only if it was certainly not
-    /// executed.
+    /// be a refusal. A command goes to the next address only if it was certainly not executed.
+    ///
+    /// Members stand in for each other, so one that is silent or cannot serve is skipped at once.
+    /// An address that the caller has given has all its time, and its refusal counts: the next
+    /// address may belong to another cluster.
     pub(crate) async fn ask_any(
         &self,
         request: &Request,
         each: Duration,
         until: Instant,
     ) -> Result<Response, ClientError> {
-        let mut last = ClientError::Unreachable("there is no address to ask".into());
-        let (inner, is_command) = (&self.inner, is_command(request));
         if let Some([only]) = self.given.as_deref() {
-            return ask(&inner.peers, only, request, each).await;
+            return self.inner.ask_one(only, request, each, false).await;
         }
+        let mut last = ClientError::Unreachable("there is no address to ask".into());
+        let (inner, is_given) = (&self.inner, self.given.is_some());
         let addresses = inner.by_preference();
         for (address, others) in addresses.iter().zip((0..addresses.len()).rev()) {
             let left = until.saturating_duration_since(Instant::now()).min(each);
             if left.is_zero() {
                 break;
             }
-            let asked = match others > 0 && self.given.is_none() && !is_command {
-                true => ask_living(&inner.peers, address, request, left).await,
-                false => ask(&inner.peers, address, request, left).await,
-            };
+            let asked = inner.ask_one(address, request, left, others > 0 && !is_given).await;
             inner.prefer(address, asked.is_ok());
             let Err(error) = asked else { return asked };
             let has_time = until.saturating_duration_since(Instant::now()) > TIME_FOR_ANOTHER;
             match error {
-                ClientError::Unknown(_) if is_command => return Err(error),
+                ClientError::Unknown(_) if is_command(request) => return Err(error),
+                ClientError::Denied(_) if is_given => return Err(error),
                 // The member has not joined yet. A member that has joined waits until the deadline,
                 // and then names the node that is not ready.
-                ClientError::Refused { reason: Refusal::NotReady, .. } if has_time => last = error,
+                ClientError::Refused { reason: Refusal::NotReady, .. } if has_time && !is_given => {
+                    last = error
+                }
                 ClientError::Unreachable(_)
                 | ClientError::Denied(_)
                 | ClientError::Unknown(_)
@@ -144,6 +147,38 @@ impl Client {
 }
 
 impl Inner {
+    /// Asks one address. With `may_skip`, it gives up a silent member early.
+    async fn ask_one(
+        &self,
+        address: &str,
+        request: &Request,
+        within: Duration,
+        may_skip: bool,
+    ) -> Result<Response, ClientError> {
+        let (peers, until, is_command) =
+            (&self.peers, Instant::now() + within, is_command(request));
+        // An open connection may lead to a node that has just died or stopped. A command that is
+        // sent there has an unknown outcome, and could not go to another node, so a ping is first.
+        let (first, time) = if is_command {
+            (&Request::Ping, within.min(ANSWER_WITHIN))
+        } else {
+            (request, within)
+        };
+        let asked = match may_skip {
+            true => ask_living(peers, address, first, time).await,
+            false => ask(peers, address, first, time).await,
+        };
+        match asked {
+            Ok(_) if is_command => {
+                ask(peers, address, request, until.saturating_duration_since(Instant::now())).await
+            }
+            Err(ClientError::Unknown(_)) if is_command => {
+                Err(ClientError::Unreachable(format!("{address} no longer answers")))
+            }
+            asked => asked,
+        }
+    }
+
     /// All addresses, beginning with the member that answered last.
     fn by_preference(&self) -> Vec<String> {
         let mut addresses = self.addresses();

@@ -218,17 +218,37 @@ async fn slow_member_is_not_skipped() {
     assert_eq!(asked, [1, 0]);
 }
 
+async fn drain(client: &Client) -> Result<u64, ClientError> {
+    client.operate(Operation::Drain { node: "c".into() }, Duration::from_secs(1)).await
+}
+
 #[tokio::test]
-async fn operation_goes_to_the_next_member_only_if_it_was_not_carried_out() {
-    let ((joining, a), (stuck, b), (healthy, c)) = (member().await, member().await, member().await);
-    joining.joining.store(true, Ordering::Release);
+async fn operation_with_an_unknown_outcome_is_not_repeated() {
+    let ((stuck, a), (healthy, b)) = (member().await, member().await);
     stuck.leaderless.store(true, Ordering::Release);
-    let operate = async |seeds: [&String; 2]| {
-        let client = Client::direct(ClientOptions::new(seeds));
-        client.operate(Operation::Drain { node: "c".into() }, Duration::from_secs(1)).await
-    };
-    let unknown = operate([&b, &c]).await;
+    let unknown = drain(&Client::direct(ClientOptions::new([a, b]))).await;
     assert!(matches!(unknown, Err(ClientError::Unknown(_))), "{unknown:?}");
     assert_eq!(healthy.asked.load(Ordering::Acquire), 0);
-    assert_eq!(operate([&a, &c]).await.expect("carried out"), 7);
+}
+
+#[tokio::test]
+async fn operation_skips_a_node_that_fell_silent_on_an_open_connection() {
+    let ((first, a), (second, b)) = (member().await, member().await);
+    let client = Client::direct(ClientOptions::new([&a, &b]));
+    client.ping().await.expect("the first one answers");
+    first.silent.store(true, Ordering::Release);
+    assert_eq!(drain(&client).await.expect("carried out"), 7);
+    let alone = drain(&client.at(&a)).await;
+    assert!(matches!(alone, Err(ClientError::Unreachable(_))), "{alone:?}");
+    first.silent.store(false, Ordering::Release);
+    client.at(&a).ping().await.expect("it answers again");
+    assert_eq!([first, second].map(|member| member.asked.load(Ordering::Acquire)), [0, 1]);
+}
+
+#[tokio::test]
+async fn refusal_of_a_given_address_is_the_answer() {
+    let ((joining, a), (_other, b)) = (member().await, member().await);
+    joining.joining.store(true, Ordering::Release);
+    let refused = Client::direct(ClientOptions::new([a, b])).ping().await;
+    assert!(matches!(refused, Err(ClientError::Refused { .. })), "{refused:?}");
 }

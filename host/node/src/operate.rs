@@ -165,7 +165,7 @@ fn running_member<'a>(placement: &'a Placement, name: &str) -> Result<&'a Member
 fn staying_member<'a>(placement: &'a Placement, name: &str) -> Result<&'a Member, HandlerError> {
     let member = running_member(placement, name)?;
     if member.state == MemberState::Leaving {
-        let text = format!("{name} is already leaving; restart it to keep it in the cluster");
+        let text = format!("{name} is already leaving; `zepto-host drain --cancel` keeps it");
         return Err(refused(Refusal::Malformed, &text));
     }
     Ok(member)

@@ -530,7 +530,7 @@ static void test_ingest_and_queries(void) {
   zepto_text_free(text);
   {
     uint32_t kind = ZEPTO_PROBLEM_OFFLINE;
-    GIVES(ZEPTO_OK, zepto_diagnose(client, str(""), 5 * SECOND, &kind, &text, &error));
+    GIVES(ZEPTO_OK, zepto_diagnose(client, str(""), 0, &kind, &text, &error));
     EXPECT(kind == ZEPTO_PROBLEM_NONE && zepto_text_str(text).len == 0);
     zepto_text_free(text);
     GIVES(ZEPTO_E_INVALID, zepto_diagnose(client, str(""), 5 * SECOND, NULL, &text, &error));

@@ -18,7 +18,7 @@ pub(super) async fn create(args: CreateArgs) -> Result<(), Failure> {
     let within_ms = u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX);
     let begin = Operation::CreateSnapshot { label, directory, asked_by: operator(), within_ms };
     let mut signals = Signals::listen()?;
-    let id = cluster.operate("snapshot create", begin).await?;
+    let id = signals.unless_interrupted(cluster.operate("snapshot create", begin)).await??;
     let bar = progress::bar(Some(0), "{human_pos}/{human_len} ticks");
     let client = cluster.client()?.within(LIST_WITHIN);
     let wait = client.wait_for_snapshot(id, |report| draw(&bar, report));
