@@ -2,7 +2,7 @@
 
 use crate::client::{Shared, zepto_client};
 use crate::error::{Failure, zepto_error};
-use crate::handle::{clear, get, hand_out};
+use crate::handle::{Out, destroy, get};
 use crate::query::{ParsedQuery, aggregate_of, with_query, zepto_aggregate, zepto_query};
 use crate::sized;
 use crate::status::*;
@@ -85,13 +85,11 @@ unsafe fn bars(
 ) -> zepto_status {
     let body = |shared: &Arc<Shared>, ParsedQuery { client, series, range, limit, .. }| {
         // SAFETY: guaranteed by the caller.
-        unsafe { clear(out, "out") }?;
+        let out = unsafe { Out::clear(out, "out") }?;
         let mut pages = client.bars(series, range, calendar()?).limit(limit.into());
         let bars = shared.block_on(pages.all())??;
         let next_ns = pages.next_start_ns().unwrap_or(0);
-        // SAFETY: guaranteed by the caller; `clear` has checked for NULL.
-        unsafe { hand_out(out, zepto_bars { bars, next_ns }) };
-        Ok(())
+        out.put(zepto_bars { bars, next_ns })
     };
     // SAFETY: guaranteed by the caller.
     unsafe { with_query(client, query, error, body) }
@@ -146,8 +144,6 @@ pub unsafe extern "C" fn zepto_bars_at(
 /// `bars` must be NULL or a valid handle, and must not be used afterwards.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zepto_bars_free(bars: *mut zepto_bars) {
-    if !bars.is_null() {
-        // SAFETY: guaranteed by the caller; the pointer comes from `Box::into_raw`.
-        drop(unsafe { Box::from_raw(bars) });
-    }
+    // SAFETY: guaranteed by the caller.
+    unsafe { destroy(bars) }
 }

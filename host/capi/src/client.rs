@@ -1,11 +1,11 @@
 //! A client: routes ticks and runs queries, but owns no partition.
 
 use crate::error::{Failure, zepto_error};
-use crate::handle::{self, HandleState, call, clear, get, hand_out, not_in_callback};
+use crate::handle::{self, HandleState, Out, call, get, not_in_callback};
 use crate::sigpipe;
 use crate::sized::{self, extensible};
 use crate::status::*;
-use crate::text::{write_json, zepto_str, zepto_text};
+use crate::text::{zepto_str, zepto_text};
 use crate::version::ZEPTO_ABI_MAJOR;
 use ::zepto_client::{Client, ClientOptions, ClusterSecret};
 use core::future::Future;
@@ -214,12 +214,10 @@ pub unsafe extern "C" fn zepto_client_open(
 ) -> zepto_status {
     let body = || {
         // SAFETY: guaranteed by the caller.
-        unsafe { clear(out, "out") }?;
+        let out = unsafe { Out::clear(out, "out") }?;
         // SAFETY: guaranteed by the caller.
         let request = unsafe { Connect::read(options) }?;
-        // SAFETY: guaranteed by the caller; `clear` has checked for NULL.
-        unsafe { hand_out(out, request.connect()?) };
-        Ok(())
+        out.put(request.connect()?)
     };
     // SAFETY: guaranteed by the caller.
     unsafe { call(None, error, body) }
@@ -238,7 +236,7 @@ pub unsafe extern "C" fn zepto_client_open_toml(
 ) -> zepto_status {
     let body = || {
         // SAFETY: guaranteed by the caller.
-        unsafe { clear(out, "out") }?;
+        let out = unsafe { Out::clear(out, "out") }?;
         // SAFETY: guaranteed by the caller.
         let text = unsafe { toml.read("toml") }?;
         let config: ClientConfig = toml::from_str(text).map_err(Failure::invalid)?;
@@ -250,9 +248,7 @@ pub unsafe extern "C" fn zepto_client_open_toml(
             &config.secret_file,
             within,
         )?;
-        // SAFETY: guaranteed by the caller; `clear` has checked for NULL.
-        unsafe { hand_out(out, request.connect()?) };
-        Ok(())
+        out.put(request.connect()?)
     };
     // SAFETY: guaranteed by the caller.
     unsafe { call(None, error, body) }
@@ -293,10 +289,8 @@ pub unsafe extern "C" fn zepto_plugin_load(
     error: *mut *mut zepto_error,
 ) -> zepto_status {
     let body = |client: &zepto_client| {
-        if !out.is_null() {
-            // SAFETY: guaranteed by the caller.
-            unsafe { out.write(core::ptr::null_mut()) };
-        }
+        // SAFETY: guaranteed by the caller.
+        let out = unsafe { Out::clear(out, "out") }.ok();
         // SAFETY: guaranteed by the caller.
         let address = unsafe { address.read("address") }?;
         // SAFETY: guaranteed by the caller.
@@ -306,11 +300,7 @@ pub unsafe extern "C" fn zepto_plugin_load(
         let (shared, within) = (&client.shared, Duration::from_nanos(timeout_ns));
         let done = shared
             .block_on(shared.client.at(address).within(within).reload_plugin(name, path))??;
-        if !out.is_null() {
-            // SAFETY: guaranteed by the caller.
-            unsafe { out.write(zepto_text::new(done)) };
-        }
-        Ok(())
+        out.map_or(Ok(()), |out| out.put(zepto_text(done)))
     };
     // SAFETY: guaranteed by the caller.
     unsafe { with_client(client, error, body) }
@@ -351,13 +341,12 @@ pub unsafe extern "C" fn zepto_status_json(
 ) -> zepto_status {
     let body = |client: &zepto_client| {
         // SAFETY: guaranteed by the caller.
-        unsafe { clear(out, "out") }?;
+        let out = unsafe { Out::clear(out, "out") }?;
         // SAFETY: guaranteed by the caller.
         let address = unsafe { address.read("address") }?;
         let (shared, within) = (&client.shared, Duration::from_nanos(timeout_ns));
         let status = shared.block_on(shared.member(address).status(within))??;
-        // SAFETY: guaranteed by the caller; `clear` has checked for NULL.
-        unsafe { write_json(out, &status) }
+        out.put(zepto_text::json(&status)?)
     };
     // SAFETY: guaranteed by the caller.
     unsafe { with_client(client, error, body) }

@@ -1,5 +1,6 @@
 //! Errors with a text that explains a failed call.
 
+use crate::handle::destroy;
 use crate::status::*;
 use crate::text::zepto_str;
 use ::zepto_client::ClientError;
@@ -92,8 +93,6 @@ pub unsafe extern "C" fn zepto_error_code(error: *const zepto_error) -> zepto_st
 /// `error` must be NULL or a valid handle, and must not be used afterwards.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zepto_error_free(error: *mut zepto_error) {
-    if !error.is_null() {
-        // SAFETY: guaranteed by the caller; the pointer comes from `Box::into_raw`.
-        drop(unsafe { Box::from_raw(error) });
-    }
+    // SAFETY: guaranteed by the caller.
+    unsafe { destroy(error) }
 }

@@ -136,26 +136,38 @@ pub(crate) unsafe fn get<'a, T>(handle: *const T, what: &str) -> Result<&'a T, F
     unsafe { handle.as_ref() }.ok_or_else(|| Failure::null(what))
 }
 
-/// Passes a new handle to C.
-///
-/// # Safety
-/// `out` must be writable.
-pub(crate) unsafe fn hand_out<T>(out: *mut *mut T, value: T) {
-    // SAFETY: guaranteed by the caller.
-    unsafe { out.write(Box::into_raw(Box::new(value))) };
+/// The place at which a function returns a new handle. It has NULL until the function succeeds.
+pub(crate) struct Out<T>(*mut *mut T);
+
+impl<T> Out<T> {
+    /// # Safety
+    /// `out` must be NULL, or writable until the function returns.
+    pub unsafe fn clear(out: *mut *mut T, what: &str) -> Result<Self, Failure> {
+        if out.is_null() {
+            return Err(Failure::null(what));
+        }
+        // SAFETY: guaranteed by the caller.
+        unsafe { out.write(core::ptr::null_mut()) };
+        Ok(Self(out))
+    }
+
+    /// Gives the value to the program, as the result of the function.
+    pub fn put(self, value: T) -> Result<(), Failure> {
+        // SAFETY: the caller of `clear` has guaranteed that the place is writable.
+        unsafe { self.0.write(Box::into_raw(Box::new(value))) };
+        Ok(())
+    }
 }
 
-/// Sets an output pointer to NULL, so that the caller cannot free an old value after a failure.
+/// Frees a handle that owns nothing but memory.
 ///
 /// # Safety
-/// `out` must be NULL or writable.
-pub(crate) unsafe fn clear<T>(out: *mut *mut T, what: &str) -> Result<(), Failure> {
-    if out.is_null() {
-        return Err(Failure::null(what));
+/// `handle` must be NULL or come from `Box::into_raw`, and must not be used afterwards.
+pub(crate) unsafe fn destroy<T>(handle: *mut T) {
+    if !handle.is_null() {
+        // SAFETY: guaranteed by the caller.
+        drop(unsafe { Box::from_raw(handle) });
     }
-    // SAFETY: guaranteed by the caller.
-    unsafe { out.write(core::ptr::null_mut()) };
-    Ok(())
 }
 
 thread_local! {

@@ -2,9 +2,9 @@
 
 use crate::client::{with_client, zepto_client};
 use crate::error::{Failure, zepto_error};
-use crate::handle::clear;
+use crate::handle::Out;
 use crate::status::*;
-use crate::text::{write_json, zepto_str, zepto_text};
+use crate::text::{zepto_str, zepto_text};
 use ::zepto_client::message::{NamedPlan, Operation};
 use core::time::Duration;
 use zepto_core::topology::Balancing;
@@ -26,11 +26,10 @@ pub unsafe extern "C" fn zepto_jobs_json(
 ) -> zepto_status {
     let body = |client: &zepto_client| {
         // SAFETY: guaranteed by the caller.
-        unsafe { clear(out, "out") }?;
+        let out = unsafe { Out::clear(out, "out") }?;
         let (shared, within) = (&client.shared, Duration::from_nanos(timeout_ns));
         let report = shared.block_on(shared.client.jobs(history != 0, within))??;
-        // SAFETY: guaranteed by the caller; `clear` has checked for NULL.
-        unsafe { write_json(out, &report) }
+        out.put(zepto_text::json(&report)?)
     };
     // SAFETY: guaranteed by the caller.
     unsafe { with_client(client, error, body) }
@@ -53,14 +52,13 @@ pub unsafe extern "C" fn zepto_plan_json(
 ) -> zepto_status {
     let body = |client: &zepto_client| {
         // SAFETY: guaranteed by the caller.
-        unsafe { clear(out, "out") }?;
+        let out = unsafe { Out::clear(out, "out") }?;
         // SAFETY: guaranteed by the caller.
         let strategy = unsafe { strategy.read("strategy") }?;
         let strategy = Some(strategy).filter(|name| !name.is_empty());
         let (shared, within) = (&client.shared, Duration::from_nanos(timeout_ns));
         let plan = shared.block_on(shared.client.make_plan(strategy, within))??;
-        // SAFETY: guaranteed by the caller; `clear` has checked for NULL.
-        unsafe { write_json(out, &plan) }
+        out.put(zepto_text::json(&plan)?)
     };
     // SAFETY: guaranteed by the caller.
     unsafe { with_client(client, error, body) }

@@ -2,7 +2,7 @@
 
 use crate::client::{self, zepto_client};
 use crate::error::{Failure, zepto_error};
-use crate::handle::{clear, get, hand_out};
+use crate::handle::{Out, destroy, get};
 use crate::sized::{self, extensible};
 use crate::status::*;
 use crate::text::zepto_str;
@@ -80,10 +80,8 @@ pub unsafe extern "C" fn zepto_members_get(
 ) -> zepto_status {
     let body = |client: &zepto_client| {
         // SAFETY: guaranteed by the caller.
-        unsafe { clear(out, "out") }?;
-        // SAFETY: guaranteed by the caller; `clear` has checked for NULL.
-        unsafe { hand_out(out, zepto_members(client.shared.client.view())) };
-        Ok(())
+        let out = unsafe { Out::clear(out, "out") }?;
+        out.put(zepto_members(client.shared.client.view()))
     };
     // SAFETY: guaranteed by the caller.
     unsafe { client::with_client(client, error, body) }
@@ -105,16 +103,14 @@ pub unsafe extern "C" fn zepto_members_wait(
 ) -> zepto_status {
     let body = |client: &zepto_client| {
         // SAFETY: guaranteed by the caller.
-        unsafe { clear(out, "out") }?;
+        let out = unsafe { Out::clear(out, "out") }?;
         let (shared, within) = (&client.shared, Duration::from_nanos(timeout_ns));
         let future =
             shared.client.wait_until("the topology has not changed", within, |placement| {
                 placement.index > after_index
             });
         shared.block_on(future)??;
-        // SAFETY: guaranteed by the caller; `clear` has checked for NULL.
-        unsafe { hand_out(out, zepto_members(shared.client.view())) };
-        Ok(())
+        out.put(zepto_members(shared.client.view()))
     };
     // SAFETY: guaranteed by the caller.
     unsafe { client::with_client(client, error, body) }
@@ -222,8 +218,6 @@ pub unsafe extern "C" fn zepto_members_route(
 /// `members` must be NULL or a valid handle, and must not be used afterwards.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zepto_members_free(members: *mut zepto_members) {
-    if !members.is_null() {
-        // SAFETY: guaranteed by the caller; the pointer comes from `Box::into_raw`.
-        drop(unsafe { Box::from_raw(members) });
-    }
+    // SAFETY: guaranteed by the caller.
+    unsafe { destroy(members) }
 }

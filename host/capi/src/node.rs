@@ -2,7 +2,7 @@
 
 use crate::client::zepto_client;
 use crate::error::{Failure, zepto_error};
-use crate::handle::{HandleState, call, catch_panic, clear, get, hand_out, not_in_callback};
+use crate::handle::{HandleState, Out, call, catch_panic, get, not_in_callback};
 use crate::sigpipe;
 use crate::status::*;
 use crate::text::{zepto_str, zepto_text};
@@ -102,13 +102,11 @@ unsafe fn open_as(
 ) -> zepto_status {
     let body = || {
         // SAFETY: guaranteed by the caller.
-        unsafe { clear(out, "out") }?;
+        let out = unsafe { Out::clear(out, "out") }?;
         // SAFETY: guaranteed by the caller.
         let text = unsafe { toml.read("toml") }?;
         not_in_callback()?;
-        // SAFETY: guaranteed by the caller; `clear` has checked for NULL.
-        unsafe { hand_out(out, open(text, polled)?) };
-        Ok(())
+        out.put(open(text, polled)?)
     };
     // SAFETY: guaranteed by the caller.
     unsafe { call(None, error, body) }
@@ -189,15 +187,13 @@ pub unsafe extern "C" fn zepto_node_failed(
 ) -> zepto_status {
     let body = || {
         // SAFETY: guaranteed by the caller.
-        unsafe { clear(out, "out") }?;
+        let out = unsafe { Out::clear(out, "out") }?;
         // SAFETY: guaranteed by the caller.
         let node = unsafe { get(node, "node") }?;
         let text = node.inner.failed.get();
         let text =
             text.ok_or_else(|| Failure::new(ZEPTO_E_NOT_FOUND, "the node has not failed"))?;
-        // SAFETY: guaranteed by the caller; `clear` has checked for NULL.
-        unsafe { out.write(zepto_text::new(text.clone())) };
-        Ok(())
+        out.put(zepto_text(text.clone()))
     };
     // SAFETY: `error` may be NULL.
     unsafe { call(None, core::ptr::null_mut(), body) }
@@ -216,10 +212,8 @@ pub unsafe extern "C" fn zepto_node_client(
 ) -> zepto_status {
     let body = |node: &zepto_node| {
         // SAFETY: guaranteed by the caller.
-        unsafe { clear(out, "out") }?;
-        // SAFETY: guaranteed by the caller; `clear` has checked for NULL.
-        unsafe { hand_out(out, zepto_client::of_node(&node.address, &node.secret_file)?) };
-        Ok(())
+        let out = unsafe { Out::clear(out, "out") }?;
+        out.put(zepto_client::of_node(&node.address, &node.secret_file)?)
     };
     // SAFETY: guaranteed by the caller.
     unsafe { with_node(node, error, body) }

@@ -2,7 +2,7 @@
 
 use crate::client::{with_client, zepto_client};
 use crate::error::{Failure, zepto_error};
-use crate::handle::clear;
+use crate::handle::Out;
 use crate::status::zepto_status;
 use crate::text::{zepto_str, zepto_text};
 use core::time::Duration;
@@ -49,7 +49,7 @@ pub unsafe extern "C" fn zepto_diagnose(
 ) -> zepto_status {
     let body = |zepto_client { shared, .. }: &zepto_client| {
         // SAFETY: guaranteed by the caller.
-        unsafe { clear(text, "text") }?;
+        let text = unsafe { Out::clear(text, "text") }?;
         // SAFETY: guaranteed by the caller.
         let kind = unsafe { kind.as_mut() }.ok_or_else(|| Failure::null("kind"))?;
         // SAFETY: guaranteed by the caller.
@@ -59,9 +59,7 @@ pub unsafe extern "C" fn zepto_diagnose(
         let report = shared.block_on(member.report())??;
         *kind = report.problem.as_ref().map_or(ZEPTO_PROBLEM_NONE, |problem| problem.kind as u32);
         let words = report.problem.map_or_else(String::new, |problem| problem.text);
-        // SAFETY: guaranteed by the caller; `clear` has checked for NULL.
-        unsafe { text.write(zepto_text::new(words)) };
-        Ok(())
+        text.put(zepto_text(words))
     };
     // SAFETY: guaranteed by the caller.
     unsafe { with_client(client, error, body) }

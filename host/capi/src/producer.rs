@@ -4,7 +4,7 @@
 use crate::account::{account_of, zepto_account};
 use crate::client::{self, Shared, release, zepto_client};
 use crate::error::{Failure, zepto_error};
-use crate::handle::{HandleState, call, catch_panic, clear, get, hand_out, not_in_callback};
+use crate::handle::{HandleState, Out, call, catch_panic, get, not_in_callback};
 use crate::sized::{self, extensible};
 use crate::status::*;
 use crate::text::zepto_str;
@@ -147,7 +147,7 @@ pub unsafe extern "C" fn zepto_producer_open(
 ) -> zepto_status {
     let body = |client: &zepto_client| {
         // SAFETY: guaranteed by the caller.
-        unsafe { clear(out, "out") }?;
+        let out = unsafe { Out::clear(out, "out") }?;
         not_in_callback()?;
         let mut parsed = ProducerOptions::default();
         if !options.is_null() {
@@ -161,9 +161,7 @@ pub unsafe extern "C" fn zepto_producer_open(
             producer: UnsafeCell::new(producer),
             shared: Arc::clone(&client.shared),
         };
-        // SAFETY: guaranteed by the caller; `clear` has checked for NULL.
-        unsafe { hand_out(out, opened) };
-        Ok(())
+        out.put(opened)
     };
     // SAFETY: guaranteed by the caller.
     unsafe { client::with_client(client, error, body) }

@@ -2,10 +2,10 @@
 
 use crate::client::{with_client, zepto_client};
 use crate::error::zepto_error;
-use crate::handle::clear;
+use crate::handle::Out;
 use crate::jobs::operate;
 use crate::status::*;
-use crate::text::{write_json, zepto_str, zepto_text};
+use crate::text::{zepto_str, zepto_text};
 use ::zepto_client::message::Operation;
 use core::time::Duration;
 
@@ -70,11 +70,10 @@ pub unsafe extern "C" fn zepto_snapshots_json(
 ) -> zepto_status {
     let body = |client: &zepto_client| {
         // SAFETY: guaranteed by the caller.
-        unsafe { clear(out, "out") }?;
+        let out = unsafe { Out::clear(out, "out") }?;
         let (shared, within) = (&client.shared, Duration::from_nanos(timeout_ns));
         let list = shared.block_on(shared.client.snapshots(within))??;
-        // SAFETY: guaranteed by the caller; `clear` has checked for NULL.
-        unsafe { write_json(out, &list) }
+        out.put(zepto_text::json(&list)?)
     };
     // SAFETY: guaranteed by the caller.
     unsafe { with_client(client, error, body) }

@@ -2,7 +2,7 @@
 
 use crate::client::{Shared, zepto_client};
 use crate::error::{Failure, zepto_error};
-use crate::handle::{clear, hand_out};
+use crate::handle::Out;
 use crate::listener::{Callback, Listener, SharedCallback, free};
 use crate::query::{ParsedQuery, with_query, zepto_query};
 use crate::status::*;
@@ -47,16 +47,14 @@ pub unsafe extern "C" fn zepto_subscribe(
 ) -> zepto_status {
     let body = |shared: &Arc<Shared>, ParsedQuery { client, series, limit, .. }| {
         // SAFETY: guaranteed by the caller.
-        unsafe { clear(out, "out") }?;
+        let out = unsafe { Out::clear(out, "out") }?;
         let take = take.ok_or_else(|| Failure::null("take"))?;
         let symbol = series.symbol.clone();
         let ticks = shared.block_on(client.subscribe(Series { kinds: None, ..series }))??;
         let callback = Callback { function: take, user, dropped: user_drop };
         let listener = Listener::new(Arc::clone(shared), callback);
         shared.spawn(deliver(symbol, ticks.limit(limit), listener.callback()));
-        // SAFETY: guaranteed by the caller; `clear` has checked for NULL.
-        unsafe { hand_out(out, zepto_subscription(listener)) };
-        Ok(())
+        out.put(zepto_subscription(listener))
     };
     // SAFETY: guaranteed by the caller.
     unsafe { with_query(client, query, error, body) }

@@ -1,6 +1,7 @@
 //! Texts from and to C.
 
 use crate::error::Failure;
+use crate::handle::destroy;
 use crate::status::ZEPTO_E_INTERNAL;
 use core::ffi::c_char;
 use serde::Serialize;
@@ -44,26 +45,12 @@ impl zepto_str {
 }
 
 /// A text that the library allocated. Free it with `zepto_text_free`.
-pub struct zepto_text(String);
-
-/// Gives a value to the caller as JSON.
-///
-/// # Safety
-/// `out` must be writable.
-pub(crate) unsafe fn write_json(
-    out: *mut *mut zepto_text,
-    value: &impl Serialize,
-) -> Result<(), Failure> {
-    let json = serde_json::to_string(value);
-    let json = json.map_err(|error| Failure::new(ZEPTO_E_INTERNAL, error))?;
-    // SAFETY: guaranteed by the caller.
-    unsafe { out.write(zepto_text::new(json)) };
-    Ok(())
-}
+pub struct zepto_text(pub(crate) String);
 
 impl zepto_text {
-    pub(crate) fn new(text: String) -> *mut Self {
-        Box::into_raw(Box::new(Self(text)))
+    pub(crate) fn json(value: &impl Serialize) -> Result<Self, Failure> {
+        let json = serde_json::to_string(value);
+        json.map(Self).map_err(|error| Failure::new(ZEPTO_E_INTERNAL, error))
     }
 }
 
@@ -85,8 +72,6 @@ pub unsafe extern "C" fn zepto_text_str(text: *const zepto_text) -> zepto_str {
 /// `text` must be NULL or a valid handle, and must not be used afterwards.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zepto_text_free(text: *mut zepto_text) {
-    if !text.is_null() {
-        // SAFETY: guaranteed by the caller; the pointer comes from `Box::into_raw`.
-        drop(unsafe { Box::from_raw(text) });
-    }
+    // SAFETY: guaranteed by the caller.
+    unsafe { destroy(text) }
 }

@@ -2,7 +2,7 @@
 
 use crate::client::{Shared, zepto_client};
 use crate::error::{Failure, zepto_error};
-use crate::handle::{clear, hand_out};
+use crate::handle::{Out, destroy};
 use crate::query::{ParsedQuery, with_query, zepto_query};
 use crate::status::*;
 use crate::tick::zepto_tick;
@@ -42,7 +42,7 @@ pub unsafe extern "C" fn zepto_range(
 ) -> zepto_status {
     let body = |shared: &Arc<Shared>, ParsedQuery { client, series, range, limit, .. }| {
         // SAFETY: guaranteed by the caller.
-        unsafe { clear(out, "out") }?;
+        let out = unsafe { Out::clear(out, "out") }?;
         // SAFETY: guaranteed by the caller.
         let after = unsafe { after.as_ref() };
         let was_last = || Failure::new(ZEPTO_E_NOT_FOUND, "`after` was the last page");
@@ -50,9 +50,7 @@ pub unsafe extern "C" fn zepto_range(
         let (symbol, pages) = (series.symbol.clone(), client.ticks(series, range));
         let TickPage { ticks, next } = shared.block_on(pages.page_after(after, limit))??;
         let ticks = ticks.iter().map(zepto_tick::of).collect();
-        // SAFETY: guaranteed by the caller; `clear` has checked for NULL.
-        unsafe { hand_out(out, zepto_ticks { symbol, ticks, next }) };
-        Ok(())
+        out.put(zepto_ticks { symbol, ticks, next })
     };
     // SAFETY: guaranteed by the caller.
     unsafe { with_query(client, query, error, body) }
@@ -99,8 +97,6 @@ pub unsafe extern "C" fn zepto_ticks_more(ticks: *const zepto_ticks) -> i32 {
 /// `ticks` must be NULL or a valid handle, and must not be used afterwards.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zepto_ticks_free(ticks: *mut zepto_ticks) {
-    if !ticks.is_null() {
-        // SAFETY: guaranteed by the caller; the pointer comes from `Box::into_raw`.
-        drop(unsafe { Box::from_raw(ticks) });
-    }
+    // SAFETY: guaranteed by the caller.
+    unsafe { destroy(ticks) }
 }

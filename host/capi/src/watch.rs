@@ -2,7 +2,7 @@
 
 use crate::client::{self, zepto_client};
 use crate::error::{Failure, zepto_error};
-use crate::handle::{clear, hand_out, not_in_callback};
+use crate::handle::{Out, not_in_callback};
 use crate::listener::{Callback, Listener, SharedCallback, free};
 use crate::status::*;
 use core::ffi::c_void;
@@ -39,15 +39,13 @@ pub unsafe extern "C" fn zepto_watch_open(
 ) -> zepto_status {
     let body = |client: &zepto_client| {
         // SAFETY: guaranteed by the caller.
-        unsafe { clear(out, "out") }?;
+        let out = unsafe { Out::clear(out, "out") }?;
         not_in_callback()?;
         let changed = changed.ok_or_else(|| Failure::null("changed"))?;
         let callback = Callback { function: changed, user, dropped: user_drop };
         let listener = Listener::new(Arc::clone(&client.shared), callback);
         client.shared.spawn(watch(client.shared.client.clone(), listener.callback()));
-        // SAFETY: guaranteed by the caller; `clear` has checked for NULL.
-        unsafe { hand_out(out, zepto_watch(listener)) };
-        Ok(())
+        out.put(zepto_watch(listener))
     };
     // SAFETY: guaranteed by the caller.
     unsafe { client::with_client(client, error, body) }

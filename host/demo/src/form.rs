@@ -22,12 +22,8 @@ pub(super) async fn form(
     display: &Display,
 ) -> Result<Client, Failure> {
     display.show_step("waiting until every node has its partitions");
-    let options = ClientOptions {
-        seeds: addresses.to_vec(),
-        name: "demo".into(),
-        shared_memory: true,
-        secret: secret.read()?.cloned(),
-    };
+    let (name, secret) = ("demo".into(), secret.read()?.cloned());
+    let options = ClientOptions { name, secret, ..ClientOptions::new(addresses) };
     let failed = |error| Failure::of_client("demo", &error);
     let client = Client::connect(options, CONNECT_WITHIN).await.map_err(failed)?;
     let nodes = addresses.len();

@@ -111,11 +111,6 @@ impl SymbolReport {
     }
 }
 
-/// The answers of a node as `query summary --json` prints them.
-pub fn summary_json(answers: &BTreeMap<String, Summary>) -> Value {
-    Report::of_answers(answers).to_json()
-}
-
 fn number_or_string<S: Serializer>(number: &u128, serializer: S) -> Result<S::Ok, S::Error> {
     match u64::try_from(*number) {
         Ok(number) => serializer.serialize_u64(number),
@@ -188,7 +183,7 @@ mod tests {
             }
         });
         // Compare text, because equal values may differ in the order of keys.
-        assert_eq!(summary_json(&answers).to_string(), expected.to_string());
+        assert_eq!(Report::of_answers(&answers).to_json().to_string(), expected.to_string());
         let mut text = Vec::new();
         Report::of_answers(&answers).write_json(&mut text).unwrap();
         assert!(text.starts_with(b"{\n \"total_ticks\": 10,\n \"symbols\": {\n  \"A\": {\n"));
@@ -200,7 +195,7 @@ mod tests {
         let mut summary = answer();
         summary.trades.size = u128::from(u64::MAX) + 1;
         summary.trades.notional_carry = -1;
-        let json = summary_json(&BTreeMap::from([("A".to_owned(), summary)]));
+        let json = Report::of_answers(&BTreeMap::from([("A".to_owned(), summary)])).to_json();
         let symbol = &json["symbols"]["A"];
         assert_eq!(symbol["trade_size_1e9"], "18446744073709551616");
         assert_eq!(symbol["notional_1e18"], Value::Null);

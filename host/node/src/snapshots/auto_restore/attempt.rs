@@ -85,12 +85,8 @@ impl Attempt<'_> {
     ) -> Result<u64, Obstacle> {
         let (snapshots, state) = (self.snapshots, self.snapshots.log.state());
         let cluster = |error: &dyn ToString| Obstacle::Cluster(error.to_string());
-        let options = ClientOptions {
-            seeds: vec![snapshots.address.clone()],
-            name: "restore".into(),
-            shared_memory: true,
-            secret: snapshots.secret.clone(),
-        };
+        let (name, secret) = ("restore".into(), snapshots.secret.clone());
+        let options = ClientOptions { name, secret, ..ClientOptions::new([&snapshots.address]) };
         let client = Client::connect(options, CONNECT_WITHIN).await.map_err(|e| cluster(&e))?;
         let restore =
             Restore::new(&checked.manifest, checked.sources.clone(), Selection::default());
