@@ -7,7 +7,6 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use serde_json::Value;
 use zepto_abi::Kind;
 use zepto_store::query::Summary;
 
@@ -78,11 +77,6 @@ impl Tally {
     pub fn report(&self) -> Report {
         let symbols = self.names.iter().cloned();
         Report::of_symbols(symbols.zip(self.tallies.iter().map(SymbolTally::report)))
-    }
-
-    /// The tally as JSON, in the format of the expected results of the real data.
-    pub fn to_expected_json(&self) -> Value {
-        self.report().to_json()
     }
 
     /// Every value of a node's answers that differs from the tally, sorted by symbol. Symbols

@@ -34,9 +34,9 @@ fn csv_tally_equals_published_results() {
 
     let expected = fs::read_to_string(expected).unwrap();
     let expected_json: serde_json::Value = serde_json::from_str(&expected).unwrap();
-    assert_eq!(tally.to_expected_json(), expected_json);
+    assert_eq!(tally.report().to_json(), expected_json);
     // The order of keys and the written text are equal, too.
-    assert_eq!(tally.to_expected_json().to_string(), expected_json.to_string());
+    assert_eq!(tally.report().to_json().to_string(), expected_json.to_string());
     let mut text = Vec::new();
     tally.report().write_json(&mut text).unwrap();
     assert_eq!(String::from_utf8(text).unwrap(), expected.trim_end());

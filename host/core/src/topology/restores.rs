@@ -141,6 +141,12 @@ impl Restores {
         })
     }
 
+    /// Whether the last restore of a partition has not brought back all its ticks.
+    pub fn is_unfinished(&self, partition: PartitionId) -> bool {
+        let last = self.ends_of(partition).last();
+        last.is_some_and(|(_, end)| !matches!(end, Some(RestoreEnd::Complete(_))))
+    }
+
     /// Whether all ticks return of a partition that an entry of the log has emptied. They do from
     /// what nodes wrote when they stopped, and from the snapshot that a new cluster began with.
     pub fn has_all(&self, partition: PartitionId, base_epoch: u64) -> bool {

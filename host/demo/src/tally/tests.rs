@@ -90,7 +90,7 @@ fn report_equals_manual_calculation() {
         }
     });
     let tally = tally(&rows());
-    assert_eq!(tally.to_expected_json().to_string(), expected.to_string());
+    assert_eq!(tally.report().to_json().to_string(), expected.to_string());
     assert_eq!((tally.rows(), tally.symbols()), (13, 2));
 }
 

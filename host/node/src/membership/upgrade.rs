@@ -41,7 +41,12 @@ async fn raise(me: NodeId, log: &Log, peers: &Peers, logged: &mut Vec<NodeId>) -
         }
     }
     let known = |member: &Member| known.get(&member.id).copied();
+    // Only a partition that has begun empty again inherits an unfinished restore. An offline one
+    // does so in a moment, since all nodes answer.
+    let restores = &log.state().snapshots().unwrap_or_default().restores;
+    let is_early = view.placement().offline().any(|partition| restores.is_unfinished(partition));
     match upgrade(log.state().version(), Version::NEWEST, view.placement(), known) {
+        Upgrade::Ready(Version::RETURNS) if is_early => {}
         Upgrade::Ready(version) => return propose(log, version).await,
         Upgrade::Waits(behind) if behind != *logged => {
             let members = view.placement().members.iter();

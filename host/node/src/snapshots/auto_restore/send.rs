@@ -11,9 +11,9 @@ use tokio::time::Instant;
 use zepto_control::ControlLog;
 use zepto_core::controllers::restore::for_folder;
 use zepto_core::lock::Lock;
-use zepto_core::topology::Placement;
 use zepto_core::topology::restores::{INTERRUPTED, Restore, RestoreEnd, RestoreStep};
 use zepto_core::topology::returns::{Outcome, Part, PartStage, ReturnStep, shortened};
+use zepto_core::topology::{Member, Placement};
 use zepto_rpc::Backoff;
 
 /// Pauses between attempts that found no room. Each reads the files from their beginning.
@@ -132,6 +132,18 @@ async fn send_part(
 async fn send_before_returns(snapshots: &Snapshots, restore: &Restore) -> Result<(), Obstacle> {
     let Some(part) = restore.open_part(snapshots.node) else { return Ok(()) };
     let state = snapshots.log.state();
+    // An owner that is not heard may have restarted, and its partitions are about to be emptied.
+    // Ticks that wait for it would arrive after that, and the next restore would bring them again.
+    let (view, now) = (state.view(), snapshots.env.now());
+    let is_heard = |&Member { id, incarnation, .. }: &Member| {
+        (id, incarnation) == (snapshots.node, snapshots.incarnation)
+            || snapshots.opinions.silence(id, incarnation, now).is_some()
+    };
+    let is_served = |one| view.owner(one).is_some_and(|it| it.takes_part() && is_heard(it));
+    let may_send = restore.is_foreign || part.partitions.iter().all(is_served);
+    if !may_send && part.is_kept(restore, view.placement()) {
+        return Ok(());
+    }
     let attempt = Attempt { snapshots, snapshot: &part.snapshot, partitions: &part.partitions };
     let is_open = || {
         let known = state.snapshots().unwrap_or_default();
