@@ -3,7 +3,10 @@
 //! Every field except the node's id has a default that works on one machine. An unknown key is an
 //! error that names it. `--print-config` prints the effective configuration as a file.
 
-use core::time::Duration;
+mod idle;
+
+pub use idle::IdleConfig;
+
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
 use zepto_control::raft::Times;
@@ -151,18 +154,6 @@ pub struct SnapshotsConfig {
     pub restore: Return,
 }
 
-/// What the thread of an idle shard does, in this order.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct IdleConfig {
-    /// Rounds with a processor pause.
-    pub spins: u32,
-    /// Rounds that yield the core to other threads.
-    pub yields: u32,
-    /// Longest sleep without a wakeup, in microseconds.
-    pub park_us: u64,
-}
-
 impl Default for Config {
     fn default() -> Self {
         Self {
@@ -199,12 +190,6 @@ impl Default for Config {
 impl Default for ClusterConfig {
     fn default() -> Self {
         Self { partition_bits: PARTITION_BITS_DEFAULT, copies: None }
-    }
-}
-
-impl Default for IdleConfig {
-    fn default() -> Self {
-        Self { spins: 64, yields: 256, park_us: 1000 }
     }
 }
 
@@ -333,11 +318,6 @@ impl Config {
     /// The base directory of snapshots.
     pub fn snapshot_dir(&self) -> PathBuf {
         self.snapshots.dir.clone().unwrap_or_else(|| self.data_dir.join("snapshots"))
-    }
-
-    /// Longest sleep of an idle shard.
-    pub fn park(&self) -> Duration {
-        Duration::from_micros(self.idle.park_us)
     }
 
     fn check_plugins(&self) -> Result<(), ConfigError> {

@@ -1,0 +1,112 @@
+//! How the rest of the node reaches a shard.
+
+use arc_swap::ArcSwap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::mpsc::SyncSender;
+use tokio::sync::watch;
+use zepto_core::PartitionId;
+use zepto_core::copying::CopyProgress;
+use zepto_core::counters::ShardCounters;
+use zepto_core::view::shard_of;
+use zepto_shard::{AgentCommand, ShardRequests};
+use zepto_store::StoreReader;
+use zepto_transport::{AnyTransport, Wakeup};
+
+/// The interface of one shard to the rest of the node. Cheap to clone; any thread may use it.
+#[derive(Clone)]
+pub struct ShardPort {
+    pub(super) commands: SyncSender<AgentCommand>,
+    pub(super) transport: AnyTransport,
+    pub(super) wakeup: Arc<Wakeup>,
+    pub(super) reader: StoreReader,
+    /// Rounds of work so far; a shard that hangs does none.
+    pub(super) rounds: Arc<AtomicU64>,
+    pub(super) counters: Arc<ArcSwap<ShardCounters>>,
+    pub(super) takes_ticks: Arc<AtomicBool>,
+    pub(super) is_behind: Arc<AtomicBool>,
+    pub(super) copies: Arc<ArcSwap<Vec<CopyProgress>>>,
+    pub(super) requests: watch::Receiver<Arc<ShardRequests>>,
+}
+
+impl ShardPort {
+    /// Wakes the thread of the shard.
+    pub fn wakeup(&self) -> &Arc<Wakeup> {
+        &self.wakeup
+    }
+
+    /// The ticks of the shard, for readers.
+    pub fn reader(&self) -> &StoreReader {
+        &self.reader
+    }
+
+    /// The transport between nodes.
+    pub fn transport(&self) -> &AnyTransport {
+        &self.transport
+    }
+
+    /// Rounds of work so far.
+    pub fn rounds(&self) -> u64 {
+        self.rounds.load(Ordering::Relaxed)
+    }
+
+    /// What the shard has counted, at most 50 ms old.
+    pub fn counters(&self) -> ShardCounters {
+        **self.counters.load()
+    }
+
+    /// Whether the shard stored ticks between its last two counts. Other work then gives way.
+    pub fn takes_ticks(&self) -> bool {
+        self.takes_ticks.load(Ordering::Relaxed)
+    }
+
+    /// Whether ticks have lately come faster than the shard and its replicas took them.
+    pub fn is_behind(&self) -> bool {
+        self.is_behind.load(Ordering::Relaxed)
+    }
+
+    /// The copies that the shard sends to other nodes, at most 50 ms old.
+    pub fn copies(&self) -> Arc<Vec<CopyProgress>> {
+        self.copies.load_full()
+    }
+
+    /// What the shard needs from the rest of the node.
+    pub fn requests(&self) -> watch::Receiver<Arc<ShardRequests>> {
+        self.requests.clone()
+    }
+
+    /// Sends the shard a command and wakes it; returns whether its queue had room. A command that
+    /// does not fit is dropped, which closes the channel for its answer.
+    pub fn send(&self, command: AgentCommand) -> bool {
+        let is_sent = self.commands.try_send(command).is_ok();
+        if !is_sent {
+            tracing::error!("the command queue of a shard is full");
+        }
+        self.wake();
+        is_sent
+    }
+
+    /// Makes the shard do a round.
+    pub fn wake(&self) {
+        if let Err(error) = self.wakeup.wake() {
+            tracing::debug!(%error, "cannot wake a shard");
+        }
+    }
+}
+
+/// Groups partitions by shard, for a node with this number of shards.
+pub fn by_shard(
+    partitions: impl IntoIterator<Item = PartitionId>,
+    shards: usize,
+) -> Vec<Vec<PartitionId>> {
+    let mut sorted = vec![Vec::new(); shards];
+    for partition in partitions {
+        sorted[usize::from(shard_of(partition, shards as u16))].push(partition);
+    }
+    sorted
+}
+
+/// The shard that has a partition.
+pub fn port_of(shards: &[ShardPort], partition: PartitionId) -> &ShardPort {
+    &shards[usize::from(shard_of(partition, shards.len() as u16))]
+}
