@@ -1,8 +1,9 @@
 //! Bars: aggregates over equal intervals of event time. Intervals without ticks have no bar.
 //!
-//! Consecutive rows of one interval are summed by the loop in `scan`. A bar is complete when all
-//! segments that may have ticks of its interval were read. In a series that is not in order of
-//! time, these are all segments; only as many bars as the caller wants are kept meanwhile.
+//! Consecutive rows of one interval are summed by `scan`, which does not read the trades of a full
+//! segment again. A bar is complete when all segments that may have ticks of its interval were
+//! read. In a series that is not in order of time, these are all segments; only as many bars as the
+//! caller wants are kept meanwhile.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU64;
@@ -63,12 +64,13 @@ impl FirstBars {
     }
 
     fn add_run(&mut self, run: Rows<'_>, interval_ns: NonZeroU64, kinds: &KindSet) {
-        let mut from = 0;
+        let (mut from, (earliest, latest)) = (0, run.time_bounds());
         while let Some(time) = run.times.get(from) {
             let start = start_of(*time, interval_ns);
             // Compares lengths, because the end of the last interval does not fit 64 bits.
             let inside = |time: &u64| start <= *time && *time - start < interval_ns.get();
             let len = match run.ordered {
+                _ if inside(&earliest) && inside(&latest) => run.len() - from,
                 true => run_len(&run.times[from..], inside),
                 false => run.times[from..].iter().take_while(|time| inside(time)).count(),
             };

@@ -12,7 +12,7 @@
 //! ```
 //!
 //! Architecture invariant: the crate knows no node, no network and no clock. Only `segment`,
-//! `arena` and `allocator` contain `unsafe` code.
+//! `arena`, `allocator` and `vectors` contain `unsafe` code.
 #![deny(unsafe_code)]
 
 mod age;
@@ -50,7 +50,10 @@ mod shared;
 mod since;
 mod staging;
 mod store;
+mod sums;
 mod tail;
+#[cfg_attr(target_arch = "x86_64", expect(unsafe_code, reason = "instructions of some processors"))]
+mod vectors;
 
 pub use allocator::return_large_blocks;
 pub use config::{Retention, StoreConfig};

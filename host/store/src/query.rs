@@ -70,9 +70,17 @@ impl KindSet {
 
     /// The only kind in the set, if there is exactly one.
     pub fn single(&self) -> Option<u8> {
+        self.consecutive().and_then(|(first, last)| (first == last).then_some(first))
+    }
+
+    /// The first and the last kind of the set, if it has all kinds between them.
+    pub(crate) fn consecutive(&self) -> Option<(u8, u8)> {
         let count: u32 = self.0.iter().map(|word| word.count_ones()).sum();
-        let word = self.0.iter().position(|word| *word != 0)?;
-        (count == 1).then(|| (word as u32 * 64 + self.0[word].trailing_zeros()) as u8)
+        let low = self.0.iter().position(|word| *word != 0)?;
+        let high = self.0.iter().rposition(|word| *word != 0)?;
+        let first = low as u32 * 64 + self.0[low].trailing_zeros();
+        let last = high as u32 * 64 + self.0[high].ilog2();
+        (count == last - first + 1).then_some((first as u8, last as u8))
     }
 
     /// Whether a kind is in the set.

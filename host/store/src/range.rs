@@ -13,6 +13,9 @@ use crate::rows::Rows;
 use crate::scan::each_run_of;
 use crate::series::ReadView;
 
+/// Segments that a search may visit without holding up its thread.
+const AT_ONCE_SEGMENTS: usize = 256;
+
 /// The first `limit` ticks (at least one, at most `RANGE_ROWS_MAX`) of the range after a position.
 pub(crate) fn page(
     view: &ReadView,
@@ -53,13 +56,37 @@ pub(crate) fn page(
 
 /// The last tick of the given kinds in a range.
 pub(crate) fn last(view: &ReadView, range: TimeRange, kinds: &KindSet) -> Option<Tick> {
-    let last_ns = range.last_ns()?;
+    last_within(view, range, kinds, usize::MAX).flatten()
+}
+
+/// The same, if few segments tell it.
+pub(crate) fn last_at_once(
+    view: &ReadView,
+    range: TimeRange,
+    kinds: &KindSet,
+) -> Option<Option<Tick>> {
+    // Without order, even the segments outside the range are visited.
+    let is_long = !view.ordered && view.segments(0, u64::MAX).nth(AT_ONCE_SEGMENTS).is_some();
+    if is_long { None } else { last_within(view, range, kinds, AT_ONCE_SEGMENTS) }
+}
+
+/// `None` if more than `segments_max` segments in the range have to be visited.
+fn last_within(
+    view: &ReadView,
+    range: TimeRange,
+    kinds: &KindSet,
+    segments_max: usize,
+) -> Option<Option<Tick>> {
+    let Some(last_ns) = range.last_ns() else { return Some(None) };
     // A trade of size 0 is none.
     let counts = |kind, size| kinds.contains(kind) && (kind != Kind::TRADE || size > 0);
     let wanted = |tick: &&Tick| range.contains(tick.event_time_ns) && counts(tick.kind, tick.size);
     let mut best =
         view.staged().iter().filter(wanted).max_by_key(|tick| Position::of(tick)).copied();
-    for rows in view.segments(range.from_ns, last_ns).rev() {
+    for (visited, rows) in view.segments(range.from_ns, last_ns).rev().enumerate() {
+        if visited == segments_max {
+            return None;
+        }
         let latest = rows.time_bounds().1;
         if best.is_some_and(|best| latest < best.event_time_ns) {
             if view.ordered {
@@ -85,7 +112,7 @@ pub(crate) fn last(view: &ReadView, range: TimeRange, kinds: &KindSet) -> Option
             break;
         }
     }
-    best
+    Some(best)
 }
 
 /// Number of leading rows at or before the position; zero if the rows are not in order of time.

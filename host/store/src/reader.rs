@@ -101,6 +101,18 @@ impl StoreReader {
         range::last(&self.view(table, symbol)?, range, kinds)
     }
 
+    /// Like [`Self::last`], for a thread that must not be held up. `None` if the search is long:
+    /// the tick is far from the end of the range, or a long series is not in order of time.
+    pub fn last_at_once(
+        &self,
+        table: u16,
+        symbol: u32,
+        range: TimeRange,
+        kinds: &KindSet,
+    ) -> Option<Option<Tick>> {
+        self.view(table, symbol).map_or(Some(None), |view| range::last_at_once(&view, range, kinds))
+    }
+
     /// The first `limit` bars (at least one, at most `BARS_MAX`) of a symbol's ticks of some kinds
     /// in a range. Bars begin at multiples of `interval_ns`, and intervals without ticks have none.
     /// A bar at the edge of the range has only the ticks inside the range.

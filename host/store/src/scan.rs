@@ -1,20 +1,18 @@
-//! Tight loops over columns: exact sums over rows of one segment.
+//! Scans: exact aggregates and summaries over the rows of a series.
 //!
-//! The usual loop avoids 128-bit multiplication by treating sizes as signed. It also collects the
-//! highest and lowest price and the bits of all sizes, which prove afterwards that nothing has
-//! overflowed. If they do not, an exact loop repeats the work. Real data never needs the exact
-//! loop.
+//! A full segment keeps its summary, which has the aggregate of its trades. Other rows are summed
+//! by the fastest loop that is exact for their numbers: that of `vectors`, that of `sums`, or one
+//! that has room for any numbers.
 //!
 //! A tick of size 0 counts, but has no price: see [`Aggregate`].
 
-use core::hint::select_unpredictable;
-
 use zepto_abi::{Kind, Tick};
-use zepto_core::limits::SEGMENT_ROWS_MAX;
 
 use crate::query::{Aggregate, Edge, KindSet, Summary, TimeRange};
 use crate::rows::Rows;
 use crate::series::ReadView;
+use crate::sums::{Numbers, Sums, count_where};
+use crate::vectors;
 
 /// The aggregate of a view's ticks of some kinds in a range of event time.
 pub(crate) fn aggregate(view: &ReadView, range: TimeRange, kinds: &KindSet) -> Aggregate {
@@ -31,7 +29,10 @@ pub(crate) fn aggregate(view: &ReadView, range: TimeRange, kinds: &KindSet) -> A
 /// The summary of a view's ticks in a range of event time.
 pub(crate) fn summary(view: &ReadView, range: TimeRange) -> Summary {
     let mut whole = Summary::default();
-    each_run(view, range, |run| whole.merge(&run.segment.summary(run.len(), || run_summary(run))));
+    each_run(view, range, |run| match kept_summary(run) {
+        Some(kept) => whole.merge(kept),
+        None => whole.merge(&run_summary(run)),
+    });
     for tick in view.staged() {
         if range.contains(tick.event_time_ns) {
             whole.merge(&tick_summary(tick));
@@ -42,7 +43,10 @@ pub(crate) fn summary(view: &ReadView, range: TimeRange) -> Summary {
 
 /// Bounds of the event times of a view; `None` without ticks.
 pub(crate) fn time_bounds(view: &ReadView) -> Option<(u64, u64)> {
-    let segments = view.segments(0, u64::MAX).filter(|rows| rows.len() > 0);
+    let mut segments = view.segments(0, u64::MAX).filter(|rows| rows.len() > 0);
+    let ends = [segments.next(), segments.next_back()].into_iter().flatten();
+    let between = if view.ordered { 0 } else { usize::MAX };
+    let segments = ends.chain(segments.take(between));
     let staged = view.staged().iter().map(|tick| (tick.event_time_ns, tick.event_time_ns));
     let all = segments.map(|rows| rows.time_bounds()).chain(staged);
     all.reduce(|(first, last), (from, to)| (first.min(from), last.max(to)))
@@ -98,20 +102,34 @@ pub(crate) fn each_run_of(
 
 /// The aggregate of those rows that have one of the kinds.
 pub(crate) fn run_aggregate(rows: Rows<'_>, kinds: &KindSet) -> Aggregate {
+    if *kinds == KindSet::TRADES
+        && let Some(kept) = kept_summary(rows)
+    {
+        return kept.trades.clone();
+    }
+    read_aggregate(rows, kinds)
+}
+
+/// The summary of the rows, if they are all rows of a segment that keeps it.
+fn kept_summary(rows: Rows<'_>) -> Option<&Summary> {
+    rows.segment.summary(rows.len(), || run_summary(rows))
+}
+
+fn read_aggregate(rows: Rows<'_>, kinds: &KindSet) -> Aggregate {
     // Copies of the loop, so that the usual queries need one comparison per row.
     if *kinds == KindSet::TRADES && !rows.segment.has_trade_without_size() {
-        aggregate_where::<false>(rows, |kind| kind == Kind::TRADE)
+        aggregate_where::<false>(rows, kinds, |kind| kind == Kind::TRADE)
     } else if *kinds == KindSet::ALL {
-        aggregate_where::<true>(rows, |_| true)
+        aggregate_where::<true>(rows, kinds, |_| true)
     } else if let Some(single) = kinds.single() {
-        aggregate_where::<true>(rows, |kind| kind == single)
+        aggregate_where::<true>(rows, kinds, |kind| kind == single)
     } else {
-        aggregate_where::<true>(rows, |kind| kinds.contains(kind))
+        aggregate_where::<true>(rows, kinds, |kind| kinds.contains(kind))
     }
 }
 
 fn run_summary(rows: Rows<'_>) -> Summary {
-    let count = |wanted: u8| rows.kinds.iter().filter(|kind| **kind == wanted).count() as u64;
+    let count = |wanted: u8| count_where(rows.kinds, |kind| kind == wanted) as u64;
     let (first, last) = match rows.times {
         [first, .., last] if rows.ordered => (Some(*first), Some(*last)),
         times => (times.iter().min().copied(), times.iter().max().copied()),
@@ -122,7 +140,7 @@ fn run_summary(rows: Rows<'_>) -> Summary {
         asks: count(Kind::ASK),
         first_time_ns: first,
         last_time_ns: last,
-        trades: run_aggregate(rows, &KindSet::TRADES),
+        trades: read_aggregate(rows, &KindSet::TRADES),
     }
 }
 
@@ -145,13 +163,16 @@ pub(crate) fn edge_of(tick: &Tick) -> Edge {
     Edge { time_ns: tick.event_time_ns, sequence: tick.sequence, price: tick.price }
 }
 
-/// `ZEROS` means that a size may be 0.
+/// `keep` tells whether a kind is in `kinds`. `ZEROS` means that a size may be 0.
 #[inline(always)]
 fn aggregate_where<const ZEROS: bool>(
     rows: Rows<'_>,
+    kinds: &KindSet,
     keep: impl Fn(u8) -> bool + Copy,
 ) -> Aggregate {
-    let Some(sums) = sums::<ZEROS>(rows, keep) else { return aggregate_exactly(rows, keep) };
+    let numbers = Numbers { kinds: rows.kinds, prices: rows.prices, sizes: rows.sizes };
+    let sums = vectors::sums(numbers, kinds).or_else(|| Sums::of::<ZEROS>(numbers, keep));
+    let Some(sums) = sums else { return aggregate_exactly(rows, keep) };
     let has_price = sums.size_bits != 0;
     let edges = if has_price { edges::<ZEROS>(rows, keep) } else { None };
     Aggregate {
@@ -163,61 +184,6 @@ fn aggregate_where<const ZEROS: bool>(
         last: edges.map(|(_, last)| last),
         high: edges.map(|_| sums.high),
         low: edges.map(|_| sums.low),
-    }
-}
-
-struct Sums {
-    count: u64,
-    size: u64,
-    notional: i128,
-    high: i64,
-    low: i64,
-    /// The bits that are set in any size.
-    size_bits: u64,
-}
-
-/// Bits by which a sum over the rows of one segment may be longer than its terms.
-const ROWS_BITS: u32 = SEGMENT_ROWS_MAX.ilog2() + 1;
-/// Rows of a chunk. In most chunks, either all rows match or none.
-const CHUNK_ROWS: usize = 32;
-
-/// `None` if the numbers are so large that a sum might not fit.
-#[inline(always)]
-fn sums<const ZEROS: bool>(rows: Rows<'_>, keep: impl Fn(u8) -> bool) -> Option<Sums> {
-    let mut sums =
-        Sums { count: 0, size: 0, notional: 0, high: i64::MIN, low: i64::MAX, size_bits: 0 };
-    let columns = rows.prices.chunks(CHUNK_ROWS).zip(rows.sizes.chunks(CHUNK_ROWS));
-    for (kinds, (prices, sizes)) in rows.kinds.chunks(CHUNK_ROWS).zip(columns) {
-        let kept = kinds.iter().filter(|kind| keep(**kind)).count();
-        sums.count += kept as u64;
-        if kept == kinds.len() {
-            prices.iter().zip(sizes).for_each(|(price, size)| sums.add::<ZEROS>(*price, *size));
-        } else if kept > 0 {
-            for ((kind, price), size) in kinds.iter().zip(prices).zip(sizes) {
-                if keep(*kind) {
-                    sums.add::<ZEROS>(*price, *size);
-                }
-            }
-        }
-    }
-    // No price has more bits below its sign than the longer of these two; -x - 1 has as many as x.
-    let below_sign = |price: i64| (price ^ (price >> 63)) as u64;
-    let price_len = 64 - (below_sign(sums.high) | below_sign(sums.low)).leading_zeros();
-    let size_len = 64 - sums.size_bits.leading_zeros();
-    let exact = size_len + ROWS_BITS < 64 && price_len + size_len + ROWS_BITS < 127;
-    // Without any size, all sums are 0.
-    (exact || size_len == 0).then_some(sums)
-}
-
-impl Sums {
-    #[inline(always)]
-    fn add<const ZEROS: bool>(&mut self, price: i64, size: u64) {
-        self.size = self.size.wrapping_add(size);
-        self.notional = self.notional.wrapping_add(i128::from(price) * i128::from(size as i64));
-        let has_price = !ZEROS || size != 0;
-        self.high = self.high.max(select_unpredictable(has_price, price, i64::MIN));
-        self.low = self.low.min(select_unpredictable(has_price, price, i64::MAX));
-        self.size_bits |= size;
     }
 }
 

@@ -418,13 +418,11 @@ impl Segment {
             + optional.chain(&self.block).map(Block::bytes).sum::<usize>()
     }
 
-    /// The summary of so many rows, which `make` computes. A large, full segment never changes and
-    /// keeps the summary of all its rows, so repeated summaries read only the newest ticks.
-    pub(crate) fn summary(&self, rows: usize, make: impl FnOnce() -> Summary) -> Summary {
-        if rows < SUMMARY_ROWS_MIN || rows != self.rows_max as usize {
-            return make();
-        }
-        Summary::clone(self.summary.get_or_init(|| Box::new(make())))
+    /// The summary of so many rows, if they are all rows of a large, full segment. That never
+    /// changes, so `make` computes it only once, and later scans read only the newest ticks.
+    pub(crate) fn summary(&self, rows: usize, make: impl FnOnce() -> Summary) -> Option<&Summary> {
+        let is_kept = rows >= SUMMARY_ROWS_MIN && rows == self.rows_max as usize;
+        is_kept.then(|| &**self.summary.get_or_init(|| Box::new(make())))
     }
 
     /// Number of published rows.
