@@ -6,10 +6,12 @@ use crate::message::{Access, Request, Response, SnapshotRequest};
 use crate::placement::ANSWER_WITHIN;
 use crate::real::random;
 use core::time::Duration;
+use futures_util::FutureExt;
 use tokio::time::Instant;
-use zepto_core::Refusal;
 use zepto_core::lock::Lock;
-use zepto_core::topology::MemberState;
+use zepto_core::topology::{Member, MemberState};
+use zepto_core::view::View;
+use zepto_core::{PartitionId, Refusal};
 use zepto_protocol::{ask, ask_living, unexpected};
 use zepto_rpc::Backoff;
 
@@ -66,11 +68,60 @@ fn is_command(request: &Request) -> bool {
     request.access() == Access::Operate && !only_asks
 }
 
+/// Whether another member may do better after this error.
+fn is_about_member(error: &ClientError, has_time: bool) -> bool {
+    match error {
+        // The member has not joined yet. A member that has joined waits until the deadline, and
+        // then names the node that is not ready.
+        ClientError::Refused { reason: Refusal::NotReady, .. } => has_time,
+        ClientError::Unreachable(_)
+        | ClientError::Denied(_)
+        | ClientError::Unknown(_)
+        | ClientError::Refused { reason: Refusal::Draining, .. } => true,
+        _ => false,
+    }
+}
+
+fn has_time_for_another(until: Instant) -> bool {
+    until.saturating_duration_since(Instant::now()) > TIME_FOR_ANOTHER
+}
+
 impl Client {
     /// Sends a request with the timeout of this handle.
     pub(crate) async fn ask(&self, request: Request) -> Result<Response, ClientError> {
         let turns = self.given.as_ref().map_or(1, |given| given.len() as u32);
         self.ask_any(&request, self.timeout, Instant::now() + self.timeout * turns).await
+    }
+
+    /// Sends a query about a partition to its owner, which saves a hop. A member that is no longer
+    /// the owner forwards it like any other. If the owner fails, or is replaced before it answers,
+    /// the other members are asked.
+    pub(crate) async fn ask_owner(
+        &self,
+        request: &Request,
+        partition: PartitionId,
+        until: Instant,
+    ) -> Result<Response, ClientError> {
+        let (inner, view) = (&self.inner, self.view());
+        let within = until.saturating_duration_since(Instant::now());
+        let Some(owner) = inner.connected_owner(&view, partition) else {
+            return self.ask_any(request, within, until).await;
+        };
+        // Beside the only member, there is nobody else to ask.
+        let may_skip = view.placement().members.len() > 1;
+        tokio::select! {
+            biased;
+            asked = inner.ask_one(&owner.address, request, within, may_skip) => match asked {
+                Err(error) if has_time_for_another(until) && is_about_member(&error, true) => {
+                    tracing::debug!(%error, "the owner did not answer");
+                }
+                done => return done,
+            },
+            () = inner.until_replaced(owner, partition) => {}
+        }
+        let mut addresses = inner.by_preference();
+        addresses.sort_by_key(|address| *address == owner.address);
+        self.ask_in_turn(&addresses, request, within, until).await
     }
 
     /// Asks the addresses in order, for at most `each`, until one gives a final answer, which may
@@ -88,9 +139,18 @@ impl Client {
         if let Some([only]) = self.given.as_deref() {
             return self.inner.ask_one(only, request, each, false).await;
         }
+        self.ask_in_turn(&self.inner.by_preference(), request, each, until).await
+    }
+
+    async fn ask_in_turn(
+        &self,
+        addresses: &[String],
+        request: &Request,
+        each: Duration,
+        until: Instant,
+    ) -> Result<Response, ClientError> {
         let mut last = ClientError::Unreachable("there is no address to ask".into());
         let (inner, is_given) = (&self.inner, self.given.is_some());
-        let addresses = inner.by_preference();
         for (address, others) in addresses.iter().zip((0..addresses.len()).rev()) {
             let left = until.saturating_duration_since(Instant::now()).min(each);
             if left.is_zero() {
@@ -99,25 +159,16 @@ impl Client {
             let asked = inner.ask_one(address, request, left, others > 0 && !is_given).await;
             inner.prefer(address, asked.is_ok());
             let Err(error) = asked else { return asked };
-            let has_time = until.saturating_duration_since(Instant::now()) > TIME_FOR_ANOTHER;
             match error {
                 ClientError::Unknown(_) if is_command(request) => return Err(error),
                 ClientError::Denied(_) if is_given => return Err(error),
-                // The member has not joined yet. A member that has joined waits until the deadline,
-                // and then names the node that is not ready.
-                ClientError::Refused { reason: Refusal::NotReady, .. } if has_time && !is_given => {
-                    last = error
+                _ if !is_about_member(&error, has_time_for_another(until) && !is_given) => {
+                    return Err(error);
                 }
-                ClientError::Unreachable(_)
-                | ClientError::Denied(_)
-                | ClientError::Unknown(_)
-                | ClientError::Refused { reason: Refusal::Draining, .. } => {
-                    // One member may have executed the request, whatever the others answer.
-                    if !matches!(last, ClientError::Unknown(_)) {
-                        last = error;
-                    }
-                }
-                final_error => return Err(final_error),
+                ClientError::Refused { reason: Refusal::NotReady, .. } => last = error,
+                // One member may have executed the request, whatever the others answer.
+                _ if matches!(last, ClientError::Unknown(_)) => {}
+                _ => last = error,
             }
         }
         Err(last)
@@ -176,6 +227,27 @@ impl Inner {
                 Err(ClientError::Unreachable(format!("{address} no longer answers")))
             }
             asked => asked,
+        }
+    }
+
+    /// The owner of a partition, if a connection to it is open. Otherwise one is opened for later
+    /// queries, so an owner that this client cannot reach delays none.
+    fn connected_owner<'a>(&self, view: &'a View, partition: PartitionId) -> Option<&'a Member> {
+        let owner = view.owner(partition).filter(|owner| owner.takes_part())?;
+        let connection = self.peers.get(&owner.address, Duration::ZERO).now_or_never()?;
+        connection.is_ok().then_some(owner)
+    }
+
+    /// Waits until the view has another owner of the partition, or none that takes part.
+    async fn until_replaced(&self, owner: &Member, partition: PartitionId) {
+        let is_same = |now: &Member| {
+            (now.id, now.incarnation) == (owner.id, owner.incarnation) && now.takes_part()
+        };
+        let mut index = self.index.subscribe();
+        while self.views.load().owner(partition).is_some_and(is_same) {
+            if index.changed().await.is_err() {
+                return;
+            }
         }
     }
 

@@ -6,6 +6,7 @@ use crate::connect::Connector;
 use crate::follow::Followed;
 use crate::message::{Request, Response};
 use crate::producer::Producer;
+use crate::query::SymbolIds;
 use crate::real::{Real, random};
 use crate::ticks::{ProducerOptions, TickProducer};
 use arc_swap::ArcSwap;
@@ -51,9 +52,10 @@ impl ClientOptions {
 
 /// A handle to the cluster. Cheap to clone; works in any thread.
 ///
-/// Any member can answer any request: it forwards what it does not own or decide. Where any member
-/// will do, a silent one is skipped within a second. A call that has no deadline among its
-/// arguments has the time of [`Client::within`] for each of its requests.
+/// Any member can answer any request: it forwards what it does not own or decide. Queries about a
+/// symbol that was asked about before go straight to its owner. Where any member will do, a silent
+/// one is skipped within a second. A call that has no deadline among its arguments has the time of
+/// [`Client::within`] for each of its requests.
 #[derive(Clone)]
 pub struct Client {
     pub(crate) inner: Arc<Inner>,
@@ -74,6 +76,7 @@ pub(crate) struct Inner {
     /// The last member that answered a request for any member. It is asked first next time.
     pub answered: Mutex<String>,
     pub symbols: AtomicU32,
+    pub ids: SymbolIds,
     pub index: watch::Sender<u64>,
 }
 
@@ -110,6 +113,7 @@ impl Client {
             seeds: options.seeds,
             answered: Mutex::default(),
             symbols: AtomicU32::new(0),
+            ids: SymbolIds::default(),
             index: watch::Sender::new(0),
         });
         Self { inner, given, timeout: TIMEOUT_DEFAULT, is_partial: false }

@@ -1,15 +1,17 @@
 //! Clients of a silent member. Like a stopped process, it keeps its connections open and accepts
-//! requests, but answers nothing, not even a ping.
+//! requests, but answers nothing, not even a ping. And which member a query goes to.
 
 use core::time::Duration;
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
 
 use tokio::net::TcpListener;
 use tokio::time::{Instant, timeout};
-use zepto_client::message::{self, Operation, Query, QueryKind, Request, Response};
+use zepto_client::message::{self, Answer, AnswerBody, Operation, PartialResult};
+use zepto_client::message::{Query, QueryKind, Request, Response};
 use zepto_client::{Client, ClientError, ClientOptions};
+use zepto_core::lock::Lock;
 use zepto_core::topology::{Command, Placement, Topology};
 use zepto_core::{Incarnation, NodeId, Refusal};
 use zepto_protocol::lane::RingSink;
@@ -33,11 +35,25 @@ struct Member {
     index: AtomicU64,
     asked: AtomicU64,
     pinged: AtomicU64,
+    /// Queries about a symbol that it has answered.
+    queried: AtomicU64,
+    /// The member answers pings, but no query about a symbol.
+    cut_off: AtomicBool,
+    /// The addresses of the members in its placement. The first one owns everything.
+    members: Mutex<Vec<String>>,
 }
 
-fn placement(index: u64) -> Placement {
+fn placement(index: u64, members: &[String]) -> Placement {
     let mut topology = Topology::empty();
     topology.apply(1, 0, &Command::Bootstrap { cluster: 1, bits: 4, copies: 1 });
+    for address in members {
+        let (name, address) = (format!("at{}", address.replace(['.', ':'], "-")), address.clone());
+        let (incarnation, zone) = (Incarnation(index), String::new());
+        let join = Command::Join { name, incarnation, address, shards: 1, weight: 100, zone };
+        topology.apply(topology.placement.index + 1, 0, &join);
+        let node = NodeId(topology.placement.members.len() as u32);
+        topology.apply(topology.placement.index + 1, 0, &Command::Activate { node, incarnation });
+    }
     topology.placement.index = index;
     topology.placement
 }
@@ -73,7 +89,8 @@ impl Handler for Member {
                     tokio::time::sleep(Duration::from_millis(5)).await;
                 }
                 let index = self.index.load(Ordering::Acquire);
-                Response::Placement { placement: Box::new(placement(index)), symbols: 0 }
+                let placement = Box::new(placement(index, &self.members.locked()));
+                Response::Placement { placement, symbols: 0 }
             }
             Request::Intern { names } => {
                 self.asked.fetch_add(1, Ordering::AcqRel);
@@ -81,6 +98,14 @@ impl Handler for Member {
                     return Err(HandlerError::Refused(Refusal::NoLeader, "an election".into()));
                 }
                 Response::Interned { ids: (1..=names.len() as u32).collect() }
+            }
+            Request::Query(Query { ask: QueryKind::Series { .. }, .. }) => {
+                if self.cut_off.load(Ordering::Acquire) {
+                    core::future::pending::<()>().await;
+                }
+                self.queried.fetch_add(1, Ordering::AcqRel);
+                let body = AnswerBody::Series(Some(PartialResult::Last(None)));
+                Response::Answer(Answer { body, missing: Vec::new() })
             }
             // Like a coordinator that tried until the deadline.
             Request::Query(_) => {
@@ -251,4 +276,67 @@ async fn refusal_of_a_given_address_is_the_answer() {
     joining.joining.store(true, Ordering::Release);
     let refused = Client::direct(ClientOptions::new([a, b])).ping().await;
     assert!(matches!(refused, Err(ClientError::Refused { .. })), "{refused:?}");
+}
+
+/// Gives a member a newer placement with these members. The first one owns everything.
+fn announce(member: &Member, addresses: &[&str]) {
+    *member.members.locked() = addresses.iter().map(|address| (*address).to_owned()).collect();
+    member.index.fetch_add(10, Ordering::AcqRel);
+}
+
+/// Asks for the last tick; returns how many of these queries each member has answered.
+async fn ask_last<const N: usize>(client: &Client, times: u64, of: [&Member; N]) -> [u64; N] {
+    for _ in 0..times {
+        timeout(SOON, client.last("A", ..)).await.expect("soon").expect("an answer");
+    }
+    of.map(|member| member.queried.swap(0, Ordering::AcqRel))
+}
+
+/// A client whose seed is not the owner, once its queries reach the owner.
+async fn client_of_owner() -> (Client, [(Arc<Member>, String); 2]) {
+    let ((seed, a), (owner, b)) = (member().await, member().await);
+    announce(&seed, &[&b, &a]);
+    let client = connect(&[&a]).await;
+    assert_eq!(ask_last(&client, 1, [&seed, &owner]).await, [1, 0], "the id is not known");
+    client.at(&b).ping().await.expect("a connection");
+    (client, [(seed, a), (owner, b)])
+}
+
+#[tokio::test]
+async fn query_goes_to_owner() {
+    let (client, [(seed, a), (owner, b)]) = client_of_owner().await;
+    assert_eq!(ask_last(&client, 5, [&seed, &owner]).await, [0, 5]);
+    assert_eq!(seed.asked.load(Ordering::Acquire), 1, "one request for the id");
+    assert_eq!(ask_last(&client.at(&a), 1, [&seed, &owner]).await, [1, 0]);
+    announce(&seed, &[&a, &b]);
+    client.wait_until("news", SOON, |placement| placement.index > 15).await.expect("a view");
+    assert_eq!(ask_last(&client, 5, [&seed, &owner]).await, [5, 0]);
+}
+
+#[tokio::test]
+async fn query_skips_owner_that_fails() {
+    let (client, [(seed, _), (owner, _)]) = client_of_owner().await;
+    owner.joining.store(true, Ordering::Release);
+    assert_eq!(ask_last(&client, 1, [&seed, &owner]).await, [1, 0]);
+    owner.silent.store(true, Ordering::Release);
+    assert_eq!(ask_last(&client, 1, [&seed, &owner]).await, [1, 0]);
+}
+
+#[tokio::test]
+async fn query_leaves_owner_that_is_replaced() {
+    let (client, [(seed, a), (owner, b)]) = client_of_owner().await;
+    owner.cut_off.store(true, Ordering::Release);
+    let replace = async { announce(&seed, &[&a, &b]) };
+    let (answered, ()) = tokio::join!(biased; ask_last(&client, 1, [&seed, &owner]), replace);
+    assert_eq!(answered, [1, 0]);
+}
+
+#[tokio::test]
+async fn query_does_not_wait_for_connection_to_owner() {
+    let (seed, a) = member().await;
+    let never_accepts = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    announce(&seed, &[&never_accepts.local_addr().expect("an address").to_string(), &a]);
+    let client = connect(&[&a]).await;
+    let answered = timeout(SOON, ask_last(&client, 20, [&seed])).await;
+    assert_eq!(answered.expect("soon"), [20]);
 }

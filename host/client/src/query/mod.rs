@@ -8,16 +8,16 @@ mod bars;
 mod calendar;
 mod gaps;
 mod pages;
+mod route;
 
 pub use bars::Bars;
 pub use calendar::{BarLength, Calendar, CalendarError};
 pub use pages::{TickPage, Ticks};
+pub(crate) use route::SymbolIds;
 pub use zepto_store::query::{Aggregate, Bar, Edge, KindSet, Position, Summary, price_of};
 
-use crate::ask::{answer, impossible};
-use crate::message::{
-    Answer, AnswerBody, Missing, PartialResult, Query, QueryKind, Request, Response, SeriesQuery,
-};
+use crate::ask::impossible;
+use crate::message::{Answer, AnswerBody, Missing, PartialResult, Query, QueryKind, SeriesQuery};
 use crate::{Client, ClientError};
 use core::ops::{Bound, RangeBounds};
 use core::time::Duration;
@@ -193,8 +193,7 @@ impl Client {
 
     /// Sends a query as the message that it is. The other calls are built on this one.
     pub async fn query(&self, query: Query, deadline: Duration) -> Result<Answer, ClientError> {
-        let response = self.within(deadline).ask(Request::Query(query)).await?;
-        let mut answer = answer!(response, Response::Answer(answer) => answer)?;
+        let mut answer = self.within(deadline).send_query(query).await?;
         if let AnswerBody::Series(Some(part)) = &mut answer.body {
             for tick in part.ticks_mut() {
                 *tick = slot::with_symbol(tick, symbols::for_programs(slot::series_of(tick).1));
