@@ -7,9 +7,10 @@ use super::watch::Role;
 use super::world::{End, Event, OpenLane, World};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::{self, sync_channel};
 use zepto_core::view::Destination;
 use zepto_core::{Incarnation, NodeId};
-use zepto_shard::{OwnerLaneTerms, ProducerLaneTerms, ShardCommand};
+use zepto_shard::{OwnerLaneTerms, ProducerLaneTerms, Reply, ShardCommand};
 use zepto_transport::mailbox::{HungUp, LaneSender, Opened};
 use zepto_transport::{LaneSpec, Receiver, Sender};
 
@@ -220,6 +221,13 @@ impl World {
 pub(super) fn send(machine: &Machine, shard: u16, command: ShardCommand<SimTransport>) -> bool {
     let handle = machine.process.as_ref().map(|process| &process.shards[usize::from(shard)]);
     handle.is_some_and(|handle| handle.commands.try_send(command).is_ok())
+}
+
+/// The reply for a command, and the channel that gets its answer.
+pub(super) fn reply<A: Send + 'static>() -> (Reply<A>, mpsc::Receiver<A>) {
+    let (sender, answer) = sync_channel(1);
+    // The caller may have given up.
+    (Box::new(move |value| drop(sender.try_send(value))), answer)
 }
 
 fn is_set(flag: &AtomicBool) -> bool {

@@ -171,7 +171,7 @@ impl Machine {
             shards: (0..plan.shards).map(handle).collect(),
             has_lost_log: false,
             progress: Progress::default(),
-            controller: Replication::new(self.id, DROP_AGAIN_AFTER),
+            controller: Replication::new(self.id, DROP_AGAIN_AFTER, plan.switches_max),
             freezing: Vec::new(),
             frozen: BTreeSet::new(),
             comparisons: Comparisons::default(),

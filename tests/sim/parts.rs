@@ -1,7 +1,7 @@
 //! What nodes do for snapshots: they prepare, tell how far they are, write and seal, and follow the
 //! log.
 
-use super::lanes::send;
+use super::lanes::{reply, send};
 use super::machine::{Machine, Process};
 use super::snapshots::{Reply, Request, Step};
 use super::world::{Event, World};
@@ -294,7 +294,7 @@ impl World {
         let shards = self.plan.shards;
         let of = |shard| partitions.iter().copied().filter(move |p| shard_of(*p, shards) == shard);
         let asked = (0..shards).filter(|shard| of(*shard).next().is_some()).map(|shard| {
-            let (sender, answer) = sync_channel(1);
+            let (sender, answer) = reply();
             let confirm = ShardCommand::Confirm(of(shard).collect(), sender);
             send(&self.machines[node], shard, confirm);
             answer

@@ -194,6 +194,8 @@ pub struct Plan {
     pub nodes: u32,
     /// Shards of each node.
     pub shards: u16,
+    /// Partitions that an owner gives away at a time.
+    pub switches_max: usize,
     /// Nodes start with an older program, and return with a newer one.
     pub upgrades: bool,
     /// The cluster version at the start.
@@ -267,6 +269,7 @@ impl Plan {
             copies,
             nodes,
             shards,
+            switches_max: if focus == Focus::Drains { 1 } else { usize::MAX },
             upgrades: focus == Focus::Stops,
             version: match focus {
                 Focus::Drains | Focus::Jobs | Focus::Snapshots | Focus::Threads | Focus::Disks => {

@@ -1,9 +1,9 @@
 //! Runs the replication controller of each node. The simulator delays or loses its proposals and
 //! their decisions.
 
-use super::lanes::send;
+use super::lanes::{reply, send};
 use super::world::{Event, World};
-use std::sync::mpsc::{TryRecvError, sync_channel};
+use std::sync::mpsc::TryRecvError;
 use zepto_core::Incarnation;
 use zepto_core::balance::Guide;
 use zepto_core::controllers::Decision;
@@ -60,9 +60,10 @@ impl World {
                 self.propose(Command::Change { node: id, incarnation, changes });
             }
             Some(Effect::Freeze(partitions)) => {
+                assert!(partitions.len() <= self.plan.switches_max, "frozen: {partitions:?}");
                 let (mut commands, shards) = (Vec::new(), self.plan.shards);
                 for shard in 0..shards {
-                    let (sender, answer) = sync_channel(1);
+                    let (sender, answer) = reply();
                     process.freezing.push(answer);
                     let mine = partitions.iter().filter(|p| shard_of(**p, shards) == shard);
                     commands.push(ShardCommand::Freeze(mine.copied().collect(), sender));

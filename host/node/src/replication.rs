@@ -1,7 +1,8 @@
 //! Connects the shards with the log: opens lanes to replicas, and drives the controller that
 //! proposes changes of copies and owners ([`zepto_core::controllers::replication`]).
 //!
-//! One task per node, for the partitions that the node owns.
+//! One task per node, for the partitions that the node owns. Lanes never wait for the controller:
+//! a partition that has just come to this node takes no ticks without them.
 
 use crate::balance::contents::{Compared, compare};
 use crate::context::{Joined, Local};
@@ -10,18 +11,19 @@ use crate::shards::{ShardPort, by_shard};
 use crate::tasks::Tasks;
 use crate::transport::{PeerRoute, open_lane};
 use core::time::Duration;
-use futures_util::future::select_all;
+use futures_util::future::{join, select_all};
 use prometheus_client::metrics::histogram::Histogram;
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::sync::mpsc::sync_channel;
 use tokio::sync::watch;
 use tokio::task::{JoinError, JoinSet};
 use zepto_control::{Command as LogCommand, ControlLog, Outcome, Reason};
 use zepto_core::balance::Guide;
 use zepto_core::controllers::Decision;
 use zepto_core::controllers::comparison::{self, Comparisons};
-use zepto_core::controllers::replication::{Effect, Event, Look, Replication as Controller};
+use zepto_core::controllers::replication::{
+    Effect, Event, Look, Replication as Controller, switches_max,
+};
 use zepto_core::env::Env;
 use zepto_core::limits::LANE_SLOTS;
 use zepto_core::topology::AssignmentChange;
@@ -33,8 +35,6 @@ use zepto_shard::{ShardCommand, ShardRequests};
 
 /// Time for the log to decide a proposal.
 const PROPOSE_WITHIN: Duration = Duration::from_secs(2);
-/// Time for a shard to freeze partitions, and for the replicas to confirm their ticks.
-const FREEZE_WITHIN: Duration = Duration::from_secs(1);
 /// Longest time between two steps of the controller.
 const CHECK_EVERY: Duration = Duration::from_secs(1);
 /// Pause between two proposals to drop the same copy.
@@ -73,6 +73,28 @@ impl Opening {
     }
 }
 
+/// Follows what the shards need.
+struct Needs(Vec<watch::Receiver<Arc<ShardRequests>>>);
+
+impl Needs {
+    fn of(shards: &[ShardPort]) -> Self {
+        Self(shards.iter().map(ShardPort::requests).collect())
+    }
+
+    fn newest(&mut self) -> Vec<Arc<ShardRequests>> {
+        self.0.iter_mut().map(|receiver| Arc::clone(&receiver.borrow_and_update())).collect()
+    }
+
+    /// Waits for a change since [`Self::newest`].
+    async fn changed(&mut self) {
+        let changes = self.0.iter_mut().map(|receiver| Box::pin(receiver.changed()));
+        if select_all(changes).await.0.is_err() {
+            // A shard has ended, and the node with it.
+            core::future::pending().await
+        }
+    }
+}
+
 /// Passes the results of comparisons to their controller.
 fn note(comparisons: &mut Comparisons, compared: Result<Vec<Compared>, JoinError>) {
     match compared {
@@ -97,31 +119,37 @@ impl Replication {
         let Joined { node: me, log, shards, .. } = joined.clone();
         let route = PeerRoute { peers: local.peers.clone(), host: local.host.clone() };
         let (incarnation, env) = (local.incarnation, Arc::clone(&local.env));
-        tasks.spawn(Self { me, incarnation, log, shards, route, env, switches }.run());
+        let task = Self { me, incarnation, log, shards, route, env, switches };
+        tasks.spawn(async move {
+            join(task.keep_lanes(), task.control()).await;
+        });
+    }
+
+    /// Opens lanes as soon as the shards need them. Never returns.
+    async fn keep_lanes(&self) {
+        let mut needs = Needs::of(&self.shards);
+        let (mut opening, mut lanes) = (Opening::default(), JoinSet::new());
+        loop {
+            self.open_lanes(&needs.newest(), &mut opening, &mut lanes);
+            tokio::select! {
+                () = needs.changed() => {}
+                Some(tried) = lanes.join_next() => opening.finish(tried),
+            }
+        }
     }
 
     /// Reacts to every change of the placement and to the requests of the shards. Never returns.
-    async fn run(self) {
-        let state = Arc::clone(self.log.state());
-        let mut receivers: Vec<watch::Receiver<Arc<ShardRequests>>> =
-            self.shards.iter().map(ShardPort::requests).collect();
-        let (mut opening, mut lanes) = (Opening::default(), JoinSet::new());
-        let mut controller = Controller::new(self.me, DROP_AGAIN_AFTER);
+    async fn control(&self) {
+        let (state, mut needs) = (self.log.state(), Needs::of(&self.shards));
+        let at_once = switches_max(state.view().partitions());
+        let mut controller = Controller::new(self.me, DROP_AGAIN_AFTER, at_once);
         let (mut comparisons, mut comparing) = (Comparisons::default(), JoinSet::new());
         let (mut limit, mut asks_for_room) = (0, false);
         loop {
-            let index = state.index();
-            let requests: Vec<Arc<ShardRequests>> = receivers
-                .iter_mut()
-                .map(|receiver| Arc::clone(&receiver.borrow_and_update()))
-                .collect();
-            while let Some(tried) = lanes.try_join_next() {
-                opening.finish(tried);
-            }
+            let (index, requests) = (state.index(), needs.newest());
             if !asks_for_room && state.version() >= Version::RETURNS {
                 asks_for_room = self.shards.iter().all(|port| port.send(ShardCommand::AskForRoom));
             }
-            self.open_lanes(&requests, &mut opening, &mut lanes);
             self.set_limit(&mut limit);
             while let Some(compared) = comparing.try_join_next() {
                 note(&mut comparisons, compared);
@@ -134,12 +162,9 @@ impl Replication {
             if state.index() != index {
                 continue;
             }
-            let changed =
-                select_all(receivers.iter_mut().map(|receiver| Box::pin(receiver.changed())));
             tokio::select! {
-                _ = changed => {}
-                () = wait::for_change(&state, index, CHECK_EVERY) => {}
-                Some(tried) = lanes.join_next() => opening.finish(tried),
+                () = needs.changed() => {}
+                () = wait::for_change(state, index, CHECK_EVERY) => {}
                 Some(compared) = comparing.join_next() => note(&mut comparisons, compared),
             }
         }
@@ -277,23 +302,17 @@ impl Replication {
         }
     }
 
-    /// Freezes partitions. Returns those whose ticks are confirmed by all replicas.
+    /// Freezes partitions, in all shards at the same time. Returns those whose ticks are confirmed
+    /// by all replicas.
     async fn freeze(&self, partitions: Vec<PartitionId>) -> BTreeSet<PartitionId> {
+        let mine = self.shards.iter().zip(by_shard(partitions, self.shards.len()));
+        let asked = mine.filter(|(_, mine)| !mine.is_empty());
+        let answers: Vec<_> =
+            asked.map(|(port, mine)| port.ask(|reply| ShardCommand::Freeze(mine, reply))).collect();
         let mut frozen = BTreeSet::new();
-        for (port, mine) in self.shards.iter().zip(by_shard(partitions, self.shards.len())) {
-            if mine.is_empty() {
-                continue;
-            }
-            let (sender, answer) = sync_channel(1);
-            if !port.send(ShardCommand::Freeze(mine.clone(), sender)) {
-                continue;
-            }
-            let waited = tokio::task::spawn_blocking(move || answer.recv_timeout(FREEZE_WITHIN));
-            match waited.await {
-                Ok(Ok(some)) => frozen.extend(some),
-                // The shard may have frozen them, but nothing was proposed: thaw them.
-                _ => drop(port.send(ShardCommand::Thaw(mine))),
-            }
+        for answer in answers {
+            // A shard that did not get the command has frozen nothing.
+            frozen.extend(answer.await.unwrap_or_default());
         }
         frozen
     }

@@ -1,43 +1,48 @@
 //! Barriers: questions that are answered once the replicas have confirmed everything.
 //!
 //! A freeze gives partitions away. A confirmation shows that no other member has become the owner
-//! meanwhile, so that reads are current.
+//! meanwhile, so that reads are current. Equal confirmations that arrive in one round share a round
+//! trip, which begins after all of them. None joins a round trip that has begun.
 
+use super::command::Reply;
 use super::ledger::Ledger;
 use super::replica_lanes::ReplicaLanes;
 use super::role::PartitionRole;
+use core::time::Duration;
 use std::collections::VecDeque;
-use std::sync::mpsc::SyncSender;
 use zepto_core::PartitionId;
 use zepto_core::defect::Defect;
+use zepto_core::limits::QUERIES_MAX;
+use zepto_core::time::Nanos;
 use zepto_transport::Transport;
 
 /// Most barriers at a time; another one fails at once.
 const BARRIERS_MAX: usize = 1024;
+/// Time for lanes to open or get room, and for the replicas to confirm. The caller may retry.
+const CONFIRM_WITHIN: Duration = Duration::from_secs(1);
 
 /// A question to the replicas of partitions.
 pub(super) enum Barrier {
     /// Freezes partitions. Answers with those that are still frozen and have all ticks confirmed.
-    Freeze(Vec<PartitionId>, SyncSender<Vec<PartitionId>>),
+    Freeze(Vec<PartitionId>, Reply<Vec<PartitionId>>),
     /// Answers whether the in-sync replicas of all these partitions still accept this owner.
-    Confirm(Vec<PartitionId>, SyncSender<bool>),
+    Confirm(Vec<PartitionId>, Reply<bool>),
 }
 
 /// A barrier in progress.
 struct Pending {
     barrier: Barrier,
+    /// Further callers that get the answer of a confirmation.
+    sharing: Vec<Reply<bool>>,
     /// Partitions whose replicas were not asked yet, because a lane is full or missing.
     remaining: Vec<PartitionId>,
     /// (lane, position that its replica must acknowledge).
     waits: Vec<(u32, u64)>,
-    /// Further steps that it may wait for lanes.
-    attempts: u32,
+    /// When it fails; `None` until its first step.
+    until: Option<Nanos>,
     /// The replicas were told that all ticks are settled.
     is_announced: bool,
 }
-
-/// Steps that a barrier waits for missing or full lanes. The caller may retry.
-const ATTEMPTS: u32 = 1000;
 
 /// The barriers of a shard.
 #[derive(Default)]
@@ -47,11 +52,14 @@ pub(super) struct Barriers {
 
 impl Barriers {
     pub fn debug_state(&self) -> String {
-        let barriers = self
-            .pending
-            .iter()
-            .map(|pending| (&pending.remaining, &pending.waits, pending.attempts));
+        let barriers =
+            self.pending.iter().map(|pending| (&pending.remaining, &pending.waits, pending.until));
         format!("barriers {:?}", barriers.collect::<Vec<_>>())
+    }
+
+    /// Whether no barrier waits. One that does needs further rounds, if only to fail in time.
+    pub fn is_empty(&self) -> bool {
+        self.pending.is_empty()
     }
 
     pub fn begin(&mut self, barrier: Barrier, ledger: &mut Ledger) {
@@ -61,12 +69,17 @@ impl Barriers {
                 (Barrier::Freeze(frozen.clone(), answer), frozen)
             }
             Barrier::Confirm(partitions, answer) => {
+                let pending = self.pending.iter_mut().rev();
+                let mut not_begun = pending.take_while(|pending| pending.until.is_none());
+                if let Some(equal) = not_begun.find(|pending| pending.can_share(&partitions)) {
+                    return equal.sharing.push(answer);
+                }
                 (Barrier::Confirm(partitions.clone(), answer), partitions)
             }
         };
         let full = self.pending.len() >= BARRIERS_MAX;
-        let (waits, attempts, is_announced) = (Vec::new(), ATTEMPTS, false);
-        let pending = Pending { barrier, remaining, waits, attempts, is_announced };
+        let (sharing, waits, until, is_announced) = (Vec::new(), Vec::new(), None, false);
+        let pending = Pending { barrier, sharing, remaining, waits, until, is_announced };
         if full { pending.fail(ledger) } else { self.pending.push_back(pending) }
     }
 
@@ -76,16 +89,21 @@ impl Barriers {
         &mut self,
         ledger: &mut Ledger,
         replica_lanes: &mut ReplicaLanes<T>,
+        now: Nanos,
     ) -> usize {
-        if self.pending.is_empty() {
+        if self.is_empty() {
             return 0;
         }
         let before = self.pending.len();
         let mut asked = false;
-        for mut pending in core::mem::take(&mut self.pending) {
+        for _ in 0..before {
+            let Some(mut pending) = self.pending.pop_front() else { break };
+            let until = *pending.until.get_or_insert(now.after(CONFIRM_WITHIN));
             asked |= pending.ask_replicas(ledger, replica_lanes);
-            if let Some(pending) = pending.finish(ledger, replica_lanes) {
-                self.pending.push_back(pending);
+            match pending.finish(ledger, replica_lanes) {
+                Some(late) if now >= until => late.fail(ledger),
+                Some(pending) => self.pending.push_back(pending),
+                None => {}
             }
         }
         if asked {
@@ -96,6 +114,12 @@ impl Barriers {
 }
 
 impl Pending {
+    /// Whether this is a confirmation of these partitions, with room for another caller.
+    fn can_share(&self, partitions: &[PartitionId]) -> bool {
+        matches!(&self.barrier, Barrier::Confirm(own, _) if own == partitions)
+            && self.sharing.len() < QUERIES_MAX
+    }
+
     /// Asks the replicas of the remaining partitions; returns whether it asked any.
     fn ask_replicas<T: Transport>(
         &mut self,
@@ -133,8 +157,7 @@ impl Pending {
         replica_lanes: &mut ReplicaLanes<T>,
     ) -> Option<Self> {
         let lost = self.waits.iter().any(|(lane, _)| !replica_lanes.has_lane(*lane));
-        self.attempts -= u32::from(!self.remaining.is_empty());
-        if lost || self.attempts == 0 {
+        if lost {
             self.fail(ledger);
             return None;
         }
@@ -156,16 +179,15 @@ impl Pending {
             self.is_announced = true;
             return Some(self);
         }
-        match &self.barrier {
-            Barrier::Freeze(partitions, answer) => {
+        match self.barrier {
+            Barrier::Freeze(mut partitions, answer) => {
                 // A partition that was fenced or moved meanwhile is no longer frozen.
-                let is_frozen = |p: &PartitionId| ledger.role(*p) == PartitionRole::Frozen;
-                let frozen = partitions.iter().copied().filter(is_frozen).collect();
-                send_answer(answer, frozen);
+                partitions.retain(|partition| ledger.role(*partition) == PartitionRole::Frozen);
+                answer(partitions);
             }
             Barrier::Confirm(partitions, answer) => {
                 let is_owner = partitions.iter().all(|partition| ledger.owns(*partition));
-                send_answer(answer, is_owner);
+                [answer].into_iter().chain(self.sharing).for_each(|answer| answer(is_owner));
             }
         }
         None
@@ -175,16 +197,11 @@ impl Pending {
         match self.barrier {
             Barrier::Freeze(partitions, answer) => {
                 ledger.thaw(&partitions);
-                send_answer(&answer, Vec::new());
+                answer(Vec::new());
             }
-            Barrier::Confirm(_, answer) => send_answer(&answer, false),
+            Barrier::Confirm(_, answer) => {
+                [answer].into_iter().chain(self.sharing).for_each(|answer| answer(false));
+            }
         }
-    }
-}
-
-/// If the caller is gone, a view or a thaw ends its freeze.
-fn send_answer<A>(answer: &SyncSender<A>, value: A) {
-    if answer.try_send(value).is_err() {
-        tracing::debug!("the caller of a barrier is gone");
     }
 }

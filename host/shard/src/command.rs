@@ -15,6 +15,9 @@ use zepto_core::{Epoch, PartitionId, ProducerId};
 use zepto_transport::mailbox::Opened;
 use zepto_transport::{Receiver, Transport};
 
+/// Takes an answer on the thread of the shard, so it must not wait.
+pub type Reply<A> = Box<dyn FnOnce(A) + Send>;
+
 /// A command to a [`Shard`] of the same transports.
 pub enum ShardCommand<T: Transport, P: Transport = T> {
     /// Takes ticks from a producer.
@@ -24,13 +27,13 @@ pub enum ShardCommand<T: Transport, P: Transport = T> {
     /// Sends ticks to a replica that [`Shard::requests`] named.
     ReplicaLane(Opened<T>),
     /// Takes no more ticks for these partitions. Once their replicas have confirmed everything,
-    /// answers with those that took none since.
-    Freeze(Vec<PartitionId>, SyncSender<Vec<PartitionId>>),
+    /// answers with those that took none since. If that takes over a second, thaws them instead.
+    Freeze(Vec<PartitionId>, Reply<Vec<PartitionId>>),
     /// Takes ticks for these partitions again, if this shard still owns them.
     Thaw(Vec<PartitionId>),
     /// Answers whether all in-sync replicas of these partitions still accept this owner, after a
-    /// round trip that begins now.
-    Confirm(Vec<PartitionId>, SyncSender<bool>),
+    /// round trip that begins now. No answer of a replica within a second counts as no.
+    Confirm(Vec<PartitionId>, Reply<bool>),
     /// Answers what these partitions hold.
     Contents(Vec<ContentsOf>, SyncSender<ContentsAnswer>),
     /// Makes settled ticks of partitions readable. Answers with the partitions of which this shard

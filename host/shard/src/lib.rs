@@ -48,7 +48,7 @@ mod terms;
 mod watermarks;
 
 pub use agent::{Agent, AgentCommand};
-pub use command::{Save, ShardCommand, Watermark};
+pub use command::{Reply, Save, ShardCommand, Watermark};
 pub use contents::ContentsAnswer;
 pub use terms::{OwnerLaneTerms, ProducerLaneTerms};
 
@@ -167,7 +167,7 @@ impl<T: Transport, P: Transport> Shard<T, P> {
         work += self.drain_producer_lanes(now);
         work += self.replica_lanes.fill(&mut self.ledger, now);
         work += self.settle(now);
-        work += self.barriers.advance(&mut self.ledger, &mut self.replica_lanes);
+        work += self.barriers.advance(&mut self.ledger, &mut self.replica_lanes, now);
         work += self.contents.advance(&self.ledger);
         if self.ledger.counters.replicated - self.settled_at >= SETTLE_EVERY_TICKS
             && self.ledger.store.has_retention()

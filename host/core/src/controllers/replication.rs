@@ -3,20 +3,28 @@
 //! Before the owner of a partition changes, its node compares both copies. Then the partition is
 //! frozen: it takes no new ticks, and every copy has confirmed the earlier ones. It is thawed only
 //! once the change can no longer happen.
+//!
+//! Few partitions are frozen at a time, so that each waits only briefly. Nothing waits for a timer
+//! unless a proposal has failed: changes that come up during one proposal share the next.
 
 use super::Decision;
 use crate::balance::{self, Detours, Guide};
 use crate::defect::Defect;
+use crate::limits::PARTITION_BITS_DEFAULT;
 use crate::time::Nanos;
 use crate::topology::{AssignmentChange, ChangeKind, Placement};
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 use zepto_abi::{Epoch, NodeId, PartitionId};
 
-/// Pause after a decision, so that changes that come together are proposed together.
-const GATHER: Duration = Duration::from_millis(50);
-/// Pause after a proposal that did not take effect.
+/// Pause after a proposal that did not take effect: repeating it at once would only fill the log.
 const PROPOSE_AGAIN_AFTER: Duration = Duration::from_millis(100);
+
+/// How many partitions an owner freezes and gives away at a time, in a cluster with so many: 64,
+/// and more beyond the default number, because every entry costs time for all partitions.
+pub fn switches_max(partitions: usize) -> usize {
+    64 * (partitions >> PARTITION_BITS_DEFAULT).max(1)
+}
 
 /// Partitions whose next owner has the same ticks as this node, and the epochs at which that was
 /// found.
@@ -65,6 +73,7 @@ pub struct Replication {
     /// When each copy was last proposed to be dropped.
     dropped: BTreeMap<(PartitionId, NodeId), Nanos>,
     drop_again_after: Duration,
+    switches_max: usize,
     pause: Duration,
     /// Partitions that may change their owners; `None` if all may.
     compared: Option<Compared>,
@@ -89,14 +98,16 @@ enum Stage {
 
 impl Replication {
     /// The controller of a node that has just started. It proposes to drop the same copy again only
-    /// after `drop_again_after`, so that a copy that always fails does not fill the log.
-    pub fn new(me: NodeId, drop_again_after: Duration) -> Self {
+    /// after `drop_again_after`, so that a copy that always fails does not fill the log. It freezes
+    /// at most `switches_max` partitions at a time.
+    pub fn new(me: NodeId, drop_again_after: Duration, switches_max: usize) -> Self {
         Self {
             me,
             stage: Stage::Idle,
             unresolved: Vec::new(),
             dropped: BTreeMap::new(),
             drop_again_after,
+            switches_max,
             pause: Duration::ZERO,
             compared: None,
             detours: Detours::default(),
@@ -122,7 +133,9 @@ impl Replication {
                 self.change_copies(look, now, placement)
             }
             (Stage::Copies, Event::Decided(decision)) => {
-                self.set_pause(decision == Decision::Committed);
+                if decision != Decision::Committed {
+                    self.pause = PROPOSE_AGAIN_AFTER;
+                }
                 self.switch_owners(placement)
             }
             (Stage::Freezing(wanted), Event::Frozen(frozen)) => {
@@ -138,18 +151,12 @@ impl Replication {
                 self.unresolved = changes;
                 None
             }
-            (Stage::Switching(changes), Event::Decided(decision)) => {
-                if decision == Decision::Committed {
-                    self.set_pause(true);
-                }
-                Some(thaw(&changes, placement))
-            }
+            (Stage::Switching(changes), Event::Decided(_)) => Some(thaw(&changes, placement)),
             (Stage::Renewing, Event::Decided(Decision::Committed | Decision::Refused)) => {
-                self.set_pause(true);
                 Some(thaw(&core::mem::take(&mut self.unresolved), placement))
             }
             (Stage::Renewing, Event::Decided(_)) => {
-                self.set_pause(false);
+                self.pause = PROPOSE_AGAIN_AFTER;
                 None
             }
             // The controller is busy, or the event is outdated.
@@ -158,11 +165,6 @@ impl Replication {
                 None
             }
         }
-    }
-
-    fn set_pause(&mut self, is_decided: bool) {
-        // The log did not take the proposal; repeating it at once would only fill the log.
-        self.pause = if is_decided { GATHER } else { PROPOSE_AGAIN_AFTER };
     }
 
     fn change_copies(
@@ -212,6 +214,7 @@ impl Replication {
         {
             switches.retain(|change| compared.get(&change.partition) == Some(&change.epoch));
         }
+        switches.truncate(self.switches_max);
         if switches.is_empty() {
             return None;
         }

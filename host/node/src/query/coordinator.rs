@@ -72,7 +72,7 @@ impl<L: ControlLog> Coordinator<L> {
                     let epoch = view.epoch(partition);
                     let (range, of) = (*range, of.clone());
                     let part = SubQuery::Series { table, symbol: id, epoch, range, of };
-                    Ok(Target::new(owner_of(view, partition)?, epoch.0, part))
+                    Ok(Target { owner: owner_of(view, partition)?.id, ownership: epoch.0, part })
                 };
                 match self.ask_owner(target, until, &local).await {
                     Ok((_, part)) => {
@@ -102,9 +102,9 @@ impl<L: ControlLog> Coordinator<L> {
             let view = self.log.state().view();
             let answers = gathered.missing(&view).into_iter().map(|owner| {
                 let target = move |view: &View| {
-                    let owner = running_owner(view, owner)?;
-                    let ownership = view.ownership(owner.id);
-                    Ok(Target::new(owner, ownership, SubQuery::Summary { ownership }))
+                    let owner = running_owner(view, owner)?.id;
+                    let ownership = view.ownership(owner);
+                    Ok(Target { owner, ownership, part: SubQuery::Summary { ownership } })
                 };
                 let answer = self.ask_owner(target, until, &local);
                 async move { (owner, answer.await) }
@@ -170,8 +170,10 @@ impl<L: ControlLog> Coordinator<L> {
         let mut pause = RETRY_AFTER;
         let mut refusal = None;
         loop {
-            let asked = target(&self.log.state().view()).map_err(unavailable)?;
-            let failure = match self.ask_once(&asked, until, local).await {
+            let view = self.log.state().view();
+            let asked = target(&view).map_err(unavailable)?;
+            let owner = running_owner(&view, Some(asked.owner)).map_err(unavailable)?;
+            let failure = match self.ask_once(owner, asked.part.clone(), until, local).await {
                 Ok(part) => return Ok((asked.ownership, part)),
                 // The last attempt has hardly any time, so an earlier refusal says more.
                 Err(late) if Instant::now() >= until => refusal.take().unwrap_or(late),
@@ -182,7 +184,7 @@ impl<L: ControlLog> Coordinator<L> {
                 // The log may already have the reason: the owner has left, or was replaced.
                 let left = until.saturating_duration_since(Instant::now()).min(CAUGHT_UP_WITHIN);
                 let caught_up = self.log.read_barrier(left).await;
-                tracing::debug!(node = asked.name, ?failure, ?caught_up, "an owner failed");
+                tracing::debug!(node = owner.name, ?failure, ?caught_up, "an owner failed");
             }
             let is_same =
                 |target: Target| (target.owner, target.ownership) == (asked.owner, asked.ownership);
@@ -191,7 +193,7 @@ impl<L: ControlLog> Coordinator<L> {
                 let why = match &failure {
                     HandlerError::Refused(_, text) | HandlerError::Unknown(text) => text.clone(),
                 };
-                return Err((Missing { node: asked.name, why }, failure));
+                return Err((Missing { node: owner.name.clone(), why }, failure));
             }
             refusal = Some(failure);
             tokio::time::sleep(pause).await;
@@ -202,39 +204,29 @@ impl<L: ControlLog> Coordinator<L> {
     /// Asks an owner once.
     async fn ask_once<F>(
         &self,
-        target: &Target,
+        owner: &Member,
+        part: SubQuery,
         until: Instant,
         local: &impl Fn(SubQuery) -> F,
     ) -> Result<PartialResult, HandlerError>
     where
         F: Future<Output = Result<PartialResult, HandlerError>>,
     {
-        if target.owner == self.me {
+        if owner.id == self.me {
             let late = |_| Err(refused(Refusal::NotReady, "it did not answer in time"));
-            return timeout_at(until, local(target.part.clone())).await.unwrap_or_else(late);
+            return timeout_at(until, local(part)).await.unwrap_or_else(late);
         }
         let left = until.saturating_duration_since(Instant::now());
-        ask_part(&self.peers, &target.address, target.part.clone(), left)
-            .await
-            .map_err(into_failure)
+        ask_part(&self.peers, &owner.address, part, left).await.map_err(into_failure)
     }
 }
 
 /// An owner to ask, and its part of the query.
 struct Target {
     owner: NodeId,
-    name: String,
-    address: String,
     /// The epoch of the partition, or the digest of the epochs of all partitions of the owner.
     ownership: u64,
     part: SubQuery,
-}
-
-impl Target {
-    fn new(owner: &Member, ownership: u64, part: SubQuery) -> Self {
-        let (name, address) = (owner.name.clone(), owner.address.clone());
-        Self { owner: owner.id, name, address, ownership, part }
-    }
 }
 
 /// The part that is missing, and the error if the whole query fails.

@@ -28,7 +28,7 @@ pub struct Owner {
     pub shards: Vec<ShardPort>,
 }
 
-/// A part about one series, after the replicas have confirmed that this node is the owner.
+/// The outcome of [`Scan::run_if_short`].
 pub enum Checked {
     /// Few ticks had to be read.
     Answer(PartialResult),
@@ -36,7 +36,7 @@ pub enum Checked {
     Long(Scan),
 }
 
-/// A read of one series that has not begun.
+/// A read of one series that has not begun. The replicas have confirmed its owner.
 pub struct Scan {
     reader: StoreReader,
     partition: PartitionId,
@@ -58,6 +58,28 @@ impl Scan {
         read_unchanged(&self.reader, self.partition, self.held, read)
     }
 
+    /// The answer to a query for the last tick, if that is found without holding up the thread.
+    ///
+    /// # Errors
+    /// As for [`Self::run`].
+    pub fn run_at_once(&self) -> Option<Result<PartialResult, (Refusal, String)>> {
+        let Self { reader, series, range, of: SeriesQuery::Last(kinds), .. } = self else {
+            return None;
+        };
+        let last = reader.last_at_once(series.0, series.1, *range, kinds)?;
+        let part = PartialResult::Last(last.as_ref().map(slot::slot_of));
+        let read = || check_units(reader, *series, *range).map(|()| part);
+        Some(read_unchanged(reader, self.partition, self.held, read))
+    }
+
+    /// Reads the ticks, if they are few.
+    ///
+    /// # Errors
+    /// As for [`Self::run`].
+    pub fn run_if_short(self) -> Result<Checked, (Refusal, String)> {
+        if self.is_long() { Ok(Checked::Long(self)) } else { self.run().map(Checked::Answer) }
+    }
+
     fn is_long(&self) -> bool {
         let rows = match self.of {
             SeriesQuery::Last(_) | SeriesQuery::Since { .. } => return false,
@@ -72,43 +94,51 @@ impl Scan {
 }
 
 impl Owner {
-    /// Checks a part about one series, and answers it if that takes little time.
+    /// Checks a part about one series, and returns the read that answers it.
     ///
     /// # Errors
     /// `StaleEpoch`, `AheadEpoch` or `NotOwner` if the coordinator's view differs from the one
     /// installed here; `NotReady` if not all replicas confirm that this node is the owner.
-    pub fn series(
+    pub async fn series(
         &self,
         series: (u16, u32),
         epoch: Epoch,
         range: TimeRange,
         of: SeriesQuery,
-    ) -> Result<Checked, (Refusal, String)> {
+    ) -> Result<Scan, (Refusal, String)> {
         let partition = self.state.view().route(series.0, series.1).partition;
         let reader = port_of(&self.shards, partition).reader().clone();
         let held = reader.epoch(partition);
-        let held = held.ok_or((Refusal::NotOwner, "the partition is not on this node".into()))?;
+        let absent = || (Refusal::NotOwner, "the partition is not on this node".into());
+        let held = held.ok_or_else(absent)?;
         fence::check(held, epoch).map_err(|reason| (reason, reason.to_string()))?;
         // At least as new as the view that the shard has installed.
         let view = self.state.view();
         let base_epoch = base_epoch(&view, partition, held)?;
-        confirm(&self.shards, &view, &[partition])?;
-        let scan = Scan { reader, partition, held, base_epoch, series, range, of };
-        if scan.is_long() { Ok(Checked::Long(scan)) } else { scan.run().map(Checked::Answer) }
+        confirm(&self.shards, &view, &[partition]).await?;
+        Ok(Scan { reader, partition, held, base_epoch, series, range, of })
     }
 
-    /// The summaries of all series that this node owns.
+    /// Checks a part about all series that this node owns, and returns the view in which it does.
     ///
     /// # Errors
     /// As for [`Self::series`].
-    pub fn summaries(&self, ownership: u64) -> Result<PartialResult, (Refusal, String)> {
+    pub async fn everything(&self, ownership: u64) -> Result<Arc<View>, (Refusal, String)> {
         let view = self.state.view();
         if view.ownership(self.me) != ownership {
             return Err((Refusal::StaleEpoch, "this node has another view".into()));
         }
         let owned: Vec<PartitionId> = view.placement().owned_by(self.me).collect();
-        confirm(&self.shards, &view, &owned)?;
-        let mut rows = Vec::new();
+        confirm(&self.shards, &view, &owned).await?;
+        Ok(view)
+    }
+
+    /// The summaries of all series that this node owns in the view of [`Self::everything`].
+    ///
+    /// # Errors
+    /// `NotOwner` if a partition has changed since the check.
+    pub fn summaries(&self, view: &View) -> Result<PartialResult, (Refusal, String)> {
+        let (owned, mut rows) = (view.placement().owned_by(self.me), Vec::new());
         for (port, owned) in self.shards.iter().zip(by_shard(owned, self.shards.len())) {
             let held: Vec<_> = owned.into_iter().map(|id| (id, view.epoch(id))).collect();
             // A shard installs a view between two batches: it may not have this one yet, or already

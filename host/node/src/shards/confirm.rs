@@ -1,22 +1,25 @@
 //! Asks the replicas whether this node is still the owner.
 
 use super::{ShardPort, by_shard};
-use core::time::Duration;
-use std::sync::mpsc::sync_channel;
+use tokio::sync::oneshot;
 use zepto_core::view::View;
 use zepto_core::{PartitionId, Refusal};
-use zepto_shard::ShardCommand;
-
-/// Time for the replicas to confirm that this node is the owner.
-const CONFIRM_WITHIN: Duration = Duration::from_secs(1);
+use zepto_shard::{AgentCommand, Reply, ShardCommand};
 
 impl ShardPort {
-    /// Whether all in-sync replicas of these partitions confirm that this node is the owner, in a
-    /// round trip that begins now. Blocks until they have; no answer counts as no.
-    fn confirm(&self, partitions: Vec<PartitionId>) -> bool {
-        let (sender, answer) = sync_channel(1);
-        self.send(ShardCommand::Confirm(partitions, sender))
-            && answer.recv_timeout(CONFIRM_WITHIN).unwrap_or(false)
+    /// Sends a command now, and returns the channel for its answer. That is closed if the shard's
+    /// queue is full, or the shard has ended.
+    pub fn ask<A: Send + 'static>(
+        &self,
+        command: impl FnOnce(Reply<A>) -> AgentCommand,
+    ) -> oneshot::Receiver<A> {
+        let (sender, answer) = oneshot::channel();
+        self.send(command(Box::new(move |value| {
+            if sender.send(value).is_err() {
+                tracing::debug!("nobody waits for the answer of a shard any more");
+            }
+        })));
+        answer
     }
 }
 
@@ -26,7 +29,7 @@ impl ShardPort {
 ///
 /// # Errors
 /// `NotReady` if a replica does not confirm that.
-pub fn confirm(
+pub async fn confirm(
     shards: &[ShardPort],
     view: &View,
     partitions: &[PartitionId],
@@ -36,8 +39,13 @@ pub fn confirm(
         assignment.is_some_and(|a| a.replicas().chain(a.filling()).next().is_some())
     };
     let replicated = partitions.iter().copied().filter(replicated);
-    for (port, mine) in shards.iter().zip(by_shard(replicated, shards.len())) {
-        if !mine.is_empty() && !port.confirm(mine) {
+    let mine = shards.iter().zip(by_shard(replicated, shards.len()));
+    let asked = mine.filter(|(_, mine)| !mine.is_empty());
+    // All shards ask their replicas at the same time.
+    let answers: Vec<_> =
+        asked.map(|(port, mine)| port.ask(|reply| ShardCommand::Confirm(mine, reply))).collect();
+    for answer in answers {
+        if answer.await != Ok(true) {
             let text = "not all nodes with copies answer, so its ticks may be old";
             return Err((Refusal::NotReady, text.into()));
         }

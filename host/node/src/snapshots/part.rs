@@ -352,17 +352,18 @@ impl Snapshots {
             return none;
         }
         let (view, shards, node) = (state.view(), self.shards.clone(), self.node);
+        let ends = cut::ends(&view, node, reader_of(&shards));
+        // Without the confirmation, the leader asks again.
+        if confirm(&shards, &view, &cut::to_confirm(&ends)).await.is_err() {
+            return none;
+        }
         let told = tokio::task::spawn_blocking(move || {
-            let reader_of = reader_of(&shards);
-            let ends = cut::ends(&view, node, &reader_of);
-            // Without the confirmation, the leader asks again.
-            confirm(&shards, &view, &cut::to_confirm(&ends)).ok()?;
-            let held = cut::hold(&ends.iter().copied().collect(), reader_of);
+            let held = cut::hold(&ends.iter().copied().collect(), reader_of(&shards));
             let mut series = held.values().flatten();
             let is_long = series.any(|series| series.ticks().has_long_numbers());
-            Some(SnapshotAnswer::Ends { ends, is_long })
+            SnapshotAnswer::Ends { ends, is_long }
         });
-        told.await.ok().flatten().unwrap_or(none)
+        told.await.unwrap_or(none)
     }
 
     /// Writes partitions, as far as this node has all of their ticks.

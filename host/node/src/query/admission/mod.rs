@@ -107,15 +107,21 @@ impl Queries {
         part: SubQuery,
         deadline: Instant,
     ) -> Result<PartialResult, HandlerError> {
-        let owner = Arc::clone(&self.owner);
         match part {
             SubQuery::Summary { ownership } => {
-                self.parts
-                    .answer(ownership, move || block(move || owner.summaries(ownership)))
-                    .await
+                let owner = Arc::clone(&self.owner);
+                let read = async move || {
+                    let view = owner.everything(ownership).await?;
+                    block(move || owner.summaries(&view)).await
+                };
+                self.parts.answer(ownership, read).await
             }
             SubQuery::Series { table, symbol, epoch, range, of } => {
-                match block(move || owner.series((table, symbol), epoch, range, of)).await? {
+                let scan = self.owner.series((table, symbol), epoch, range, of).await?;
+                if let Some(part) = scan.run_at_once() {
+                    return Ok(part?);
+                }
+                match block(move || scan.run_if_short()).await? {
                     Checked::Answer(part) => Ok(part),
                     Checked::Long(scan) => {
                         self.scans.run(halfway(deadline), move || Ok(scan.run()?)).await
@@ -126,7 +132,7 @@ impl Queries {
     }
 }
 
-/// Runs work that waits for replicas, on a thread that may block.
+/// Runs a read on a thread that may block.
 async fn block<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, (Refusal, String)> + Send + 'static,
 ) -> Result<T, HandlerError> {
