@@ -137,6 +137,18 @@ class producer {
   }
   // Call it while there are no ticks to send.
   zepto_status poll() noexcept { return zepto_poll(handle_.get()); }
+  // Sleeps until any tick is acknowledged or refused: ok, or ZEPTO_E_TIMEOUT.
+  zepto_status wait(nanoseconds within) noexcept {
+    return zepto_producer_wait(handle_.get(), detail::ns(within));
+  }
+  // For epoll: readable when poll has something to do.  Call poll then, and before each sleep.
+  int descriptor() {
+    int32_t fd = -1;
+    zepto_error *why = nullptr;
+    const zepto_status code = zepto_producer_descriptor(handle_.get(), &fd, &why);
+    detail::check(code, why);
+    return fd;
+  }
   // Waits until every tick is acknowledged or refused.  After a timeout the account is not final.
   zepto::account flush(nanoseconds within) {
     zepto::account a;

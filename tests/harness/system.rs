@@ -77,3 +77,23 @@ pub fn works(program: &str, arguments: &[&str]) -> bool {
 pub fn is_over_ucx() -> bool {
     std::env::var_os("ZEPTO_TRANSPORT").is_some_and(|transport| transport == "ucx")
 }
+
+/// Gives the processes of a mount namespace a boot id that no other has, and runs the arguments.
+const APART: &str = "cd /proc/sys/kernel/random; mount --bind uuid boot_id && cd / && exec \"$@\"";
+
+/// The same command as if on another machine: it shares memory with no other process.
+pub fn apart(command: &Command) -> Command {
+    let mut apart = Command::new("unshare");
+    apart.args(["--mount", "sh", "-c", APART, "sh"]);
+    apart.arg(command.get_program()).args(command.get_args());
+    apart
+}
+
+/// Whether [`apart`] works here. Otherwise reports that a test is skipped.
+pub fn can_run_apart() -> bool {
+    let works = works("unshare", &["--mount", "sh", "-c", APART, "sh", "true"]);
+    if !works {
+        super::skipped("nodes without shared memory: they need root and unshare");
+    }
+    works
+}

@@ -31,3 +31,4 @@ mod startup;
 mod storm;
 mod ucx;
 mod upgrade;
+mod wakeups;

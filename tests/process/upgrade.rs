@@ -16,7 +16,7 @@ use zepto_core::{Kind, Tick, slot};
 use zepto_store::query::{KindSet, TimeRange};
 use zepto_tests::harness::host::arguments;
 use zepto_tests::harness::{
-    Cluster, Feeder, Host, LONG, Process, SOON, Site, Watchdog, binary, data, eventually,
+    Cluster, Feeder, Host, LONG, Process, SOON, Site, Watchdog, binary, data, eventually, system,
 };
 
 /// The newest cluster version.
@@ -222,4 +222,27 @@ fn new_cluster_issues_symbol_ids_from_one() {
     let _watchdog = Watchdog::new(LONG);
     let cluster = Cluster::fast();
     check_symbol(&cluster.get("b").address, "first", 1);
+}
+
+/// Earlier releases send lanes over their connections for requests, and expect the same.
+#[test]
+fn lanes_over_tcp_work_with_earlier_release() {
+    let _watchdog = Watchdog::new(LONG);
+    let directory = tempfile::tempdir().expect("a directory");
+    let directory = directory.path();
+    let Some(old) = SECOND.program(directory).filter(|_| system::can_run_apart()) else { return };
+    let mut nodes: Vec<Host> = Vec::new();
+    for (name, program) in [("a", &old), ("b", &binary::path())] {
+        let seeds: Vec<&str> = nodes.iter().map(|node| node.address.as_str()).collect();
+        let mut command = Command::new(program);
+        command.args(arguments(name, &directory.join(name), &seeds, &["--copies", "2"]));
+        nodes.push(Host::serving(name, Process::spawn(system::apart(&command))));
+    }
+    zepto_tests::harness::cluster::wait_balanced(&nodes[1], 2);
+    let made = data::make(directory, 50_000);
+    let mut feed = Command::new(&old);
+    feed.args(["feed", "--to", &nodes[1].address]).arg(&made.file);
+    Process::spawn(feed).wait(LONG).code(0);
+    data::assert_exact(&nodes[1..], &made);
+    nodes.remove(0).stop(LONG).code(0);
 }

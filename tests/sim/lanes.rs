@@ -11,7 +11,7 @@ use std::sync::mpsc::{self, sync_channel};
 use zepto_core::view::Destination;
 use zepto_core::{Incarnation, NodeId};
 use zepto_shard::{OwnerLaneTerms, ProducerLaneTerms, Reply, ShardCommand};
-use zepto_transport::mailbox::{HungUp, LaneSender, Opened};
+use zepto_transport::mailbox::{LaneReceiver, LaneSender, Opened, Silent};
 use zepto_transport::{LaneSpec, Receiver, Sender};
 
 /// Both ends of a new lane, and the links of its slots and its credit.
@@ -54,15 +54,13 @@ impl World {
         let role = Role::Ingress { producer, node: to.node, memory_only: plan.memory_only };
         self.watch.add_lane(role, lane.slots_link, lane.credit_link, plan.lane_slots);
         let (sender_gone, receiver_gone) = <(Arc<AtomicBool>, Arc<AtomicBool>)>::default();
-        let terms =
-            ProducerLaneTerms { memory_only: plan.memory_only, hung_up: Arc::clone(&sender_gone) };
-        let command = ShardCommand::ProducerLane(lane.receiver, terms);
+        let terms = ProducerLaneTerms { memory_only: plan.memory_only };
+        let receiver = LaneReceiver::new(lane.receiver, Silent(Arc::clone(&sender_gone)));
+        let command = ShardCommand::ProducerLane(receiver, terms);
         if !send(&self.machines[node], to.shard, command) {
             return self.exchange.borrow_mut().answers[producer].push_back(Err(to));
         }
-        let gone = Arc::clone(&receiver_gone);
-        let hung_up: HungUp = Box::new(move || gone.load(Ordering::Acquire));
-        let sender = LaneSender::new(lane.sender, None, Some(hung_up));
+        let sender = LaneSender::new(lane.sender, Silent(Arc::clone(&receiver_gone)));
         let opened = Opened { to, incarnation, sender };
         self.exchange.borrow_mut().answers[producer].push_back(Ok(opened));
         let slots_link = lane.slots_link;
@@ -103,11 +101,10 @@ impl World {
         self.watch.add_lane(role, lane.slots_link, lane.credit_link, slots);
         let (sender_gone, receiver_gone) = <(Arc<AtomicBool>, Arc<AtomicBool>)>::default();
         let node = self.machines[owner].id;
-        let terms = OwnerLaneTerms { node, incarnation, hung_up: Arc::clone(&sender_gone) };
-        if send(&self.machines[replica], to.shard, ShardCommand::OwnerLane(lane.receiver, terms)) {
-            let gone = Arc::clone(&receiver_gone);
-            let hung_up: HungUp = Box::new(move || gone.load(Ordering::Acquire));
-            let sender = LaneSender::new(lane.sender, None, Some(hung_up));
+        let terms = OwnerLaneTerms { node, incarnation };
+        let receiver = LaneReceiver::new(lane.receiver, Silent(Arc::clone(&sender_gone)));
+        if send(&self.machines[replica], to.shard, ShardCommand::OwnerLane(receiver, terms)) {
+            let sender = LaneSender::new(lane.sender, Silent(Arc::clone(&receiver_gone)));
             let opened = Opened { to, incarnation: replica_incarnation, sender };
             send(&self.machines[owner], to.shard, ShardCommand::ReplicaLane(opened));
         }

@@ -14,6 +14,7 @@ use ::zepto_client::{ProducerOptions, TickProducer};
 use core::cell::UnsafeCell;
 use core::sync::atomic::{AtomicU64, Ordering};
 use core::time::Duration;
+use std::os::fd::AsRawFd;
 use std::sync::Arc;
 
 /// Acknowledge a tick once the declared number of copies have it.
@@ -424,6 +425,59 @@ pub unsafe extern "C" fn zepto_flush(
     };
     // SAFETY: guaranteed by the caller.
     unsafe { with_producer(producer, core::ptr::null_mut(), body) }
+}
+
+/// Sends the ticks that were taken, and sleeps until any tick is acknowledged or refused. Returns
+/// `ZEPTO_E_TIMEOUT` if none was within `timeout_ns`, also if none is in flight. Since 1.6.
+/// [owner's thread] [not callback-safe]
+///
+/// # Safety
+/// `producer` must be a valid handle.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn zepto_producer_wait(
+    producer: *mut zepto_producer,
+    timeout_ns: u64,
+) -> zepto_status {
+    // SAFETY: guaranteed by the caller.
+    let Some(producer) = (unsafe { producer.as_ref() }) else { return ZEPTO_E_INVALID };
+    if let Err(failure) = not_in_callback() {
+        return failure.status;
+    }
+    let waited = catch_panic(Some(&producer.state), || {
+        producer.acquire().map(|it| it.wait(Duration::from_nanos(timeout_ns)))
+    });
+    match waited {
+        Ok(Ok(0)) => ZEPTO_E_TIMEOUT,
+        Ok(Ok(_)) => ZEPTO_OK,
+        Ok(Err(status)) => status,
+        Err(_) => ZEPTO_E_PANIC,
+    }
+}
+
+/// Returns a descriptor for `epoll` or `poll`, which becomes readable when `zepto_poll` has
+/// something to do. Call that function then, and after the last `zepto_ingest` before each sleep.
+/// The descriptor belongs to the producer until that is freed: never read or close it. Since 1.6.
+/// [owner's thread] [callback-safe]
+///
+/// # Safety
+/// `producer` must be a valid handle, `out` writable, `error` NULL or writable.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn zepto_producer_descriptor(
+    producer: *mut zepto_producer,
+    out: *mut i32,
+    error: *mut *mut zepto_error,
+) -> zepto_status {
+    let body = |producer: &mut TickProducer| {
+        // SAFETY: guaranteed by the caller.
+        let out = unsafe { out.as_mut() }.ok_or_else(|| Failure::null("out"))?;
+        let descriptor = producer.descriptor().map_err(|error| {
+            Failure::new(ZEPTO_E_IO, format!("cannot create a descriptor: {error}"))
+        })?;
+        *out = descriptor.as_raw_fd();
+        Ok(())
+    };
+    // SAFETY: guaranteed by the caller.
+    unsafe { with_producer(producer, error, body) }
 }
 
 /// Gives up ownership: the next thread that uses the producer owns it.

@@ -1,14 +1,17 @@
 //! Opens the lanes of a producer.
 //!
-//! Tasks do the waiting; the producer only starts them and polls for results.
+//! Tasks do the waiting; the producer only starts them and polls for results. They wake it when a
+//! lane has opened, and when the view has changed.
 
 use crate::client::Inner;
 use crate::producer::Lanes;
 use crate::ticks::ProducerOptions;
 use core::time::Duration;
 use std::collections::BTreeSet;
+use std::io;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
+use tokio::task::JoinHandle;
 use zepto_core::Incarnation;
 use zepto_core::limits::{MEMBERS_MAX, SHARDS_MAX};
 use zepto_core::view::{Destination, View};
@@ -16,6 +19,7 @@ use zepto_protocol::lane::open_lane;
 use zepto_protocol::message::{LanePurpose, LaneRequest};
 use zepto_transport::Shm;
 use zepto_transport::mailbox::Opened;
+use zepto_transport::waiting::Poller;
 
 /// Pause before a lane that could not be opened may be requested again.
 const RETRY_AFTER: Duration = Duration::from_millis(100);
@@ -28,13 +32,37 @@ pub struct Connector {
     options: ProducerOptions,
     pending: BTreeSet<Destination>,
     answers: (SyncSender<Answer>, Receiver<Answer>),
+    /// What the producer sleeps on, and the task that wakes it for new views.
+    poller: Option<(Arc<Poller>, JoinHandle<()>)>,
 }
 
 impl Connector {
     pub(crate) fn new(client: Arc<Inner>, options: ProducerOptions) -> Self {
         // Each destination has at most one pending answer.
         let answers = sync_channel(MEMBERS_MAX * SHARDS_MAX as usize);
-        Self { client, options, pending: BTreeSet::new(), answers }
+        Self { client, options, pending: BTreeSet::new(), answers, poller: None }
+    }
+
+    /// What the producer sleeps on. It is made when it is first needed, which fails while the
+    /// process has no descriptor left.
+    pub(crate) fn poller(&mut self) -> io::Result<&Arc<Poller>> {
+        if let Some((ref poller, _)) = self.poller {
+            return Ok(poller);
+        }
+        let poller = Poller::new().map_err(io::Error::other)?;
+        let (woken, mut index) = (Arc::clone(&poller), self.client.index.subscribe());
+        let task = self.client.runtime.spawn(async move {
+            while index.changed().await.is_ok() {
+                woken.wake();
+            }
+        });
+        Ok(&self.poller.insert((poller, task)).0)
+    }
+}
+
+impl Drop for Connector {
+    fn drop(&mut self) {
+        self.poller.iter().for_each(|(_, task)| task.abort());
     }
 }
 
@@ -43,9 +71,11 @@ impl Lanes for Connector {
 
     fn request(&mut self, to: Destination, incarnation: Incarnation, view: &View) {
         let Some(member) = view.placement().member(to.node) else { return };
-        if !self.pending.insert(to) {
+        if self.pending.contains(&to) {
             return;
         }
+        let Ok(poller) = self.poller().cloned() else { return };
+        self.pending.insert(to);
         let request = LaneRequest {
             node: to.node,
             incarnation,
@@ -56,7 +86,11 @@ impl Lanes for Connector {
         let (client, address) = (Arc::clone(&self.client), member.address.clone());
         let answer = self.answers.0.clone();
         let task = async move {
-            let opened = match open_lane(&client.peers, &client.host, &address, request).await {
+            let opened = open_lane(&client.peers, &client.host, &address, request).await;
+            let watched = opened
+                .map_err(io::Error::other)
+                .and_then(|mut opened| opened.sender.link().watch(&poller).map(|()| opened));
+            let opened = match watched {
                 Ok(opened) => Ok(opened),
                 Err(error) => {
                     tracing::debug!(address, %error, "cannot open a lane");
@@ -66,6 +100,7 @@ impl Lanes for Connector {
             };
             // If the producer is gone, the lane closes with the message.
             drop(answer.try_send(opened));
+            poller.wake();
         };
         self.client.runtime.spawn(task);
     }

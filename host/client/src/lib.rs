@@ -45,6 +45,7 @@ pub mod query;
 pub mod sending;
 mod subscribe;
 mod ticks;
+mod waiting;
 
 pub use client::{Client, ClientOptions};
 pub use connect::Connector;

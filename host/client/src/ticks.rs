@@ -5,8 +5,12 @@ use crate::client::Client;
 use crate::connect::Connector;
 use crate::producer::{Account, IngestError, Observer, Outcome, Producer};
 use crate::real::Real;
+use crate::waiting::Waiting;
 use core::time::Duration;
+use std::io;
+use std::os::fd::BorrowedFd;
 use std::sync::Arc;
+use std::sync::mpsc::{TryRecvError, sync_channel};
 use zepto_core::ProducerId;
 use zepto_core::env::Env;
 use zepto_core::limits::LANE_SLOTS;
@@ -15,6 +19,9 @@ use zepto_core::symbols;
 use zepto_core::time::Nanos;
 use zepto_core::topology::FeedPosition;
 use zepto_core::view::View;
+
+/// Time between two checks whether the runtime still runs a task that the producer waits for.
+const RUNTIME_CHECK: Duration = Duration::from_secs(1);
 
 /// How a producer sends ticks.
 #[derive(Clone, Copy, Debug)]
@@ -42,12 +49,12 @@ impl Default for ProducerOptions {
 pub struct TickProducer {
     producer: Producer<Connector>,
     client: Client,
-    env: Real,
+    waiting: Waiting,
 }
 
 impl TickProducer {
     pub(crate) fn new(producer: Producer<Connector>, client: Client, env: Real) -> Self {
-        let mut ticks = Self { producer, client, env };
+        let mut ticks = Self { producer, client, waiting: Waiting::new(env) };
         ticks.producer.know_symbols(ticks.client.symbols());
         ticks
     }
@@ -104,15 +111,25 @@ impl TickProducer {
         &mut self,
         task: impl Future<Output = Result<T, ClientError>> + Send + 'static,
     ) -> Result<T, ClientError> {
-        let runtime = self.client.inner.runtime.clone();
-        let waiting = runtime.spawn(task);
-        self.producer.publish();
-        let mut rounds = 0;
-        while !waiting.is_finished() {
-            rounds = self.step(rounds);
+        let unknown = |error: &dyn ToString| ClientError::Unknown(error.to_string());
+        let poller = self.producer.lanes().poller().map_err(|error| unknown(&error))?;
+        let (poller, (answer, answers)) = (Arc::clone(poller), sync_channel(1));
+        let runtime = &self.client.inner.runtime;
+        let running = runtime.spawn(task);
+        runtime.spawn(async move {
+            // The channel has room, and its receiver waits.
+            drop(answer.try_send(running.await));
+            poller.wake();
+        });
+        let mut done = Err(TryRecvError::Empty);
+        // A runtime that stops drops its tasks without a wakeup.
+        while matches!(done, Err(TryRecvError::Empty)) {
+            self.waiting.until(&mut self.producer, RUNTIME_CHECK, |_| {
+                done = answers.try_recv();
+                !matches!(done, Err(TryRecvError::Empty))
+            });
         }
-        let done = runtime.block_on(waiting);
-        done.map_err(|error| ClientError::Unknown(error.to_string()))?
+        done.map_err(|error| unknown(&error))?.map_err(|error| unknown(&error))?
     }
 
     /// Takes a tick and returns at once.
@@ -169,27 +186,37 @@ impl TickProducer {
     #[cold]
     fn wait_for_room<T: AsSlot>(&mut self, tick: &T, within: Duration) -> Result<(), IngestError> {
         let slot = for_cluster(tick)?;
-        let (until, mut rounds) = (self.env.now().after(within), 0);
-        loop {
-            rounds = self.step(rounds);
-            match self.producer.ingest(&slot) {
-                Err(IngestError::Busy) if self.env.now() < until => {}
-                done => return done,
-            }
-        }
+        let mut taken = Err(IngestError::Busy);
+        self.waiting.until(&mut self.producer, within, |producer| {
+            taken = producer.ingest(&slot);
+            taken != Err(IngestError::Busy)
+        });
+        taken
     }
 
     /// Publishes all ticks, and waits until each is acknowledged or refused, at most until the
     /// deadline: see [`Account::is_final`].
     pub fn flush(&mut self, within: Duration) -> Account {
-        let (until, mut rounds) = (self.env.now().after(within), 0);
-        loop {
-            self.producer.publish();
-            rounds = self.step(rounds);
-            if self.producer.is_final() || self.env.now() >= until {
-                return self.producer.account();
-            }
-        }
+        self.waiting.until(&mut self.producer, within, |producer| producer.is_final());
+        self.producer.account()
+    }
+
+    /// Publishes all ticks, and sleeps until any tick is acknowledged or refused, at most for this
+    /// time. Returns how many were.
+    pub fn wait(&mut self, within: Duration) -> u64 {
+        let before = self.producer.answered();
+        self.waiting.until(&mut self.producer, within, |producer| producer.answered() > before);
+        self.producer.answered() - before
+    }
+
+    /// A descriptor for `epoll` or `poll`, which becomes readable when [`Self::poll`] has something
+    /// to do. Call that function then, and after the last `ingest` before each sleep. Only wait for
+    /// the descriptor; never read it.
+    ///
+    /// # Errors
+    /// The process has no descriptor left.
+    pub fn descriptor(&mut self) -> io::Result<BorrowedFd<'_>> {
+        self.waiting.descriptor(&mut self.producer)
     }
 
     /// Publishes all ticks, and reads nothing.
@@ -200,8 +227,7 @@ impl TickProducer {
     /// Publishes all ticks and reads acknowledgements, without waiting. To be called when there is
     /// nothing to ingest.
     pub fn poll(&mut self) -> u64 {
-        self.producer.publish();
-        self.producer.poll(self.env.now())
+        self.waiting.poll(&mut self.producer)
     }
 
     /// The ticket of the last tick: the number of ticks taken so far.
@@ -217,11 +243,7 @@ impl TickProducer {
 
     /// Waits for some time, in which ticks that were taken are sent.
     pub fn rest(&mut self, time: Duration) {
-        let (until, mut rounds) = (self.env.now().after(time), 0);
-        self.producer.publish();
-        while self.env.now() < until {
-            rounds = self.step(rounds);
-        }
+        self.waiting.until(&mut self.producer, time, |_| false);
     }
 
     /// Calls `observer` with every acknowledged tick, on the producer's thread.
@@ -246,15 +268,7 @@ impl TickProducer {
 
     /// The monotonic clock of the producer.
     pub fn now(&self) -> Nanos {
-        self.env.now()
-    }
-
-    fn step(&mut self, rounds: u32) -> u32 {
-        if self.producer.poll(self.env.now()) > 0 {
-            return 0;
-        }
-        Real::pause(rounds);
-        rounds.saturating_add(1)
+        self.waiting.env.now()
     }
 }
 

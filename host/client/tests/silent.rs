@@ -14,7 +14,6 @@ use zepto_client::{Client, ClientError, ClientOptions};
 use zepto_core::lock::Lock;
 use zepto_core::topology::{Command, Placement, Topology};
 use zepto_core::{Incarnation, NodeId, Refusal};
-use zepto_protocol::lane::RingSink;
 use zepto_rpc::{
     Config, Handler, HandlerError, Hello, HelloRefusal, Identity, PeerInfo, Server, Welcome,
 };
@@ -59,8 +58,6 @@ fn placement(index: u64, members: &[String]) -> Placement {
 }
 
 impl Handler for Member {
-    type Sink = RingSink;
-
     fn hello(&self, _: &Hello, _: SocketAddr) -> Result<Welcome, (HelloRefusal, String)> {
         Ok(Welcome { identity: Identity::client("member"), extra: Vec::new() })
     }
@@ -122,10 +119,6 @@ impl Handler for Member {
             other => panic!("unexpected request: {other:?}"),
         };
         Ok(message::encode(&response))
-    }
-
-    async fn open_lane(&self, _: Arc<PeerInfo>, _: Vec<u8>) -> Result<RingSink, (Refusal, String)> {
-        Err((Refusal::NotReady, "no lanes here".into()))
     }
 }
 

@@ -12,7 +12,8 @@ use core::fmt;
 use core::sync::atomic::{AtomicU32, Ordering};
 use core::time::Duration;
 use serde::{Deserialize, Serialize};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, PoisonError, RwLock};
+use zepto_core::lock::Lock;
 use zepto_core::topology::jobs::Jobs;
 use zepto_core::topology::snapshots::Snapshots;
 use zepto_core::topology::{Applied, Balancing, Event, Topology};
@@ -87,6 +88,7 @@ pub enum WaitError {
 pub struct State {
     topology: RwLock<Topology>,
     views: Arc<ArcSwap<View>>,
+    view_readers: Mutex<Vec<Box<dyn Fn() + Send>>>,
     symbols: AtomicU32,
     position: watch::Receiver<Position>,
 }
@@ -111,6 +113,7 @@ impl State {
         let state = Arc::new(Self {
             topology: RwLock::new(topology),
             views: Arc::new(ArcSwap::from_pointee(view)),
+            view_readers: Mutex::default(),
             symbols: AtomicU32::new(0),
             position,
         });
@@ -144,6 +147,11 @@ impl State {
     /// of the entry with [`Self::wait_for`] first.
     pub fn view(&self) -> Arc<View> {
         self.views.load_full()
+    }
+
+    /// Calls `wake` after each new view, on the thread that applies the log. It must not block.
+    pub fn on_view(&self, wake: impl Fn() + Send + 'static) {
+        self.view_readers.locked().push(Box::new(wake));
     }
 
     /// The place where views are published, for an `arc_swap::Cache`.
@@ -331,6 +339,7 @@ impl Applier {
         if let Some(placement) = placement {
             self.state.views.store(Arc::new(View::compile(placement)));
             self.view_is_old = false;
+            self.state.view_readers.locked().iter().for_each(|wake| wake());
         }
         self.state.symbols.store(symbols, Ordering::Release);
         self.position.replace(position);

@@ -198,8 +198,6 @@ pub const HOST_IDENTITY_BYTES_MAX: usize = 256;
 pub const LANE_OPEN_BYTES_MAX: u32 = 4 << 10;
 /// Slots in one frame of a lane over RPC.
 pub const LANE_FRAME_SLOTS_MAX: usize = 1024;
-/// Data frames of one lane that wait to be written. The limit leaves room for other lanes.
-pub const LANE_FRAMES_QUEUED_MAX: usize = 2;
 /// Connections that are being refused, with a reason, at the same time.
 pub const REFUSING_MAX: usize = 64;
 /// Peers in one pool of connections.

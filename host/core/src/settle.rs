@@ -9,27 +9,41 @@ use std::collections::VecDeque;
 use zepto_abi::PartitionId;
 
 /// A batch that waits for its replicas.
-#[derive(Debug, Default)]
-pub struct Batch {
+#[derive(Debug)]
+struct Batch {
     /// Slots of the producer's lane below this index are in this batch or in an earlier one.
-    pub end: u64,
-    /// (replica lane, position that its replica must have acknowledged).
-    pub tails: Vec<(u32, u64)>,
-    /// (partition, end of its sequences in this batch): the watermark may rise to this end.
-    pub marks: Vec<(PartitionId, u64)>,
+    end: u64,
+    /// Numbers of its tails and marks.
+    tails: usize,
+    marks: usize,
 }
 
-/// The batches of one producer's lane that wait for their replicas, oldest first.
+/// The batches of one producer's lane that wait for their replicas, oldest first. It allocates only
+/// when more of them wait than ever before.
 #[derive(Debug, Default)]
 pub struct Settling {
     batches: VecDeque<Batch>,
+    tails: VecDeque<(u32, u64)>,
+    /// `None` for a mark that is void.
+    marks: VecDeque<Option<(PartitionId, u64)>>,
 }
 
 impl Settling {
-    /// Adds a batch that was appended here and written to the lanes of its replicas.
-    pub fn note(&mut self, batch: Batch) {
-        debug_assert!(self.batches.back().is_none_or(|last| last.end <= batch.end));
-        self.batches.push_back(batch);
+    /// Adds a batch that was appended here and written to the lanes of its replicas. It ends at
+    /// slot `end` of the producer's lane. A tail is (replica lane, position that its replica must
+    /// acknowledge). A mark is (partition, end of its sequences): the watermark may rise to it.
+    pub fn note(
+        &mut self,
+        end: u64,
+        tails: impl IntoIterator<Item = (u32, u64)>,
+        marks: impl IntoIterator<Item = (PartitionId, u64)>,
+    ) {
+        debug_assert!(self.batches.back().is_none_or(|last| last.end <= end));
+        let before = (self.tails.len(), self.marks.len());
+        self.tails.extend(tails);
+        self.marks.extend(marks.into_iter().map(Some));
+        let (tails, marks) = (self.tails.len() - before.0, self.marks.len() - before.1);
+        self.batches.push_back(Batch { end, tails, marks });
     }
 
     /// Returns how far the lane is settled now, if further than before. `acknowledged` gives the
@@ -42,12 +56,14 @@ impl Settling {
     ) -> Option<u64> {
         let mut end = None;
         while let Some(batch) = self.batches.front() {
-            let confirmed = batch.tails.iter().all(|&(lane, tail)| acknowledged(lane) >= tail);
+            let mut tails = self.tails.range(..batch.tails);
+            let confirmed = tails.all(|&(lane, tail)| acknowledged(lane) >= tail);
             if !confirmed && !Defect::AckBeforeReplicas.planted() {
                 break;
             }
             end = Some(batch.end);
-            for &(partition, sequence) in &batch.marks {
+            self.tails.drain(..batch.tails);
+            for (partition, sequence) in self.marks.drain(..batch.marks).flatten() {
                 raise(partition, sequence);
             }
             self.batches.pop_front();
@@ -58,8 +74,8 @@ impl Settling {
     /// Removes the marks of partitions for which `is_void` holds. Their ticks are sent again, and
     /// marked then.
     pub fn forget(&mut self, mut is_void: impl FnMut(PartitionId) -> bool) {
-        for batch in &mut self.batches {
-            batch.marks.retain(|(partition, _)| !is_void(*partition));
+        for mark in &mut self.marks {
+            mark.take_if(|(partition, _)| is_void(*partition));
         }
     }
 
@@ -78,8 +94,8 @@ impl Settling {
 mod tests {
     use super::*;
 
-    fn batch(end: u64, tails: Vec<(u32, u64)>) -> Batch {
-        Batch { end, tails, marks: vec![(PartitionId(3), end)] }
+    fn note(settling: &mut Settling, end: u64, tails: Vec<(u32, u64)>) {
+        settling.note(end, tails, [(PartitionId(3), end)]);
     }
 
     fn settled(settling: &mut Settling, acknowledged: impl Fn(u32) -> u64) -> Option<u64> {
@@ -95,8 +111,8 @@ mod tests {
     #[test]
     fn batch_waits_for_every_replica() {
         let mut settling = Settling::default();
-        settling.note(batch(10, vec![(0, 5), (1, 7)]));
-        settling.note(batch(20, vec![(0, 9)]));
+        note(&mut settling, 10, vec![(0, 5), (1, 7)]);
+        note(&mut settling, 20, vec![(0, 9)]);
         assert_eq!(settled(&mut settling, |_| 5), None);
         assert_eq!(settled(&mut settling, |lane| [5, 7][lane as usize]), Some(10));
         assert_eq!(settled(&mut settling, |lane| [8, 7][lane as usize]), None);
@@ -107,8 +123,8 @@ mod tests {
     #[test]
     fn batches_settle_in_order() {
         let mut settling = Settling::default();
-        settling.note(batch(10, vec![(0, 5)]));
-        settling.note(batch(20, vec![]));
+        note(&mut settling, 10, vec![(0, 5)]);
+        note(&mut settling, 20, vec![]);
         assert_eq!(settled(&mut settling, |_| 0), None);
         assert_eq!(settled(&mut settling, |_| 5), Some(20));
     }

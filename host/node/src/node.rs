@@ -225,6 +225,9 @@ fn assemble(
     let started = shards::start(config, me, views, &local.env, &local.transports, &tasks.failure());
     let (shards, threads, rounds) = started.map_err(|e| StartError::system("the shards", e))?;
     tasks.keep_shards(threads);
+    for poller in shards.iter().map(|port| Arc::clone(port.poller())) {
+        log.state().on_view(move || poller.wake());
+    }
     let (store_limit_bytes, opinions) = (config.memory.0, Default::default());
     let joined = Joined { node, cluster, log, shards, store_limit_bytes, opinions };
     let lanes = IncomingLanes::start(local, &joined, tasks)?;

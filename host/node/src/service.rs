@@ -20,14 +20,16 @@ use crate::transport::IncomingLanes;
 use crate::{feeds, plugins};
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
+use tokio::sync::Notify;
 use tokio::time::Instant;
 use zepto_control::ControlLog;
 use zepto_core::limits::CHANGES_MAX;
 use zepto_core::version::Version;
 use zepto_core::{NodeId, Refusal};
-use zepto_protocol::lane::RingSink;
 use zepto_protocol::message::{self, MessageError, Request, Response};
-use zepto_rpc::{Handler, HandlerError, Hello, HelloRefusal, Identity, PeerInfo, Welcome};
+use zepto_rpc::{
+    Handler, HandlerError, Hello, HelloRefusal, Identity, LaneSink, OfferedLane, PeerInfo, Welcome,
+};
 
 /// The parts of a node that exist once it is a member.
 pub(crate) struct Parts {
@@ -175,8 +177,6 @@ fn malformed(error: MessageError) -> (Refusal, String) {
 }
 
 impl Handler for Service {
-    type Sink = RingSink;
-
     fn hello(&self, hello: &Hello, _from: SocketAddr) -> Result<Welcome, (HelloRefusal, String)> {
         let joined = self.parts.get().map(|parts| &parts.joined);
         let cluster = joined.map(|joined| joined.cluster);
@@ -216,11 +216,19 @@ impl Handler for Service {
         self.answer(message::decode(&request).map_err(malformed)?, deadline).await
     }
 
-    async fn open_lane(
+    fn take_lane(&self, lane: OfferedLane) {
+        let request = message::decode(lane.request()).map_err(malformed);
+        match self.parts().and_then(|parts| Ok((parts, request?))) {
+            Ok((parts, request)) => parts.lanes.take(&request, lane),
+            Err((reason, text)) => lane.refuse(reason, &text),
+        }
+    }
+
+    fn open_shared_lane(
         &self,
-        _peer: Arc<PeerInfo>,
-        open: Vec<u8>,
-    ) -> Result<RingSink, (Refusal, String)> {
-        self.parts()?.lanes.create_ring(&message::decode(&open).map_err(malformed)?)
+        open: &[u8],
+        credit: Arc<Notify>,
+    ) -> Result<Box<dyn LaneSink>, (Refusal, String)> {
+        self.parts()?.lanes.open_shared(&message::decode(open).map_err(malformed)?, credit)
     }
 }

@@ -1,4 +1,4 @@
-//! A connection to one server, shared by many calls and lanes.
+//! A connection to one server, shared by many calls.
 //!
 //! Every call ends by its deadline with exactly one outcome (see [`CallError`]). Clones of a
 //! `Connection` share the socket. When the last clone is dropped, queued frames are written and the
@@ -14,7 +14,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use tokio::net::TcpStream;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, timeout_at};
 use zepto_core::limits::CONNECTION_QUEUE_FRAMES_MAX;
@@ -30,7 +29,6 @@ use crate::duplex::Duplex;
 use crate::frame::{FrameReader, Kind};
 use crate::handshake::{HandshakeError, send_hello};
 use crate::hello::{Hello, HelloRefusal, HelloReply, Welcome};
-use crate::lane::{Lane, Lanes};
 use crate::outbox::{Class, OutFrame, Outbox, Payload, Rejected};
 use crate::wire::Wire;
 
@@ -46,7 +44,6 @@ pub(crate) struct Shared {
     pub outbox: Arc<Outbox>,
     /// One permit for each request in flight; closed with the connection.
     pub slots: Semaphore,
-    pub lanes: Lanes,
     /// The reason in the peer's GOAWAY.
     pub goaway: OnceLock<String>,
     pub closed: watch::Sender<Option<CloseReason>>,
@@ -60,11 +57,44 @@ pub(crate) struct Shared {
     version: Version,
 }
 
-/// This side's part of a handshake.
-struct LocalSide<'a> {
-    hello: &'a Hello,
-    config: Arc<Config>,
-    tally: Arc<PeerTally>,
+/// A connection whose HELLO the server has accepted.
+pub(crate) struct Greeted {
+    pub wire: Wire,
+    pub reader: FrameReader,
+    version: Version,
+    requests_max: u32,
+    welcome: Welcome,
+}
+
+/// Connects and makes the handshake.
+pub(crate) async fn greet(
+    address: &str,
+    hello: &Hello,
+    config: &Config,
+    until: Instant,
+) -> Result<Greeted, ConnectError> {
+    let mut wire = Wire::new(connect_any(address, config, until).await?);
+    let mut reader = FrameReader::new(config.payload_bytes_max);
+    let until = until.min(Instant::now() + config.hello_timeout);
+    let reply = send_hello(&mut wire, &mut reader, hello, config.secret.as_ref());
+    let (reply, address) = (timeout_at(until, reply).await, address.to_owned());
+    let (reason, text) = match reply {
+        Ok(Ok(HelloReply::Accepted { protocol, requests_max, welcome })) => {
+            match crate::hello::admit(hello.identity.cluster, None, &welcome.identity) {
+                Ok(()) => {
+                    reader.establish();
+                    let version = Version(protocol);
+                    return Ok(Greeted { wire, reader, version, requests_max, welcome });
+                }
+                Err(refusal) => refusal,
+            }
+        }
+        Ok(Ok(HelloReply::Refused { code, text })) => (HelloRefusal::from_code(code), text),
+        Ok(Err(HandshakeError::Refused { reason, text })) => (reason, text),
+        Ok(Err(error)) => return Err(ConnectError::Handshake { address, text: error.to_string() }),
+        Err(_) => return Err(ConnectError::HelloTimeout { address }),
+    };
+    Err(ConnectError::Refused { address, reason, text })
 }
 
 /// Closes the connection when the last handle is dropped.
@@ -128,62 +158,12 @@ impl Connection {
         deadline: Duration,
         tally: Arc<PeerTally>,
     ) -> Result<Connection, ConnectError> {
-        let until = Instant::now() + deadline;
-        let stream = connect_any(address, &config, until).await?;
-        let until = until.min(Instant::now() + config.hello_timeout);
-        let local = LocalSide { hello, config, tally };
-        let handshake = Connection::handshake(address, stream, local);
-        match timeout_at(until, handshake).await {
-            Ok(result) => result,
-            Err(_) => Err(ConnectError::HelloTimeout { address: address.to_owned() }),
-        }
-    }
-
-    async fn handshake(
-        address: &str,
-        stream: TcpStream,
-        local: LocalSide<'_>,
-    ) -> Result<Connection, ConnectError> {
-        let mut wire = Wire::new(stream);
-        let mut reader = FrameReader::new(local.config.payload_bytes_max);
-        let secret = local.config.secret.as_ref();
-        match send_hello(&mut wire, &mut reader, local.hello, secret).await {
-            Ok(reply) => Connection::accepted(address, wire, reader, reply, local),
-            Err(HandshakeError::Refused { reason, text }) => {
-                Err(ConnectError::Refused { address: address.to_owned(), reason, text })
-            }
-            Err(error) => {
-                let text = error.to_string();
-                Err(ConnectError::Handshake { address: address.to_owned(), text })
-            }
-        }
-    }
-
-    fn accepted(
-        address: &str,
-        wire: Wire,
-        mut reader: FrameReader,
-        reply: HelloReply,
-        local: LocalSide<'_>,
-    ) -> Result<Connection, ConnectError> {
-        let LocalSide { hello, config, tally } = local;
-        let refused =
-            |reason, text| ConnectError::Refused { address: address.to_owned(), reason, text };
-        let (version, requests_max, welcome) = match reply {
-            HelloReply::Accepted { protocol, requests_max, welcome } => {
-                (Version(protocol), requests_max, welcome)
-            }
-            HelloReply::Refused { code, text } => {
-                return Err(refused(HelloRefusal::from_code(code), text));
-            }
-        };
-        crate::hello::admit(hello.identity.cluster, None, &welcome.identity)
-            .map_err(|(reason, text)| refused(reason, text))?;
+        let Greeted { wire, reader, version, requests_max, welcome } =
+            greet(address, hello, &config, Instant::now() + deadline).await?;
         let requests_max = config.requests_per_connection_max.min(requests_max as usize);
         let shared = Arc::new(Shared {
             outbox: Arc::new(Outbox::new(config.queue_bytes_max, CONNECTION_QUEUE_FRAMES_MAX)),
             slots: Semaphore::new(requests_max),
-            lanes: Lanes::default(),
             goaway: OnceLock::new(),
             closed: watch::Sender::new(None),
             served: AtomicBool::new(false),
@@ -193,7 +173,6 @@ impl Connection {
             welcome,
             version,
         });
-        reader.establish();
         let role = ClientRole::new(Arc::clone(&shared));
         let duplex = Duplex::new(wire, reader, Arc::clone(&shared.outbox), role, config);
         tokio::spawn(duplex.run());
@@ -243,18 +222,6 @@ impl Connection {
         pending.end(outcome)
     }
 
-    /// Asks the server to open a lane; `open` describes it. The lane ends with the connection.
-    pub async fn open_lane(&self, open: Vec<u8>, deadline: Duration) -> Result<Lane, CallError> {
-        let shared = &*self.handle.shared;
-        let bytes_max = Kind::LaneOpen.payload_bytes_max() as usize;
-        if open.len() > bytes_max {
-            let bytes = open.len();
-            return Err(CallError::NotSent(NotSent::TooLong { bytes, bytes_max }));
-        }
-        shared.check_usable()?;
-        Lane::open(self.clone(), open, deadline.min(shared.config.request_deadline_max)).await
-    }
-
     /// True once the peer has answered anything on this connection.
     pub(crate) fn has_served(&self) -> bool {
         self.handle.shared.served.load(Ordering::Relaxed)
@@ -263,10 +230,6 @@ impl Connection {
     /// True if the peer ended the connection while it was idle.
     pub(crate) fn ended_idle(&self) -> bool {
         self.handle.shared.ended_idle.load(Ordering::Relaxed)
-    }
-
-    pub(crate) fn shared(&self) -> &Arc<Shared> {
-        &self.handle.shared
     }
 }
 

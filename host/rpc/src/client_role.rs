@@ -1,4 +1,4 @@
-//! The client's side of a connection: assigns request ids, matches responses, updates lanes.
+//! The client's side of a connection: assigns request ids, and matches responses.
 //!
 //! Only the connection's task uses it, so the table of calls needs no lock. A request gets its id
 //! when its frame is committed. So ids grow in the order of the frames, and the id in a GOAWAY
@@ -61,7 +61,6 @@ impl ClientRole {
         }
         // A second GOAWAY changes only the last accepted id.
         self.shared.goaway.get_or_init(|| text);
-        self.shared.lanes.go_away();
     }
 
     fn finish_all(&mut self, reason: &CloseReason, first_unsent: Option<u64>) {
@@ -74,7 +73,6 @@ impl ClientRole {
             cell.connection_lost(reason);
         }
         self.shared.slots.close();
-        self.shared.lanes.connection_ended(reason);
         self.shared.closed.send_replace(Some(reason.clone()));
         self.ended = true;
     }
@@ -107,28 +105,15 @@ impl Role for ClientRole {
 
     fn frame(&mut self, frame: Frame, _: Instant) -> Result<(), CloseReason> {
         let Header { id, kind, .. } = frame.header;
-        match kind {
-            Kind::Response | Kind::Refused | Kind::Unknown => return self.answer(frame),
-            _ => {}
-        }
-        let Body::Whole(payload) = frame.body else {
-            return Err(CloseReason::Protocol("no memory for a frame".to_owned()));
-        };
-        match kind {
-            Kind::GoAway => self.goaway(id, &payload),
-            Kind::LaneOpened => {
-                self.shared.served.store(true, Ordering::Relaxed);
-                self.shared.lanes.opened(id, &payload)?;
+        match (kind, &frame.body) {
+            (Kind::Response | Kind::Refused | Kind::Unknown, _) => self.answer(frame),
+            (Kind::GoAway, Body::Whole(payload)) => {
+                self.goaway(id, payload);
+                Ok(())
             }
-            Kind::LaneCredit => self.shared.lanes.credit(id, &payload)?,
-            Kind::LaneClose => self.shared.lanes.closed_by_peer(id, &payload),
-            _ => {
-                return Err(CloseReason::Protocol(format!(
-                    "unexpected {kind:?} frame from a server"
-                )));
-            }
+            (Kind::GoAway, _) => Err(CloseReason::Protocol("no memory for a frame".to_owned())),
+            _ => Err(CloseReason::Protocol(format!("unexpected {kind:?} frame from a server"))),
         }
-        Ok(())
     }
 
     fn commit(&mut self, frame: &mut OutFrame, now: Instant) -> bool {
@@ -161,7 +146,7 @@ impl Role for ClientRole {
     }
 
     fn is_idle(&self) -> bool {
-        self.pending.values().all(|cell| cell.is_over()) && self.shared.lanes.is_empty()
+        self.pending.values().all(|cell| cell.is_over())
     }
 
     fn last_accepted(&self) -> u64 {

@@ -27,7 +27,7 @@ pub struct Config {
     pub payload_bytes_max: u32,
     /// Bytes queued to be written on one connection.
     pub queue_bytes_max: usize,
-    /// Lanes of one connection.
+    /// Lanes that a peer of an earlier release may send over one connection.
     pub lanes_per_connection_max: usize,
     /// Time to reach one address.
     pub connect_timeout: Duration,
@@ -51,8 +51,6 @@ pub struct Config {
     pub reconnect_min: Duration,
     /// Longest pause after failed connection attempts.
     pub reconnect_max: Duration,
-    /// How often an idle lane without wakeups is polled.
-    pub lane_poll: Duration,
     /// The secret that both sides must prove; there is no fallback. Without a secret, peers are not
     /// authenticated and nothing is encrypted.
     pub secret: Option<ClusterSecret>,
@@ -81,7 +79,6 @@ impl Default for Config {
             linger: ms(limits::LINGER_MS),
             reconnect_min: ms(limits::RECONNECT_MIN_MS),
             reconnect_max: ms(limits::RECONNECT_MAX_MS),
-            lane_poll: ms(1),
             secret: None,
         }
     }
@@ -144,7 +141,6 @@ impl Config {
             (self.ping_after * 2 <= self.ping_dead, "ping_dead must be twice ping_after or more"),
             (!self.reconnect_min.is_zero(), "reconnect_min must not be zero"),
             (self.reconnect_min <= self.reconnect_max, "reconnect_min is above reconnect_max"),
-            (!self.lane_poll.is_zero(), "lane_poll must not be zero"),
         ];
         match rules.iter().find(|(holds, _)| !holds) {
             Some((_, rule)) => Err(ConfigError { rule }),

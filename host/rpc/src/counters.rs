@@ -111,7 +111,7 @@ counters! {
 /// Counts for one peer, over all its connections.
 #[derive(Debug, Default)]
 pub(crate) struct PeerTally {
-    pub traffic: Traffic,
+    pub traffic: Arc<Traffic>,
     pub(crate) requests: Count,
     pub(crate) sent: Count,
     answered: Count,
@@ -260,7 +260,7 @@ counters! {
 /// Counts for one server. Made before the server, and read while it serves.
 #[derive(Debug)]
 pub struct ServerTally {
-    pub(crate) traffic: Traffic,
+    pub(crate) traffic: Arc<Traffic>,
     pub(crate) load: Load,
     pub(crate) request_budget: Arc<ByteBudget>,
     pub(crate) answer_budget: Arc<ByteBudget>,
@@ -282,7 +282,7 @@ impl ServerTally {
     pub fn new(config: &Config) -> Arc<ServerTally> {
         let reserve_bytes = config.payload_bytes_max as usize;
         Arc::new(ServerTally {
-            traffic: Traffic::default(),
+            traffic: Arc::default(),
             load: Load::default(),
             request_budget: ByteBudget::new(config.request_bytes_max, reserve_bytes),
             answer_budget: ByteBudget::new(config.answer_bytes_max, reserve_bytes),

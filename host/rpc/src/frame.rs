@@ -340,6 +340,18 @@ impl FrameReader {
         self.established = true;
     }
 
+    /// As [`FrameReader::establish`], on a connection without requests.
+    pub(crate) fn establish_for_lane(&mut self) {
+        self.establish();
+        self.payload_bytes_max = 0;
+    }
+
+    /// Takes the payload of the last frame back, to read the next one into its memory.
+    pub(crate) fn reuse(&mut self, mut payload: Vec<u8>) {
+        payload.clear();
+        self.payload = payload;
+    }
+
     /// How much of the current frame has arrived.
     pub fn progress(&self) -> Progress {
         match (self.header, self.head_bytes) {

@@ -4,12 +4,15 @@ use std::future::Future;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use tokio::sync::Notify;
 use tokio::time::Instant;
 use zepto_abi::Refusal;
 
 use crate::hello::{Hello, HelloRefusal, Welcome};
-use crate::lane::LaneSink;
+use crate::lane::{LaneSink, OfferedLane};
 use crate::secure::Authentication;
+
+const NO_LANES: &str = "this server takes no lanes";
 
 /// The peer of one connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,9 +44,6 @@ impl From<(Refusal, String)> for HandlerError {
 
 /// Handles the requests of a server. Called from many tasks at once.
 pub trait Handler: Send + Sync + 'static {
-    /// Receives the slots of a peer's lane.
-    type Sink: LaneSink;
-
     /// Accepts a peer with the server's identity, or refuses it. Must not block.
     /// [`crate::hello::admit`] has the checks that every node makes.
     fn hello(&self, hello: &Hello, from: SocketAddr) -> Result<Welcome, (HelloRefusal, String)>;
@@ -57,12 +57,24 @@ pub trait Handler: Send + Sync + 'static {
         deadline: Instant,
     ) -> impl Future<Output = Result<Vec<u8>, HandlerError>> + Send;
 
-    /// Opens a lane from the peer.
-    fn open_lane(
+    /// Takes over the connection of a lane, or refuses the lane. Must not block.
+    fn take_lane(&self, lane: OfferedLane) {
+        lane.refuse(Refusal::NotReady, NO_LANES);
+    }
+
+    /// Opens a lane that a peer of an earlier release sends over its connection for requests.
+    /// `credit` must be signalled with `notify_one` after each change of the sink's credit. Must
+    /// not block.
+    ///
+    /// # Errors
+    /// Why the lane is refused.
+    fn open_shared_lane(
         &self,
-        peer: Arc<PeerInfo>,
-        open: Vec<u8>,
-    ) -> impl Future<Output = Result<Self::Sink, (Refusal, String)>> + Send;
+        _open: &[u8],
+        _credit: Arc<Notify>,
+    ) -> Result<Box<dyn LaneSink>, (Refusal, String)> {
+        Err((Refusal::NotReady, NO_LANES.to_owned()))
+    }
 
     /// The connection of an accepted peer ended. Must not block.
     fn closed(&self, _peer: &PeerInfo) {}

@@ -27,6 +27,8 @@ pub(crate) enum HandshakeError {
     Hello(#[from] HelloError),
     #[error("the first frame must be a HELLO")]
     NoHello,
+    #[error("the connection of a lane must begin with its request")]
+    NoLane,
     #[error("{0}")]
     Secure(#[from] SecureError),
     #[error(

@@ -44,7 +44,9 @@ pub use counters::{BudgetCounters, PeerCounters, ServerCounters, ServerTally};
 pub use drain::DrainReport;
 pub use handler::{Handler, HandlerError, PeerInfo};
 pub use hello::{Hello, HelloRefusal, HelloReply, Identity, Role, Welcome};
-pub use lane::{Lane, LaneEnd, LaneFailure, LaneSink, LaneSource, RefusedRange};
+pub use lane::{
+    IncomingLane, LaneEnd, LaneFailure, LaneSink, OfferedLane, OutgoingLane, RefusedRange,
+};
 pub use pool::Peers;
 pub use resolve::try_addresses;
 pub use secure::{Authentication, ClusterSecret, HeartbeatKeys, KeyId, SecretError};

@@ -1,9 +1,8 @@
 //! The queue of frames to be written on one connection.
 //!
 //! Callers, handlers and lanes add frames; the connection's task takes them in batches. The queue
-//! has a limit in bytes, and a frame counts until the kernel has it. Control frames go first. Calls
-//! and lanes share the rest, so that neither starves the other. Frames of one class keep their
-//! order. The lock is never held during a system call or a wait.
+//! has a limit in bytes, and a frame counts until the kernel has it. Control frames go first.
+//! Frames of one class keep their order. The lock is never held during a system call or a wait.
 
 use std::collections::VecDeque;
 use std::ops::Deref;
@@ -20,8 +19,6 @@ use crate::frame::{HEADER_BYTES, Kind};
 
 /// Bytes taken for one write, unless a single frame is larger.
 const BATCH_BYTES: usize = 256 << 10;
-/// Bytes of calls between two frames of lanes when both wait.
-const SHARE_BYTES: usize = 64 << 10;
 /// Memory that a queued frame uses besides its payload.
 const FRAME_COST_BYTES: usize = size_of::<OutFrame>() + HEADER_BYTES;
 
@@ -29,7 +26,6 @@ const FRAME_COST_BYTES: usize = size_of::<OutFrame>() + HEADER_BYTES;
 pub(crate) enum Class {
     Control,
     Call,
-    Lane,
 }
 
 /// Released when the kernel has the frame, or when the frame is dropped.
@@ -101,7 +97,6 @@ enum Stage {
 struct Queues {
     control: VecDeque<OutFrame>,
     calls: VecDeque<OutFrame>,
-    lanes: VecDeque<OutFrame>,
     bytes: usize,
     frames: usize,
     stage: Stage,
@@ -123,7 +118,6 @@ impl Outbox {
             queues: Mutex::new(Queues {
                 control: VecDeque::new(),
                 calls: VecDeque::new(),
-                lanes: VecDeque::new(),
                 bytes: 0,
                 frames: 0,
                 stage: Stage::Open,
@@ -136,7 +130,7 @@ impl Outbox {
         }
     }
 
-    /// Queues a frame. Control and lane frames always fit: each source queues only a few.
+    /// Queues a frame. Control frames always fit: each source queues only a few.
     pub(crate) fn push(&self, class: Class, frame: OutFrame) -> Result<(), Rejected> {
         let mut queues = self.queues.locked();
         match &queues.stage {
@@ -153,7 +147,6 @@ impl Outbox {
         match class {
             Class::Control => queues.control.push_back(frame),
             Class::Call => queues.calls.push_back(frame),
-            Class::Lane => queues.lanes.push_back(frame),
         }
         wake(queues);
         Ok(())
@@ -203,23 +196,10 @@ impl Outbox {
         let mut queues = self.queues.locked();
         let mut bytes = 0;
         while bytes < BATCH_BYTES
-            && let Some(frame) = queues.control.pop_front()
+            && let Some(frame) = queues.control.pop_front().or_else(|| queues.calls.pop_front())
         {
             bytes += frame.cost_bytes();
             out.push(frame);
-        }
-        while bytes < BATCH_BYTES && !queues.is_empty() {
-            if let Some(frame) = queues.lanes.pop_front() {
-                bytes += frame.cost_bytes();
-                out.push(frame);
-            }
-            let share_end = bytes + SHARE_BYTES;
-            while bytes < share_end
-                && let Some(frame) = queues.calls.pop_front()
-            {
-                bytes += frame.cost_bytes();
-                out.push(frame);
-            }
         }
     }
 
@@ -271,7 +251,6 @@ impl Outbox {
         let mut left = Vec::new();
         left.extend(queues.control.drain(..));
         left.extend(queues.calls.drain(..));
-        left.extend(queues.lanes.drain(..));
         drop(queues);
         self.room.notify_waiters();
         left
@@ -280,7 +259,7 @@ impl Outbox {
 
 impl Queues {
     fn is_empty(&self) -> bool {
-        self.control.is_empty() && self.calls.is_empty() && self.lanes.is_empty()
+        self.control.is_empty() && self.calls.is_empty()
     }
 }
 
@@ -311,17 +290,13 @@ mod tests {
         out.iter().map(|frame| frame.id).collect()
     }
 
-    /// Control frames go first.
     #[test]
-    fn calls_and_lanes_share_connection() {
+    fn control_frames_go_first() {
         let outbox = Outbox::new(100 << 20, 1000);
-        for id in 0..4 {
-            push(&outbox, Class::Call, id, SHARE_BYTES);
-            push(&outbox, Class::Lane, 10 + id, SHARE_BYTES / 2);
-        }
+        (0..3).for_each(|id| push(&outbox, Class::Call, id, BATCH_BYTES / 2));
         push(&outbox, Class::Control, 20, 0);
-        assert_eq!(taken(&outbox), [20, 10, 0, 11, 1, 12, 2]);
-        assert_eq!(taken(&outbox), [13, 3]);
+        assert_eq!(taken(&outbox), [20, 0, 1]);
+        assert_eq!(taken(&outbox), [2]);
     }
 
     #[test]
@@ -348,7 +323,7 @@ mod tests {
     fn close_returns_uncommitted_frames() {
         let outbox = Outbox::new(1000, 10);
         push(&outbox, Class::Call, 1, 1);
-        push(&outbox, Class::Lane, 2, 1);
+        push(&outbox, Class::Control, 2, 1);
         let left = outbox.close(CloseReason::PeerClosed);
         assert_eq!(left.len(), 2);
         assert!(matches!(

@@ -24,6 +24,7 @@ use crate::config::Config;
 use crate::connect::ConnectError;
 use crate::counters::{PeerCounters, PeerTally};
 use crate::hello::Hello;
+use crate::lane::OutgoingLane;
 
 /// Connections to many peers, by address. Cheap to clone.
 #[derive(Clone)]
@@ -137,6 +138,21 @@ impl Peers {
                 outcome => return outcome,
             }
         }
+    }
+
+    /// Opens a lane to the peer at `address`, over a new connection; `open` describes the lane.
+    ///
+    /// # Errors
+    /// The peer cannot be reached before `deadline`, or refuses the lane.
+    pub async fn open_lane(
+        &self,
+        address: &str,
+        open: &[u8],
+        deadline: Duration,
+    ) -> Result<OutgoingLane, CallError> {
+        let Pool { hello, config, .. } = &*self.pool;
+        let traffic = Arc::clone(&self.pool.peer(address)?.tally.traffic);
+        OutgoingLane::open(address, hello(), (config, traffic), open, deadline).await
     }
 
     /// The counters of every peer.

@@ -29,6 +29,7 @@ use crate::frame::{FrameReader, Kind, encode_frame};
 use crate::handler::{Handler, PeerInfo};
 use crate::handshake::{receive_hello, refuse};
 use crate::hello::{Hello, HelloRefusal, HelloReply, Role, common_protocol};
+use crate::lane::{OWN_CONNECTION, OfferedLane};
 use crate::server_role::ServerRole;
 use crate::session::{Session, Stage};
 use crate::wire::Wire;
@@ -294,8 +295,9 @@ fn log_panic(ended: Result<(), tokio::task::JoinError>) {
     }
 }
 
-/// Serves one connection from the handshake to its end. Each part has its own boxed future, so that
-/// a connection needs little memory until its handshake succeeds.
+/// Serves one connection from the handshake to its end, or until the handler takes its lane. Each
+/// part has its own boxed future, so that a connection needs little memory until its handshake
+/// succeeds.
 async fn serve_connection<H: Handler>(
     shared: Arc<Shared<H>>,
     stream: TcpStream,
@@ -311,6 +313,15 @@ async fn serve_connection<H: Handler>(
         id,
     };
     match Box::pin(connection.handshake(&shared)).await {
+        Ok((peer, _client)) if peer.hello.extra == OWN_CONNECTION => {
+            let NewConnection { wire, reader, .. } = connection;
+            let traffic = Arc::clone(&shared.tally.traffic);
+            match Box::pin(OfferedLane::read(wire, reader, &config, traffic)).await {
+                Ok(lane) => shared.handler.take_lane(lane),
+                Err(error) => tracing::debug!(%address, %error, "no lane was requested"),
+            }
+            shared.handler.closed(&peer);
+        }
         Ok((peer, _client)) => {
             let session = Arc::new(Session::new(Arc::clone(&shared), peer));
             shared.register(id, &session);

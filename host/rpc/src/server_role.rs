@@ -7,10 +7,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use tokio::sync::Notify;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 use zepto_abi::Refusal;
-use zepto_core::limits::LANE_SLOTS_MAX;
 
 use crate::budget::Charge;
 use crate::close::CloseReason;
@@ -18,10 +18,10 @@ use crate::counters::Traffic;
 use crate::duplex::Role;
 use crate::frame::{Body, Frame, Header, Kind, PayloadBudget, encode_reason};
 use crate::handler::Handler;
-use crate::lane::LaneEnd;
-use crate::lane::receiver::LaneReceiver;
+use crate::lane::shared::SharedLane;
+use crate::lane::{LaneEnd, Receiving};
 use crate::outbox::OutFrame;
-use crate::session::{CallSlot, Entry, Session, Stage};
+use crate::session::{CallSlot, Session, Stage};
 
 pub(crate) struct ServerRole<H: Handler> {
     session: Arc<Session<H>>,
@@ -96,91 +96,59 @@ impl<H: Handler> ServerRole<H> {
         asked.min(self.session.server.config.request_deadline_max)
     }
 
-    fn open_lane(
-        &mut self,
-        header: &Header,
-        open: Vec<u8>,
-        now: Instant,
-    ) -> Result<(), CloseReason> {
-        let id = header.id;
+    fn open_lane(&mut self, id: u64, open: &[u8]) -> Result<(), CloseReason> {
         if id <= self.last_lane {
             return Err(CloseReason::Protocol(format!("lane id {id} after id {}", self.last_lane)));
         }
         self.last_lane = id;
-        let lanes_max = self.session.server.config.lanes_per_connection_max;
-        let refusal = if self.goaway_sent || self.session.stage() > Stage::Serving {
-            Some((Refusal::Draining, "the server is stopping"))
-        } else if self.session.lanes().len() >= lanes_max {
-            Some((Refusal::LimitReached, "too many lanes on this connection"))
-        } else {
-            None
+        let (session, credit) = (Arc::clone(&self.session), Arc::default());
+        let receiving = match self.admit_lane(open, &credit) {
+            Ok(receiving) => receiving,
+            Err((reason, text)) => {
+                let payload = encode_reason(reason.code(), &text);
+                session.send(OutFrame::new(Kind::LaneClose, id, payload));
+                return Ok(());
+            }
         };
-        if let Some((reason, text)) = refusal {
-            let payload = encode_reason(reason.code(), text);
-            self.session.send(OutFrame::new(Kind::LaneClose, id, payload));
-            return Ok(());
-        }
-        self.session.lanes().insert(id, Entry::Opening);
-        self.session.server.tally.load.lane_began();
-        let deadline = now + self.time_limit(header);
-        self.tasks.spawn(run_lane(Arc::clone(&self.session), id, open, deadline));
+        session.send(OutFrame::new(Kind::LaneOpened, id, receiving.opened().to_vec()));
+        let lane = Arc::new(SharedLane::new(receiving, credit));
+        session.lanes().insert(id, Arc::clone(&lane));
+        session.server.tally.load.lane_began();
+        self.tasks.spawn(async move {
+            if let Err(end) = lane.return_credit(id, &session.outbox).await {
+                session.end_lane(id, &end);
+            }
+        });
         Ok(())
     }
 
+    fn admit_lane(
+        &self,
+        open: &[u8],
+        credit: &Arc<Notify>,
+    ) -> Result<Receiving, (Refusal, String)> {
+        let server = &self.session.server;
+        if self.goaway_sent || self.session.stage() > Stage::Serving {
+            return Err((Refusal::Draining, "the server is stopping".to_owned()));
+        }
+        if self.session.lanes().len() >= server.config.lanes_per_connection_max {
+            return Err((Refusal::LimitReached, "too many lanes on this connection".to_owned()));
+        }
+        let sink = server.handler.open_shared_lane(open, Arc::clone(credit))?;
+        Receiving::new(sink).map_err(|text| (Refusal::LimitReached, text))
+    }
+
     fn lane_data(&self, id: u64, payload: &[u8]) -> Result<(), CloseReason> {
-        let receiver = match self.session.lanes().get(&id) {
-            Some(Entry::Open(receiver)) => Arc::clone(receiver),
-            Some(Entry::Opening) => {
-                return Err(CloseReason::Protocol(format!("data on lane {id} before it is open")));
-            }
+        let lane = match self.session.lanes().get(&id) {
+            Some(lane) => Arc::clone(lane),
             // Sent before the peer knew that the lane had ended.
             None if id <= self.last_lane => return Ok(()),
             None => return Err(CloseReason::Protocol(format!("lane {id} was never opened"))),
         };
-        if let Err(end) = receiver.data(payload) {
+        if let Err(end) = lane.data(payload) {
             self.session.end_lane(id, &end);
         }
         Ok(())
-    }
-}
-
-/// Opens a lane and returns its credit until the lane ends.
-async fn run_lane<H: Handler>(session: Arc<Session<H>>, id: u64, open: Vec<u8>, deadline: Instant) {
-    let opening = session.server.handler.open_lane(Arc::clone(&session.peer), open);
-    let sink = match timeout_at(deadline, opening).await {
-        Ok(Ok(sink)) => sink,
-        Ok(Err((reason, text))) => return refuse_lane(&session, id, reason, &text),
-        Err(_) => {
-            return refuse_lane(
-                &session,
-                id,
-                Refusal::Overloaded,
-                "not opened before the deadline",
-            );
-        }
-    };
-    let receiver = Arc::new(LaneReceiver::new(sink));
-    if !(1..=LANE_SLOTS_MAX as u64).contains(&receiver.window()) {
-        let text = format!("a window of {} slots is not supported", receiver.window());
-        receiver.close(&LaneEnd::Failed(text.clone()));
-        return refuse_lane(&session, id, Refusal::LimitReached, &text);
-    }
-    if let Some(entry) = session.lanes().get_mut(&id) {
-        *entry = Entry::Open(Arc::clone(&receiver));
-    } else {
-        // The peer closed the lane, or the connection ended, while the lane was being opened.
-        return receiver.close(&LaneEnd::Dropped);
-    }
-    session.send(OutFrame::new(Kind::LaneOpened, id, receiver.window().to_le_bytes().to_vec()));
-    let rest = session.server.config.lane_poll;
-    if let Err(end) = receiver.return_credit(id, &session.outbox, rest).await {
-        session.end_lane(id, &end);
-    }
-}
-
-fn refuse_lane<H: Handler>(session: &Session<H>, id: u64, reason: Refusal, text: &str) {
-    if session.remove_lane(id).is_some() {
-        session.send(OutFrame::new(Kind::LaneClose, id, encode_reason(reason.code(), text)));
     }
 }
 
@@ -226,12 +194,10 @@ impl<H: Handler> Role for ServerRole<H> {
             return Err(CloseReason::Protocol("no memory for a frame".to_owned()));
         };
         match header.kind {
-            Kind::LaneOpen => self.open_lane(&header, payload, now),
+            Kind::LaneOpen => self.open_lane(header.id, &payload),
             Kind::LaneData => self.lane_data(header.id, &payload),
             Kind::LaneClose => {
-                if let Some(Entry::Open(receiver)) = self.session.remove_lane(header.id) {
-                    receiver.close(&LaneEnd::decode(&payload));
-                }
+                self.session.remove_lane(header.id, &LaneEnd::closed_by_peer(&payload));
                 Ok(())
             }
             // The client only reports why it closes the connection.
@@ -289,11 +255,9 @@ impl<H: Handler> Role for ServerRole<H> {
         self.tasks.abort_all();
         let end = LaneEnd::Connection(reason.clone());
         let lanes = std::mem::take(&mut *self.session.lanes());
-        for entry in lanes.into_values() {
+        for lane in lanes.into_values() {
             self.session.server.tally.load.lane_ended();
-            if let Entry::Open(receiver) = entry {
-                receiver.close(&end);
-            }
+            lane.close(&end);
         }
     }
 }

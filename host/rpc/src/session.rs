@@ -19,7 +19,7 @@ use crate::frame::{Kind, encode_reason};
 use crate::handler::{Handler, HandlerError, PeerInfo};
 use crate::hello::Role;
 use crate::lane::LaneEnd;
-use crate::lane::receiver::LaneReceiver;
+use crate::lane::shared::SharedLane;
 use crate::outbox::{Class, Hold, OutFrame, Outbox, Rejected};
 use crate::server::Shared;
 
@@ -54,14 +54,8 @@ pub(crate) struct Session<H: Handler> {
     /// Requests that count against the connection's limit. Lowered before an answer is queued, so
     /// that a peer that has the answer may send the next request.
     admitted: AtomicUsize,
-    lanes: Mutex<BTreeMap<u64, Entry<H::Sink>>>,
+    lanes: Mutex<BTreeMap<u64, Arc<SharedLane>>>,
     stage: AtomicU8,
-}
-
-/// A lane of the session.
-pub(crate) enum Entry<S> {
-    Opening,
-    Open(Arc<LaneReceiver<S>>),
 }
 
 impl<H: Handler> Session<H> {
@@ -107,7 +101,7 @@ impl<H: Handler> Session<H> {
         self.admitted.load(Ordering::Acquire)
     }
 
-    pub(crate) fn lanes(&self) -> MutexGuard<'_, BTreeMap<u64, Entry<H::Sink>>> {
+    pub(crate) fn lanes(&self) -> MutexGuard<'_, BTreeMap<u64, Arc<SharedLane>>> {
         self.lanes.locked()
     }
 
@@ -123,18 +117,17 @@ impl<H: Handler> Session<H> {
         }
     }
 
-    pub(crate) fn remove_lane(&self, id: u64) -> Option<Entry<H::Sink>> {
-        let entry = self.lanes.locked().remove(&id)?;
+    /// Ends a lane; returns whether it was open.
+    pub(crate) fn remove_lane(&self, id: u64, end: &LaneEnd) -> bool {
+        let Some(lane) = self.lanes.locked().remove(&id) else { return false };
         self.server.tally.load.lane_ended();
-        Some(entry)
+        lane.close(end);
+        true
     }
 
     /// Ends a lane and notifies the peer, unless the lane has already ended.
     pub(crate) fn end_lane(&self, id: u64, end: &LaneEnd) {
-        if let Some(entry) = self.remove_lane(id) {
-            if let Entry::Open(receiver) = entry {
-                receiver.close(end);
-            }
+        if self.remove_lane(id, end) {
             self.send(OutFrame::new(Kind::LaneClose, id, end.encode()));
         }
     }

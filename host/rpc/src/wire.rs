@@ -53,6 +53,13 @@ impl Wire {
         std::mem::take(&mut self.unread)
     }
 
+    /// Takes the socket away from the runtime. Also returns its encryption and the unread bytes.
+    pub(crate) fn into_parts(
+        self,
+    ) -> io::Result<(std::net::TcpStream, Option<Box<Records>>, Vec<u8>)> {
+        Ok((self.stream.into_std()?, self.records, self.unread))
+    }
+
     /// Waits for one handshake frame. An unauthenticated peer can make this side hold only one such
     /// frame. The caller must limit the wait.
     pub(crate) async fn read_frame(

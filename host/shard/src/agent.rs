@@ -1,9 +1,9 @@
 //! The shard of a real node. Its code is compiled here, with the settings for the path of a tick,
 //! and called once for each batch.
 
-use crate::idle::Parking;
 use crate::{Identity, Shard, ShardCommand, ShardRequests};
 use arc_swap::ArcSwap;
+use core::time::Duration;
 use std::sync::Arc;
 use std::sync::mpsc::Receiver as Commands;
 use zepto_core::copying::CopyProgress;
@@ -46,10 +46,20 @@ impl Agent {
     pub fn counters(&self) -> ShardCounters {
         self.0.counters()
     }
-}
 
-impl Parking for Agent {
-    fn set_parked(&mut self, parked: bool) {
+    pub fn needs_polling(&self) -> bool {
+        self.0.needs_polling()
+    }
+
+    pub fn sleep_max(&self) -> Duration {
+        self.0.sleep_max()
+    }
+
+    pub fn handed_over(&self) -> u64 {
+        self.0.handed_over()
+    }
+
+    pub fn set_parked(&mut self, parked: bool) {
         self.0.set_parked(parked);
     }
 }

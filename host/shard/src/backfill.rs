@@ -250,6 +250,12 @@ impl Backfill {
         self.queued.is_empty() && self.jobs.is_empty()
     }
 
+    /// Whether any copy has slots that were not sent yet.
+    pub fn has_unsent(&self) -> bool {
+        let is_sent = |job: &Job| matches!(job.stage, Stage::Sent(_) | Stage::Complete);
+        !self.queued.is_empty() || !self.jobs.values().all(is_sent)
+    }
+
     /// How far the copies are that are being filled.
     pub fn progress(&self, to: NodeId) -> impl Iterator<Item = CopyProgress> + '_ {
         let queued = self.queued.fills.keys().map(move |partition| CopyProgress {

@@ -12,8 +12,8 @@ use zepto_core::controllers::stop::Last;
 use zepto_core::copying::ContentsOf;
 use zepto_core::limits::LANES_PER_SHARD_MAX;
 use zepto_core::{Epoch, PartitionId, ProducerId};
-use zepto_transport::mailbox::Opened;
-use zepto_transport::{Receiver, Transport};
+use zepto_transport::Transport;
+use zepto_transport::mailbox::{LaneReceiver, Link, Opened};
 
 /// Takes an answer on the thread of the shard, so it must not wait.
 pub type Reply<A> = Box<dyn FnOnce(A) + Send>;
@@ -21,9 +21,9 @@ pub type Reply<A> = Box<dyn FnOnce(A) + Send>;
 /// A command to a [`Shard`] of the same transports.
 pub enum ShardCommand<T: Transport, P: Transport = T> {
     /// Takes ticks from a producer.
-    ProducerLane(Receiver<P>, ProducerLaneTerms),
+    ProducerLane(LaneReceiver<P>, ProducerLaneTerms),
     /// Takes ticks from an owner, as its replica.
-    OwnerLane(Receiver<T>, OwnerLaneTerms),
+    OwnerLane(LaneReceiver<T>, OwnerLaneTerms),
     /// Sends ticks to a replica that [`Shard::requests`] named.
     ReplicaLane(Opened<T>),
     /// Takes no more ticks for these partitions. Once their replicas have confirmed everything,
@@ -48,6 +48,18 @@ pub enum ShardCommand<T: Transport, P: Transport = T> {
     AskForRoom,
     /// Refuses ticks from now on: the node is stopping.
     Drain,
+}
+
+impl<T: Transport, P: Transport> ShardCommand<T, P> {
+    /// The link of the lane that the command brings, if any.
+    pub fn link(&mut self) -> Option<&mut dyn Link> {
+        match self {
+            Self::ProducerLane(lane, _) => Some(lane.link()),
+            Self::OwnerLane(lane, _) => Some(lane.link()),
+            Self::ReplicaLane(opened) => Some(opened.sender.link()),
+            _ => None,
+        }
+    }
 }
 
 /// How far the ticks of a partition are to become readable.
@@ -86,9 +98,9 @@ impl<T: Transport, P: Transport> Shard<T, P> {
                 let number = self.next_number();
                 self.producer_lanes.push(ProducerLane::new(number, receiver, terms));
             }
-            ShardCommand::OwnerLane(receiver, OwnerLaneTerms { node, incarnation, hung_up }) => {
+            ShardCommand::OwnerLane(receiver, OwnerLaneTerms { node, incarnation }) => {
                 let from = LaneOrigin { number: self.next_number(), node, incarnation };
-                let mut lane = OwnerLane::new(from, receiver, hung_up);
+                let mut lane = OwnerLane::new(from, receiver);
                 self.ledger.view.iter().for_each(|view| lane.install(view));
                 self.owner_lanes.push(lane);
             }

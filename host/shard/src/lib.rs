@@ -33,7 +33,6 @@ mod barriers;
 mod command;
 mod contents;
 pub mod cut;
-pub mod idle;
 mod incoming;
 mod ledger;
 mod owner_lane;
@@ -52,7 +51,6 @@ pub use command::{Reply, Save, ShardCommand, Watermark};
 pub use contents::ContentsAnswer;
 pub use terms::{OwnerLaneTerms, ProducerLaneTerms};
 
-use crate::idle::Parking;
 use arc_swap::{ArcSwap, Cache};
 use barriers::Barriers;
 use contents::ContentsQuestions;
@@ -60,6 +58,7 @@ use core::time::Duration;
 use ledger::Ledger;
 use owner_lane::OwnerLane;
 use producer_lane::ProducerLane;
+use replica_lane::ReplicaLane;
 use replica_lanes::ReplicaLanes;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -83,6 +82,9 @@ const SETTLE_EVERY_TICKS: u64 = 1024;
 const SURPLUS_AGAIN_AFTER: Duration = Duration::from_millis(1);
 /// Time between two checks whether commit watermarks are still needed.
 const WATERMARKS_EVERY: Duration = Duration::from_millis(10);
+
+/// Longest sleep while a lane may have work that nobody wakes the shard for.
+const POLL_EVERY: Duration = Duration::from_millis(1);
 
 /// Which shard of which node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -126,6 +128,8 @@ pub struct Shard<T: Transport, P: Transport = T> {
     watermarks_checked: Nanos,
     /// Whether the node saves its copies. A tick that it confirmed now would be in no file of it.
     is_saved: bool,
+    /// Work so far that another thread or process handed over, rather than the clock.
+    handed_over: u64,
 }
 
 impl<T: Transport, P: Transport> Shard<T, P> {
@@ -152,6 +156,7 @@ impl<T: Transport, P: Transport> Shard<T, P> {
             settled_at: 0,
             watermarks_checked: Nanos(0),
             is_saved: false,
+            handed_over: 0,
         }
     }
 
@@ -161,12 +166,15 @@ impl<T: Transport, P: Transport> Shard<T, P> {
         let mut work = self.take_commands();
         work += self.install();
         work += self.replica_lanes.send_watermarks(&self.ledger);
-        if !self.is_saved {
-            work += self.drain_owner_lanes(now);
+        match self.is_saved {
+            true => self.owner_lanes.iter_mut().for_each(OwnerLane::ignore),
+            false => work += self.drain_owner_lanes(now),
         }
         work += self.drain_producer_lanes(now);
-        work += self.replica_lanes.fill(&mut self.ledger, now);
-        work += self.settle(now);
+        let filled = self.replica_lanes.fill(&mut self.ledger, now);
+        work += usize::from(self.replica_lanes.poll(&mut self.ledger, now));
+        self.handed_over += work as u64;
+        work += filled + self.settle(now);
         work += self.barriers.advance(&mut self.ledger, &mut self.replica_lanes, now);
         work += self.contents.advance(&self.ledger);
         if self.ledger.counters.replicated - self.settled_at >= SETTLE_EVERY_TICKS
@@ -190,6 +198,37 @@ impl<T: Transport, P: Transport> Shard<T, P> {
             work += usize::from(self.ledger.store.expire(wall_ns) > 0);
         }
         work
+    }
+
+    /// Shows the other ends of all lanes whether the shard sleeps.
+    pub fn set_parked(&mut self, parked: bool) {
+        self.producer_lanes.iter_mut().for_each(|lane| lane.set_parked(parked));
+        self.owner_lanes.iter_mut().for_each(|lane| lane.set_parked(parked));
+        self.replica_lanes.lanes.iter_mut().for_each(|lane| lane.set_parked(parked));
+    }
+
+    /// Whether work may arrive that nobody wakes the shard for: over UCX, or from an earlier
+    /// release.
+    pub fn needs_polling(&self) -> bool {
+        self.producer_lanes.iter().any(ProducerLane::needs_polling)
+            || self.owner_lanes.iter().any(OwnerLane::needs_polling)
+            || self.replica_lanes.lanes.iter().any(ReplicaLane::needs_polling)
+    }
+
+    /// The time until the next work that nobody wakes the shard for, after a round without work.
+    pub fn sleep_max(&self) -> Duration {
+        if self.needs_polling() {
+            POLL_EVERY
+        } else if self.ledger.store.has_retention() || !self.barriers.is_empty() {
+            EXPIRE_EVERY
+        } else {
+            Duration::MAX
+        }
+    }
+
+    /// How much work other threads and processes have handed over so far.
+    pub fn handed_over(&self) -> u64 {
+        self.handed_over
     }
 
     /// What the shard needs, if that may have changed since the last call.
@@ -249,10 +288,11 @@ impl<T: Transport, P: Transport> Shard<T, P> {
 
     /// Compares the published view with what the shard holds, and acts on the difference.
     fn install(&mut self) -> usize {
-        let view = Arc::clone(self.view.load());
+        let view = self.view.load();
         if self.ledger.view.as_ref().is_some_and(|installed| installed.index() == view.index()) {
             return 0;
         }
+        let view = Arc::clone(view);
         self.ledger.install(self.identity, &view);
         self.replica_lanes.install(&view, &self.ledger);
         self.recheck();
@@ -264,7 +304,7 @@ impl<T: Transport, P: Transport> Shard<T, P> {
     /// Settles what the replicas have confirmed, after refusing what may be lost.
     fn settle(&mut self, now: Nanos) -> usize {
         let mut work = 0;
-        if self.replica_lanes.poll(&mut self.ledger, now) {
+        if !self.replica_lanes.uncommitted.is_empty() {
             self.recheck();
             work += 1;
         }
@@ -329,12 +369,5 @@ impl<T: Transport, P: Transport> Shard<T, P> {
             }
         });
         work
-    }
-}
-
-impl<T: Transport, P: Transport> Parking for Shard<T, P> {
-    fn set_parked(&mut self, parked: bool) {
-        self.producer_lanes.iter_mut().for_each(|lane| lane.set_parked(parked));
-        self.owner_lanes.iter_mut().for_each(|lane| lane.set_parked(parked));
     }
 }

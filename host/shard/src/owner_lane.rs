@@ -9,8 +9,6 @@ use super::ledger::Ledger;
 use super::role::PartitionRole;
 use super::terms::{LaneEnd, LaneOrigin};
 use core::time::Duration;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use zepto_core::defect::Defect;
 use zepto_core::limits::{LANE_BATCH, LANE_OPEN_TIMEOUT_MS, PRODUCERS_PER_SHARD_MAX};
 use zepto_core::slot::{self, Control, Slot};
@@ -18,7 +16,8 @@ use zepto_core::time::Nanos;
 use zepto_core::topology::{Member, MemberState};
 use zepto_core::view::View;
 use zepto_core::{Epoch, PartitionId, Refusal, fence};
-use zepto_transport::{Receiver, Transport};
+use zepto_transport::Transport;
+use zepto_transport::mailbox::LaneReceiver;
 
 /// How many slots ahead the memory for a tick is fetched into the cache.
 const LOOK_AHEAD: u64 = 16;
@@ -46,8 +45,7 @@ struct AnnouncedRows {
 
 pub(super) struct OwnerLane<X: Transport> {
     from: LaneOrigin,
-    lane: Receiver<X>,
-    hung_up: Arc<AtomicBool>,
+    lane: LaneReceiver<X>,
     /// When the lane was first polled.
     since: Option<Nanos>,
     /// This incarnation of the owner has ended in the log. Some transports never notice.
@@ -72,13 +70,12 @@ enum Step {
 }
 
 impl<X: Transport> OwnerLane<X> {
-    pub fn new(from: LaneOrigin, lane: Receiver<X>, hung_up: Arc<AtomicBool>) -> Self {
+    pub fn new(from: LaneOrigin, lane: LaneReceiver<X>) -> Self {
         let (partitions, producers) = (Vec::new(), Vec::new());
         let (since, is_owner_gone, rows, lap) = (None, false, None, 0);
         Self {
             from,
             lane,
-            hung_up,
             since,
             is_owner_gone,
             partitions,
@@ -111,6 +108,16 @@ impl<X: Transport> OwnerLane<X> {
         self.lane.set_parked(parked);
     }
 
+    /// Whether the lane may have work that nobody wakes the shard for.
+    pub fn needs_polling(&self) -> bool {
+        self.lane.needs_polling()
+    }
+
+    /// Empties the socket of a lane that is not drained, which would keep the shard awake.
+    pub fn ignore(&mut self) {
+        self.lane.link().receive();
+    }
+
     /// The shard's indices of the producers that this lane has bound.
     pub fn bound(&self) -> impl Iterator<Item = u32> + '_ {
         self.producers.iter().copied().filter(|index| *index != UNBOUND)
@@ -134,8 +141,7 @@ impl<X: Transport> OwnerLane<X> {
             if self.is_overdue(now) {
                 return Err(LaneEnd::NotOpened);
             }
-            if !self.is_owner_gone && !self.lane.is_left() && !self.hung_up.load(Ordering::Acquire)
-            {
+            if !self.is_owner_gone && !self.lane.is_left() {
                 return Ok(0);
             }
             // Everything that has arrived from the sender is visible now, so poll once more.

@@ -5,13 +5,13 @@ use super::replica_lanes::ReplicaLanes;
 use super::role::PartitionRole;
 use super::terms::{LaneEnd, ProducerLaneTerms};
 use std::collections::BTreeSet;
-use std::sync::atomic::Ordering;
 use zepto_core::limits::{FIRST_SEQUENCE_MAX, LANE_BATCH, PRODUCERS_PER_LANE_MAX};
-use zepto_core::settle::{Batch, Settling};
+use zepto_core::settle::Settling;
 use zepto_core::slot::{self, Control, Slot};
 use zepto_core::time::Nanos;
 use zepto_core::{PartitionId, ProducerId, Refusal};
-use zepto_transport::{Receiver, Transport};
+use zepto_transport::Transport;
+use zepto_transport::mailbox::LaneReceiver;
 
 /// How many slots ahead the memory for a tick is fetched into the cache.
 const LOOK_AHEAD: u64 = 16;
@@ -19,7 +19,7 @@ const LOOK_AHEAD: u64 = 16;
 pub(super) struct ProducerLane<X: Transport> {
     /// Higher than that of every lane that was opened earlier.
     number: u32,
-    lane: Receiver<X>,
+    lane: LaneReceiver<X>,
     terms: ProducerLaneTerms,
     /// By the lane's index of a producer.
     bound: Vec<Option<Bound>>,
@@ -43,13 +43,18 @@ enum Step {
 }
 
 impl<X: Transport> ProducerLane<X> {
-    pub fn new(number: u32, lane: Receiver<X>, terms: ProducerLaneTerms) -> Self {
+    pub fn new(number: u32, lane: LaneReceiver<X>, terms: ProducerLaneTerms) -> Self {
         let (bound, settling) = (Vec::new(), Settling::default());
         Self { number, lane, terms, bound, settling, recheck: None }
     }
 
     pub fn set_parked(&mut self, parked: bool) {
         self.lane.set_parked(parked);
+    }
+
+    /// Whether the lane may have work that nobody wakes the shard for.
+    pub fn needs_polling(&self) -> bool {
+        self.lane.needs_polling() || self.recheck.is_some()
     }
 
     /// The shard's indices of the producers that this lane has bound.
@@ -71,7 +76,7 @@ impl<X: Transport> ProducerLane<X> {
     ) -> Result<usize, LaneEnd> {
         let available = self.lane.poll().map_err(LaneEnd::Corrupt)?;
         if available == 0 {
-            let hung_up = self.lane.is_left() || self.terms.hung_up.load(Ordering::Acquire);
+            let hung_up = self.lane.is_left();
             // Everything that the sender published is visible now, so poll once more. Ticks that
             // wait for replicas still have to become readable.
             let is_drained = hung_up && self.lane.poll().map_err(LaneEnd::Corrupt)? == 0;
@@ -231,13 +236,12 @@ impl<X: Transport> ProducerLane<X> {
         replica_lanes: &mut ReplicaLanes<T>,
     ) {
         self.lane.consume(count);
-        let tails = replica_lanes.finish_batch();
         if !ledger.replicated() && self.settling.is_empty() {
+            replica_lanes.finish_batch().for_each(drop);
             ledger.store.publish();
             self.lane.settle(end);
         } else {
-            let marks = ledger.publish();
-            self.settling.note(Batch { end, tails, marks });
+            self.settling.note(end, replica_lanes.finish_batch(), ledger.publish());
             if self.terms.memory_only && self.recheck.is_none() {
                 // The owner has the ticks, which is enough to acknowledge them. Readers wait.
                 self.lane.settle(end);
@@ -262,7 +266,8 @@ impl<X: Transport> ProducerLane<X> {
         };
         match self.settling.settled(|lane| replica_lanes.acknowledged(lane), raise) {
             Some(end) => {
-                self.lane.settle(end.max(self.lane.settled()));
+                let end = end.max(self.lane.settled());
+                self.lane.settle(end);
                 self.lane.publish();
                 1
             }

@@ -276,6 +276,15 @@ impl<T: Transport> ReplicaLane<T> {
         self.sender.publish();
     }
 
+    pub fn set_parked(&mut self, parked: bool) {
+        self.sender.set_parked(parked);
+    }
+
+    /// Whether the lane may have work that nobody wakes the shard for. Backfills have pauses.
+    pub fn needs_polling(&self) -> bool {
+        self.sender.needs_polling() || self.backfill.has_unsent()
+    }
+
     /// Reads the acknowledgements and refusals of the replica.
     pub fn poll(&mut self, ledger: &Ledger) -> Answers {
         let mut answers = Answers::default();

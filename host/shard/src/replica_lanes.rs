@@ -414,10 +414,10 @@ impl<T: Transport> ReplicaLanes<T> {
         Some(positions.collect())
     }
 
-    /// Publishes the slots of a batch; returns the (lane, position) pairs that it waits for.
-    pub fn finish_batch(&mut self) -> Vec<(u32, u64)> {
-        let lanes = self.lanes.iter_mut();
-        lanes.filter_map(|lane| Some((lane.number, lane.finish_batch()?))).collect()
+    /// Publishes the slots of a batch, lane by lane; yields the (lane, position) pairs that it
+    /// waits for.
+    pub fn finish_batch(&mut self) -> impl Iterator<Item = (u32, u64)> + '_ {
+        self.lanes.iter_mut().filter_map(|lane| Some((lane.number, lane.finish_batch()?)))
     }
 
     /// Whether all replicas of a partition that are in sync, or may be by now, have a lane and have
@@ -483,11 +483,14 @@ impl<T: Transport> ReplicaLanes<T> {
         sent
     }
 
-    /// Reads acknowledgements and refusals; returns whether any partition is uncommitted.
+    /// Reads acknowledgements and refusals; returns whether there were any, or a lane was lost.
     pub fn poll(&mut self, ledger: &mut Ledger, now: Nanos) -> bool {
+        let mut has_news = false;
         let (mut refused, mut closed, mut counts) = (Vec::new(), Vec::new(), Vec::new());
         for lane in &mut self.lanes {
+            let before = lane.acknowledged();
             let answers = lane.poll(ledger);
+            has_news |= lane.acknowledged() != before;
             refused.extend(answers.refused.into_iter().map(|refused| (lane.number, refused)));
             if answers.is_closed {
                 closed.push(lane.number);
@@ -502,11 +505,12 @@ impl<T: Transport> ReplicaLanes<T> {
             }
             closed.into_iter().for_each(|lane| self.remove_lane(lane, ledger));
             self.rebuild(ledger);
+            has_news = true;
         }
         counts.into_iter().for_each(|partition| self.refresh(partition, ledger));
         self.ask_for_room(ledger, now);
         self.advance_checkpoint(ledger);
-        !self.uncommitted.is_empty()
+        has_news
     }
 
     /// Decides what to do about a copy whose replica refused a slot.

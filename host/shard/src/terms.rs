@@ -1,17 +1,13 @@
 //! What a lane was opened for, where it comes from, and why it ended.
 
-use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 use zepto_core::{Incarnation, NodeId};
 use zepto_transport::LaneError;
 
 /// What a producer's lane was opened for.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default)]
 pub struct ProducerLaneTerms {
     /// Settle what the owner has taken, without waiting for replicas.
     pub memory_only: bool,
-    /// Set when the sender is known to be gone: the lane ends once it is empty.
-    pub hung_up: Arc<AtomicBool>,
 }
 
 /// The owner at the other end of a lane.
@@ -21,8 +17,6 @@ pub struct OwnerLaneTerms {
     pub node: NodeId,
     /// The incarnation of the owner.
     pub incarnation: Incarnation,
-    /// Set when the owner is known to be gone: the lane ends once it is empty.
-    pub hung_up: Arc<AtomicBool>,
 }
 
 /// Where a lane comes from.

@@ -19,11 +19,11 @@
 //! # What is on top
 //!
 //! [`Sender`] and [`Receiver`] are the two ends of a *mailbox*, a bounded lane of 64-byte slots
-//! (see [`mailbox`]). A [`Wakeup`] wakes a receiver that sleeps. [`Listener`] and [`connect_shm`]
-//! bring two processes of one host together.
+//! (see [`mailbox`]). Each end wakes the other if it sleeps (see [`waiting`]). [`Listener`] and
+//! [`connect_shm`] bring two processes of one host together.
 //!
 //! Architecture invariant: this crate knows bytes and peers, not what a tick means. It starts no
-//! thread, and nothing in it blocks except [`Wakeup::wait`] and the meeting, which take a timeout.
+//! thread, and nothing in it blocks except [`waiting`] and the meeting, which take a timeout.
 //! UCX does both: it has a thread of its own, and may wait while it connects or ends.
 
 pub mod mailbox;
@@ -44,7 +44,7 @@ pub mod shm;
 #[cfg(all(not(loom), feature = "ucx"))]
 pub mod ucx;
 #[cfg(not(loom))]
-mod wakeup;
+pub mod waiting;
 
 #[cfg(not(loom))]
 pub use any::{AnyAddress, AnyRegion, AnyRemote, AnyTransport};
@@ -58,7 +58,7 @@ pub use transport::{Line, Region, Remote, Transport, TransportError};
 #[cfg(all(not(loom), feature = "ucx"))]
 pub use ucx::{Ucx, UcxError};
 #[cfg(not(loom))]
-pub use wakeup::Wakeup;
+pub use waiting::Wakeup;
 
 /// The file name of UCX's library, unless the configuration has another one.
 pub const UCX_LIBRARY: &str = "libucp.so.0";

@@ -102,7 +102,7 @@ fn shm_connect_opens_working_lane() {
         assert_eq!(sender.push(&[7; 8]), Ok(0));
         assert!(sender.publish(), "the receiver sleeps");
         theirs.wake().unwrap();
-        assert!(wakeup.wait(TIMEOUT).unwrap());
+        assert!(wakeup.clear().unwrap());
         assert_eq!(receiver.poll().unwrap(), 1);
         assert_eq!(receiver.slot(0), [7; 8]);
     });

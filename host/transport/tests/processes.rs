@@ -8,6 +8,7 @@ use std::process::{Child, Command, ExitStatus};
 use std::time::Duration;
 
 use rustix::event::{PollFd, PollFlags};
+use zepto_transport::waiting::Poller;
 use zepto_transport::{
     Accepted, ConnectError, Connected, Full, LaneSpec, Line, Listener, Receiver, Sender, Shm,
     Wakeup, connect_shm,
@@ -80,13 +81,12 @@ fn send(connected: &mut Connected, count: u64) {
 }
 
 /// Consumes all available slots. If there are none, sleeps until the wakeup, as a shard does.
-fn take(receiver: &mut Receiver<Shm>, wakeup: &Wakeup) {
+fn take(receiver: &mut Receiver<Shm>, poller: &Poller) {
     let mut available = receiver.poll().unwrap();
     if available == 0 {
         receiver.set_parked(true);
         if receiver.poll().unwrap() == 0 {
-            assert!(wakeup.wait(TIMEOUT).unwrap(), "no wakeup");
-            wakeup.clear().unwrap();
+            assert!(poller.wait(TIMEOUT).unwrap(), "no wakeup");
         }
         receiver.set_parked(false);
         available = receiver.poll().unwrap();
@@ -114,10 +114,10 @@ fn is_gone(peer: &std::os::fd::OwnedFd) -> bool {
 fn shm_million_slots_cross_processes() {
     let name = name("million");
     let mut child = start("send", &name);
-    let wakeup = Wakeup::new().unwrap();
-    let Accepted { mut receiver, peer: _peer } = accept(&name, &wakeup);
+    let poller = Poller::new().unwrap();
+    let Accepted { mut receiver, peer: _peer } = accept(&name, poller.wakeup());
     while receiver.consumed() < SLOTS {
-        take(&mut receiver, &wakeup);
+        take(&mut receiver, &poller);
     }
     assert_eq!(receiver.consumed(), SLOTS);
     assert!(child.wait().unwrap().success(), "the sender saw all slots settle");
@@ -151,15 +151,15 @@ fn shm_window_survives_killed_receiver() {
 fn shm_published_slots_survive_killed_sender() {
     let name = name("sender");
     let child = start("send", &name);
-    let wakeup = Wakeup::new().unwrap();
-    let Accepted { mut receiver, peer } = accept(&name, &wakeup);
+    let poller = Poller::new().unwrap();
+    let Accepted { mut receiver, peer } = accept(&name, poller.wakeup());
     while receiver.consumed() < 10_000 {
-        take(&mut receiver, &wakeup);
+        take(&mut receiver, &poller);
     }
     assert!(!kill(child).success());
     assert!(is_gone(&peer));
     while receiver.poll().unwrap() > 0 {
-        take(&mut receiver, &wakeup);
+        take(&mut receiver, &poller);
     }
     assert!(receiver.consumed() < SLOTS, "killed in the middle");
     assert_eq!(receiver.consumed(), receiver.tail());
@@ -174,10 +174,10 @@ fn second_process() {
     match role.as_str() {
         "send" => send(&mut connect(&name), SLOTS),
         "receive" => {
-            let wakeup = Wakeup::new().unwrap();
-            let Accepted { mut receiver, peer: _peer } = accept(&name, &wakeup);
+            let poller = Poller::new().unwrap();
+            let Accepted { mut receiver, peer: _peer } = accept(&name, poller.wakeup());
             loop {
-                take(&mut receiver, &wakeup);
+                take(&mut receiver, &poller);
             }
         }
         other => panic!("no such role: {other}"),

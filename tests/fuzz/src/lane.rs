@@ -5,8 +5,8 @@
 use std::sync::{Arc, Mutex, PoisonError};
 
 use zepto_core::limits::LANE_SLOTS_MAX;
-use zepto_rpc::frame::{REFUSED_RANGE_BYTES, SLOT_BYTES, encode_reason};
-use zepto_rpc::lane::exposed::{Receiver, Source};
+use zepto_rpc::frame::{REFUSED_RANGE_BYTES, SLOT_BYTES};
+use zepto_rpc::lane::{Receiving, Sending};
 use zepto_rpc::{LaneEnd, LaneFailure, LaneSink, RefusedRange};
 
 use crate::Target;
@@ -55,7 +55,9 @@ impl LaneSink for Sink {
 /// Data frames: only whole slots that continue the previous ones and fit the window are accepted.
 fn receiver(mut choices: Choices<'_>) {
     let taken = Arc::new(Mutex::new(Vec::new()));
-    let receiver = Receiver::new(Sink(Arc::clone(&taken)));
+    let Ok(mut receiver) = Receiving::new(Box::new(Sink(Arc::clone(&taken)))) else {
+        unreachable!("the window is valid")
+    };
     let mut expected = Vec::new();
     while !choices.is_empty() {
         let payload = choices.piece();
@@ -78,33 +80,24 @@ fn receiver(mut choices: Choices<'_>) {
 /// slots that are not settled.
 fn sender(mut choices: Choices<'_>) {
     let (opened, sent) = (choices.piece(), u64::from(choices.byte()));
-    let Some(source) = Source::new(opened, sent) else { return };
-    let window = opened.try_into().map_or(0, u64::from_le_bytes);
-    assert!((1..=LANE_SLOTS_MAX as u64).contains(&window));
-    let mut before = (0, 0);
+    let Ok(mut sending) = Sending::new(opened) else { return };
+    assert!((1..=LANE_SLOTS_MAX as u64).contains(&sending.window()));
+    let sent = sending.take(sent, sent).end;
+    assert!(sent <= sending.window());
     while !choices.is_empty() {
-        let is_end = choices.byte() & 7 == 7;
-        let payload = choices.piece();
-        let learned = if is_end { source.closed(payload) } else { source.credit(payload) };
-        match learned {
-            Err(end) => {
-                assert!(!end.to_string().is_empty());
-                // Later payloads do not change the reason.
-                assert_eq!(source.credit(payload).err(), Some(end));
-                return;
-            }
-            Ok(None) => assert!(!is_end),
-            Ok(Some((consumed, settled, refusals))) => {
-                assert!(settled <= consumed && consumed <= sent);
-                assert!(consumed >= before.0 && settled >= before.1);
-                assert!(refusals.len() as u64 <= window);
-                assert!(refusals.len() * REFUSED_RANGE_BYTES <= payload.len());
-                for range in refusals {
-                    assert!(range.count > 0 && range.first >= before.1);
-                    assert!(range.first + u64::from(range.count) <= sent);
-                }
-                before = (consumed, settled);
-            }
+        let (before, payload) = ((sending.consumed(), sending.settled()), choices.piece());
+        let result = sending.credit(payload);
+        let (consumed, settled) = (sending.consumed(), sending.settled());
+        assert!(settled <= consumed && consumed <= sent);
+        assert!(consumed >= before.0 && settled >= before.1);
+        assert!(sending.refusals.len() * REFUSED_RANGE_BYTES <= payload.len());
+        for range in sending.refusals.drain(..) {
+            assert!(range.count > 0 && range.first >= before.1);
+            assert!(range.first + u64::from(range.count) <= sent);
+        }
+        if let Err(end) = result {
+            assert!(!end.to_string().is_empty());
+            return assert_eq!((consumed, settled), before);
         }
     }
 }
@@ -125,9 +118,8 @@ fn seeds() -> Vec<Vec<u8>> {
     };
     let window = 64u64.to_le_bytes();
     let first = credit(4, 3, &[(3, 1, 1), (5, 2, 9)]);
-    let (second, third) = (credit(9, 9, &[]), encode_reason(0x8000, "finished"));
-    let dialogue = [&joined(&[&window])[..], &[10, 0], &joined(&[&first])].concat();
-    let longer = [&dialogue[..], &[0], &joined(&[&second]), &[7], &joined(&[&third])].concat();
+    let dialogue = [&joined(&[&window])[..], &[10], &joined(&[&first])].concat();
+    let longer = [&dialogue[..], &joined(&[&credit(9, 9, &[])])].concat();
     vec![
         [&[0][..], &joined(&[&data(0, 1), &data(1, 2), &data(3, 3)])].concat(),
         [&[0][..], &joined(&[&data(0, 3), &data(2, 1)])].concat(),

@@ -35,6 +35,7 @@ pub use tickets::Outcome;
 pub use window::Observer;
 
 use arc_swap::{ArcSwap, Cache};
+use core::time::Duration;
 use feed::Feed;
 use parked::{Parked, Waiting};
 use std::collections::BTreeMap;
@@ -86,6 +87,12 @@ pub enum IngestError {
     #[error("the row is on the other side of the feed position")]
     Misplaced,
 }
+
+/// Longest sleep while a lane has answers that nobody wakes the producer for, as a node of an
+/// earlier release does.
+const POLL_EVERY: Duration = Duration::from_micros(50);
+/// Longest sleep while ticks wait for a lane that may have to be requested again.
+const REQUEST_EVERY: Duration = Duration::from_millis(100);
 
 /// The index of no lane.
 const NO_LANE: u16 = u16::MAX;
@@ -328,6 +335,31 @@ impl<L: Lanes> Producer<L> {
         }
         self.windows.iter_mut().flatten().for_each(Window::wake);
         work
+    }
+
+    /// Shows the receivers of all lanes whether the producer sleeps. After `true`, poll once more.
+    pub(crate) fn set_parked(&mut self, is_parked: bool) {
+        self.windows.iter_mut().flatten().for_each(|window| window.set_parked(is_parked));
+    }
+
+    /// The time from the last poll until the next work that nobody wakes the producer for.
+    pub(crate) fn sleep_max(&self) -> Option<Duration> {
+        if self.windows.iter().flatten().any(Window::needs_polling) {
+            return Some(POLL_EVERY);
+        }
+        let retry = |parked: &Parked| parked.after.map(|(at, _)| at).filter(|at| *at > self.now);
+        let pause = |parked| retry(parked).map_or(REQUEST_EVERY, |at| at.since(self.now));
+        self.parked.values().map(pause).min()
+    }
+
+    /// What opens the lanes.
+    pub(crate) fn lanes(&mut self) -> &mut L {
+        &mut self.lanes
+    }
+
+    /// Number of ticks that are acknowledged or refused.
+    pub(crate) fn answered(&self) -> u64 {
+        self.account.settled + self.account.refused.values().sum::<u64>()
     }
 
     /// What happened to every tick.

@@ -65,7 +65,7 @@ impl<T: Transport> Window<T> {
 
     #[inline(always)]
     pub fn push(&mut self, slot: &Slot) -> Result<u64, Full> {
-        self.sender.push(slot)
+        self.sender.push_and_tell(slot)
     }
 
     /// Writes a tick with another first word, if nothing else has to be done and there are no
@@ -109,6 +109,15 @@ impl<T: Transport> Window<T> {
     /// waits until refusals are read.
     pub fn wake(&mut self) {
         self.sender.wake();
+    }
+
+    pub fn set_parked(&mut self, is_parked: bool) {
+        self.sender.set_parked(is_parked);
+    }
+
+    /// Whether answers may arrive without a wakeup.
+    pub fn needs_polling(&self) -> bool {
+        self.sender.needs_polling()
     }
 
     /// Reads positions and refusals. Calls `refused` with every refused tick that still counts for
@@ -208,22 +217,26 @@ mod tests {
     use std::sync::atomic::{AtomicUsize, Ordering};
     use zepto_core::NodeId;
     use zepto_transport::Heap;
-    use zepto_transport::mailbox::{LaneSpec, lane};
+    use zepto_transport::mailbox::{LaneSpec, Link, lane};
 
-    /// The task of an RPC lane sleeps when the ring has no room for more refusals. The producer
+    struct Counted(Arc<AtomicUsize>);
+
+    impl Link for Counted {
+        fn published(&mut self, is_asleep: bool) {
+            self.0.fetch_add(is_asleep.into(), Ordering::Relaxed);
+        }
+    }
+
+    /// A receiver sleeps when the lane has no room for more refusals. The producer
     /// wakes it after reading some, even if it has nothing to send.
     #[test]
-    fn reading_refusals_wakes_lane_task() {
+    fn reading_refusals_wakes_receiver() {
         let (sender, mut receiver) = lane(&Heap, &Heap, LaneSpec { nonce: 1, slots: 8 }).unwrap();
         let wakeups = Arc::new(AtomicUsize::new(0));
-        let count = Arc::clone(&wakeups);
-        let wake = Box::new(move || {
-            count.fetch_add(1, Ordering::Relaxed);
-        });
         let opened: Opened<Heap> = Opened {
             to: Destination { node: NodeId(1), shard: 0 },
             incarnation: Incarnation(1),
-            sender: LaneSender::new(sender, Some(wake), None),
+            sender: LaneSender::new(sender, Counted(Arc::clone(&wakeups))),
         };
         let mut window = Window::new(opened, &[], false).unwrap();
         window.push(&[0; 8]).unwrap();

@@ -2,34 +2,48 @@
 
 use core::time::Duration;
 use serde::{Deserialize, Serialize};
-use zepto_shard::idle::IdlePolicy;
+use zepto_transport::waiting::IdlePolicy;
+
+/// What a round without work counts as, in the keys that count rounds.
+const ROUND: Duration = Duration::from_nanos(250);
 
 /// What the thread of an idle shard does, in this order.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct IdleConfig {
-    /// Rounds with a processor pause.
-    pub spins: u32,
-    /// Rounds that yield the core to other threads.
-    pub yields: u32,
+    /// Microseconds for which it keeps its core.
+    pub spin_us: u64,
+    /// Microseconds for which it then yields its core to other threads, while that is cheap.
+    pub yield_us: u64,
     /// Longest sleep without a wakeup, in microseconds.
     pub park_us: u64,
+    /// In place of `spin_us`: a number of rounds.
+    pub spins: Option<u32>,
+    /// In place of `yield_us`: a number of rounds.
+    pub yields: Option<u32>,
 }
 
 impl Default for IdleConfig {
     fn default() -> Self {
-        Self { spins: 64, yields: 256, park_us: 1000 }
+        let IdlePolicy { spin, yielding, park } = IdlePolicy::default();
+        let [spin_us, yield_us, park_us] = [spin, yielding, park].map(|t| t.as_micros() as u64);
+        Self { spin_us, yield_us, park_us, spins: None, yields: None }
     }
 }
 
 impl IdleConfig {
     /// Shards that have a core each never give it up.
     pub fn only_spinning() -> Self {
-        Self { spins: u32::MAX, yields: 0, ..Self::default() }
+        Self { spin_us: u64::MAX, ..Self::default() }
     }
 
     pub(crate) fn policy(&self) -> IdlePolicy {
-        let park = Duration::from_micros(self.park_us);
-        IdlePolicy { spins: self.spins, yields: self.yields, park }
+        let time =
+            |rounds: Option<u32>, us| rounds.map_or(Duration::from_micros(us), |n| ROUND * n);
+        IdlePolicy {
+            spin: time(self.spins, self.spin_us),
+            yielding: time(self.yields, self.yield_us),
+            park: Duration::from_micros(self.park_us),
+        }
     }
 }

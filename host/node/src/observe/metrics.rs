@@ -271,6 +271,11 @@ impl Numbers {
         let label = |shard: usize| vec![("shard", shard.to_string())];
         let labelled = shards.iter().enumerate().map(|(shard, counters)| (label(shard), counters));
         page.all(ShardCounters::metrics(), labelled)?;
+        let ports = self.observer.member.get().map_or(&[][..], |(joined, _)| &joined.shards);
+        let missed = ports.iter().enumerate().map(|(at, port)| (label(at), port.missed_wakeups()));
+        let help =
+            "Times that a shard slept although it had been given work; it should stay near 0";
+        page.counter("zepto_shard_missed_wakeups", help, missed)?;
         let refused = shards.iter().enumerate().flat_map(|(shard, counters)| {
             counters.refused_by.iter().map(move |(reason, count)| {
                 (vec![("shard", shard.to_string()), ("reason", snake(&reason))], count)

@@ -11,17 +11,19 @@ use zepto_core::counters::ShardCounters;
 use zepto_core::view::shard_of;
 use zepto_shard::{AgentCommand, ShardRequests};
 use zepto_store::StoreReader;
-use zepto_transport::{AnyTransport, Wakeup};
+use zepto_transport::AnyTransport;
+use zepto_transport::waiting::Poller;
 
 /// The interface of one shard to the rest of the node. Cheap to clone; any thread may use it.
 #[derive(Clone)]
 pub struct ShardPort {
     pub(super) commands: SyncSender<AgentCommand>,
     pub(super) transport: AnyTransport,
-    pub(super) wakeup: Arc<Wakeup>,
+    pub(super) poller: Arc<Poller>,
     pub(super) reader: StoreReader,
     /// Rounds of work so far; a shard that hangs does none.
     pub(super) rounds: Arc<AtomicU64>,
+    pub(super) missed_wakeups: Arc<AtomicU64>,
     pub(super) counters: Arc<ArcSwap<ShardCounters>>,
     pub(super) takes_ticks: Arc<AtomicBool>,
     pub(super) is_behind: Arc<AtomicBool>,
@@ -30,9 +32,9 @@ pub struct ShardPort {
 }
 
 impl ShardPort {
-    /// Wakes the thread of the shard.
-    pub fn wakeup(&self) -> &Arc<Wakeup> {
-        &self.wakeup
+    /// What the thread of the shard sleeps on.
+    pub fn poller(&self) -> &Arc<Poller> {
+        &self.poller
     }
 
     /// The ticks of the shard, for readers.
@@ -48,6 +50,11 @@ impl ShardPort {
     /// Rounds of work so far.
     pub fn rounds(&self) -> u64 {
         self.rounds.load(Ordering::Relaxed)
+    }
+
+    /// How often the shard found work after a sleep that nobody had ended.
+    pub fn missed_wakeups(&self) -> u64 {
+        self.missed_wakeups.load(Ordering::Relaxed)
     }
 
     /// What the shard has counted, at most 50 ms old.
@@ -77,7 +84,11 @@ impl ShardPort {
 
     /// Sends the shard a command and wakes it; returns whether its queue had room. A command that
     /// does not fit is dropped, which closes the channel for its answer.
-    pub fn send(&self, command: AgentCommand) -> bool {
+    pub fn send(&self, mut command: AgentCommand) -> bool {
+        if let Some(Err(error)) = command.link().map(|link| link.watch(&self.poller)) {
+            tracing::error!(%error, "cannot watch the socket of a lane; the lane is closed");
+            return false;
+        }
         let is_sent = self.commands.try_send(command).is_ok();
         if !is_sent {
             tracing::error!("the command queue of a shard is full");
@@ -88,9 +99,7 @@ impl ShardPort {
 
     /// Makes the shard do a round.
     pub fn wake(&self) {
-        if let Err(error) = self.wakeup.wake() {
-            tracing::debug!(%error, "cannot wake a shard");
-        }
+        self.poller.wake();
     }
 }
 

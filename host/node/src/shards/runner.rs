@@ -14,10 +14,10 @@ use zepto_core::env::Env;
 use zepto_core::limits::{RPC_LANE_SLOTS, SHARD_COMMANDS_MAX};
 use zepto_core::time::Nanos;
 use zepto_core::view::View;
-use zepto_shard::idle::{self, IdlePolicy, Parking};
 use zepto_shard::{Agent, Identity, ShardRequests};
 use zepto_store::{Store, StoreReader};
-use zepto_transport::{AnyTransport, Transport, Wakeup};
+use zepto_transport::waiting::{self, IdlePolicy, Poller, Waiter};
+use zepto_transport::{AnyTransport, Transport};
 
 /// Time between two publications of a shard's counters.
 const COUNT_EVERY: Duration = Duration::from_millis(50);
@@ -34,6 +34,8 @@ pub(super) struct Runner {
     stop: Arc<AtomicBool>,
     policy: IdlePolicy,
     counted: Nanos,
+    /// Whether the next count may differ from the last one.
+    is_count_old: bool,
     /// When the shard was last behind.
     behind: Option<Nanos>,
     announce: watch::Sender<Arc<ShardRequests>>,
@@ -53,12 +55,13 @@ impl Runner {
         let (sender, commands) = sync_channel(SHARD_COMMANDS_MAX);
         let agent = Agent::new(identity, Arc::clone(views), store, commands);
         let (announce, requests) = watch::channel(Arc::default());
-        let wakeup = Arc::new(Wakeup::new().map_err(io::Error::other)?);
+        let poller = Poller::new().map_err(io::Error::other)?;
         let port = ShardPort {
             commands: sender,
             transport: transport.clone(),
             requests,
-            wakeup,
+            poller,
+            missed_wakeups: Arc::default(),
             reader,
             rounds: Arc::default(),
             counters: Arc::new(ArcSwap::from_pointee(ShardCounters::default())),
@@ -73,56 +76,96 @@ impl Runner {
             stop: Arc::clone(stop),
             policy: idle.policy(),
             counted: Nanos(0),
+            is_count_old: true,
             behind: None,
             announce,
         };
         Ok((runner, port))
     }
 
-    /// Does one round of work, and publishes requests and counters.
+    /// Does one round of work, for a program that polls the shard.
     pub fn round(&mut self) -> usize {
-        let Self { agent, port, env, counted, behind, announce, .. } = self;
-        let now = env.now();
+        let now = self.env.now();
+        if let Err(error) = self.port.poller.check(now) {
+            tracing::error!(%error, "cannot look at the sockets of a shard");
+        }
+        waiting::Agent::work(self, now)
+    }
+
+    /// Does rounds on this thread until the node stops.
+    pub fn run(mut self) {
+        if let Err(error) = waiting::ask_for_short_slices() {
+            tracing::debug!(%error, "a shard keeps the usual time slices");
+        }
+        let (poller, mut waiter) = (Arc::clone(&self.port.poller), Waiter::new(self.policy));
+        while !self.stop.load(Ordering::Acquire) {
+            if let Err(error) = waiter.step(&mut self, &poller) {
+                // Without rounds there are no heartbeats either, so the other nodes notice.
+                return tracing::error!(%error, "a shard cannot wait for work, and stops");
+            }
+        }
+    }
+
+    /// Publishes the counters.
+    fn count(&mut self, now: Nanos) {
+        let Self { agent, port, behind, .. } = self;
+        let counters = agent.counters();
+        let before = **port.counters.load();
+        if counters != before {
+            port.counters.store(Arc::new(counters));
+        }
+        let stored = |counters: &ShardCounters| counters.appended + counters.replicated;
+        let takes_ticks = stored(&counters) != stored(&before);
+        port.takes_ticks.store(takes_ticks, Ordering::Relaxed);
+        if takes_ticks && counters.slots_open >= BEHIND_SLOTS {
+            *behind = Some(now);
+        }
+        let is_behind = behind.is_some_and(|at| now.since(at) < BEHIND_FOR);
+        port.is_behind.store(is_behind, Ordering::Relaxed);
+        let copies = agent.copies();
+        if !copies.is_empty() || !port.copies.load().is_empty() {
+            port.copies.store(Arc::new(copies));
+        }
+        (self.counted, self.is_count_old) = (now, takes_ticks || is_behind);
+    }
+}
+
+impl waiting::Agent for Runner {
+    fn now(&self) -> Nanos {
+        self.env.now()
+    }
+
+    fn work(&mut self, now: Nanos) -> usize {
+        let Self { agent, port, env, announce, .. } = self;
         let work = port.transport.progress() + agent.do_work(now, env.wall_ns());
         port.rounds.store(port.rounds.load(Ordering::Relaxed) + 1, Ordering::Relaxed);
         if let Some(requests) = agent.requests() {
             announce.send_replace(Arc::new(requests));
         }
-        if now.since(*counted) >= COUNT_EVERY {
-            *counted = now;
-            let counters = agent.counters();
-            let before = port.counters.swap(Arc::new(counters));
-            let stored = |counters: &ShardCounters| counters.appended + counters.replicated;
-            let takes_ticks = stored(&counters) != stored(&before);
-            port.takes_ticks.store(takes_ticks, Ordering::Relaxed);
-            if takes_ticks && counters.slots_open >= BEHIND_SLOTS {
-                *behind = Some(now);
-            }
-            let is_behind = behind.is_some_and(|at| now.since(at) < BEHIND_FOR);
-            port.is_behind.store(is_behind, Ordering::Relaxed);
-            let copies = agent.copies();
-            if !copies.is_empty() || !port.copies.load().is_empty() {
-                port.copies.store(Arc::new(copies));
-            }
+        self.is_count_old |= work > 0;
+        if now.since(self.counted) >= COUNT_EVERY {
+            self.count(now);
         }
         work
     }
 
-    pub fn run(mut self) {
-        let (wakeup, policy) = (Arc::clone(&self.port.wakeup), self.policy);
-        let ended = idle::run(&mut self, &wakeup, &policy, |runner| {
-            let work = runner.round();
-            (!runner.stop.load(Ordering::Acquire)).then_some(work)
-        });
-        if let Err(error) = ended {
-            // Without rounds there are no heartbeats either, so the other nodes notice.
-            tracing::error!(%error, "the wakeup of a shard failed; the shard stops");
-        }
+    fn set_parked(&mut self, is_parked: bool) {
+        self.agent.set_parked(is_parked);
     }
-}
 
-impl Parking for Runner {
-    fn set_parked(&mut self, parked: bool) {
-        self.agent.set_parked(parked);
+    fn sleep_max(&self, _: Nanos) -> Duration {
+        let count = if self.is_count_old { COUNT_EVERY } else { Duration::MAX };
+        self.agent.sleep_max().min(count)
+    }
+
+    /// Counts work that was handed over without a wakeup. One that is only late does not count.
+    fn overslept(&mut self) -> usize {
+        let (before, is_polling) = (self.agent.handed_over(), self.agent.needs_polling());
+        let work = self.work(self.now());
+        let has_found = !is_polling && self.agent.handed_over() != before;
+        if has_found && matches!(self.port.poller.wait(Duration::ZERO), Ok(false)) {
+            self.port.missed_wakeups.fetch_add(1, Ordering::Relaxed);
+        }
+        work
     }
 }

@@ -9,15 +9,12 @@ use crate::shards::ShardPort;
 use crate::start_error::StartError;
 use crate::tasks::Tasks;
 use std::sync::Arc;
+use tokio::sync::Notify;
 use zepto_control::ControlLog;
-use zepto_core::limits::{LANE_SLOTS_MIN, RPC_LANE_SLOTS};
 use zepto_core::{Incarnation, NodeId, Refusal};
-use zepto_protocol::lane::RingSink;
+use zepto_protocol::lane::{accept_lane, accept_shared_lane};
 use zepto_protocol::message::{LaneOffer, LaneRequest, Response};
-use zepto_protocol::real::random_128;
-use zepto_rpc::HandlerError;
-use zepto_transport::Shm;
-use zepto_transport::mailbox::{self, LaneSpec};
+use zepto_rpc::{HandlerError, LaneSink, OfferedLane};
 
 const TOO_MANY: &str = "too many lanes are being opened";
 
@@ -56,20 +53,32 @@ impl IncomingLanes {
         }
     }
 
-    /// Creates a ring in this process, which a connection fills and a shard reads.
-    pub fn create_ring(&self, request: &LaneRequest) -> Result<RingSink, (Refusal, String)> {
-        let (port, slots) = (self.port(request)?, request.slots as usize);
-        if !slots.is_power_of_two() || !(LANE_SLOTS_MIN..=RPC_LANE_SLOTS).contains(&slots) {
-            return Err((Refusal::LimitReached, format!("a lane cannot have {slots} slots")));
+    /// Gives a shard a lane with its connection, or refuses it.
+    pub fn take(&self, request: &LaneRequest, offered: OfferedLane) {
+        match self.port(request) {
+            Ok(port) => {
+                // If the shard does not take the lane, the peer sees its connection close.
+                if let Some(receiver) = accept_lane(offered, request.slots) {
+                    port.send(lane_command(request.purpose, receiver));
+                }
+            }
+            Err((reason, text)) => offered.refuse(reason, &text),
         }
-        let spec = LaneSpec { nonce: random_128(), slots: request.slots };
-        let (sender, receiver) = mailbox::lane(&Shm, &Shm, spec)
-            .map_err(|error| (Refusal::Overloaded, error.to_string()))?;
-        let hung_up = Arc::default();
-        if !port.send(lane_command(request.purpose, receiver, Arc::clone(&hung_up))) {
+    }
+
+    /// Gives a shard a lane that shares its connection, and returns what the connection fills.
+    pub fn open_shared(
+        &self,
+        request: &LaneRequest,
+        credit: Arc<Notify>,
+    ) -> Result<Box<dyn LaneSink>, (Refusal, String)> {
+        let port = self.port(request)?;
+        let (sink, receiver) =
+            accept_shared_lane(request.slots, Arc::clone(port.poller()), credit)?;
+        if !port.send(lane_command(request.purpose, receiver)) {
             return Err((Refusal::Overloaded, TOO_MANY.into()));
         }
-        Ok(RingSink::new(sender, Arc::clone(port.wakeup()), hung_up))
+        Ok(sink)
     }
 
     /// The shard that a requested lane leads to, if it is one of this incarnation.

@@ -17,7 +17,6 @@ use zepto_core::env::Env;
 use zepto_core::limits::LANES_PER_SHARD_MAX;
 use zepto_core::lock::Lock;
 use zepto_core::time::Nanos;
-use zepto_protocol::lane::watch_peer;
 use zepto_protocol::message::{LanePurpose, LaneRequest};
 use zepto_protocol::real::random_128;
 use zepto_transport::{ConnectRequest, Listener};
@@ -111,15 +110,9 @@ fn accept(offered: ConnectRequest, lanes: &ExpectedLanes) {
         }
         return;
     };
-    let accepted = match offered.accept(port.wakeup(), &[]) {
+    let accepted = match offered.accept(port.poller().wakeup(), &[]) {
         Ok(accepted) => accepted,
         Err(error) => return tracing::warn!(%error, "cannot share the memory of a lane"),
     };
-    let hung_up = match watch_peer(accepted.peer) {
-        Ok(hung_up) => hung_up,
-        Err(error) => {
-            return tracing::error!(%error, "cannot watch the peer of a lane; the lane is closed");
-        }
-    };
-    port.send(lane_command(request.purpose, accepted.receiver, hung_up));
+    port.send(lane_command(request.purpose, accepted.into()));
 }

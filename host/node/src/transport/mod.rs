@@ -17,8 +17,6 @@ use crate::config::Config;
 use crate::shards::ShardPort;
 use crate::start_error::StartError;
 use std::net::SocketAddr;
-use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 use zepto_core::Refusal;
 use zepto_core::topology::{Member, MemberState, Placement};
 use zepto_protocol::AskError;
@@ -26,8 +24,8 @@ use zepto_protocol::lane::open_lane as open_shm_lane;
 use zepto_protocol::message::{LaneOffer, LanePurpose, LaneRequest};
 use zepto_rpc::Peers;
 use zepto_shard::{AgentCommand, OwnerLaneTerms, ProducerLaneTerms, ShardCommand};
-use zepto_transport::mailbox::Opened;
-use zepto_transport::{AnyTransport, Receiver, Shm};
+use zepto_transport::mailbox::{LaneReceiver, Opened};
+use zepto_transport::{AnyTransport, Shm};
 
 /// How to reach other nodes.
 #[derive(Clone)]
@@ -108,17 +106,13 @@ fn accept_offer(port: &ShardPort, offer: LaneOffer) -> Result<Vec<u8>, (Refusal,
 }
 
 /// The command that gives a shard the receiving end of a lane in shared memory.
-fn lane_command(
-    purpose: LanePurpose,
-    receiver: Receiver<Shm>,
-    hung_up: Arc<AtomicBool>,
-) -> AgentCommand {
+fn lane_command(purpose: LanePurpose, receiver: LaneReceiver<Shm>) -> AgentCommand {
     match purpose {
         LanePurpose::Producer { memory_only } => {
-            ShardCommand::ProducerLane(receiver, ProducerLaneTerms { memory_only, hung_up })
+            ShardCommand::ProducerLane(receiver, ProducerLaneTerms { memory_only })
         }
         LanePurpose::Replica { owner: node, incarnation } => {
-            let terms = OwnerLaneTerms { node, incarnation, hung_up };
+            let terms = OwnerLaneTerms { node, incarnation };
             ShardCommand::OwnerLane(receiver.into_transport(), terms)
         }
     }

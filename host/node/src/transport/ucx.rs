@@ -7,7 +7,6 @@ use crate::start_error::StartError;
 use core::time::Duration;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::Arc;
 use tokio::time::Instant;
 use zepto_core::Refusal;
 use zepto_core::limits::LANE_OPEN_TIMEOUT_MS;
@@ -17,7 +16,7 @@ use zepto_protocol::message::{LaneOffer, LanePurpose, LaneRequest, Request, Resp
 use zepto_protocol::real::random_128;
 use zepto_protocol::{AskError, ask};
 use zepto_shard::{OwnerLaneTerms, ShardCommand};
-use zepto_transport::mailbox::{LaneSender, LaneSpec, Offer, Opened};
+use zepto_transport::mailbox::{LaneReceiver, LaneSender, LaneSpec, Offer, Opened, Silent};
 use zepto_transport::ucx::{self, UcxAddress, UcxOptions};
 use zepto_transport::{AnyTransport, LaneError, Receiver, Sender, Ucx};
 
@@ -93,7 +92,7 @@ pub async fn open_lane(
         Ok(sender) => Ok(Opened {
             to: Destination { node: lane.node, shard: lane.shard },
             incarnation: lane.incarnation,
-            sender: LaneSender::new(sender.into_transport(), None, None),
+            sender: LaneSender::new(sender.into_transport(), Silent::default()),
         }),
         Err(why) => {
             tracing::warn!(address, why, "{FALLS_BACK}");
@@ -125,8 +124,9 @@ pub fn accept_offer(
     };
     // The transport or the control log reports the end of the sender; a lane that is never opened
     // ends after a while.
-    let terms = OwnerLaneTerms { node, incarnation, hung_up: Arc::default() };
-    if !port.send(ShardCommand::OwnerLane(receiver.into_transport(), terms)) {
+    let terms = OwnerLaneTerms { node, incarnation };
+    let receiver = LaneReceiver::new(receiver.into_transport(), Silent::default());
+    if !port.send(ShardCommand::OwnerLane(receiver, terms)) {
         return Err((Refusal::Overloaded, "too many lanes are being opened".into()));
     }
     Ok(own.0)

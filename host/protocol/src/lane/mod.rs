@@ -1,7 +1,26 @@
-//! Lanes between processes: how they are opened, and the two ends of a lane over RPC.
+//! Lanes between processes: how they are opened, and the two ends of a lane over TCP.
+//!
+//! Each of these ends is a ring in the memory of its process, whose link copies between the ring
+//! and the socket, on the thread that owns the lane. So a producer and a shard use the same
+//! mailbox, with the same rules, wherever its other end is.
 
+mod from_socket;
 mod open;
-mod ring;
+mod to_socket;
+mod watch;
 
-pub use open::{open_lane, open_rpc_lane, watch_peer};
-pub use ring::{RingSink, RingSource};
+pub use from_socket::{accept_lane, accept_shared_lane};
+pub use open::{open_lane, open_rpc_lane};
+pub use watch::watch_peer;
+
+use crate::real::random_128;
+use zepto_core::limits::RPC_LANE_SLOTS;
+use zepto_transport::{LaneError, LaneSpec, Receiver, Sender, Shm, mailbox};
+
+/// The ring at one end of a lane over TCP.
+fn ring(slots: u32) -> Result<(Sender<Shm>, Receiver<Shm>), LaneError> {
+    if slots as usize > RPC_LANE_SLOTS {
+        return Err(LaneError::Slots { slots });
+    }
+    mailbox::lane(&Shm, &Shm, LaneSpec { nonce: random_128(), slots })
+}

@@ -27,7 +27,7 @@ const PLAIN_BYTES_MAX: usize = RECORD_BYTES_MAX - TAG_BYTES;
 /// Full records encrypted for one write; the rest of a large payload is encrypted later.
 const FULL_RECORDS_MAX: usize = 4;
 /// Capacity that is kept when nothing waits to be written.
-const SEALED_BYTES_KEPT: usize = 64 << 10;
+const SEALED_BYTES_KEPT: usize = LENGTH_BYTES + RECORD_BYTES_MAX;
 
 /// One end of a session.
 pub(crate) struct Records {
@@ -175,11 +175,11 @@ impl Records {
 }
 
 fn open(state: &mut TransportState, record: &[u8], plain: &mut Vec<u8>) -> Result<(), SecureError> {
-    plain.resize(record.len() - TAG_BYTES, 0);
-    match state.read_message(record, plain) {
-        Ok(_) => Ok(()),
-        Err(_) => Err(SecureError::Record),
-    }
+    // With room for the tag, the cipher works in place.
+    plain.resize(record.len(), 0);
+    let bytes = state.read_message(record, plain).map_err(|_| SecureError::Record)?;
+    plain.truncate(bytes);
+    Ok(())
 }
 
 #[cfg(test)]

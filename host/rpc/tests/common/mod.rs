@@ -14,15 +14,15 @@ use std::time::Duration;
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::oneshot;
+use tokio::sync::{Notify, oneshot};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::Instant;
 use zepto_abi::Refusal;
 use zepto_rpc::frame::{Body, Frame, FrameReader, Kind, Unmetered, encode_frame};
 use zepto_rpc::{
     Authentication, CallError, ClusterSecret, Config, Connection, DrainReport, Handler,
-    HandlerError, Hello, HelloRefusal, HelloReply, Identity, LaneEnd, LaneFailure, LaneSink,
-    PeerInfo, Peers, RefusedRange, Server, Welcome,
+    HandlerError, Hello, HelloRefusal, HelloReply, Identity, LaneSink, OfferedLane, PeerInfo,
+    Peers, Server, Welcome,
 };
 
 pub const SECOND: Duration = Duration::from_secs(1);
@@ -54,8 +54,8 @@ pub fn large_request(kib: u16) -> Vec<u8> {
     vec![LARGE, a, b]
 }
 
-/// The sink of the next lane, or the reason for refusing it.
-pub type NextLane = Result<Box<dyn LaneSink>, (Refusal, String)>;
+/// Makes the sink of the next shared lane, which signals its credit.
+pub type NextLane = Box<dyn FnOnce(Arc<Notify>) -> Box<dyn LaneSink> + Send>;
 
 #[derive(Default)]
 pub struct TestHandler {
@@ -65,36 +65,12 @@ pub struct TestHandler {
     pub closed: AtomicUsize,
     pub effects: Mutex<BTreeMap<Vec<u8>, usize>>,
     pub lanes: Mutex<VecDeque<NextLane>>,
+    pub offered: Mutex<Vec<OfferedLane>>,
     /// How the peer of the last call authenticated.
     pub authentication: Mutex<Option<Authentication>>,
 }
 
-pub struct AnySink(Box<dyn LaneSink>);
-
-impl LaneSink for AnySink {
-    fn capacity(&self) -> u64 {
-        self.0.capacity()
-    }
-
-    fn push(&mut self, slots: &[u8]) -> Result<usize, LaneFailure> {
-        self.0.push(slots)
-    }
-
-    fn poll_credit(
-        &mut self,
-        refusals: &mut Vec<RefusedRange>,
-    ) -> Result<Option<(u64, u64)>, LaneFailure> {
-        self.0.poll_credit(refusals)
-    }
-
-    fn closed(&mut self, end: &LaneEnd) {
-        self.0.closed(end);
-    }
-}
-
 impl Handler for TestHandler {
-    type Sink = AnySink;
-
     fn hello(&self, hello: &Hello, _: SocketAddr) -> Result<Welcome, (HelloRefusal, String)> {
         zepto_rpc::hello::admit(Some(1), None, &hello.identity)?;
         self.hellos.fetch_add(1, Ordering::SeqCst);
@@ -125,9 +101,17 @@ impl Handler for TestHandler {
         Ok(request)
     }
 
-    async fn open_lane(&self, _: Arc<PeerInfo>, _: Vec<u8>) -> Result<AnySink, (Refusal, String)> {
+    fn take_lane(&self, lane: OfferedLane) {
+        self.offered.lock().unwrap().push(lane);
+    }
+
+    fn open_shared_lane(
+        &self,
+        _: &[u8],
+        credit: Arc<Notify>,
+    ) -> Result<Box<dyn LaneSink>, (Refusal, String)> {
         let next = self.lanes.lock().unwrap().pop_front();
-        next.unwrap_or_else(|| Err((Refusal::NotReady, "no lane expected".to_owned()))).map(AnySink)
+        Ok(next.ok_or((Refusal::NotReady, "no lane expected".to_owned()))?(credit))
     }
 
     fn closed(&self, _: &PeerInfo) {

@@ -255,13 +255,12 @@ async fn bulk_transfer_does_not_delay_requests() {
 #[test]
 fn invalid_timeouts_are_rejected_by_rule() {
     type Spoil = fn(&mut Config);
-    let cases: [(&str, Spoil); 6] = [
+    let cases: [(&str, Spoil); 5] = [
         ("ping_after must not be zero", |c| c.ping_after = ms(0)),
         ("ping_dead must be twice ping_after or more", |c| c.ping_dead = c.ping_after),
         ("reconnect_min must not be zero", |c| c.reconnect_min = ms(0)),
         ("reconnect_min is above reconnect_max", |c| c.reconnect_min = c.reconnect_max * 2),
         ("request_deadline_max must be at most", |c| c.request_deadline_max = LONG * 1000),
-        ("lane_poll must not be zero", |c| c.lane_poll = ms(0)),
     ];
     for (rule, spoil) in cases {
         let mut config = Config::default();

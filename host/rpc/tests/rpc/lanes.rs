@@ -8,10 +8,10 @@ use crate::common::*;
 use tokio::sync::Notify;
 use zepto_abi::Refusal;
 use zepto_core::hash::mix;
-use zepto_rpc::frame::{Kind, decode_reason};
+use zepto_rpc::frame::{Kind, decode_reason, encode_reason};
 use zepto_rpc::{
-    CallError, CloseReason, Config, Connection, LaneEnd, LaneFailure, LaneSink, LaneSource,
-    RefusedRange,
+    CallError, CloseReason, Config, IncomingLane, LaneEnd, LaneFailure, LaneSink, OfferedLane,
+    OutgoingLane, Peers, RefusedRange,
 };
 
 fn slot(index: u64) -> [u8; 64] {
@@ -22,7 +22,7 @@ fn slot(index: u64) -> [u8; 64] {
     slot
 }
 
-/// What a source or a sink has seen.
+/// What a sink has seen.
 #[derive(Default)]
 struct Seen {
     consumed: u64,
@@ -42,73 +42,6 @@ impl Log {
     }
 }
 
-/// Publishes `total` slots in random amounts.
-struct Source {
-    log: Log,
-    random: u64,
-    published: u64,
-    total: u64,
-    endless: bool,
-    wake: Option<Arc<Notify>>,
-}
-
-impl Source {
-    fn new(total: u64) -> (Source, Log) {
-        let log = Log::default();
-        let source =
-            Source { log: log.clone(), random: 1, published: 0, total, endless: false, wake: None };
-        (source, log)
-    }
-}
-
-impl LaneSource for Source {
-    fn published(&mut self) -> Result<u64, LaneFailure> {
-        self.random = mix(self.random);
-        // Often none, sometimes one, sometimes more than a frame.
-        let portion = [0, 0, 1, 7, 300, 3000][(self.random % 6) as usize];
-        self.published = (self.published + portion).min(self.total);
-        Ok(self.published)
-    }
-
-    fn copy(&mut self, from: u64, slots_max: usize, out: &mut Vec<u8>) -> usize {
-        assert!(from + slots_max as u64 <= self.published);
-        let count = (slots_max as u64).min(1 + self.random % 2000) as usize;
-        for index in from..from + count as u64 {
-            out.extend_from_slice(&slot(index));
-        }
-        count
-    }
-
-    fn credit(
-        &mut self,
-        consumed: u64,
-        settled: u64,
-        refusals: &[RefusedRange],
-    ) -> Result<(), LaneFailure> {
-        let mut seen = self.log.get();
-        assert!(consumed >= seen.consumed && settled >= seen.settled && settled <= consumed);
-        for range in refusals {
-            assert!(range.first >= seen.settled, "a refusal after the cursor passed it");
-            assert!(range.first + u64::from(range.count) <= self.published);
-        }
-        seen.refusals.extend_from_slice(refusals);
-        (seen.consumed, seen.settled) = (consumed, settled);
-        Ok(())
-    }
-
-    fn is_finished(&self) -> bool {
-        self.published == self.total && !self.endless
-    }
-
-    fn wake(&self) -> Option<Arc<Notify>> {
-        self.wake.clone()
-    }
-
-    fn closed(&mut self, end: &LaneEnd) {
-        self.log.get().ends.push(end.clone());
-    }
-}
-
 /// Checks every slot; consumes, settles and refuses at random.
 struct Sink {
     log: Log,
@@ -117,6 +50,7 @@ struct Sink {
     /// Never settle beyond this index.
     settle_max: u64,
     fail_at: u64,
+    /// Of a shared lane, whose sink settles everything at once.
     wake: Option<Arc<Notify>>,
 }
 
@@ -184,248 +118,223 @@ impl LaneSink for Sink {
         Ok(moved.then_some((consumed, settled)))
     }
 
-    fn wake(&self) -> Option<Arc<Notify>> {
-        self.wake.clone()
-    }
-
     fn closed(&mut self, end: &LaneEnd) {
         self.log.get().ends.push(end.clone());
     }
 }
 
-fn expect_lane(node: &Node, sink: Sink) {
-    node.handler.lanes.lock().unwrap().push_back(Ok(Box::new(sink)));
+async fn open(address: &str, config: Config) -> Result<OutgoingLane, CallError> {
+    Peers::new(config, 1, hello).open_lane(address, b"shard 3", LONG).await
 }
 
-async fn pump(connection: &Connection, source: &mut Source) -> LaneEnd {
-    let lane = connection.open_lane(b"shard 3".to_vec(), LONG).await.expect("a lane");
-    within(lane.pump(source)).await
+async fn offered(node: &Node) -> OfferedLane {
+    until("a lane is offered", || !node.handler.offered.lock().unwrap().is_empty()).await;
+    let offered = node.handler.offered.lock().unwrap().remove(0);
+    assert_eq!(offered.request(), b"shard 3");
+    offered
 }
 
-/// Refusals arrive before the settled index passes their slots.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn slots_arrive_once_in_order() {
-    every_slot_arrives_once(Config::default()).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn encrypted_slots_arrive_once_in_order() {
-    every_slot_arrives_once(secure(OLD_KEY)).await;
-}
-
-async fn every_slot_arrives_once(config: Config) {
+/// Both ends of a lane. The server has stopped: an open lane needs no task.
+async fn lane(config: Config, sink: Sink) -> (OutgoingLane, IncomingLane) {
     let node = Node::start(config.clone()).await;
-    let connection = connect(&node.address, config).await;
-    let (sink, there) = Sink::new(4096);
-    expect_lane(&node, sink);
-    let (mut source, here) = Source::new(200_000);
-    assert_eq!(pump(&connection, &mut source).await, LaneEnd::Finished);
-    until("the sink is notified", || !there.get().ends.is_empty()).await;
-    let (here, there) = (here.get(), there.get());
-    assert_eq!((here.consumed, here.settled, there.received), (200_000, 200_000, 200_000));
-    assert_eq!(here.refusals, there.refusals, "each refusal once, in order");
-    assert!(here.refusals.len() > 100, "the test refuses a lot");
-    assert!(there.unsettled_max > 4000, "the window was used to its end");
-    assert_eq!(
-        (here.ends.as_slice(), there.ends.as_slice()),
-        (&[LaneEnd::Finished][..], &[LaneEnd::Finished][..])
-    );
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn window_of_one_slot_works() {
-    let node = Node::start(Config::default()).await;
-    let connection = node.connect().await;
-    let (sink, there) = Sink::new(1);
-    expect_lane(&node, sink);
-    let (mut source, here) = Source::new(50);
-    assert_eq!(pump(&connection, &mut source).await, LaneEnd::Finished);
-    assert_eq!((here.get().settled, there.get().received), (50, 50));
-}
-
-#[tokio::test]
-async fn lane_with_wakeups_needs_no_polling() {
-    // Polling only once an hour, so that everything depends on the wakeups.
-    let config = Config { lane_poll: LONG * 120, ..Config::default() };
-    let node = Node::start(config.clone()).await;
-    let connection = connect(&node.address, config).await;
-    let (mut sink, there) = Sink::new(4096);
-    sink.wake = Some(Arc::new(Notify::new()));
-    expect_lane(&node, sink);
-    let (mut source, here) = Source::new(2000);
-    let wake = Arc::new(Notify::new());
-    source.wake = Some(Arc::clone(&wake));
-    let producer = tokio::spawn(async move {
-        loop {
-            wake.notify_one();
-            tokio::time::sleep(ms(1)).await;
-        }
+    let (outgoing, incoming) = tokio::join!(open(&node.address, config), async {
+        let mut incoming = offered(&node).await.accept(Box::new(sink)).unwrap();
+        incoming.answer().unwrap();
+        incoming
     });
-    assert_eq!(pump(&connection, &mut source).await, LaneEnd::Finished);
-    producer.abort();
-    assert_eq!((here.get().settled, there.get().received), (2000, 2000));
+    assert!(node.stopped().await.is_complete());
+    (outgoing.unwrap(), incoming)
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn busy_lanes_do_not_starve_calls() {
-    let node = Node::start(Config::default()).await;
-    let connection = node.connect().await;
-    let mut pumps = tokio::task::JoinSet::new();
-    let mut logs = Vec::new();
-    for _ in 0..4 {
-        let (sink, there) = Sink::new(1 << 14);
-        expect_lane(&node, sink);
-        let (mut source, _) = Source::new(u64::MAX / 2);
-        let lane = connection.open_lane(Vec::new(), LONG).await.unwrap();
-        logs.push(there);
-        pumps.spawn(async move { lane.pump(&mut source).await });
-    }
-    // Calls, large responses and every lane make progress while four lanes send at full speed.
-    for _ in 0..10 {
-        let before: Vec<u64> = logs.iter().map(|log| log.get().received).collect();
-        for _ in 0..20 {
-            assert!(connection.call(vec![ECHO; 1000], LONG).await.is_ok());
+/// Calls `step` until it fails, and returns why.
+async fn end_of(mut step: impl FnMut() -> Result<(), LaneEnd>) -> LaneEnd {
+    within(async {
+        loop {
+            match step() {
+                Ok(()) => tokio::task::yield_now().await,
+                Err(end) => return end,
+            }
         }
-        assert!(connection.call(large_request(4096), LONG).await.is_ok());
-        for (log, before) in logs.iter().zip(before) {
-            until("every lane moves", || log.get().received > before).await;
-        }
-    }
-    pumps.shutdown().await;
-    for log in &logs {
-        until("the sink is notified", || log.get().ends.len() == 1).await;
-        assert_eq!(log.get().ends, [LaneEnd::Peer("dropped".to_owned())]);
-    }
-    drop(connection);
-    node.stopped().await;
+    })
+    .await
 }
 
-/// Both sides are notified once.
+/// Publishes `total` slots in random amounts. Each arrives once and in order, and each refusal
+/// before the settled index passes its slots.
+async fn every_slot_arrives_once(config: Config, window: u64, total: u64) -> Log {
+    let (sink, there) = Sink::new(window);
+    let (mut outgoing, mut incoming) = lane(config, sink).await;
+    let (mut random, mut published, mut refusals) = (1, 0, Vec::new());
+    let end = end_of(|| {
+        random = mix(random);
+        // Often none, sometimes one, sometimes more than a frame.
+        published = total.min(published + [0, 0, 1, 7, 300, 3000][(random % 6) as usize]);
+        outgoing.send(published, slot)?;
+        incoming.receive()?;
+        incoming.answer()?;
+        let settled = outgoing.sending().settled();
+        outgoing.receive()?;
+        let sending = outgoing.sending();
+        assert!(sending.refusals.iter().all(|range| range.first >= settled));
+        refusals.extend(sending.refusals.drain(..));
+        if sending.settled() == total { Err(LaneEnd::Finished) } else { Ok(()) }
+    });
+    assert_eq!(end.await, LaneEnd::Finished);
+    assert_eq!(there.get().received, total);
+    assert_eq!(refusals, there.get().refusals, "each refusal once, in order");
+    outgoing.close(&LaneEnd::Finished);
+    assert_eq!(end_of(|| incoming.receive()).await, LaneEnd::Finished);
+    there
+}
+
 #[tokio::test]
-async fn drain_timeout_ends_unsettled_lane() {
-    let config = Config { linger: ms(50), drain: ms(50), ..Config::default() };
-    let node = Node::start(config).await;
-    let connection = node.connect().await;
-    let (mut sink, there) = Sink::new(4096);
-    sink.settle_max = 1000;
-    expect_lane(&node, sink);
-    let (mut source, here) = Source::new(100_000);
-    let lane = connection.open_lane(Vec::new(), LONG).await.unwrap();
-    let pump = tokio::spawn(async move { lane.pump(&mut source).await });
-    until("stuck in the middle", || there.get().received > 3000).await;
-    let report = node.stopped().await;
-    assert_eq!(report.lanes_left, 1, "an unsettled lane is reported");
-    let end = within(pump).await.unwrap();
-    assert!(matches!(end, LaneEnd::Connection(CloseReason::GoAway(_))), "{end}");
-    assert_eq!(here.get().ends, [end]);
-    assert!(matches!(there.get().ends.as_slice(), [LaneEnd::Connection(CloseReason::Finished)]));
+async fn slots_arrive_once_in_order() {
+    let there = every_slot_arrives_once(Config::default(), 4096, 200_000).await;
+    assert!(there.get().refusals.len() > 100, "the test refuses a lot");
+    assert!(there.get().unsettled_max > 4000, "the window was used to its end");
+}
+
+#[tokio::test]
+async fn encrypted_slots_arrive_once_in_order() {
+    every_slot_arrives_once(secure(OLD_KEY), 4096, 200_000).await;
+}
+
+#[tokio::test]
+async fn window_of_one_slot_works() {
+    every_slot_arrives_once(Config::default(), 1, 50).await;
+}
+
+#[tokio::test]
+async fn full_socket_neither_blocks_nor_loses_slots() {
+    for config in [Config::default(), secure(OLD_KEY)] {
+        let (sink, there) = Sink::new(1 << 20);
+        let (mut outgoing, mut incoming) = lane(config, sink).await;
+        outgoing.send(1 << 20, slot).unwrap();
+        assert!(outgoing.is_blocked(), "no socket holds 64 MiB");
+        let total = outgoing.sending().sent() + 5000;
+        end_of(|| {
+            incoming.receive().unwrap();
+            outgoing.send(total, slot).unwrap();
+            if there.get().received == total { Err(LaneEnd::Finished) } else { Ok(()) }
+        })
+        .await;
+        assert!(!outgoing.is_blocked());
+    }
 }
 
 #[tokio::test]
 async fn lost_connection_ends_lane_on_both_sides() {
-    let node = Node::start(Config::default()).await;
-    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let proxy = listener.local_addr().unwrap().to_string();
-    let server = node.address.clone();
-    let cable = tokio::spawn(async move {
-        let (mut near, _) = listener.accept().await.unwrap();
-        let mut far = tokio::net::TcpStream::connect(server).await.unwrap();
-        tokio::io::copy_bidirectional(&mut near, &mut far).await
-    });
-    let connection = connect(&proxy, Config::default()).await;
-    let (sink, there) = Sink::new(4096);
-    expect_lane(&node, sink);
-    let (mut source, here) = Source::new(u64::MAX / 2);
-    let lane = connection.open_lane(Vec::new(), LONG).await.unwrap();
-    let pump = tokio::spawn(async move { lane.pump(&mut source).await });
-    until("in full flow", || there.get().received > 10_000).await;
-    cable.abort();
-    let end = within(pump).await.unwrap();
+    let (mut outgoing, incoming) = lane(Config::default(), Sink::new(16).0).await;
+    drop(incoming);
+    let end = end_of(|| outgoing.send(16, slot).and_then(|()| outgoing.receive())).await;
     assert!(matches!(end, LaneEnd::Connection(_)), "{end}");
-    until("the sink is notified", || !there.get().ends.is_empty()).await;
-    assert!(matches!(there.get().ends.as_slice(), [LaneEnd::Connection(_)]));
-    assert_eq!(here.get().ends, [end]);
-    assert!(here.get().settled <= there.get().settled, "nothing settled that was not");
-    node.stopped().await;
-}
-
-#[tokio::test]
-async fn drain_settles_sent_slots() {
-    let node = Node::start(Config::default()).await;
-    let connection = node.connect().await;
-    let (sink, there) = Sink::new(4096);
-    expect_lane(&node, sink);
-    let (mut source, here) = Source::new(u64::MAX / 2);
-    let lane = connection.open_lane(Vec::new(), LONG).await.unwrap();
-    let pump = tokio::spawn(async move { lane.pump(&mut source).await });
-    until("in full flow", || there.get().received > 10_000).await;
-    let report = node.stopped().await;
-    assert!(report.is_complete(), "{report}");
-    assert_eq!(within(pump).await.unwrap(), LaneEnd::GoAway);
-    assert_eq!(here.get().settled, there.get().received, "all that was sent is settled");
-    assert_eq!(there.get().ends, [LaneEnd::Finished]);
-}
-
-#[tokio::test]
-async fn failed_sink_ends_only_its_lane() {
-    let node = Node::start(Config::default()).await;
-    let connection = node.connect().await;
-    let (mut sink, there) = Sink::new(4096);
-    sink.fail_at = 5000;
-    expect_lane(&node, sink);
-    let (mut source, here) = Source::new(100_000);
-    let end = pump(&connection, &mut source).await;
-    assert_eq!(end, LaneEnd::Peer("failed: the disk is full".to_owned()));
-    assert_eq!(here.get().ends, [end]);
-    assert_eq!(there.get().ends, [LaneEnd::Failed("the disk is full".to_owned())]);
-    assert!(connection.call(vec![ECHO], LONG).await.is_ok());
-
-    let (sink, there) = Sink::new(4096);
-    expect_lane(&node, sink);
-    let (mut source, _) = Source::new(1000);
-    assert_eq!(pump(&connection, &mut source).await, LaneEnd::Finished, "a fresh lane works");
-    assert_eq!(there.get().received, 1000);
-    drop(connection);
-    node.stopped().await;
-}
-
-/// A dropped lane notifies its sink.
-#[tokio::test]
-async fn refused_lane_reports_reason() {
-    let node = Node::start(Config { lanes_per_connection_max: 1, ..Config::default() }).await;
-    let connection = node.connect().await;
-    let refused = connection.open_lane(Vec::new(), LONG).await.expect_err("refused");
-    let text = "no lane expected".to_owned();
-    assert_eq!(refused, CallError::Refused { reason: Refusal::NotReady, text });
 
     let (sink, there) = Sink::new(16);
-    expect_lane(&node, sink);
-    let lane = connection.open_lane(Vec::new(), LONG).await.expect("a lane");
-    assert_eq!(lane.window(), 16);
-    let second = connection.open_lane(Vec::new(), LONG).await.expect_err("one lane only");
-    let text = "too many lanes on this connection".to_owned();
-    assert_eq!(second, CallError::Refused { reason: Refusal::LimitReached, text });
-    drop(lane);
-    until("the sink is notified", || there.get().ends.len() == 1).await;
+    let (mut outgoing, mut incoming) = lane(Config::default(), sink).await;
+    outgoing.send(10, slot).unwrap();
+    drop(outgoing);
+    assert_eq!(end_of(|| incoming.receive()).await, LaneEnd::Connection(CloseReason::PeerClosed));
+    assert_eq!(there.get().received, 10, "what was sent before has arrived");
+}
 
+#[tokio::test]
+async fn sender_learns_why_its_lane_failed() {
+    let (mut sink, there) = Sink::new(4096);
+    sink.fail_at = 50;
+    let (mut outgoing, mut incoming) = lane(Config::default(), sink).await;
+    outgoing.send(100, slot).unwrap();
+    let end = end_of(|| incoming.receive()).await;
+    incoming.close(&end);
+    assert_eq!(there.get().ends, [LaneEnd::Failed("the disk is full".to_owned())]);
+    let end = end_of(|| outgoing.receive()).await;
+    assert_eq!(end, LaneEnd::Peer("failed: the disk is full".to_owned()));
+}
+
+#[tokio::test]
+async fn refused_lane_reports_reason() {
+    let node = Node::start(Config::default()).await;
+    let refusing = async { offered(&node).await.refuse(Refusal::NotReady, "not now") };
+    let (refused, ()) = tokio::join!(open(&node.address, Config::default()), refusing);
+    let text = "not now".to_owned();
+    assert_eq!(refused.err(), Some(CallError::Refused { reason: Refusal::NotReady, text }));
     for capacity in [0, u64::MAX] {
         let (sink, there) = Sink::new(capacity);
-        expect_lane(&node, sink);
-        let error = connection.open_lane(Vec::new(), LONG).await.expect_err("no such window");
+        let accepting = async { offered(&node).await.accept(Box::new(sink)).is_none() };
+        let (refused, is_refused) = tokio::join!(open(&node.address, Config::default()), accepting);
         let text = format!("a window of {capacity} slots is not supported");
-        assert_eq!(error, CallError::Refused { reason: Refusal::LimitReached, text: text.clone() });
+        let error = CallError::Refused { reason: Refusal::LimitReached, text: text.clone() };
+        assert_eq!((refused.err(), is_refused), (Some(error), true));
         assert_eq!(there.get().ends, [LaneEnd::Failed(text)]);
     }
-    let long = connection.open_lane(vec![0; 5000], LONG).await.expect_err("too long");
-    assert!(matches!(long, CallError::NotSent(_)), "{long}");
-    drop(connection);
+    let peers = Peers::new(Config::default(), 1, hello);
+    let long = peers.open_lane(&node.address, &[0; 5000], LONG).await.err();
+    assert!(matches!(long, Some(CallError::NotSent(_))), "{long:?}");
     node.stopped().await;
+}
+
+/// Such a server pings, and sends GOAWAY when it stops.
+#[tokio::test]
+async fn lane_works_with_server_of_earlier_release() {
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    let server = tokio::spawn(async move {
+        let mut peer = Raw::server(&listener).await;
+        assert_eq!(peer.next().await, Some((Kind::LaneOpen, 1, b"shard 3".to_vec())));
+        peer.send(Kind::LaneOpened, 1, 0, &4u64.to_le_bytes()).await;
+        assert_eq!(peer.next().await, Some((Kind::LaneData, 1, data(0, 4))));
+        peer.send(Kind::Ping, 7, 0, &[]).await;
+        let pong = peer.frame().await.unwrap().header;
+        assert_eq!((pong.kind, pong.id), (Kind::Pong, 7));
+        peer.send(Kind::GoAway, 0, 0, &encode_reason(0, "stopping")).await;
+        peer.send(Kind::LaneCredit, 1, 0, [4u64.to_le_bytes(); 2].as_flattened()).await;
+        assert_eq!(peer.next().await.map(|(kind, ..)| kind), Some(Kind::LaneClose));
+    });
+    let mut outgoing = open(&address, Config::default()).await.unwrap();
+    let end = end_of(|| outgoing.send(100, slot).and_then(|()| outgoing.receive())).await;
+    assert_eq!((&end, outgoing.sending().settled()), (&LaneEnd::GoAway, 4));
+    outgoing.close(&end);
+    within(server).await.unwrap();
+}
+
+fn data(first: u64, slots: u64) -> Vec<u8> {
+    let slots = (0..slots).flat_map(|at| slot(first.wrapping_add(at) % 1000));
+    first.to_le_bytes().into_iter().chain(slots).collect()
+}
+
+/// Opens a lane of 16 slots as an earlier release does: on its connection for requests.
+async fn open_shared(node: &Node, peer: &mut Raw, id: u64, settle_max: u64) -> Log {
+    let (sink, there) = Sink::new(16);
+    node.handler.lanes.lock().unwrap().push_back(Box::new(move |credit| {
+        Box::new(Sink { wake: Some(credit), settle_max, ..sink })
+    }));
+    peer.send(Kind::LaneOpen, id, 1000, b"").await;
+    assert_eq!(peer.next().await, Some((Kind::LaneOpened, id, 16u64.to_le_bytes().to_vec())));
+    there
+}
+
+#[tokio::test]
+async fn shared_lanes_get_credit_and_hold_up_a_drain() {
+    let (linger, drain) = (ms(50), ms(50));
+    let config = Config { linger, drain, lanes_per_connection_max: 1, ..Config::default() };
+    let node = Node::start(config).await;
+    let mut peer = Raw::client(&node.address).await;
+    let there = open_shared(&node, &mut peer, 1, 20).await;
+    for (first, settled) in [(0, 16u64), (16, 20)] {
+        peer.send(Kind::LaneData, 1, 0, &data(first, 16)).await;
+        let (kind, _, credit) = peer.next().await.unwrap();
+        assert_eq!((kind, &credit[8..16]), (Kind::LaneCredit, &settled.to_le_bytes()[..]));
+    }
+    peer.send(Kind::LaneOpen, 2, 1000, b"").await;
+    let refusal = encode_reason(Refusal::LimitReached.code(), "too many lanes on this connection");
+    assert_eq!(peer.next().await, Some((Kind::LaneClose, 2, refusal)));
+    assert_eq!(node.stopped().await.lanes_left, 1, "an unsettled lane is reported");
+    assert_eq!(there.get().ends, [LaneEnd::Connection(CloseReason::Finished)]);
 }
 
 #[tokio::test]
 async fn invalid_data_ends_lane_with_reason() {
     let node = Node::start(Config::default()).await;
-    let cases: [(u64, usize, &str); 5] = [
+    let cases = [
         (1, 1, "received slot 1, expected 0"),
         (0, 17, "17 unsettled slots in a window of 16"),
         (u64::MAX, 1, "received slot 18446744073709551615, expected 0"),
@@ -434,13 +343,8 @@ async fn invalid_data_ends_lane_with_reason() {
     ];
     let mut peer = Raw::client(&node.address).await;
     for (lane, (first, slots, text)) in (1..).zip(cases) {
-        let (sink, there) = Sink::new(16);
-        expect_lane(&node, sink);
-        peer.send(Kind::LaneOpen, lane, 1000, b"").await;
-        let opened = peer.next().await.unwrap();
-        assert_eq!(opened, (Kind::LaneOpened, lane, 16u64.to_le_bytes().to_vec()));
-        let mut payload = first.to_le_bytes().to_vec();
-        payload.extend((0..slots as u64).flat_map(slot));
+        let there = open_shared(&node, &mut peer, lane, u64::MAX).await;
+        let payload = data(first, slots);
         peer.send(Kind::LaneData, lane, 0, &payload).await;
         let (kind, id, reason) = peer.next().await.unwrap();
         assert_eq!((kind, id), (Kind::LaneClose, lane));
@@ -454,21 +358,4 @@ async fn invalid_data_ends_lane_with_reason() {
     assert_eq!(peer.next().await.map(|(kind, ..)| kind), Some(Kind::Response), "still usable");
     drop(peer);
     node.stopped().await;
-}
-
-#[tokio::test]
-async fn dropped_pump_notifies_source() {
-    let node = Node::start(Config::default()).await;
-    let connection = node.connect().await;
-    let (sink, there) = Sink::new(16);
-    expect_lane(&node, sink);
-    let (mut source, here) = Source::new(100);
-    source.endless = true;
-    let lane = connection.open_lane(Vec::new(), LONG).await.unwrap();
-    let pumping = tokio::time::timeout(ms(50), lane.pump(&mut source)).await;
-    assert!(pumping.is_err(), "an endless source");
-    assert_eq!(here.get().ends, [LaneEnd::Dropped]);
-    until("the sink is notified", || there.get().ends.len() == 1).await;
-    drop(connection);
-    assert!(node.stopped().await.is_complete());
 }

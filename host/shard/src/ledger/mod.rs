@@ -293,17 +293,16 @@ impl Ledger {
     /// Makes the ticks that were appended since the last call readable where this is the only copy.
     /// Returns how far the other watermarks may rise once the replicas have confirmed: (partition,
     /// end of its sequences).
-    pub fn publish(&mut self) -> Vec<(PartitionId, u64)> {
-        let (roles, mut replicated) = (&self.roles, core::mem::take(&mut self.marked));
-        self.store.publish_where(|partition| {
+    pub fn publish(&mut self) -> impl Iterator<Item = (PartitionId, u64)> + '_ {
+        let Self { store, roles, marked, .. } = self;
+        store.publish_where(|partition| {
             let role = roles[partition.0 as usize];
             if role == PartitionRole::Owner {
-                replicated.push(partition);
+                marked.push(partition);
             }
             role == PartitionRole::SoleOwner
         });
-        let end = |partition| self.store.next_sequence(partition).map(|next| (partition, next));
-        replicated.into_iter().filter_map(end).collect()
+        marked.drain(..).filter_map(|partition| Some((partition, store.next_sequence(partition)?)))
     }
 
     pub fn debug_state(&self) -> String {

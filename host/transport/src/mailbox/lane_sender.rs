@@ -1,25 +1,18 @@
-//! The sending end of a lane with everything that belongs to it: how its receiver is woken, and how
-//! the end of its receiver is noticed. Producers send through it, and owners to their replicas.
+//! The sending end of a lane with its [`Link`]. Producers send through it, and owners to their
+//! replicas.
 
-use super::{LaneError, RefusedRange, Sender};
-use crate::transport::Transport;
+use super::{Cursors, Full, LaneError, Link, RefusedRange, Sender};
+use crate::transport::{Line, Transport};
 use core::ops::{Deref, DerefMut};
 use zepto_core::Incarnation;
 use zepto_core::view::Destination;
 
-/// Wakes the receiver.
-pub type Wake = Box<dyn Fn() + Send>;
-
-/// Whether the receiver is known to be gone.
-pub type HungUp = Box<dyn Fn() -> bool + Send>;
-
 /// A sender that wakes its receiver.
 pub struct LaneSender<T: Transport> {
     sender: Sender<T>,
-    wake: Option<Wake>,
-    hung_up: Option<HungUp>,
-    /// Refusals were read since the receiver was woken. Where there was no room for all of them, it
-    /// holds the others back, and sleeps.
+    link: Box<dyn Link>,
+    /// Refusals were read since the last poll. Where there was no room for all of them, the
+    /// receiver holds the others back, and sleeps.
     has_read_refusals: bool,
 }
 
@@ -34,33 +27,59 @@ pub struct Opened<T: Transport> {
 }
 
 impl<T: Transport> LaneSender<T> {
-    /// Without `wake`, the receiver polls after a while; without `hung_up`, only the transport
-    /// notices that the receiver is gone.
-    pub fn new(sender: Sender<T>, wake: Option<Wake>, hung_up: Option<HungUp>) -> Self {
-        Self { sender, wake, hung_up, has_read_refusals: false }
+    /// Joins a sender and its link.
+    pub fn new(sender: Sender<T>, link: impl Link + 'static) -> Self {
+        Self { sender, link: Box::new(link), has_read_refusals: false }
+    }
+
+    /// The link of this end.
+    pub fn link(&mut self) -> &mut dyn Link {
+        &mut *self.link
+    }
+
+    /// As [`Sender::push`], for a thread that may not publish soon: tells the receiver of the
+    /// automatic publications.
+    ///
+    /// # Errors
+    /// The lane is full.
+    #[inline(always)]
+    pub fn push_and_tell(&mut self, slot: &Line) -> Result<u64, Full> {
+        let index = self.sender.push(slot)?;
+        if self.sender.tail() > index {
+            self.link.published_part(self.sender.publish());
+        }
+        Ok(index)
     }
 
     /// Publishes the slots that were pushed, and wakes the receiver if it sleeps.
     #[inline]
     pub fn publish(&mut self) {
-        let is_due = self.sender.publish();
-        self.wake_if(is_due);
+        self.link.published(self.sender.publish());
+    }
+
+    /// As [`Sender::poll`], after the link has taken in what has arrived.
+    ///
+    /// # Errors
+    /// What the receiver did wrong.
+    #[inline]
+    pub fn poll(&mut self) -> Result<Cursors, LaneError> {
+        self.has_read_refusals = false;
+        self.link.receive();
+        self.sender.poll()
     }
 
     /// Wakes the receiver if it fell asleep over slots that were published before, or if it waits
     /// until refusals are read.
     #[inline]
     pub fn wake(&mut self) {
-        let has_read = core::mem::take(&mut self.has_read_refusals);
-        let is_due = self.sender.wakeup_due();
-        self.wake_if(is_due || has_read);
+        if self.sender.wakeup_due() || self.has_read_refusals {
+            self.link.published(true);
+        }
     }
 
-    #[inline]
-    fn wake_if(&self, is_due: bool) {
-        if let Some(wake) = self.wake.as_ref().filter(|_| is_due) {
-            wake();
-        }
+    /// Whether answers may arrive without a wakeup.
+    pub fn needs_polling(&self) -> bool {
+        self.has_read_refusals || self.sender.needs_polling()
     }
 
     /// The next refusal that the last poll found. [`LaneSender::wake`] follows the last one.
@@ -75,7 +94,7 @@ impl<T: Transport> LaneSender<T> {
 
     /// Whether the receiver is known to be gone.
     pub fn is_left(&self) -> bool {
-        self.sender.is_left() || self.hung_up.as_ref().is_some_and(|hung_up| hung_up())
+        self.sender.is_left() || self.link.is_left()
     }
 }
 
@@ -102,8 +121,8 @@ impl<T: Transport> Opened<T> {
         U::Region: From<T::Region>,
         U::Remote: From<T::Remote>,
     {
-        let LaneSender { sender, wake, hung_up, .. } = self.sender;
-        let sender = LaneSender::new(sender.into_transport(), wake, hung_up);
+        let LaneSender { sender, link, has_read_refusals } = self.sender;
+        let sender = LaneSender { sender: sender.into_transport(), link, has_read_refusals };
         Opened { to: self.to, incarnation: self.incarnation, sender }
     }
 }

@@ -1,7 +1,7 @@
 //! Line and word numbers of the two regions of a lane, and the header that both sides check.
 //!
 //! Invariant: no other file knows line and word numbers. The documentation of the parent module has
-//! the table; the version changes whenever the table does.
+//! the table; the version changes when an earlier release could not use the table.
 
 #[cfg(not(loom))]
 use zepto_core::limits::LANE_REFUSALS;
@@ -27,18 +27,20 @@ pub(crate) const HEADER_VERSION: usize = 1;
 pub(crate) const HEADER_SLOTS: usize = 2;
 pub(crate) const HEADER_REFUSALS: usize = 3;
 pub(crate) const HEADER_NONCE: usize = 4;
+pub(crate) const HEADER_WAKES: usize = 6;
 pub(crate) const CURSORS: usize = 2;
 
 // The sender's region.
 pub(crate) const TAIL: usize = 0;
 pub(crate) const REFUSAL_HEAD: usize = 1;
+pub(crate) const SENDER_PARKED: usize = 1;
 pub(crate) const SLOTS: usize = 4;
 
 // The receiver's region.
 pub(crate) const CONSUMED: usize = 0;
 pub(crate) const SETTLED: usize = 1;
 pub(crate) const REFUSAL_TAIL: usize = 2;
-pub(crate) const PARKED: usize = 4;
+pub(crate) const RECEIVER_PARKED: usize = 4;
 pub(crate) const REFUSAL_LINES: usize = 6;
 const REFUSALS_PER_LINE: u64 = 4;
 
@@ -71,8 +73,14 @@ pub(crate) fn write_header<R: Region>(region: &mut R, magic: u64, spec: &LaneSpe
     region.store(HEADER, HEADER_REFUSALS, REFUSALS);
     region.store(HEADER, HEADER_NONCE, spec.nonce as u64);
     region.store(HEADER, HEADER_NONCE + 1, (spec.nonce >> 64) as u64);
+    region.store(HEADER, HEADER_WAKES, u64::from(region.wakes()));
     region.fence();
     region.store(HEADER, HEADER_MAGIC, magic);
+}
+
+/// Whether the peer wakes this end for everything that it publishes.
+pub(crate) fn peer_wakes<R: Remote>(remote: &R) -> bool {
+    remote.load(HEADER, HEADER_WAKES) == 1
 }
 
 /// Checks the peer's header against the agreed lane. Returns false while no header has arrived.

@@ -113,6 +113,30 @@ fn loom_sleeping_receiver_is_woken() {
 }
 
 #[test]
+fn loom_sleeping_sender_is_woken() {
+    model(|| {
+        let (mut tx, mut rx) = open_lane(2);
+        (0..2).for_each(|index| assert_eq!(tx.push(&pattern(index)), Ok(index)));
+        let _no_sleeper = tx.publish();
+        assert_eq!(rx.poll().unwrap(), 2);
+        let receiver = thread::spawn(move || {
+            let mut wakeups = 0;
+            for settled in 1..=2 {
+                rx.consume(1);
+                rx.settle(settled);
+                wakeups += u32::from(rx.publish_answers() && rx.wakeup_due());
+            }
+            wakeups
+        });
+        tx.set_parked(true);
+        let misses_answer = tx.poll().unwrap().settled < 2;
+        let wakeups = receiver.join().unwrap();
+        assert!(wakeups <= 1, "woken twice for one sleep");
+        assert!(!misses_answer || wakeups == 1, "the wakeup was lost");
+    });
+}
+
+#[test]
 fn loom_unread_refusals_are_kept() {
     model(|| {
         let (mut tx, mut rx) = open_lane(8);

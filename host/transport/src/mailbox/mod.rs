@@ -34,6 +34,8 @@
 //! | 0 | 2 | capacity in slots, a power of two |
 //! | 0 | 3 | capacity of the refusals, a power of two |
 //! | 0 | 4, 5 | nonce of the lane, low and high half |
+//! | 0 | 6 | 1 if this end wakes the other for all that it publishes; 0 in earlier releases |
+//! | 1 | 0 | `parked`: odd while the sender sleeps, and never the same odd number twice |
 //! | 2 | 0 | `tail` |
 //! | 2 | 1 | number of refusals that the sender has read |
 //! | 4.. | 0-7 | slots; slot `n` is in line `4 + n % capacity` |
@@ -42,15 +44,15 @@
 //!
 //! | line | word | content |
 //! |---|---|---|
-//! | 0 | 0-5 | as above, with magic `zeptCRED` |
+//! | 0 | 0-6 | as above, with magic `zeptCRED` |
 //! | 2 | 0 | `consumed` |
 //! | 2 | 1 | `settled` |
 //! | 2 | 2 | number of refusals made |
-//! | 4 | 0 | `parked`: odd while the receiver sleeps, and never the same odd number twice |
+//! | 4 | 0 | `parked` of the receiver |
 //! | 6.. | 2k, 2k+1 | refusals, four to a line: first index; count u32, reason u16, zero u16 |
 //!
 //! Lines that are written often are two lines apart, because processors fetch lines in pairs.
-//! `parked` has its own line because the sender reads it at every publication: beside the cursors,
+//! `parked` has its own line because the other end reads it at every publication: beside the cursors,
 //! each change of a cursor would slow that read down.
 //!
 //! # Ordering
@@ -59,17 +61,18 @@
 //! number, then `consumed`, then `settled`, with a fence between each; the sender loads them in the
 //! opposite order. No slot has a flag, and there is no lock or read-modify-write.
 //!
-//! One full fence orders `tail` against `parked`: each side writes its own word, fences, and reads
+//! One full fence orders the cursors against `parked`: each side writes its own word, fences, and reads
 //! the other's, so at least one of the two sees the other's write. This costs one fence per
 //! publication, not per slot.
 //!
 //! # Sleeping
 //!
-//! A receiver that found all its lanes empty calls [`Receiver::set_parked`] with `true` on each
-//! lane, polls each lane once more, and waits for its wakeup only if all are still empty. After
-//! waking it clears the wakeup, calls `set_parked` with `false` on every lane, and polls. A sender
-//! wakes the receiver when [`Sender::publish`] returns true: at most once each time the receiver
-//! parks.
+//! A thread that found no work calls `set_parked` with `true` on each of its ends, polls each once
+//! more, and sleeps only if there is still nothing. After waking it calls `set_parked` with
+//! `false`, and polls. A sender wakes its receiver when [`Sender::publish`] returns true, and a
+//! receiver its sender when [`Receiver::wakeup_due`] does: at most once for each sleep.
+//! [`LaneSender`] and [`LaneReceiver`] do that through their [`Link`]. An end whose peer does not
+//! wake it, as over UCX or with an earlier release, looks again after a while.
 //!
 //! # Failures
 //!
@@ -81,18 +84,29 @@
 //!   not checked here.
 //! * *The peer has another version*: [`LaneError::Version`] before the first slot.
 
+#[cfg(not(loom))]
+mod lane_receiver;
+#[cfg(not(loom))]
 mod lane_sender;
 pub(crate) mod layout;
+#[cfg(not(loom))]
+mod link;
 #[cfg(all(test, loom))]
 mod loom_tests;
+mod parking;
 mod receiver;
 mod sender;
 
-pub use lane_sender::{HungUp, LaneSender, Opened, Wake};
 pub use receiver::Receiver;
 pub use sender::{Offer, Sender};
 use zepto_core::limits::{LANE_SLOTS_MAX, LANE_SLOTS_MIN};
 pub use zepto_core::refusals::RefusedRange;
+#[cfg(not(loom))]
+pub use {
+    lane_receiver::LaneReceiver,
+    lane_sender::{LaneSender, Opened},
+    link::{Link, Silent},
+};
 
 use crate::transport::{Transport, TransportError};
 

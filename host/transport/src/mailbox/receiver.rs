@@ -1,9 +1,10 @@
 //! The receiving end: consumes slots in order, and reports its progress and its refusals.
 //!
 //! Invariant: nothing that the sender writes is trusted. Cursors are checked when they are loaded,
-//! which only [`Receiver::poll`] does; slots are copied out before they are read.
+//! which only [`Receiver::load`] does; slots are copied out before they are read.
 
-use super::layout::{self, CURSORS, PARKED, REFUSALS, SLOTS};
+use super::layout::{self, CURSORS, RECEIVER_PARKED, REFUSALS, SENDER_PARKED, SLOTS};
+use super::parking::Parking;
 use super::{Full, LaneError, LaneSpec, RefusedRange, refusal_to_words};
 use crate::sync::{Ordering, fence};
 use crate::transport::{Line, Region, Remote, Transport};
@@ -23,7 +24,7 @@ pub struct Receiver<T: Transport> {
     refusals_read: u64,
     /// The newest refusal: counted, but not stored yet, because it may still grow.
     newest: Option<RefusedRange>,
-    parks: u64,
+    parking: Parking,
     is_open: bool,
     spec: LaneSpec,
 }
@@ -63,7 +64,7 @@ impl<T: Transport> Receiver<T> {
             refusals: 0,
             refusals_read: 0,
             newest: None,
-            parks: 0,
+            parking: Parking::default(),
             is_open: false,
             spec,
         };
@@ -87,7 +88,7 @@ impl<T: Transport> Receiver<T> {
             refusals: self.refusals,
             refusals_read: self.refusals_read,
             newest: self.newest,
-            parks: self.parks,
+            parking: self.parking,
             is_open: self.is_open,
             spec: self.spec,
         }
@@ -203,25 +204,33 @@ impl<T: Transport> Receiver<T> {
         }
     }
 
-    /// Whether the sender can wake this receiver. Otherwise the receiver looks again after a while.
-    pub fn can_be_woken(&self) -> bool {
-        self.region.wakes()
+    /// As [`publish`](Receiver::publish); returns whether slots were settled or refused.
+    #[inline]
+    pub fn publish_answers(&mut self) -> bool {
+        let Published { settled, refusals, .. } = self.published;
+        self.publish();
+        (settled, refusals) != (self.settled, self.refusals)
+    }
+
+    /// After a publication: true if the sender sleeps and has had no wakeup since it parked.
+    #[inline]
+    #[must_use = "true means that the sender must be woken"]
+    pub fn wakeup_due(&mut self) -> bool {
+        // Pairs with the fence in `Sender::set_parked`.
+        fence(Ordering::SeqCst);
+        self.parking.wakeup_due(&self.slots, SENDER_PARKED)
+    }
+
+    /// Whether the sender may publish slots without waking this receiver.
+    pub fn needs_polling(&self) -> bool {
+        !layout::peer_wakes(&self.slots)
     }
 
     /// Shows the sender whether this receiver is about to sleep. After `true`, poll once more
     /// before sleeping: a sender that published just before sent no wakeup. Set `false` after
     /// waking.
     pub fn set_parked(&mut self, is_parked: bool) {
-        if !self.can_be_woken() {
-            return;
-        }
-        self.parks += u64::from(is_parked);
-        self.region.fence();
-        self.region.store(PARKED, 0, self.parks << 1 | u64::from(is_parked));
-        if is_parked {
-            // Pairs with the fence in `Sender::publish`.
-            fence(Ordering::SeqCst);
-        }
+        self.parking.set(&mut self.region, RECEIVER_PARKED, is_parked);
     }
 
     /// Whether the sender's region has arrived and belongs to the agreed lane.
@@ -276,7 +285,11 @@ impl<T: Transport> Receiver<T> {
         }
     }
 
-    fn load(&mut self) -> Result<(), LaneError> {
+    /// Loads the sender's cursors, even if slots are left from the last poll.
+    ///
+    /// # Errors
+    /// As of [`poll`](Receiver::poll).
+    pub fn load(&mut self) -> Result<(), LaneError> {
         if !self.open()? {
             return Ok(());
         }

@@ -5,7 +5,8 @@
 
 use zepto_core::limits::PUBLISH_EVERY;
 
-use super::layout::{self, CURSORS, PARKED, REFUSALS, SLOTS};
+use super::layout::{self, CURSORS, RECEIVER_PARKED, REFUSALS, SENDER_PARKED, SLOTS};
+use super::parking::Parking;
 use super::{Cursors, Full, LaneError, LaneSpec, RefusedRange, refusal_from_words};
 use crate::sync::{Ordering, fence};
 use crate::transport::{Line, Region, Remote, Transport};
@@ -23,8 +24,7 @@ pub struct Sender<T: Transport> {
     tail: u64,
     /// Slots below this are published, and a full fence has ordered them before a read of `parked`.
     announced: u64,
-    /// The last value of `parked` for which a wakeup was due.
-    woken: u64,
+    parking: Parking,
     seen: Cursors,
     refusals_seen: u64,
     refusals_read: u64,
@@ -55,7 +55,7 @@ impl<T: Transport> Offer<T> {
             limit: slots,
             tail: 0,
             announced: 0,
-            woken: 0,
+            parking: Parking::default(),
             seen: Cursors::default(),
             refusals_seen: 0,
             refusals_read: 0,
@@ -92,7 +92,7 @@ impl<T: Transport> Sender<T> {
             limit: self.limit,
             tail: self.tail,
             announced: self.announced,
-            woken: self.woken,
+            parking: self.parking,
             seen: self.seen,
             refusals_seen: self.refusals_seen,
             refusals_read: self.refusals_read,
@@ -166,12 +166,19 @@ impl<T: Transport> Sender<T> {
     #[inline]
     #[must_use = "true means that the receiver must be woken"]
     pub fn wakeup_due(&mut self) -> bool {
-        let parked = self.credit.load(PARKED, 0);
-        let due = parked & 1 == 1 && parked != self.woken && self.seen.consumed != self.tail;
-        if due {
-            self.woken = parked;
-        }
-        due
+        self.seen.consumed != self.tail && self.parking.wakeup_due(&self.credit, RECEIVER_PARKED)
+    }
+
+    /// Shows the receiver whether this sender is about to sleep. After `true`, poll once more
+    /// before sleeping: a receiver that published just before sent no wakeup. Set `false` after
+    /// waking.
+    pub fn set_parked(&mut self, is_parked: bool) {
+        self.parking.set(&mut self.region, SENDER_PARKED, is_parked);
+    }
+
+    /// Whether slots wait for an answer of a receiver that does not wake this sender.
+    pub fn needs_polling(&self) -> bool {
+        self.seen.settled != self.tail && !layout::peer_wakes(&self.credit)
     }
 
     /// Reads the receiver's progress, which stays at zero until the receiver's region has arrived.

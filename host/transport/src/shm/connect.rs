@@ -3,8 +3,8 @@
 //! A receiver binds a [`Listener`](super::Listener), an abstract unix socket without a file. Its
 //! name cannot be guessed; peers learn it over an authenticated channel and pass it to
 //! [`connect_shm`]. One message goes each way: the sender's slots with its request, and the
-//! receiver's credit and wakeup with its answer. After that the lane does not use the socket. Both
-//! ends keep it open, because the kernel closes it when either process dies.
+//! receiver's credit and wakeup with its answer. After that the socket carries only signals
+//! (see `link`).
 //!
 //! This file has the errors, the sender's side, and the code that both sides share. Invariant:
 //! after an error, each side has closed all descriptors that it received. Every call may block up
@@ -24,7 +24,7 @@ use super::Shm;
 use super::message::{self, AnswerMessage, RequestMessage};
 use crate::mailbox::{LaneError, LaneSpec, Offer, Sender};
 use crate::transport::TransportError;
-use crate::wakeup::Wakeup;
+use crate::waiting::Wakeup;
 
 /// Reason for refusing a client whose segment or message is unusable. The application defines all
 /// others.
@@ -122,7 +122,7 @@ pub struct Connected {
     pub wakeup: Wakeup,
     /// The receiver's answer; its bytes are not checked here.
     pub answer: Vec<u8>,
-    /// The handshake's socket: becomes readable when the receiver's process ends or drops its end.
+    /// The handshake's socket: it is closed when the receiver's process ends or drops its end.
     pub peer: OwnedFd,
 }
 

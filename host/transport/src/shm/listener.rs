@@ -16,7 +16,7 @@ use super::Shm;
 use super::connect::{ConnectError, REFUSED_UNUSABLE, check_length, check_user, now, poll, socket};
 use super::message::{self, AnswerMessage, RequestMessage};
 use crate::mailbox::{LaneSpec, Receiver};
-use crate::wakeup::Wakeup;
+use crate::waiting::Wakeup;
 
 /// Connections that the kernel holds until the listener accepts them.
 const BACKLOG: i32 = 128;
@@ -235,8 +235,7 @@ impl ConnectRequest {
 pub struct Accepted {
     /// The receiving end of the lane.
     pub receiver: Receiver<Shm>,
-    /// The socket of the handshake, which carries no more messages. It becomes readable when the
-    /// sender's process ends or drops its end.
+    /// The handshake's socket: it is closed when the sender's process ends or drops its end.
     pub peer: OwnedFd,
 }
 

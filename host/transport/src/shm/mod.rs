@@ -7,6 +7,7 @@
 //! Peers under another user or in another network namespace are not supported; they use RPC.
 
 mod connect;
+mod link;
 mod listener;
 mod message;
 mod segment;

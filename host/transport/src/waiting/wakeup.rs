@@ -6,9 +6,8 @@
 
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
-use std::time::Duration;
 
-use rustix::event::{EventfdFlags, PollFd, PollFlags, Timespec};
+use rustix::event::EventfdFlags;
 use rustix::fs::OFlags;
 use rustix::io::Errno;
 
@@ -58,7 +57,7 @@ impl Wakeup {
         Ok(Self { fd: fd.map_err(|source| TransportError::Os { call: "dup", source })? })
     }
 
-    /// Wakes the thread that waits, now or at its next [`wait`](Wakeup::wait). Never blocks.
+    /// Wakes the thread that waits, now or at its next wait. Never blocks.
     ///
     /// # Errors
     /// A working peer cannot cause any. After an error the receiver wakes at its time-out.
@@ -66,22 +65,6 @@ impl Wakeup {
         match rustix::io::write(&self.fd, &1u64.to_ne_bytes()) {
             // The counter is saturated, so the signal is already set.
             Ok(_) | Err(Errno::AGAIN) => Ok(()),
-            Err(errno) => Err(errno.into()),
-        }
-    }
-
-    /// Sleeps until the signal is set or the timeout has passed; true if the signal is set. May
-    /// return `false` early when the process receives a Unix signal. Does not clear the wakeup.
-    ///
-    /// # Errors
-    /// The error of the system when it cannot wait at all.
-    pub fn wait(&self, timeout: Duration) -> io::Result<bool> {
-        let mut fds = [PollFd::new(&self.fd, PollFlags::IN)];
-        // A timeout that the kernel cannot represent means no timeout.
-        let timeout = Timespec::try_from(timeout).ok();
-        match rustix::event::poll(&mut fds, timeout.as_ref()) {
-            Ok(ready) => Ok(ready > 0),
-            Err(Errno::INTR) => Ok(false),
             Err(errno) => Err(errno.into()),
         }
     }
@@ -113,14 +96,11 @@ mod tests {
     #[test]
     fn signal_stays_until_cleared() {
         let wakeup = Wakeup::new().unwrap();
-        assert!(!wakeup.wait(Duration::ZERO).unwrap());
+        assert!(!wakeup.clear().unwrap());
         wakeup.wake().unwrap();
         wakeup.try_clone().unwrap().wake().unwrap();
-        assert!(wakeup.wait(Duration::from_secs(10)).unwrap());
-        assert!(wakeup.wait(Duration::ZERO).unwrap(), "waiting does not clear");
         assert!(wakeup.clear().unwrap());
         assert!(!wakeup.clear().unwrap(), "one clear resets all signals");
-        assert!(!wakeup.wait(Duration::ZERO).unwrap());
     }
 
     #[test]

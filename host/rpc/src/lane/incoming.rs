@@ -1,0 +1,117 @@
+//! The receiver's end of a lane that has a connection of its own.
+
+use std::os::fd::{AsFd, BorrowedFd};
+use std::sync::Arc;
+
+use tokio::time::timeout;
+use zepto_abi::Refusal;
+
+use super::receiving::{Receiving, encode_credit};
+use super::socket::LaneSocket;
+use super::{LaneEnd, LaneSink};
+use crate::config::Config;
+use crate::counters::Traffic;
+use crate::frame::{Body, FrameReader, Kind, encode_reason};
+use crate::handshake::HandshakeError;
+use crate::wire::Wire;
+
+/// A peer's request for a lane, with its connection. No method waits. Dropping it closes the
+/// connection without an answer.
+pub struct OfferedLane {
+    socket: LaneSocket,
+    open: Vec<u8>,
+}
+
+impl OfferedLane {
+    /// Reads the request that follows the handshake.
+    pub(crate) async fn read(
+        mut wire: Wire,
+        mut reader: FrameReader,
+        config: &Config,
+        traffic: Arc<Traffic>,
+    ) -> Result<OfferedLane, HandshakeError> {
+        reader.establish_for_lane();
+        let first = timeout(config.hello_timeout, wire.read_frame(&mut reader)).await;
+        let first = first.map_err(std::io::Error::from)??;
+        let (Kind::LaneOpen, Body::Whole(open)) = (first.header.kind, first.body) else {
+            return Err(HandshakeError::NoLane);
+        };
+        Ok(OfferedLane { socket: LaneSocket::new(wire, reader, config, traffic)?, open })
+    }
+
+    /// The peer's description of the lane, which is not checked here.
+    pub fn request(&self) -> &[u8] {
+        &self.open
+    }
+
+    /// Refuses the lane.
+    pub fn refuse(mut self, reason: Refusal, text: &str) {
+        self.socket.close(&encode_reason(reason.code(), text));
+    }
+
+    /// Accepts the lane. The peer learns of it with the first [`IncomingLane::answer`]. `None` if
+    /// the capacity of the sink is no valid window; then the lane is refused.
+    pub fn accept(mut self, sink: Box<dyn LaneSink>) -> Option<IncomingLane> {
+        match Receiving::new(sink) {
+            Ok(receiving) => {
+                self.socket.queue(Kind::LaneOpened, |payload| payload.extend(receiving.opened()));
+                Some(IncomingLane { socket: self.socket, receiving })
+            }
+            Err(text) => {
+                self.refuse(Refusal::LimitReached, &text);
+                None
+            }
+        }
+    }
+}
+
+/// An open lane from a peer. No method waits. Dropping it ends the lane.
+pub struct IncomingLane {
+    socket: LaneSocket,
+    receiving: Receiving,
+}
+
+impl IncomingLane {
+    /// Reads what the peer has sent, and passes its slots to the sink.
+    ///
+    /// # Errors
+    /// Why the lane ends. The sink has the slots that came before.
+    pub fn receive(&mut self) -> Result<(), LaneEnd> {
+        self.socket.read(|kind, payload| match kind {
+            Kind::LaneData => self.receiving.data(payload),
+            kind => Err(LaneEnd::unexpected(kind)),
+        })
+    }
+
+    /// Sends the credit of the sink. While the socket has no room, the credit stays in the sink.
+    ///
+    /// # Errors
+    /// Why the lane ends.
+    pub fn answer(&mut self) -> Result<(), LaneEnd> {
+        let IncomingLane { socket, receiving } = self;
+        if socket.flush()? {
+            receiving.credit(|indices, refusals| {
+                socket.queue(Kind::LaneCredit, |out| encode_credit(indices, refusals, out));
+            })?;
+            socket.flush()?;
+        }
+        Ok(())
+    }
+
+    /// Whether frames wait for room in the socket. [`IncomingLane::answer`] continues with them.
+    pub fn is_blocked(&self) -> bool {
+        self.socket.is_blocked()
+    }
+
+    /// Tells the sink and the peer why the lane ends.
+    pub fn close(&mut self, end: &LaneEnd) {
+        self.receiving.close(end);
+        self.socket.close(&end.encode());
+    }
+}
+
+impl AsFd for IncomingLane {
+    fn as_fd(&self) -> BorrowedFd<'_> {
+        self.socket.as_fd()
+    }
+}

@@ -1,0 +1,125 @@
+//! Lanes over TCP: 64-byte slots in one direction, credit in the other.
+//!
+//! Each lane has a connection of its own. The runtime makes the handshake; after that, the thread
+//! that owns an end of the lane reads and writes its socket, and no task is in between. A server
+//! also takes lanes on connections for requests, from earlier releases. The frames are the same, so
+//! their servers take the lanes of this one, too.
+//!
+//! Slots of a lane are numbered from zero. The receiver announces a window when the lane opens, and
+//! the sender never has more unsettled slots, so the [`LaneSink`] always has room. A frame that
+//! exceeds the window, or does not continue at the next slot, ends the lane. A refusal is sent
+//! before or with the settled index that passes its slots. A slot stays with its sender until it is
+//! settled; nothing is stored here.
+//!
+//! ```text
+//!   OutgoingLane ==LaneData==> IncomingLane --push--> LaneSink
+//!                <=LaneCredit=              <-poll_credit-
+//! ```
+
+use thiserror::Error;
+
+use crate::close::CloseReason;
+use crate::frame::{Kind, decode_reason, encode_reason};
+
+mod incoming;
+mod outgoing;
+mod receiving;
+mod sending;
+pub(crate) mod shared;
+mod socket;
+
+pub use incoming::{IncomingLane, OfferedLane};
+pub use outgoing::{FRAME_SLOTS, OutgoingLane};
+pub use receiving::Receiving;
+pub use sending::Sending;
+pub use zepto_core::refusals::RefusedRange;
+
+/// The `extra` of a HELLO whose connection is for one lane. Earlier releases ignore it.
+pub(crate) const OWN_CONNECTION: &[u8] = b"lane";
+/// The id of that lane.
+const ONLY_LANE: u64 = 1;
+
+/// A sink failed. The lane ends, and both sides get the text.
+#[derive(Clone, Debug, Error, PartialEq, Eq)]
+#[error("{0}")]
+pub struct LaneFailure(pub String);
+
+/// Why a lane ended. Slots that were not settled by then may or may not have arrived.
+#[derive(Clone, Debug, Error, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum LaneEnd {
+    /// The sender has finished, and everything is settled.
+    #[error("finished")]
+    Finished,
+    /// The receiver is stopping. All sent slots are settled; the others stay with the sender, for
+    /// another lane.
+    #[error("the receiver is stopping")]
+    GoAway,
+    /// The peer ended the lane.
+    #[error("ended by the peer: {0}")]
+    Peer(String),
+    /// This side failed.
+    #[error("failed: {0}")]
+    Failed(String),
+    /// The peer violated the rules of the lane.
+    #[error("protocol violation: {0}")]
+    Protocol(String),
+    /// The connection ended.
+    #[error("the connection ended: {0}")]
+    Connection(CloseReason),
+    /// This side no longer needs the lane.
+    #[error("dropped")]
+    Dropped,
+}
+
+/// The slots of a receiver. One method is called at a time; none may block.
+pub trait LaneSink: Send + 'static {
+    /// The window: how many unsettled slots the sink can hold. Constant and above zero.
+    fn capacity(&self) -> u64;
+
+    /// Takes slots of 64 bytes, in order, and returns how many it took. If these are not all, the
+    /// lane ends.
+    fn push(&mut self, slots: &[u8]) -> Result<usize, LaneFailure>;
+
+    /// Appends new refusals and returns (consumed, settled), or `None` if neither has changed. A
+    /// refusal must come before or with the settled index that passes its slots.
+    fn poll_credit(
+        &mut self,
+        refusals: &mut Vec<RefusedRange>,
+    ) -> Result<Option<(u64, u64)>, LaneFailure>;
+
+    /// The lane ended. Called at most once, after all other calls.
+    fn closed(&mut self, end: &LaneEnd);
+}
+
+/// Codes of a LaneClose frame that are not refusals.
+const CLOSE_FINISHED: u16 = 0x8000;
+const CLOSE_FAILED: u16 = 0x8001;
+const CLOSE_PROTOCOL: u16 = 0x8002;
+const CLOSE_DROPPED: u16 = 0x8003;
+
+impl LaneEnd {
+    /// The payload of a LaneClose frame.
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        let code = match self {
+            LaneEnd::Finished | LaneEnd::GoAway => CLOSE_FINISHED,
+            LaneEnd::Protocol(_) => CLOSE_PROTOCOL,
+            LaneEnd::Dropped => CLOSE_DROPPED,
+            LaneEnd::Failed(_) | LaneEnd::Peer(_) | LaneEnd::Connection(_) => CLOSE_FAILED,
+        };
+        encode_reason(code, &self.to_string())
+    }
+
+    /// Decodes a LaneClose frame of the peer.
+    pub(crate) fn closed_by_peer(payload: &[u8]) -> LaneEnd {
+        match decode_reason(payload) {
+            Some((CLOSE_FINISHED, _)) => LaneEnd::Finished,
+            Some((_, text)) => LaneEnd::Peer(text),
+            None => LaneEnd::Peer("no reason given".to_owned()),
+        }
+    }
+
+    fn unexpected(kind: Kind) -> LaneEnd {
+        LaneEnd::Protocol(format!("unexpected {kind:?} frame in a lane"))
+    }
+}

@@ -1,0 +1,188 @@
+//! The connection of one lane after its handshake. The thread that owns the lane reads and writes
+//! it; nothing here waits, and nothing is allocated once the buffers have grown.
+//!
+//! That thread may be away for a long time, so it sends no pings: the kernel notices a peer that
+//! is gone. It answers the pings of a server of an earlier release.
+
+use std::io::{self, ErrorKind, Read as _};
+use std::net::{Shutdown, TcpStream};
+use std::os::fd::{AsFd, BorrowedFd};
+use std::sync::Arc;
+
+use rustix::io::Errno;
+use rustix::net::SendFlags;
+use socket2::{SockRef, TcpKeepalive};
+
+use super::{LaneEnd, ONLY_LANE};
+use crate::close::CloseReason;
+use crate::config::Config;
+use crate::counters::Traffic;
+use crate::frame::{Body, FrameReader, HEADER_BYTES, Header, Kind, Unmetered};
+use crate::secure::records::Records;
+use crate::wire::Wire;
+
+/// Most bytes of one read: the largest record. A thread has other lanes, too.
+const READ_BYTES: usize = (64 << 10) + 2;
+
+pub(super) struct LaneSocket {
+    stream: TcpStream,
+    records: Option<Box<Records>>,
+    reader: FrameReader,
+    traffic: Arc<Traffic>,
+    /// Bytes from the socket. The first `unread` of them arrived with the handshake.
+    buffer: Vec<u8>,
+    unread: usize,
+    /// The decrypted content of the last record.
+    plain: Vec<u8>,
+    /// Frames to be sent, and how many of their bytes the peer will be able to read.
+    frames: Vec<u8>,
+    written: usize,
+    pong_due: Option<u64>,
+}
+
+impl LaneSocket {
+    /// Takes a connection away from the runtime.
+    pub fn new(
+        wire: Wire,
+        reader: FrameReader,
+        config: &Config,
+        traffic: Arc<Traffic>,
+    ) -> io::Result<LaneSocket> {
+        let (stream, records, mut buffer) = wire.into_parts()?;
+        // The kernel counts these times in seconds.
+        let probe = config.ping_after.max(std::time::Duration::from_secs(1));
+        let keepalive = TcpKeepalive::new().with_time(probe).with_interval(probe);
+        SockRef::from(&stream).set_tcp_keepalive(&keepalive)?;
+        SockRef::from(&stream).set_tcp_user_timeout(Some(config.ping_dead))?;
+        let unread = buffer.len();
+        buffer.resize(unread.max(READ_BYTES), 0);
+        let (plain, frames, written, pong_due) = Default::default();
+        Ok(LaneSocket {
+            stream,
+            records,
+            reader,
+            traffic,
+            buffer,
+            unread,
+            plain,
+            frames,
+            written,
+            pong_due,
+        })
+    }
+
+    /// Reads once, and passes each complete frame but pings to `take`.
+    pub fn read(
+        &mut self,
+        mut take: impl FnMut(Kind, &[u8]) -> Result<(), LaneEnd>,
+    ) -> Result<(), LaneEnd> {
+        let bytes = match std::mem::take(&mut self.unread) {
+            0 => self.read_socket()?,
+            unread => unread,
+        };
+        let LaneSocket { reader, pong_due, .. } = self;
+        let mut take_frames = |mut input: &[u8]| {
+            while let Some(frame) = reader.read(&mut input, &mut Unmetered).map_err(broken)? {
+                let Body::Whole(payload) = frame.body else {
+                    return Err(LaneEnd::Failed("no memory for a frame".to_owned()));
+                };
+                match frame.header.kind {
+                    Kind::Ping => *pong_due = Some(frame.header.id),
+                    Kind::LaneClose => return Err(LaneEnd::closed_by_peer(&payload)),
+                    kind => take(kind, &payload)?,
+                }
+                reader.reuse(payload);
+            }
+            Ok(())
+        };
+        let mut raw = &self.buffer[..bytes];
+        let Some(records) = &mut self.records else { return take_frames(raw) };
+        while records.open(&mut raw, &mut self.plain).map_err(broken)? {
+            take_frames(&self.plain)?;
+        }
+        Ok(())
+    }
+
+    fn read_socket(&mut self) -> Result<usize, LaneEnd> {
+        match self.stream.read(&mut self.buffer) {
+            Ok(0) => Err(broken(CloseReason::PeerClosed)),
+            Ok(bytes) => {
+                self.traffic.received(bytes);
+                Ok(bytes)
+            }
+            Err(e) if matches!(e.kind(), ErrorKind::WouldBlock | ErrorKind::Interrupted) => Ok(0),
+            Err(error) => Err(broken(CloseReason::io(&error))),
+        }
+    }
+
+    /// Queues a frame whose payload `fill` appends. Callers queue only a few between two flushes.
+    pub fn queue(&mut self, kind: Kind, fill: impl FnOnce(&mut Vec<u8>)) {
+        self.queue_with_id(kind, ONLY_LANE, fill);
+    }
+
+    fn queue_with_id(&mut self, kind: Kind, id: u64, fill: impl FnOnce(&mut Vec<u8>)) {
+        let start = self.frames.len();
+        self.frames.extend_from_slice(&[0; HEADER_BYTES]);
+        fill(&mut self.frames);
+        let payload_bytes = (self.frames.len() - start - HEADER_BYTES) as u32;
+        let header = Header { kind, id, deadline_ms: 0, payload_bytes };
+        self.frames[start..][..HEADER_BYTES].copy_from_slice(&header.encode());
+    }
+
+    /// Writes queued frames; returns whether the kernel has all of them.
+    ///
+    /// A connection that has failed has no room. The next reads return what the peer had sent
+    /// before, and then the failure.
+    pub fn flush(&mut self) -> Result<bool, LaneEnd> {
+        loop {
+            if self.written == self.frames.len() {
+                self.frames.clear();
+                self.written = 0;
+                let Some(id) = self.pong_due.take() else { return Ok(true) };
+                self.queue_with_id(Kind::Pong, id, |_| {});
+            }
+            let mut bytes = &self.frames[self.written..];
+            if let Some(records) = &mut self.records {
+                if records.sealed().is_empty() {
+                    records.seal([bytes]).map_err(broken)?;
+                }
+                bytes = records.sealed();
+            }
+            let sent = match rustix::net::send(&self.stream, bytes, SendFlags::NOSIGNAL) {
+                Ok(sent) => sent,
+                Err(Errno::INTR) => continue,
+                Err(_) => return Ok(false),
+            };
+            self.traffic.sent(sent);
+            self.written += self.records.as_mut().map_or(sent, |records| records.wrote(sent));
+        }
+    }
+
+    /// Whether frames wait for room in the socket.
+    pub fn is_blocked(&self) -> bool {
+        !self.frames.is_empty()
+    }
+
+    /// Sets whether the kernel collects small frames while earlier ones are on their way.
+    pub fn set_collecting(&self, is_collecting: bool) -> Result<(), LaneEnd> {
+        self.stream.set_nodelay(!is_collecting).map_err(|error| broken(CloseReason::io(&error)))
+    }
+
+    /// Sends the payload of a LaneClose frame if there is room, and nothing after it.
+    pub fn close(&mut self, reason: &[u8]) {
+        self.queue(Kind::LaneClose, |payload| payload.extend_from_slice(reason));
+        if !matches!(self.flush(), Ok(true)) || self.stream.shutdown(Shutdown::Write).is_err() {
+            tracing::debug!("the peer of a lane is not told why it ends");
+        }
+    }
+}
+
+impl AsFd for LaneSocket {
+    fn as_fd(&self) -> BorrowedFd<'_> {
+        self.stream.as_fd()
+    }
+}
+
+fn broken(reason: impl Into<CloseReason>) -> LaneEnd {
+    LaneEnd::Connection(reason.into())
+}

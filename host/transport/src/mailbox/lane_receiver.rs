@@ -1,0 +1,71 @@
+//! The receiving end of a lane with its [`Link`]. Shards receive through it.
+
+use super::{LaneError, Link, Receiver};
+use crate::transport::Transport;
+use core::ops::{Deref, DerefMut};
+
+/// A receiver that wakes its sender.
+pub struct LaneReceiver<T: Transport> {
+    receiver: Receiver<T>,
+    link: Box<dyn Link>,
+}
+
+impl<T: Transport> LaneReceiver<T> {
+    /// Joins a receiver and its link.
+    pub fn new(receiver: Receiver<T>, link: impl Link + 'static) -> Self {
+        Self { receiver, link: Box::new(link) }
+    }
+
+    /// The same end of the lane, as one of a transport that includes this one.
+    pub fn into_transport<U: Transport>(self) -> LaneReceiver<U>
+    where
+        U::Region: From<T::Region>,
+        U::Remote: From<T::Remote>,
+    {
+        LaneReceiver { receiver: self.receiver.into_transport(), link: self.link }
+    }
+
+    /// The link of this end.
+    pub fn link(&mut self) -> &mut dyn Link {
+        &mut *self.link
+    }
+
+    /// As [`Receiver::poll`], after the link has taken in what has arrived.
+    ///
+    /// # Errors
+    /// What the sender did wrong.
+    #[inline]
+    pub fn poll(&mut self) -> Result<u64, LaneError> {
+        self.link.receive();
+        self.receiver.poll()
+    }
+
+    /// As [`Receiver::publish`], and tells the sender if slots were settled or refused.
+    #[inline]
+    pub fn publish(&mut self) {
+        if self.receiver.publish_answers() {
+            self.link.published(self.receiver.wakeup_due());
+        }
+    }
+
+    /// Whether the sender is known to be gone.
+    pub fn is_left(&self) -> bool {
+        self.receiver.is_left() || self.link.is_left()
+    }
+}
+
+impl<T: Transport> Deref for LaneReceiver<T> {
+    type Target = Receiver<T>;
+
+    #[inline(always)]
+    fn deref(&self) -> &Receiver<T> {
+        &self.receiver
+    }
+}
+
+impl<T: Transport> DerefMut for LaneReceiver<T> {
+    #[inline(always)]
+    fn deref_mut(&mut self) -> &mut Receiver<T> {
+        &mut self.receiver
+    }
+}

@@ -1,0 +1,46 @@
+//! What connects the two ends of a lane besides their memory: wakeups, the notice that the other
+//! end is gone, and, where the ends share no memory, the slots themselves.
+
+use crate::waiting::Poller;
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+/// One end of that connection. The thread that owns the lane calls it; no method may block.
+pub trait Link: Send {
+    /// This end has published something. `is_asleep`: the other end must be woken for it.
+    fn published(&mut self, is_asleep: bool);
+
+    /// As [`Link::published`], in the middle of a batch: more follows.
+    fn published_part(&mut self, is_asleep: bool) {
+        self.published(is_asleep);
+    }
+
+    /// Takes in what has arrived from the other end.
+    fn receive(&mut self) {}
+
+    /// Whether the other end is known to be gone. All that it published has been taken in.
+    fn is_left(&self) -> bool {
+        false
+    }
+
+    /// Lets the other end wake the thread that sleeps on this poller.
+    ///
+    /// # Errors
+    /// The system watches no more descriptors.
+    fn watch(&mut self, _: &Arc<Poller>) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+/// A link that wakes nobody. The flag is set when the other end is gone.
+#[derive(Clone, Debug, Default)]
+pub struct Silent(pub Arc<AtomicBool>);
+
+impl Link for Silent {
+    fn published(&mut self, _: bool) {}
+
+    fn is_left(&self) -> bool {
+        self.0.load(Ordering::Acquire)
+    }
+}

@@ -1,0 +1,76 @@
+//! The link of a lane in shared memory: the socket of its handshake.
+//!
+//! A sender wakes its receiver by the receiver's wakeup. A receiver wakes its sender by a message
+//! of one byte, and only if that sender has parked, which those of earlier releases never do. The
+//! kernel closes the socket when either process ends.
+
+use crate::mailbox::{LaneReceiver, LaneSender, Link};
+use crate::waiting::{Carries, Poller, Wakeup, Watched};
+use rustix::io::Errno;
+use rustix::net::{RecvFlags, SendFlags};
+use std::io;
+use std::os::fd::OwnedFd;
+use std::sync::Arc;
+
+use super::{Accepted, Connected, Shm};
+
+struct ShmLink {
+    socket: Watched<OwnedFd>,
+    /// The receiver's wakeup, if this is the sender.
+    wakeup: Option<Wakeup>,
+    is_left: bool,
+}
+
+impl ShmLink {
+    fn new(socket: OwnedFd, wakeup: Option<Wakeup>) -> Self {
+        Self { socket: Watched::new(socket, Carries::Signals), wakeup, is_left: false }
+    }
+}
+
+impl Link for ShmLink {
+    fn published(&mut self, is_asleep: bool) {
+        if !is_asleep {
+            return;
+        }
+        // It fails if earlier signals are unread, or if the other end is gone, which `receive`
+        // notices. Neither needs another signal.
+        let flags = SendFlags::DONTWAIT | SendFlags::NOSIGNAL;
+        match &self.wakeup {
+            Some(wakeup) => drop(wakeup.wake()),
+            None => drop(rustix::net::send(&*self.socket, &[0], flags).ok()),
+        }
+    }
+
+    fn receive(&mut self) {
+        if self.is_left || !self.socket.take_ready() {
+            return;
+        }
+        match rustix::net::recv(&*self.socket, &mut [0; 1], RecvFlags::DONTWAIT) {
+            Ok((1.., _)) | Err(Errno::AGAIN | Errno::INTR) => {}
+            Ok(_) | Err(_) => {
+                self.is_left = true;
+                self.socket.unwatch();
+            }
+        }
+    }
+
+    fn is_left(&self) -> bool {
+        self.is_left
+    }
+
+    fn watch(&mut self, poller: &Arc<Poller>) -> io::Result<()> {
+        self.socket.watch(poller)
+    }
+}
+
+impl From<Connected> for LaneSender<Shm> {
+    fn from(connected: Connected) -> Self {
+        Self::new(connected.sender, ShmLink::new(connected.peer, Some(connected.wakeup)))
+    }
+}
+
+impl From<Accepted> for LaneReceiver<Shm> {
+    fn from(accepted: Accepted) -> Self {
+        Self::new(accepted.receiver, ShmLink::new(accepted.peer, None))
+    }
+}

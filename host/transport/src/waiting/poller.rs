@@ -1,0 +1,307 @@
+//! What a thread sleeps on: its wakeup and the sockets of its lanes, behind one descriptor.
+//!
+//! A socket is reported for as long as it is ready, so no event is lost. Its owner reads it only
+//! after such a report: a round costs one system call, however many sockets there are.
+
+use super::Wakeup;
+use crate::transport::TransportError;
+use core::mem::MaybeUninit;
+use core::ops::{Deref, DerefMut};
+use core::time::Duration;
+use rustix::event::epoll::{self, CreateFlags, Event, EventData, EventFlags};
+use rustix::event::{PollFd, PollFlags, Timespec};
+use rustix::io::Errno;
+use rustix::time::{Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags};
+use std::collections::BTreeMap;
+use std::io;
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
+use std::sync::{Arc, Mutex};
+use zepto_core::lock::Lock;
+use zepto_core::time::Nanos;
+
+/// Time between two looks of a thread that never sleeps at sockets that carry only signals.
+const SIGNALS_EVERY: Duration = Duration::from_millis(10);
+/// Events of one look. Further sockets get their turn in the next.
+const EVENTS_MAX: usize = 64;
+/// The key of the wakeup and of the alarm. The key of a socket is its descriptor.
+const OWN: u64 = u64::MAX;
+
+/// What a socket carries.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Carries {
+    /// Slots or their credit: every round looks at it.
+    Data,
+    /// Wakeups and the end of a lane, which a thread that is awake does not need at once.
+    Signals,
+}
+
+/// An epoll descriptor. One thread waits; any thread may wake it, and add sockets.
+#[derive(Debug)]
+pub struct Poller {
+    epoll: OwnedFd,
+    wakeup: Wakeup,
+    /// By key: whether the socket was reported since its owner last asked.
+    reported: Mutex<BTreeMap<u64, Arc<AtomicBool>>>,
+    /// Number of sockets that carry data.
+    with_data: AtomicUsize,
+    /// When the last look was made.
+    checked: AtomicU64,
+    alarm: Mutex<Option<OwnedFd>>,
+}
+
+impl Poller {
+    /// A poller without sockets.
+    ///
+    /// # Errors
+    /// [`TransportError::Os`] when the process has no descriptor left.
+    pub fn new() -> Result<Arc<Self>, TransportError> {
+        let epoll = epoll::create(CreateFlags::CLOEXEC).map_err(TransportError::os("epoll"))?;
+        let wakeup = Wakeup::new()?;
+        epoll::add(&epoll, &wakeup, EventData::new_u64(OWN), EventFlags::IN)
+            .map_err(TransportError::os("epoll_ctl"))?;
+        let (reported, with_data, checked, alarm) = Default::default();
+        Ok(Arc::new(Self { epoll, wakeup, reported, with_data, checked, alarm }))
+    }
+
+    /// The wakeup, for other processes.
+    pub fn wakeup(&self) -> &Wakeup {
+        &self.wakeup
+    }
+
+    /// Ends the current or the next [`Poller::wait`].
+    pub fn wake(&self) {
+        // Writing to an eventfd fails only if it is full, and then it wakes anyway.
+        self.wakeup.wake().ok();
+    }
+
+    /// Notes which sockets are ready, if a round at this time needs to know. Never waits, and
+    /// leaves the wakeup as it is.
+    ///
+    /// # Errors
+    /// The error of the system.
+    #[inline]
+    pub fn check(&self, now: Nanos) -> io::Result<()> {
+        let is_due = now.since(Nanos(self.checked.load(Relaxed))) >= SIGNALS_EVERY;
+        if is_due || self.with_data.load(Relaxed) > 0 {
+            self.checked.store(now.0, Relaxed);
+            self.look(Duration::ZERO)?;
+        }
+        Ok(())
+    }
+
+    /// Sleeps until the wakeup is set or a socket is ready, and clears the wakeup. Returns false if
+    /// neither happened: after the timeout, up to a millisecond before, or after a Unix signal.
+    ///
+    /// # Errors
+    /// The error of the system when it cannot wait at all.
+    pub fn wait(&self, timeout: Duration) -> io::Result<bool> {
+        // The timeout of epoll is in whole milliseconds.
+        let whole = Duration::from_millis(timeout.as_millis().min(i32::MAX as u128) as u64);
+        if whole.is_zero() && !timeout.is_zero() {
+            let mut fds = [PollFd::new(&self.epoll, PollFlags::IN)];
+            match rustix::event::poll(&mut fds, Some(&timespec(timeout))) {
+                Ok(0) | Err(Errno::INTR) => return Ok(false),
+                polled => polled?,
+            };
+        }
+        let (events, is_woken) = self.look(whole)?;
+        if is_woken {
+            self.wakeup.clear()?;
+        }
+        Ok(events > 0)
+    }
+
+    /// Makes the descriptor readable after this time, or never, for a thread that sleeps in an
+    /// event loop of its own. Replaces the earlier alarm.
+    ///
+    /// # Errors
+    /// The process has no descriptor left.
+    pub fn set_alarm(&self, after: Option<Duration>) -> io::Result<()> {
+        let mut alarm = self.alarm.locked();
+        if alarm.is_none() && after.is_some() {
+            let timer =
+                rustix::time::timerfd_create(TimerfdClockId::Monotonic, TimerfdFlags::CLOEXEC)?;
+            epoll::add(&self.epoll, &timer, EventData::new_u64(OWN), EventFlags::IN)?;
+            *alarm = Some(timer);
+        }
+        let Some(timer) = &*alarm else { return Ok(()) };
+        // Zero means never.
+        let after = after.map_or(Duration::ZERO, |after| after.max(Duration::from_nanos(1)));
+        let once = Itimerspec { it_interval: timespec(Duration::ZERO), it_value: timespec(after) };
+        rustix::time::timerfd_settime(timer, TimerfdTimerFlags::empty(), &once)?;
+        Ok(())
+    }
+
+    /// Returns the number of events, and whether the wakeup or the alarm is among them.
+    fn look(&self, timeout: Duration) -> io::Result<(usize, bool)> {
+        let mut events = [MaybeUninit::<Event>::uninit(); EVENTS_MAX];
+        let events = match epoll::wait(&self.epoll, &mut events, Some(&timespec(timeout))) {
+            Ok((events, _)) => &*events,
+            Err(Errno::INTR) => &[],
+            Err(errno) => return Err(errno.into()),
+        };
+        let mut is_woken = false;
+        for key in events.iter().map(|event| event.data.u64()) {
+            if key == OWN {
+                is_woken = true;
+            } else if let Some(reported) = self.reported.locked().get(&key) {
+                reported.store(true, Relaxed);
+            }
+        }
+        Ok((events.len(), is_woken))
+    }
+}
+
+impl AsFd for Poller {
+    /// Readable while [`Poller::wait`] would return at once.
+    fn as_fd(&self) -> BorrowedFd<'_> {
+        self.epoll.as_fd()
+    }
+}
+
+fn timespec(time: Duration) -> Timespec {
+    let tv_sec = time.as_secs().try_into().unwrap_or(i64::MAX);
+    Timespec { tv_sec, tv_nsec: time.subsec_nanos().into() }
+}
+
+/// A socket that a poller may watch. Without a poller, it always counts as ready.
+#[derive(Debug)]
+pub struct Watched<S: AsFd> {
+    socket: S,
+    carries: Carries,
+    poller: Option<Arc<Poller>>,
+    reported: Arc<AtomicBool>,
+    wants_room: bool,
+}
+
+impl<S: AsFd> Watched<S> {
+    /// A socket that no poller watches yet.
+    pub fn new(socket: S, carries: Carries) -> Self {
+        // Bytes may have been read before, and wait in the socket's owner.
+        let reported = Arc::new(AtomicBool::new(true));
+        Self { socket, carries, poller: None, reported, wants_room: false }
+    }
+
+    /// Lets this poller watch the socket.
+    ///
+    /// # Errors
+    /// The system watches no more descriptors.
+    pub fn watch(&mut self, poller: &Arc<Poller>) -> io::Result<()> {
+        self.unwatch();
+        epoll::add(&poller.epoll, &self.socket, EventData::new_u64(self.key()), self.interest())?;
+        poller.reported.locked().insert(self.key(), Arc::clone(&self.reported));
+        poller.with_data.fetch_add(usize::from(self.carries == Carries::Data), Relaxed);
+        self.poller = Some(Arc::clone(poller));
+        Ok(())
+    }
+
+    /// Stops watching. A socket that has ended is always ready, and would keep its thread awake.
+    pub fn unwatch(&mut self) {
+        let Some(poller) = self.poller.take() else { return };
+        // It cannot fail: the socket is open, and was added.
+        epoll::delete(&poller.epoll, &self.socket).ok();
+        poller.reported.locked().remove(&self.key());
+        poller.with_data.fetch_sub(usize::from(self.carries == Carries::Data), Relaxed);
+    }
+
+    /// Whether the socket may be ready. Each report counts once.
+    #[inline]
+    pub fn take_ready(&mut self) -> bool {
+        self.poller.is_none() || self.reported.load(Relaxed) && self.reported.swap(false, Relaxed)
+    }
+
+    /// Sets whether the socket is also ready when it has room for more bytes.
+    ///
+    /// # Errors
+    /// The error of the system.
+    pub fn want_room(&mut self, wants_room: bool) -> io::Result<()> {
+        if core::mem::replace(&mut self.wants_room, wants_room) != wants_room
+            && let Some(poller) = &self.poller
+        {
+            let key = EventData::new_u64(self.key());
+            epoll::modify(&poller.epoll, &self.socket, key, self.interest())?;
+        }
+        Ok(())
+    }
+
+    fn interest(&self) -> EventFlags {
+        if self.wants_room { EventFlags::IN | EventFlags::OUT } else { EventFlags::IN }
+    }
+
+    fn key(&self) -> u64 {
+        self.socket.as_fd().as_raw_fd() as u64
+    }
+}
+
+impl<S: AsFd> Deref for Watched<S> {
+    type Target = S;
+
+    fn deref(&self) -> &S {
+        &self.socket
+    }
+}
+
+impl<S: AsFd> DerefMut for Watched<S> {
+    fn deref_mut(&mut self) -> &mut S {
+        &mut self.socket
+    }
+}
+
+impl<S: AsFd> Drop for Watched<S> {
+    /// Closing the socket is not enough: a forked child may keep it open.
+    fn drop(&mut self) {
+        self.unwatch();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::io::Write;
+    use std::os::unix::net::UnixStream;
+
+    const LONG: Duration = Duration::from_secs(60);
+
+    fn is_readable(poller: &Poller, within: Duration) -> bool {
+        let mut fds = [PollFd::new(poller, PollFlags::IN)];
+        rustix::event::poll(&mut fds, Some(&timespec(within))).unwrap() > 0
+    }
+
+    #[test]
+    fn wakeup_ends_one_wait() {
+        let poller = Poller::new().unwrap();
+        poller.wake();
+        poller.check(Nanos(u64::MAX)).unwrap();
+        assert!(poller.wait(LONG).unwrap(), "a check leaves the wakeup");
+        assert!(!poller.wait(Duration::from_micros(100)).unwrap());
+    }
+
+    #[test]
+    fn only_sockets_with_bytes_are_ready() {
+        let poller = Poller::new().unwrap();
+        let mut pairs = [(); 2].map(|()| {
+            let (near, far) = UnixStream::pair().unwrap();
+            let mut near = Watched::new(near, Carries::Data);
+            near.watch(&poller).unwrap();
+            assert!(near.take_ready() && !near.take_ready());
+            (near, far)
+        });
+        pairs[1].1.write_all(b"x").unwrap();
+        poller.check(Nanos(0)).unwrap();
+        assert_eq!(pairs.each_mut().map(|(near, _)| near.take_ready()), [false, true]);
+        pairs[1].0.unwatch();
+        assert!(!poller.wait(Duration::ZERO).unwrap());
+        pairs[0].0.want_room(true).unwrap();
+        assert!(poller.wait(LONG).unwrap() && pairs[0].0.take_ready());
+    }
+
+    #[test]
+    fn alarm_makes_descriptor_readable_until_replaced() {
+        let poller = Poller::new().unwrap();
+        poller.set_alarm(Some(Duration::ZERO)).unwrap();
+        assert!(is_readable(&poller, LONG));
+        poller.set_alarm(None).unwrap();
+        assert!(!is_readable(&poller, Duration::ZERO));
+    }
+}

@@ -1,0 +1,187 @@
+//! The path of a replicated tick allocates nothing: producer, owner and replica, over shared memory
+//! and over TCP with the secret. The allocator counts for the whole process, so this is one test.
+
+use arc_swap::ArcSwap;
+use core::time::Duration;
+use stats_alloc::{INSTRUMENTED_SYSTEM, Region, StatsAlloc};
+use std::alloc::System;
+use std::net::SocketAddr;
+use std::os::unix::fs::PermissionsExt as _;
+use std::sync::Arc;
+use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
+use tokio::runtime::Runtime;
+use zepto_client::message::{LanePurpose, LaneRequest};
+use zepto_client::producer::{Lanes, Producer};
+use zepto_core::time::Nanos;
+use zepto_core::topology::{Command, Topology};
+use zepto_core::view::{Destination, View};
+use zepto_core::{Incarnation, Kind, NodeId, ProducerId, Tick};
+use zepto_protocol::lane::{accept_lane, open_rpc_lane};
+use zepto_rpc::{
+    ClusterSecret, Config, Handler, HandlerError, Hello, HelloRefusal, Identity, OfferedLane,
+    PeerInfo, Peers, Server, Welcome,
+};
+use zepto_shard::{OwnerLaneTerms, ProducerLaneTerms, Shard, ShardCommand};
+use zepto_store::StoreConfig;
+use zepto_transport::mailbox::{self, LaneReceiver, LaneSender, Opened, Silent};
+use zepto_transport::{LaneSpec, Shm};
+
+#[global_allocator]
+static ALLOCATOR: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
+
+const SLOTS: u32 = 1024;
+const INCARNATION: Incarnation = Incarnation(1);
+const SYMBOLS: u32 = 4;
+
+type Lane = (Opened<Shm>, LaneReceiver<Shm>);
+
+fn shared_lane(to: Destination) -> Lane {
+    let spec = LaneSpec { nonce: 1, slots: SLOTS };
+    let (sender, receiver) = mailbox::lane(&Shm, &Shm, spec).expect("a lane");
+    let sender = LaneSender::new(sender, Silent::default());
+    (
+        Opened { to, incarnation: INCARNATION, sender },
+        LaneReceiver::new(receiver, Silent::default()),
+    )
+}
+
+/// A server that only takes lanes.
+struct Taker(SyncSender<LaneReceiver<Shm>>);
+
+impl Handler for Taker {
+    fn hello(&self, _: &Hello, _: SocketAddr) -> Result<Welcome, (HelloRefusal, String)> {
+        Ok(Welcome { identity: Identity::client("server"), extra: Vec::new() })
+    }
+
+    async fn call(
+        &self,
+        _: Arc<PeerInfo>,
+        _: Vec<u8>,
+        _: tokio::time::Instant,
+    ) -> Result<Vec<u8>, HandlerError> {
+        Err(HandlerError::Unknown("only lanes".into()))
+    }
+
+    fn take_lane(&self, offered: OfferedLane) {
+        let mut receiver = accept_lane(offered, SLOTS).expect("a lane");
+        assert_eq!(receiver.poll().expect("an open lane"), 0);
+        assert!(self.0.send(receiver).is_ok());
+    }
+}
+
+/// The runtime that opens the lane is gone afterwards.
+fn tcp_lane(to: Destination) -> Lane {
+    let file = tempfile::NamedTempFile::new().expect("a file");
+    std::fs::write(&file, "0123456789abcdef".repeat(2)).expect("a file");
+    std::fs::set_permissions(&file, std::fs::Permissions::from_mode(0o600)).expect("a file");
+    let secret = Some(ClusterSecret::open(file.path()).expect("a secret"));
+    let (config, (taker, taken)) = (Config { secret, ..Config::default() }, sync_channel(1));
+    let opened = Runtime::new().expect("a runtime").block_on(async {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a port");
+        let address = listener.local_addr().expect("an address").to_string();
+        let never = std::future::pending();
+        tokio::spawn(Server::serve(listener, Arc::new(Taker(taker)), config.clone(), never));
+        let peers = Peers::new(config, 1, || Hello::new(Identity::client("test")));
+        let (purpose, incarnation) = (LanePurpose::Producer { memory_only: false }, INCARNATION);
+        let request = LaneRequest { node: to.node, incarnation, shard: 0, slots: SLOTS, purpose };
+        open_rpc_lane(&peers, &address, request).await.expect("a lane")
+    });
+    (opened, taken.recv().expect("a lane"))
+}
+
+/// Node 1 owns all partitions, and node 2 has their copies.
+fn view() -> View {
+    let mut topology = Topology::empty();
+    topology.apply(1, 0, &Command::Bootstrap { cluster: 1, bits: 2, copies: 2 });
+    for (node, name) in [(1, "a"), (2, "b")] {
+        let (name, address, zone) = (name.into(), format!("{name}:1"), String::new());
+        let incarnation = INCARNATION;
+        let join = Command::Join { name, incarnation, address, shards: 1, weight: 100, zone };
+        topology.apply(2 * u64::from(node), 0, &join);
+        let activate = Command::Activate { node: NodeId(node), incarnation };
+        topology.apply(2 * u64::from(node) + 1, 0, &activate);
+    }
+    for assignment in &mut topology.placement.assignments {
+        assignment.copies[..2].copy_from_slice(&[NodeId(1), NodeId(2)]);
+    }
+    View::compile(topology.placement)
+}
+
+struct OneLane(Option<Opened<Shm>>);
+
+impl Lanes for OneLane {
+    type Transport = Shm;
+
+    fn request(&mut self, _: Destination, _: Incarnation, _: &View) {}
+
+    fn poll(&mut self) -> Option<Result<Opened<Shm>, Destination>> {
+        self.0.take().map(Ok)
+    }
+}
+
+fn shard(
+    node: u32,
+    views: &Arc<ArcSwap<View>>,
+    commands: Receiver<ShardCommand<Shm>>,
+) -> Shard<Shm> {
+    let identity = zepto_shard::Identity { node: NodeId(node), incarnation: INCARNATION, shard: 0 };
+    let config =
+        StoreConfig { partition_bits: 2, bytes_max: 64 << 20, retention: Default::default() };
+    let mut shard = Shard::new(
+        identity,
+        Arc::clone(views),
+        zepto_store::open(config).expect("a store").0,
+        commands,
+    );
+    shard.do_work(Nanos(0), 0);
+    shard
+}
+
+/// The allocations of a thousand batches, after enough of them for every buffer to have grown.
+fn allocations(lane: fn(Destination) -> Lane) -> usize {
+    let views = Arc::new(ArcSwap::from_pointee(view()));
+    let [(to_owner, mut owner), (to_replica, mut replica)] = [1, 2].map(|node| {
+        let (sender, commands) = sync_channel(4);
+        assert!(sender.send(ShardCommand::AskForRoom).is_ok());
+        (sender, shard(node, &views, commands))
+    });
+    let [first, second] = [1, 2].map(|node| lane(Destination { node: NodeId(node), shard: 0 }));
+    let terms = OwnerLaneTerms { node: NodeId(1), incarnation: INCARNATION };
+    assert!(
+        to_owner.send(ShardCommand::ProducerLane(first.1, ProducerLaneTerms::default())).is_ok()
+    );
+    assert!(to_owner.send(ShardCommand::ReplicaLane(second.0)).is_ok());
+    assert!(to_replica.send(ShardCommand::OwnerLane(second.1, terms)).is_ok());
+    let mut producer = Producer::new(ProducerId(7), views, OneLane(Some(first.0)));
+    producer.know_symbols(SYMBOLS);
+    let mut now = Nanos(0);
+    let mut batches = |count: u32, ticks: u32| {
+        for _ in 0..count {
+            for symbol in (0..SYMBOLS).cycle().take(ticks as usize) {
+                let (event_time_ns, kind) = (now.0, Kind::TRADE);
+                let tick = Tick { event_time_ns, symbol, kind, size: 1, ..Tick::default() };
+                producer.ingest(&tick).expect("room");
+            }
+            while !producer.is_final() {
+                now = now.after(Duration::from_micros(100));
+                producer.publish();
+                owner.do_work(now, 0);
+                replica.do_work(now, 0);
+                producer.poll(now);
+            }
+        }
+    };
+    batches(2000, 2 * SYMBOLS);
+    let region = Region::new(ALLOCATOR);
+    batches(1000, SYMBOLS);
+    let counted = region.change();
+    assert_eq!(replica.counters().replicated, owner.counters().appended);
+    assert_eq!(producer.account().settled, u64::from(5000 * SYMBOLS));
+    counted.allocations + counted.reallocations
+}
+
+#[test]
+fn replicated_batches_allocate_nothing() {
+    let _watchdog = zepto_tests::harness::Watchdog::new(zepto_tests::harness::LONG);
+    assert_eq!([allocations(shared_lane), allocations(tcp_lane)], [0, 0]);
+}
