@@ -20,7 +20,7 @@ use zepto_console::launch::node_command;
 const FIRST_PORT: usize = 24_000;
 /// Time between two rounds of questions. Each one starts a process.
 const ASK_EVERY: Duration = Duration::from_millis(250);
-/// Shards without work sleep long, so that many clusters can share a core.
+/// Idle shards of an earlier release sleep long, so that many clusters can share a core.
 const IDLE: &str = "[idle]\nspins = 0\nyields = 0\npark_us = 10000\n";
 
 /// A node that may or may not run.
@@ -55,6 +55,8 @@ pub struct Site {
     pub program: PathBuf,
     /// The setting `restore`.
     pub restore: &'static str,
+    /// Whether the nodes share no memory, like those on different machines.
+    pub is_apart: bool,
     /// Declared after the nodes, so that it is dropped after them.
     pub directory: TempDir,
 }
@@ -82,7 +84,7 @@ impl Site {
             }
         };
         let nodes = ('a'..).take(nodes).enumerate().map(node).collect();
-        Self { nodes, program: binary::path(), restore: "stopped", directory }
+        Self { nodes, program: binary::path(), restore: "stopped", is_apart: false, directory }
     }
 
     /// The directory with everything.
@@ -118,13 +120,15 @@ impl Site {
             };
             let (data_dir, restore) = (self.path().join(name), self.restore);
             let config = data_dir.with_extension("toml");
-            let text = format!("{IDLE}[snapshots]\ndir = {folder:?}\nrestore = {restore:?}\n");
+            let idle = if self.program == binary::path() { "" } else { IDLE };
+            let text = format!("{idle}[snapshots]\ndir = {folder:?}\nrestore = {restore:?}\n");
             fs::write(&config, text).expect("a file");
             let known = if data_dir.exists() { self.all() } else { 0..place };
             let seeds = known.filter(|&other| other != place);
             let seeds: Vec<&str> = seeds.map(|other| self.nodes[other].address.as_str()).collect();
             let mut command = node_command(&self.program, name, address, &data_dir, &seeds);
             command.arg("--config").arg(config).args(more);
+            let command = if self.is_apart { super::system::apart(&command) } else { command };
             self.nodes[place].process = Some(Process::spawn(command));
         }
     }

@@ -23,7 +23,7 @@ fn start(directory: &Path, is_apart: bool) -> (Vec<Host>, ClientOptions) {
     std::fs::write(&config, SLEEPY).expect("a file");
     std::fs::write(&secret, "0123456789abcdef".repeat(2)).expect("a file");
     std::fs::set_permissions(&secret, std::fs::Permissions::from_mode(0o600)).expect("a file");
-    let flags = ["--config", &config.to_string_lossy(), "--copies", "2"];
+    let flags = ["--config", &config.to_string_lossy(), "--copies", "2", "--admin", "127.0.0.1:0"];
     let mut nodes: Vec<Host> = Vec::new();
     for name in ["a", "b", "c"] {
         let seeds: Vec<&str> = nodes.iter().map(|node| node.address.as_str()).collect();

@@ -50,6 +50,8 @@ impl<'a> Operator<'a> {
         let copies = nodes.min(*rng.pick(&[1, 2, 2, 3]));
         let mut site = Site::new(nodes, rng.below(3) == 0);
         site.restore = *rng.pick(&["stopped", "latest"]);
+        // Half of the seeds send all ticks over TCP.
+        site.is_apart = seed % 4 >= 2 && zepto_tests::harness::system::can_run_apart();
         site.program = settings.program.clone().unwrap_or(site.program);
         Self {
             settings,
@@ -73,6 +75,7 @@ impl<'a> Operator<'a> {
         let folder = self.site.nodes[0].folder.file_name().expect("a name").display().to_string();
         self.note(format!("{nodes} nodes, {copies} copies, 2^{bits} partitions"));
         self.note(format!("restore = {restore}, a saves to {folder}"));
+        self.note(if self.site.is_apart { "lanes over TCP" } else { "lanes in shared memory" });
         let more = format!("--partition-bits {bits} --copies {copies} --memory {AMPLE}MiB");
         for node in &mut self.site.nodes {
             node.more = more.split(' ').map(Into::into).collect();
