@@ -92,8 +92,7 @@ type Work<'a> = &'a (dyn Fn(&Nodes) -> Result<()> + Sync);
 
 /// Starts nodes that have enough memory for these measurements.
 pub fn cluster(program: &Path, nodes: usize, copies: u8) -> Result<Nodes> {
-    let program = program.to_owned();
-    Nodes::start(Setup { program, copies, profile: "default", memory: MEMORY }, nodes)
+    Nodes::start(Setup::new(program.to_owned(), copies, "default", MEMORY), nodes)
 }
 
 /// The name of one of the symbols that the producer uses.

@@ -68,7 +68,7 @@ pub fn compare(settings: Settings, operation: &str, mut contenders: Vec<Contende
             Figure {
                 role: contender.role,
                 name: contender.name,
-                median_ns: samples[samples.len() / 2],
+                median_ns: median(&samples),
                 least_ns: samples[0],
                 most_ns: samples[samples.len() - 1],
             }
@@ -84,6 +84,13 @@ pub fn compare(settings: Settings, operation: &str, mut contenders: Vec<Contende
     } else {
         print_table(operation, &figures, limit_ns, peer_ns);
     }
+}
+
+/// The median, or zero if there are no figures.
+pub fn median(figures: &[f64]) -> f64 {
+    let mut sorted = figures.to_vec();
+    sorted.sort_by(f64::total_cmp);
+    sorted.get(sorted.len() / 2).copied().unwrap_or(0.0)
 }
 
 fn print_table(operation: &str, figures: &[Figure], limit_ns: Option<f64>, peer_ns: Option<f64>) {

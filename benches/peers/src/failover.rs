@@ -110,8 +110,7 @@ pub fn run(settings: Settings, args: &FailoverArgs) -> Result<()> {
     eprintln!("{}: {}", program.display(), server::version(&program));
     for profile in &args.profile {
         let name = if *profile == Profile::Fast { "fast" } else { "default" };
-        let program = program.clone();
-        let setup = Setup { program, copies: args.copies, profile: name, memory: MEMORY };
+        let setup = Setup::new(program.clone(), args.copies, name, MEMORY);
         let mut nodes = Nodes::start(setup, NODES)?;
         let mut watch = Watch::start(&nodes, args.watched.into())?;
         let mut runs = Vec::new();

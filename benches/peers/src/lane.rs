@@ -1,5 +1,7 @@
 //! Messages of 64 bytes between two processes over shared memory: latency and throughput.
 
+#[cfg(feature = "aeron")]
+use crate::aeron::{Medium, Pair};
 use crate::compare::{Settings, compare, limit, ours, peer};
 use crate::machine::{FAR, OtherSide, pin, prepare_other_side, time, unique};
 use iceoryx2::prelude::*;
@@ -31,6 +33,10 @@ pub fn run(settings: Settings) {
         vec![
             limit("a line and a flag", raw_trips),
             peer("iceoryx2 publish-subscribe", iceoryx2_trips),
+            #[cfg(feature = "aeron")]
+            peer("Aeron IPC", || Pair::start(Medium::Ipc).one_way(TRIPS)),
+            #[cfg(feature = "aeron")]
+            peer("Aeron UDP, loopback", || Pair::start(Medium::Udp).one_way(TRIPS / 10)),
             ours("mailbox", mailbox_trips),
         ],
     );
@@ -40,6 +46,10 @@ pub fn run(settings: Settings) {
         vec![
             limit("rtrb, between threads", rtrb_stream),
             peer("iceoryx2 publish-subscribe", iceoryx2_stream),
+            #[cfg(feature = "aeron")]
+            peer("Aeron IPC", || Pair::start(Medium::Ipc).stream(MESSAGES)),
+            #[cfg(feature = "aeron")]
+            peer("Aeron UDP, loopback", || Pair::start(Medium::Udp).stream(MESSAGES / 10)),
             ours("mailbox, checked and settled", mailbox_stream),
         ],
     );
@@ -49,6 +59,8 @@ pub fn run(settings: Settings) {
 pub fn serve(what: &str, name: &str) {
     prepare_other_side();
     match what {
+        #[cfg(feature = "aeron")]
+        "aeron" => crate::aeron::serve(name),
         "lane-trips" => serve_trips(name),
         "lane-stream" => serve_stream(name),
         "iceoryx2-trips" => serve_iceoryx2_trips(name),

@@ -1,7 +1,9 @@
 //! Cores, clocks and child processes.
 
+use crate::compare::Settings;
 use rustix::process::{Signal, set_parent_process_death_signal};
 use rustix::thread::{CpuSet, sched_setaffinity};
+use serde_json::json;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
@@ -9,6 +11,8 @@ use std::time::{Duration, Instant};
 pub const NEAR: usize = 1;
 /// The core of the other side.
 pub const FAR: usize = 0;
+/// The machine counts as quiet while other processes use at most this share of the CPU time.
+const QUIET: f64 = 0.1;
 
 /// Pins this thread to a core, if the machine has that core.
 pub fn pin(core: usize) {
@@ -29,8 +33,42 @@ pub fn pin_to_two_cores() {
     }
 }
 
+/// Parses the length of a measurement.
+pub fn seconds(text: &str) -> Result<Duration, &'static str> {
+    let seconds = text.parse().ok().filter(|seconds| (0.01..=30.0).contains(seconds));
+    seconds.map(Duration::from_secs_f64).ok_or("not a number from 0.01 to 30")
+}
+
+/// The shares of the CPU time that other processes used before the measurements.
+#[derive(Default)]
+pub struct Disturbance(Vec<f64>);
+
+impl Disturbance {
+    /// Looks at the machine, while nothing of the bench runs.
+    pub fn look(&mut self) {
+        self.0.extend(used_by_others());
+    }
+
+    /// Warns if other processes used the CPU.
+    pub fn print(&self, settings: Settings) {
+        let (turns, most) = (self.0.len(), self.0.iter().copied().fold(0.0, f64::max));
+        let disturbed = self.0.iter().filter(|share| **share > QUIET).count();
+        if settings.json {
+            let others = json!({ "turns": turns, "disturbed": disturbed, "most": most });
+            println!("{}", json!({ "others": others }));
+        } else if disturbed > 0 {
+            println!(
+                "\nthe figures are unreliable: before {disturbed} of {turns} measurements, other \
+                 processes used more than {:.0} % of the CPU time, up to {:.0} %",
+                QUIET * 100.0,
+                most * 100.0
+            );
+        }
+    }
+}
+
 /// The share of the CPU time that other processes use. `None` if the kernel does not report it.
-pub fn used_by_others() -> Option<f64> {
+fn used_by_others() -> Option<f64> {
     let (idle, total) = core_times()?;
     std::thread::sleep(Duration::from_millis(300));
     let (idle_then, total_then) = core_times()?;

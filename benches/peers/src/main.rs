@@ -5,16 +5,20 @@
 //! machine needs two cores and should run nothing else.
 #![forbid(unsafe_code)]
 
+#[cfg(feature = "aeron")]
+mod aeron;
 mod beside;
 mod cluster;
 mod compare;
 mod failover;
 mod failure;
 mod histogram;
+mod hop;
 mod lane;
 mod machine;
 mod moves;
 mod nodes;
+mod percentiles;
 mod route;
 mod rpc;
 mod server;
@@ -24,6 +28,7 @@ mod storm;
 mod watch;
 
 use clap::{Parser, Subcommand};
+use cluster::{latency, throughput};
 use compare::Settings;
 use failure::{Failure, Result};
 use std::ffi::OsString;
@@ -55,7 +60,10 @@ enum Command {
     Store,
     /// Call a server over TCP
     Rpc,
-    Cluster(cluster::ClusterArgs),
+    Cluster(throughput::ClusterArgs),
+    Latency(latency::LatencyArgs),
+    Last(latency::LastArgs),
+    Hop(hop::HopArgs),
     Failover(failover::FailoverArgs),
     Moves(moves::MovesArgs),
     Snapshots(snapshots::SnapshotsArgs),
@@ -87,7 +95,10 @@ fn main() -> ExitCode {
             Ok(())
         }
         Command::Exec { command } => Err(server::exec_server(command)),
-        Command::Cluster(args) => with_servers(|| cluster::run(settings, args)),
+        Command::Cluster(args) => with_servers(|| throughput::run(settings, args)),
+        Command::Latency(args) => with_servers(|| latency::acknowledgements(settings, args)),
+        Command::Last(args) => with_servers(|| latency::last(settings, args)),
+        Command::Hop(args) => with_servers(|| hop::run(settings, args)),
         Command::Failover(args) => with_servers(|| failover::run(settings, args)),
         Command::Moves(args) => with_servers(|| moves::run(settings, args)),
         Command::Snapshots(args) => with_servers(|| snapshots::run(settings, args)),

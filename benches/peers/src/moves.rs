@@ -89,7 +89,7 @@ pub fn run(settings: Settings, args: &MovesArgs) -> Result<()> {
     eprintln!("{}: {}", program.display(), server::version(&program));
     // A killed node is noticed sooner.
     let profile = if args.kill { "fast" } else { "default" };
-    let setup = Setup { program, copies: 2, profile, memory: MEMORY };
+    let setup = Setup::new(program, 2, profile, MEMORY);
     let mut nodes = Nodes::start(setup, 3)?;
     let client = nodes.client()?.clone();
     let (_, runtime) = nodes.with_runtime()?;

@@ -5,15 +5,18 @@ use crate::server::{Output, Server, directory, wait_until};
 use std::fs;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{ChildStdout, Command};
 use std::sync::mpsc::{RecvTimeoutError, sync_channel};
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
-use zepto_client::{Client, ClientOptions};
+use zepto_client::real::random_128;
+use zepto_client::{Client, ClientOptions, ClusterSecret};
 use zepto_console::launch::Announcement;
 use zepto_core::NodeId;
+use zepto_core::counters::ShardCounters;
 use zepto_core::topology::{MemberState, Placement};
 
 /// Time for a node to serve.
@@ -24,6 +27,10 @@ const FORM_WITHIN: Duration = Duration::from_secs(60);
 pub const ANSWER_WITHIN: Duration = Duration::from_secs(10);
 /// Maximum length of an announcement.
 const ANNOUNCEMENT_BYTES_MAX: u64 = 64 << 10;
+/// The file with the secret, in the directory of the nodes.
+const SECRET: &str = "secret";
+/// The user id that the first of the nodes sees, if they are apart.
+const FIRST_USER: usize = 60_001;
 
 /// The configuration that all nodes share.
 #[derive(Clone, Debug)]
@@ -36,6 +43,21 @@ pub struct Setup {
     pub profile: &'static str,
     /// Bytes for the ticks of each node.
     pub memory: u64,
+    /// More lines for the configuration file.
+    pub config: String,
+    /// More flags.
+    pub flags: Vec<String>,
+    /// The nodes and the client count as different hosts, and have a secret: all lanes are
+    /// encrypted, and go over TCP.
+    pub is_apart: bool,
+}
+
+impl Setup {
+    /// Nodes that share memory, and otherwise have their default settings.
+    pub fn new(program: PathBuf, copies: u8, profile: &'static str, memory: u64) -> Self {
+        let (config, flags) = Default::default();
+        Self { program, copies, profile, memory, config, flags, is_apart: false }
+    }
 }
 
 /// One node.
@@ -61,10 +83,18 @@ pub struct Nodes {
 impl Nodes {
     /// Starts `count` nodes, and waits until each has its share and every partition its copies.
     pub fn start(setup: Setup, count: usize) -> Result<Self> {
+        let mut nodes = Self::launch_all(setup, count)?;
+        nodes.wait_formed()?;
+        Ok(nodes)
+    }
+
+    /// Starts `count` nodes, and connects to them.
+    pub fn launch_all(setup: Setup, count: usize) -> Result<Self> {
         let dir = directory()?;
         // Set in the file, not by a flag, because every version knows the key.
-        let config = format!("[cluster]\ncopies = {}\n", setup.copies);
+        let config = format!("cluster.copies = {}\n{}\n", setup.copies, setup.config);
         fs::write(dir.path().join("node.toml"), config).doing("the configuration")?;
+        let secret = setup.is_apart.then(|| new_secret(&dir.path().join(SECRET))).transpose()?;
         let mut nodes = Self { nodes: Vec::new(), client: None, setup, dir };
         for number in 1..=count {
             let name = format!("node-{number}");
@@ -77,12 +107,11 @@ impl Nodes {
         let options = ClientOptions {
             seeds: nodes.addresses(),
             name: "peers".into(),
-            shared_memory: true,
-            secret: None,
+            shared_memory: !nodes.setup.is_apart,
+            secret,
         };
         let client = runtime.block_on(Client::connect(options, ANSWER_WITHIN));
         nodes.client = Some((client.doing("connecting to the nodes")?, runtime));
-        nodes.wait_formed()?;
         Ok(nodes)
     }
 
@@ -175,16 +204,15 @@ impl Nodes {
         self.nodes.iter_mut().try_for_each(|node| node.server.check())
     }
 
-    /// Number of ticks that the owners have appended since their start.
-    pub fn appended(&self) -> Result<u64> {
+    /// The sum of a counter over all shards.
+    pub fn counted(&self, counter: fn(&ShardCounters) -> u64) -> Result<u64> {
         let (client, runtime) = self.with_runtime()?;
-        let mut appended = 0;
+        let mut sum = 0;
         for address in self.addresses() {
             let status = runtime.block_on(client.status_at(&address, ANSWER_WITHIN));
-            let status = status.doing("asking for the status")?;
-            appended += status.shards.iter().map(|shard| shard.appended).sum::<u64>();
+            sum += status.doing("asking for the status")?.shards.iter().map(counter).sum::<u64>();
         }
-        Ok(appended)
+        Ok(sum)
     }
 
     fn wait_formed(&mut self) -> Result<()> {
@@ -216,12 +244,29 @@ impl Nodes {
         for seed in seeds {
             arguments.extend(["--seed".into(), seed.clone()]);
         }
-        let mut server = Server::start(name, &self.setup.program, arguments, dir, Output::Pipe)?;
+        arguments.extend(self.setup.flags.iter().cloned());
+        let mut program = self.setup.program.as_path();
+        if self.setup.is_apart {
+            // Only processes of one user share memory. In a user namespace, a node sees a user id
+            // of its own, and keeps the same files and the same loopback.
+            let user = format!("--map-user={}", FIRST_USER + self.nodes.len());
+            arguments.splice(..0, [user, program.display().to_string()]);
+            arguments.extend(["--secret-file", SECRET].map(String::from));
+            program = Path::new("unshare");
+        }
+        let mut server = Server::start(name, program, arguments, dir, Output::Pipe)?;
         let Some(output) = server.output() else { return fail("a node without output") };
         let announced = read_announcement(output, &mut server)?;
         let Some(admin) = announced.admin else { return fail("a node without admin HTTP") };
         Ok(Node { name: name.into(), address: announced.address, admin, server })
     }
+}
+
+/// Writes a random secret that only this user can read.
+fn new_secret(path: &Path) -> Result<ClusterSecret> {
+    let file = fs::File::options().write(true).create_new(true).mode(0o600).open(path);
+    file.and_then(|mut file| writeln!(file, "{:032x}", random_128())).doing("the secret")?;
+    ClusterSecret::open(path).doing("the secret")
 }
 
 /// Reads the first line of a node's output.

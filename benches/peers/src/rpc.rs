@@ -12,7 +12,7 @@ use tarpc::server::Channel as _;
 use tokio::runtime::Runtime;
 use zepto_abi::Refusal;
 use zepto_rpc::{
-    Config, Connection, HandlerError, Handler, Hello, HelloRefusal, Identity, LaneEnd, LaneFailure,
+    Config, Connection, Handler, HandlerError, Hello, HelloRefusal, Identity, LaneEnd, LaneFailure,
     LaneSink, LaneSource, PeerInfo, RefusedRange, Server, Welcome, bind,
 };
 

@@ -9,6 +9,7 @@ use crate::failure::{Context as _, Failure, Result, fail};
 use rustix::process::{Signal, set_parent_process_death_signal};
 use std::ffi::{OsStr, OsString};
 use std::fs::File;
+use std::io::Read as _;
 use std::net::{TcpListener, TcpStream};
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
@@ -66,6 +67,18 @@ impl Server {
             }
             Err(error) => fail(format!("{} cannot be watched: {error}", self.name)),
         }
+    }
+
+    /// Waits for the end of a program that ends by itself, and returns its piped output.
+    pub fn finish(mut self) -> Result<Vec<u8>> {
+        let mut bytes = Vec::new();
+        if let Some(mut output) = self.output() {
+            output.read_to_end(&mut bytes).doing(&self.name)?;
+        }
+        if !self.child.wait().doing(&self.name)?.success() {
+            self.check()?;
+        }
+        Ok(bytes)
     }
 
     /// Waits until the server accepts connections.

@@ -2,9 +2,13 @@
 //!
 //! A [`Publisher`] takes ticks without waiting, and reports later which of them are acknowledged.
 //! The fixed rate is an open loop: a tick is due by the clock, whatever happened to earlier ticks.
-//! Latency counts from when a tick was handed over, and also from when it was due.
+//! Latency counts from when a tick was due.
 
-use crate::failure::{Failure, Result, check_interrupted, fail};
+use crate::failure::{Context as _, Failure, Result, check_interrupted, fail};
+use crate::percentiles::Percentiles;
+use clap::ValueEnum;
+use rustix::thread::set_current_timer_slack;
+use std::num::NonZeroU64;
 use std::sync::Barrier;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -15,11 +19,8 @@ const BURST: u64 = 4096;
 const WARM_UP: u64 = 5_000;
 /// Time without an acknowledgement after which a measurement fails.
 const STALLED_AFTER: Duration = Duration::from_secs(10);
-/// Longest sleep of a producer that has nothing to hand over, and of a producer at a fixed rate.
-const SLEEP_MAX: Duration = Duration::from_millis(100);
-const SLEEP_PACED: Duration = Duration::from_micros(50);
-/// A rate is sustained if the last acknowledgement arrives within this multiple of the duration.
-const SUSTAINED: f64 = 1.02;
+/// Longest sleep of a producer that has nothing to hand over.
+const SLEEP_MAX: Duration = Duration::from_millis(10);
 
 /// One producer of one system.
 pub trait Publisher: Send {
@@ -36,12 +37,14 @@ pub trait Publisher: Send {
 }
 
 /// What a producer at a fixed rate does while no tick is due and nothing is acknowledged.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Idle {
-    /// Yields the core and polls again.
-    Spin,
-    /// Sleeps. Ticks that become due meanwhile are handed over late and together.
-    Sleep,
+    /// Sleeps until the next tick is due or an acknowledgement arrives
+    Blocks,
+    /// Yields its core, and polls again
+    Yields,
+    /// Polls again at once
+    Hogs,
 }
 
 /// The acknowledged ticks, and their latency.
@@ -53,11 +56,9 @@ pub struct Ledger {
 
 struct Trace {
     begun: Instant,
-    interval_ns: f64,
-    /// When each tick was handed over, in nanoseconds since `begun`.
-    handed_over: Vec<u64>,
-    since_handed_over: Vec<u64>,
-    since_due: Vec<u64>,
+    pace: Pace,
+    /// Nanoseconds from when each tick was due until its acknowledgement.
+    latencies: Vec<u64>,
 }
 
 impl Ledger {
@@ -72,18 +73,11 @@ impl Ledger {
     pub fn acknowledge(&mut self, number: u64) {
         self.acknowledged += 1;
         if let Some(trace) = &mut self.trace {
-            trace.acknowledge(number);
+            let latency = trace.begun.elapsed().saturating_sub(trace.pace.due(number));
+            if let Some(place) = trace.latencies.get_mut(number as usize) {
+                *place = latency.as_nanos() as u64;
+            }
         }
-    }
-}
-
-impl Trace {
-    fn acknowledge(&mut self, number: u64) {
-        let now = self.begun.elapsed().as_nanos() as u64;
-        let Some(handed_over) = self.handed_over.get(number as usize) else { return };
-        self.since_handed_over.push(now.saturating_sub(*handed_over));
-        let due = (number as f64 * self.interval_ns) as u64;
-        self.since_due.push(now.saturating_sub(due));
     }
 }
 
@@ -107,26 +101,16 @@ pub struct Pace {
     pub idle: Idle,
 }
 
-/// Percentiles in microseconds.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Percentiles {
-    /// The median.
-    pub p50: f64,
-    /// The 99th percentile.
-    pub p99: f64,
-    /// The 99.9th percentile.
-    pub p999: f64,
-}
+impl Pace {
+    /// Number of ticks in the measurement.
+    pub fn ticks(self) -> u64 {
+        (self.rate as f64 * self.lasts.as_secs_f64()) as u64
+    }
 
-/// Acknowledgement latency at a rate.
-#[derive(Clone, Copy, Debug)]
-pub struct Latency {
-    /// True if every tick was taken and acknowledged in time.
-    pub sustained: bool,
-    /// Latency from when a tick was handed over.
-    pub since_handed_over: Percentiles,
-    /// Latency from when a tick was due.
-    pub since_due: Percentiles,
+    /// When a tick is due, from the start of the measurement.
+    fn due(self, number: u64) -> Duration {
+        Duration::from_nanos(number * 1_000_000_000 / self.rate)
+    }
 }
 
 /// The result of a throughput measurement.
@@ -200,70 +184,56 @@ fn send<P: Publisher>(publisher: &mut P, ticks: u64, within: Duration) -> Result
 }
 
 /// Measures the latency of a publisher at a fixed rate. Also returns the number of ticks sent.
-pub fn paced<P: Publisher>(
-    publisher: &mut P,
-    Pace { rate, lasts, idle }: Pace,
-) -> Result<(Latency, u64)> {
-    send(publisher, WARM_UP, Duration::MAX)?;
-    let total = (rate as f64 * lasts.as_secs_f64()) as u64;
-    let interval_ns = 1e9 / rate.max(1) as f64;
-    let begun = Instant::now();
-    let room = || Vec::with_capacity(total as usize);
-    let trace = Trace {
-        begun,
-        interval_ns,
-        handed_over: room(),
-        since_handed_over: room(),
-        since_due: room(),
+/// Every tick is sent, however late, so a system that falls behind shows it in its latency.
+pub fn paced<P: Publisher>(publisher: &mut P, pace: Pace) -> Result<(Percentiles, u64)> {
+    // By default the kernel ends a sleep up to 50 us late. Servers would inherit the setting, so it
+    // is made in a thread of its own.
+    let on_time = || {
+        set_current_timer_slack(Some(NonZeroU64::MIN)).doing("the timer slack")?;
+        send(publisher, WARM_UP, Duration::MAX)?;
+        send_on_time(publisher, pace)
     };
-    let mut ledger = Ledger { acknowledged: 0, trace: Some(trace) };
-    let mut stall = StallCheck::new();
-    let (mut sent, mut over, mut rounds) = (0, false, 0);
-    while !over || ledger.acknowledged < sent {
-        let now = begun.elapsed();
-        over |= sent == total || now.as_secs_f64() > lasts.as_secs_f64() * SUSTAINED;
-        let due =
-            if over { sent } else { total.min((now.as_nanos() as f64 / interval_ns) as u64 + 1) };
-        let mut moved = false;
-        while sent < due {
-            let at = begun.elapsed().as_nanos() as u64;
-            if !publisher.offer(sent)? {
-                break;
-            }
-            if let Some(trace) = &mut ledger.trace {
-                trace.handed_over.push(at);
-            }
-            (sent, moved) = (sent + 1, true);
-        }
-        moved |= publisher.poll(&mut ledger)?;
-        stall.check(&ledger)?;
-        rounds = if moved { 0 } else { rounds + 1 };
-        match idle {
-            _ if moved => {}
-            Idle::Spin => thread::yield_now(),
-            Idle::Sleep => publisher.sleep(rounds, SLEEP_PACED)?,
-        }
-    }
-    let sustained =
-        sent == total && begun.elapsed().as_secs_f64() <= lasts.as_secs_f64() * SUSTAINED;
-    let Some(trace) = ledger.trace else { return fail("no trace was kept") };
-    let latency = Latency {
-        sustained,
-        since_handed_over: percentiles(trace.since_handed_over),
-        since_due: percentiles(trace.since_due),
-    };
-    Ok((latency, sent + WARM_UP))
+    let latencies = thread::scope(|scope| scope.spawn(on_time).join());
+    let latencies = latencies.unwrap_or_else(|_| fail("the producer's thread panicked"))?;
+    Ok((Percentiles::of(latencies), pace.ticks() + WARM_UP))
 }
 
-fn percentiles(mut nanoseconds: Vec<u64>) -> Percentiles {
-    nanoseconds.sort_unstable();
-    let at = |share: f64| {
-        let index = (nanoseconds.len() as f64 * share) as usize;
-        nanoseconds
-            .get(index.min(nanoseconds.len().saturating_sub(1)))
-            .map_or(0.0, |ns| *ns as f64 / 1e3)
-    };
-    Percentiles { p50: at(0.5), p99: at(0.99), p999: at(0.999) }
+fn send_on_time<P: Publisher>(publisher: &mut P, pace: Pace) -> Result<Vec<u64>> {
+    let total = pace.ticks();
+    // Not zeros, so that the pages are there before the measurement.
+    let latencies = vec![u64::MAX; total as usize];
+    let begun = Instant::now();
+    let mut ledger = Ledger { acknowledged: 0, trace: Some(Trace { begun, pace, latencies }) };
+    let (mut sent, mut stall) = (0, StallCheck::new());
+    while ledger.acknowledged < total {
+        let (now, before) = (begun.elapsed(), sent);
+        while sent < total && pace.due(sent) <= now && publisher.offer(sent)? {
+            sent += 1;
+        }
+        let moved = publisher.poll(&mut ledger)? || sent > before;
+        stall.check(&ledger)?;
+        match pace.idle {
+            _ if moved => {}
+            Idle::Hogs => std::hint::spin_loop(),
+            Idle::Yields => thread::yield_now(),
+            Idle::Blocks => {
+                // A tick that was due and found no room waits for an acknowledgement, too.
+                let next = Some(pace.due(sent)).filter(|due| sent < total && *due > now);
+                let within = next.map_or(SLEEP_MAX, |due| due.saturating_sub(begun.elapsed()));
+                if !within.is_zero() {
+                    publisher.sleep(1, within)?;
+                    // What woke the producer counts before the next ticks are sent.
+                    publisher.poll(&mut ledger)?;
+                }
+            }
+        }
+    }
+    let latencies = ledger.trace.map(|trace| trace.latencies).unwrap_or_default();
+    if latencies.contains(&u64::MAX) {
+        fail("a tick was acknowledged twice")
+    } else {
+        Ok(latencies)
+    }
 }
 
 /// Ends a measurement without acknowledgements.
@@ -340,20 +310,29 @@ mod tests {
     }
 
     #[test]
-    fn paced_sends_all_ticks() {
-        for idle in [Idle::Spin, Idle::Sleep] {
-            let pace = Pace { rate: 1000, lasts: Duration::from_millis(300), idle };
-            let (latency, sent) = paced(&mut echo(), pace).unwrap();
-            assert_eq!(sent, 300 + WARM_UP);
-            assert!(latency.since_due.p50 >= latency.since_handed_over.p50);
+    fn latency_counts_from_when_a_tick_was_due() {
+        /// Takes a millisecond for each tick of the measurement.
+        struct Slow(Echo, u64);
+        impl Publisher for Slow {
+            fn offer(&mut self, number: u64) -> Result<bool> {
+                let is_taken = self.0.offer(number)?;
+                self.1 += u64::from(is_taken);
+                thread::sleep(Duration::from_millis((self.1 > WARM_UP).into()));
+                Ok(is_taken)
+            }
+            fn poll(&mut self, ledger: &mut Ledger) -> Result<bool> {
+                self.0.poll(ledger)
+            }
+            fn sleep(&mut self, rounds: u32, within: Duration) -> Result<()> {
+                self.0.sleep(rounds, within)
+            }
         }
-    }
-
-    #[test]
-    fn percentiles_sort_the_values() {
-        let shuffled: Vec<u64> = (0..1000).map(|i| (i * 7 % 1000) * 1000).collect();
-        let Percentiles { p50, p99, p999 } = percentiles(shuffled);
-        assert_eq!((p50, p99, p999), (500.0, 990.0, 999.0));
-        assert_eq!(percentiles(Vec::new()).p50, 0.0);
+        for idle in [Idle::Blocks, Idle::Yields, Idle::Hogs] {
+            let pace = Pace { rate: 10_000, lasts: Duration::from_millis(10), idle };
+            let mut slow = Slow(Echo { open: Vec::new(), window: 1 }, 0);
+            let (Percentiles([p50, ..]), sent) = paced(&mut slow, pace).unwrap();
+            assert_eq!((sent, slow.1), (100 + WARM_UP, sent));
+            assert!(p50 >= 45_000.0, "the 51st tick is due after 5 ms, and taken after 51 ms");
+        }
     }
 }

@@ -4,10 +4,11 @@
 //! Every publish has a reply subject with the number of its tick. An acknowledgement on this
 //! subject means that a majority has the tick. A window limits the ticks in flight.
 
-use super::engine::{Flow, Latency, Ledger, Load, Pace, Publisher, flat_out, paced};
+use super::engine::{Flow, Ledger, Load, Pace, Publisher, flat_out, paced};
 use super::nats_client::{Connection, contains, last_token, push_number};
 use super::system::{Role, Running, System, payload};
 use crate::failure::{Context as _, Result, fail};
+use crate::percentiles::Percentiles;
 use crate::server::{Output, Server, directory, free_ports, wait_until};
 use serde::Deserialize;
 use std::path::PathBuf;
@@ -52,10 +53,6 @@ impl System for Nats {
 
     fn knob(&self) -> Option<(&'static str, &'static [usize])> {
         Some(("window", &[256, 1024, 4096]))
-    }
-
-    fn is_paced(&self) -> bool {
-        true
     }
 
     fn start(&self, window: usize) -> Result<Box<dyn Running>> {
@@ -184,7 +181,7 @@ impl Running for Started {
         Ok(flow)
     }
 
-    fn paced(&mut self, pace: Pace) -> Result<Latency> {
+    fn paced(&mut self, pace: Pace) -> Result<Percentiles> {
         let (latency, sent) = paced(&mut self.publisher(0)?, pace)?;
         self.check_stored(sent)?;
         Ok(latency)

@@ -1,32 +1,52 @@
 //! zepto: real nodes, and producers that use the client like any other program.
 //!
 //! Throughput needs only the settled counts of the producers. Latency needs to know which tick was
-//! acknowledged, so there is one producer for each shard that gets ticks, all on one thread. A lane
-//! settles in order, so its settled count identifies the tick.
+//! acknowledged, so its producer has an observer.
 
-use super::engine::{Flow, Latency, Ledger, Load, Pace, Publisher, flat_out, paced};
+use super::engine::{Flow, Ledger, Load, Pace, Publisher, flat_out, paced};
 use super::system::{Role, Running, SYMBOLS, System, tick};
 use crate::failure::{Context as _, Result, fail};
 use crate::nodes::{ANSWER_WITHIN, Nodes, Setup};
+use crate::percentiles::Percentiles;
 use crate::server::wait_until;
-use std::collections::{BTreeMap, VecDeque};
-use std::sync::Arc;
-use std::time::Duration;
-use zepto_client::producer::{Account, IngestError};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+use zepto_client::producer::IngestError;
 use zepto_client::real::Real;
 use zepto_client::{ProducerOptions, TickProducer};
+use zepto_core::slot::tick_of;
 
 /// Length of the sequence of symbols that is repeated.
 const STREAM: usize = 1 << 16;
+
+/// What distinguishes the clusters of one program.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Shape {
+    /// Number of nodes.
+    pub nodes: usize,
+    /// Copies of every tick.
+    pub copies: u8,
+    /// Shards of each node, unless the node chooses.
+    pub shards: Option<u8>,
+    /// As [`Setup::is_apart`].
+    pub is_apart: bool,
+}
+
+impl Shape {
+    /// Nodes with their default settings.
+    pub fn of(nodes: usize, copies: u8) -> Self {
+        Self { nodes, copies, shards: None, is_apart: false }
+    }
+}
 
 /// A zepto cluster that can be started.
 pub struct Ours {
     /// The configuration of its nodes.
     pub setup: Setup,
-    /// Number of nodes.
-    pub nodes: usize,
-    /// True if its latency is measured, too.
-    pub is_paced: bool,
+    /// Its nodes and copies.
+    pub shape: Shape,
+    /// The number of its program, if there are several.
+    pub build: Option<usize>,
 }
 
 impl System for Ours {
@@ -34,35 +54,39 @@ impl System for Ours {
         let plural = |count: usize, one: &str, more: &str| {
             format!("{count} {}", if count == 1 { one } else { more })
         };
-        let copies = plural(self.setup.copies.into(), "copy", "copies");
-        format!("zepto, {copies}, {}", plural(self.nodes, "node", "nodes"))
+        let Shape { nodes, copies, shards, is_apart } = self.shape;
+        format!(
+            "zepto{}, {}, {}{}, {}",
+            self.build.map(|number| format!(" #{number}")).unwrap_or_default(),
+            plural(copies.into(), "copy", "copies"),
+            plural(nodes, "node", "nodes"),
+            shards.map(|shards| format!(" of {shards} shards")).unwrap_or_default(),
+            if is_apart { "TCP, secret" } else { "shm" },
+        )
     }
 
     fn role(&self) -> Role {
-        Role::Ours { nodes: self.nodes, copies: self.setup.copies }
+        Role::Ours { shape: self.shape, build: self.build }
     }
 
     fn knob(&self) -> Option<(&'static str, &'static [usize])> {
         None
     }
 
-    fn is_paced(&self) -> bool {
-        self.is_paced
-    }
-
     fn start(&self, _knob: usize) -> Result<Box<dyn Running>> {
-        let nodes = Nodes::start(self.setup.clone(), self.nodes)?;
+        let nodes = Nodes::start(self.setup.clone(), self.shape.nodes)?;
         let (client, runtime) = nodes.with_runtime()?;
         let names: Vec<String> = (0..SYMBOLS).map(|number| format!("symbol-{number}")).collect();
         let ids = runtime.block_on(client.intern(&names, ANSWER_WITHIN)).doing("the symbols")?;
         let stream = zepto_benches::symbols(STREAM, SYMBOLS, false).into_iter();
         let stream = stream.map(|index| ids[index as usize]).collect();
-        Ok(Box::new(Started { nodes, stream, sent: 0 }))
+        Ok(Box::new(Started { nodes, names, stream, sent: 0 }))
     }
 }
 
 struct Started {
     nodes: Nodes,
+    names: Vec<String>,
     /// The symbol ids of consecutive ticks.
     stream: Arc<[u32]>,
     sent: u64,
@@ -70,42 +94,48 @@ struct Started {
 
 impl Running for Started {
     fn flat_out(&mut self, producers: usize, load: Load) -> Result<Flow> {
-        let client = self.nodes.client()?;
-        let stream = &self.stream;
-        let publisher = |_| SingleProducer {
-            producer: client.producer(ProducerOptions::default()),
-            stream: Arc::clone(stream),
-            settled: 0,
-        };
-        let flow = flat_out((0..producers).map(publisher).collect(), load)?;
+        let publishers = (0..producers).map(|_| self.publisher());
+        let flow = flat_out(publishers.collect::<Result<_>>()?, load)?;
         self.check_stored(flow.ticks)?;
         Ok(flow)
     }
 
-    fn paced(&mut self, pace: Pace) -> Result<Latency> {
-        let client = self.nodes.client()?;
-        let view = client.view();
-        let mut lanes: BTreeMap<u16, Lane> = BTreeMap::new();
-        for symbol in self.stream.iter() {
-            lanes.entry(view.route(0, *symbol).destination).or_insert_with(|| Lane {
-                producer: client.producer(ProducerOptions::default()),
-                open: VecDeque::new(),
-                settled: 0,
-            });
-        }
-        let index: BTreeMap<u16, u16> = lanes.keys().copied().zip(0..).collect();
-        let lane_of = |symbol: &u32| index[&view.route(0, *symbol).destination];
-        let mut by_lane = ByLane {
-            to: self.stream.iter().map(|symbol| (*symbol, lane_of(symbol))).collect(),
-            lanes: lanes.into_values().collect(),
-        };
-        let (latency, sent) = paced(&mut by_lane, pace)?;
+    fn paced(&mut self, pace: Pace) -> Result<Percentiles> {
+        let mut observed = Observed { counting: self.publisher()?, numbers: Arc::default() };
+        let numbers = Arc::clone(&observed.numbers);
+        observed.counting.producer.observe(Box::new(move |slot| {
+            numbers.lock().unwrap_or_else(PoisonError::into_inner).push(tick_of(slot).user[0]);
+        }));
+        let (latency, sent) = paced(&mut observed, pace)?;
         self.check_stored(sent)?;
         Ok(latency)
+    }
+
+    /// Asks in a task on the client's runtime, as an async program does.
+    fn last(&mut self, lasts: Duration) -> Result<Percentiles> {
+        let (client, runtime) = self.nodes.with_runtime()?;
+        let (client, names) = (client.clone(), self.names.clone());
+        let asking = runtime.spawn(async move {
+            let (until, mut latencies) = (Instant::now() + lasts, Vec::new());
+            for name in names.iter().cycle().take_while(|_| Instant::now() < until) {
+                let begun = Instant::now();
+                if client.last(name.as_str(), ..).await.doing("the last tick")?.is_none() {
+                    return fail(format!("{name} has no last tick"));
+                }
+                latencies.push(begun.elapsed().as_nanos() as u64);
+            }
+            Ok(Percentiles::of(latencies))
+        });
+        runtime.block_on(asking).doing("the task that asks")?
     }
 }
 
 impl Started {
+    fn publisher(&self) -> Result<Counting> {
+        let producer = self.nodes.client()?.producer(ProducerOptions::default());
+        Ok(Counting { producer, stream: Arc::clone(&self.stream), settled: 0 })
+    }
+
     /// Checks that the owners have appended exactly the acknowledged ticks.
     fn check_stored(&mut self, more: u64) -> Result<()> {
         self.nodes.check()?;
@@ -113,7 +143,7 @@ impl Started {
         // Shards publish their counters from time to time.
         let mut appended = 0;
         let waited = wait_until("counters", ANSWER_WITHIN, || {
-            appended = self.nodes.appended()?;
+            appended = self.nodes.counted(|shard| shard.appended)?;
             Ok(appended >= self.sent)
         });
         if waited.is_err() || appended != self.sent {
@@ -123,41 +153,37 @@ impl Started {
     }
 }
 
-/// Number of newly settled ticks. Fails if a tick was refused.
-fn newly_settled(account: &Account, settled: &mut u64) -> Result<u64> {
-    if account.refused_total() > 0 {
-        return fail(format!("ticks were refused: {:?}", account.refused));
-    }
-    let newly_settled = account.settled - *settled;
-    *settled = account.settled;
-    Ok(newly_settled)
-}
-
-fn taken(result: std::result::Result<(), IngestError>) -> Result<bool> {
-    match result {
-        Ok(()) => Ok(true),
-        Err(IngestError::Busy) => Ok(false),
-        Err(error) => fail(format!("a tick was not taken: {error}")),
-    }
-}
-
-/// One producer for all symbols.
-struct SingleProducer {
+/// A producer that counts its acknowledged ticks.
+struct Counting {
     producer: TickProducer,
     stream: Arc<[u32]>,
     settled: u64,
 }
 
-impl Publisher for SingleProducer {
+impl Counting {
+    /// Number of newly settled ticks. Fails if a tick was refused.
+    fn newly_settled(&mut self) -> Result<u64> {
+        let account = self.producer.account();
+        if account.refused_total() > 0 {
+            return fail(format!("ticks were refused: {:?}", account.refused));
+        }
+        Ok(account.settled - std::mem::replace(&mut self.settled, account.settled))
+    }
+}
+
+impl Publisher for Counting {
     #[inline]
     fn offer(&mut self, number: u64) -> Result<bool> {
-        let symbol = self.stream[number as usize % STREAM];
-        taken(self.producer.ingest(&tick(symbol, number)))
+        match self.producer.ingest(&tick(self.stream[number as usize % STREAM], number)) {
+            Ok(()) => Ok(true),
+            Err(IngestError::Busy) => Ok(false),
+            Err(error) => fail(format!("a tick was not taken: {error}")),
+        }
     }
 
     fn poll(&mut self, ledger: &mut Ledger) -> Result<bool> {
         let moved = self.producer.poll() > 0;
-        ledger.count(newly_settled(&self.producer.account(), &mut self.settled)?);
+        ledger.count(self.newly_settled()?);
         Ok(moved)
     }
 
@@ -167,48 +193,27 @@ impl Publisher for SingleProducer {
     }
 }
 
-/// One producer for each shard that ticks go to.
-struct ByLane {
-    /// The symbols of consecutive ticks, each with the index of its lane.
-    to: Vec<(u32, u16)>,
-    lanes: Vec<Lane>,
+/// A producer that knows which of its ticks are acknowledged.
+struct Observed {
+    counting: Counting,
+    /// The ticks that the observer has seen since the last poll.
+    numbers: Arc<Mutex<Vec<u64>>>,
 }
 
-struct Lane {
-    producer: TickProducer,
-    /// Numbers of the unsettled ticks, in order.
-    open: VecDeque<u64>,
-    settled: u64,
-}
-
-impl Publisher for ByLane {
-    #[inline]
+impl Publisher for Observed {
     fn offer(&mut self, number: u64) -> Result<bool> {
-        let (symbol, lane) = self.to[number as usize % STREAM];
-        let lane = &mut self.lanes[usize::from(lane)];
-        let is_taken = taken(lane.producer.ingest(&tick(symbol, number)))?;
-        if is_taken {
-            lane.open.push_back(number);
-        }
-        Ok(is_taken)
+        self.counting.offer(number)
     }
 
     fn poll(&mut self, ledger: &mut Ledger) -> Result<bool> {
-        let mut moved = false;
-        for lane in &mut self.lanes {
-            moved |= lane.producer.poll() > 0;
-            for _ in 0..newly_settled(&lane.producer.account(), &mut lane.settled)? {
-                let Some(number) = lane.open.pop_front() else {
-                    return fail("more ticks settled than sent");
-                };
-                ledger.acknowledge(number);
-            }
-        }
-        Ok(moved)
+        self.counting.producer.poll();
+        let mut numbers = self.numbers.lock().unwrap_or_else(PoisonError::into_inner);
+        numbers.drain(..).for_each(|number| ledger.acknowledge(number));
+        Ok(self.counting.newly_settled()? > 0)
     }
 
-    fn sleep(&mut self, rounds: u32, _within: Duration) -> Result<()> {
-        Real::pause(rounds);
+    fn sleep(&mut self, _rounds: u32, within: Duration) -> Result<()> {
+        self.counting.producer.rest(within);
         Ok(())
     }
 }

@@ -3,10 +3,11 @@
 //! Each batch of XADD ends with a WAIT for the replica. The answer to WAIT acknowledges the batch.
 //! A connection has two batches in flight, so that Redis never waits for the next one.
 
-use super::engine::{Flow, Latency, Ledger, Load, Pace, Publisher, flat_out, paced};
+use super::engine::{Flow, Ledger, Load, Pace, Publisher, flat_out, paced};
 use super::system::{Role, Running, System, payload};
 use super::wire::{Link, line, number};
 use crate::failure::{Result, fail};
+use crate::percentiles::Percentiles;
 use crate::server::{Output, Server, directory, free_ports, wait_until};
 use std::collections::VecDeque;
 use std::path::PathBuf;
@@ -19,6 +20,8 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(10);
 const FLIGHTS: usize = 2;
 const XADD: &[u8] = b"*5\r\n$4\r\nXADD\r\n$5\r\nticks\r\n$1\r\n*\r\n$1\r\nt\r\n$64\r\n";
 const WAIT: &[u8] = b"*3\r\n$4\r\nWAIT\r\n$1\r\n1\r\n$4\r\n5000\r\n";
+const LAST: &[u8] =
+    b"*6\r\n$9\r\nXREVRANGE\r\n$5\r\nticks\r\n$1\r\n+\r\n$1\r\n-\r\n$5\r\nCOUNT\r\n$1\r\n1\r\n";
 
 /// A primary and a replica that can be started.
 pub struct Redis {
@@ -28,7 +31,7 @@ pub struct Redis {
 
 impl System for Redis {
     fn name(&self) -> String {
-        "Redis Streams, a primary and a replica, XADD and WAIT 1".into()
+        "Redis Streams, a replica, WAIT 1".into()
     }
 
     fn role(&self) -> Role {
@@ -37,10 +40,6 @@ impl System for Redis {
 
     fn knob(&self) -> Option<(&'static str, &'static [usize])> {
         Some(("batch", &[16, 256, 1024, 4096]))
-    }
-
-    fn is_paced(&self) -> bool {
-        true
     }
 
     fn start(&self, batch: usize) -> Result<Box<dyn Running>> {
@@ -90,11 +89,29 @@ impl Running for Started {
         Ok(flow)
     }
 
-    fn paced(&mut self, pace: Pace) -> Result<Latency> {
+    fn paced(&mut self, pace: Pace) -> Result<Percentiles> {
         let mut publisher = Stream::connect(self.ports[0], self.batch)?;
         let (latency, sent) = paced(&mut publisher, pace)?;
         self.check_stored(sent)?;
         Ok(latency)
+    }
+
+    fn last(&mut self, lasts: Duration) -> Result<Percentiles> {
+        let mut link = Link::connect(self.ports[0])?;
+        Percentiles::of_calls(lasts, |_| {
+            link.out().extend_from_slice(LAST);
+            link.answer(ANSWER_WITHIN, |link| {
+                // Nested lists with an id, the name of the field, and the tick at the end.
+                while let Some((reply, length)) = parse(link.unread())? {
+                    let is_tick = matches!(reply, Reply::Text(text) if text.len() == 64);
+                    link.take(length);
+                    if is_tick {
+                        return Ok(Some(()));
+                    }
+                }
+                Ok(None)
+            })
+        })
     }
 }
 
@@ -112,7 +129,7 @@ impl Started {
             let command = b"*2\r\n$4\r\nXLEN\r\n$5\r\nticks\r\n";
             let length = ask(&mut link, command, |reply| match reply {
                 Reply::Integer(length) => *length,
-                Reply::Text(_) => 0,
+                _ => 0,
             })?;
             if length != self.sent {
                 return fail(format!("{} ticks acknowledged, XLEN is {length}", self.sent));
@@ -188,6 +205,8 @@ impl Publisher for Stream {
 enum Reply<'a> {
     Text(&'a [u8]),
     Integer(u64),
+    /// The start of a list; its items follow.
+    List,
 }
 
 /// Parses the first answer, if it is complete. Also returns its length.
@@ -196,6 +215,7 @@ fn parse(bytes: &[u8]) -> Result<Option<(Reply<'_>, usize)>> {
     let Some((kind, rest)) = head.split_first() else { return fail("an empty answer of Redis") };
     match kind {
         b'+' => Ok(Some((Reply::Text(rest), length))),
+        b'*' => Ok(Some((Reply::List, length))),
         b':' => match number(rest) {
             Some(number) => Ok(Some((Reply::Integer(number), length))),
             None => fail("Redis sent an invalid number"),

@@ -1,7 +1,10 @@
 //! The systems under measurement, and the ticks that all of them get.
 
-use super::engine::{Flow, Latency, Load, Pace};
-use crate::failure::Result;
+use super::engine::{Flow, Load, Pace};
+use super::ours::Shape;
+use crate::failure::{Result, fail};
+use crate::percentiles::Percentiles;
+use std::time::Duration;
 use zepto_abi::{Kind, Tick};
 use zepto_core::slot::slot_of;
 
@@ -19,9 +22,6 @@ pub trait System {
     /// A setting to tune: its name, and the values to try. zepto has none.
     fn knob(&self) -> Option<(&'static str, &'static [usize])>;
 
-    /// True if latency is measured, too.
-    fn is_paced(&self) -> bool;
-
     /// Starts the system without any ticks.
     fn start(&self, knob: usize) -> Result<Box<dyn Running>>;
 }
@@ -32,7 +32,12 @@ pub trait Running {
     fn flat_out(&mut self, producers: usize, load: Load) -> Result<Flow>;
 
     /// Measures the latency of one producer at a fixed rate.
-    fn paced(&mut self, pace: Pace) -> Result<Latency>;
+    fn paced(&mut self, pace: Pace) -> Result<Percentiles>;
+
+    /// Measures the latency of queries for the last tick, one after another.
+    fn last(&mut self, _lasts: Duration) -> Result<Percentiles> {
+        fail("it is not asked for the last tick")
+    }
 }
 
 /// Which kind of system it is.
@@ -40,10 +45,10 @@ pub trait Running {
 pub enum Role {
     /// A zepto cluster.
     Ours {
-        /// Number of nodes.
-        nodes: usize,
-        /// Copies of every tick.
-        copies: u8,
+        /// Its nodes and copies.
+        shape: Shape,
+        /// The number of its program, if there are several.
+        build: Option<usize>,
     },
     /// Another product.
     Peer,
