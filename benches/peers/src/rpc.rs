@@ -3,17 +3,18 @@
 use crate::compare::{Settings, compare, limit, ours, peer};
 use crate::machine::{OtherSide, prepare_other_side, time};
 use futures::{StreamExt as _, future};
+use rustix::event::{PollFd, PollFlags, poll};
 use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::os::fd::AsFd;
 use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 use tarpc::server::Channel as _;
 use tokio::runtime::Runtime;
-use zepto_abi::Refusal;
 use zepto_rpc::{
     Config, Connection, Handler, HandlerError, Hello, HelloRefusal, Identity, LaneEnd, LaneFailure,
-    LaneSink, LaneSource, PeerInfo, RefusedRange, Server, Welcome, bind,
+    LaneSink, OfferedLane, PeerInfo, Peers, RefusedRange, Server, Welcome, bind,
 };
 
 const BODY: usize = 64;
@@ -48,7 +49,7 @@ pub fn run(settings: Settings) {
             limit("blocking loop, 8192 in flight, grouped writes", || {
                 grouped(limit_server.port, 8192, SLOTS)
             }),
-            ours("lane over RPC", || our_lane(our_server.port)),
+            ours("lane over TCP", || our_lane(our_server.port)),
         ],
     );
 }
@@ -190,8 +191,6 @@ fn per_call(begun: Instant, in_flight: usize, calls: usize) -> f64 {
 struct OurEcho;
 
 impl Handler for OurEcho {
-    type Sink = Settle;
-
     fn hello(&self, _: &Hello, _: SocketAddr) -> Result<Welcome, (HelloRefusal, String)> {
         Ok(Welcome { identity: Identity::client("echo"), extra: Vec::new() })
     }
@@ -205,9 +204,22 @@ impl Handler for OurEcho {
         Ok(request)
     }
 
-    async fn open_lane(&self, _: Arc<PeerInfo>, _: Vec<u8>) -> Result<Settle, (Refusal, String)> {
-        Ok(Settle { received: 0, reported: 0 })
+    fn take_lane(&self, lane: OfferedLane) {
+        let mut lane = lane.accept(Box::new(Settle { received: 0, reported: 0 })).expect("a lane");
+        thread::spawn(move || -> Result<(), LaneEnd> {
+            loop {
+                lane.answer()?;
+                wait_for_socket(&lane, lane.is_blocked());
+                lane.receive()?;
+            }
+        });
     }
+}
+
+/// Sleeps until a lane's socket can be read, or written if frames wait for that.
+fn wait_for_socket(lane: &impl AsFd, is_blocked: bool) {
+    let flags = if is_blocked { PollFlags::IN | PollFlags::OUT } else { PollFlags::IN };
+    poll(&mut [PollFd::new(lane, flags)], None).expect("a socket");
 }
 
 /// Settles every slot at once.
@@ -239,43 +251,17 @@ impl LaneSink for Settle {
 }
 
 /// Sends [`SLOTS`] slots as fast as they are taken.
-struct Slots {
-    settled: u64,
-    bytes: Vec<u8>,
-}
-
-impl LaneSource for Slots {
-    fn published(&mut self) -> Result<u64, LaneFailure> {
-        Ok(SLOTS as u64)
-    }
-
-    fn copy(&mut self, _: u64, slots_max: usize, out: &mut Vec<u8>) -> usize {
-        let slots = slots_max.min(self.bytes.len() / BODY);
-        out.extend_from_slice(&self.bytes[..slots * BODY]);
-        slots
-    }
-
-    fn credit(&mut self, _: u64, settled: u64, _: &[RefusedRange]) -> Result<(), LaneFailure> {
-        self.settled = settled;
-        Ok(())
-    }
-
-    fn is_finished(&self) -> bool {
-        self.settled == SLOTS as u64
-    }
-
-    fn closed(&mut self, _: &LaneEnd) {}
-}
-
 fn our_lane(port: u16) -> f64 {
-    runtime().block_on(async {
-        let connection = our_connection(port).await;
-        let lane = connection.open_lane(Vec::new(), WITHIN).await.expect("a lane");
-        let mut source = Slots { settled: 0, bytes: vec![1; 1024 * BODY] };
-        let begun = Instant::now();
-        lane.pump(&mut source).await;
-        assert_eq!(source.settled, SLOTS as u64, "all of it is there");
-        begun.elapsed().as_nanos() as f64 / SLOTS as f64
+    let mut lane = runtime().block_on(async {
+        let peers = Peers::new(Config::default(), 0, || Hello::new(Identity::client("peers")));
+        peers.open_lane(&format!("127.0.0.1:{port}"), &[], WITHIN).await.expect("a lane")
+    });
+    time(SLOTS, || {
+        while lane.sending().settled() < SLOTS as u64 {
+            lane.send(SLOTS as u64, |_| [1; BODY]).expect("an open lane");
+            wait_for_socket(&lane, lane.is_blocked());
+            lane.receive().expect("an open lane");
+        }
     })
 }
 

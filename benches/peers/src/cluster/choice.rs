@@ -21,7 +21,7 @@ pub struct Choice {
     /// compare builds: their rows are numbered in this order
     #[arg(long, value_name = "ZEPTO-HOST")]
     nodes: Vec<PathBuf>,
-    /// More configuration for zepto's nodes, such as 'idle.yields = 0'
+    /// More configuration for zepto's nodes, such as 'shards = 2'
     #[arg(long, value_name = "TOML", default_value = "", hide_default_value = true)]
     config: String,
     /// Measure only the systems whose names contain this text, such as TCP, Redis or NATS; may be

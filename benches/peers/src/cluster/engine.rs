@@ -41,6 +41,8 @@ pub trait Publisher: Send {
 pub enum Idle {
     /// Sleeps until the next tick is due or an acknowledgement arrives
     Blocks,
+    /// The same, but zepto's producer sleeps on its descriptor, and so never spins or yields first
+    Sleeps,
     /// Yields its core, and polls again
     Yields,
     /// Polls again at once
@@ -216,7 +218,7 @@ fn send_on_time<P: Publisher>(publisher: &mut P, pace: Pace) -> Result<Vec<u64>>
             _ if moved => {}
             Idle::Hogs => std::hint::spin_loop(),
             Idle::Yields => thread::yield_now(),
-            Idle::Blocks => {
+            Idle::Blocks | Idle::Sleeps => {
                 // A tick that was due and found no room waits for an acknowledgement, too.
                 let next = Some(pace.due(sent)).filter(|due| sent < total && *due > now);
                 let within = next.map_or(SLEEP_MAX, |due| due.saturating_sub(begun.elapsed()));

@@ -3,12 +3,15 @@
 //! Throughput needs only the settled counts of the producers. Latency needs to know which tick was
 //! acknowledged, so its producer has an observer.
 
-use super::engine::{Flow, Ledger, Load, Pace, Publisher, flat_out, paced};
+use super::engine::{Flow, Idle, Ledger, Load, Pace, Publisher, flat_out, paced};
 use super::system::{Role, Running, SYMBOLS, System, tick};
+use super::wire::wait_for;
 use crate::failure::{Context as _, Result, fail};
 use crate::nodes::{ANSWER_WITHIN, Nodes, Setup};
 use crate::percentiles::Percentiles;
 use crate::server::wait_until;
+use rustix::event::PollFlags;
+use std::os::fd::OwnedFd;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use zepto_client::producer::IngestError;
@@ -101,7 +104,13 @@ impl Running for Started {
     }
 
     fn paced(&mut self, pace: Pace) -> Result<Percentiles> {
-        let mut observed = Observed { counting: self.publisher()?, numbers: Arc::default() };
+        let mut observed =
+            Observed { counting: self.publisher()?, numbers: Arc::default(), descriptor: None };
+        if pace.idle == Idle::Sleeps {
+            let descriptor = observed.counting.producer.descriptor();
+            observed.descriptor =
+                Some(descriptor.and_then(|fd| fd.try_clone_to_owned()).doing("a descriptor")?);
+        }
         let numbers = Arc::clone(&observed.numbers);
         observed.counting.producer.observe(Box::new(move |slot| {
             numbers.lock().unwrap_or_else(PoisonError::into_inner).push(tick_of(slot).user[0]);
@@ -198,6 +207,8 @@ struct Observed {
     counting: Counting,
     /// The ticks that the observer has seen since the last poll.
     numbers: Arc<Mutex<Vec<u64>>>,
+    /// What the producer sleeps on, unless it waits in the client.
+    descriptor: Option<OwnedFd>,
 }
 
 impl Publisher for Observed {
@@ -213,7 +224,10 @@ impl Publisher for Observed {
     }
 
     fn sleep(&mut self, _rounds: u32, within: Duration) -> Result<()> {
-        self.counting.producer.rest(within);
+        if let Some(descriptor) = &self.descriptor {
+            return wait_for(descriptor, PollFlags::IN, within);
+        }
+        self.counting.producer.wait(within);
         Ok(())
     }
 }

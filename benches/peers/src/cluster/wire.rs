@@ -4,6 +4,7 @@ use crate::failure::{Context as _, Result, check_interrupted, fail};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use std::io::{ErrorKind, Read as _, Write as _};
 use std::net::TcpStream;
+use std::os::fd::AsFd;
 use std::time::{Duration, Instant};
 
 /// Bytes read at a time.
@@ -106,12 +107,7 @@ impl Link {
         if self.written < self.out.len() {
             flags |= PollFlags::OUT;
         }
-        let within =
-            Timespec { tv_sec: within.as_secs() as i64, tv_nsec: within.subsec_nanos().into() };
-        match poll(&mut [PollFd::new(&self.stream, flags)], Some(&within)) {
-            Ok(_) | Err(rustix::io::Errno::INTR) => Ok(()),
-            Err(error) => fail(format!("waiting for the server: {error}")),
-        }
+        wait_for(&self.stream, flags, within)
     }
 
     /// Waits for an answer: calls `parse` after each read until it returns one.
@@ -134,6 +130,15 @@ impl Link {
                 self.wait(Duration::from_millis(20))?;
             }
         }
+    }
+}
+
+/// Sleeps until a descriptor is ready, at most for this time.
+pub fn wait_for(descriptor: impl AsFd, flags: PollFlags, within: Duration) -> Result<()> {
+    let within = Timespec::try_from(within).doing("a time to wait")?;
+    match poll(&mut [PollFd::new(&descriptor, flags)], Some(&within)) {
+        Ok(_) | Err(rustix::io::Errno::INTR) => Ok(()),
+        Err(error) => fail(format!("waiting for the server: {error}")),
     }
 }
 
