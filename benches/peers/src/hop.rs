@@ -19,12 +19,8 @@ use std::time::Duration;
 
 const CASE: &str = "64 bytes until acknowledged, one at a time, a core for each side";
 const MEMORY: u64 = 1 << 30;
-/// The program and its headers.
-const SOURCES: [(&str, &str); 3] = [
-    ("polled.cpp", include_str!("../../capi/polled.cpp")),
-    ("zepto.h", include_str!("../../../include/zepto.h")),
-    ("zepto.hpp", include_str!("../../../include/zepto.hpp")),
-];
+const POLLED: &str = include_str!("../../capi/polled.cpp");
+const INCLUDE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../include");
 
 /// Compare a polled owner and its replica, each on its own core, with Aeron; needs c++
 #[derive(Args, Clone, Debug)]
@@ -32,6 +28,9 @@ pub struct HopArgs {
     /// Path of libzepto.so; without it, the one beside zepto-host is used
     #[arg(long, value_name = "FILE")]
     library: Option<PathBuf>,
+    /// Directory with the headers of that library [default: that of this source tree]
+    #[arg(long, value_name = "DIR", default_value = INCLUDE, hide_default_value = true)]
+    include: PathBuf,
     /// Path of zepto-host; without it, a program beside this one is used, or built
     #[arg(long, value_name = "ZEPTO-HOST")]
     nodes: Option<PathBuf>,
@@ -46,7 +45,7 @@ pub fn run(settings: Settings, args: &HopArgs) -> Result<()> {
     eprintln!("{}: {}", program.display(), server::version(&program));
     let library = args.library.clone().unwrap_or_else(|| program.with_file_name("libzepto.so"));
     let dir = server::directory()?;
-    let polled = compile(&library, dir.path())?;
+    let polled = compile(&library, &args.include, dir.path())?;
     if !cfg!(feature = "aeron") {
         eprintln!("left out: Aeron; build with --features aeron");
     }
@@ -67,14 +66,15 @@ pub fn run(settings: Settings, args: &HopArgs) -> Result<()> {
 }
 
 /// Builds the C++ program in a directory, and returns its path.
-fn compile(library: &Path, dir: &Path) -> Result<PathBuf> {
+fn compile(library: &Path, include: &Path, dir: &Path) -> Result<PathBuf> {
     let library = fs::canonicalize(library).doing(&library.display().to_string())?;
     std::os::unix::fs::symlink(library, dir.join("libzepto.so.1")).doing("a link to libzepto")?;
-    for (name, text) in SOURCES {
-        fs::write(dir.join(name), text).doing(name)?;
-    }
+    let include = fs::canonicalize(include).doing(&include.display().to_string())?;
+    fs::write(dir.join("polled.cpp"), POLLED).doing("polled.cpp")?;
     let mut compiler = Command::new("c++");
-    compiler.args(["-std=c++17", "-O2", "-pthread", "polled.cpp", "-o", "polled"]);
+    compiler
+        .args(["-std=c++17", "-O2", "-pthread", "polled.cpp", "-o", "polled", "-I"])
+        .arg(include);
     compiler.args(["-L.", "-l:libzepto.so.1", "-Wl,-rpath,$ORIGIN"]).current_dir(dir);
     match compiler.status().doing("c++")?.success() {
         true => Ok(dir.join("polled")),
