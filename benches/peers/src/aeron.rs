@@ -39,8 +39,9 @@ pub enum Medium {
 
 /// The measuring side, connected to the other one.
 pub struct Pair {
-    side: Side,
+    /// Ended first, or it would report the end of the driver.
     _other: OtherSide,
+    side: Side,
     /// The files of the drivers; removed last.
     _dir: TempDir,
 }
@@ -59,7 +60,7 @@ impl Pair {
         let mut side = Side::open(&name, true).expect("a client of Aeron");
         let other = OtherSide::start("aeron", &name);
         (0..WARM_UP).for_each(|_| side.round_trip());
-        Self { side, _other: other, _dir: dir }
+        Self { _other: other, side, _dir: dir }
     }
 
     /// The times from sending 64 bytes until they are back.
