@@ -92,7 +92,7 @@ impl Table {
             for row in rows {
                 let [p50, p99, p999] = row.medians();
                 let ratios = self.ratios(row, peer).into_iter().flatten();
-                let ratios: String = ratios.map(|ratio| format!("{ratio:>7.2}")).collect();
+                let ratios: String = ratios.map(|ratio| format!(" {ratio:>6.2}")).collect();
                 println!("  {:<width$}{p50:>10.1}{p99:>10.1}{p999:>10.1}{ratios}", row.system);
             }
         }
