@@ -14,11 +14,16 @@
 //!
 //! The writer takes blocks, and the last holder of a segment returns them, possibly on another
 //! thread. Hence the lock. A block is taken at most once in sixteen rows.
+//!
+//! Another thread may prepare regions: it takes one that was never used, writes to each page, and
+//! adds it to the free blocks. It holds the lock neither for a fault nor for a system call. A fault
+//! is also the shortest time for which the system can lock the address space.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
 use std::ptr::{self, NonNull};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, OnceLock, PoisonError};
+use std::thread::Thread;
 
 use rustix::mm::{Advice, MapFlags, ProtFlags, madvise, mmap_anonymous, munmap};
 use zepto_core::lock::Lock;
@@ -27,6 +32,10 @@ use zepto_core::lock::Lock;
 const REGION_BYTES: usize = 2 << 20;
 /// Bytes of a mapping. Its regions take no memory before they are used.
 const MAPPING_BYTES: usize = 64 << 20;
+/// The most regions that are prepared ahead of the writer.
+const AHEAD_REGIONS_MAX: usize = 8;
+/// Bytes of the smallest page.
+const PAGE_BYTES: usize = 4 << 10;
 /// Bytes of the smallest block: a cache line.
 const BLOCK_BYTES_MIN: usize = 64;
 /// Number of block sizes.
@@ -60,7 +69,11 @@ const fn order_of(bytes: usize) -> usize {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Arena(Mutex<Free>);
+pub(crate) struct Arena {
+    free: Mutex<Free>,
+    /// The thread that prepares regions.
+    preparer: OnceLock<Thread>,
+}
 
 /// The memory of an arena that nobody holds.
 #[derive(Debug, Default)]
@@ -69,6 +82,8 @@ struct Free {
     blocks: [BTreeSet<usize>; ORDERS],
     /// The regions of the newest mapping that were never used. They are taken last.
     unused: Range<usize>,
+    /// Number of regions that were ever used or prepared.
+    regions: usize,
 }
 
 impl Free {
@@ -80,7 +95,19 @@ impl Free {
         }
         let address = self.unused.start;
         self.unused.start += REGION_BYTES;
+        self.regions += 1;
         Some(address)
+    }
+
+    /// Whether too few whole regions are ready. A small arena wants only as many as it uses.
+    fn is_short(&self) -> bool {
+        let ready = self.blocks[ORDERS - 1].len();
+        ready < (self.regions - ready).min(AHEAD_REGIONS_MAX)
+    }
+
+    /// Bytes of the free blocks.
+    fn bytes(&self) -> usize {
+        (0..ORDERS).map(|order| self.blocks[order].len() * (BLOCK_BYTES_MIN << order)).sum()
     }
 }
 
@@ -92,15 +119,20 @@ impl Arena {
         if order >= ORDERS {
             return None;
         }
-        let mut free = self.0.locked();
+        let mut free = self.free.locked();
         let found = (order..ORDERS).find_map(|from| Some((from, free.blocks[from].pop_first()?)));
         let (mut from, address) = match found {
             Some(found) => found,
             None => (ORDERS - 1, free.new_region()?),
         };
+        let is_short = from == ORDERS - 1 && free.is_short();
         while from > order {
             from -= 1;
             free.blocks[from].insert(address + (BLOCK_BYTES_MIN << from));
+        }
+        drop(free);
+        if is_short && let Some(preparer) = self.preparer.get() {
+            preparer.unpark();
         }
         let start = NonNull::new(ptr::with_exposed_provenance_mut(address))?;
         Some(Block { start, order: order as u8 })
@@ -108,7 +140,7 @@ impl Arena {
 
     /// Returns a block to the arena.
     pub(crate) fn give_back(&self, block: Block) {
-        let mut free = self.0.locked();
+        let mut free = self.free.locked();
         let (mut address, mut order) = (block.start.as_ptr().addr(), usize::from(block.order));
         while order < ORDERS - 1
             && free.blocks[order].remove(&(address ^ (BLOCK_BYTES_MIN << order)))
@@ -117,6 +149,46 @@ impl Arena {
             order += 1;
         }
         free.blocks[order].insert(address);
+    }
+
+    /// Unparks this thread whenever the writer begins a region and too few others are ready.
+    pub(crate) fn wake_when_short(&self, preparer: Thread) {
+        self.preparer.get_or_init(|| preparer);
+    }
+
+    /// Makes one more region ready, if one is wanted and the free blocks stay within `room` bytes.
+    /// Returns whether it got any further.
+    pub(crate) fn prepare_region(&self, room: u64) -> bool {
+        let mut free = self.free.locked();
+        // The writer may begin another region meanwhile.
+        if !free.is_short() || (free.bytes() + 2 * REGION_BYTES) as u64 > room {
+            return false;
+        }
+        if free.unused.is_empty() {
+            drop(free);
+            return self.map_ahead();
+        }
+        let Some(region) = free.new_region() else { return false };
+        drop(free);
+        for page in (region..region + REGION_BYTES).step_by(PAGE_BYTES) {
+            // SAFETY: the region is mapped, and no other thread has it before it is a free block.
+            unsafe { ptr::with_exposed_provenance_mut::<u8>(page).write_volatile(0) };
+        }
+        self.free.locked().blocks[ORDERS - 1].insert(region);
+        true
+    }
+
+    /// Maps further regions, unless the writer does so first. False if the system refuses.
+    fn map_ahead(&self) -> bool {
+        let Some(mut mapping) = map(MAPPING_BYTES) else { return false };
+        let mut free = self.free.locked();
+        if free.unused.is_empty() {
+            std::mem::swap(&mut free.unused, &mut mapping);
+        }
+        drop(free);
+        // SAFETY: the range is empty, or it was just mapped and went nowhere else.
+        unsafe { unmap(mapping) };
+        true
     }
 }
 
@@ -153,7 +225,7 @@ impl Drop for Arena {
     fn drop(&mut self) {
         // Every holder of a block also holds the arena, so all blocks are back and joined to whole
         // regions. (A leaked block would keep its region.)
-        let free = self.0.get_mut().unwrap_or_else(PoisonError::into_inner);
+        let free = self.free.get_mut().unwrap_or_else(PoisonError::into_inner);
         let regions = free.blocks[ORDERS - 1].iter().map(|start| *start..start + REGION_BYTES);
         for addresses in regions.chain([free.unused.clone()]) {
             // SAFETY: the addresses come from `map`: regions are aligned to their size, so only two
@@ -218,7 +290,7 @@ mod tests {
                 held.push(block);
             }
             held.into_iter().for_each(|block| arena.give_back(block));
-            let free = arena.0.lock().unwrap();
+            let free = arena.free.lock().unwrap();
             prop_assert!(free.blocks[..ORDERS - 1].iter().all(BTreeSet::is_empty));
         }
     }

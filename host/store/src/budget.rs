@@ -84,6 +84,10 @@ impl Budget {
         self.give_back(bytes);
     }
 
+    pub(crate) fn arena(&self) -> &Arena {
+        &self.arena
+    }
+
     /// Bytes that can be taken.
     pub(crate) fn left(&self) -> u64 {
         self.max.saturating_sub(self.used())

@@ -33,6 +33,7 @@ mod lifecycle;
 mod load;
 mod partition;
 mod pause;
+mod prepare;
 pub mod query;
 #[cfg(test)]
 mod race;
@@ -60,5 +61,6 @@ pub use error::StoreError;
 pub use held::{Columns, HeldSeries, HeldTicks, Run};
 pub use lifecycle::ClosedPartition;
 pub use load::Load;
+pub use prepare::Preparer;
 pub use reader::StoreReader;
 pub use store::{SeriesIndex, Store, open};
