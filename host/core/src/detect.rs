@@ -172,11 +172,7 @@ impl Detector {
         for (&node, peer) in &mut self.peers {
             peer.heard = peer.heard.after(late).min(now);
             let silent = now.since(peer.heard);
-            let dead_after = match peer.state {
-                MemberState::Joining => self.profile.dead_after.max(JOINING_DEAD_AFTER),
-                _ => self.profile.dead_after,
-            };
-            let opinion = if silent >= dead_after {
+            let opinion = if silent >= peer.dead_after(&self.profile) {
                 Opinion::TimedOut
             } else if silent >= self.profile.suspect_after {
                 Opinion::Suspect
@@ -200,6 +196,16 @@ impl Detector {
             peer.opinion = opinion;
         }
         transitions
+    }
+
+    /// The earliest time at which [`poll`](Self::poll) changes an opinion, if nothing is heard.
+    pub fn next_change(&self) -> Option<Nanos> {
+        let change = |peer: &Peer| match peer.opinion {
+            Opinion::Alive => Some(peer.heard.after(self.profile.suspect_after)),
+            Opinion::Suspect => Some(peer.heard.after(peer.dead_after(&self.profile))),
+            Opinion::TimedOut => None,
+        };
+        self.peers.values().filter_map(change).min()
     }
 
     /// The opinion of a member and the incarnation that it is about; `None` if it is not watched.
@@ -235,6 +241,13 @@ impl Peer {
     fn new(incarnation: Incarnation, state: MemberState, now: Nanos) -> Self {
         Self { incarnation, heard: now, seq: 0, ready: false, state, opinion: Opinion::Alive }
     }
+
+    fn dead_after(&self, profile: &Profile) -> Duration {
+        match self.state {
+            MemberState::Joining => profile.dead_after.max(JOINING_DEAD_AFTER),
+            _ => profile.dead_after,
+        }
+    }
 }
 
 #[cfg(test)]
@@ -260,6 +273,16 @@ mod tests {
                 detector.poll(Nanos::from_millis(ms)).into_iter().map(move |change| (ms, change))
             })
             .collect()
+    }
+
+    #[test]
+    fn next_change_is_the_next_transition() {
+        let mut detector = detector(Profile::FAST);
+        for (from_ms, to_ms) in [(0, 800), (800, 2_000)] {
+            assert_eq!(detector.next_change(), Some(Nanos::from_millis(to_ms)));
+            assert!(matches!(run(&mut detector, from_ms, to_ms)[..], [(ms, _)] if ms == to_ms));
+        }
+        assert_eq!(detector.next_change(), None);
     }
 
     #[test]

@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
+use zepto_transport::Wakeup;
 
 /// Ends the node because a part of it has failed.
 #[derive(Clone, Debug, Default)]
@@ -94,6 +95,8 @@ impl Drop for PanicGuard {
 pub(crate) struct Tasks {
     failure: NodeFailure,
     threads: Vec<JoinHandle<()>>,
+    /// Of the threads that wait for descriptors.
+    wakeups: Vec<Arc<Wakeup>>,
     /// Aborted when dropped.
     tasks: JoinSet<()>,
     shards: Option<ShardThreads>,
@@ -106,16 +109,33 @@ impl Tasks {
         self.failure.clone()
     }
 
-    /// Runs a loop on its own thread until the stop flag is set.
+    /// Runs a loop on its own thread until the stop flag is set. The stop unparks the thread.
     pub fn thread(
         &mut self,
-        name: &'static str,
+        name: &str,
         run: impl FnOnce(&AtomicBool) + Send + 'static,
     ) -> Result<(), StartError> {
         let stop = Arc::clone(&self.failure.stop);
         let spawned = self.failure.thread(name, move || run(&stop));
         self.threads.push(spawned.map_err(|error| StartError::system("a thread", error))?);
         Ok(())
+    }
+
+    /// A wakeup that the stop signals, for a thread that waits for descriptors.
+    pub fn wakeup(&mut self) -> Result<Arc<Wakeup>, StartError> {
+        let failed = |error| StartError::system("a thread", io::Error::other(error));
+        let wakeup = Arc::new(Wakeup::new().map_err(failed)?);
+        self.wakeups.push(Arc::clone(&wakeup));
+        Ok(wakeup)
+    }
+
+    /// Sets the stop flag, and wakes the threads so that they see it.
+    fn stop_threads(&self) {
+        self.failure.stop.store(true, Ordering::Release);
+        self.threads.iter().for_each(|thread| thread.thread().unpark());
+        for error in self.wakeups.iter().filter_map(|wakeup| wakeup.wake().err()) {
+            tracing::debug!(%error, "cannot wake a thread");
+        }
     }
 
     /// Runs a task until the node ends.
@@ -140,7 +160,7 @@ impl Tasks {
     /// Ends everything and waits for it: tasks, log, shards, the other threads.
     pub async fn end(mut self) {
         self.tasks.shutdown().await;
-        self.failure.stop.store(true, Ordering::Release);
+        self.stop_threads();
         if let Some(log) = self.log.take() {
             log.stop().await;
         }
@@ -163,7 +183,7 @@ impl Tasks {
 
 impl Drop for Tasks {
     fn drop(&mut self) {
-        self.failure.stop.store(true, Ordering::Release);
+        self.stop_threads();
         if let Some(shards) = self.shards.take() {
             shards.stop();
         }

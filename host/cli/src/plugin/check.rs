@@ -70,11 +70,12 @@ async fn examine(path: &Path, limits: Limits) -> Result<Result<Value, LoadError>
     let loader = Loader::new(directory.path(), false, true);
     let loader = Arc::new(loader.map_err(|error| failed(error.to_string()))?);
     let (ticker, stop) = (Arc::clone(loader.engines().ticker()), Arc::new(AtomicBool::new(false)));
-    let stopped = Arc::clone(&stop);
-    let ticking = tokio::task::spawn_blocking(move || ticker.run(&stopped));
+    let (running, stopped) = (Arc::clone(&ticker), Arc::clone(&stop));
+    let ticking = tokio::task::spawn_blocking(move || running.run(&stopped));
     let path = path.to_owned();
     let examined = tokio::task::spawn_blocking(move || facts(&loader, &path, limits)).await;
     stop.store(true, Ordering::Release);
+    ticker.wake();
     ticking.await.map_err(|error| failed(error.to_string()))?;
     examined.map_err(|error| failed(error.to_string()))
 }

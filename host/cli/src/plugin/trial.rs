@@ -188,10 +188,11 @@ pub async fn try_plugin(args: TrialArgs) -> Result<(), Failure> {
     let loader = Loader::new(directory.path(), args.allow_native, true);
     let loader = loader.map_err(|error| failed(error.to_string()))?;
     let (ticker, stop) = (Arc::clone(loader.engines().ticker()), Arc::new(AtomicBool::new(false)));
-    let stopped = Arc::clone(&stop);
-    let ticking = tokio::task::spawn_blocking(move || ticker.run(&stopped));
+    let (running, stopped) = (Arc::clone(&ticker), Arc::clone(&stop));
+    let ticking = tokio::task::spawn_blocking(move || running.run(&stopped));
     let asked = tokio::task::spawn_blocking(move || ask(&loader, &args, &cluster)).await;
     stop.store(true, Ordering::Release);
+    ticker.wake();
     ticking.await.map_err(|error| failed(error.to_string()))?;
     let wanted = asked.map_err(|error| failed(error.to_string()))?.map_err(failed)?;
     format::print(&if is_json { format!("{}\n", json!(wanted)) } else { text(&wanted) })

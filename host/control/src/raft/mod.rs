@@ -32,6 +32,7 @@ mod machine;
 mod members;
 mod net;
 mod open;
+mod pace;
 mod peers;
 mod places;
 mod propose;

@@ -196,7 +196,7 @@ impl Unstarted {
         }
         replaying.store(false, Ordering::Relaxed);
         core.run();
-        Ok(Arc::new(Raft {
+        let raft = Arc::new(Raft {
             core,
             id,
             me: self.me,
@@ -208,7 +208,10 @@ impl Unstarted {
             incoming: Mutex::new(None),
             transactions: self.transactions,
             led: Mutex::default(),
-        }))
+        });
+        // It ends with consensus.
+        drop(tokio::spawn(super::pace::run(&raft)));
+        Ok(raft)
     }
 }
 

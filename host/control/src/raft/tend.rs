@@ -1,14 +1,15 @@
-//! The leader checks regularly whether the right peers vote.
+//! The leader checks after each change whether the right peers vote.
 
 use super::choose::{Candidate, choose_voters};
 use super::{Demoted, PeerRole, Raft};
 use crate::{ControlLog, Outcome};
 use core::time::Duration;
+use openraft::async_runtime::WatchReceiver;
 use std::collections::BTreeSet;
-use tokio::time::{MissedTickBehavior, interval};
+use tokio::time::sleep;
 use zepto_core::topology::MemberState;
 
-/// Time between two checks.
+/// Shortest time between two checks.
 const CHECK_EVERY: Duration = Duration::from_millis(100);
 /// Deadline for a change of the voters: new voters have to catch up first.
 const CHANGE_WITHIN: Duration = Duration::from_secs(10);
@@ -17,17 +18,23 @@ impl Raft {
     /// Replaces voters whose members are dead, and adds voters if there are too few. Never returns.
     /// Does nothing while another node leads.
     pub async fn tend_voters(&self) {
-        let mut checks = interval(CHECK_EVERY);
-        checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut roles = self.core.server_metrics();
         loop {
-            checks.tick().await;
-            if self.is_leader() {
-                self.check_voters().await;
+            let index = self.state().index();
+            if !self.is_leader() || self.check_voters().await {
+                // If the log has ended, the pause below keeps this loop from spinning.
+                tokio::select! {
+                    biased;
+                    _changed = roles.changed() => {}
+                    _applied = self.state().wait_for(index + 1, Duration::MAX) => {}
+                }
             }
+            sleep(CHECK_EVERY).await;
         }
     }
 
-    async fn check_voters(&self) {
+    /// Returns whether the right peers voted already.
+    async fn check_voters(&self) -> bool {
         let view = self.state().view();
         let peers = self.peers();
         let candidate = |(peer, _): &(super::Peer, PeerRole)| {
@@ -43,7 +50,7 @@ impl Raft {
         let voters: BTreeSet<u64> = voters.map(|(peer, _)| peer.id).collect();
         let wanted = choose_voters(&candidates, &voters);
         if wanted == voters {
-            return;
+            return true;
         }
         tracing::info!(from = ?voters, to = ?wanted, "changing the voters");
         match self.set_voters(wanted, Demoted::Learner, CHANGE_WITHIN).await {
@@ -51,5 +58,6 @@ impl Raft {
             Outcome::Refused { why, .. } => tracing::info!(%why, "the voters were not changed"),
             Outcome::Unknown(why) => tracing::info!(why, "no answer to a change of the voters"),
         }
+        false
     }
 }

@@ -5,14 +5,19 @@
 //! sends only while every other agent makes progress, so a node that hangs falls silent, and ends
 //! when others would take over. Changes of opinion go to the membership task through a bounded
 //! queue; the control log decides.
+//!
+//! Between its rounds it sleeps until a packet comes, the members change, or something is due.
 
 use crate::heartbeat::opinions::Opinions;
 use crate::heartbeat::tally::HeartbeatTally;
+use crate::shards::ShardPort;
 use crate::tasks::NodeFailure;
 use arc_swap::ArcSwap;
 use core::time::Duration;
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::io::Errno;
 use std::collections::BTreeMap;
-use std::io::ErrorKind;
+use std::io::{self, ErrorKind};
 use std::net::{SocketAddr, UdpSocket};
 use std::sync::Arc;
 use tokio::sync::mpsc::Sender;
@@ -27,12 +32,13 @@ use zepto_core::topology::MemberState;
 use zepto_core::{Incarnation, NodeId};
 use zepto_protocol::message::HeartbeatCounters;
 use zepto_rpc::HeartbeatKeys;
+use zepto_transport::Wakeup;
 
 /// Heartbeat address of each member, resolved by another task.
 pub type Addresses = Arc<ArcSwap<BTreeMap<NodeId, SocketAddr>>>;
 
-/// Longest wait for packets in one round, and so the longest delay of a heartbeat.
-const PACKET_WAIT: Duration = Duration::from_millis(10);
+/// Pause before the next attempt at a heartbeat that was held back, or at a full queue.
+const RETRY_AFTER: Duration = Duration::from_millis(10);
 /// Packets handled in one round, so that a flood does not delay this node's heartbeats.
 const PACKETS_PER_ROUND: usize = 256;
 
@@ -56,8 +62,10 @@ pub struct Setup {
     pub transitions: Sender<Transition>,
     /// The counters.
     pub heartbeats: Arc<HeartbeatTally>,
-    /// The rounds of every other agent. Each must have advanced between two heartbeats.
-    pub progress: Box<dyn Fn() -> Vec<u64> + Send>,
+    /// The other agents. Each must do a round between two heartbeats.
+    pub shards: Vec<ShardPort>,
+    /// Signalled when the topology changes, and when the node stops.
+    pub wakeup: Arc<Wakeup>,
     /// Ends the node when an agent stands still.
     pub failure: NodeFailure,
     /// Signs and checks packets, if there is a cluster secret.
@@ -87,9 +95,8 @@ impl FailureDetector {
     ///
     /// # Errors
     /// The socket cannot be set up.
-    pub fn new(setup: Setup) -> std::io::Result<Self> {
-        setup.socket.set_nonblocking(false)?;
-        setup.socket.set_read_timeout(Some(PACKET_WAIT))?;
+    pub fn new(setup: Setup) -> io::Result<Self> {
+        setup.socket.set_nonblocking(true)?;
         let detector = Detector::new(setup.me, setup.profile);
         Ok(Self {
             setup,
@@ -105,7 +112,7 @@ impl FailureDetector {
         })
     }
 
-    /// Receives heartbeats, updates the opinions, and sends. Waits up to 10 ms for a packet.
+    /// Receives heartbeats, updates the opinions, and sends.
     pub fn do_work(&mut self) {
         self.watch_members();
         self.receive();
@@ -116,6 +123,32 @@ impl FailureDetector {
         self.deliver(changes);
         self.send(now);
         self.setup.heartbeats.round(self.counters);
+    }
+
+    /// Sleeps until there may be work.
+    ///
+    /// # Errors
+    /// The system cannot wait.
+    pub fn wait(&self) -> io::Result<()> {
+        let Setup { socket, wakeup, .. } = &self.setup;
+        let mut sources = [PollFd::new(socket, PollFlags::IN), PollFd::new(wakeup, PollFlags::IN)];
+        let timeout = Timespec::try_from(self.pause()).map_err(io::Error::other)?;
+        match poll(&mut sources, Some(&timeout)) {
+            Ok(_) | Err(Errno::INTR) => wakeup.clear().map(drop),
+            Err(errno) => Err(errno.into()),
+        }
+    }
+
+    /// The time until the next heartbeat or change of opinion is due.
+    fn pause(&self) -> Duration {
+        let (now, interval) = (self.setup.env.now(), self.setup.profile.interval);
+        let heartbeat = match self.sent {
+            Some(sent) if self.skipped == 0 && self.undelivered.is_empty() => sent.after(interval),
+            _ => now.after(RETRY_AFTER),
+        };
+        let due = self.detector.next_change().map_or(heartbeat, |change| change.min(heartbeat));
+        // The detector takes more than an interval between two rounds for a pause of this node.
+        due.since(now).min(interval / 2)
     }
 
     /// Watches the members of the newest view.
@@ -135,27 +168,16 @@ impl FailureDetector {
         let mut bytes = [0; BYTES + 1];
         for _ in 0..PACKETS_PER_ROUND {
             match self.setup.socket.recv_from(&mut bytes) {
-                Ok((length, from)) => {
-                    self.handle_packet(&bytes[..length], from);
-                    // Wait only for the first packet of a round.
-                    if self.setup.socket.set_nonblocking(true).is_err() {
-                        break;
-                    }
-                }
+                Ok((length, from)) => self.handle_packet(&bytes[..length], from),
                 // An earlier heartbeat went to a member whose port is closed by now.
                 Err(error) if error.kind() == ErrorKind::ConnectionRefused => {}
                 Err(error) => {
-                    let usual =
-                        [ErrorKind::WouldBlock, ErrorKind::TimedOut, ErrorKind::Interrupted];
-                    if !usual.contains(&error.kind()) {
+                    if error.kind() != ErrorKind::WouldBlock {
                         tracing::warn!(%error, "cannot receive heartbeats");
                     }
                     break;
                 }
             }
-        }
-        if let Err(error) = self.setup.socket.set_nonblocking(false) {
-            tracing::warn!(%error, "error on the heartbeat socket");
         }
     }
 
@@ -196,7 +218,7 @@ impl FailureDetector {
         if !due {
             return;
         }
-        if !self.progress.has_advanced((self.setup.progress)()) {
+        if !self.progress.has_advanced(self.setup.shards.iter().map(ShardPort::rounds).collect()) {
             // Every round gets here, but a skipped interval counts once.
             if self.held_back.is_none_or(|last| now.since(last) >= self.setup.profile.interval) {
                 self.held_back = Some(now);
@@ -205,7 +227,9 @@ impl FailureDetector {
             }
             return;
         }
-        self.skipped = 0;
+        // A shard without work may sleep for longer than an interval.
+        self.setup.shards.iter().for_each(ShardPort::wake);
+        (self.skipped, self.held_back) = (0, None);
         self.sent = Some(now);
         self.seq += 1;
         let position = self.setup.state.position();

@@ -6,7 +6,6 @@ mod resolve;
 pub mod tally;
 
 use crate::context::{Joined, Local};
-use crate::shards::ShardPort;
 use crate::start_error::StartError;
 use crate::tasks::Tasks;
 use detector::{Addresses, FailureDetector, Setup};
@@ -29,7 +28,7 @@ pub(crate) fn start(
     tasks: &mut Tasks,
 ) -> Result<mpsc::Receiver<Transition>, StartError> {
     let (transitions, changes) = mpsc::channel(MEMBERS_MAX * 2);
-    let (addresses, shards) = (Addresses::default(), joined.shards.clone());
+    let (addresses, wakeup) = (Addresses::default(), tasks.wakeup()?);
     let is_v4 = socket.local_addr().is_ok_and(|address| address.is_ipv4());
     let detector = FailureDetector::new(Setup {
         socket,
@@ -41,17 +40,22 @@ pub(crate) fn start(
         opinions: joined.opinions.clone(),
         heartbeats: Arc::clone(tally),
         transitions,
-        progress: Box::new(move || shards.iter().map(ShardPort::rounds).collect()),
+        shards: joined.shards.clone(),
+        wakeup: Arc::clone(&wakeup),
         failure: tasks.failure(),
         keys: local.secret.clone().map(|secret| HeartbeatKeys::new(secret, joined.cluster)),
         env: Arc::clone(&local.env),
     });
     let mut detector = detector.map_err(|error| StartError::system("heartbeats", error))?;
+    let failure = tasks.failure();
     tasks.thread("zepto-detector", move |stop| {
         while !stop.load(Ordering::Acquire) {
             detector.do_work();
+            if let Err(error) = detector.wait() {
+                failure.end_node(format!("cannot wait for heartbeats: {error}; start it again"));
+            }
         }
     })?;
-    tasks.spawn(resolve::resolve(joined.node, joined.log.clone(), addresses, is_v4));
+    tasks.spawn(resolve::resolve(joined.node, joined.log.clone(), addresses, is_v4, wakeup));
     Ok(changes)
 }

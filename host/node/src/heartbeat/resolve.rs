@@ -9,18 +9,28 @@ use std::sync::Arc;
 use zepto_control::ControlLog;
 use zepto_core::NodeId;
 use zepto_core::topology::MemberState;
+use zepto_transport::Wakeup;
 
 /// Time between two resolutions of the members' addresses.
 const RESOLVE_EVERY: Duration = Duration::from_secs(30);
 
 /// Keeps the members' heartbeat addresses resolved. This is a task apart from the failure detector,
-/// which must never wait for a name server.
-pub async fn resolve(me: NodeId, log: Log, addresses: Addresses, is_v4: bool) {
+/// which must never wait for a name server. It wakes the detector when the topology has changed.
+pub async fn resolve(
+    me: NodeId,
+    log: Log,
+    addresses: Addresses,
+    is_v4: bool,
+    detector: Arc<Wakeup>,
+) {
     let state = Arc::clone(log.state());
     loop {
         // Not the view's index, which symbols do not change. Read first, so that no view is missed.
         let index = state.index();
         let view = state.view();
+        if let Err(error) = detector.wake() {
+            tracing::debug!(%error, "cannot wake the failure detector");
+        }
         let members: Vec<(NodeId, String)> = view
             .placement()
             .members

@@ -24,8 +24,8 @@ use zepto_transport::{ConnectRequest, Listener};
 
 /// How long a nonce is valid.
 const NONCE_LIFETIME: Duration = Duration::from_secs(10);
-/// Time between two checks whether the node stops.
-const STOP_CHECK: Duration = Duration::from_millis(100);
+/// Longest time for which a listener that found no free descriptor accepts nothing.
+const ACCEPT_AGAIN_AFTER: Duration = Duration::from_secs(1);
 
 /// Lanes that were requested and are not connected yet.
 pub struct ExpectedLanes {
@@ -47,6 +47,7 @@ impl ExpectedLanes {
         let listener = Listener::bind(&socket).map_err(|error| {
             StartError::system("the listener for shared memory", std::io::Error::other(error))
         })?;
+        let listener = listener.until(tasks.wakeup()?);
         let lanes = Arc::new(Self { socket, shards, expected: Mutex::default(), env });
         let (served, runtime) = (Arc::clone(&lanes), tokio::runtime::Handle::current());
         tasks.thread("zepto-listener", move |stop| {
@@ -88,7 +89,7 @@ impl ExpectedLanes {
 /// Accepts lanes until `stop` is set. Needs a thread.
 fn serve(mut listener: Listener, lanes: &ExpectedLanes, stop: &AtomicBool) {
     while !stop.load(Ordering::Acquire) {
-        match listener.accept(STOP_CHECK) {
+        match listener.accept(ACCEPT_AGAIN_AFTER) {
             Ok(Some(offered)) => accept(offered, lanes),
             Ok(None) => {}
             Err(error) => {

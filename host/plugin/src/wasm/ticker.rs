@@ -9,10 +9,6 @@ use wasmtime::Engine;
 
 /// Time between two ticks.
 const TICK: Duration = Duration::from_millis(1);
-/// Ticks without a call after which the ticker sleeps.
-const AWAKE_TICKS: u32 = 50;
-/// Longest sleep before the ticker checks `stop`: a stopping node waits for it.
-const SLEEP: Duration = Duration::from_millis(100);
 
 /// The ticker of one engine.
 pub struct Ticker {
@@ -32,39 +28,33 @@ impl Ticker {
         }
     }
 
-    /// Ticks until `stop` is set. It must run before any plugin does: without it no call is
-    /// interrupted.
+    /// Ticks until `stop` is set and its thread is unparked, as by [`wake`](Self::wake). It must
+    /// run before any plugin does: without it no call is interrupted.
     pub fn run(&self, stop: &AtomicBool) {
         self.thread.get_or_init(std::thread::current);
-        let mut idle = 0;
         while !stop.load(Ordering::Acquire) {
-            if self.calls.load(Ordering::SeqCst) > 0 {
-                idle = 0;
-            } else {
-                idle += 1;
-            }
-            if idle < AWAKE_TICKS {
-                std::thread::park_timeout(TICK);
-                self.engine.increment_epoch();
-                continue;
-            }
+            // Also after a call that has ended already: so calls wake it once a tick at most.
+            std::thread::park_timeout(TICK);
+            self.engine.increment_epoch();
             self.sleeps.store(true, Ordering::SeqCst);
             // This sees a call that began before the store; a later call wakes this thread.
-            if self.calls.load(Ordering::SeqCst) == 0 {
-                std::thread::park_timeout(SLEEP);
+            if self.calls.load(Ordering::SeqCst) == 0 && !stop.load(Ordering::Acquire) {
+                std::thread::park();
             }
             self.sleeps.store(false, Ordering::SeqCst);
-            idle = 0;
         }
+    }
+
+    /// Ends the sleep of the ticker.
+    pub fn wake(&self) {
+        self.thread.get().into_iter().for_each(Thread::unpark);
     }
 
     /// Keeps the ticker awake until the guard is dropped.
     pub(super) fn enter(&self) -> Ticking<'_> {
         self.calls.fetch_add(1, Ordering::SeqCst);
-        if self.sleeps.load(Ordering::SeqCst)
-            && let Some(thread) = self.thread.get()
-        {
-            thread.unpark();
+        if self.sleeps.load(Ordering::SeqCst) {
+            self.wake();
         }
         Ticking(self)
     }

@@ -5,6 +5,7 @@
 //! deadline. There is no encryption and no password: the kernel reports the user of the peer.
 
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use rustix::event::{PollFd, PollFlags};
@@ -38,6 +39,7 @@ pub struct Listener {
     listener: OwnedFd,
     pending: Vec<Pending>,
     counts: ListenerCounts,
+    stop: Option<Arc<Wakeup>>,
 }
 
 /// A client that has connected and not sent its request yet.
@@ -59,7 +61,12 @@ impl Listener {
         let address = SocketAddrUnix::new_abstract_name(name.as_bytes()).map_err(bad_name)?;
         rustix::net::bind(&listener, &address).map_err(bad_name)?;
         rustix::net::listen(&listener, BACKLOG).map_err(ConnectError::os("listen"))?;
-        Ok(Self { listener, pending: Vec::new(), counts: ListenerCounts::default() })
+        Ok(Self { listener, pending: Vec::new(), counts: ListenerCounts::default(), stop: None })
+    }
+
+    /// Makes [`accept`](Self::accept) return at once while this wakeup is signalled.
+    pub fn until(self, stop: Arc<Wakeup>) -> Self {
+        Self { stop: Some(stop), ..self }
     }
 
     /// Waits for a client's request; `None` after the timeout. A client is rejected and counted if
@@ -88,7 +95,7 @@ impl Listener {
             let before = self.pending.len();
             self.pending.retain(|pending| pending.deadline > now);
             self.counts.silent += (before - self.pending.len()) as u64;
-            if now >= deadline {
+            if now >= deadline || ready.stop {
                 return Ok(None);
             }
         }
@@ -111,11 +118,13 @@ impl Listener {
         if is_listening && self.pending.len() < SHM_HANDSHAKES_MAX {
             fds.push(PollFd::new(&self.listener, PollFlags::IN));
         }
+        fds.extend(self.stop.as_deref().map(|stop| PollFd::new(stop, PollFlags::IN)));
         poll(&mut fds, deadline)?;
         let is_ready = |fd: &PollFd<'_>| !fd.revents().is_empty();
+        let stop = self.stop.is_some() && fds.pop().as_ref().is_some_and(is_ready);
         let listener = fds.get(self.pending.len()).is_some_and(is_ready);
         let pending = (0..self.pending.len()).filter(|&index| fds.get(index).is_some_and(is_ready));
-        Ok(Ready { pending: pending.collect(), listener })
+        Ok(Ready { pending: pending.collect(), listener, stop })
     }
 
     /// Accepts one connection; false when this process has no descriptor for it.
@@ -157,6 +166,7 @@ impl Listener {
 struct Ready {
     pending: Vec<usize>,
     listener: bool,
+    stop: bool,
 }
 
 /// A client's request for a lane. Dropping it closes the connection without an answer.
