@@ -29,5 +29,6 @@ mod snapshots;
 mod start_log;
 mod startup;
 mod storm;
+mod threads;
 mod ucx;
 mod upgrade;

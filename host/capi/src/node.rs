@@ -7,9 +7,11 @@ use crate::sigpipe;
 use crate::status::*;
 use crate::text::{zepto_str, zepto_text};
 use ::zepto_node::config::Config;
-use ::zepto_node::{Node, Round, StartError};
+use ::zepto_node::{CoreSet, Node, Round, StartError};
 use core::time::Duration;
+use std::panic::resume_unwind;
 use std::sync::{Arc, OnceLock, TryLockError};
+use std::thread::available_parallelism;
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::Mutex;
 use tokio::sync::watch::Receiver;
@@ -120,11 +122,12 @@ fn open(toml: &str, polled: bool) -> Result<zepto_node, Failure> {
     (config.embedded, config.polled) = (true, polled);
     let secret_file = config.secret_file.as_ref();
     let secret_file = secret_file.map_or_else(String::new, |path| path.display().to_string());
-    let mut threads = Builder::new_multi_thread();
-    threads.thread_name("zepto-node").on_thread_start(sigpipe::block_in_this_thread);
-    let runtime = threads.enable_io().enable_time().build();
-    let runtime = runtime.map_err(|error| Failure::new(ZEPTO_E_IO, error))?;
-    let running = match runtime.block_on(Node::start(config)) {
+    config.check().map_err(Failure::invalid)?;
+    let others = config.cores.as_ref().map(CoreSet::beside).transpose();
+    let runtime = runtime_on(others.map_err(Failure::invalid)?)?;
+    // The node's threads inherit the cores of the thread that starts it.
+    let started = runtime.block_on(runtime.spawn(Node::start(config)));
+    let running = match started.unwrap_or_else(|error| resume_unwind(error.into_panic())) {
         Ok(running) => running,
         Err(error) => {
             runtime.shutdown_background();
@@ -138,6 +141,21 @@ fn open(toml: &str, polled: bool) -> Result<zepto_node, Failure> {
     let inner = Arc::new(Inner { running, failed: OnceLock::new() });
     runtime.spawn(watch(failure, Arc::clone(&state), Arc::clone(&inner)));
     Ok(zepto_node { state, address, secret_file, inner, rounds, runtime: Some(runtime) })
+}
+
+/// The runtime of a node, on these cores or on those of this thread.
+fn runtime_on(cores: Option<CoreSet>) -> Result<Runtime, Failure> {
+    let mut threads = Builder::new_multi_thread();
+    if let Some(cores) = cores {
+        threads.worker_threads(cores.count().min(available_parallelism().map_or(1, usize::from)));
+    }
+    threads.thread_name("zepto-node").on_thread_start(move || {
+        sigpipe::block_in_this_thread();
+        if let Some(Err(error)) = cores.as_ref().map(CoreSet::enter) {
+            tracing::warn!(%error, "a thread of the node may run on the core of a shard");
+        }
+    });
+    threads.enable_io().enable_time().build().map_err(|error| Failure::new(ZEPTO_E_IO, error))
 }
 
 /// Stops a node that has failed: it was declared dead while it was suspended, or lost its log.
@@ -277,7 +295,7 @@ impl zepto_node {
             if let Err(error) = ended
                 && error.is_panic()
             {
-                std::panic::resume_unwind(error.into_panic());
+                resume_unwind(error.into_panic());
             }
         }
         self.state.close();

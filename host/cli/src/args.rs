@@ -10,7 +10,7 @@ use zepto_console::secret::SecretArgs;
 use zepto_core::size::Size;
 use zepto_host::command::Command as Tool;
 use zepto_host::plugin::PluginFlags;
-use zepto_node::config::{Config, ProfileName};
+use zepto_node::config::{Config, CoreList, ProfileName};
 use zepto_node::plugins::preset::{self, Place};
 
 /// A cluster host with WebAssembly plugins that keeps market ticks
@@ -111,9 +111,13 @@ pub struct RunArgs {
     /// Plugins
     #[command(flatten)]
     plugins: PluginFlags,
-    /// Number of threads that append ticks: 1, 2, 4, 8 or 16
+    /// Number of threads that append ticks: 1, 2, 4, 8 or 16 [default: 1 to 4, by cores and memory]
     #[arg(long, value_name = "N")]
     shards: Option<u16>,
+    /// Run one shard on each of these cores, such as 2,3 or 2-5. The shards never sleep, and all
+    /// other threads keep off their cores
+    #[arg(long, value_name = "LIST")]
+    cores: Option<CoreList>,
     /// Weight of the node: 100 is the ordinary share of the partitions, 0 owns nothing [default:
     /// what an operator has set, or 100]
     #[arg(long, value_name = "N")]
@@ -171,7 +175,8 @@ impl RunArgs {
         config.allow_native |= self.plugins.allow_native;
         set(&mut config.expect, self.plugins.expect.map(Some));
         self.plugins.apply(&mut config.plugins)?;
-        set(&mut config.shards, self.shards);
+        set(&mut config.shards, self.shards.map(Some));
+        set(&mut config.cores, self.cores.map(Some));
         set(&mut config.weight, self.weight.map(Some));
         set(&mut config.zone, self.zone);
         set(&mut config.join_timeout_ms, self.join_timeout_ms);

@@ -28,12 +28,7 @@ fn main() -> ExitCode {
                 "the allocator keeps freed memory, so large answers may exceed --memory"
             );
         }
-        let runtime = tokio::runtime::Runtime::new();
-        let runtime = runtime.map_err(|error| Failure::failed("cannot start", error))?;
-        let result = runtime.block_on(dispatch(cli));
-        // Do not wait for the thread that reads standard input.
-        runtime.shutdown_background();
-        result
+        dispatch(cli)
     });
     match result {
         Ok(()) => ExitCode::SUCCESS,
@@ -51,11 +46,21 @@ fn is_node(cli: &Cli) -> bool {
     matches!(cli.command, None | Some(Command::Run(_)))
 }
 
-async fn dispatch(cli: Cli) -> Result<(), Failure> {
+/// Runs a future on a new runtime, whose threads inherit the cores of this one.
+fn block_on(work: impl Future<Output = Result<(), Failure>>) -> Result<(), Failure> {
+    let runtime = tokio::runtime::Runtime::new();
+    let runtime = runtime.map_err(|error| Failure::failed("cannot start", error))?;
+    let result = runtime.block_on(work);
+    // Do not wait for the thread that reads standard input.
+    runtime.shutdown_background();
+    result
+}
+
+fn dispatch(cli: Cli) -> Result<(), Failure> {
     match cli.command {
-        None => run::run(cli.run).await,
-        Some(Command::Run(args)) => run::run(*args).await,
-        Some(Command::Tool(command)) => command.run().await,
+        None => run::run(cli.run),
+        Some(Command::Run(args)) => run::run(*args),
+        Some(Command::Tool(command)) => block_on(command.run()),
         Some(Command::Completions { shell }) => {
             let mut script = Vec::new();
             clap_complete::generate(shell, &mut Cli::command(), "zepto-host", &mut script);

@@ -1,7 +1,7 @@
 //! `zepto-host run`: starts a node, and stops it on a signal.
 
 use crate::args::RunArgs;
-use crate::ucx;
+use crate::{block_on, ucx};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::sync::oneshot;
 use zepto_console::failure::Failure;
@@ -9,19 +9,26 @@ use zepto_console::format;
 use zepto_console::launch::Announcement;
 use zepto_console::signal::{Hangups, Signals, stdin_end};
 use zepto_node::config::Config;
-use zepto_node::{Node, StartError, StopReport};
+use zepto_node::{CoreSet, Node, StartError, StopReport};
 
 /// Runs a node until it is stopped or fails.
-pub async fn run(args: RunArgs) -> Result<(), Failure> {
+pub fn run(args: RunArgs) -> Result<(), Failure> {
     let config = args.clone().into_config()?;
     if args.print_config {
-        return format::print(&config.print());
+        // A comment, so that the file suits other machines too.
+        let chosen = format!("# Without `shards`, this node has {}.\n", config.shard_count());
+        let chosen = if config.shards.is_none() { chosen.as_str() } else { "" };
+        return format::print(&format!("{chosen}{}", config.print()));
     }
     if config.transport == "ucx" {
         ucx::prepare()?;
     }
     raise_descriptor_limit();
-    serve(args, config).await
+    if let Some(cores) = &config.cores {
+        let others = CoreSet::beside(cores).map_err(|error| failure_of(&error.into()))?;
+        others.enter().map_err(|error| Failure::failed("cannot leave the shards' cores", error))?;
+    }
+    block_on(serve(args, config))
 }
 
 /// Each client takes a file descriptor. With the usual soft limit of 1,024, clients could take

@@ -151,6 +151,8 @@ impl Cluster {
         let command = node_command(&program, name, "127.0.0.1:0", &data_dir, &[]);
         let mut command = Command::from(command);
         command.args(["--profile", "fast", "--log", "info", "--copies", &self.copies.to_string()]);
+        // The nodes share this machine, and each would choose shards for all of its cores.
+        command.args(["--shards", "1"]);
         if let Some(memory) = &self.memory {
             command.args(["--memory", memory]);
         }

@@ -8,6 +8,7 @@ mod balance;
 pub mod config;
 mod container;
 mod context;
+mod cores;
 mod emptied;
 mod feeds;
 mod heartbeat;
@@ -31,6 +32,7 @@ mod tasks;
 mod testing;
 mod transport;
 
+pub use cores::CoreSet;
 pub use membership::leave::{Abandoned, Cause};
 pub use node::{Node, StopReport};
 pub use shards::Round;

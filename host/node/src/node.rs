@@ -8,6 +8,7 @@ use crate::balance::Balancer;
 use crate::config::Config;
 use crate::container::check_memory;
 use crate::context::{Joined, Local};
+use crate::cores::CoreSet;
 use crate::membership::leave::{Abandoned, Cause, Leaver};
 use crate::membership::start::{Entered, activate_first, enter};
 use crate::membership::{self, gone};
@@ -88,8 +89,10 @@ impl fmt::Display for StopReport {
     }
 }
 
-async fn start(config: Config) -> Result<Node, StartError> {
+async fn start(mut config: Config) -> Result<Node, StartError> {
     config.check()?;
+    config.shards = Some(config.shard_count());
+    let others = config.cores.as_ref().map(CoreSet::beside).transpose()?;
     check_memory(config.memory.0);
     let env: Arc<dyn Env> = Arc::new(Real::new());
     let secret = config.secret_file.as_deref().map(ClusterSecret::open).transpose()?;
@@ -135,7 +138,7 @@ async fn start(config: Config) -> Result<Node, StartError> {
         let (entered, settings) =
             enter(&config, &mut data_dir, node, consensus.clone(), &mut tasks).await?;
         let (node, log) = (entered.node, entered.log.clone());
-        let rounds = assemble(&config, &service, entered, bound.udp, &mut tasks)?;
+        let rounds = assemble((&config, others), &service, entered, bound.udp, &mut tasks)?;
         tasks.spawn(settings.follow(node, log.clone()));
         tasks.spawn(gone::forget(log.clone(), local.peers.clone(), consensus));
         activate_first(&log, node, incarnation).await?;
@@ -214,7 +217,7 @@ async fn close(server: tokio::task::JoinHandle<DrainReport>, admin: Option<Admin
 /// Starts the parts of a member, each with its threads and tasks. Returns the shards' rounds if
 /// they are polled.
 fn assemble(
-    config: &Config,
+    (config, others): (&Config, Option<CoreSet>),
     service: &Service,
     Entered { node, cluster, log, is_new }: Entered,
     udp: UdpSocket,
@@ -222,9 +225,7 @@ fn assemble(
 ) -> Result<Vec<Round>, StartError> {
     let (local, observer) = (&*service.local, &service.observer);
     let (me, views) = ((node, local.incarnation), log.state().views());
-    let started = shards::start(config, me, views, &local.env, &local.transports, &tasks.failure());
-    let (shards, threads, rounds) = started.map_err(|e| StartError::system("the shards", e))?;
-    tasks.keep_shards(threads);
+    let (shards, rounds) = shards::start((config, others), me, views, local, tasks)?;
     let (store_limit_bytes, opinions) = (config.memory.0, Default::default());
     let joined = Joined { node, cluster, log, shards, store_limit_bytes, opinions };
     let lanes = IncomingLanes::start(local, &joined, tasks)?;
@@ -250,7 +251,8 @@ fn assemble(
 
 impl Node {
     /// Starts a node: joins the cluster of its seeds, or bootstraps one. Needs a multi-threaded
-    /// Tokio runtime with I/O and time.
+    /// Tokio runtime with I/O and time. With `cores`, its threads and the one that awaits the start
+    /// must have entered [`CoreSet::beside`] them.
     ///
     /// The futures of a node are boxed, so that their code is compiled with this crate and not
     /// again with every program.

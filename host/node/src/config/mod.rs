@@ -3,8 +3,11 @@
 //! Every field except the node's id has a default that works on one machine. An unknown key is an
 //! error that names it. `--print-config` prints the effective configuration as a file.
 
+mod cores;
 mod idle;
+mod shards;
 
+pub use cores::CoreList;
 pub use idle::IdleConfig;
 
 use serde::{Deserialize, Serialize};
@@ -14,7 +17,7 @@ use zepto_core::controllers::restore::Return;
 use zepto_core::detect::Profile;
 use zepto_core::limits::{
     CONFIG_BYTES_MAX, COPIES_MAX, NODE_NAME_BYTES_MAX, PARTITION_BITS_DEFAULT, PARTITION_BITS_MAX,
-    PLUGINS_MAX, SEEDS_MAX, SHARDS_MAX, WEIGHT_MAX,
+    PLUGINS_MAX, SEEDS_MAX, WEIGHT_MAX,
 };
 use zepto_core::size::Size;
 use zepto_plugin::config::PluginConfig;
@@ -48,8 +51,10 @@ pub struct Config {
     /// File with the cluster secret: one key, or two during a rotation. Without it there is neither
     /// authentication nor encryption.
     pub secret_file: Option<PathBuf>,
-    /// Threads that append ticks: 1, 2, 4, 8 or 16.
-    pub shards: u16,
+    /// Threads that append ticks: 1, 2, 4, 8 or 16. Without it, see [`Config::shard_count`].
+    pub shards: Option<u16>,
+    /// A core for each shard, on which it only spins. See [`crate::CoreSet`] for the other threads.
+    pub cores: Option<CoreList>,
     /// Weight of this node's share of the partitions; 100 is normal, 0 owns nothing. Without it,
     /// the one that an operator has set, or 100.
     pub weight: Option<u16>,
@@ -167,7 +172,8 @@ impl Default for Config {
             memory: Size(1 << 30),
             data_dir: PathBuf::new(),
             secret_file: None,
-            shards: 1,
+            shards: None,
+            cores: None,
             weight: None,
             zone: String::new(),
             insecure_bind: false,
@@ -291,8 +297,7 @@ impl Config {
         value("seeds", self.seeds.len() <= SEEDS_MAX, || format!("at most {SEEDS_MAX}"))?;
         self.check_transport()?;
         self.check_plugins()?;
-        let shards = self.shards.is_power_of_two() && self.shards <= SHARDS_MAX;
-        value("shards", shards, || "1, 2, 4, 8 or 16".into())?;
+        self.check_shards()?;
         let weight = self.weight.unwrap_or_default();
         value("weight", weight <= WEIGHT_MAX, || format!("0 to {WEIGHT_MAX}"))?;
         let bits = self.cluster.partition_bits;
@@ -381,6 +386,7 @@ mod tests {
     fn printed_config_parses_back_equal() {
         let config = Config {
             seeds: vec!["h:1".into(), "[::1]:2".into()],
+            cores: "4,2".parse().ok(),
             retention: RetentionConfig { bytes: Some(Size(5 << 30)), ..Default::default() },
             ..valid_config()
         };
@@ -414,7 +420,7 @@ mod tests {
             }),
             ("expect", |c| c.expect = Some(0)),
             ("expect", |c| c.expect = Some(3)),
-            ("shards", |c| c.shards = 3),
+            ("shards", |c| c.shards = Some(3)),
             ("weight", |c| c.weight = Some(1001)),
             ("cluster.copies", |c| c.cluster.copies = Some(5)),
             ("memory", |c| c.memory = Size(1)),

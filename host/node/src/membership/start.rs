@@ -154,7 +154,7 @@ fn request(config: &Config, local: &Local, cluster: Option<u128>, voter: u64) ->
         name: local.name.clone(),
         incarnation: local.incarnation,
         address: local.address.clone(),
-        shards: config.shards,
+        shards: config.shard_count(),
         // Set for each attempt.
         weight: 0,
         zone: String::new(),

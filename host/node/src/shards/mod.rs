@@ -1,26 +1,28 @@
 //! The node's shards: their threads, and how the rest of the node reaches them.
 
 mod confirm;
+mod memory;
 mod port;
 mod runner;
 
 pub use confirm::confirm;
 pub use port::{ShardPort, by_shard, port_of};
 
-use crate::config::Config;
-use crate::tasks::NodeFailure;
+use crate::config::{Config, CoreList, IdleConfig};
+use crate::context::Local;
+use crate::cores::CoreSet;
+use crate::start_error::StartError;
+use crate::tasks::{NodeFailure, Tasks};
 use arc_swap::ArcSwap;
 use runner::Runner;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
-use zepto_core::env::Env;
 use zepto_core::view::View;
 use zepto_core::{Incarnation, NodeId};
 use zepto_shard::Identity;
 use zepto_store::{Retention, Store, StoreConfig, StoreReader};
-use zepto_transport::AnyTransport;
 
 /// The limits of retention for all shards together.
 pub(crate) fn retention(shards: &[ShardPort]) -> Retention {
@@ -39,39 +41,62 @@ pub struct ShardThreads {
 }
 
 /// Starts the shards, each with its end of the transport. Each gets its own thread, unless the
-/// shards are polled: then the node's program runs the rounds that are returned.
+/// shards are polled: then the node's program runs the rounds that are returned. `others` are the
+/// cores beside those of pinned shards.
 ///
 /// # Errors
 /// The system has no thread or descriptor left, or the memory is too small.
 pub(crate) fn start(
-    config: &Config,
+    (config, others): (&Config, Option<CoreSet>),
     (node, incarnation): (NodeId, Incarnation),
     views: &Arc<ArcSwap<View>>,
-    env: &Arc<dyn Env>,
-    transports: &[AnyTransport],
-    failure: &NodeFailure,
-) -> io::Result<(Vec<ShardPort>, ShardThreads, Vec<Round>)> {
+    Local { env, transports, .. }: &Local,
+    tasks: &mut Tasks,
+) -> Result<(Vec<ShardPort>, Vec<Round>), StartError> {
+    let failed = |error| StartError::system("the shards", error);
     let bits = views.load().placement().bits;
+    let cores = config.cores.as_ref().map_or(&[][..], CoreList::numbers);
+    let idle = if cores.is_empty() { config.idle.clone() } else { IdleConfig::only_spinning() };
     let stop = Arc::new(AtomicBool::new(false));
     let (mut ports, mut threads, mut rounds) = (Vec::new(), Vec::new(), Vec::<Round>::new());
-    for (shard, transport) in (0..config.shards).zip(transports) {
+    for (shard, transport) in (0..config.shard_count()).zip(transports) {
         let identity = Identity { node, incarnation, shard };
-        let store = open_store(config, bits)?;
+        let core = cores.get(usize::from(shard)).copied();
+        let store = open_store(config, bits).map_err(failed)?;
+        memory::start(shard, store.0.preparer(), core.zip(others), tasks)?;
         let (mut runner, port) =
-            Runner::new(identity, store, views, transport, &config.idle, env, &stop)?;
+            Runner::new(identity, store, views, transport, &idle, env, &stop).map_err(failed)?;
         if config.polled {
             rounds.push(Box::new(move || runner.round()));
         } else {
-            let thread = failure.thread(&format!("zepto-shard-{shard}"), move || runner.run());
-            threads.push(thread?);
+            threads.push(spawn(shard, runner, core, tasks.failure()).map_err(failed)?);
         }
         ports.push(port);
     }
-    Ok((ports.clone(), ShardThreads { stop, threads, ports }, rounds))
+    tasks.keep_shards(ShardThreads { stop, threads, ports: ports.clone() });
+    Ok((ports, rounds))
+}
+
+/// Starts the thread of a shard, on its core if it has one.
+fn spawn(
+    shard: u16,
+    runner: Runner,
+    core: Option<usize>,
+    failure: NodeFailure,
+) -> io::Result<JoinHandle<()>> {
+    failure.clone().thread(&format!("zepto-shard-{shard}"), move || {
+        if let Some(core) = core
+            && let Err(error) = CoreSet::only(core).enter()
+        {
+            let why = format!("a shard cannot run on core {core}: {error}; list another core");
+            return failure.end_node(why);
+        }
+        runner.run();
+    })
 }
 
 fn open_store(config: &Config, bits: u8) -> io::Result<(Store, StoreReader)> {
-    let shards = u64::from(config.shards);
+    let shards = u64::from(config.shard_count());
     let retention = &config.retention;
     let store = StoreConfig {
         partition_bits: bits,

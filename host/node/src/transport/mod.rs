@@ -49,7 +49,7 @@ pub fn open(config: &Config, address: SocketAddr) -> Result<Vec<AnyTransport>, S
         AnyTransport::UCX => ucx::open(config, address).map(AnyTransport::Ucx),
         name => Err(StartError::Transport(format!("nodes cannot use the transport {name:?}"))),
     };
-    (0..config.shards).map(open_one).collect()
+    (0..config.shard_count()).map(open_one).collect()
 }
 
 /// The name of the transport, as in the configuration.
