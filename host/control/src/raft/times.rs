@@ -59,7 +59,7 @@ impl Times {
     /// For machines close to each other with disks that sync in a few milliseconds.
     pub const FAST: Self = Self::of_ms(50, 200, 400, 15, 30);
     /// For everything else.
-    pub const DEFAULT: Self = Self::of_ms(100, 500, 1000, 30, 60);
+    pub const DEFAULT: Self = Self::of_ms(150, 500, 1000, 30, 60);
 
     const fn of_ms(heartbeat: u64, min: u64, max: u64, connect: u64, send: u64) -> Self {
         Self {
