@@ -11,7 +11,7 @@ use crate::entry;
 use crate::outcome::{BarrierError, Outcome, Reason};
 use core::time::Duration;
 use futures_util::future::BoxFuture;
-use openraft::raft::{AppendEntriesResponse, SnapshotResponse};
+use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse};
 use zepto_core::lock::Lock;
 
 /// Why a message has no answer. Nothing changed, unless the variant mentions it.
@@ -156,6 +156,17 @@ impl Raft {
             return Err(HandleError::Malformed("the snapshot is of another entry".into()));
         }
         drop(topology);
+        // A late snapshot may end before entries that this leader has sent since, which openraft
+        // does not expect. If the log has its last entry, committing that makes it needless.
+        let (now, last) = (self.metrics(), meta.last_log_id);
+        if vote == now.vote && vote.committed && now.last_log_index > last.map(|last| last.index) {
+            let entries = Vec::new();
+            let commit =
+                AppendEntriesRequest { vote, prev_log_id: last, entries, leader_commit: last };
+            if !self.is_contradicted(&commit) {
+                self.core.append_entries(commit).await.map_err(ended)?;
+            }
+        }
         let snapshot = Snapshot { meta, snapshot: Bytes(bytes.into()) };
         let answer = self.core.install_full_snapshot(vote, snapshot).await;
         answer.map(ChunkAnswer::Done).map_err(ended)

@@ -32,6 +32,8 @@ async fn wait_for_voters(world: &World, wanted: usize) {
         }
     };
     timeout(LONG, settled).await.unwrap_or_else(|_| panic!("{wanted} of {alive:?} do not vote"));
+    // The leader shows a change before the others have it.
+    sleep(Duration::from_millis(200)).await;
 }
 
 /// Members that come back vote again.
