@@ -29,6 +29,7 @@ mod snapshots;
 mod start_log;
 mod startup;
 mod storm;
+mod threads;
 mod ucx;
 mod upgrade;
 mod wakeups;

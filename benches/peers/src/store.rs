@@ -1,9 +1,11 @@
 //! Appends ticks to the store, and queries them.
 
 use crate::compare::{Settings, compare, limit, ours, peer};
-use crate::machine::time;
+use crate::machine::{FAR, pin, time};
 use arrow_array::builder::{Int64Builder, UInt8Builder, UInt64Builder};
 use std::hint::black_box;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread;
 use zepto_abi::{Kind, Tick};
 use zepto_benches::{append_all, empty, store_of, symbols, tick};
 use zepto_store::StoreReader;
@@ -65,7 +67,8 @@ fn builders(stream: &[u32]) -> f64 {
     })
 }
 
-/// With `is_reused`, the store has already held and dropped as many ticks, as under retention.
+/// With `is_reused`, the store has already held and dropped as many ticks, as under retention. As
+/// in a node, a second thread prepares new memory.
 fn append(stream: &[u32], is_reused: bool) -> f64 {
     let (mut store, reader) = store_of(SYMBOLS);
     if is_reused {
@@ -73,7 +76,17 @@ fn append(stream: &[u32], is_reused: bool) -> f64 {
         empty(&mut store, SYMBOLS);
     }
     let before = reader.counters().appended;
-    let ns = time(stream.len(), || append_all(&mut store, stream));
+    let (preparer, stop) = (store.preparer(), AtomicBool::new(false));
+    let ns = thread::scope(|scope| {
+        let preparing = scope.spawn(|| {
+            pin(FAR);
+            preparer.run(&stop);
+        });
+        let ns = time(stream.len(), || append_all(&mut store, stream));
+        stop.store(true, Ordering::Release);
+        preparing.thread().unpark();
+        ns
+    });
     assert_eq!(reader.counters().appended - before, stream.len() as u64, "all of it is there");
     ns
 }

@@ -7,6 +7,7 @@
 
 mod identity;
 mod member;
+mod shards;
 
 pub use identity::IdentityError;
 pub use member::MemberFile;
