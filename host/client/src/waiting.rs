@@ -11,6 +11,10 @@ use zepto_core::env::Env;
 use zepto_core::time::Nanos;
 use zepto_transport::waiting::{Agent, IdlePolicy, Poller, Waiter};
 
+/// Time for which a call yields its core before it sleeps: an acknowledgement over shared memory
+/// takes less than a sleep does.
+const YIELD_FOR: Duration = Duration::from_micros(50);
+
 /// The state of a producer's thread between its calls.
 pub(crate) struct Waiting {
     pub env: Real,
@@ -22,7 +26,11 @@ pub(crate) struct Waiting {
 
 impl Waiting {
     pub fn new(env: Real) -> Self {
-        let waiter = Waiter::new(IdlePolicy { park: Duration::MAX, ..IdlePolicy::default() });
+        let waiter = Waiter::new(IdlePolicy {
+            yielding: YIELD_FOR,
+            park: Duration::MAX,
+            ..IdlePolicy::default()
+        });
         Self { env, waiter, handed_out: None, has_alarm: false }
     }
 

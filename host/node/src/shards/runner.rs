@@ -94,9 +94,6 @@ impl Runner {
 
     /// Does rounds on this thread until the node stops.
     pub fn run(mut self) {
-        if let Err(error) = waiting::ask_for_short_slices() {
-            tracing::debug!(%error, "a shard keeps the usual time slices");
-        }
         let (poller, mut waiter) = (Arc::clone(&self.port.poller), Waiter::new(self.policy));
         while !self.stop.load(Ordering::Acquire) {
             if let Err(error) = waiter.step(&mut self, &poller) {

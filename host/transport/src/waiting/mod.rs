@@ -94,26 +94,3 @@ impl Waiter {
         Ok(if is_woken { 0 } else { agent.overslept() })
     }
 }
-
-/// Asks the scheduler for short time slices, so that this thread runs as soon as it is woken, even
-/// on a core where another thread computes. Its share of the core stays the same. Kernels before
-/// 6.12 ignore the request, and a thread with another scheduling policy is left alone.
-///
-/// # Errors
-/// The system does not allow it.
-pub fn ask_for_short_slices() -> io::Result<()> {
-    /// The shortest slice that Linux grants.
-    const SLICE_NS: u64 = 100_000;
-    const SIZE: u32 = size_of::<libc::sched_attr>() as u32;
-    let checked = |result| if result == 0 { Ok(()) } else { Err(io::Error::last_os_error()) };
-    // SAFETY: all fields are integers.
-    let mut settings: libc::sched_attr = unsafe { core::mem::zeroed() };
-    // SAFETY: the kernel writes at most `SIZE` bytes, which `settings` has.
-    checked(unsafe { libc::syscall(libc::SYS_sched_getattr, 0, &raw mut settings, SIZE, 0) })?;
-    if settings.sched_policy != libc::SCHED_OTHER as u32 {
-        return Ok(());
-    }
-    (settings.size, settings.sched_runtime) = (SIZE, SLICE_NS);
-    // SAFETY: the kernel reads `settings.size` bytes, which `settings` has.
-    checked(unsafe { libc::syscall(libc::SYS_sched_setattr, 0, &raw const settings, 0) })
-}
