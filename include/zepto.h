@@ -32,7 +32,7 @@
 #define ZEPTO_ABI_MAJOR 1
 
 // Minor version of the interface: adds functions and fields.
-#define ZEPTO_ABI_MINOR 5
+#define ZEPTO_ABI_MINOR 6
 
 // Success.
 #define ZEPTO_OK 0
@@ -677,6 +677,26 @@ ZEPTO_API
 zepto_status zepto_flush(struct zepto_producer *producer,
                          uint64_t timeout_ns,
                          struct zepto_account *account);
+
+// Sends the ticks that were taken, and sleeps until any tick is acknowledged or refused. Returns
+// `ZEPTO_E_TIMEOUT` if none was within `timeout_ns`, also if none is in flight. Since 1.6.
+// [owner's thread] [not callback-safe]
+//
+// Requirements:
+// `producer` must be a valid handle.
+ZEPTO_API zepto_status zepto_producer_wait(struct zepto_producer *producer, uint64_t timeout_ns);
+
+// Returns a descriptor for `epoll` or `poll`, which becomes readable when `zepto_poll` has
+// something to do. Call that function then, and after the last `zepto_ingest` before each sleep.
+// The descriptor belongs to the producer until that is freed: never read or close it. Since 1.6.
+// [owner's thread] [callback-safe]
+//
+// Requirements:
+// `producer` must be a valid handle, `out` writable, `error` NULL or writable.
+ZEPTO_API
+zepto_status zepto_producer_descriptor(struct zepto_producer *producer,
+                                       int32_t *out,
+                                       struct zepto_error **error);
 
 // Gives up ownership: the next thread that uses the producer owns it.
 // [owner's thread] [callback-safe]
