@@ -1,7 +1,7 @@
-//! Whoever hands something over wakes its receiver: no tick, query or switch waits for a timer.
+//! Every hand-over wakes its receiver: no tick, query or switch waits for a timer.
 //!
-//! Shards here neither spin nor yield, and sleep for most of a second. They count the work that they
-//! find after a sleep that nobody ended. The producer waits without a time limit.
+//! Shards here neither spin nor yield, and sleep for most of a second. They count the work that
+//! they find after a sleep that nobody ended. The producer waits without a time limit.
 
 use core::time::Duration;
 use rustix::event::{PollFd, PollFlags};

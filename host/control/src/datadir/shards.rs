@@ -1,7 +1,7 @@
 //! `shards`: the number of shards that the node chose when it was new, if that was more than one.
 //!
-//! Shards divide the memory, so with more of them the ticks of a symbol might no longer fit. That is
-//! why the number stays. Earlier releases have one shard, write no such file, and ignore it.
+//! Shards divide the memory, so with more of them the ticks of a symbol might no longer fit. That
+//! is why the number stays. Earlier releases have one shard, write no such file, and ignore it.
 
 use super::{DataDir, DataDirError, Result, read_small, replace_file};
 use zepto_core::limits::SHARDS_MAX;

@@ -52,8 +52,8 @@
 //! | 6.. | 2k, 2k+1 | refusals, four to a line: first index; count u32, reason u16, zero u16 |
 //!
 //! Lines that are written often are two lines apart, because processors fetch lines in pairs.
-//! `parked` has its own line because the other end reads it at every publication: beside the cursors,
-//! each change of a cursor would slow that read down.
+//! `parked` has its own line because the other end reads it at every publication: beside the
+//! cursors, each change of a cursor would slow that read down.
 //!
 //! # Ordering
 //!
@@ -61,8 +61,8 @@
 //! number, then `consumed`, then `settled`, with a fence between each; the sender loads them in the
 //! opposite order. No slot has a flag, and there is no lock or read-modify-write.
 //!
-//! One full fence orders the cursors against `parked`: each side writes its own word, fences, and reads
-//! the other's, so at least one of the two sees the other's write. This costs one fence per
+//! One full fence orders the cursors against `parked`: each side writes its own word, fences, and
+//! reads the other's, so at least one of the two sees the other's write. This costs one fence per
 //! publication, not per slot.
 //!
 //! # Sleeping

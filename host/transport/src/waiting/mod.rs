@@ -1,4 +1,4 @@
-//! How a thread that owns lanes waits for work: whoever hands something over wakes it.
+//! How a thread that owns lanes waits for work: every hand-over wakes it.
 //!
 //! A [`Poller`] is what the thread sleeps on: its [`Wakeup`], and the sockets of its lanes. A
 //! [`Waiter`] runs the rounds of an [`Agent`], and rests between them as its [`IdlePolicy`] says.
