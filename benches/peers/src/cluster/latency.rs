@@ -17,6 +17,9 @@ use std::time::Duration;
 /// The ticks that a system holds when it is asked for the last one.
 const BEFORE_LAST: Load = Load { ticks: 100_000, within: Duration::from_secs(10) };
 
+/// Time for a system to finish its start: a new cluster still drops surplus copies.
+const SETTLE_FOR: Duration = Duration::from_secs(1);
+
 /// Compare the latency of acknowledgements with Redis Streams
 #[derive(Args, Clone, Debug)]
 pub struct LatencyArgs {
@@ -109,6 +112,7 @@ fn run(settings: Settings, args: &LastArgs, cases: &[Case]) -> Result<()> {
             let knob = system.knob().and_then(|(_, values)| values.iter().copied().max());
             let name = system.name();
             let mut running = system.start(knob.unwrap_or(0)).doing(&name)?;
+            std::thread::sleep(SETTLE_FOR);
             for case in cases {
                 table.add(&case.name(), &name, case.measure(&mut *running).doing(&name)?);
             }

@@ -388,13 +388,14 @@ impl<L: Lanes> Producer<L> {
 
     /// Installs the published view if it is newer.
     fn install(&mut self) -> u64 {
-        let view = Arc::clone(self.view.load());
+        let view = self.view.load();
         if view.index() == self.installed.index() && self.streams.len() == view.partitions() {
             return 0;
         }
         if Defect::StaleRoute.planted() && self.installed.index() > 0 {
             return 0;
         }
+        let view = Arc::clone(view);
         if self.streams.len() != view.partitions() {
             // The first real view: nothing was sent under the empty one.
             self.streams = vec![Stream::STOPPED; view.partitions()];

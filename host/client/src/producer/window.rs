@@ -151,6 +151,9 @@ impl<T: Transport> Window<T> {
     ) -> u64 {
         self.settled = cursors.settled;
         let before = self.sender.released();
+        if before == cursors.settled {
+            return 0;
+        }
         if observer.is_some() || tickets.is_some() {
             let settled = (before..cursors.settled).filter(|index| !self.excluded.contains(index));
             for tick in settled.filter_map(|index| self.waiting(index)) {

@@ -9,9 +9,9 @@ use zepto_core::time::Nanos;
 
 /// A yield that takes longer gave the core to a thread that keeps it.
 const YIELD_TIME_MAX: Duration = Duration::from_micros(500);
-/// Time after a slow yield in which the thread does not yield. It grows tenfold up to the longest
-/// while yields stay slow, because each attempt delays ticks.
-const CROWDED_FOR: Duration = Duration::from_millis(100);
+/// Time after a slow yield in which the thread does not yield. It grows fourfold up to the longest
+/// while yields stay slow, because each attempt delays ticks. So a short disturbance is soon over.
+const CROWDED_FOR: Duration = Duration::from_millis(25);
 const CROWDED_FOR_MAX: Duration = Duration::from_secs(10);
 
 /// How long a thread without work does what, in this order.
@@ -76,7 +76,7 @@ impl Idle {
         if let Some(began) = self.yielded.take().filter(|at| now.since(*at) > YIELD_TIME_MAX) {
             let (until, time) = self.crowded;
             let is_again = began.since(until) < CROWDED_FOR;
-            let time = if is_again { time * 10 } else { Duration::ZERO };
+            let time = if is_again { time * 4 } else { Duration::ZERO };
             let time = time.clamp(CROWDED_FOR, CROWDED_FOR_MAX);
             self.crowded = (now.after(time), time);
         }
@@ -131,10 +131,10 @@ mod tests {
         let mut idle = idle();
         let attempts = (0..60_000).step_by(2).filter(|ms| yields_slowly(&mut idle, *ms));
         let attempts: Vec<u64> = attempts.collect();
-        assert_eq!(attempts[..4], [0, 102, 1104, 11_106]);
-        assert!(attempts.len() < 10, "{attempts:?}");
+        assert_eq!(attempts[..4], [0, 28, 130, 532]);
+        assert!(attempts.len() < 15, "{attempts:?}");
         assert!(yields_slowly(&mut idle, 100_000));
-        assert!(yields_slowly(&mut idle, 100_102), "a slow yield much later starts afresh");
+        assert!(yields_slowly(&mut idle, 100_028), "a slow yield much later starts afresh");
     }
 
     #[test]
