@@ -48,12 +48,8 @@ impl ExpectedLanes {
         })?;
         let listener = listener.until(tasks.wakeup()?);
         let lanes = Arc::new(Self { socket, shards, expected: Mutex::default(), env });
-        let (served, runtime) = (Arc::clone(&lanes), tokio::runtime::Handle::current());
-        tasks.thread("zepto-listener", move |stop| {
-            // The runtime watches the sockets of the lanes.
-            let _entered = runtime.enter();
-            serve(listener, &served, stop);
-        })?;
+        let served = Arc::clone(&lanes);
+        tasks.thread("zepto-listener", move |stop| serve(listener, &served, stop))?;
         Ok(lanes)
     }
 
