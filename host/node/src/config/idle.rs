@@ -1,5 +1,6 @@
 //! The section `idle` of the configuration.
 
+use super::{ConfigError, value};
 use core::time::Duration;
 use serde::{Deserialize, Serialize};
 use zepto_transport::waiting::IdlePolicy;
@@ -35,6 +36,16 @@ impl IdleConfig {
     /// Shards that have a core each never give it up.
     pub fn only_spinning() -> Self {
         Self { spin_us: u64::MAX, ..Self::default() }
+    }
+
+    pub(super) fn check(&self) -> Result<(), ConfigError> {
+        // A printed configuration has the default times beside the rounds.
+        let default = Self::default();
+        let one_spin = self.spins.is_none() || self.spin_us == default.spin_us;
+        value("idle.spins", one_spin, || "`spin_us` is set, too; remove `spins`".into())?;
+        let one_yield = self.yields.is_none() || self.yield_us == default.yield_us;
+        value("idle.yields", one_yield, || "`yield_us` is set, too; remove `yields`".into())?;
+        value("idle.park_us", (1..=1_000_000).contains(&self.park_us), || "1 to 1000000".into())
     }
 
     pub(crate) fn policy(&self) -> IdlePolicy {

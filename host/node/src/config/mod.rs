@@ -315,9 +315,7 @@ impl Config {
         value("snapshots.bytes_per_s", limit, || "at least 1MiB".into())?;
         value("memory", self.memory.0 >= 1 << 20, || "at least 1MiB".into())?;
         value("join_timeout_ms", self.join_timeout_ms > 0, || "more than 0".into())?;
-        value("idle.park_us", (1..=1_000_000).contains(&self.idle.park_us), || {
-            "1 to 1000000".into()
-        })
+        self.idle.check()
     }
 
     /// The base directory of snapshots.
@@ -405,7 +403,7 @@ mod tests {
     #[test]
     fn invalid_value_is_reported_with_key() {
         type Change = fn(&mut Config);
-        let cases: [(&str, Change); 16] = [
+        let cases: [(&str, Change); 17] = [
             ("node_id", |c| c.node_id.clear()),
             ("node_id", |c| c.node_id = "a b".into()),
             ("listen", |c| c.listen = "9000".into()),
@@ -421,6 +419,7 @@ mod tests {
             ("expect", |c| c.expect = Some(0)),
             ("expect", |c| c.expect = Some(3)),
             ("shards", |c| c.shards = Some(3)),
+            ("idle.spins", |c| (c.idle.spins, c.idle.spin_us) = (Some(64), 5)),
             ("weight", |c| c.weight = Some(1001)),
             ("cluster.copies", |c| c.cluster.copies = Some(5)),
             ("memory", |c| c.memory = Size(1)),
