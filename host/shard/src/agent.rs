@@ -47,6 +47,10 @@ impl Agent {
         self.0.counters()
     }
 
+    pub fn view_index(&self) -> u64 {
+        self.0.view_index()
+    }
+
     pub fn needs_polling(&self) -> bool {
         self.0.needs_polling()
     }

@@ -59,7 +59,7 @@ impl Observer {
         // Later views come all the time; only the first with this node ACTIVE must be installed.
         let active_from = self.condition.active_from(view.index());
         let behind = |index: u64| index < active_from;
-        let late = joined.shards.iter().position(|port| behind(port.counters().view_index));
+        let late = joined.shards.iter().position(|port| behind(port.view_index()));
         if let Some(shard) = late {
             return Some(format!("shard {shard} has not installed the view yet"));
         }

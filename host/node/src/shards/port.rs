@@ -23,6 +23,7 @@ pub struct ShardPort {
     pub(super) reader: StoreReader,
     /// Rounds of work so far; a shard that hangs does none.
     pub(super) rounds: Arc<AtomicU64>,
+    pub(super) view_index: Arc<AtomicU64>,
     pub(super) missed_wakeups: Arc<AtomicU64>,
     pub(super) counters: Arc<ArcSwap<ShardCounters>>,
     pub(super) takes_ticks: Arc<AtomicBool>,
@@ -50,6 +51,11 @@ impl ShardPort {
     /// Rounds of work so far.
     pub fn rounds(&self) -> u64 {
         self.rounds.load(Ordering::Relaxed)
+    }
+
+    /// The index of the view that the shard has worked by in its last round.
+    pub fn view_index(&self) -> u64 {
+        self.view_index.load(Ordering::Relaxed)
     }
 
     /// How often the shard found work after a sleep that nobody had ended.

@@ -61,6 +61,7 @@ impl Runner {
             transport: transport.clone(),
             requests,
             poller,
+            view_index: Arc::default(),
             missed_wakeups: Arc::default(),
             reader,
             rounds: Arc::default(),
@@ -136,6 +137,7 @@ impl waiting::Agent for Runner {
         let Self { agent, port, env, announce, .. } = self;
         let work = port.transport.progress() + agent.do_work(now, env.wall_ns());
         port.rounds.store(port.rounds.load(Ordering::Relaxed) + 1, Ordering::Relaxed);
+        port.view_index.store(agent.view_index(), Ordering::Relaxed);
         if let Some(requests) = agent.requests() {
             announce.send_replace(Arc::new(requests));
         }
