@@ -11,6 +11,9 @@ use zepto_transport::mailbox::{LaneReceiver, LaneSender, Link, Silent};
 use zepto_transport::waiting::{Carries, Poller, Watched};
 use zepto_transport::{LaneError, Line, Shm};
 
+/// What a connection fills, and what a shard reads.
+type SharedEnds = (Box<dyn LaneSink>, LaneReceiver<Shm>);
+
 /// Accepts a lane that has a connection of its own. `None` if it had to be refused.
 pub fn accept_lane(offered: OfferedLane, slots: u32) -> Option<LaneReceiver<Shm>> {
     let (ring, receiver) = match super::ring(slots).map_err(refusal) {
@@ -34,7 +37,7 @@ pub fn accept_shared_lane(
     slots: u32,
     poller: Arc<Poller>,
     credit: Arc<Notify>,
-) -> Result<(Box<dyn LaneSink>, LaneReceiver<Shm>), (Refusal, String)> {
+) -> Result<SharedEnds, (Refusal, String)> {
     let (ring, receiver) = super::ring(slots).map_err(refusal)?;
     let is_left = Arc::<AtomicBool>::default();
     let ring = LaneSender::new(ring, ToThread { poller, is_left: Arc::clone(&is_left) });
