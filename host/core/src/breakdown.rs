@@ -16,6 +16,11 @@ pub enum Broken<'a> {
     },
     /// The data directory is gone. The open file of the log still works.
     Directory,
+    /// The journal cannot be written, so the node takes no more ticks.
+    Journal {
+        /// Tells which other members are alive.
+        is_heard: &'a dyn Fn(NodeId) -> bool,
+    },
     /// A shard has stood still for so long that other members may take over.
     Shard {
         /// Tells which other members are alive.
@@ -42,7 +47,7 @@ pub fn reaction(broken: Broken<'_>, placement: &Placement, node: NodeId) -> Reac
         Broken::Directory => true,
         Broken::Log { .. } if Defect::GoesOnWithoutLog.planted() => true,
         Broken::Log { has_ticks } => has_ticks && !others.any(|member| member.takes_part()),
-        Broken::Shard { is_heard } => {
+        Broken::Shard { is_heard } | Broken::Journal { is_heard } => {
             !others.any(|member| is_heard(member.id)) || has_only_copy(placement, node, is_heard)
         }
     };

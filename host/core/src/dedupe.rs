@@ -47,6 +47,8 @@ pub struct Sequences {
     producer: ProducerId,
     /// When the producer was last bound or unbound, for expiry.
     seen: Nanos,
+    /// The producer is only known from a journal, so it counts as idle. `seen` gives its order.
+    is_replayed: bool,
     /// Number of lanes in which the producer is bound now.
     lanes: u32,
     /// The producer's current lane: the newest one that introduced it.
@@ -55,6 +57,24 @@ pub struct Sequences {
 }
 
 impl Sequences {
+    fn new(producer: ProducerId, seen: Nanos) -> Self {
+        Self { producer, seen, is_replayed: false, lanes: 0, session: 0, pages: Vec::new() }
+    }
+
+    /// The last accepted sequences that are not zero.
+    pub fn all(&self) -> impl Iterator<Item = (PartitionId, u64)> + '_ {
+        let pages = self.pages.iter().enumerate();
+        let pages = pages.filter_map(|(number, page)| Some((number * PAGE, page.as_deref()?)));
+        let all = pages.flat_map(|(first, page)| (first as u32..).map(PartitionId).zip(*page));
+        all.filter(|(_, last)| *last > 0)
+    }
+
+    /// Notes that a journal has a later tick of this producer than of those with a lower `order`.
+    #[inline]
+    pub fn note_replayed(&mut self, order: u64) {
+        self.seen = Nanos(order);
+    }
+
     /// The producer.
     pub fn producer(&self) -> ProducerId {
         self.producer
@@ -143,16 +163,40 @@ impl Producers {
     pub fn bind(&mut self, producer: ProducerId, now: Nanos) -> Result<u32, Refusal> {
         if let Some(&index) = self.index.get(&producer.0) {
             if let Some(Some(sequences)) = self.slots.get_mut(index as usize) {
-                sequences.seen = now;
+                (sequences.seen, sequences.is_replayed) = (now, false);
                 sequences.lanes += 1;
             }
             return Ok(index);
         }
         let index = self.free_place(now).ok_or(Refusal::LimitReached)?;
         self.index.insert(producer.0, index);
-        self.slots[index as usize] =
-            Some(Sequences { producer, seen: now, lanes: 1, session: 0, pages: Vec::new() });
+        self.slots[index as usize] = Some(Sequences { lanes: 1, ..Sequences::new(producer, now) });
         Ok(index)
+    }
+
+    /// Puts a producer from a journal at an index, in place of the one that was there. Returns its
+    /// sequences, which are empty; `None` if there is no such index.
+    pub fn replay(&mut self, index: u32, producer: ProducerId) -> Option<&mut Sequences> {
+        let place = Some(index as usize).filter(|place| *place < self.max)?;
+        if self.slots.len() <= place {
+            self.slots.resize_with(place + 1, || None);
+        }
+        if let Some(old) = self.slots[place].take() {
+            self.index.remove(&old.producer.0);
+        }
+        if let Some(earlier) = self.index.insert(producer.0, index) {
+            self.slots[earlier as usize] = None;
+        }
+        let sequences = Sequences { is_replayed: true, ..Sequences::new(producer, Nanos(0)) };
+        Some(self.slots[place].insert(sequences))
+    }
+
+    /// All producers with their indexes, the one that was seen longest ago first.
+    pub fn by_age(&self) -> Vec<(u32, &Sequences)> {
+        let all = (0..).zip(&self.slots).filter_map(|(index, slot)| Some((index, slot.as_ref()?)));
+        let mut all: Vec<_> = all.collect();
+        all.sort_by_key(|(_, one)| (one.lanes > 0, !one.is_replayed, one.seen));
+        all
     }
 
     /// Unbinds a producer when its lane is gone.
@@ -183,7 +227,7 @@ impl Producers {
     /// Keeps a producer from being forgotten for another [`Self::IDLE`].
     pub fn keep(&mut self, producer: ProducerId, now: Nanos) {
         if let Some(sequences) = self.index_of(producer).and_then(|index| self.get_mut(index)) {
-            sequences.seen = now;
+            (sequences.seen, sequences.is_replayed) = (now, false);
         }
     }
 
@@ -212,15 +256,16 @@ impl Producers {
     }
 
     fn free_place(&mut self, now: Nanos) -> Option<u32> {
+        if let Some(index) = self.slots.iter().position(Option::is_none) {
+            return Some(index as u32);
+        }
         if self.slots.len() < self.max {
             self.slots.push(None);
             return Some(self.slots.len() as u32 - 1);
         }
-        let idle = |slot: &Option<Sequences>| match slot {
-            Some(sequences) => sequences.lanes == 0 && now.since(sequences.seen) >= Self::IDLE,
-            None => true,
-        };
-        let index = self.slots.iter().position(idle)?;
+        let (index, oldest) = *self.by_age().first()?;
+        let is_idle = oldest.is_replayed || now.since(oldest.seen) >= Self::IDLE;
+        let index = Some(index as usize).filter(|_| oldest.lanes == 0 && is_idle)?;
         if let Some(old) = self.slots[index].take() {
             self.index.remove(&old.producer.0);
         }

@@ -106,6 +106,16 @@ pub enum Defect {
     FullReplicaRefuses,
     /// An owner goes on taking ticks although a replica is full.
     FullReplicaIgnored,
+    /// A copy that may have lost its last ticks leads although a whole one may come.
+    ShortCopyLeads,
+    /// An owner takes ticks without a holder that the log still counts as eligible.
+    OutdatedHolderLeads,
+    /// A copy that returns is trusted up to its end, not only up to its settled ticks.
+    UnsettledTailKept,
+    /// The position of a feed is kept before its rows are synced.
+    PositionBeforeSync,
+    /// A new copy counts as in sync before it is on its disk.
+    AdmittedBeforeSynced,
 }
 
 impl Defect {

@@ -39,6 +39,14 @@ pub const FEEDS_COUNTED_MAX: usize = 64;
 pub const FEED_NUMBERS_MAX: usize = 1 << 17;
 /// Restores that the control log remembers, so that no snapshot returns twice.
 pub const RESTORES_KEPT_MAX: usize = 100;
+/// Starts of a node that its journal remembers. A copy that served before them counts as lost.
+pub const LIVES_MAX: usize = 4096;
+/// Symbols that one deletion names.
+pub const DELETED_SYMBOLS_MAX: usize = INTERN_BATCH_MAX;
+/// Deletions that the control log remembers.
+pub const DELETIONS_KEPT_MAX: usize = 4096;
+/// Their partitions and symbols together: 128 deletions of all symbols in 4,096 partitions.
+pub const DELETION_WORDS_MAX: usize = 1 << 19;
 /// Ended jobs that the control log keeps.
 pub const JOBS_KEPT_MAX: usize = 100;
 /// Finished moves of all jobs that the control log keeps, so that they can be undone.
@@ -447,6 +455,8 @@ const _: () = {
     assert!(APPEND_BYTES_MAX + LOG_ENTRY_BYTES_MAX < LOG_MESSAGE_BYTES_MAX);
     assert!(LOG_MESSAGE_BYTES_MAX < PAYLOAD_BYTES_MAX as usize);
     assert!(FEED_NUMBERS_MAX * 16 + FEED_POSITIONS_MAX * 64 < LOG_ENTRY_BYTES_MAX);
+    assert!((1 << PARTITION_BITS_MAX) * 33 + LIVES_MAX * 11 < LOG_ENTRY_BYTES_MAX);
+    assert!(4 * ((1 << PARTITION_BITS_MAX) + DELETED_SYMBOLS_MAX) < DELETION_WORDS_MAX);
     assert!(SNAPSHOT_CHUNK_BYTES < LOG_ENTRY_BYTES_MAX);
     assert!(SYMBOLS_MAX as usize * SYMBOL_NAME_BYTES_MAX <= u32::MAX as usize);
     // Room for all names with their lengths, all assignments, members and feed positions.
@@ -455,6 +465,7 @@ const _: () = {
             + FEED_POSITIONS_MAX * 64
             + (1 << PARTITION_BITS_MAX) * (10 + 5 * COPIES_MAX + 256)
             + FEED_NUMBERS_MAX * 16
+            + DELETION_WORDS_MAX * 16
             + MEMBERS_MAX * 1024
             < SNAPSHOT_BYTES_MAX
     );

@@ -6,7 +6,7 @@
 //! |---|---|---|
 //! | bind producer | 1 | 0: producer index, 1: producer id |
 //! | bind partition | 2 | 0: partition, 1: epoch, 2: next sequence |
-//! | begin fill | 3 | 0: partition, 1: epoch, 2: next sequence, 4: first unsettled, 5: keep |
+//! | begin fill | 3 | 0: partition, 1: epoch, 2: next sequence, 4: unsettled, 5: keep and from |
 //! | accepted | 4 | 0: producer index, 1: partition, 2: its last sequence there |
 //! | rows | 5 | 0: partition, 1: number of rows, 2: digest |
 //! | expired | 5 | 0: partition, 1: zero, 4: table and symbol, 5: first sequence that is kept |
@@ -14,6 +14,7 @@
 //! | unsettled | 7 | 0: partition, 1: first unsettled sequence |
 //! | continue | 8 | 0: producer index, 1: partition, 2: last sequence there, 4: since |
 //! | room | 9 | 0: bytes, 1: refused ticks |
+//! | sync | 10 | |
 //!
 //! The first word of a tick is {producer index u32, low half of the producer's sequence u32}. In
 //! the ticks that follow a rows record, it is the sequence in the partition. Slots come from a
@@ -39,6 +40,7 @@ const FILLED: u8 = 6;
 const UNSETTLED: u8 = 7;
 const CONTINUE: u8 = 8;
 const ROOM: u8 = 9;
+const SYNC: u8 = 10;
 
 /// A control record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -73,6 +75,9 @@ pub enum Control {
         /// If true, the receiver keeps its ticks, and only unsettled ones follow. Otherwise it
         /// discards its ticks, and all of them follow.
         keep: bool,
+        /// Unless it is zero, the receiver catches up: it discards only the ticks from this sequence
+        /// on. Only with journals.
+        from: u64,
     },
     /// The last tick of a producer that the partition had stored when the backfill began.
     Accepted {
@@ -137,6 +142,9 @@ pub enum Control {
         /// Ticks that the owner has refused since it last asked, because the replica had no room.
         refused: u32,
     },
+    /// The replica acknowledges this record once all earlier ones are on its disk. Only with
+    /// journals.
+    Sync,
 }
 
 /// The oldest ticks of a series, which retention has dropped. A copy must drop those that it has,
@@ -208,6 +216,7 @@ pub fn control_of(slot: &Slot) -> Result<Control, UnknownControl> {
             next: slot[2],
             unsettled: slot[4],
             keep: slot[5] & 1 == 1,
+            from: slot[5] >> 1,
         }),
         ACCEPTED => Ok(Control::Accepted {
             index: slot[0] as u32,
@@ -238,6 +247,7 @@ pub fn control_of(slot: &Slot) -> Result<Control, UnknownControl> {
             since: Epoch(slot[4]),
         }),
         ROOM => Ok(Control::Room { bytes: slot[0], refused: slot[1] as u32 }),
+        SYNC => Ok(Control::Sync),
         unknown => Err(UnknownControl(unknown)),
     }
 }
@@ -252,8 +262,8 @@ impl Control {
             Self::BindPartition { partition, epoch, next } => {
                 (BIND_PARTITION, [partition.0 as u64, epoch.0, next, 0, 0])
             }
-            Self::BeginFill { partition, epoch, next, unsettled, keep } => {
-                (BEGIN_FILL, [partition.0 as u64, epoch.0, next, unsettled, keep as u64])
+            Self::BeginFill { partition, epoch, next, unsettled, keep, from } => {
+                (BEGIN_FILL, [partition.0 as u64, epoch.0, next, unsettled, from << 1 | keep as u64])
             }
             Self::Accepted { index, partition, last } => {
                 (ACCEPTED, [index as u64, partition.0 as u64, last, 0, 0])
@@ -270,6 +280,7 @@ impl Control {
                 (CONTINUE, [index as u64, partition.0 as u64, last, since.0, 0])
             }
             Self::Room { bytes, refused } => (ROOM, [bytes, refused as u64, 0, 0, 0]),
+            Self::Sync => (SYNC, [0; 5]),
         };
         [words[0], words[1], words[2], head(record), words[3], words[4], 0, 0]
     }
@@ -277,7 +288,7 @@ impl Control {
     /// The partition that the record is about, if any.
     pub const fn partition(&self) -> Option<PartitionId> {
         match *self {
-            Self::BindProducer { .. } | Self::Room { .. } => None,
+            Self::BindProducer { .. } | Self::Room { .. } | Self::Sync => None,
             Self::BindPartition { partition, .. }
             | Self::BeginFill { partition, .. }
             | Self::Accepted { partition, .. }

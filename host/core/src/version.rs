@@ -37,8 +37,10 @@ impl Version {
     pub const PLACEMENT_NEWS: Self = Self(9);
     /// Since this version, the log knows of which partitions the ticks are still to return.
     pub const RETURNS: Self = Self(10);
+    /// Since this version, members can keep journals, and ticks can be deleted.
+    pub const JOURNAL: Self = Self(11);
     /// The newest version that this program knows.
-    pub const NEWEST: Self = Self::RETURNS;
+    pub const NEWEST: Self = Self::JOURNAL;
 
     /// The version after this one.
     #[must_use]

@@ -91,8 +91,7 @@ impl Raft {
         let (version, subjects) = self.state.with_topology(|topology| {
             (topology.version, Subject::all_of(command, &topology.placement))
         });
-        let begins = matches!(command, Command::Upgrade { .. } | Command::CreateCluster { .. });
-        if command.since() > version && !begins {
+        if command.since() > version && !command.sets_version() {
             let since = command.since();
             let text = format!(
                 "this needs version {since} of the cluster, which has version {version} until the \

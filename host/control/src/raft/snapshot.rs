@@ -4,8 +4,8 @@
 //! order of their ids. Format 2 has the cluster version before the placement. From version 3 on, it
 //! has the feed positions and the state of the balancing after the placement, from version 4 on
 //! also the jobs, from version 5 on the snapshots of ticks, from version 6 on whether the
-//! number of copies is still open, and from version 10 on the return of ticks. From version 6 on,
-//! the first name may be empty: no symbol has its id.
+//! number of copies is still open, from version 10 on the return of ticks, and from version 11 on
+//! journals and deletions. From version 6 on, the first name may be empty: no symbol has its id.
 //! Clusters of version 1 use format 1, because their members may know no other. The format is
 //! stable, on disk and on the wire. A snapshot is not trusted more than a message: [`decode`]
 //! returns only a topology that obeys every rule.
@@ -20,7 +20,9 @@ use std::sync::Arc;
 use zepto_core::hash::digest;
 use zepto_core::limits::{FEED_POSITIONS_MAX, SNAPSHOT_BYTES_MAX, SYMBOLS_MAX};
 use zepto_core::symbols::Symbols;
+use zepto_core::topology::deletions::Deletions;
 use zepto_core::topology::jobs::Jobs;
+use zepto_core::topology::journals::Journals;
 use zepto_core::topology::returns::Returns;
 use zepto_core::topology::snapshots::Snapshots;
 use zepto_core::topology::{Balancing, FeedPosition, FeedPositions, Placement, Topology};
@@ -95,6 +97,10 @@ fn extend_without_names(mut bytes: Vec<u8>, topology: &Topology) -> Result<Vec<u
     }
     if *version >= Version::RETURNS {
         bytes = postcard::to_extend(&*placement.returns, bytes).map_err(malformed)?;
+    }
+    if *version >= Version::JOURNAL {
+        let both = (&*placement.journals, &*placement.deletions);
+        bytes = postcard::to_extend(&both, bytes).map_err(malformed)?;
     }
     Ok(bytes)
 }
@@ -204,6 +210,14 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<Topology, SnapshotError> {
         (returns, body) = take::<Returns>(body)?;
         returns.check(&topology.placement).map_err(malformed)?;
         topology.placement.returns = Arc::new(returns);
+    }
+    if version >= Version::JOURNAL {
+        let ((journals, deletions), rest) = take::<(Journals, Deletions)>(body)?;
+        journals.check(&topology.placement).map_err(malformed)?;
+        deletions.check(&topology.placement).map_err(malformed)?;
+        topology.placement.journals = Arc::new(journals);
+        topology.placement.deletions = Arc::new(deletions);
+        body = rest;
     }
     let (count, mut body) = take::<u32>(body)?;
     if count > SYMBOLS_MAX {

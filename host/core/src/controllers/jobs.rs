@@ -83,6 +83,10 @@ impl Planner {
         if input.balancing == Balancing::Paused || is_busy || self.settled == changed {
             return None;
         }
+        if placement.is_catching_up() {
+            // Once these copies are in sync, fewer ticks have to move.
+            return None;
+        }
         if !jobs.is_due() {
             // An operator's plan holds instead.
             return balance.filter(|job| job.open.is_empty()).map(|job| self.end(job, input));

@@ -5,7 +5,8 @@
 
 use super::copies::Tally;
 use super::event::Event;
-use super::{Assignment, Command, Member, MemberState, Placement, Refused, Topology};
+use super::journals::{Absent, JournalStep};
+use super::{Assignment, Balancing, Command, Member, MemberState, Placement, Refused, Topology};
 use crate::defect::Defect;
 use crate::hash::mix;
 use crate::limits::{
@@ -44,6 +45,12 @@ impl Topology {
             Ok(mut events) => {
                 events.extend(self.close_copies(Epoch(index)));
                 self.advance_jobs(Epoch(index), command);
+                if events.iter().any(|event| matches!(event, Event::Shortened { .. })) {
+                    self.renew_feeds(Epoch(index));
+                }
+                if !command.leaves_placement() {
+                    self.placement.tidy_offers();
+                }
                 Applied::Changed(events)
             }
             Err(refused) => Applied::Refused(refused),
@@ -66,6 +73,14 @@ impl Topology {
         if let Command::CreateCluster { cluster, bits, copies } = command {
             return self.found(*cluster, *bits, *copies);
         }
+        if let Command::Journal(step) = command
+            && let JournalStep::Create { cluster, bits, copies } = **step
+        {
+            let mut events = self.found(cluster, bits, copies)?;
+            self.upgrade(Version::JOURNAL)?;
+            events.extend(self.step_journal(epoch, &JournalStep::On)?);
+            return Ok(events);
+        }
         if placement.cluster == 0 {
             return Err(Refused::NotBootstrapped);
         }
@@ -73,7 +88,7 @@ impl Topology {
             Command::Bootstrap { .. } | Command::CreateCluster { .. } => Err(Refused::Bootstrapped),
             Command::Join { .. } => placement.join(epoch, command),
             Command::Activate { node, incarnation } => {
-                placement.activate(epoch, *node, *incarnation)
+                placement.activate(epoch, *node, *incarnation, self.balancing)
             }
             Command::Leave { node, incarnation } => {
                 let events = placement.leave(*node, *incarnation)?;
@@ -93,7 +108,7 @@ impl Topology {
             Command::Unpin { partition } => placement.unpin(*partition),
             Command::Weight { node, weight } => placement.set_weight(epoch, *node, *weight),
             Command::Zone { node, zone } => placement.set_zone(*node, zone),
-            Command::Remove { node } => placement.remove_member(*node),
+            Command::Remove { node } => placement.remove_member(epoch, *node),
             Command::Recover { partitions } => placement.recover(epoch, *partitions),
             Command::Intern { names } => intern(&mut self.symbols, names, self.version),
             Command::Upgrade { version } => self.upgrade(*version),
@@ -115,6 +130,8 @@ impl Topology {
             }
             Command::Snapshot(step) => self.snapshot(epoch.0, step),
             Command::Return(step) => self.step_return(epoch, step),
+            Command::Journal(step) => self.step_journal(epoch, step),
+            Command::Delete(deletion) => placement.delete(epoch, deletion),
             Command::Copies { copies } => {
                 let events = placement.set_copies(epoch, *copies, version)?;
                 self.copies_are_open = false;
@@ -209,7 +226,8 @@ impl Placement {
                 if old.state != MemberState::Dead {
                     events.push(Event::Dead(id, old.incarnation));
                 }
-                self.members[position] = member;
+                let ended = core::mem::replace(&mut self.members[position], member);
+                self.make_eligible(&ended);
             }
             None if self.members.len() >= MEMBERS_MAX => return Err(Refused::Full),
             None => {
@@ -221,22 +239,26 @@ impl Placement {
         if known.is_some() && !Defect::EmptyReplicaInSync.planted() {
             let mut tally = Tally::default();
             self.drop_member(epoch, id, &mut tally);
-            // The member is there, and its partitions begin empty in a moment.
+            events.extend(self.resume_without(epoch, id, &mut tally));
+            // The member is there, and has its partitions again in a moment.
             tally.offline.clear();
             events.extend(tally.events());
         }
         Ok(events)
     }
 
-    fn activate(&mut self, epoch: Epoch, node: NodeId, incarnation: Incarnation) -> Result {
+    fn activate(&mut self, epoch: Epoch, node: NodeId, incarnation: Incarnation, balancing: Balancing) -> Result {
         self.set_state(node, incarnation, &[MemberState::Joining], MemberState::Active)?;
         let mut events = vec![Event::Active(node, incarnation)];
         let mut tally = Tally::default();
-        // Partitions that only an earlier incarnation held have lost their ticks.
+        events.extend(self.choose_leaders(epoch, Some(node), Absent::Awaited));
+        // Other partitions that only an earlier incarnation held have lost their ticks.
         let partitions = self.reset_lost(epoch, node, &mut tally);
         if partitions > 0 {
             events.push(Event::DataLost { node, partitions });
         }
+        let may_exceed = |other| other == node && balancing == Balancing::Running;
+        self.prefer_offered(epoch, may_exceed, &mut tally);
         self.spread(epoch, &mut tally);
         events.extend(tally.events());
         Ok(events)
@@ -272,15 +294,18 @@ impl Placement {
 
     fn declare_dead(&mut self, epoch: Epoch, node: NodeId, incarnation: Incarnation) -> Result {
         let from = [MemberState::Joining, MemberState::Active, MemberState::Leaving];
-        let is_expected = self.member(node).is_some_and(|member| !member.is_active());
+        let ended = self.member(node).ok_or(Refused::NoMember(node))?.clone();
+        let is_expected = !ended.is_active();
         self.set_state(node, incarnation, &from, MemberState::Dead)?;
+        self.make_eligible(&ended);
         let mut tally = Tally::default();
         let spared = if is_expected { self.spared_by(node) } else { Vec::new() };
         self.drop_member(epoch, node, &mut tally);
         self.note_spared(epoch, &spared);
+        let resumed = self.resume_without(epoch, node, &mut tally);
         tally.is_expected = is_expected;
         let dead = core::iter::once(Event::Dead(node, incarnation));
-        Ok(dead.chain(tally.events()).collect())
+        Ok(dead.chain(resumed).chain(tally.events()).collect())
     }
 
     fn pin(&mut self, partition: PartitionId, node: NodeId) -> Result {
@@ -333,7 +358,7 @@ impl Placement {
         Ok(member)
     }
 
-    fn remove_member(&mut self, node: NodeId) -> Result {
+    fn remove_member(&mut self, epoch: Epoch, node: NodeId) -> Result {
         let position = self.position(node).ok_or(Refused::NoMember(node))?;
         let member = &self.members[position];
         if member.state != MemberState::Dead {
@@ -351,7 +376,9 @@ impl Placement {
         }
         let name = self.members.remove(position).name;
         self.pins.retain(|_, pinned| *pinned != node);
-        Ok(vec![Event::Removed { name }])
+        self.forget_holder(node);
+        let resumed = self.resume_without(epoch, node, &mut Tally::default());
+        Ok([Event::Removed { name }].into_iter().chain(resumed).collect())
     }
 
     fn set_state(

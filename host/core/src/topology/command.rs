@@ -1,7 +1,9 @@
 //! What can be proposed to the control log, and why it may be refused.
 
 use super::FeedPosition;
+use super::deletions::Deletion;
 use super::jobs::{JobId, Obstacle, Plan};
+use super::journals::JournalStep;
 use super::returns::ReturnStep;
 use super::snapshots::SnapshotStep;
 use crate::symbols::SymbolError;
@@ -175,6 +177,10 @@ pub enum Command {
     },
     /// Advances or ends the return of ticks from snapshots.
     Return(Box<ReturnStep>),
+    /// Switches the journals on, or tells what one has.
+    Journal(Box<JournalStep>),
+    /// Deletes ticks.
+    Delete(Box<Deletion>),
 }
 
 /// Whether partitions and copies move to give every member its share. Replicas take over and are
@@ -201,6 +207,10 @@ impl Command {
             | Self::LimitBalancing { .. } => Version::JOBS,
             Self::Snapshot(_) => Version::SNAPSHOTS,
             Self::Return(_) => Version::RETURNS,
+            Self::Journal(_) | Self::Delete(_) => Version::JOURNAL,
+            Self::Change { changes, .. } if changes.iter().any(AssignmentChange::releases) => {
+                Version::JOURNAL
+            }
             Self::Copies { .. } | Self::CreateCluster { .. } => Version::COPIES,
             Self::Change { changes, .. } if changes.iter().any(AssignmentChange::gives_up) => {
                 Version::JOBS
@@ -226,6 +236,14 @@ impl Command {
         match self {
             Self::Upgrade { version } => program >= *version,
             command => program >= command.since(),
+        }
+    }
+
+    /// Whether the entry sets the version of the cluster, and so may be newer than the cluster.
+    pub fn sets_version(&self) -> bool {
+        match self {
+            Self::Journal(step) => matches!(**step, JournalStep::Create { .. }),
+            other => matches!(other, Self::Upgrade { .. } | Self::CreateCluster { .. }),
         }
     }
 
@@ -258,6 +276,10 @@ impl AssignmentChange {
     pub fn gives_up(&self) -> bool {
         matches!(self.what, ChangeKind::GiveUp(..))
     }
+
+    fn releases(&self) -> bool {
+        self.what == ChangeKind::Release
+    }
 }
 
 /// What an [`AssignmentChange`] does.
@@ -278,6 +300,8 @@ pub enum ChangeKind {
     Renew,
     /// Ends the attempt to move the partition to a member, or to give the member a copy.
     GiveUp(NodeId, Obstacle),
+    /// Lets the partition go on without its [eligible holders](super::journals).
+    Release,
 }
 
 /// Why an entry was refused. It has not changed the topology.

@@ -6,6 +6,7 @@
 //! there is one.
 
 use super::event::Event;
+use super::journals::Absent;
 use super::{Assignment, AssignmentChange, ChangeKind, Member, MemberState, Placement, Refused};
 use crate::balance::ownership::{self, Candidate, Holder};
 use crate::balance::ring::Ring;
@@ -24,7 +25,7 @@ pub(super) struct Shares {
 #[derive(Default)]
 pub(super) struct Tally {
     moved: Vec<(NodeId, NodeId, usize)>,
-    filling: Vec<(NodeId, usize)>,
+    pub filling: Vec<(NodeId, usize)>,
     filled: Vec<(NodeId, usize)>,
     dropped: Vec<(NodeId, usize)>,
     pub offline: Vec<(NodeId, usize)>,
@@ -59,7 +60,7 @@ impl Tally {
     }
 }
 
-fn count(counts: &mut Vec<(NodeId, usize)>, node: NodeId) {
+pub(super) fn count(counts: &mut Vec<(NodeId, usize)>, node: NodeId) {
     match counts.iter_mut().find(|(counted, _)| *counted == node) {
         Some((_, count)) => *count += 1,
         None => counts.push((node, 1)),
@@ -228,7 +229,9 @@ impl Placement {
 
     /// Resets partitions that only a restarted member held: they begin empty. Returns how many.
     pub(super) fn reset_lost(&mut self, epoch: Epoch, node: NodeId, tally: &mut Tally) -> usize {
-        let lost: Vec<PartitionId> = self.owned_by(node).collect();
+        // Those that have this epoch have just come back from its journal.
+        let is_lost = |id: &PartitionId| self.assignments[id.0 as usize].epoch != epoch;
+        let lost: Vec<PartitionId> = self.owned_by(node).filter(is_lost).collect();
         self.await_ticks(epoch, &lost);
         self.begin_empty(epoch, &lost, tally);
         lost.len()
@@ -246,6 +249,7 @@ impl Placement {
         for partition in partitions.iter().map(|partition| partition.0 as usize) {
             let owner = self.assignments[partition].copies[0];
             if self.member(owner).is_some_and(Member::takes_part) {
+                self.release(PartitionId(partition as u32));
                 let mut new = Assignment::of(epoch, &[owner]);
                 self.replenish(partition, &mut new, (&candidates, &ring), &mut shares, tally);
                 self.assignments[partition] = new;
@@ -345,9 +349,37 @@ impl Placement {
             let text = format!("{} partitions are offline, not {partitions}", offline.len());
             return Err(Refused::Invalid(text));
         }
-        let events = self.reassign_offline(epoch, &offline)?;
+        self.check_takers()?;
+        let mut events = self.choose_leaders(epoch, None, Absent::GivenUp);
+        let offline: Vec<PartitionId> = self.offline().collect();
+        events.extend(self.reassign_offline(epoch, &offline)?);
         self.give_up_absent_holders(&offline);
         Ok(events)
+    }
+
+    fn check_takers(&self) -> Result<(), Refused> {
+        match self.members.iter().any(Member::can_hold) {
+            true => Ok(()),
+            false => Err(Refused::Invalid("no active member can take the partitions".into())),
+        }
+    }
+
+    /// Gives the partitions whose last running copy is gone to eligible holders, and counts those
+    /// that stay offline.
+    pub(super) fn resume_without(
+        &mut self,
+        epoch: Epoch,
+        gone: NodeId,
+        tally: &mut Tally,
+    ) -> Vec<Event> {
+        let events = self.choose_leaders(epoch, None, Absent::Awaited);
+        if !events.is_empty() {
+            let left = self.owned_by(gone).count();
+            tally.offline = Vec::from_iter((left > 0).then_some((gone, left)));
+            self.prefer_offered(epoch, |_| false, tally);
+            self.spread(epoch, tally);
+        }
+        events
     }
 
     /// Gives offline partitions to active members, where they begin empty and await their ticks.
@@ -356,13 +388,11 @@ impl Placement {
         epoch: Epoch,
         offline: &[PartitionId],
     ) -> Result<Vec<Event>, Refused> {
-        let (candidates, _) = self.candidates();
-        if candidates.iter().all(|candidate| candidate.weight == 0) {
-            return Err(Refused::Invalid("no active member can take the partitions".into()));
-        }
+        self.check_takers()?;
         self.await_ticks(epoch, offline);
         let mut lost = Vec::new();
         for partition in offline {
+            self.release(*partition);
             let slot = &mut self.assignments[partition.0 as usize];
             count(&mut lost, slot.copies[0]);
             *slot = Assignment::NOBODY;
@@ -401,8 +431,12 @@ impl Placement {
             if !self.step(change.what, &mut new, version, &mut shares, &mut tally) {
                 continue;
             }
+            if change.what == ChangeKind::Release && !self.release(change.partition) {
+                continue;
+            }
             let partition = change.partition.0 as usize;
-            if matches!(change.what, ChangeKind::Drop(_)) {
+            if let ChangeKind::Drop(copy) = change.what {
+                self.withdraw(copy, change.partition);
                 let from = (&candidates.0[..], &candidates.1);
                 self.replenish(partition, &mut new, from, &mut shares, &mut tally);
             }
@@ -507,7 +541,7 @@ impl Placement {
                 end_move(new, node, usize::from(self.copies));
                 true
             }
-            ChangeKind::Renew => true,
+            ChangeKind::Renew | ChangeKind::Release => true,
         }
     }
 

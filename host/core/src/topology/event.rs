@@ -113,6 +113,24 @@ pub enum Event {
     ReturnCancelled(String),
     /// The return of ticks has ended.
     ReturnEnded,
+    /// The members keep journals from now on.
+    JournalOn,
+    /// Partitions without a running copy go on from a journal that has all their ticks.
+    Resumed {
+        /// The member with the journal.
+        node: NodeId,
+        /// Number of partitions.
+        partitions: usize,
+    },
+    /// Partitions go on from a journal that may lack ticks, because no better one is left.
+    Shortened {
+        /// The member with the journal.
+        node: NodeId,
+        /// Number of partitions.
+        partitions: usize,
+    },
+    /// This many ticks are deleted.
+    Deleted(u64),
     /// Symbol ids were issued.
     Interned {
         /// The first new id.
@@ -222,6 +240,17 @@ impl Event {
             Self::ReturnWaits(why) => format!("the return of ticks waits for {why}"),
             Self::ReturnCancelled(by) => format!("{by} has cancelled the return of ticks"),
             Self::ReturnEnded => "the return of ticks has ended".to_owned(),
+            Self::JournalOn => "the nodes keep journals".to_owned(),
+            Self::Resumed { node, partitions } => {
+                format!("{} has {} back from its journal", name(*node), count(*partitions))
+            }
+            Self::Shortened { node, partitions } => format!(
+                "TICKS MAY BE MISSING: {} has {} back from a journal that lost power or is \
+                 damaged, and no node has a whole one; feed the last ticks again",
+                name(*node),
+                count(*partitions)
+            ),
+            Self::Deleted(ticks) => format!("{ticks} ticks are deleted"),
             Self::Interned { first, count } => format!("new symbols: {count}, from id {first} on"),
         }
     }

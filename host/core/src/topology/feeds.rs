@@ -95,6 +95,14 @@ impl FeedPositions {
         }
     }
 
+    /// Lets the positions that began at `kept_since` or later count as of `epoch`: all partitions
+    /// still have their rows.
+    pub(super) fn renew(&mut self, kept_since: Epoch, epoch: Epoch) {
+        for position in self.0.iter_mut().filter(|position| position.since >= kept_since) {
+            position.since = epoch;
+        }
+    }
+
     /// All positions, the oldest first.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = &FeedPosition> + DoubleEndedIterator {
         self.0.iter()

@@ -8,9 +8,11 @@ mod apply;
 mod check;
 mod command;
 mod copies;
+pub mod deletions;
 mod event;
 mod feeds;
 pub mod jobs;
+pub mod journals;
 pub mod restores;
 pub mod returns;
 pub mod snapshots;
@@ -24,7 +26,9 @@ pub use feeds::{FeedPosition, FeedPositions};
 use crate::limits::{COPIES_MAX, IN_SYNC_MAX};
 use crate::symbols::Symbols;
 use crate::version::Version;
+use deletions::Deletions;
 use jobs::Jobs;
+use journals::Journals;
 use returns::Returns;
 use serde::{Deserialize, Serialize};
 use snapshots::Snapshots;
@@ -89,7 +93,8 @@ impl Member {
 pub struct Assignment {
     /// Index of the entry that last changed the owner or the copies.
     pub epoch: Epoch,
-    /// Index of the entry that last made the partition empty. Older ticks are not part of it.
+    /// Index of the entry that last made the partition empty, or let it go on from a journal that
+    /// may have lacked ticks. Sequences from before it may name other ticks.
     pub base_epoch: Epoch,
     /// The owner first, then the in-sync replicas; [`NodeId`] zero where there is none. There is
     /// room for one more copy than a cluster may declare: while a copy moves, the old one stays
@@ -181,6 +186,12 @@ pub struct Placement {
     /// assignments. Clients do not get it.
     #[serde(skip)]
     pub returns: Arc<Returns>,
+    /// The holders that may come back with their journals. Clients do not get it.
+    #[serde(skip)]
+    pub journals: Arc<Journals>,
+    /// The ticks that copies have to drop. Clients do not get it.
+    #[serde(skip)]
+    pub deletions: Arc<Deletions>,
 }
 
 /// All replicated control state.
@@ -253,6 +264,8 @@ impl Topology {
             assignments: Vec::new(),
             pins: BTreeMap::new(),
             returns: Arc::default(),
+            journals: Arc::default(),
+            deletions: Arc::default(),
         };
         let (symbols, feeds) = (Symbols::default(), FeedPositions::default());
         let (version, balancing) = (Version::FIRST, Balancing::default());

@@ -32,12 +32,15 @@ impl Request {
             | Self::Gaps { .. }
             | Self::Emptied
             | Self::Retention
+            | Self::Journal
             | Self::FeedPositions
             | Self::Balance
             | Self::Jobs { .. }
             | Self::Loads { .. } => Access::Read,
-            Self::Intern { .. } | Self::KeepFeedPosition(_) => Access::Write,
+            Self::Intern { .. } | Self::KeepFeedPosition(_) | Self::Sync => Access::Write,
+            Self::Delete(request) if request.is_dry => Access::Read,
             Self::Operate(_)
+            | Self::Delete(_)
             | Self::DecideAlone { .. }
             | Self::MakePlan { .. }
             | Self::Plugin(PluginRequest::Reload { .. } | PluginRequest::Confirm) => {
@@ -50,9 +53,11 @@ impl Request {
             | Self::SubQuery(_)
             | Self::OfferLane(_)
             | Self::Copies
+            | Self::SyncNode { .. }
+            | Self::Cut(_)
             | Self::Contents(_) => Access::Peer,
             Self::OpenLane(lane) => match lane.purpose {
-                LanePurpose::Producer { .. } => Access::Write,
+                LanePurpose::Producer { .. } | LanePurpose::SyncedProducer => Access::Write,
                 LanePurpose::Replica { .. } => Access::Peer,
             },
             Self::Snapshot(request) => request.access(),

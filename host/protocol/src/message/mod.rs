@@ -8,6 +8,7 @@
 
 mod access;
 mod jobs;
+mod journal;
 mod operation;
 mod query;
 mod snapshots;
@@ -17,6 +18,9 @@ pub use access::Access;
 pub use jobs::{
     JobReport, JobsReport, MoveReport, NamedMove, NamedPlan, NodeLoad, PartitionLoad, SenderReport,
     SymbolLoad,
+};
+pub use journal::{
+    CutRequest, DeleteRequest, Deleted, JournalCounters, JournalState, JournalStatus, PartitionCut,
 };
 pub use operation::Operation;
 pub use query::{
@@ -150,6 +154,19 @@ pub enum Request {
     },
     /// Which ticks the node drops to make room.
     Retention,
+    /// The journal of the node.
+    Journal,
+    /// Waits until all ticks that were acknowledged before are on the disks of their copies.
+    Sync,
+    /// Waits until this node has carried out the log up to an index, and has synced its journal.
+    SyncNode {
+        /// The index.
+        index: u64,
+    },
+    /// Counts or deletes ticks.
+    Delete(DeleteRequest),
+    /// An owner's part of a deletion.
+    Cut(CutRequest),
 }
 
 impl Request {
@@ -169,6 +186,7 @@ impl Request {
             Self::Gaps { .. } => Version::GAPS,
             Self::PlacementNews { .. } => Version::PLACEMENT_NEWS,
             Self::Retention => Version::RETURNS,
+            Self::Journal | Self::Sync | Self::SyncNode { .. } | Self::Delete(_) | Self::Cut(_) => Version::JOURNAL,
             Self::Query(Query { ask: QueryKind::Series { of, .. }, .. })
             | Self::SubQuery(SubQuery::Series { of, .. }) => of.since(),
             Self::Operate(operation) => operation.since(),
@@ -313,6 +331,17 @@ pub enum Response {
     },
     /// To [`Request::Retention`]: the limits of all shards together.
     Retention(Retention),
+    /// To [`Request::Journal`].
+    Journal(Box<JournalStatus>),
+    /// To [`Request::Sync`] and [`Request::SyncNode`].
+    Synced {
+        /// Whether the cluster keeps journals. If not, no tick is on a disk.
+        has_journal: bool,
+    },
+    /// To [`Request::Delete`].
+    Deleted(Deleted),
+    /// To [`Request::Cut`]: the partitions that the node owns among those that were named.
+    Cut(Vec<PartitionCut>),
 }
 
 /// A command of an operator about plugins.
@@ -386,6 +415,8 @@ pub enum LanePurpose {
         /// The incarnation of the owner.
         incarnation: Incarnation,
     },
+    /// Ticks of a producer that waits for the disks of all copies. Only in a cluster with journals.
+    SyncedProducer,
 }
 
 /// A node that wants to join.

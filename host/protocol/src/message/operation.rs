@@ -103,6 +103,8 @@ pub enum Operation {
         /// The new number.
         copies: u8,
     },
+    /// Makes all nodes keep a journal.
+    JournalOn,
 }
 
 impl Operation {
@@ -123,6 +125,7 @@ impl Operation {
             | Self::LimitBalancing { .. } => Version::JOBS,
             Self::CreateSnapshot { .. } | Self::CancelSnapshot { .. } => Version::SNAPSHOTS,
             Self::Copies { .. } => Version::COPIES,
+            Self::JournalOn => Version::JOURNAL,
         }
     }
 }

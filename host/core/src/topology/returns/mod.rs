@@ -383,6 +383,22 @@ impl Placement {
         returns.changed = epoch.0;
     }
 
+    /// Notes that a partition may have lost some of its ticks: earlier files may have more, and a
+    /// return has to send its parts again.
+    pub(super) fn note_shortened(&mut self, epoch: Epoch, partition: PartitionId) {
+        let returns = Arc::make_mut(&mut self.returns);
+        let Some(history) = returns.histories.get_mut(partition.0 as usize) else { return };
+        if history.awaited.is_none() {
+            history.origin = epoch.0;
+            return;
+        }
+        let parts = returns.parts.iter_mut();
+        for part in parts.filter(|part| !part.has_failed() && part.feeds(partition)) {
+            part.stage = PartStage::Open(String::new());
+        }
+        returns.changed = epoch.0;
+    }
+
     /// Notes that an operator does not wait for the nodes that are not running.
     pub(super) fn give_up_absent_holders(&mut self, partitions: &[PartitionId]) {
         let absent: Vec<NodeId> =

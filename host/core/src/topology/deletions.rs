@@ -1,0 +1,155 @@
+//! Deletions: which ticks every copy has to drop.
+//!
+//! A deletion names ticks below a sequence of each partition. So it has the same result whether a
+//! copy applies it at once, late, after a fill or twice, and it spares ticks that are loaded later.
+
+use super::{Event, Placement, Refused};
+use crate::limits::{DELETED_SYMBOLS_MAX, DELETION_WORDS_MAX, DELETIONS_KEPT_MAX, TABLES_MAX};
+use serde::{Deserialize, Serialize};
+use std::collections::VecDeque;
+use std::sync::Arc;
+use zepto_abi::{Epoch, PartitionId};
+
+const RETURNING: &str = "ticks are returning from snapshots; wait until they are back";
+
+/// Ticks by table, symbol and event time.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Selector {
+    /// The table.
+    pub table: u16,
+    /// The ids of the symbols, in order; `None` for all.
+    pub symbols: Option<Vec<u32>>,
+    /// The first event time.
+    pub first_ns: u64,
+    /// The last event time, which is included.
+    pub last_ns: u64,
+}
+
+impl Selector {
+    /// Whether ticks of a series may be selected.
+    pub fn has_series(&self, table: u16, symbol: u32) -> bool {
+        let is_named = |symbols: &Vec<u32>| symbols.binary_search(&symbol).is_ok();
+        table == self.table && self.symbols.as_ref().is_none_or(is_named)
+    }
+
+    /// Whether a tick is selected.
+    pub fn has_tick(&self, table: u16, symbol: u32, time_ns: u64) -> bool {
+        (self.first_ns..=self.last_ns).contains(&time_ns) && self.has_series(table, symbol)
+    }
+
+    fn named(&self) -> &[u32] {
+        self.symbols.as_deref().unwrap_or_default()
+    }
+}
+
+/// An entry of the log that deletes ticks.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Deletion {
+    /// Which ticks.
+    pub selector: Selector,
+    /// The partitions that have such ticks, in order, each with the first sequence that stays.
+    pub cut: Vec<(PartitionId, u64)>,
+    /// The index of the log before the owners told these sequences.
+    pub seen: u64,
+    /// The ticks that the owners have counted.
+    pub ticks: u64,
+}
+
+impl Deletion {
+    /// The first sequence of a partition that stays; `None` if nothing of it is deleted.
+    pub fn below(&self, partition: PartitionId) -> Option<u64> {
+        let place = self.cut.binary_search_by_key(&partition, |(partition, _)| *partition);
+        Some(self.cut[place.ok()?].1)
+    }
+
+    fn words(&self) -> usize {
+        self.cut.len() + self.selector.named().len()
+    }
+
+    fn is_valid(&self, placement: &Placement) -> bool {
+        let symbols = self.selector.named();
+        self.selector.table < TABLES_MAX
+            && symbols.len() <= DELETED_SYMBOLS_MAX
+            && symbols.is_sorted()
+            && self.cut.is_sorted_by(|a, b| a.0 < b.0)
+            && self.cut.iter().all(|(partition, _)| placement.assignment(*partition).is_some())
+    }
+}
+
+/// The last deletions.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Deletions {
+    /// Each with the index of its entry, the oldest first.
+    list: VecDeque<(u64, Deletion)>,
+    /// Index of the last deletion that is no longer here, or zero. Copies and snapshots from before
+    /// it have ticks that nothing would delete any more.
+    pub forgotten: u64,
+}
+
+impl Deletions {
+    /// The deletions after an index of the log, in order.
+    pub fn after(&self, index: u64) -> impl Iterator<Item = &(u64, Deletion)> {
+        self.list.range(self.list.partition_point(|(at, _)| *at <= index)..)
+    }
+
+    /// Index of the last deletion, or zero.
+    pub fn last(&self) -> u64 {
+        self.list.back().map_or(0, |(index, _)| *index)
+    }
+
+    /// Checks the rules that a snapshot of the log may break.
+    ///
+    /// # Errors
+    /// The broken rule.
+    pub fn check(&self, placement: &Placement) -> Result<(), &'static str> {
+        let is_valid = self.list.iter().is_sorted_by_key(|(index, _)| *index)
+            && self.list.iter().all(|(_, deletion)| deletion.is_valid(placement));
+        if is_valid { Ok(()) } else { Err("an invalid deletion") }
+    }
+}
+
+impl Placement {
+    /// Why no ticks of a partition can be deleted now. A copy that may come back, or a snapshot that
+    /// is being sent, could have other ticks below the cut.
+    pub fn hinders_deletion(&self, partition: PartitionId) -> Option<String> {
+        let owner = self.member(self.assignment(partition)?.owner()?)?;
+        if self.returns.awaits(partition).is_some() {
+            Some(RETURNING.into())
+        } else if !owner.takes_part() {
+            Some(format!("partition {partition} is offline; start node {}", owner.name))
+        } else if self.journals.has_eligible(partition) {
+            Some(format!("partition {partition} is short of copies; start the missing nodes"))
+        } else {
+            None
+        }
+    }
+
+    pub(super) fn delete(
+        &mut self,
+        epoch: Epoch,
+        deletion: &Deletion,
+    ) -> Result<Vec<Event>, Refused> {
+        if !deletion.is_valid(self) {
+            return Err(Refused::Invalid("the deletion does not fit the cluster".into()));
+        }
+        for &(partition, _) in &deletion.cut {
+            let assignment = self.assignments[partition.0 as usize];
+            if assignment.base_epoch.0 > deletion.seen || self.hinders_deletion(partition).is_some()
+            {
+                return Err(Refused::Changed { partition, epoch: assignment.epoch });
+            }
+        }
+        if self.returns.is_running() {
+            // The ticks of a part are numbered without the deleted ones.
+            return Err(Refused::Invalid(RETURNING.into()));
+        }
+        let deletions = Arc::make_mut(&mut self.deletions);
+        deletions.list.push_back((epoch.0, deletion.clone()));
+        let mut words: usize = deletions.list.iter().map(|(_, one)| one.words()).sum();
+        while deletions.list.len() > DELETIONS_KEPT_MAX || words > DELETION_WORDS_MAX {
+            let Some((index, oldest)) = deletions.list.pop_front() else { break };
+            (deletions.forgotten, words) = (index, words - oldest.words());
+        }
+        Ok(vec![Event::Deleted(deletion.ticks)])
+    }
+}

@@ -1,0 +1,303 @@
+//! What the log knows about the journals of the members.
+//!
+//! An in-sync member that dies or starts again has every acknowledged tick in its journal. It stays
+//! an *eligible* holder of its partitions until their owners *release* it, which they do before they
+//! take a tick or begin a fill without it. A node that starts makes an [`Offer`] of what its journal
+//! has. When a partition has no running copy, `choice` gives it to one of the eligible holders.
+
+mod choice;
+
+pub(super) use choice::Absent;
+
+use super::{Event, Member, MemberState, Placement, Refused, Topology};
+use crate::limits::{IN_SYNC_MAX, LIVES_MAX};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use zepto_abi::{Epoch, Incarnation, NodeId, PartitionId};
+
+/// The journals of a cluster. Empty while it has none.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Journals {
+    /// Index of the entry that switched them on, or zero.
+    pub since: u64,
+    /// The holders that are not in sync any more, and lack no acknowledged tick. No list is empty.
+    eligible: BTreeMap<PartitionId, Vec<(NodeId, Incarnation)>>,
+    /// What members have offered, as far as it may still be used.
+    offers: BTreeMap<NodeId, Offer>,
+    /// The last time that each partition went on from a copy that may have lacked ticks.
+    shortened: BTreeMap<PartitionId, Shortened>,
+}
+
+/// What the journal of a starting node has.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Offer {
+    /// The last incarnations that have written the journal, the oldest first.
+    pub lives: Vec<Life>,
+    /// The copies, in order of partition.
+    pub copies: Vec<OfferedCopy>,
+}
+
+/// An incarnation that has written a journal.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Life {
+    /// The incarnation.
+    pub incarnation: Incarnation,
+    /// How much of what it wrote is still there.
+    pub condition: Condition,
+}
+
+/// How much a journal has of what was written to it. A later variant is better.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Condition {
+    /// Files are damaged or missing: even synced ticks may be gone.
+    Damaged,
+    /// The machine has lost power: ticks that were not synced may be gone.
+    Short,
+    /// Everything.
+    Whole,
+}
+
+/// The copy of a partition in a journal.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OfferedCopy {
+    /// The partition.
+    pub partition: PartitionId,
+    /// The base epoch that the partition had.
+    pub base_epoch: Epoch,
+    /// The sequence after its last tick.
+    pub end: u64,
+    /// The ticks below this sequence were settled, so every later owner has the same ones.
+    pub settled: u64,
+}
+
+/// A partition has gone on from a copy that was not whole. It keeps its ticks and gets a new base
+/// epoch, because sequences that readers have seen may be used again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Shortened {
+    /// The new base epoch. With a later one, the partition has begun empty since.
+    at: Epoch,
+    /// The base epoch before.
+    before: Epoch,
+    /// When the partition last began empty.
+    began: Epoch,
+    /// Whether all synced ticks are there.
+    has_synced: bool,
+}
+
+/// An entry of the log about journals.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum JournalStep {
+    /// Creates a cluster that has journals from its first entry on. The fields are those of
+    /// [`Command::CreateCluster`](super::Command::CreateCluster).
+    Create {
+        /// The random id of the cluster.
+        cluster: u128,
+        /// The cluster has 2^bits partitions.
+        bits: u8,
+        /// Declared copies of every partition, or zero.
+        copies: u8,
+    },
+    /// Switches the journals on.
+    On,
+    /// A joining member tells what its journal has.
+    Offer {
+        /// The member.
+        node: NodeId,
+        /// Its incarnation.
+        incarnation: Incarnation,
+        /// What it has.
+        offer: Offer,
+    },
+}
+
+impl Offer {
+    /// The copy of a partition.
+    pub fn copy(&self, partition: PartitionId) -> Option<&OfferedCopy> {
+        let place = self.copies.binary_search_by_key(&partition, |copy| copy.partition);
+        self.copies.get(place.ok()?)
+    }
+
+    fn is_valid(&self, placement: &Placement) -> bool {
+        let fits = |copy: &OfferedCopy| {
+            placement.assignment(copy.partition).is_some() && (1..=copy.end).contains(&copy.settled)
+        };
+        self.lives.len() <= LIVES_MAX
+            && self.copies.is_sorted_by(|a, b| a.partition < b.partition)
+            && self.copies.iter().all(fits)
+    }
+}
+
+impl Journals {
+    /// Whether the members keep journals.
+    pub fn is_on(&self) -> bool {
+        self.since > 0
+    }
+
+    /// Whether a partition has eligible holders. Its owner must release them before it goes on.
+    pub fn has_eligible(&self, partition: PartitionId) -> bool {
+        self.eligible.contains_key(&partition)
+    }
+
+    /// The partitions that have eligible holders.
+    pub fn with_eligible(&self) -> impl Iterator<Item = PartitionId> + '_ {
+        self.eligible.keys().copied()
+    }
+
+    /// The copy that a member has offered, while it may still lead or catch up with it.
+    pub fn offered(&self, node: NodeId, partition: PartitionId) -> Option<&OfferedCopy> {
+        self.offers.get(&node)?.copy(partition)
+    }
+
+    fn is_eligible(&self, node: NodeId, partition: PartitionId) -> bool {
+        self.eligible.get(&partition).is_some_and(|all| all.iter().any(|(one, _)| *one == node))
+    }
+
+    /// Checks the rules that a snapshot of the log may break.
+    ///
+    /// # Errors
+    /// The broken rule.
+    pub fn check(&self, placement: &Placement) -> Result<(), &'static str> {
+        let is_member = |node: &NodeId| placement.member(*node).is_some();
+        let are_holders = self.eligible.iter().all(|(partition, holders)| {
+            placement.assignment(*partition).is_some()
+                && (1..=IN_SYNC_MAX).contains(&holders.len())
+                && holders.iter().all(|(node, _)| is_member(node))
+        });
+        let are_offers =
+            self.offers.iter().all(|(node, offer)| is_member(node) && offer.is_valid(placement));
+        if are_holders && are_offers { Ok(()) } else { Err("invalid holders or offers") }
+    }
+}
+
+impl Topology {
+    pub(super) fn step_journal(
+        &mut self,
+        epoch: Epoch,
+        step: &JournalStep,
+    ) -> Result<Vec<Event>, Refused> {
+        let placement = &mut self.placement;
+        match step {
+            JournalStep::Create { .. } => Err(Refused::Bootstrapped),
+            JournalStep::On if placement.journals.is_on() => Ok(Vec::new()),
+            JournalStep::On => {
+                Arc::make_mut(&mut placement.journals).since = epoch.0;
+                Ok(vec![Event::JournalOn])
+            }
+            JournalStep::Offer { node, incarnation, offer } => {
+                let member = placement.member(*node).ok_or(Refused::NoMember(*node))?;
+                if (member.incarnation, member.state) != (*incarnation, MemberState::Joining) {
+                    return Err(Refused::Outdated { node: *node, incarnation: *incarnation });
+                }
+                if !placement.journals.is_on() || !offer.is_valid(placement) {
+                    return Err(Refused::Invalid("the offer does not fit the cluster".into()));
+                }
+                Arc::make_mut(&mut placement.journals).offers.insert(*node, offer.clone());
+                Ok(Vec::new())
+            }
+        }
+    }
+
+    /// Feeds keep their positions when an entry has only cost ticks that were not synced: a
+    /// position is kept after its rows are synced.
+    pub(super) fn renew_feeds(&mut self, epoch: Epoch) {
+        let placement = &self.placement;
+        let kept_since = (0..).map(PartitionId).zip(&placement.assignments).map(|(id, one)| {
+            let shortened = placement.journals.shortened.get(&id);
+            let now = shortened.filter(|it| it.at == epoch && it.has_synced);
+            now.map_or(one.base_epoch, |shortened| shortened.before)
+        });
+        self.feeds.renew(kept_since.max().unwrap_or_default(), epoch);
+    }
+}
+
+impl Placement {
+    /// The epoch at which a partition last began empty. Its base epoch is later if it has gone on
+    /// from a copy that was not whole.
+    pub fn began(&self, partition: PartitionId) -> Epoch {
+        let base_epoch = self.assignment(partition).map_or(Epoch(0), |one| one.base_epoch);
+        let shortened = self.journals.shortened.get(&partition);
+        shortened.filter(|it| it.at == base_epoch).map_or(base_epoch, |it| it.began)
+    }
+
+    /// The sequence from which the copy that a member has offered can be filled, because it has the
+    /// owner's earlier ticks.
+    pub fn catches_up_from(&self, node: NodeId, partition: PartitionId) -> Option<u64> {
+        let copy = self.journals.offered(node, partition)?;
+        (copy.base_epoch == self.assignment(partition)?.base_epoch).then_some(copy.settled)
+    }
+
+    /// Whether a member that is back is still filled from its own copies.
+    pub fn is_catching_up(&self) -> bool {
+        self.journals.offers.iter().any(|(node, offer)| {
+            let mut copies = offer.copies.iter().filter_map(|copy| self.assignment(copy.partition));
+            copies.any(|assignment| assignment.is_filling(*node))
+        })
+    }
+
+    /// An incarnation is over. Call it before the member loses its copies.
+    pub(super) fn make_eligible(&mut self, ended: &Member) {
+        if !self.journals.is_on() {
+            return;
+        }
+        let journals = Arc::make_mut(&mut self.journals);
+        journals.offers.remove(&ended.id);
+        let all = (0..).map(PartitionId).zip(&self.assignments);
+        for (partition, _) in all.filter(|(_, one)| ended.takes_part() && one.holds(ended.id)) {
+            let holders = journals.eligible.entry(partition).or_default();
+            holders.retain(|(node, _)| *node != ended.id);
+            holders.push((ended.id, ended.incarnation));
+        }
+    }
+
+    /// A partition goes on without its eligible holders. Returns whether it had any.
+    pub(super) fn release(&mut self, partition: PartitionId) -> bool {
+        self.journals.has_eligible(partition)
+            && Arc::make_mut(&mut self.journals).eligible.remove(&partition).is_some()
+    }
+
+    /// A member is no longer waited for.
+    pub(super) fn forget_holder(&mut self, node: NodeId) {
+        if self.journals.is_on() {
+            Arc::make_mut(&mut self.journals).eligible.retain(|_, holders| {
+                holders.retain(|(holder, _)| *holder != node);
+                !holders.is_empty()
+            });
+        }
+    }
+
+    /// A copy that was offered turned out to be of no use.
+    pub(super) fn withdraw(&mut self, node: NodeId, partition: PartitionId) {
+        if self.journals.offered(node, partition).is_some()
+            && let Some(offer) = Arc::make_mut(&mut self.journals).offers.get_mut(&node)
+        {
+            offer.copies.retain(|copy| copy.partition != partition);
+        }
+    }
+
+    /// Forgets the offered copies that are not being filled, once their partitions go on without
+    /// them. Their members then drop them.
+    pub(super) fn tidy_offers(&mut self) {
+        if self.journals.offers.is_empty() {
+            return;
+        }
+        let mut offers = core::mem::take(&mut Arc::make_mut(&mut self.journals).offers);
+        offers.retain(|node, offer| {
+            if !self.member(*node).is_some_and(Member::takes_part) {
+                return true;
+            }
+            offer.copies.retain(|copy| {
+                let assignment = &self.assignments[copy.partition.0 as usize];
+                self.journals.is_eligible(*node, copy.partition)
+                    || assignment.is_filling(*node)
+                    || !self.member(assignment.copies[0]).is_some_and(Member::takes_part)
+            });
+            let is_holder = |partition| self.journals.is_eligible(*node, partition);
+            !offer.copies.is_empty() || self.journals.with_eligible().any(is_holder)
+        });
+        Arc::make_mut(&mut self.journals).offers = offers;
+    }
+}
+
+#[cfg(test)]
+mod tests;
