@@ -1,6 +1,5 @@
 //! The handle of a cluster, and the options of its calls.
 
-use crate::ClientError;
 use crate::ask::{LOG_TRY, answer};
 use crate::connect::Connector;
 use crate::follow::Followed;
@@ -9,6 +8,7 @@ use crate::producer::Producer;
 use crate::query::SymbolIds;
 use crate::real::{Real, random};
 use crate::ticks::{ProducerOptions, TickProducer};
+use crate::{ClientError, Durability};
 use arc_swap::ArcSwap;
 use core::fmt;
 use core::time::Duration;
@@ -193,9 +193,15 @@ impl Client {
         self.inner.symbols.load(Ordering::Acquire)
     }
 
-    /// A producer with a new id, for one thread.
+    /// A producer with a new id, for one thread. [`Client::producer_for`] has all levels of
+    /// durability.
     pub fn producer(&self, options: ProducerOptions) -> TickProducer {
-        let connector = Connector::new(Arc::clone(&self.inner), options);
+        let level = if options.memory_only { Durability::Memory } else { Durability::Replicated };
+        self.new_producer(level, options)
+    }
+
+    pub(crate) fn new_producer(&self, level: Durability, options: ProducerOptions) -> TickProducer {
+        let connector = Connector::new(Arc::clone(&self.inner), options.lane_slots, level);
         let views = Arc::clone(&self.inner.views);
         let mut producer = Producer::new(ProducerId(random()), views, connector);
         if let Some(position) = options.feed {

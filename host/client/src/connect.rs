@@ -3,9 +3,9 @@
 //! Tasks do the waiting; the producer only starts them and polls for results. They wake it when a
 //! lane has opened, and when the view has changed.
 
+use crate::Durability;
 use crate::client::Inner;
 use crate::producer::Lanes;
-use crate::ticks::ProducerOptions;
 use core::time::Duration;
 use std::collections::BTreeSet;
 use std::io;
@@ -16,7 +16,7 @@ use zepto_core::Incarnation;
 use zepto_core::limits::{MEMBERS_MAX, SHARDS_MAX};
 use zepto_core::view::{Destination, View};
 use zepto_protocol::lane::open_lane;
-use zepto_protocol::message::{LanePurpose, LaneRequest};
+use zepto_protocol::message::LaneRequest;
 use zepto_transport::Shm;
 use zepto_transport::mailbox::Opened;
 use zepto_transport::waiting::Poller;
@@ -29,7 +29,8 @@ type Answer = Result<Opened<Shm>, Destination>;
 /// Opens lanes for one producer.
 pub struct Connector {
     client: Arc<Inner>,
-    options: ProducerOptions,
+    lane_slots: u32,
+    durability: Durability,
     pending: BTreeSet<Destination>,
     answers: (SyncSender<Answer>, Receiver<Answer>),
     /// What the producer sleeps on, and the task that wakes it for new views.
@@ -37,10 +38,10 @@ pub struct Connector {
 }
 
 impl Connector {
-    pub(crate) fn new(client: Arc<Inner>, options: ProducerOptions) -> Self {
+    pub(crate) fn new(client: Arc<Inner>, lane_slots: u32, durability: Durability) -> Self {
         // Each destination has at most one pending answer.
         let answers = sync_channel(MEMBERS_MAX * SHARDS_MAX as usize);
-        Self { client, options, pending: BTreeSet::new(), answers, poller: None }
+        Self { client, lane_slots, durability, pending: BTreeSet::new(), answers, poller: None }
     }
 
     /// What the producer sleeps on. It is made when it is first needed, which fails while the
@@ -80,8 +81,8 @@ impl Lanes for Connector {
             node: to.node,
             incarnation,
             shard: to.shard,
-            slots: self.options.lane_slots,
-            purpose: LanePurpose::Producer { memory_only: self.options.memory_only },
+            slots: self.lane_slots,
+            purpose: self.durability.purpose(),
         };
         let (client, address) = (Arc::clone(&self.client), member.address.clone());
         let answer = self.answers.0.clone();

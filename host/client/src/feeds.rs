@@ -33,6 +33,11 @@ impl Client {
         Ok(positions)
     }
 
+    /// Waits until the view has everything that the control log has decided so far.
+    pub(crate) async fn update_view(&self, within: Duration) -> Result<(), ClientError> {
+        self.feed_positions(within).await.map(drop)
+    }
+
     /// Keeps how far a feed got, in place of its earlier position.
     ///
     /// # Errors

@@ -25,7 +25,7 @@
 //! ```
 //!
 //! * [`Client`] connects, and has all calls.
-//! * [`TickProducer`] writes ticks.
+//! * [`TickProducer`] writes ticks, and [`Durability`] says how safe an acknowledged one is.
 //! * [`query`] reads them, and a [`Subscription`] delivers new ones.
 //! * [`admin`] has what operators do.
 //!
@@ -36,6 +36,7 @@ pub mod admin;
 mod ask;
 mod client;
 mod connect;
+mod durability;
 mod feeds;
 mod follow;
 pub mod message;
@@ -49,6 +50,7 @@ mod waiting;
 
 pub use client::{Client, ClientOptions};
 pub use connect::Connector;
+pub use durability::Durability;
 pub use subscribe::Subscription;
 pub use ticks::{ProducerOptions, TickProducer};
 pub use zepto_core::topology::FeedPosition;

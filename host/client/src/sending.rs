@@ -3,14 +3,16 @@
 //! For a thread that may block: the one that feeds a file, or restores a snapshot.
 
 use crate::producer::{Account, IngestError};
-use crate::{FeedPosition, TickProducer};
+use crate::{ClientError, FeedPosition, TickProducer};
 use core::time::Duration;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use thiserror::Error;
 use zepto_core::Refusal;
 use zepto_core::Tick;
-use zepto_core::symbols;
 use zepto_core::time::Nanos;
+use zepto_core::view::View;
+use zepto_core::{symbols, text};
 
 /// Time between two checks whether to stop, while the producer has no room.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
@@ -22,6 +24,8 @@ const KEEP_EVERY: Duration = Duration::from_secs(2);
 const PASS_EVERY: Duration = Duration::from_millis(1);
 /// Time for the control log to keep a position.
 const KEEP_WITHIN: Duration = Duration::from_secs(5);
+/// Time for all disks to sync. A node gives up its disk after 30 s, and then others take over.
+const SYNC_WITHIN: Duration = Duration::from_secs(60);
 
 /// The progress of sending, and the way to stop it from another thread.
 #[derive(Debug, Default)]
@@ -91,6 +95,18 @@ pub enum SendError {
     /// Nothing was acknowledged for a long time. What is in flight may be stored or not.
     #[error("nothing was acknowledged for {} s", STALLED_AFTER.as_secs())]
     Stalled,
+    /// The rows are acknowledged, but a power cut may still lose some.
+    #[error("the rows may not be on the disks yet: {0}")]
+    NotSynced(#[source] ClientError),
+    /// Partitions began empty, or went on from a shorter journal, while rows were sent.
+    #[error(
+        "{} may have lost acknowledged rows meanwhile",
+        text::counted(*partitions, "partition")
+    )]
+    Lost {
+        /// Their number.
+        partitions: u64,
+    },
     /// [`Gauges::stop`] was called. What is in flight may be stored or not.
     #[error("stopped")]
     Stopped,
@@ -123,6 +139,8 @@ pub struct Sending<'a> {
     kept: Option<Nanos>,
     /// Why it has not kept the first one.
     unknown: Option<String>,
+    /// The view before the first row.
+    begun: Arc<View>,
 }
 
 impl<'a> Sending<'a> {
@@ -135,7 +153,8 @@ impl<'a> Sending<'a> {
     ) -> Self {
         let progress = Progress { settled: 0, at: producer.now() };
         let unsent = first + from.map_or(skip, |from| from.rows);
-        Self { producer, from, gauges, row: first, unsent, progress, kept: None, unknown: None }
+        let (begun, kept, unknown) = (Arc::clone(producer.view()), None, None);
+        Self { producer, from, gauges, row: first, unsent, progress, kept, unknown, begun }
     }
 
     /// The number of the next row.
@@ -247,6 +266,62 @@ impl<'a> Sending<'a> {
             }
             self.look(patience)?;
         }
+    }
+
+    /// Waits until all rows are acknowledged and synced, so that a position can be kept. A member
+    /// syncs by itself before it keeps one, but has little time for it. So a failed sync does not
+    /// end the sending.
+    ///
+    /// # Errors
+    /// As for [`Self::settle`].
+    pub fn prepare_position(&mut self) -> Result<(), SendError> {
+        self.settle(STALLED_AFTER)?;
+        if self.producer.account().settled == 0 {
+            return Ok(());
+        }
+        match self.sync() {
+            Err(SendError::NotSynced(error)) => tracing::warn!(%error, "the rows were not synced"),
+            synced => drop(synced?),
+        }
+        Ok(())
+    }
+
+    /// In a cluster with a journal, waits until the acknowledged rows are on the disks, and checks
+    /// that none was lost before. Call it after the last [`Self::settle`]. It does nothing if a row
+    /// was refused, since the input has failed then anyway.
+    ///
+    /// # Errors
+    /// [`SendError::NotSynced`], [`SendError::Lost`] or [`SendError::Stopped`].
+    pub fn finish(&mut self) -> Result<(), SendError> {
+        if !self.producer.account().refused.is_empty() || !self.sync()? {
+            return Ok(());
+        }
+        let client = self.producer.client().clone();
+        let now = self.wait_for_cluster(async move {
+            client.update_view(SYNC_WITHIN).await.map(|()| client.view())
+        })?;
+        let both = self.begun.placement().assignments.iter().zip(&now.placement().assignments);
+        let lost = both.filter(|(was, is)| was.owner().is_some() && was.base_epoch < is.base_epoch);
+        match lost.count() as u64 {
+            0 => Ok(()),
+            partitions => Err(SendError::Lost { partitions }),
+        }
+    }
+
+    fn sync(&mut self) -> Result<bool, SendError> {
+        let client = self.producer.client().within(SYNC_WITHIN);
+        self.wait_for_cluster(async move { client.sync().await })
+    }
+
+    fn wait_for_cluster<T: Send + 'static>(
+        &mut self,
+        task: impl Future<Output = Result<T, ClientError>> + Send + 'static,
+    ) -> Result<T, SendError> {
+        let is_stopped = || self.gauges.is_stopped();
+        let done = self.producer.wait_unless(task, is_stopped);
+        done.map_err(
+            |why| if is_stopped() { SendError::Stopped } else { SendError::NotSynced(why) },
+        )
     }
 
     /// Whether the cluster should keep a position before the next rows are sent. There is nothing

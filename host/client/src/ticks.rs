@@ -106,16 +106,40 @@ impl TickProducer {
         self.wait_for(async move { client.keep_feed_position(&position, within).await })
     }
 
+    /// As [`Client::sync`]. It covers the ticks that are acknowledged, so [`Self::flush`] comes
+    /// first. Must not be called from a Tokio task.
+    ///
+    /// # Errors
+    /// Acknowledged ticks may not be on the disks.
+    pub fn sync(&mut self, within: Duration) -> Result<bool, ClientError> {
+        let client = self.client.within(within);
+        self.wait_for(async move { client.sync().await })
+    }
+
+    pub(crate) fn client(&self) -> &Client {
+        &self.client
+    }
+
     /// Waits for a task. Ticks that were taken are sent meanwhile.
     fn wait_for<T: Send + 'static>(
         &mut self,
         task: impl Future<Output = Result<T, ClientError>> + Send + 'static,
+    ) -> Result<T, ClientError> {
+        self.wait_unless(task, || false)
+    }
+
+    /// The same, but the task is cancelled within a second once `is_stopped` holds.
+    pub(crate) fn wait_unless<T: Send + 'static>(
+        &mut self,
+        task: impl Future<Output = Result<T, ClientError>> + Send + 'static,
+        is_stopped: impl Fn() -> bool,
     ) -> Result<T, ClientError> {
         let unknown = |error: &dyn ToString| ClientError::Unknown(error.to_string());
         let poller = self.producer.lanes().poller().map_err(|error| unknown(&error))?;
         let (poller, (answer, answers)) = (Arc::clone(poller), sync_channel(1));
         let runtime = &self.client.inner.runtime;
         let running = runtime.spawn(task);
+        let cancel = running.abort_handle();
         runtime.spawn(async move {
             // The channel has room, and its receiver waits.
             drop(answer.try_send(running.await));
@@ -124,6 +148,9 @@ impl TickProducer {
         let mut done = Err(TryRecvError::Empty);
         // A runtime that stops drops its tasks without a wakeup.
         while matches!(done, Err(TryRecvError::Empty)) {
+            if is_stopped() {
+                cancel.abort();
+            }
             self.waiting.until(&mut self.producer, RUNTIME_CHECK, |_| {
                 done = answers.try_recv();
                 !matches!(done, Err(TryRecvError::Empty))

@@ -78,7 +78,7 @@ pub struct Pumped {
     pub ids: Vec<u32>,
     /// Rows of the feed that are stored or were sent, by this feed or an earlier one.
     pub rows: u64,
-    /// Time from the first row to the last acknowledgement.
+    /// Time from the first row until the last one was acknowledged and synced.
     pub elapsed: Duration,
     /// The error that ended the feed, if any.
     pub end: Result<(), PumpError>,
@@ -91,8 +91,9 @@ impl Pumped {
     }
 }
 
-/// Sends the whole feed and waits until every row is acknowledged or refused. Call it on a thread
-/// that may block, not in a Tokio task. `sent` is called with each batch, in order.
+/// Sends the whole feed and waits until every row is acknowledged or refused; with a journal, also
+/// until the rows are synced. Call it on a thread that may block, not in a Tokio task. `sent` is
+/// called with each batch, in order.
 pub fn pump(
     producer: TickProducer,
     feed: &mut dyn Feed,
@@ -108,7 +109,7 @@ pub fn pump(
     let fed = pump.feed(feed, &mut first, &mut sent);
     // After an error, wait for the rows that were sent, unless the user interrupted.
     let settled = match fed {
-        Ok(()) => pump.sending.settle(STALLED_AFTER),
+        Ok(()) => pump.sending.settle(STALLED_AFTER).and_then(|()| pump.sending.finish()),
         Err(PumpError::Send(SendError::Stopped | SendError::Stalled)) => Ok(()),
         Err(_) => pump.sending.settle(FAILED_SETTLES_WITHIN),
     };
@@ -159,7 +160,7 @@ impl Pump<'_> {
             first.get_or_insert(self.sending.producer.now());
             if !rows.is_empty() && self.sending.is_keep_due() {
                 // Before these rows are sent. After a kill, only the same rows continue the feed.
-                self.sending.settle(STALLED_AFTER)?;
+                self.sending.prepare_position()?;
                 keep_position(&mut self.sending, feed);
                 self.sending.check_known()?;
             }

@@ -1,5 +1,5 @@
 //! What operators do: read the state of a cluster and what is wrong with it, change it, plan moves,
-//! and make snapshots.
+//! make snapshots, switch the journal on, and delete ticks.
 //!
 //! Any member accepts an operation and proposes it to the control log. The operation is done once
 //! the log has committed it. The cluster then moves partitions on its own.
@@ -22,7 +22,9 @@
 //! # Ok(()) }
 //! ```
 
+mod delete;
 mod drain;
+mod journal;
 mod offline;
 mod plan;
 mod problem;
@@ -30,7 +32,9 @@ mod room;
 mod snapshots;
 mod status;
 
-pub use crate::message::Operation;
+pub use crate::message::{Deleted, Operation};
+pub use delete::Symbols;
+pub use journal::MemberJournal;
 pub use offline::Offline;
 pub use plan::{Cost, Goal, Loads, Plan};
 pub use problem::{Problem, ProblemKind};

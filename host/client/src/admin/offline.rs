@@ -7,7 +7,8 @@ use std::collections::BTreeMap;
 use zepto_core::text;
 use zepto_core::topology::Placement;
 
-/// The offline partitions. [`Operation::Recover`](super::Operation::Recover) lets them begin empty.
+/// The offline partitions. [`Operation::Recover`](super::Operation::Recover) lets them go on from
+/// the best journal of a running node, or else begin empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Offline {
     /// Their number.

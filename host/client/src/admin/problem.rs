@@ -1,7 +1,9 @@
 //! What is wrong in a cluster, and which command helps. Every front end says it in these words.
 
 use super::room::ADVICE;
-use crate::message::{Gaps, MemberStatus, RestoreReport, Status};
+use crate::message::{
+    Emptied, Gaps, JournalState, JournalStatus, MemberStatus, RestoreReport, Status,
+};
 use jiff::Timestamp;
 use zepto_core::text;
 use zepto_core::topology::MemberState;
@@ -17,7 +19,7 @@ pub struct Problem {
     pub text: String,
 }
 
-/// The kinds of problems, the worst first. The numbers are those of `ZEPTO_PROBLEM_*` in C.
+/// The kinds of problems. The numbers are those of `ZEPTO_PROBLEM_*` in C.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
@@ -34,7 +36,7 @@ pub enum ProblemKind {
     SilentNode = 5,
     /// Ticks are still returning from snapshots.
     Returning = 6,
-    /// Acknowledged ticks were lost within the last day.
+    /// Acknowledged ticks were lost within the last day, or may have been.
     LostTicks = 7,
     /// Some partitions have fewer copies than declared.
     ShortOfCopies = 8,
@@ -42,6 +44,12 @@ pub enum ProblemKind {
     NotReady = 9,
     /// The node has refused ticks, because its memory was full.
     FullMemory = 10,
+    /// The disk of the node's journal is full, so ticks are refused.
+    FullDisk = 11,
+    /// The disk of the node's journal has failed, so the node only answers queries.
+    FailedJournal = 12,
+    /// The node found damaged files in its journal when it started.
+    DamagedJournal = 13,
 }
 
 impl ProblemKind {
@@ -52,14 +60,20 @@ impl ProblemKind {
 
 impl Problem {
     /// The worst problem that a member sees. `restores` tell what a return of ticks waits for.
-    pub(super) fn worst(status: &Status, gaps: &Gaps, restores: &[RestoreReport]) -> Option<Self> {
+    pub(super) fn worst(
+        status: &Status,
+        gaps: &Gaps,
+        restores: &[RestoreReport],
+        journal: &JournalStatus,
+    ) -> Option<Self> {
         let running = restores.iter().rev().filter(|one| one.is_running());
         let waits = running.map(|one| one.error.as_str()).find(|waits| !waits.is_empty());
         let returning = returning(gaps, waits);
         let outage = Self::of_log(status)
-            .or_else(|| ProblemKind::Offline.of(offline(status)))
+            .or_else(|| ProblemKind::Offline.of(offline(status, journal)))
             .or_else(|| ProblemKind::TooFewNodes.of(too_few_nodes(status)))
-            .or_else(|| ProblemKind::SilentNode.of(silent(status)));
+            .or_else(|| ProblemKind::SilentNode.of(silent(status)))
+            .or_else(|| Self::of_disk(status, journal));
         if let Some(mut outage) = outage {
             outage.text.extend(returning.map(|returning| format!("; {returning}")));
             return Some(outage);
@@ -67,10 +81,23 @@ impl Problem {
         let not_ready = status.not_ready.as_ref().map(|why| format!("not ready: {why}"));
         ProblemKind::Returning
             .of(returning)
-            .or_else(|| Self::of_gaps(gaps))
+            .or_else(|| Self::of_losses(gaps, journal))
             .or_else(|| ProblemKind::ShortOfCopies.of(short_of_copies(status)))
             .or_else(|| ProblemKind::NotReady.of(not_ready))
             .or_else(|| ProblemKind::FullMemory.of(full_memory(status)))
+            .or_else(|| ProblemKind::DamagedJournal.of(damage(journal)))
+    }
+
+    /// Why the journal takes no ticks, if so.
+    fn of_disk(status: &Status, journal: &JournalStatus) -> Option<Self> {
+        let (kind, what) = match journal.state {
+            JournalState::Full => (ProblemKind::FullDisk, "refuses ticks"),
+            JournalState::Failed => (ProblemKind::FailedJournal, "only answers queries"),
+            JournalState::Off | JournalState::Starting | JournalState::On => return None,
+        };
+        let check = || format!("check the disk of {}", journal.dir);
+        let why = journal.problem.clone().unwrap_or_else(check);
+        kind.of(Some(format!("node {} {what}: {why}", status.name)))
     }
 
     /// Why the cluster can decide nothing, if so.
@@ -104,9 +131,14 @@ impl Problem {
 
     /// What answers lack, if anything.
     pub fn of_gaps(gaps: &Gaps) -> Option<Self> {
+        Self::of_losses(gaps, &JournalStatus::default())
+    }
+
+    /// The same with the journal of the member, which tells shortened partitions from empty ones.
+    pub(crate) fn of_losses(gaps: &Gaps, journal: &JournalStatus) -> Option<Self> {
         ProblemKind::Returning
             .of(returning(gaps, None))
-            .or_else(|| ProblemKind::LostTicks.of(lost(gaps)))
+            .or_else(|| ProblemKind::LostTicks.of(losses(gaps, journal)))
     }
 
     /// What an answer may lack that was made between two reports, the first without a gap.
@@ -129,26 +161,66 @@ fn returning(gaps: &Gaps, waits: Option<&str>) -> Option<String> {
     (gaps.returning > 0).then_some(text)
 }
 
-fn lost(gaps: &Gaps) -> Option<String> {
-    let at = Timestamp::from_second((gaps.lost.first()?.at_ms / 1000) as i64);
-    let at = at.unwrap_or(Timestamp::MAX);
-    let partitions = gaps.lost.iter().map(|one| u64::from(one.partitions)).sum();
-    let ticks = match gaps.lost.iter().map(|one| one.ticks).sum::<Option<u64>>() {
+fn losses(gaps: &Gaps, journal: &JournalStatus) -> Option<String> {
+    // The gaps may count fewer partitions: those whose ticks do not return from snapshots.
+    let is_shortened = |loss: &&Emptied| {
+        let is_same = |one: &Emptied| (one.at_ms, &one.node) == (loss.at_ms, &loss.node);
+        loss.ticks.is_none() && journal.shortened.iter().any(is_same)
+    };
+    let (short, empty): (Vec<&Emptied>, Vec<&Emptied>) = gaps.lost.iter().partition(is_shortened);
+    let texts: Vec<String> = [lost(&empty), shortened(&short)].into_iter().flatten().collect();
+    (!texts.is_empty()).then(|| texts.join("; "))
+}
+
+/// The partitions of some losses, and the time of the newest.
+fn extent(losses: &[&Emptied]) -> Option<(String, Timestamp)> {
+    let at = Timestamp::from_second((losses.first()?.at_ms / 1000) as i64);
+    let partitions = losses.iter().map(|one| u64::from(one.partitions)).sum();
+    Some((text::counted(partitions, "partition"), at.unwrap_or(Timestamp::MAX)))
+}
+
+fn lost(losses: &[&Emptied]) -> Option<String> {
+    let (partitions, at) = extent(losses)?;
+    let ticks = match losses.iter().map(|one| one.ticks).sum::<Option<u64>>() {
         Some(ticks @ 1..) => format!(" ({} at the last count)", text::count(ticks)),
         _ => String::new(),
     };
     Some(format!(
-        "{} lost their ticks{ticks}, noticed at {at}; to bring them back, repeat the feeds or run \
-         `zepto-host snapshot restore`",
-        text::counted(partitions, "partition")
+        "{partitions} lost their ticks{ticks}, noticed at {at}; to bring them back, repeat the \
+         feeds or run `zepto-host snapshot restore`"
     ))
 }
 
-fn offline(status: &Status) -> Option<String> {
+fn shortened(losses: &[&Emptied]) -> Option<String> {
+    let (partitions, at) = extent(losses)?;
+    Some(format!(
+        "{partitions} may lack the last ticks before a power cut or damage to a journal, noticed \
+         at {at}; to bring them back, repeat the feeds that were running then"
+    ))
+}
+
+fn damage(journal: &JournalStatus) -> Option<String> {
+    let first = journal.damage.first()?;
+    Some(format!(
+        "this node found damage in {} of its journal when it started ({first}); other copies \
+         replace the ticks where there are any; check the disk of {}",
+        text::counted(journal.damage.len() as u64, "file"),
+        journal.dir
+    ))
+}
+
+fn offline(status: &Status, journal: &JournalStatus) -> Option<String> {
+    let advice = match journal.state {
+        JournalState::Off => "or let the partitions begin empty with `zepto-host recover`",
+        _ => {
+            "since their journals have the ticks, or go on without them with `zepto-host recover`, \
+             which uses the best journal that is there"
+        }
+    };
     (status.offline > 0).then(|| {
         format!(
             "{} offline, because the nodes with the last copies are gone; start these nodes again, \
-             or let the partitions begin empty with `zepto-host recover`",
+             {advice}",
             are(status.offline)
         )
     })
@@ -210,7 +282,6 @@ fn are(partitions: u32) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::message::Emptied;
 
     #[test]
     fn gaps_have_partitions_time_and_ticks() {
@@ -226,6 +297,20 @@ mod tests {
         let unknown = text(vec![loss(0, Some(5)), loss(0, None)], 0);
         assert!(!unknown.contains("count"), "{unknown}");
         assert!(text(vec![loss(0, None)], 7).starts_with("ticks of 7 partitions are still"));
+    }
+
+    #[test]
+    fn shortened_partitions_are_told_from_empty_ones() {
+        let loss = |at_ms, partitions| Emptied { at_ms, node: "b".into(), partitions, ticks: None };
+        let journal = JournalStatus { shortened: vec![loss(7, 9)], ..JournalStatus::default() };
+        let text = |lost| {
+            let gaps = Gaps { lost, returning: 0, generation: 1 };
+            Problem::of_losses(&gaps, &journal).unwrap().text
+        };
+        let short = text(vec![loss(7, 3)]);
+        assert!(short.starts_with("3 partitions may lack the last ticks"), "{short}");
+        let both = text(vec![loss(7, 3), loss(5, 2)]);
+        assert!(both.starts_with("2 partitions lost their") && both.ends_with(&short), "{both}");
     }
 
     #[test]

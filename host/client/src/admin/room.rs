@@ -1,5 +1,6 @@
 //! Whether ticks fit the memory of the nodes: beforehand, and after ticks were refused.
 
+use super::MemberJournal;
 use crate::message::Status;
 use crate::{Client, ClientError};
 use core::time::Duration;
@@ -99,7 +100,15 @@ impl Client {
         sizes
     }
 
-    /// Says which memory is full and what helps, after ticks were refused as overloaded.
+    /// Says which disk or memory is full and what helps, after ticks were refused as overloaded.
+    pub async fn explain_overload(&self) -> String {
+        // Members that do not answer cannot name their disks.
+        let journals = self.journals().await.unwrap_or_default();
+        let disks: Vec<String> = journals.iter().filter_map(MemberJournal::problem).collect();
+        if disks.is_empty() { self.full_memory().await } else { disks.join("; ") }
+    }
+
+    /// Says which memory is full and what helps. [`Client::explain_overload`] also knows disks.
     pub async fn full_memory(&self) -> String {
         tokio::time::sleep(TOLD_WITHIN).await;
         let view = self.view();

@@ -2,7 +2,9 @@
 
 use super::Problem;
 use crate::ask::{answer, if_supported};
-use crate::message::{Emptied, Gaps, Request, Response, RestoreReport, Retention, Status};
+use crate::message::{
+    Emptied, Gaps, JournalStatus, Request, Response, RestoreReport, Retention, Status,
+};
 use crate::placement::ANSWER_WITHIN;
 use crate::{Client, ClientError};
 use core::time::Duration;
@@ -21,6 +23,8 @@ pub struct Report {
     pub emptied: Vec<Emptied>,
     /// The ticks that answers may lack.
     pub gaps: Gaps,
+    /// The journal of the member; `None` if it runs an older program.
+    pub journal: Option<JournalStatus>,
     /// The worst problem that the member sees, if it sees one.
     pub problem: Option<Problem>,
 }
@@ -33,7 +37,20 @@ impl Report {
         gaps: Gaps,
         restores: &[RestoreReport],
     ) -> Self {
-        Self { problem: Problem::worst(&status, &gaps, restores), status, emptied, gaps }
+        Self::with_journal(status, emptied, gaps, restores, None)
+    }
+
+    /// The same for a member that may have told about its journal as well.
+    pub fn with_journal(
+        status: Status,
+        emptied: Vec<Emptied>,
+        gaps: Gaps,
+        restores: &[RestoreReport],
+        journal: Option<JournalStatus>,
+    ) -> Self {
+        let none = JournalStatus::default();
+        let problem = Problem::worst(&status, &gaps, restores, journal.as_ref().unwrap_or(&none));
+        Self { status, emptied, gaps, journal, problem }
     }
 }
 
@@ -48,7 +65,8 @@ impl Client {
         let gaps = self.known_gaps(None).await?;
         // The list only adds what a return waits for, and it makes all members read their folders.
         let list = if gaps.returning > 0 { self.snapshots(self.timeout).await.ok() } else { None };
-        Ok(Report::new(status, emptied, gaps, &list.unwrap_or_default().restores))
+        let (restores, journal) = (list.unwrap_or_default().restores, self.journal().await?);
+        Ok(Report::with_journal(status, emptied, gaps, &restores, journal))
     }
 
     /// The status of any member.

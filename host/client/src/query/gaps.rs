@@ -2,6 +2,7 @@
 //! snapshots.
 
 use super::Series;
+use crate::admin::Problem;
 use crate::ask::{answer, if_supported};
 use crate::message::{Gaps, Request, Response};
 use crate::{Client, ClientError};
@@ -26,10 +27,17 @@ impl Client {
     }
 
     /// Like [`Client::gaps`], but a member with an older program reports none.
-    /// [`Problem::of_gaps`](crate::admin::Problem::of_gaps) puts them into words.
+    /// [`Client::explain_gaps`] puts them into words.
     pub async fn known_gaps(&self, series: Option<&Series>) -> Result<Gaps, ClientError> {
         let series = series.map(|series| (series.table, series.symbol.clone()));
         Ok(if_supported(self.gaps(series, self.timeout).await)?.unwrap_or_default())
+    }
+
+    /// Like [`Problem::of_gaps`], but asks the member which of the partitions have kept their
+    /// ticks, and may only lack the last ones. If it does not tell, all count as lost.
+    pub async fn explain_gaps(&self, gaps: &Gaps) -> Option<Problem> {
+        let journal = if gaps.lost.is_empty() { None } else { self.journal().await.ok().flatten() };
+        Problem::of_losses(gaps, &journal.unwrap_or_default())
     }
 
     /// Waits until no ticks are returning from snapshots; what a program sends meanwhile could be

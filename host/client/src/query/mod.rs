@@ -70,17 +70,7 @@ pub(crate) struct Selection {
 
 impl Selection {
     pub(crate) fn new(client: &Client, series: Series, range: impl RangeBounds<u64>) -> Self {
-        let from_ns = match range.start_bound() {
-            Bound::Included(from_ns) => *from_ns,
-            Bound::Excluded(before_ns) => before_ns.saturating_add(1),
-            Bound::Unbounded => 0,
-        };
-        let to_ns = match range.end_bound() {
-            Bound::Included(last_ns) => last_ns.saturating_add(1),
-            Bound::Excluded(to_ns) => *to_ns,
-            Bound::Unbounded => TimeRange::NO_END,
-        };
-        Self { client: client.clone(), series, range: TimeRange { from_ns, to_ns } }
+        Self { client: client.clone(), series, range: time_range(range) }
     }
 
     /// The kinds whose prices count.
@@ -96,9 +86,7 @@ impl Selection {
 
     pub(crate) async fn ask(&self, of: SeriesQuery) -> Result<PartialResult, ClientError> {
         let Self { client, series: Series { table, symbol, .. }, range } = self;
-        if *table >= TABLES_MAX {
-            return Err(impossible(format!("table {table} is not below {TABLES_MAX}")));
-        }
+        check_table(*table)?;
         let ask = QueryKind::Series { table: *table, symbol: symbol.clone(), range: *range, of };
         let answer =
             client.query(Query { ask, partial: client.is_partial }, client.timeout).await?;
@@ -107,6 +95,27 @@ impl Selection {
             AnswerBody::Summaries(_) => Err(mismatch()),
         }
     }
+}
+
+pub(crate) fn time_range(range: impl RangeBounds<u64>) -> TimeRange {
+    let from_ns = match range.start_bound() {
+        Bound::Included(from_ns) => *from_ns,
+        Bound::Excluded(before_ns) => before_ns.saturating_add(1),
+        Bound::Unbounded => 0,
+    };
+    let to_ns = match range.end_bound() {
+        Bound::Included(last_ns) => last_ns.saturating_add(1),
+        Bound::Excluded(to_ns) => *to_ns,
+        Bound::Unbounded => TimeRange::NO_END,
+    };
+    TimeRange { from_ns, to_ns }
+}
+
+pub(crate) fn check_table(table: u16) -> Result<(), ClientError> {
+    if table >= TABLES_MAX {
+        return Err(impossible(format!("table {table} is not below {TABLES_MAX}")));
+    }
+    Ok(())
 }
 
 pub(crate) fn mismatch() -> ClientError {

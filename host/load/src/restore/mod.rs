@@ -5,17 +5,20 @@
 //! what the cluster has lost since.
 
 mod attempt;
+mod deleted;
 mod import;
 
 pub use import::{Begin, Import, ImportError};
 
 use core::time::Duration;
+use deleted::DeletedTimes;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use zepto_client::producer::Account;
 use zepto_client::sending::{Gauges, STALLED_AFTER, SendError, Sending};
 use zepto_client::{Client, ClientError, FeedPosition, ProducerOptions};
 use zepto_core::hash::{digest, mix};
-use zepto_core::{ProducerId, Tick};
+use zepto_core::topology::deletions::Selector;
+use zepto_core::{ProducerId, Tick, symbols};
 use zepto_snapshot::SnapshotError;
 use zepto_snapshot::manifest::{Manifest, Source};
 use zepto_snapshot::read::{Selection, Ticks};
@@ -32,7 +35,9 @@ pub struct Restore {
     sources: Vec<Source>,
     /// Which of their ticks.
     selection: Selection,
-    /// Identifies both.
+    /// Ticks that are left out.
+    deleted: Vec<Selector>,
+    /// Identifies all three.
     id: u64,
     /// How far feeds were, if everything is restored.
     feeds: Vec<FeedPosition>,
@@ -79,7 +84,19 @@ impl Restore {
             parts.collect::<Vec<_>>().join(";")
         );
         let feeds = if selection.is_all() { manifest.feeds.clone() } else { Vec::new() };
-        Self { sources, selection, id: mix(digest(text.as_bytes())), feeds }
+        Self { sources, selection, deleted: Vec::new(), id: mix(digest(text.as_bytes())), feeds }
+    }
+
+    /// The same without the ticks that these selectors have. They are not sent and get no row
+    /// number, so a restore with other selectors does not continue this one.
+    #[must_use]
+    pub fn without(mut self, deleted: Vec<Selector>) -> Self {
+        for Selector { table, symbols, first_ns, last_ns } in &deleted {
+            let text = format!("{} {table} {symbols:?} {first_ns} {last_ns}", self.id);
+            self.id = mix(digest(text.as_bytes()));
+        }
+        self.deleted.extend(deleted);
+        self
     }
 
     /// Has the cluster keep how far feeds were when the snapshot was made, so that they continue
@@ -114,8 +131,8 @@ impl Restore {
         Ok(kept.into_iter().rev().find(is_same))
     }
 
-    /// Sends the ticks, and waits until each is acknowledged or refused. Call it on a thread that
-    /// may block, not in a Tokio task.
+    /// Sends the ticks, and waits until each is acknowledged or refused; with a journal, also until
+    /// they are synced. Call it on a thread that may block, not in a Tokio task.
     pub fn run(&self, client: &Client, from: Option<FeedPosition>, gauges: &Gauges) -> Restored {
         let new = || FeedPosition { checksum: self.id, ..client.new_feed(0, self.id) };
         let from = from.unwrap_or_else(new);
@@ -154,9 +171,9 @@ impl Restore {
             // If it was stopped, what is in flight still has a moment.
             _ => sending.settle(STALLED_AFTER).map_err(RestoreError::from),
         };
+        let end = sent.and(settled).and_then(|()| Ok(sending.finish()?));
         sending.keep_position(sending.row(), self.id);
-        let (account, ticks) = (sending.producer.account(), sending.row());
-        Restored { account, ticks, end: sent.and(settled) }
+        Restored { account: sending.producer.account(), ticks: sending.row(), end }
     }
 
     /// Reads ahead of the sender.
@@ -188,6 +205,7 @@ impl Restore {
         sending: &mut Sending<'_>,
     ) -> Result<(), RestoreError> {
         let mut ids: Vec<u32> = Vec::new();
+        let mut deleted = DeletedTimes::new(&self.deleted);
         while let Ok(batch) = batches.recv() {
             let (names, ticks) = batch?;
             if !names.is_empty() {
@@ -195,13 +213,15 @@ impl Restore {
                 ids.extend(new.map_err(RestoreError::Symbols)?);
             }
             if sending.is_keep_due() {
-                sending.settle(STALLED_AFTER)?;
+                sending.prepare_position()?;
                 sending.keep_position(sending.row(), self.id);
                 sending.check_known()?;
             }
             for tick in &ticks {
                 let symbol = ids.get(tick.symbol as usize).copied().unwrap_or(u32::MAX);
-                sending.take(&Tick { symbol, ..*tick })?;
+                if !deleted.has(tick.table, symbols::for_cluster(symbol), tick.event_time_ns) {
+                    sending.take(&Tick { symbol, ..*tick })?;
+                }
             }
             sending.report(sending.row())?;
         }
