@@ -23,6 +23,7 @@ const ORDER: &[&str] = &[
     "zepto-store",
     "zepto-feed",
     "zepto-snapshot",
+    "zepto-journal",
     "zepto-transport",
     "zepto-rpc",
     "zepto-control",

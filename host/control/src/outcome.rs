@@ -115,7 +115,10 @@ impl Subject {
             | Command::CancelJob { .. }
             | Command::LimitBalancing { .. } => vec![Self::Cluster],
             // Their entries name the state that they follow, so late ones are refused.
-            Command::Snapshot(_) | Command::Return(_) | Command::Journal(_) | Command::Delete(_) => Vec::new(),
+            Command::Snapshot(_)
+            | Command::Return(_)
+            | Command::Journal(_)
+            | Command::Delete(_) => Vec::new(),
             Command::Join { name, .. } => vec![match placement.member_named(name) {
                 Some(member) => Self::Member(member.id),
                 None => Self::Newcomer(name.clone()),

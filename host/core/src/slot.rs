@@ -262,9 +262,10 @@ impl Control {
             Self::BindPartition { partition, epoch, next } => {
                 (BIND_PARTITION, [partition.0 as u64, epoch.0, next, 0, 0])
             }
-            Self::BeginFill { partition, epoch, next, unsettled, keep, from } => {
-                (BEGIN_FILL, [partition.0 as u64, epoch.0, next, unsettled, from << 1 | keep as u64])
-            }
+            Self::BeginFill { partition, epoch, next, unsettled, keep, from } => (
+                BEGIN_FILL,
+                [partition.0 as u64, epoch.0, next, unsettled, from << 1 | keep as u64],
+            ),
             Self::Accepted { index, partition, last } => {
                 (ACCEPTED, [index as u64, partition.0 as u64, last, 0, 0])
             }

@@ -1,5 +1,5 @@
 //! Remembers which partitions began empty again because no copy of their ticks was left, and how
-//! many ticks they had.
+//! many ticks they had; and which ones went on from a journal that may have lacked ticks.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex};
@@ -36,6 +36,8 @@ pub(crate) struct Emptying {
     pub index: u64,
     pub partitions: Partitions,
     pub report: Emptied,
+    /// Whether they have kept ticks, and only may have lost some.
+    pub is_shortened: bool,
 }
 
 impl EmptiedPartitions {
@@ -46,8 +48,14 @@ impl EmptiedPartitions {
 
     /// Notes what an entry of the log has emptied. `placement` includes the entry.
     pub(crate) fn note(&self, index: u64, events: &[Event], placement: &Placement) {
-        let lost = events.iter().filter_map(|event| match event {
-            Event::DataLost { node, partitions } => Some((*node, *partitions as u32)),
+        self.note_kind(index, events, placement, false);
+        self.note_kind(index, events, placement, true);
+    }
+
+    fn note_kind(&self, index: u64, events: &[Event], placement: &Placement, is_shortened: bool) {
+        let lost = events.iter().filter_map(|event| match (event, is_shortened) {
+            (Event::DataLost { node, partitions }, false)
+            | (Event::Shortened { node, partitions }, true) => Some((*node, *partitions as u32)),
             _ => None,
         });
         let (nodes, partitions): (Vec<NodeId>, Vec<u32>) = lost.unzip();
@@ -63,20 +71,26 @@ impl EmptiedPartitions {
             return;
         }
         let all = (0..).map(PartitionId).zip(&placement.assignments);
+        let restarted = all.filter(|(_, one)| one.base_epoch == Epoch(index)).map(|(one, _)| one);
         let emptied: Partitions =
-            all.filter(|(_, one)| one.base_epoch == Epoch(index)).map(|(one, _)| one).collect();
-        let counted: Vec<u64> =
-            emptied.iter().filter_map(|partition| seen.counted.remove(&partition)).collect();
+            restarted.filter(|one| (placement.began(*one).0 < index) == is_shortened).collect();
+        let gone = emptied.iter().filter(|_| !is_shortened);
+        let counted: Vec<u64> = gone.filter_map(|one| seen.counted.remove(&one)).collect();
         let one = Emptied {
             at_ms: base_epoch.as_millis() as u64,
             node: nodes.iter().map(name).collect::<Vec<_>>().join(", "),
             partitions: partitions.iter().sum(),
             ticks: (!counted.is_empty()).then(|| counted.iter().sum()),
         };
-        seen.partitions += u64::from(one.partitions);
+        seen.partitions += if is_shortened { 0 } else { u64::from(one.partitions) };
         seen.ticks += one.ticks.unwrap_or(0);
         seen.last.truncate(KEPT - 1);
-        seen.last.push_front(Arc::new(Emptying { index, partitions: emptied, report: one }));
+        seen.last.push_front(Arc::new(Emptying {
+            index,
+            partitions: emptied,
+            report: one,
+            is_shortened,
+        }));
     }
 
     /// Forgets the losses before an entry of the log. A new node reads all earlier entries at once,
@@ -85,7 +99,8 @@ impl EmptiedPartitions {
         let mut seen = self.0.locked();
         seen.from = index;
         seen.last.retain(|one| one.index >= index);
-        seen.partitions = seen.last.iter().map(|one| u64::from(one.report.partitions)).sum();
+        let emptied = seen.last.iter().filter(|one| !one.is_shortened);
+        seen.partitions = emptied.map(|one| u64::from(one.report.partitions)).sum();
     }
 
     /// The numbers of partitions, and of their ticks as far as they were counted.
@@ -99,7 +114,13 @@ impl EmptiedPartitions {
         self.0.locked().last.iter().map(|one| one.report.clone()).collect()
     }
 
-    /// The same with their partitions.
+    /// Those of them that have kept ticks.
+    pub(crate) fn shortened(&self) -> Vec<Emptied> {
+        let all = self.all().into_iter().filter(|one| one.is_shortened);
+        all.map(|one| one.report.clone()).collect()
+    }
+
+    /// All losses with their partitions.
     pub(crate) fn all(&self) -> Vec<Arc<Emptying>> {
         self.0.locked().last.iter().cloned().collect()
     }

@@ -1,14 +1,17 @@
 //! Answers how far feeds got, and has the control log keep new positions.
 
+use crate::context::Joined;
+use crate::journal::sync;
 use crate::log::Log;
 use crate::refusal::{committed, refused};
 use core::time::Duration;
+use tokio::time::Instant;
 use zepto_control::{Command, ControlLog};
 use zepto_core::Refusal;
 use zepto_core::topology::FeedPosition;
 use zepto_core::version::Version;
 use zepto_protocol::message::Response;
-use zepto_rpc::HandlerError;
+use zepto_rpc::{HandlerError, Peers};
 
 /// All positions that were kept before the call.
 pub(crate) async fn positions(log: &Log, within: Duration) -> Result<Response, HandlerError> {
@@ -19,12 +22,16 @@ pub(crate) async fn positions(log: &Log, within: Duration) -> Result<Response, H
     Ok(Response::FeedPositions { positions, index: log.state().view().index() })
 }
 
-/// Keeps a position.
+/// Keeps a position, once its rows are synced: it must still be true after a loss of power.
 pub(crate) async fn keep(
-    log: &Log,
+    (joined, peers): (&Joined, &Peers),
     position: FeedPosition,
-    within: Duration,
+    until: Instant,
 ) -> Result<Response, HandlerError> {
+    if position.rows > 0 {
+        sync::cluster((joined, peers), until).await?;
+    }
+    let (log, within) = (&joined.log, until.saturating_duration_since(Instant::now()));
     // This node may learn of an upgrade later than the client.
     if log.state().version() < Version::FEED_POSITIONS
         && let Some(older) = older_cluster(log, within).await?

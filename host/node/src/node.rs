@@ -1,7 +1,7 @@
 //! The lifecycle of a node: start, serve, stop.
 //!
-//! The start opens configuration, data directory, sockets, control log, shards and agents, in this
-//! order. After an error, nothing is left running. The stop has five phases: hand over what other
+//! The start opens configuration, data directory, sockets, control log, journal, shards and agents, in
+//! this order. After an error, nothing is left running. The stop has five phases: hand over what other
 //! nodes do not have, leave, finish open requests, report what is left, end.
 
 use crate::balance::Balancer;
@@ -9,6 +9,7 @@ use crate::config::Config;
 use crate::container::check_memory;
 use crate::context::{Joined, Local};
 use crate::cores::CoreSet;
+use crate::journal::start::Unstarted;
 use crate::membership::leave::{Abandoned, Cause, Leaver};
 use crate::membership::start::{Entered, activate_first, enter};
 use crate::membership::{self, gone};
@@ -17,12 +18,12 @@ use crate::observe::admin::Admin;
 use crate::query::Queries;
 use crate::replication::Replication;
 use crate::service::{Parts, Service};
-use crate::shards::{self, Round};
+use crate::shards::{self, Round, ShardStart};
 use crate::snapshots::Snapshots;
 use crate::start_error::StartError;
 use crate::tasks::Tasks;
 use crate::transport::{self, IncomingLanes};
-use crate::{heartbeat, plugins};
+use crate::{heartbeat, journal, plugins};
 use core::fmt;
 use core::time::Duration;
 use futures_util::future::BoxFuture;
@@ -129,7 +130,7 @@ async fn start(mut config: Config) -> Result<Node, StartError> {
         secret: rpc.secret.clone(),
         plugins: OnceLock::new(),
     });
-    let observer = Arc::new(Observer::new(Arc::clone(&local)));
+    let observer = Arc::new(Observer::new(&config, Arc::clone(&local)));
     let service = Arc::new(Service::new(Arc::clone(&local), Arc::clone(&observer)));
     let mut tasks = Tasks::default();
     // Starts before the node joins, and so shows that the node is waiting.
@@ -138,10 +139,12 @@ async fn start(mut config: Config) -> Result<Node, StartError> {
     let joining = async {
         plugins::start(&config, &local, data_dir.path(), &mut tasks).await?;
         let node = (&*local, &service.joining, &observer);
-        let (entered, settings) =
+        let (entered, settings, starting) =
             enter(&config, &mut data_dir, node, consensus.clone(), &mut tasks).await?;
         let (node, log) = (entered.node, entered.log.clone());
-        let rounds = assemble((&config, others), &service, entered, bound.udp, &mut tasks)?;
+        let failure = tasks.failure();
+        let shards = observer.journal.offer(starting, (&config, &log, node), &failure).await?;
+        let rounds = assemble((&config, others), &service, entered, shards, bound.udp, &mut tasks)?;
         tasks.spawn(settings.follow(node, log.clone()));
         tasks.spawn(gone::forget(log.clone(), local.peers.clone(), consensus));
         activate_first(&log, node, incarnation).await?;
@@ -223,17 +226,21 @@ fn assemble(
     (config, others): (&Config, Option<CoreSet>),
     service: &Service,
     Entered { node, cluster, log, is_new }: Entered,
+    (starts, workers): (Vec<ShardStart>, Unstarted),
     udp: UdpSocket,
     tasks: &mut Tasks,
 ) -> Result<Vec<Round>, StartError> {
     let (local, observer) = (&*service.local, &service.observer);
     let (me, views) = ((node, local.incarnation), log.state().views());
-    let (shards, rounds) = shards::start((config, others), me, views, local, tasks)?;
+    let (shards, rounds) = shards::start((config, others), me, (views, starts), local, tasks)?;
     for poller in shards.iter().map(|port| Arc::clone(port.poller())) {
         log.state().on_view(move || poller.wake());
     }
     let (store_limit_bytes, opinions) = (config.memory.0, Default::default());
     let joined = Joined { node, cluster, log, shards, store_limit_bytes, opinions };
+    observer.journal.start_workers(workers, (local, &joined), &tasks.failure())?;
+    let (own, env) = (Arc::clone(&observer.journal), Arc::clone(&local.env));
+    tasks.spawn(journal::watch::run(own, joined.clone(), env, tasks.failure()));
     let lanes = IncomingLanes::start(local, &joined, tasks)?;
     if let Some(secret) = local.secret.clone() {
         tasks.spawn(secret.watch());
@@ -343,7 +350,13 @@ impl Node {
             // The shards take what producers have published by now, and refuse later ticks.
             tokio::time::sleep(SETTLE_WITHIN).await;
             drain(joined);
+            // Ticks that were acknowledged from memory may not be written yet.
+            let own = &service.observer.journal;
+            let is_journaled = own.is_complete()
+                && own.failure().is_none()
+                && journal::sync::shards(&joined.shards, 0, END_WITHIN.min(patience)).await;
             if let Some(abandoned) = &mut abandoned {
+                abandoned.is_journaled = is_journaled;
                 save(snapshots, abandoned, interrupt).await;
             }
             // The server must still run, to receive the log's decision.
@@ -356,7 +369,14 @@ impl Node {
             tracing::warn!("the server had ended already");
         }
         let drain = server.await.unwrap_or_default();
-        if tokio::time::timeout(END_WITHIN, tasks.end()).await.is_err() {
+        let own = Arc::clone(&service.observer.journal);
+        let ended = async {
+            tasks.end().await;
+            if tokio::task::spawn_blocking(move || own.close()).await.is_err() {
+                tracing::error!("closing the journal panicked");
+            }
+        };
+        if tokio::time::timeout(END_WITHIN, ended).await.is_err() {
             tracing::warn!("a thread of the node hangs; the node ends without it");
         }
         if let Some(admin) = admin {
@@ -376,8 +396,8 @@ fn drain(joined: &Joined) {
 
 /// Writes the ticks that no other node has taken over, if a folder is configured.
 async fn save(snapshots: &Snapshots, abandoned: &mut Abandoned, interrupt: BoxFuture<'static, ()>) {
-    // Then the caller does not wait any longer.
-    if abandoned.why == Cause::Interrupted {
+    // The caller does not wait any longer, or the journal has the ticks.
+    if abandoned.why == Cause::Interrupted || (abandoned.is_journaled && !snapshots.is_configured) {
         return;
     }
     // The cluster goes on and relies on these ticks, so the default folder takes them.

@@ -11,6 +11,7 @@ use zepto_control::{Command, ControlLog, Outcome, Reason};
 use zepto_core::hash::partition_of;
 use zepto_core::limits::SNAPSHOT_LABEL_MAX;
 use zepto_core::topology::jobs::JobId;
+use zepto_core::topology::journals::JournalStep;
 use zepto_core::topology::snapshots::SnapshotStep;
 use zepto_core::topology::{Member, MemberState, Placement};
 use zepto_core::version::Version;
@@ -111,6 +112,7 @@ fn command_of(
             Command::Snapshot(Box::new(SnapshotStep::Abort { id, at_ms: now_ms, why }))
         }
         Operation::Copies { copies } => Command::Copies { copies: *copies },
+        Operation::JournalOn => Command::Journal(Box::new(JournalStep::On)),
         Operation::Recover { partitions } => Command::Recover { partitions: *partitions },
     })
 }

@@ -227,8 +227,8 @@ impl Replication {
         let view = self.log.state().view();
         for question in comparisons.begin(view.placement(), self.me) {
             let Some(next_owner) = view.placement().member(question.next_owner) else { continue };
-            let (shards, peers) = (self.shards.clone(), self.route.peers.clone());
-            comparing.spawn(compare(shards, peers, next_owner.address.clone(), question));
+            let (own, peers) = ((self.log.clone(), self.shards.clone()), self.route.peers.clone());
+            comparing.spawn(compare(own, peers, next_owner.address.clone(), question));
         }
     }
 

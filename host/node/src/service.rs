@@ -5,6 +5,7 @@
 
 use crate::balance::{Balancer, contents};
 use crate::context::{Joined, Local};
+use crate::journal::sync;
 use crate::log::Log;
 use crate::membership::admit;
 use crate::membership::start::Joining;
@@ -17,7 +18,7 @@ use crate::shards::retention;
 use crate::snapshots::Snapshots;
 use crate::symbols::intern;
 use crate::transport::IncomingLanes;
-use crate::{feeds, plugins};
+use crate::{delete, feeds, plugins};
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 use tokio::sync::Notify;
@@ -72,6 +73,7 @@ impl Service {
         let (local, member) = (&self.local, self.parts.get().map(|parts| &parts.joined));
         let joined = || self.parts().map(|parts| &parts.joined);
         let log = || joined().map(|joined| &joined.log);
+        let members = || joined().map(|joined| (joined, &local.peers));
         let left = deadline.saturating_duration_since(Instant::now());
         let response = match request {
             // Read.
@@ -99,6 +101,7 @@ impl Service {
             Request::Gaps { series } => Response::Gaps(self.parts()?.snapshots.gaps(series)),
             Request::Emptied => Response::Emptied(self.observer.emptied.last()),
             Request::Retention => Response::Retention(retention(&joined()?.shards)),
+            Request::Journal => Response::Journal(Box::new(self.observer.journal_status())),
             Request::FeedPositions => feeds::positions(log()?, left).await?,
             Request::Balance => {
                 let placement = Box::new(log()?.state().view().placement().clone());
@@ -115,7 +118,12 @@ impl Service {
             Request::Intern { names } => {
                 Response::Interned { ids: intern(log()?, names, left).await? }
             }
-            Request::KeepFeedPosition(position) => feeds::keep(log()?, position, left).await?,
+            Request::KeepFeedPosition(position) => {
+                feeds::keep(members()?, position, deadline).await?
+            }
+            Request::Sync => {
+                Response::Synced { has_journal: sync::cluster(members()?, deadline).await? }
+            }
 
             // Operate.
             Request::Operate(what) => operate(log()?, what, local.env.wall_ms(), left).await?,
@@ -151,6 +159,11 @@ impl Service {
                 Response::PartialResult(self.parts()?.queries.answer_part(part, deadline).await?)
             }
             Request::OfferLane(offer) => self.parts()?.lanes.accept_offer(offer).await?,
+            Request::SyncNode { index } => {
+                let own = (joined()?, &*self.observer.journal);
+                Response::Synced { has_journal: sync::node(own, index, deadline).await? }
+            }
+            Request::Cut(request) => delete::cut(joined()?, request, deadline).await?,
             Request::Copies => {
                 let (copies, bytes_per_s) = self.parts()?.balancer.copies().await;
                 Response::Copies { copies, bytes_per_s }
@@ -163,6 +176,7 @@ impl Service {
             }
 
             // The group depends on what is inside.
+            Request::Delete(request) => delete::delete(members()?, request, deadline).await?,
             Request::OpenLane(request) => self.parts()?.lanes.expect(request)?,
             Request::Snapshot(request) => {
                 Response::Snapshot(self.parts()?.snapshots.answer(request).await?)

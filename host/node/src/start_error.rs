@@ -54,6 +54,9 @@ pub enum StartError {
     /// The control log failed.
     #[error("control log: {0}")]
     Log(String),
+    /// The journal cannot be used. Its files are as they were.
+    #[error("{0}")]
+    Journal(String),
     /// No seed answered in time, or none led to the leader. A retry may help.
     #[error("cannot join: {0}")]
     Join(String),

@@ -8,8 +8,10 @@ use std::sync::Arc;
 use std::sync::mpsc::Receiver as Commands;
 use zepto_core::copying::CopyProgress;
 use zepto_core::counters::ShardCounters;
+use zepto_core::dedupe::Producers;
 use zepto_core::time::Nanos;
 use zepto_core::view::View;
+use zepto_journal::Recorder;
 use zepto_store::Store;
 use zepto_transport::{AnyTransport, Shm};
 
@@ -29,6 +31,10 @@ impl Agent {
         commands: Commands<AgentCommand>,
     ) -> Self {
         Self(Shard::new(identity, view, store, commands))
+    }
+
+    pub fn recover(&mut self, recorder: Recorder, producers: Producers) {
+        self.0.recover(recorder, producers);
     }
 
     pub fn do_work(&mut self, now: Nanos, wall_ns: u64) -> usize {

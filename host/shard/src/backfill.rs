@@ -381,6 +381,7 @@ impl<T: Transport> ReplicaLane<T> {
         let due = |(partition, queued): &(&PartitionId, &Queued)| {
             ledger.epoch(**partition) > queued.beyond
                 && now >= queued.from
+                && !ledger.has_undeleted(**partition)
                 && !(is_busy && queued.need == Need::Fill && is_optional(**partition))
         };
         let Queue { repairs, fills } = &self.backfill.queued;
@@ -400,7 +401,9 @@ impl<T: Transport> ReplicaLane<T> {
             true => commit_watermark,
             false => commit_watermark.max(next.saturating_sub(FILL_RECENT_MAX)),
         };
-        let earlier = if need.keeps() { 0..0 } else { 0..unsettled };
+        let from = if need.keeps() { 0 } else { self.caught_up_from(ledger, partition, next) };
+        let (commit_watermark, unsettled) = (commit_watermark.max(from), unsettled.max(from));
+        let earlier = if need.keeps() { 0..0 } else { from..unsettled };
         let (Some(recent), Some(earlier)) = (copy(unsettled..next), copy(earlier)) else {
             self.backfill.queued.remove(partition);
             return true;
@@ -411,7 +414,7 @@ impl<T: Transport> ReplicaLane<T> {
         self.backfill.queued.remove(partition);
         let begun = self.head();
         let keep = need.keeps();
-        self.push(&Control::BeginFill { partition, epoch, next, unsettled, keep }.slot());
+        self.push(&Control::BeginFill { partition, epoch, next, unsettled, keep, from }.slot());
         self.push_commit_watermark(partition, ledger.commit_watermark(partition));
         self.note_bound(partition, epoch);
         let producers = ledger.producers.known_in(partition).collect();
@@ -427,7 +430,7 @@ impl<T: Transport> ReplicaLane<T> {
             counts_when_complete,
             producers,
             rows: 0,
-            of: next - 1,
+            of: next - from.max(1),
             waiting: 0,
             expected,
         };
@@ -435,6 +438,19 @@ impl<T: Transport> ReplicaLane<T> {
         self.advance_stage(partition);
         changed.push(partition);
         true
+    }
+
+    /// The sequence from which the replica lacks ticks, if its journal has the earlier ones, or else
+    /// zero. Where retention has dropped later ticks, those would leave a hole.
+    fn caught_up_from(&self, ledger: &Ledger, partition: PartitionId, next: u64) -> u64 {
+        let from = ledger.view.as_ref().and_then(|view| {
+            let placement = view.placement();
+            let from = placement.catches_up_from(self.to.node, partition)?;
+            let end = placement.journals.offered(self.to.node, partition)?.end;
+            Some(if Defect::UnsettledTailKept.planted() { end } else { from })
+        });
+        let kept_from = ledger.store.kept_from(partition).unwrap_or(u64::MAX);
+        from.filter(|from| (kept_from.max(2)..=next).contains(from)).unwrap_or(0)
     }
 
     /// Sends rows of one copy: first of a repair, then of one that does not count yet. Returns

@@ -42,6 +42,8 @@ struct Pending {
     until: Option<Nanos>,
     /// The replicas were told that all ticks are settled.
     is_announced: bool,
+    /// The block of the journal with all ticks that came before.
+    block: u64,
 }
 
 /// The barriers of a shard.
@@ -79,7 +81,8 @@ impl Barriers {
         };
         let full = self.pending.len() >= BARRIERS_MAX;
         let (sharing, waits, until, is_announced) = (Vec::new(), Vec::new(), None, false);
-        let pending = Pending { barrier, sharing, remaining, waits, until, is_announced };
+        let block = ledger.last_block();
+        let pending = Pending { barrier, sharing, remaining, waits, until, is_announced, block };
         if full { pending.fail(ledger) } else { self.pending.push_back(pending) }
     }
 
@@ -161,8 +164,14 @@ impl Pending {
             self.fail(ledger);
             return None;
         }
-        let is_waiting =
-            self.waits.iter().any(|(lane, index)| replica_lanes.acknowledged(*lane) < *index);
+        // Readers do not wait for disks.
+        let is_read = matches!(self.barrier, Barrier::Confirm(..)) && ledger.journal.is_some();
+        let reached = |lane| match is_read {
+            true => replica_lanes.consumed(lane),
+            false => replica_lanes.acknowledged(lane),
+        };
+        let is_waiting = self.waits.iter().any(|(lane, index)| reached(*lane) < *index)
+            || !(is_read || ledger.is_written(self.block));
         if is_waiting || !self.remaining.is_empty() {
             return Some(self);
         }

@@ -12,6 +12,7 @@ use zepto_core::controllers::stop::Last;
 use zepto_core::copying::ContentsOf;
 use zepto_core::limits::LANES_PER_SHARD_MAX;
 use zepto_core::{Epoch, PartitionId, ProducerId};
+use zepto_journal::Recorder;
 use zepto_transport::Transport;
 use zepto_transport::mailbox::{LaneReceiver, Link, Opened};
 
@@ -48,6 +49,11 @@ pub enum ShardCommand<T: Transport, P: Transport = T> {
     AskForRoom,
     /// Refuses ticks from now on: the node is stopping.
     Drain,
+    /// Begins a journal, which was switched on while the shard ran.
+    Journal(Box<Recorder>),
+    /// Answers once the shard has carried out the view with this index, with its deletions, and has
+    /// synced all its ticks, if the cluster keeps journals.
+    Sync(u64, Reply<()>),
 }
 
 impl<T: Transport, P: Transport> ShardCommand<T, P> {
@@ -113,6 +119,10 @@ impl<T: Transport, P: Transport> Shard<T, P> {
             }
             ShardCommand::Contents(of, answer) => self.contents.ask(of, answer),
             ShardCommand::RaiseWatermark(watermarks, answer) => {
+                // A snapshot must not have ticks that were deleted before its cut.
+                if self.view.load().placement().deletions.last() > 0 {
+                    self.install();
+                }
                 let raise = |Watermark { partition, base_epoch, end }| {
                     Some((partition, self.ledger.raise_checked(partition, base_epoch, end)?))
                 };
@@ -133,6 +143,8 @@ impl<T: Transport, P: Transport> Shard<T, P> {
             ShardCommand::AskForRoom => self.replica_lanes.begin_asking(),
             ShardCommand::Thaw(partitions) => self.ledger.thaw(&partitions),
             ShardCommand::Drain => self.ledger.drain(),
+            ShardCommand::Journal(recorder) => self.ledger.begin_journal(*recorder),
+            ShardCommand::Sync(index, answer) => self.syncs.ask(index, answer),
         }
     }
 

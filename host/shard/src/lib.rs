@@ -12,6 +12,7 @@
 //! * [`owner_lane`]: a lane from an owner whose replica this shard is.
 //! * [`room`]: whether replicas have memory left.
 //! * [`barriers`]: questions that are answered once all replicas have confirmed everything.
+//! * [`syncs`]: questions that are answered once the journal has synced everything.
 //! * [`contents`]: count and checksum of a partition, to compare its copies.
 //! * [`cut`]: what snapshots read.
 //! * [`pace`]: how fast copies may be sent that only balance the nodes.
@@ -43,6 +44,7 @@ mod replica_lanes;
 mod role;
 mod room;
 mod route;
+mod syncs;
 mod terms;
 mod watermarks;
 
@@ -63,12 +65,15 @@ use replica_lanes::ReplicaLanes;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::mpsc::Receiver as Commands;
+use syncs::Syncs;
 use zepto_core::copying::CopyProgress;
 use zepto_core::counters::ShardCounters;
+use zepto_core::dedupe::Producers;
 use zepto_core::time::Nanos;
 use zepto_core::topology::AssignmentChange;
 use zepto_core::view::{Destination, View};
 use zepto_core::{Incarnation, NodeId, PartitionId};
+use zepto_journal::Recorder;
 use zepto_store::Store;
 use zepto_transport::Transport;
 
@@ -83,6 +88,9 @@ const SURPLUS_AGAIN_AFTER: Duration = Duration::from_millis(1);
 /// Time between two checks whether commit watermarks are still needed.
 const WATERMARKS_EVERY: Duration = Duration::from_millis(10);
 
+/// Time between two records of how far partitions are settled. A copy that returns gets the ticks of
+/// about this time again.
+const RECORD_SETTLED_EVERY: Duration = Duration::from_secs(1);
 /// Longest sleep while a lane may have work that nobody wakes the shard for.
 const POLL_EVERY: Duration = Duration::from_millis(1);
 
@@ -118,6 +126,7 @@ pub struct Shard<T: Transport, P: Transport = T> {
     /// Lanes to this shard so far. A lane keeps its number, so the numbers give their order.
     lanes_seen: u32,
     barriers: Barriers,
+    syncs: Syncs,
     contents: ContentsQuestions,
     commands: Commands<ShardCommand<T, P>>,
     expired: Nanos,
@@ -126,6 +135,7 @@ pub struct Shard<T: Transport, P: Transport = T> {
     /// The number of replicated ticks at the last step of [`SETTLE_EVERY_TICKS`].
     settled_at: u64,
     watermarks_checked: Nanos,
+    settled_recorded: Nanos,
     /// Whether the node saves its copies. A tick that it confirmed now would be in no file of it.
     is_saved: bool,
     /// Work so far that another thread or process handed over, rather than the clock.
@@ -149,15 +159,22 @@ impl<T: Transport, P: Transport> Shard<T, P> {
             owner_lanes: Vec::new(),
             lanes_seen: 0,
             barriers: Barriers::default(),
+            syncs: Syncs::default(),
             contents: ContentsQuestions::default(),
             commands,
             expired: Nanos(0),
             no_surplus: Nanos(0),
             settled_at: 0,
             watermarks_checked: Nanos(0),
+            settled_recorded: Nanos(0),
             is_saved: false,
             handed_over: 0,
         }
+    }
+
+    /// Takes over the journal that has filled the store, before the first round.
+    pub fn recover(&mut self, recorder: Recorder, producers: Producers) {
+        self.ledger.recover(recorder, producers);
     }
 
     /// Does a bounded piece of work; returns how much. `now` is the monotonic clock of the process,
@@ -165,18 +182,22 @@ impl<T: Transport, P: Transport> Shard<T, P> {
     pub fn do_work(&mut self, now: Nanos, wall_ns: u64) -> usize {
         let mut work = self.take_commands();
         work += self.install();
+        work += usize::from(self.ledger.journal.as_mut().is_some_and(Recorder::poll));
         work += self.replica_lanes.send_watermarks(&self.ledger);
         match self.is_saved {
             true => self.owner_lanes.iter_mut().for_each(OwnerLane::ignore),
             false => work += self.drain_owner_lanes(now),
         }
         work += self.drain_producer_lanes(now);
+        self.ledger.hand_over();
         let filled = self.replica_lanes.fill(&mut self.ledger, now);
         work += usize::from(self.replica_lanes.poll(&mut self.ledger, now));
         self.handed_over += work as u64;
         work += filled + self.settle(now);
         work += self.barriers.advance(&mut self.ledger, &mut self.replica_lanes, now);
         work += self.contents.advance(&self.ledger);
+        work += usize::from(self.ledger.delete_next()) + self.syncs.advance(&mut self.ledger);
+        self.keep_journal(now);
         if self.ledger.counters.replicated - self.settled_at >= SETTLE_EVERY_TICKS
             && self.ledger.store.has_retention()
         {
@@ -198,6 +219,22 @@ impl<T: Transport, P: Transport> Shard<T, P> {
             work += usize::from(self.ledger.store.expire(wall_ns) > 0);
         }
         work
+    }
+
+    /// Acknowledges to owners what the journal has, and gives it the rest of a round.
+    fn keep_journal(&mut self, now: Nanos) {
+        if self.ledger.journal.is_none() {
+            return;
+        }
+        for lane in &mut self.owner_lanes {
+            lane.settle(&self.ledger);
+        }
+        if now.since(self.settled_recorded) >= RECORD_SETTLED_EVERY {
+            self.settled_recorded = now;
+            self.replica_lanes.queue_watermarks(&self.ledger.record_all_settled());
+            self.replica_lanes.send_watermarks(&self.ledger);
+        }
+        self.ledger.hand_over();
     }
 
     /// Shows the other ends of all lanes whether the shard sleeps.
@@ -233,9 +270,10 @@ impl<T: Transport, P: Transport> Shard<T, P> {
 
     /// What the shard needs, if that may have changed since the last call.
     pub fn requests(&mut self) -> Option<ShardRequests> {
-        self.replica_lanes.take_changed().then(|| ShardRequests {
+        let has_demand = core::mem::take(&mut self.ledger.has_new_demand);
+        (self.replica_lanes.take_changed() || has_demand).then(|| ShardRequests {
             wanted: self.replica_lanes.missing().collect(),
-            changes: self.replica_lanes.changes(&self.ledger),
+            changes: [self.ledger.releases(), self.replica_lanes.changes(&self.ledger)].concat(),
         })
     }
 

@@ -3,12 +3,14 @@
 //! The replica derives the sequences of a partition from the order in the lane. The fence checks
 //! the epoch at every bind and again with every tick, so a new view takes effect at once. One
 //! cumulative position acknowledges everything below it; refused slots are listed before it passes
-//! them.
+//! them. With a journal, it waits until the slots are written, and behind a sync record or a fill
+//! until they are synced.
 
 use super::ledger::Ledger;
 use super::role::PartitionRole;
 use super::terms::{LaneEnd, LaneOrigin};
 use core::time::Duration;
+use std::collections::VecDeque;
 use zepto_core::defect::Defect;
 use zepto_core::limits::{LANE_BATCH, LANE_OPEN_TIMEOUT_MS, PRODUCERS_PER_SHARD_MAX};
 use zepto_core::slot::{self, Control, Slot};
@@ -16,6 +18,7 @@ use zepto_core::time::Nanos;
 use zepto_core::topology::{Member, MemberState};
 use zepto_core::view::View;
 use zepto_core::{Epoch, PartitionId, Refusal, fence};
+use zepto_journal::Recorder;
 use zepto_transport::Transport;
 use zepto_transport::mailbox::LaneReceiver;
 
@@ -43,6 +46,23 @@ struct AnnouncedRows {
     void: bool,
 }
 
+/// Slots that are taken, and wait for the journal.
+struct Unwritten {
+    /// The index after them.
+    end: u64,
+    block: u64,
+    /// Whether the block has to be synced.
+    is_synced: bool,
+}
+
+/// What the records of the current batch ask for.
+#[derive(Default)]
+struct Asked {
+    sync: bool,
+    /// The owner may be waiting to answer a reader.
+    confirmation: bool,
+}
+
 pub(super) struct OwnerLane<X: Transport> {
     from: LaneOrigin,
     lane: LaneReceiver<X>,
@@ -59,6 +79,8 @@ pub(super) struct OwnerLane<X: Transport> {
     /// The owner asks for room, and stops when this shard is full: what it sends until then is
     /// taken.
     asks_for_room: bool,
+    asked: Asked,
+    unwritten: VecDeque<Unwritten>,
 }
 
 enum Step {
@@ -83,6 +105,8 @@ impl<X: Transport> OwnerLane<X> {
             rows,
             lap,
             asks_for_room: false,
+            asked: Asked::default(),
+            unwritten: VecDeque::new(),
         }
     }
 
@@ -150,6 +174,9 @@ impl<X: Transport> OwnerLane<X> {
                 return Err(LaneEnd::HungUp);
             }
         }
+        if ledger.waits_for_disk() {
+            return Ok(0);
+        }
         let first = self.lane.consumed();
         self.start_lap(first, ledger);
         // A batch ends with the lap, so that all its ticks belong to the same lap.
@@ -190,10 +217,43 @@ impl<X: Transport> OwnerLane<X> {
         }
         if at > first {
             self.lane.consume(at - first);
-            self.lane.settle(at);
-            self.lane.publish();
+            self.finish_batch(at, ledger);
         }
         Ok((at - first) as usize)
+    }
+
+    /// Acknowledges the slots below `end`, or notes what they wait for.
+    fn finish_batch(&mut self, end: u64, ledger: &mut Ledger) {
+        let asked = core::mem::take(&mut self.asked);
+        let Some(journal) = &mut ledger.journal else {
+            self.lane.settle(end);
+            return self.lane.publish();
+        };
+        let (block, is_synced) =
+            if asked.sync { (journal.want_sync(), true) } else { (journal.last(), false) };
+        // So the queue grows only with the blocks.
+        self.unwritten.pop_back_if(|last| (last.block, last.is_synced) == (block, is_synced));
+        self.unwritten.push_back(Unwritten { end, block, is_synced });
+        if !self.settle(ledger) {
+            self.lane.publish();
+            if asked.confirmation {
+                let is_due = self.lane.wakeup_due();
+                self.lane.link().published(is_due);
+            }
+        }
+    }
+
+    /// Acknowledges the slots that the journal has; returns whether there were any.
+    pub fn settle(&mut self, ledger: &Ledger) -> bool {
+        let Some(journal) = &ledger.journal else { return false };
+        let is_done = |first: &mut Unwritten| {
+            first.block <= if first.is_synced { journal.synced() } else { journal.written() }
+        };
+        let done = core::iter::from_fn(|| self.unwritten.pop_front_if(is_done)).last();
+        let Some(Unwritten { end, .. }) = done else { return false };
+        self.lane.settle(end);
+        self.lane.publish();
+        true
     }
 
     fn is_overdue(&mut self, now: Nanos) -> bool {
@@ -232,10 +292,11 @@ impl<X: Transport> OwnerLane<X> {
                 }
             }
             Control::BindPartition { partition, epoch, next } => {
+                self.asked.confirmation = true;
                 self.bind(partition, epoch, next, ledger)
             }
-            Control::BeginFill { partition, epoch, next, unsettled, keep } => {
-                self.begin(partition, epoch, (next, unsettled), keep, ledger)
+            Control::BeginFill { partition, epoch, next, unsettled, keep, from } => {
+                self.begin(partition, epoch, (from, unsettled, next), keep, ledger)
             }
             Control::Accepted { index, partition, last } => {
                 let producer = self.producer(index);
@@ -271,6 +332,10 @@ impl<X: Transport> OwnerLane<X> {
                 Err(reason) => self.refuse(partition, reason, ledger),
             },
             Control::Filled { partition, rows } => {
+                // The copy may be in sync soon, and another one be dropped for it.
+                self.asked.sync |= ledger.is_new_copy(partition)
+                    && ledger.journal.as_ref().is_some_and(Recorder::is_complete)
+                    && !Defect::AdmittedBeforeSynced.planted();
                 let bound = self.binding_of(partition, ledger);
                 match bound.and_then(|_| ledger.end_fill(partition, self.from.number, rows)) {
                     Ok(()) => Step::Done,
@@ -281,11 +346,17 @@ impl<X: Transport> OwnerLane<X> {
                 self.asks_for_room = true;
                 self.allow_overdraft(ledger);
                 ledger.store.count_refused(refused.into());
-                match (ledger.store.is_full(), ledger.store.has_room_for(bytes)) {
+                match (ledger.is_full(), ledger.store.has_room_for(bytes)) {
                     (true, _) => Step::Answer(Refusal::Overloaded),
                     (false, false) => Step::Answer(Refusal::LimitReached),
                     (false, true) => Step::Done,
                 }
+            }
+            // The journal was just switched on, and this node has not begun its own.
+            Control::Sync if ledger.journal.is_none() => Step::Wait,
+            Control::Sync => {
+                self.asked.sync = true;
+                Step::Done
             }
             // Only producers send it.
             Control::Continue { .. } => return Err(LaneEnd::BadControl),
@@ -355,7 +426,7 @@ impl<X: Transport> OwnerLane<X> {
         &mut self,
         partition: PartitionId,
         epoch: Epoch,
-        (next, unsettled): (u64, u64),
+        (from, unsettled, next): (u64, u64, u64),
         keep: bool,
         ledger: &mut Ledger,
     ) -> Step {
@@ -366,7 +437,7 @@ impl<X: Transport> OwnerLane<X> {
         }
         let begun = match (ledger.role(partition), keep) {
             (PartitionRole::Filling, false) => {
-                ledger.begin_fill(partition, &self.from, next, unsettled)
+                ledger.begin_fill(partition, &self.from, (from, unsettled, next))
             }
             (PartitionRole::Replica | PartitionRole::Filling, true) => {
                 ledger.begin_repair(partition, &self.from, next, unsettled)

@@ -15,6 +15,9 @@ use zepto_transport::mailbox::LaneReceiver;
 
 /// How many slots ahead the memory for a tick is fetched into the cache.
 const LOOK_AHEAD: u64 = 16;
+/// A batch waits for the journal as for two more lanes, whose positions are numbers of blocks.
+const WRITTEN: u32 = u32::MAX;
+const SYNCED: u32 = u32::MAX - 1;
 
 pub(super) struct ProducerLane<X: Transport> {
     /// Higher than that of every lane that was opened earlier.
@@ -90,7 +93,11 @@ impl<X: Transport> ProducerLane<X> {
         if !self.continue_recheck(ledger) {
             return Ok(0);
         }
-        let first = self.lane.consumed();
+        if ledger.waits_for_disk() || (self.terms.is_synced && ledger.journal.is_none()) {
+            return Ok(0);
+        }
+        let taken = |ledger: &Ledger| ledger.counters.appended + ledger.counters.duplicates;
+        let (first, taken_before) = (self.lane.consumed(), taken(ledger));
         let end = first + available.min(LANE_BATCH as u64);
         let mut at = first;
         while at < end {
@@ -104,7 +111,8 @@ impl<X: Transport> ProducerLane<X> {
             }
         }
         if at > first {
-            self.finish(at, at - first, ledger, replica_lanes);
+            self.lane.consume(at - first);
+            self.finish(at, taken(ledger) != taken_before, ledger, replica_lanes);
         }
         Ok((at - first) as usize)
     }
@@ -126,7 +134,7 @@ impl<X: Transport> ProducerLane<X> {
                 let has_replicas = ledger.role(partition) == PartitionRole::Owner;
                 let index = slot::producer_of(slot).0 as usize;
                 let producer = self.bound.get(index).copied().flatten();
-                let lacks_room = ledger.store.is_full()
+                let lacks_room = ledger.is_full()
                     || has_replicas && replica_lanes.lacks_room(partition, self.terms.memory_only);
                 if lacks_room && ledger.needs_room(slot, partition, producer) {
                     return Ok(self.refuse_for_memory(at, partition, ledger, replica_lanes));
@@ -135,7 +143,10 @@ impl<X: Transport> ProducerLane<X> {
                     true => replica_lanes.admits(partition, self.terms.memory_only),
                     false => Ok(()),
                 };
-                if has_replicas && admitted.is_ok() && !replica_lanes.has_room(partition) {
+                if has_replicas
+                    && admitted.is_ok()
+                    && !replica_lanes.has_room(partition, self.terms.is_synced)
+                {
                     return Ok(Step::Wait);
                 }
                 admitted.and_then(|()| ledger.take(slot, series, partition, producer))
@@ -156,6 +167,8 @@ impl<X: Transport> ProducerLane<X> {
                 // The tick is stored, but its replicas may lack it, and readers may not see it yet.
                 if ledger.role(partition) == PartitionRole::Owner {
                     replica_lanes.confirm(partition, ledger);
+                }
+                if ledger.role(partition) == PartitionRole::Owner || ledger.journal.is_some() {
                     ledger.mark(partition);
                 }
                 Step::Done
@@ -231,17 +244,21 @@ impl<X: Transport> ProducerLane<X> {
     fn finish<T: Transport>(
         &mut self,
         end: u64,
-        count: u64,
+        has_ticks: bool,
         ledger: &mut Ledger,
         replica_lanes: &mut ReplicaLanes<T>,
     ) {
-        self.lane.consume(count);
-        if !ledger.replicated() && self.settling.is_empty() {
-            replica_lanes.finish_batch().for_each(drop);
+        let is_synced = self.terms.is_synced;
+        if !ledger.batches_wait() && self.settling.is_empty() {
+            replica_lanes.finish_batch(is_synced).for_each(drop);
             ledger.store.publish();
             self.lane.settle(end);
         } else {
-            self.settling.note(end, replica_lanes.finish_batch(), ledger.publish());
+            let block = ledger.journal.as_mut().filter(|_| has_ticks).map(|journal| {
+                if is_synced { (SYNCED, journal.want_sync()) } else { (WRITTEN, journal.last()) }
+            });
+            let tails = replica_lanes.finish_batch(is_synced).chain(block);
+            self.settling.note(end, tails, ledger.publish());
             if self.terms.memory_only && self.recheck.is_none() {
                 // The owner has the ticks, which is enough to acknowledge them. Readers wait.
                 self.lane.settle(end);
@@ -250,7 +267,7 @@ impl<X: Transport> ProducerLane<X> {
         self.lane.publish();
     }
 
-    /// Settles the batches that the replicas have confirmed.
+    /// Settles the batches that the replicas and the journal have confirmed.
     pub fn settle<T: Transport>(
         &mut self,
         ledger: &mut Ledger,
@@ -259,12 +276,19 @@ impl<X: Transport> ProducerLane<X> {
         if !self.continue_recheck(ledger) || self.settling.is_empty() {
             return 0;
         }
+        let blocks = ledger.journal.as_ref().map(|journal| (journal.written(), journal.synced()));
+        let (written, synced) = blocks.unwrap_or_default();
+        let acknowledged = |lane| match lane {
+            WRITTEN => written,
+            SYNCED => synced,
+            lane => replica_lanes.acknowledged(lane),
+        };
         let raise = |partition, to| {
             if ledger.owns(partition) {
                 ledger.raise(partition, to);
             }
         };
-        match self.settling.settled(|lane| replica_lanes.acknowledged(lane), raise) {
+        match self.settling.settled(acknowledged, raise) {
             Some(end) => {
                 let end = end.max(self.lane.settled());
                 self.lane.settle(end);

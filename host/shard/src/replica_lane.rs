@@ -12,7 +12,7 @@ use zepto_core::defect::Defect;
 use zepto_core::slot::{self, Control, Slot};
 use zepto_core::view::Destination;
 use zepto_core::{Epoch, Incarnation, PartitionId, ProducerId, Refusal};
-use zepto_transport::mailbox::{LaneSender, Opened};
+use zepto_transport::mailbox::{Cursors, LaneSender, Opened};
 use zepto_transport::{LaneError, Transport};
 
 /// Slots that a tick may need: two bind records, a commit watermark, and the tick.
@@ -32,6 +32,8 @@ pub(super) struct ReplicaLane<T: Transport> {
     /// By the shard's index: the producer that the lane knows.
     producers: Vec<ProducerId>,
     acknowledged: u64,
+    /// The replica has taken the slots below this index, though its journal may lack them.
+    consumed: u64,
     /// Slots below this index are safe: their ticks are acknowledged in every lane, or this replica
     /// has the commit watermarks for them.
     safe: u64,
@@ -76,6 +78,7 @@ impl<T: Transport> ReplicaLane<T> {
             bound: Vec::new(),
             producers: Vec::new(),
             acknowledged: 0,
+            consumed: 0,
             safe: 0,
             checkpoint: 0,
             reserve: 0,
@@ -122,6 +125,12 @@ impl<T: Transport> ReplicaLane<T> {
         self.room() >= SLOTS_PER_TICK && self.unsent_watermarks.is_empty()
     }
 
+    /// The same, and for the record that asks for a sync at the end of the batch.
+    #[inline]
+    pub fn has_room_to_sync(&self) -> bool {
+        self.room() > SLOTS_PER_TICK
+    }
+
     /// Whether there is room for one record.
     pub fn has_slot(&self) -> bool {
         self.room() > 0 && self.unsent_watermarks.is_empty()
@@ -163,6 +172,11 @@ impl<T: Transport> ReplicaLane<T> {
     /// The position that the replica has acknowledged.
     pub fn acknowledged(&self) -> u64 {
         self.acknowledged
+    }
+
+    /// The position up to which the replica has taken or refused the slots.
+    pub fn consumed(&self) -> u64 {
+        self.consumed
     }
 
     /// Index of the next slot.
@@ -262,11 +276,14 @@ impl<T: Transport> ReplicaLane<T> {
 
     /// Publishes the slots of the batch, if it waits for this lane; returns the position that must
     /// be acknowledged.
-    pub fn finish_batch(&mut self) -> Option<u64> {
+    pub fn finish_batch(&mut self, is_synced: bool) -> Option<u64> {
         if !core::mem::take(&mut self.in_batch) {
             return None;
         }
         let before = self.sender.tail();
+        if is_synced {
+            self.push(&Control::Sync.slot());
+        }
         self.ask_behind_ticks();
         self.publish();
         Some(if Defect::AckByEarlierBatch.planted() { before } else { self.sender.head() })
@@ -302,7 +319,7 @@ impl<T: Transport> ReplicaLane<T> {
 
     fn read(&mut self, ledger: &Ledger, answers: &mut Answers) -> Result<(), LaneError> {
         // Read the position first: every refusal below it is listed by then.
-        let settled = self.sender.poll()?.settled;
+        let Cursors { consumed, settled } = self.sender.poll()?;
         while let Some(range) = self.sender.next_refusal()? {
             // A reason of a later version is still a refusal.
             let reason = Refusal::from_code(range.reason).unwrap_or(Refusal::Malformed);
@@ -328,7 +345,7 @@ impl<T: Transport> ReplicaLane<T> {
             }
         }
         self.sender.release(settled);
-        self.acknowledged = settled;
+        (self.acknowledged, self.consumed) = (settled, consumed);
         self.memory.acknowledge(settled);
         Ok(())
     }

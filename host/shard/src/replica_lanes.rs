@@ -102,7 +102,7 @@ impl<T: Transport> ReplicaLanes<T> {
             let copies = targets.in_sync.len() + 1;
             let changed =
                 old.as_ref().is_none_or(|old| old.epoch(partition) != view.epoch(partition));
-            if changed && copies < self.copies {
+            if changed && (copies < self.copies || ledger.is_unreleased(partition)) {
                 self.uncommitted.insert(partition);
             }
             for (to, incarnation) in targets.in_sync.into_iter().chain(targets.filling) {
@@ -300,7 +300,7 @@ impl<T: Transport> ReplicaLanes<T> {
             if memory.is_awaited_by(partition) {
                 continue;
             }
-            if !backfill.has_job(partition) {
+            if !backfill.has_job(partition) && !ledger.is_unreleased(partition) {
                 backfill.queue(partition, need, Epoch(0));
             }
             if backfill.started_at(partition).is_some() {
@@ -342,11 +342,14 @@ impl<T: Transport> ReplicaLanes<T> {
 
     /// Whether every lane of a partition has room for one more tick.
     #[inline]
-    pub fn has_room(&self, partition: PartitionId) -> bool {
+    pub fn has_room(&self, partition: PartitionId, is_synced: bool) -> bool {
         let mut lanes = self.route(partition).lanes().iter();
         lanes.all(|lane| {
             let lane = &self.lanes[usize::from(*lane)];
-            lane.has_room() && lane.backfill.has_room() && !lane.memory.is_unknown()
+            lane.has_room()
+                && lane.backfill.has_room()
+                && !lane.memory.is_unknown()
+                && (!is_synced || lane.has_room_to_sync())
         })
     }
 
@@ -416,8 +419,9 @@ impl<T: Transport> ReplicaLanes<T> {
 
     /// Publishes the slots of a batch, lane by lane; yields the (lane, position) pairs that it
     /// waits for.
-    pub fn finish_batch(&mut self) -> impl Iterator<Item = (u32, u64)> + '_ {
-        self.lanes.iter_mut().filter_map(|lane| Some((lane.number, lane.finish_batch()?)))
+    pub fn finish_batch(&mut self, is_synced: bool) -> impl Iterator<Item = (u32, u64)> + '_ {
+        let lanes = self.lanes.iter_mut();
+        lanes.filter_map(move |lane| Some((lane.number, lane.finish_batch(is_synced)?)))
     }
 
     /// Whether all replicas of a partition that are in sync, or may be by now, have a lane and have
@@ -585,6 +589,12 @@ impl<T: Transport> ReplicaLanes<T> {
     pub fn acknowledged(&self, number: u32) -> u64 {
         let lane = self.lanes.iter().find(|lane| lane.number == number);
         lane.map_or(u64::MAX, ReplicaLane::acknowledged)
+    }
+
+    /// The same for slots that the replica has taken, whatever its disk does.
+    pub fn consumed(&self, number: u32) -> u64 {
+        let lane = self.lanes.iter().find(|lane| lane.number == number);
+        lane.map_or(u64::MAX, ReplicaLane::consumed)
     }
 
     pub fn has_lane(&self, number: u32) -> bool {

@@ -8,6 +8,8 @@ use zepto_transport::LaneError;
 pub struct ProducerLaneTerms {
     /// Settle what the owner has taken, without waiting for replicas.
     pub memory_only: bool,
+    /// Settle what is on the disks of all copies. Without a journal, such a lane waits for one.
+    pub is_synced: bool,
 }
 
 /// The owner at the other end of a lane.

@@ -88,6 +88,11 @@ impl Budget {
         &self.arena
     }
 
+    /// The limit.
+    pub(crate) fn max(&self) -> u64 {
+        self.max
+    }
+
     /// Bytes that can be taken.
     pub(crate) fn left(&self) -> u64 {
         self.max.saturating_sub(self.used())

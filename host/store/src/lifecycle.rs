@@ -87,7 +87,7 @@ impl Store {
     }
 
     /// Frees the index of a series that its partition no longer has, and returns its tail.
-    fn remove_series(&mut self, series: &Series) -> Tail {
+    pub(crate) fn remove_series(&mut self, series: &Series) -> Tail {
         let index = series.index as usize;
         let mut tail = self.tails[index].clear();
         self.expiry.forget(index, &mut tail);
@@ -142,6 +142,14 @@ impl Store {
     pub fn kept_from(&self, id: PartitionId) -> Option<u64> {
         self.open_partition_at(id)?;
         Some(self.partitions[id.0 as usize].kept_from)
+    }
+
+    /// Notes that retention has dropped rows of an open partition below a sequence, before they were
+    /// copied here.
+    pub fn note_kept_from(&mut self, id: PartitionId, from: u64) {
+        if let Some(local) = self.partitions.get_mut(id.0 as usize) {
+            local.kept_from = local.kept_from.max(from);
+        }
     }
 
     /// Whether a partition is open.

@@ -57,6 +57,11 @@ impl Partition {
         self.series.load().iter().cloned().collect()
     }
 
+    /// The series of now, which a removal or a replacement does not change.
+    pub(crate) fn series_list(&self) -> SeriesList {
+        SeriesList(self.series.load_full())
+    }
+
     /// Adds a new series to the `count` existing ones (writer only). On `Full` nothing has changed.
     pub(crate) fn insert(&self, series: Arc<Series>, count: usize) -> Result<(), StoreError> {
         let table = self.series.load();
@@ -83,6 +88,16 @@ impl Partition {
 impl Drop for Partition {
     fn drop(&mut self) {
         self.budget.give_back(PARTITION_BYTES);
+    }
+}
+
+/// The series that a partition had at one time, and perhaps some that came later.
+#[derive(Debug)]
+pub(crate) struct SeriesList(Arc<SeriesTable>);
+
+impl SeriesList {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &Arc<Series>> {
+        self.0.iter()
     }
 }
 

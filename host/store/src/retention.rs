@@ -13,6 +13,7 @@ use zepto_core::limits::{EXPIRE_SEGMENTS_MAX, EXPIRE_SERIES_MAX, SEGMENT_ROWS_MA
 
 use crate::age::Kept;
 use crate::segment::Segment;
+use crate::series::Series;
 use crate::tail::Tail;
 use crate::{Retention, Store};
 
@@ -77,6 +78,13 @@ impl Expiry {
     pub(crate) fn forget(&mut self, index: usize, tail: &mut Tail) {
         self.bytes -= tail.bytes();
         self.set_oldest(index, tail, None);
+    }
+
+    /// Notes the segments of a series that takes the place of a forgotten one.
+    pub(crate) fn adopt(&mut self, index: usize, tail: &mut Tail, series: &Series) {
+        self.bytes += tail.bytes();
+        let first = series.directory().and_then(|all| Some(all.segments().next()?.number));
+        self.set_oldest(index, tail, first.filter(|_| tail.full_bytes > 0));
     }
 
     /// Sets the oldest full segment of a series, or that there is none.
@@ -232,6 +240,7 @@ impl Store {
         }
         if count > 0 {
             let oldest = full.peek().map(|segment| segment.number);
+            series.note_expired(end);
             series.drop_oldest(&directory, count);
             tail.rows -= dropped.rows;
             tail.full_bytes -= bytes;
@@ -266,6 +275,7 @@ impl Store {
         let cursor = &mut self.cursors[index];
         let Some(series) = cursor.series.as_ref().filter(|_| rows > 0) else { return 0 };
         let end = series.end(cursor.staged);
+        series.note_expired(end);
         series.drop_all(end);
         cursor.staged = 0;
         let mut tail = self.tails[index].clear();

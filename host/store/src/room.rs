@@ -38,6 +38,17 @@ impl Store {
         self.shared.budget.set_overdraft(is_allowed);
     }
 
+    /// The bytes in use, and their limit.
+    pub fn bytes(&self) -> (u64, u64) {
+        (self.shared.budget.used(), self.shared.budget.max())
+    }
+
+    /// Rows in the store, including those above the watermark.
+    pub fn rows(&self) -> u64 {
+        self.shared.counters.appended.set(self.appended);
+        self.shared.counters.read(0).rows
+    }
+
     /// About the bytes that a copy of a partition takes; zero if it is not open.
     pub fn bytes_of(&self, id: PartitionId) -> u64 {
         let open = self.shared.partition(id).zip(self.next_sequence(id));

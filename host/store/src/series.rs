@@ -29,7 +29,7 @@ pub(crate) struct Series {
     /// order as moved, and never set again.
     ordered: AtomicBool,
     /// Retention has dropped all rows below this sequence, here or where they were copied from.
-    /// Zero if it has dropped none. Only the thread of the writer uses it.
+    /// Zero if it has dropped none. Raised before the rows go.
     expired_below: AtomicU64,
     pub(crate) table: u16,
     pub(crate) symbol: u32,

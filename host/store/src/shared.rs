@@ -78,6 +78,11 @@ impl Shared {
         self.watermarks[id.0 as usize].load(Acquire)
     }
 
+    /// Hides the rows of a partition from a sequence on, which are being cut off (writer only).
+    pub(crate) fn lower_watermark(&self, id: PartitionId, watermark: u64) {
+        self.watermarks[id.0 as usize].fetch_min(watermark, Release);
+    }
+
     /// Raises the watermark of an open partition, and never lowers it (writer only).
     #[inline]
     pub(crate) fn raise_watermark(&self, id: PartitionId, watermark: u64) {

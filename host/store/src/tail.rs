@@ -8,7 +8,7 @@ use crate::StoreError;
 use crate::budget::Budget;
 use crate::pause::pause;
 use crate::row::SEQUENCE;
-use crate::segment::{Pushed, SegmentWriter, most_bytes};
+use crate::segment::{Pushed, Segment, SegmentWriter, most_bytes};
 use crate::series::Series;
 use crate::staging::Staging;
 
@@ -73,6 +73,18 @@ impl Tail {
         self.moved += pushed.count as u32;
         pause();
         series.staging.moved(series.staging.word(self.moved as usize - 1, SEQUENCE) + 1);
+    }
+
+    /// Notes the next segment of a series that is made from segments.
+    pub(crate) fn note_segment(&mut self, series: &Series, segment: &Segment, is_last: bool) {
+        let (min_ns, max_ns) = segment.time_bounds();
+        if min_ns < self.latest_ns || !segment.rows(u64::MAX, false).ordered {
+            series.set_disordered();
+        }
+        self.latest_ns = self.latest_ns.max(max_ns);
+        self.rows += segment.len() as u64;
+        self.full_bytes += if is_last { 0 } else { segment.bytes() as u64 };
+        series.staging.moved(segment.end_sequence());
     }
 
     /// Maximum size of `rows` further rows, whatever columns they need, in segments of at most

@@ -247,7 +247,13 @@ impl Placement {
         Ok(events)
     }
 
-    fn activate(&mut self, epoch: Epoch, node: NodeId, incarnation: Incarnation, balancing: Balancing) -> Result {
+    fn activate(
+        &mut self,
+        epoch: Epoch,
+        node: NodeId,
+        incarnation: Incarnation,
+        balancing: Balancing,
+    ) -> Result {
         self.set_state(node, incarnation, &[MemberState::Joining], MemberState::Active)?;
         let mut events = vec![Event::Active(node, incarnation)];
         let mut tally = Tally::default();

@@ -1,10 +1,14 @@
 //! Tells what partitions hold on this node, and compares it with what their next owners hold.
 
+use crate::journal::sync;
+use crate::log::Log;
 use crate::shards::ShardPort;
 use core::time::Duration;
 use std::sync::mpsc::sync_channel;
+use zepto_control::ControlLog;
 use zepto_core::controllers::comparison::{Outcome, Question};
 use zepto_core::copying::{Contents, ContentsOf};
+use zepto_core::version::Version;
 use zepto_core::view::shard_of;
 use zepto_core::{Epoch, NodeId, PartitionId};
 use zepto_protocol::ask;
@@ -45,18 +49,40 @@ pub(crate) type Compared = (PartitionId, Epoch, NodeId, Outcome);
 
 /// Compares partitions of this node with the copies of their next owner.
 pub(crate) async fn compare(
-    shards: Vec<ShardPort>,
+    (log, shards): (Log, Vec<ShardPort>),
     peers: Peers,
     address: String,
     question: Question,
 ) -> Vec<Compared> {
+    let compared = compare_once(&shards, &peers, &address, question.clone()).await;
+    let differs = compared.iter().any(|(.., outcome)| *outcome == Outcome::Different);
+    if !differs || log.state().version() < Version::JOURNAL {
+        return compared;
+    }
+    // One of the two may have been ahead with a deletion. If they cannot agree on that, they differ.
+    let is_current = log.read_barrier(READ_WITHIN).await.is_ok();
+    let view = log.state().view();
+    let request = Request::SyncNode { index: view.index() };
+    let have_agreed = is_current
+        && view.placement().deletions.last() > 0
+        && sync::shards(&shards, view.index(), READ_WITHIN).await
+        && ask(&peers, &address, &request, READ_WITHIN).await.is_ok();
+    if have_agreed { compare_once(&shards, &peers, &address, question).await } else { compared }
+}
+
+async fn compare_once(
+    shards: &[ShardPort],
+    peers: &Peers,
+    address: &str,
+    question: Question,
+) -> Vec<Compared> {
     let Question { next_owner, partitions, epochs } = question;
-    let own = read(&shards, &partitions).await;
+    let own = read(shards, &partitions).await;
     let known = partitions.iter().zip(&own).filter_map(|(of, own)| {
         own.map(|own| ContentsOf { range: Some((own.from, own.to)), ..*of })
     });
     let request = Request::Contents(known.collect());
-    let mut theirs = match ask(&peers, &address, &request, READ_WITHIN).await {
+    let mut theirs = match ask(peers, address, &request, READ_WITHIN).await {
         Ok(Response::Contents(contents)) => contents.into_iter(),
         Ok(_) => Vec::new().into_iter(),
         Err(error) => {

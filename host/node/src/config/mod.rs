@@ -5,10 +5,12 @@
 
 mod cores;
 mod idle;
+mod journal;
 mod shards;
 
 pub use cores::CoreList;
 pub use idle::IdleConfig;
+pub use journal::JournalConfig;
 
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
@@ -79,6 +81,8 @@ pub struct Config {
     pub heartbeat: HeartbeatConfig,
     /// Which ticks are dropped, and when.
     pub retention: RetentionConfig,
+    /// The journal, which keeps ticks on the disk.
+    pub journal: JournalConfig,
     /// Snapshots of the ticks.
     pub snapshots: SnapshotsConfig,
     /// What idle shard threads do.
@@ -184,6 +188,7 @@ impl Default for Config {
             cluster: ClusterConfig::default(),
             heartbeat: HeartbeatConfig::default(),
             retention: RetentionConfig::default(),
+            journal: JournalConfig::default(),
             snapshots: SnapshotsConfig::default(),
             idle: IdleConfig::default(),
             embedded: false,
@@ -298,6 +303,7 @@ impl Config {
         self.check_transport()?;
         self.check_plugins()?;
         self.check_shards()?;
+        self.check_journal()?;
         let weight = self.weight.unwrap_or_default();
         value("weight", weight <= WEIGHT_MAX, || format!("0 to {WEIGHT_MAX}"))?;
         let bits = self.cluster.partition_bits;

@@ -48,6 +48,8 @@ pub struct Abandoned {
     pub saved: Option<Saved>,
     /// Whether the node has tried to write them, and could not.
     pub is_refused: bool,
+    /// Whether the journal of the node has them.
+    pub is_journaled: bool,
 }
 
 /// Why a node ended before other nodes had taken over its partitions.
@@ -92,6 +94,9 @@ impl fmt::Display for Abandoned {
         write!(f, "{} partitions were not handed over, because {why}; ", self.partitions.len())?;
         match &self.saved {
             Some(saved) => write!(f, "{saved} and return when this node starts again"),
+            None if self.is_journaled => {
+                write!(f, "their ticks are in the journal and return when this node starts again")
+            }
             None => {
                 let partitions = Partitions::from_iter(self.partitions.iter().copied());
                 let partitions = partitions.in_words(RANGES_SHOWN);
@@ -115,15 +120,12 @@ impl Leaver<'_> {
             () = tokio::time::sleep(within) => Cause::TimeUp,
             () = interrupt => Cause::Interrupted,
         };
-        match self.departure() {
-            Departure::Free => None,
-            Departure::Holds(partitions) => {
-                Some(Abandoned { partitions, why, saved: None, is_refused: false })
-            }
-            Departure::Last(partitions) => {
-                Some(Abandoned { partitions, why: Cause::Alone, saved: None, is_refused: false })
-            }
-        }
+        let (partitions, why) = match self.departure() {
+            Departure::Free => return None,
+            Departure::Holds(partitions) => (partitions, why),
+            Departure::Last(partitions) => (partitions, Cause::Alone),
+        };
+        Some(Abandoned { partitions, why, saved: None, is_refused: false, is_journaled: false })
     }
 
     /// Declares this node dead, so that the others need not wait for its silence. Returns whether

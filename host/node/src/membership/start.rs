@@ -3,6 +3,7 @@
 
 use crate::config::Config;
 use crate::context::Local;
+use crate::journal::start::Starting;
 use crate::log::{ConsensusLink, Log, propose_fixed};
 use crate::membership::join::{Membership, SearchTime, join};
 use crate::membership::settings::OwnSettings;
@@ -19,6 +20,7 @@ use zepto_control::raft::Raft;
 use zepto_control::{Command, ControlLog, Outcome, Reason};
 use zepto_core::limits::PROPOSE_MS;
 use zepto_core::topology::Member;
+use zepto_core::topology::journals::JournalStep;
 use zepto_core::{Incarnation, NodeId};
 use zepto_protocol::message::JoinRequest;
 use zepto_protocol::real::random_128;
@@ -47,14 +49,14 @@ pub(crate) struct Entered {
     pub is_new: bool,
 }
 
-/// Opens the log, and joins or bootstraps a cluster.
+/// Opens the log, replays the journal, and joins or bootstraps a cluster.
 pub(crate) async fn enter(
     config: &Config,
     data_dir: &mut DataDir,
     (local, joining, observer): (&Local, &Joining, &Arc<Observer>),
     consensus: Peers,
     tasks: &mut Tasks,
-) -> Result<(Entered, OwnSettings), StartError> {
+) -> Result<(Entered, OwnSettings, Starting), StartError> {
     let discovered = local.plugins.get().and_then(|all| all.nodes());
     let own = [local.address.clone(), config.listen.clone()];
     let seeds = Seeds::new(config.seeds.clone(), discovered, own);
@@ -86,12 +88,17 @@ pub(crate) async fn enter(
     tasks.keep_log(log.clone());
     disk::watch(log.clone(), observer, data_dir, tasks)?;
     joining.log.get_or_init(|| log.clone());
+    let (journal, failure) = (&observer.journal, tasks.failure());
+    let watching = (&observer.condition, &failure);
+    let starting = journal.replay((config, local, &log), known, watching).await?;
     // A node that has a log, or has belonged to a cluster, must not found another one.
     let is_new = fresh && known.is_none();
     let may_found = may_found(local, &joining.founding, &observer.condition, &seeds, config.expect);
     let founds = is_new && (is_alone || (seeds.is_discovering() && may_found.await));
     if founds {
-        bootstrap(config, &log).await?;
+        let cluster = random_128();
+        starting.check_cluster(journal, cluster)?;
+        bootstrap(config, &log, cluster).await?;
     }
     joining.founding.set_clustered();
     let request = request(config, local, known, log.id());
@@ -102,7 +109,6 @@ pub(crate) async fn enter(
     // nodes later: both wait without a limit. A program that embeds a node needs an answer.
     let waits = seeds.is_discovering() || (!fresh && !config.embedded);
     let time_limit = if waits { SearchTime::Unlimited(time) } else { SearchTime::Limited(time) };
-    let failure = tasks.failure();
     let asking = (&local.peers, &observer.condition);
     let joined = tokio::select! {
         joined = join(&log, asking, &seeds, (&request, &mut settings), time_limit) => joined?,
@@ -116,7 +122,7 @@ pub(crate) async fn enter(
     data_dir.set_cluster(cluster)?;
     let caught_up = log.state().wait_for(index, CATCH_UP_WITHIN).await;
     caught_up.map_err(|error| StartError::Log(error.to_string()))?;
-    Ok((Entered { node, cluster, log, is_new: founds }, settings))
+    Ok((Entered { node, cluster, log, is_new: founds }, settings, starting))
 }
 
 /// Activates this node if no member is running yet: then no other node can hear and propose it. The
@@ -138,13 +144,12 @@ pub(crate) async fn activate_first(
 }
 
 /// Starts a new cluster, with this node as its only voter.
-async fn bootstrap(config: &Config, log: &Log) -> Result<(), StartError> {
+async fn bootstrap(config: &Config, log: &Log, cluster: u128) -> Result<(), StartError> {
     log.bootstrap().await.map_err(|why| StartError::Log(why.to_string()))?;
-    let cluster = random_128();
-    let command = Command::CreateCluster {
-        cluster,
-        bits: config.cluster.partition_bits,
-        copies: config.cluster.copies.unwrap_or(0),
+    let (bits, copies) = (config.cluster.partition_bits, config.cluster.copies.unwrap_or(0));
+    let command = match config.founds_with_journal() {
+        true => Command::Journal(Box::new(JournalStep::Create { cluster, bits, copies })),
+        false => Command::CreateCluster { cluster, bits, copies },
     };
     committed(log.propose(command, PROPOSE_WITHIN).await)
 }

@@ -52,7 +52,7 @@ async fn watch_self(log: Log, me: NodeId, incarnation: Incarnation, failure: Nod
         if is_over {
             return failure.end_node(format!(
                 "this incarnation ({incarnation}) was declared DEAD: other nodes did not hear it; \
-                 start the node again, it comes back empty"
+                 start the node again"
             ));
         }
         wait::for_change(state, index, CHECK_EVERY).await;

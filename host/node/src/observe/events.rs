@@ -21,7 +21,9 @@ pub(crate) fn log_events(emptied: Arc<EmptiedPartitions>) -> EventSink {
         for event in events {
             let text = event.describe(view.placement());
             match &event {
-                Event::Offline { .. } | Event::RestoreEnded(_, _, RestoreEnd::Failed(_)) => {
+                Event::Offline { .. }
+                | Event::Shortened { .. }
+                | Event::RestoreEnded(_, _, RestoreEnd::Failed(_)) => {
                     tracing::error!(index, "{text}")
                 }
                 Event::Dead(..)
@@ -38,6 +40,9 @@ pub(crate) fn log_events(emptied: Arc<EmptiedPartitions>) -> EventSink {
                 // `losses::log` reports the ticks that do not return.
                 Event::DataLost { .. }
                 | Event::ReturnEnded
+                | Event::JournalOn
+                | Event::Resumed { .. }
+                | Event::Deleted(_)
                 | Event::Bootstrapped { .. }
                 | Event::Joining(..)
                 | Event::Active(..)

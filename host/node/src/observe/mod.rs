@@ -10,9 +10,11 @@ mod readiness;
 mod status;
 
 use crate::balance::Balancer;
+use crate::config::Config;
 use crate::context::{Joined, Local};
 use crate::emptied::EmptiedPartitions;
 use crate::heartbeat::tally::HeartbeatTally;
+use crate::journal::NodeJournal;
 use crate::snapshots::Snapshots;
 use crate::tasks::Tasks;
 use condition::Condition;
@@ -20,6 +22,8 @@ use core::time::Duration;
 use prometheus_client::metrics::histogram::Histogram;
 use std::sync::{Arc, OnceLock};
 use tokio::time::MissedTickBehavior;
+use zepto_control::ControlLog;
+use zepto_protocol::message::JournalStatus;
 use zepto_rpc::ServerTally;
 
 /// Time between two counts of the ticks of all partitions.
@@ -39,14 +43,17 @@ pub(crate) struct Observer {
     pub condition: Condition,
     /// Partitions that have lost their ticks.
     pub emptied: Arc<EmptiedPartitions>,
+    /// The journal of the node.
+    pub journal: Arc<NodeJournal>,
     /// Set once the node is a member.
     member: OnceLock<(Joined, Arc<Snapshots>)>,
 }
 
 impl Observer {
     /// The observer of a node that has not joined yet.
-    pub fn new(local: Arc<Local>) -> Self {
+    pub fn new(config: &Config, local: Arc<Local>) -> Self {
         Self {
+            journal: Arc::new(NodeJournal::new(config, &local)),
             local,
             server: ServerTally::new(&zepto_rpc::Config::default()),
             heartbeats: Arc::default(),
@@ -55,6 +62,13 @@ impl Observer {
             emptied: Arc::default(),
             member: OnceLock::new(),
         }
+    }
+
+    /// The journal as of now.
+    pub(crate) fn journal_status(&self) -> JournalStatus {
+        let view = self.member.get().map(|(joined, _)| joined.log.state().view());
+        let is_on = view.is_some_and(|view| view.placement().journals.is_on());
+        JournalStatus { shortened: self.emptied.shortened(), ..self.journal.status(is_on) }
     }
 
     /// Reports on a member from now on, and starts the tasks that watch it.

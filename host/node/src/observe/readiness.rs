@@ -33,6 +33,9 @@ impl Observer {
         if let Some(why) = self.condition.log_failure.get() {
             return Some(why.clone());
         }
+        if let Some(why) = self.journal.failure() {
+            return Some(why);
+        }
         if let Some(why) = self.not_alive() {
             return Some(format!("{why}; if this lasts, start the node again"));
         }

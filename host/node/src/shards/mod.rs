@@ -19,8 +19,10 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
+use zepto_core::dedupe::Producers;
 use zepto_core::view::View;
 use zepto_core::{Incarnation, NodeId};
+use zepto_journal::Recorder;
 use zepto_shard::Identity;
 use zepto_store::{Retention, Store, StoreConfig, StoreReader};
 
@@ -32,6 +34,13 @@ pub(crate) fn retention(shards: &[ShardPort]) -> Retention {
 
 /// Does a round of work of one shard; returns how much it did. For one thread at a time.
 pub type Round = Box<dyn FnMut() -> usize + Send>;
+
+/// What a shard starts with.
+pub(crate) struct ShardStart {
+    pub store: (Store, StoreReader),
+    /// The journal that has filled the store, and the producers that it has.
+    pub journal: Option<(Recorder, Producers)>,
+}
 
 /// The running threads.
 pub struct ShardThreads {
@@ -45,27 +54,25 @@ pub struct ShardThreads {
 /// cores beside those of pinned shards.
 ///
 /// # Errors
-/// The system has no thread or descriptor left, or the memory is too small.
+/// The system has no thread or descriptor left.
 pub(crate) fn start(
     (config, others): (&Config, Option<CoreSet>),
     (node, incarnation): (NodeId, Incarnation),
-    views: &Arc<ArcSwap<View>>,
+    (views, starts): (&Arc<ArcSwap<View>>, Vec<ShardStart>),
     Local { env, transports, .. }: &Local,
     tasks: &mut Tasks,
 ) -> Result<(Vec<ShardPort>, Vec<Round>), StartError> {
     let failed = |error| StartError::system("the shards", error);
-    let bits = views.load().placement().bits;
     let cores = config.cores.as_ref().map_or(&[][..], CoreList::numbers);
     let idle = if cores.is_empty() { config.idle.clone() } else { IdleConfig::only_spinning() };
     let stop = Arc::new(AtomicBool::new(false));
     let (mut ports, mut threads, mut rounds) = (Vec::new(), Vec::new(), Vec::<Round>::new());
-    for (shard, transport) in (0..config.shard_count()).zip(transports) {
+    for ((shard, transport), start) in (0..).zip(transports).zip(starts) {
         let identity = Identity { node, incarnation, shard };
         let core = cores.get(usize::from(shard)).copied();
-        let store = open_store(config, bits).map_err(failed)?;
-        memory::start(shard, store.0.preparer(), core.zip(others), tasks)?;
+        memory::start(shard, start.store.0.preparer(), core.zip(others), tasks)?;
         let (mut runner, port) =
-            Runner::new(identity, store, views, transport, &idle, env, &stop).map_err(failed)?;
+            Runner::new(identity, start, views, transport, &idle, env, &stop).map_err(failed)?;
         if config.polled {
             rounds.push(Box::new(move || runner.round()));
         } else {
@@ -95,7 +102,14 @@ fn spawn(
     })
 }
 
-fn open_store(config: &Config, bits: u8) -> io::Result<(Store, StoreReader)> {
+/// An empty store for each shard, in a cluster with 2^bits partitions.
+///
+/// # Errors
+/// The memory is too small.
+pub(crate) fn open_stores(
+    config: &Config,
+    bits: u8,
+) -> Result<Vec<(Store, StoreReader)>, StartError> {
     let shards = u64::from(config.shard_count());
     let retention = &config.retention;
     let store = StoreConfig {
@@ -107,7 +121,8 @@ fn open_store(config: &Config, bits: u8) -> io::Result<(Store, StoreReader)> {
             age_max_ns: retention.age_ms.map(|ms| ms.saturating_mul(1_000_000)),
         },
     };
-    zepto_store::open(store).map_err(io::Error::other)
+    let failed = |error| StartError::system("the shards", io::Error::other(error));
+    (0..shards).map(|_| zepto_store::open(store).map_err(failed)).collect()
 }
 
 impl ShardThreads {

@@ -1,6 +1,6 @@
 //! The rounds of one shard, and what it publishes between them.
 
-use super::ShardPort;
+use super::{ShardPort, ShardStart};
 use crate::config::IdleConfig;
 use arc_swap::ArcSwap;
 use core::time::Duration;
@@ -15,7 +15,6 @@ use zepto_core::limits::{RPC_LANE_SLOTS, SHARD_COMMANDS_MAX};
 use zepto_core::time::Nanos;
 use zepto_core::view::View;
 use zepto_shard::{Agent, Identity, ShardRequests};
-use zepto_store::{Store, StoreReader};
 use zepto_transport::waiting::{self, IdlePolicy, Poller, Waiter};
 use zepto_transport::{AnyTransport, Transport};
 
@@ -45,7 +44,7 @@ impl Runner {
     /// Creates a shard that works until `stop` is set, and its port.
     pub fn new(
         identity: Identity,
-        (store, reader): (Store, StoreReader),
+        ShardStart { store: (store, reader), journal }: ShardStart,
         views: &Arc<ArcSwap<View>>,
         transport: &AnyTransport,
         idle: &IdleConfig,
@@ -53,7 +52,10 @@ impl Runner {
         stop: &Arc<AtomicBool>,
     ) -> io::Result<(Self, ShardPort)> {
         let (sender, commands) = sync_channel(SHARD_COMMANDS_MAX);
-        let agent = Agent::new(identity, Arc::clone(views), store, commands);
+        let mut agent = Agent::new(identity, Arc::clone(views), store, commands);
+        if let Some((recorder, producers)) = journal {
+            agent.recover(recorder, producers);
+        }
         let (announce, requests) = watch::channel(Arc::default());
         let poller = Poller::new().map_err(io::Error::other)?;
         let port = ShardPort {

@@ -150,7 +150,8 @@ pub(super) async fn log(snapshots: Arc<Snapshots>) {
         let index = state.index();
         let sight = Sight::of(&snapshots);
         decided.retain(|index| sight.emptied.iter().any(|one| one.index == *index));
-        for one in &sight.emptied {
+        // The event of a shortened partition has a line of its own.
+        for one in sight.emptied.iter().filter(|one| !one.is_shortened) {
             let returns = &sight.view.placement().returns;
             let is_open =
                 |partition| returns.awaits(partition).is_some() || sight.is_returning(partition);

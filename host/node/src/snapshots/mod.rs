@@ -155,9 +155,10 @@ impl Snapshots {
 
     /// Starts the tasks. The node must answer requests by now, because it restores as a client.
     pub(crate) fn start(self: &Arc<Self>, tasks: &mut Tasks) {
-        if !self.is_configured {
+        if !self.is_configured && !self.log.state().view().placement().journals.is_on() {
             tracing::info!(
-                "ticks are lost when all nodes stop; to keep them, set `dir` under [snapshots]"
+                "ticks are lost when all nodes stop; to keep them, run `zepto-host journal on`, or \
+                 set `dir` under [snapshots]"
             );
         }
         tasks.spawn(losses::log(Arc::clone(self)));

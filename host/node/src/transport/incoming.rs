@@ -13,7 +13,7 @@ use tokio::sync::Notify;
 use zepto_control::ControlLog;
 use zepto_core::{Incarnation, NodeId, Refusal};
 use zepto_protocol::lane::{accept_lane, accept_shared_lane};
-use zepto_protocol::message::{LaneOffer, LaneRequest, Response};
+use zepto_protocol::message::{LaneOffer, LanePurpose, LaneRequest, Response};
 use zepto_rpc::{HandlerError, LaneSink, OfferedLane};
 
 const TOO_MANY: &str = "too many lanes are being opened";
@@ -91,6 +91,12 @@ impl IncomingLanes {
                 request.node, request.incarnation
             );
             return Err((Refusal::NotOwner, text));
+        }
+        if request.purpose == LanePurpose::SyncedProducer
+            && !self.log.state().view().placement().journals.is_on()
+        {
+            let text = "the cluster keeps no journals; run `zepto-host journal on`";
+            return Err((Refusal::NotReady, text.into()));
         }
         let none = || (Refusal::LimitReached, format!("there are {} shards here", shards.len()));
         shards.get(usize::from(request.shard)).ok_or_else(none)

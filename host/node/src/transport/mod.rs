@@ -108,9 +108,14 @@ fn accept_offer(port: &ShardPort, offer: LaneOffer) -> Result<Vec<u8>, (Refusal,
 /// The command that gives a shard the receiving end of a lane in shared memory.
 fn lane_command(purpose: LanePurpose, receiver: LaneReceiver<Shm>) -> AgentCommand {
     match purpose {
-        LanePurpose::Producer { memory_only } => {
-            ShardCommand::ProducerLane(receiver, ProducerLaneTerms { memory_only })
-        }
+        LanePurpose::Producer { memory_only } => ShardCommand::ProducerLane(
+            receiver,
+            ProducerLaneTerms { memory_only, is_synced: false },
+        ),
+        LanePurpose::SyncedProducer => ShardCommand::ProducerLane(
+            receiver,
+            ProducerLaneTerms { memory_only: false, is_synced: true },
+        ),
         LanePurpose::Replica { owner: node, incarnation } => {
             let terms = OwnerLaneTerms { node, incarnation };
             ShardCommand::OwnerLane(receiver.into_transport(), terms)

@@ -186,7 +186,9 @@ impl Request {
             Self::Gaps { .. } => Version::GAPS,
             Self::PlacementNews { .. } => Version::PLACEMENT_NEWS,
             Self::Retention => Version::RETURNS,
-            Self::Journal | Self::Sync | Self::SyncNode { .. } | Self::Delete(_) | Self::Cut(_) => Version::JOURNAL,
+            Self::Journal | Self::Sync | Self::SyncNode { .. } | Self::Delete(_) | Self::Cut(_) => {
+                Version::JOURNAL
+            }
             Self::Query(Query { ask: QueryKind::Series { of, .. }, .. })
             | Self::SubQuery(SubQuery::Series { of, .. }) => of.since(),
             Self::Operate(operation) => operation.since(),

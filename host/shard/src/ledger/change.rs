@@ -5,10 +5,12 @@ use super::super::Identity;
 use super::super::role::PartitionRole;
 use super::Ledger;
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use zepto_core::defect::Defect;
 use zepto_core::limits::FILL_RECENT_MAX;
 use zepto_core::view::View;
 use zepto_core::{Epoch, PartitionId};
+use zepto_journal::Record;
 
 /// Most partitions that a call of [`Ledger::settle_copies`] visits.
 const SETTLE_COPIES_MAX: usize = 64;
@@ -32,6 +34,7 @@ impl Ledger {
         if let Some(end) = self.store.next_sequence(partition).filter(|end| from >= *end) {
             self.lap_starts.settle(partition, end);
         }
+        self.record_settled(partition, from);
         self.received_watermarks.insert(partition, from);
     }
 
@@ -59,7 +62,8 @@ impl Ledger {
         &mut self,
         is_fully_replicated: impl Fn(PartitionId) -> bool,
     ) -> BTreeSet<PartitionId> {
-        if self.commit_watermarks.is_empty() {
+        // A promoted copy may have ticks that its own journal still lacks.
+        if self.commit_watermarks.is_empty() || !self.is_written(self.installed_block) {
             return BTreeSet::new();
         }
         let dropped: BTreeSet<PartitionId> = self
@@ -83,18 +87,29 @@ impl Ledger {
         self.roles.resize(view.partitions(), PartitionRole::Outside);
         self.epochs.resize(view.partitions(), Epoch(0));
         self.base_epochs.resize(view.partitions(), Epoch(0));
+        self.began.resize(view.partitions(), Epoch(0));
+        self.deleted.resize(view.partitions(), 0);
+        let placement = view.placement();
+        self.deletions = Arc::clone(&placement.deletions);
+        self.follow_journals(me, placement);
         for partition in (0..view.partitions() as u32).map(PartitionId) {
-            let next = PartitionRole::of(view, me, partition);
-            let assignment = view.placement().assignment(partition);
-            let base_epoch = assignment.map_or(Epoch(0), |assignment| assignment.base_epoch);
-            if core::mem::replace(&mut self.base_epochs[partition.0 as usize], base_epoch)
-                != base_epoch
+            let (next, epoch) = (PartitionRole::of(view, me, partition), view.epoch(partition));
+            let base_epoch = placement.assignment(partition).map_or(Epoch(0), |one| one.base_epoch);
+            let before =
+                core::mem::replace(&mut self.base_epochs[partition.0 as usize], base_epoch);
+            self.began[partition.0 as usize] = placement.began(partition);
+            if self.kept.contains(&partition)
+                && self.follow_kept((me, placement), partition, (next, epoch))
             {
-                // The partition started again, empty. The ticks here are not part of it.
+                continue;
+            }
+            if before != base_epoch {
+                // The partition started again. The ticks here may not be part of it.
                 self.change(partition, PartitionRole::Outside, Epoch(0));
             }
-            self.change(partition, next, view.epoch(partition));
+            self.change(partition, next, epoch);
         }
+        self.find_deletions(placement);
         let replicated = [PartitionRole::Owner, PartitionRole::Frozen, PartitionRole::Fenced];
         self.replicated = self.roles.iter().any(|role| replicated.contains(role));
         self.follow_return(view.placement());
@@ -145,6 +160,7 @@ impl Ledger {
     fn promote(&mut self, partition: PartitionId, epoch: Epoch) {
         // An unfinished repair has brought no acknowledged tick.
         self.incoming.end(partition);
+        self.apply_deletions(partition);
         let end = self.store.next_sequence(partition).unwrap_or(1);
         let commit_watermark = match Defect::AcknowledgedIsSettled.planted() {
             true => end,
@@ -158,14 +174,20 @@ impl Ledger {
 
     /// Opens a partition. If that fails, it stays closed, and its ticks are refused.
     fn open(&mut self, partition: PartitionId, epoch: Epoch) {
-        if let Err(error) = self.store.open_partition(partition, epoch, 1) {
-            tracing::error!(%partition, %error, "cannot open a partition");
+        self.deleted[partition.0 as usize] = self.deletions.last();
+        match self.store.open_partition(partition, epoch, 1) {
+            Ok(()) => self.record_open(partition),
+            Err(error) => tracing::error!(%partition, %error, "cannot open a partition"),
         }
     }
 
     /// Drops a copy.
     pub fn close(&mut self, partition: PartitionId) {
-        drop(self.store.close_partition(partition));
+        if self.store.close_partition(partition).is_some() {
+            self.record(Record::Close { partition });
+        }
+        self.kept.remove(&partition);
+        self.undeleted.remove(&partition);
         self.incoming.end(partition);
         self.producers.forget(partition);
         self.commit_watermarks.remove(&partition);
@@ -174,7 +196,7 @@ impl Ledger {
         self.lap_starts.forget(partition);
     }
 
-    fn set_epoch(&mut self, partition: PartitionId, epoch: Epoch) {
+    pub(super) fn set_epoch(&mut self, partition: PartitionId, epoch: Epoch) {
         if let Err(error) = self.store.set_epoch(partition, epoch) {
             tracing::error!(%partition, %error, "cannot set the epoch of a partition");
         }
@@ -208,6 +230,7 @@ impl Ledger {
         let end = end.unwrap_or(next);
         let is_shown = is_in_sync && is_same && end <= next && !self.is_incoming(partition);
         is_shown.then(|| {
+            self.apply_deletions(partition);
             self.raise(partition, end);
             end
         })

@@ -9,23 +9,30 @@ use zepto_core::defect::Defect;
 use zepto_core::limits::FIRST_SEQUENCE_MAX;
 use zepto_core::slot::{self, Expired, Slot};
 use zepto_core::{Incarnation, NodeId, PartitionId, Refusal};
+use zepto_journal::{Record, Recorder};
 
 impl Ledger {
-    /// A lane begins to fill a copy. The old ticks are dropped.
+    /// A lane begins to fill a copy. The old ticks from sequence `from` on are dropped.
     pub fn begin_fill(
         &mut self,
         partition: PartitionId,
         lane: &LaneOrigin,
-        next: u64,
-        unsettled: u64,
+        (from, unsettled, next): (u64, u64, u64),
     ) -> Result<(), Refusal> {
-        if next == 0 || next > FIRST_SEQUENCE_MAX || unsettled > next {
+        if next == 0 || next > FIRST_SEQUENCE_MAX || unsettled > next || from > unsettled {
             return Err(Refusal::Malformed);
         }
         self.is_latest(partition, lane)?;
-        self.close(partition);
-        let epoch = self.epoch(partition);
-        self.store.open_partition(partition, epoch, 1).map_err(|error| refusal(&error))?;
+        if from > 1 {
+            self.begin_catching_up(partition, from)?;
+        } else {
+            self.close(partition);
+            let epoch = self.epoch(partition);
+            self.store.open_partition(partition, epoch, 1).map_err(|error| refusal(&error))?;
+            self.deleted[partition.0 as usize] = epoch.0;
+            self.record_open(partition);
+            self.record(Record::Fill { partition, from: 1 });
+        }
         self.note_owner(partition, lane);
         self.incoming.begin(partition, IncomingCopy::new(lane.number, next, 0, unsettled));
         self.counters.fills_begun += 1;
@@ -43,7 +50,7 @@ impl Ledger {
         unsettled: u64,
     ) -> Result<(), Refusal> {
         self.is_latest(partition, lane)?;
-        if self.incoming.get(partition).is_some_and(|fill| fill.kept == 0) {
+        if self.is_new_copy(partition) || self.kept.contains(&partition) {
             // An incomplete copy cannot be repaired.
             return Err(Refusal::OutOfOrder);
         }
@@ -57,6 +64,8 @@ impl Ledger {
         }
         self.note_owner(partition, lane);
         self.incoming.begin(partition, IncomingCopy::new(lane.number, next, mine, unsettled));
+        let (epoch, place) = (self.epoch(partition), partition.0 as usize);
+        self.deleted[place] = self.deleted[place].min(epoch.0);
         Ok(())
     }
 
@@ -152,9 +161,14 @@ impl Ledger {
 
     /// Stores an earlier tick. A new copy may be of any size, so a full store takes none of it.
     fn backfill(&mut self, row: &Slot, is_new_copy: bool) -> Result<(), Refusal> {
+        if is_new_copy && self.journal.as_ref().is_some_and(Recorder::refuses) {
+            return Err(Refusal::Overloaded);
+        }
         let room = if is_new_copy { self.store.check_room() } else { Ok(()) };
-        room.and_then(|()| self.store.backfill(&slot::tick_of(row)))
-            .map_err(|error| refusal(&error))
+        let stored = room.and_then(|()| self.store.backfill(&slot::tick_of(row)));
+        stored.map_err(|error| refusal(&error))?;
+        self.journal.iter_mut().for_each(|journal| journal.row(row));
+        Ok(())
     }
 
     /// The owner has dropped ticks before it sent them. Older ticks of their series must go too.
@@ -176,6 +190,7 @@ impl Ledger {
                 self.store.drop_series(table, symbol);
             }
             self.store.note_expired(ticks);
+            self.record(Record::Expired(ticks));
         } else if below > fill.kept {
             fill.expired.insert((table, symbol), below);
         }
@@ -197,8 +212,9 @@ impl Ledger {
         }
         let Some(mut fill) = self.incoming.end(partition) else { return Err(Refusal::StaleEpoch) };
         fill.drop_expired();
-        for (table, symbol) in fill.expired.keys() {
-            self.store.drop_series(*table, *symbol);
+        for (&(table, symbol), &below) in &fill.expired {
+            self.store.drop_series(table, symbol);
+            self.record(Record::Expired(Expired { table, symbol, below }));
         }
         if fill.kept > 0 {
             // A copy that may be in sync takes all ticks or none: half of them cannot be removed
@@ -217,11 +233,19 @@ impl Ledger {
         for ((table, symbol), below) in fill.expired {
             self.store.note_expired(Expired { table, symbol, below });
         }
-        for (producer, last) in fill.accepted {
-            if let Some(sequences) = self.producers.get_mut(producer) {
-                sequences.accept(partition, last);
+        for (index, last) in fill.accepted {
+            let Some(sequences) = self.producers.get_mut(index) else { continue };
+            sequences.accept(partition, last);
+            if let Some(journal) = &mut self.journal {
+                journal.introduce(index, sequences.producer());
+                journal.record(Record::Accepted { index, partition, last });
             }
         }
+        if fill.kept != fill.next {
+            self.record(Record::Filled { partition, end: fill.next });
+        }
+        self.kept.remove(&partition);
+        self.apply_deletions(partition);
         Ok(())
     }
 
@@ -233,52 +257,16 @@ impl Ledger {
         }
     }
 
-    /// Ends a backfill or repair by a lane, and drops the copy if it is incomplete.
+    /// Ends a backfill or repair by a lane, and drops the copy if it is incomplete. One that was
+    /// catching up stays, so that the next attempt can do so, too.
     pub fn cancel_fill(&mut self, partition: PartitionId, lane: u32) {
-        if self.incoming.get(partition).is_some_and(|fill| fill.lane == lane)
-            && self.incoming.end(partition).is_some_and(|fill| fill.kept == 0)
-        {
+        if self.incoming.get(partition).is_none_or(|fill| fill.lane != lane) {
+            return;
+        }
+        let is_new = self.incoming.end(partition).is_some_and(|fill| fill.kept == 0);
+        if is_new && !self.kept.contains(&partition) {
             self.close(partition);
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::super::super::role::PartitionRole;
-    use super::super::tests::{P, row, with_role};
-    use super::*;
-
-    fn lane(number: u32) -> LaneOrigin {
-        LaneOrigin { number, node: NodeId(1), incarnation: Incarnation(1) }
-    }
-
-    #[test]
-    fn replaced_lane_cannot_change_copy() {
-        let (mut ledger, symbol) = with_role(PartitionRole::Filling);
-        ledger.begin_fill(P, &lane(1), 3, 3).unwrap();
-        ledger.take_row(&row(symbol, 1), P, 1).unwrap();
-        // The owner lost this lane, and fills the copy again through the next one.
-        ledger.begin_fill(P, &lane(2), 4, 4).unwrap();
-        let stale = Err(Refusal::StaleEpoch);
-        assert_eq!(ledger.take_row(&row(symbol, 2), P, 1), stale);
-        assert_eq!(ledger.accepted(P, 1, Some(0), 2), stale);
-        assert_eq!(ledger.end_fill(P, 1, 0), stale);
-        assert_eq!(ledger.begin_fill(P, &lane(1), 3, 3), stale);
-        assert_eq!(ledger.begin_repair(P, &lane(1), 3, 3), stale);
-        // The end of the old lane does not end the new backfill either.
-        ledger.forget_owner_lane(1);
-        (1..4).for_each(|sequence| ledger.take_row(&row(symbol, sequence), P, 2).unwrap());
-        ledger.end_fill(P, 2, 3).unwrap();
-        assert_eq!(ledger.store.next_sequence(P), Some(4));
-    }
-
-    #[test]
-    fn freeze_includes_frozen_partitions() {
-        let (mut ledger, _) = with_role(PartitionRole::Owner);
-        assert_eq!(ledger.freeze(&[P, PartitionId(1)]), [P]);
-        assert_eq!(ledger.freeze(&[P, PartitionId(1)]), [P], "its thaw was lost");
-        ledger.thaw(&[P]);
-        assert_eq!(ledger.role(P), PartitionRole::Owner);
+        self.apply_deletions(partition);
     }
 }

@@ -1,25 +1,30 @@
 //! The ticks that are stored here, and the role of this shard for every partition.
 //!
 //! This file takes ticks. `copy` fills and repairs copies of other nodes' partitions, `change`
-//! follows the view, and `returns` the return of ticks from snapshots.
+//! follows the view, and `returns` the return of ticks from snapshots. `journal` has the copies that
+//! a start has brought back, and `deletions` removes ticks. Every change of the store is recorded.
 
 mod change;
 mod copy;
+mod deletions;
+mod journal;
 mod returns;
 
 use super::incoming::{IncomingCopies, LapStarts};
 use super::role::PartitionRole;
 use super::terms::LaneEnd;
 use super::terms::LaneOrigin;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use zepto_core::counters::ShardCounters;
 use zepto_core::dedupe::{Producers, Sequences, Verdict, judge};
 use zepto_core::defect::Defect;
 use zepto_core::slot::{self, Slot};
 use zepto_core::time::Nanos;
+use zepto_core::topology::deletions::Deletions;
 use zepto_core::view::View;
 use zepto_core::{Epoch, PartitionId, ProducerId, Refusal};
+use zepto_journal::Recorder;
 use zepto_store::{SeriesIndex, Store, StoreError};
 
 /// A producer that a lane has bound.
@@ -49,10 +54,14 @@ pub(super) struct Ledger {
     pub view: Option<Arc<View>>,
     pub counters: ShardCounters,
     pub lap_starts: LapStarts,
+    pub journal: Option<Recorder>,
+    /// Whether a producer has asked for a release since this was last cleared.
+    pub has_new_demand: bool,
     roles: Vec<PartitionRole>,
     epochs: Vec<Epoch>,
-    /// By partition: the epoch at which it last started empty.
+    /// By partition: its base epoch, and the epoch at which it last began empty.
     base_epochs: Vec<Epoch>,
+    began: Vec<Epoch>,
     incoming: IncomingCopies,
     /// For each copy here: the owner whose ticks it has, and the last lane that bound it.
     owners: BTreeMap<PartitionId, LaneOrigin>,
@@ -67,8 +76,21 @@ pub(super) struct Ledger {
     marked: Vec<PartitionId>,
     /// The partition at which [`Self::settle_copies`] continues.
     next_copy: usize,
-    /// Partitions whose ticks are returning, and the only producers that they take ticks of.
+    /// Partitions whose ticks are returning or that are not released, and the only producers that
+    /// they take ticks of.
     closed: BTreeMap<PartitionId, Vec<ProducerId>>,
+    /// Copies from the journal that have no role yet, or are catching up.
+    kept: BTreeSet<PartitionId>,
+    /// Partitions with eligible holders, and those of them for which a tick waits.
+    unreleased: BTreeSet<PartitionId>,
+    demanded: BTreeSet<PartitionId>,
+    /// The block of the journal that has all ticks from before the view.
+    installed_block: u64,
+    deletions: Arc<Deletions>,
+    /// By partition: the index of the log up to which its copy has carried out the deletions.
+    deleted: Vec<u64>,
+    /// Copies that have further ones to carry out.
+    undeleted: BTreeSet<PartitionId>,
     draining: bool,
 }
 
@@ -87,9 +109,12 @@ impl Ledger {
             view: None,
             counters: ShardCounters::default(),
             lap_starts: LapStarts::default(),
+            journal: None,
+            has_new_demand: false,
             roles: Vec::new(),
             epochs: Vec::new(),
             base_epochs: Vec::new(),
+            began: Vec::new(),
             incoming: IncomingCopies::default(),
             owners: BTreeMap::new(),
             commit_watermarks: BTreeMap::new(),
@@ -98,6 +123,13 @@ impl Ledger {
             marked: Vec::new(),
             next_copy: 0,
             closed: BTreeMap::new(),
+            kept: BTreeSet::new(),
+            unreleased: BTreeSet::new(),
+            demanded: BTreeSet::new(),
+            installed_block: 0,
+            deletions: Arc::default(),
+            deleted: Vec::new(),
+            undeleted: BTreeSet::new(),
             draining: false,
         }
     }
@@ -205,6 +237,9 @@ impl Ledger {
         let appended = self.store.append(series, &slot::tick_of(slot));
         let sequence = appended.map_err(|error| refusal(&error))?;
         sequences.accept(partition, last + 1);
+        if let Some(journal) = &mut self.journal {
+            journal.tick(slot, bound.index, sequences.producer());
+        }
         self.counters.appended += 1;
         Ok(if role == PartitionRole::SoleOwner {
             Taken::Stored
@@ -244,10 +279,7 @@ impl Ledger {
         producer: u32,
         sequence_low: u32,
     ) -> Result<(), Refusal> {
-        if self.incoming.is_empty() || self.incoming.get(partition).is_none() {
-            let (series, _) = self.find(slot)?;
-            self.store.append(series, &slot::tick_of(slot)).map_err(|error| refusal(&error))?;
-        } else {
+        if !self.incoming.is_empty() && self.is_incoming(partition) {
             let sequence = self.incoming.get(partition).map_or(0, |fill| fill.next);
             let mut row = *slot;
             row[0] = sequence;
@@ -262,7 +294,12 @@ impl Ledger {
             self.counters.replicated += 1;
             return Ok(());
         }
+        let (series, _) = self.find(slot)?;
         let sequences = self.producers.get_mut(producer).ok_or(Refusal::UnknownProducer)?;
+        self.store.append(series, &slot::tick_of(slot)).map_err(|error| refusal(&error))?;
+        if let Some(journal) = &mut self.journal {
+            journal.tick(slot, producer, sequences.producer());
+        }
         let last = sequences.last(partition);
         sequences.accept(partition, last + u64::from(sequence_low.wrapping_sub(last as u32)));
         self.counters.replicated += 1;
@@ -272,6 +309,11 @@ impl Ledger {
     /// Whether ticks of a copy are still arriving or waiting.
     pub fn is_incoming(&self, partition: PartitionId) -> bool {
         self.incoming.get(partition).is_some()
+    }
+
+    /// Whether a copy is being filled, rather than repaired.
+    pub fn is_new_copy(&self, partition: PartitionId) -> bool {
+        self.incoming.get(partition).is_some_and(|fill| fill.kept == 0)
     }
 
     /// The sequence of a replica's next tick; `None` if this lane may not send one.
@@ -290,17 +332,18 @@ impl Ledger {
         }
     }
 
-    /// Makes the ticks that were appended since the last call readable where this is the only copy.
-    /// Returns how far the other watermarks may rise once the replicas have confirmed: (partition,
-    /// end of its sequences).
+    /// Makes the ticks that were appended since the last call readable where they wait for nothing.
+    /// Returns how far the other watermarks may rise once the replicas and the journal have
+    /// confirmed: (partition, end of its sequences).
     pub fn publish(&mut self) -> impl Iterator<Item = (PartitionId, u64)> + '_ {
-        let Self { store, roles, marked, .. } = self;
+        let Self { store, roles, marked, journal, .. } = self;
         store.publish_where(|partition| {
             let role = roles[partition.0 as usize];
-            if role == PartitionRole::Owner {
+            let is_final = role == PartitionRole::SoleOwner && journal.is_none();
+            if role.takes() && !is_final {
                 marked.push(partition);
             }
-            role == PartitionRole::SoleOwner
+            is_final
         });
         marked.drain(..).filter_map(|partition| Some((partition, store.next_sequence(partition)?)))
     }
@@ -310,8 +353,9 @@ impl Ledger {
         format!("{roles:?}, copies {:?}, watermarks {:?}", self.incoming, self.commit_watermarks)
     }
 
-    pub fn replicated(&self) -> bool {
-        self.replicated
+    /// Whether any batch may have to wait before it is settled.
+    pub fn batches_wait(&self) -> bool {
+        self.replicated || self.journal.is_some()
     }
 
     #[cold]

@@ -13,6 +13,7 @@ impl Ledger {
         let returns = &placement.returns;
         let senders = |partition| (partition, returns.senders(partition).collect());
         self.closed = returns.closed().map(senders).collect();
+        self.closed.extend(self.unreleased.iter().map(|partition| (*partition, Vec::new())));
         placement.returned_feeds().for_each(|feed| self.recall(feed, placement));
         returns.retired().for_each(|producer| self.silence(producer));
     }
@@ -39,6 +40,10 @@ impl Ledger {
 
     #[cold]
     fn is_sender(&mut self, partition: PartitionId, bound: Bound) -> bool {
+        if self.unreleased.contains(&partition) {
+            self.has_new_demand |= self.demanded.insert(partition);
+            return false;
+        }
         let producer = self.producers.get_mut(bound.index).map(|known| known.producer());
         let senders = self.closed.get(&partition);
         senders.is_none_or(|senders| producer.is_some_and(|producer| senders.contains(&producer)))
@@ -78,7 +83,7 @@ impl Ledger {
             let is_mixed = placement.returns.awaits(partition).is_some_and(|one| one.is_mixed);
             // The owner of a copy may know already that the return has ended.
             let has_others = (is_mixed || !self.owns(partition)) && end > sent + 1;
-            let is_returning = self.closed.contains_key(&partition) && !has_others;
+            let is_returning = placement.returns.is_closed(partition) && !has_others;
             all.push(Last { partition, end, is_returning, numbers: Vec::new() });
         }
         for &feed in feeds {

@@ -100,7 +100,8 @@ impl Placement {
     /// The running member that has offered the most ticks of a partition.
     fn longest_offered(&self, partition: PartitionId) -> Option<NodeId> {
         let running = self.members.iter().filter(|member| member.takes_part());
-        let copies = running.filter_map(|one| Some((self.journals.offered(one.id, partition)?, one)));
+        let copies =
+            running.filter_map(|one| Some((self.journals.offered(one.id, partition)?, one)));
         let current = copies.filter(|(copy, _)| copy.base_epoch >= self.began(partition));
         current.max_by_key(|(copy, _)| (copy.base_epoch, copy.end)).map(|(_, member)| member.id)
     }

@@ -11,6 +11,7 @@ use zepto_client::{Client, ClientOptions};
 use zepto_control::ControlLog;
 use zepto_core::lock::Lock;
 use zepto_core::partitions::Partitions;
+use zepto_core::topology::deletions::Selector;
 use zepto_core::{ProducerId, Refusal};
 use zepto_load::restore::{Restore, RestoreError, Restored};
 use zepto_rpc::HandlerError;
@@ -29,7 +30,7 @@ pub(super) enum Obstacle {
     Failed(Partitions, String),
     /// The files cannot be read just now.
     Folder(String),
-    /// A node has no room for the ticks.
+    /// A node has no room for the ticks, in its memory or on its disk.
     Memory,
     /// The cluster has not taken the ticks for another reason.
     Cluster(String),
@@ -65,6 +66,13 @@ impl Attempt<'_> {
             _ => snapshots.notes.unreadable.locked().remove(self.snapshot),
         };
         let checked = checked?;
+        if self.deleted_since(&checked.manifest).is_none() {
+            let why = format!(
+                "it may have ticks that were deleted long ago; `zepto-host snapshot restore {path}` \
+                 brings back all of them"
+            );
+            return Err(Obstacle::Failed(self.partitions.clone(), why));
+        }
         let size = (checked.manifest.ticks, checked.manifest.bytes());
         match snapshots.hook.may_restore(self.snapshot, &path, size).await {
             Err(HandlerError::Refused(_, why)) => {
@@ -72,6 +80,17 @@ impl Attempt<'_> {
             }
             _ => Ok(checked),
         }
+    }
+
+    /// The ticks that were deleted after a snapshot; `None` if the log has forgotten some of them.
+    fn deleted_since(&self, manifest: &Manifest) -> Option<Vec<Selector>> {
+        if manifest.cluster != format!("{:032x}", self.snapshots.cluster) {
+            return Some(Vec::new());
+        }
+        let view = self.snapshots.log.state().view();
+        let deletions = &view.placement().deletions;
+        let later = deletions.after(manifest.index).map(|(_, deletion)| deletion.selector.clone());
+        (manifest.index >= deletions.forgotten).then(|| later.collect())
     }
 
     /// Sends the ticks while `is_wanted`, and returns their number. With a producer id, it sends
@@ -90,6 +109,7 @@ impl Attempt<'_> {
         let client = Client::connect(options, CONNECT_WITHIN).await.map_err(|e| cluster(&e))?;
         let restore =
             Restore::new(&checked.manifest, checked.sources.clone(), Selection::default());
+        let restore = restore.without(self.deleted_since(&checked.manifest).unwrap_or_default());
         let from = match producer {
             Some(_) => None,
             None => restore.earlier(&client, CONNECT_WITHIN).await.map_err(|e| cluster(&e))?,

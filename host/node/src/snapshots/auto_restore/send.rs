@@ -21,7 +21,7 @@ const MEMORY_PAUSES: Backoff =
     Backoff { first: Duration::from_secs(2), longest: Duration::from_secs(60) };
 /// What the operator can do about full memory.
 const MEMORY: &str = "memory: a node is full; start the nodes again with a higher --memory, or add \
-                      a node";
+                      a node; if `status` names a full disk, free space there";
 
 /// Runs until the node stops.
 pub(crate) async fn run(snapshots: Arc<Snapshots>) {

@@ -1,0 +1,60 @@
+//! What can go wrong with a journal.
+
+use std::io;
+
+/// Why a journal cannot be read or written. No file that has ticks was changed or removed.
+#[derive(Debug, thiserror::Error)]
+pub enum JournalError {
+    /// The system has refused a call.
+    #[error("cannot {action} {name}: {source}")]
+    Disk {
+        /// What was tried.
+        action: &'static str,
+        /// The file.
+        name: String,
+        /// The error of the system.
+        source: io::Error,
+    },
+    /// A file is not what was written.
+    #[error("{name} is damaged: {why}")]
+    Damaged {
+        /// The file.
+        name: String,
+        /// What is wrong with it.
+        why: String,
+    },
+    /// A later release has written the journal.
+    #[error("it has format {0}, which this program does not know; install the newer release")]
+    Format(u32),
+    /// The journal is not this node's.
+    #[error("it belongs to {0}; give each node an empty folder of its own under [journal]")]
+    Foreign(String),
+    /// The ticks do not fit into the store.
+    #[error(
+        "its ticks need more than the {0} bytes of a shard; start the node with the --memory, \
+         --shards and [retention] that it had, or with more memory"
+    )]
+    Memory(u64),
+    /// The node stops.
+    #[error("the node stops")]
+    Stopped,
+}
+
+impl JournalError {
+    /// Turns an error of the system into one that names the action and the file.
+    pub(crate) fn disk(action: &'static str, name: &str) -> impl FnOnce(io::Error) -> Self {
+        move |source| Self::Disk { action, name: name.to_owned(), source }
+    }
+
+    pub(crate) fn damaged(name: &str, why: impl ToString) -> Self {
+        Self::Damaged { name: name.to_owned(), why: why.to_string() }
+    }
+
+    /// Whether the disk has no room. Nothing is lost, and the call can be repeated.
+    pub(crate) fn is_no_room(&self) -> bool {
+        use io::ErrorKind::{QuotaExceeded, StorageFull};
+        matches!(self, Self::Disk { source, .. } if [StorageFull, QuotaExceeded].contains(&source.kind()))
+    }
+}
+
+pub(crate) type Result<T> = core::result::Result<T, JournalError>;

@@ -1,0 +1,49 @@
+//! The journal of a node: what its shards have stored, in files that outlive the process.
+//!
+//! ```text
+//! shard ── Recorder ── blocks ──> Writer ──> log files <── Syncer
+//!                                   └── image ──> Checkpointer ──> Parquet files, manifest
+//! ```
+//!
+//! A shard does no I/O. Its [`Recorder`] collects a [`Record`] for every change of the store, and
+//! hands them over in numbered blocks. The shard then waits for a number to be *written* or
+//! *synced*, as it waits for a replica. A block is replayed as a whole or not at all, and has whole
+//! rounds of the shard, so a journal always ends in a state that the shard has had.
+//!
+//! At a start, [`Found`] reads the files into the stores, and [`Journal::open`] goes on from there.
+//!
+//! Architecture invariant: knows no node, no network and no clock, and starts no thread. All files
+//! are reached through a [`Disk`], so the simulator runs the same code.
+#![forbid(unsafe_code)]
+
+mod block;
+mod checkpoint;
+mod copies;
+mod disk;
+mod error;
+mod journal;
+mod manifest;
+mod names;
+mod position;
+mod record;
+mod recorder;
+mod recover;
+mod replay;
+mod root;
+mod rows;
+mod sealed;
+mod shared;
+mod syncer;
+mod writer;
+
+pub use checkpoint::Checkpointer;
+pub use copies::CopyState;
+pub use disk::{Disk, DiskFile, Folder};
+pub use error::JournalError;
+pub use journal::{Journal, Parts, Setup};
+pub use record::Record;
+pub use recorder::Recorder;
+pub use recover::{Found, Recovered};
+pub use shared::{Counters, Worker};
+pub use syncer::Syncer;
+pub use writer::Writer;

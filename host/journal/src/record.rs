@@ -1,0 +1,173 @@
+//! The records of a log: one slot of 64 bytes for each change of a store.
+//!
+//! A new tick is its slot on a lane: the first word has the shard's index of its producer and the
+//! low half of its number, and it gets the next sequence of its partition. A *row* is a tick that
+//! fills a copy: its first word is its sequence, with the highest bit set. All other records have
+//! kind 255 and their type as flags, and their fields in order in the words 0 to 2 and 4 to 7.
+//! Unused words are zero, so there is room for more, such as the identity of a producer.
+
+use zepto_core::slot::{self, Expired, Slot};
+use zepto_core::{Epoch, Kind, PartitionId, ProducerId};
+
+/// Marks the first word of a row.
+pub(crate) const ROW: u64 = 1 << 63;
+
+/// A change other than a tick.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Record {
+    /// This index belongs to this producer from now on, which has no numbers yet.
+    Producer {
+        /// The shard's index.
+        index: u32,
+        /// The producer.
+        producer: ProducerId,
+    },
+    /// A copy begins, empty.
+    Open {
+        /// The partition.
+        partition: PartitionId,
+        /// Its base epoch.
+        base_epoch: Epoch,
+        /// The epoch at which it last began empty.
+        began: Epoch,
+    },
+    /// A copy is dropped.
+    Close {
+        /// The partition.
+        partition: PartitionId,
+    },
+    /// A copy is cut back and forgets its producers. Rows follow, which count once it is filled.
+    Fill {
+        /// The partition.
+        partition: PartitionId,
+        /// The first sequence that is cut off.
+        from: u64,
+    },
+    /// A copy has all its rows.
+    Filled {
+        /// The partition.
+        partition: PartitionId,
+        /// Its next sequence.
+        end: u64,
+    },
+    /// The last number of a producer in a copy that was filled.
+    Accepted {
+        /// The shard's index of the producer.
+        index: u32,
+        /// The partition.
+        partition: PartitionId,
+        /// The number.
+        last: u64,
+    },
+    /// The owner had dropped ticks of a series, so the copy drops the earlier ones.
+    Expired(Expired),
+    /// The ticks below a sequence are on all copies.
+    Settled {
+        /// The partition.
+        partition: PartitionId,
+        /// The sequence.
+        end: u64,
+    },
+    /// A copy leads, and may have another base epoch.
+    Rebase {
+        /// The partition.
+        partition: PartitionId,
+        /// Its base epoch.
+        base_epoch: Epoch,
+    },
+    /// The next deletion is about this series.
+    Selected {
+        /// The table.
+        table: u16,
+        /// The symbol.
+        symbol: u32,
+    },
+    /// Ticks of the selected series are deleted.
+    Delete {
+        /// The partition.
+        partition: PartitionId,
+        /// Their first event time.
+        first_ns: u64,
+        /// Their last event time.
+        last_ns: u64,
+        /// None of them has a lower sequence.
+        from: u64,
+        /// All have a sequence below this one.
+        below: u64,
+    },
+    /// A copy has carried out the deletions of the control log up to an index.
+    Deleted {
+        /// The partition.
+        partition: PartitionId,
+        /// The index.
+        index: u64,
+    },
+}
+
+impl Record {
+    /// The record as a slot.
+    pub fn slot(self) -> Slot {
+        let id = |partition: PartitionId| u64::from(partition.0);
+        let (kind, [a, b, c, d, e]): (u64, _) = match self {
+            Self::Producer { index, producer } => (1, [index.into(), producer.0, 0, 0, 0]),
+            Self::Open { partition, base_epoch, began } => {
+                (2, [id(partition), base_epoch.0, began.0, 0, 0])
+            }
+            Self::Close { partition } => (3, [id(partition), 0, 0, 0, 0]),
+            Self::Fill { partition, from } => (4, [id(partition), from, 0, 0, 0]),
+            Self::Filled { partition, end } => (5, [id(partition), end, 0, 0, 0]),
+            Self::Accepted { index, partition, last } => {
+                (6, [index.into(), id(partition), last, 0, 0])
+            }
+            Self::Expired(Expired { table, symbol, below }) => {
+                (7, [table.into(), symbol.into(), below, 0, 0])
+            }
+            Self::Settled { partition, end } => (8, [id(partition), end, 0, 0, 0]),
+            Self::Rebase { partition, base_epoch } => (9, [id(partition), base_epoch.0, 0, 0, 0]),
+            Self::Selected { table, symbol } => (10, [table.into(), symbol.into(), 0, 0, 0]),
+            Self::Delete { partition, first_ns, last_ns, from, below } => {
+                (11, [id(partition), first_ns, last_ns, from, below])
+            }
+            Self::Deleted { partition, index } => (12, [id(partition), index, 0, 0, 0]),
+        };
+        [a, b, c, kind << 56 | u64::from(Kind::CONTROL) << 48, d, e, 0, 0]
+    }
+
+    /// The record in a slot; `None` for a tick, a row, or a type that this format does not have.
+    pub fn of(slot: &Slot) -> Option<Self> {
+        let [a, b, c, head, d, e, ..] = *slot;
+        let partition = PartitionId(a as u32);
+        Some(match head >> 56 {
+            _ if !slot::is_control(slot) => return None,
+            1 => Self::Producer { index: a as u32, producer: ProducerId(b) },
+            2 => Self::Open { partition, base_epoch: Epoch(b), began: Epoch(c) },
+            3 => Self::Close { partition },
+            4 => Self::Fill { partition, from: b },
+            5 => Self::Filled { partition, end: b },
+            6 => Self::Accepted { index: a as u32, partition: PartitionId(b as u32), last: c },
+            7 => Self::Expired(Expired { table: a as u16, symbol: b as u32, below: c }),
+            8 => Self::Settled { partition, end: b },
+            9 => Self::Rebase { partition, base_epoch: Epoch(b) },
+            10 => Self::Selected { table: a as u16, symbol: b as u32 },
+            11 => Self::Delete { partition, first_ns: b, last_ns: c, from: d, below: e },
+            12 => Self::Deleted { partition, index: b },
+            _ => return None,
+        })
+    }
+
+    /// The partition that the record names, if any.
+    pub(crate) fn partition(self) -> Option<PartitionId> {
+        match self {
+            Self::Producer { .. } | Self::Expired(_) | Self::Selected { .. } => None,
+            Self::Open { partition, .. }
+            | Self::Close { partition }
+            | Self::Fill { partition, .. }
+            | Self::Filled { partition, .. }
+            | Self::Accepted { partition, .. }
+            | Self::Settled { partition, .. }
+            | Self::Rebase { partition, .. }
+            | Self::Delete { partition, .. }
+            | Self::Deleted { partition, .. } => Some(partition),
+        }
+    }
+}

@@ -1,0 +1,281 @@
+//! The shard's end of a journal. It takes no lock, and calls the system only to wake the writer.
+//!
+//! There are two buffers: the shard fills one while the writer has the other. So a slow disk gets
+//! larger blocks, and once the buffer is full, the lanes of the shard wait.
+
+use crate::checkpoint::Image;
+use crate::copies::{Copies, CopyState};
+use crate::manifest::SavedProducer;
+use crate::record::{ROW, Record};
+use crate::shared::{Log, Shared, Worker};
+use std::sync::Arc;
+use std::sync::atomic::Ordering::{Acquire, Relaxed};
+use std::sync::mpsc::{Receiver, SyncSender};
+use zepto_core::dedupe::Producers;
+use zepto_core::slot::{self, Slot};
+use zepto_core::topology::journals::OfferedCopy;
+use zepto_core::{PartitionId, ProducerId};
+use zepto_store::Store;
+
+/// Records in a buffer from which the shard takes no further batch: 2 MiB.
+pub(crate) const BUFFER_RECORDS: usize = 1 << 15;
+/// Bytes of log from which a checkpoint is worth trying on a full disk: it makes them smaller.
+const FULL_DISK_INTERVAL: u64 = 4 << 20;
+
+/// What the shard hands over at a time.
+pub(crate) struct Block {
+    pub records: Vec<Slot>,
+    pub wants_sync: bool,
+    /// The store after these records, for a checkpoint.
+    pub image: Option<Box<Image>>,
+}
+
+/// Records the changes of one shard. Blocks are numbered from one.
+pub struct Recorder {
+    shared: Arc<Shared>,
+    shard: usize,
+    blocks: SyncSender<Block>,
+    returned: Receiver<Vec<Slot>>,
+    records: Vec<Slot>,
+    /// The other buffer, unless the writer has it.
+    spare: Option<Vec<Slot>>,
+    /// The numbers of the last blocks that were handed over, written, and synced.
+    sent: u64,
+    written: u64,
+    synced: u64,
+    /// The last block whose sync somebody waits for.
+    wanted: u64,
+    wants_checkpoint: bool,
+    is_sealed: bool,
+    refuses: bool,
+    /// By the shard's index: the producer that a replay has there.
+    producers: Vec<ProducerId>,
+    copies: Copies,
+}
+
+impl Recorder {
+    pub(crate) fn new(
+        (shared, shard): (Arc<Shared>, usize),
+        (blocks, returned): (SyncSender<Block>, Receiver<Vec<Slot>>),
+        copies: Copies,
+        producers: Vec<ProducerId>,
+    ) -> Self {
+        Self {
+            wants_checkpoint: false,
+            refuses: shared.refuses(),
+            shared,
+            shard,
+            blocks,
+            returned,
+            records: Vec::new(),
+            spare: Some(Vec::new()),
+            sent: 0,
+            written: 0,
+            synced: 0,
+            wanted: 0,
+            is_sealed: false,
+            producers,
+            copies,
+        }
+    }
+
+    fn log(&self) -> &Log {
+        &self.shared.logs[self.shard]
+    }
+
+    /// Records a tick that was appended. `index` is the shard's index of its producer.
+    #[inline]
+    pub fn tick(&mut self, tick: &Slot, index: u32, producer: ProducerId) {
+        self.introduce(index, producer);
+        let mut tick = *tick;
+        tick[0] = slot::producer_word(index, slot::producer_of(&tick).1);
+        self.records.push(tick);
+    }
+
+    /// Records a tick that fills a copy. Its first word is its sequence.
+    #[inline]
+    pub fn row(&mut self, row: &Slot) {
+        let mut row = *row;
+        row[0] |= ROW;
+        self.records.push(row);
+    }
+
+    /// Records that an index has this producer, unless the journal knows it.
+    #[inline]
+    pub fn introduce(&mut self, index: u32, producer: ProducerId) {
+        if self.producers.get(index as usize) != Some(&producer) {
+            note_producer(&mut self.producers, index, producer);
+            self.records.push(Record::Producer { index, producer }.slot());
+        }
+    }
+
+    /// Records any other change.
+    pub fn record(&mut self, record: Record) {
+        if !self.is_sealed {
+            self.copies.follow(record);
+            self.records.push(record.slot());
+        }
+    }
+
+    /// Keeps the copies in the journal as they are, whatever the shard drops from now on. The log has
+    /// declared this incarnation dead, and the next one will offer them.
+    pub fn seal(&mut self) {
+        self.is_sealed = true;
+    }
+
+    /// The copies in the journal.
+    pub fn copies(&self) -> impl Iterator<Item = (PartitionId, &CopyState)> {
+        self.copies.all.iter().map(|(partition, copy)| (*partition, copy))
+    }
+
+    /// The copy of a partition in the journal.
+    pub fn copy(&self, partition: PartitionId) -> Option<&CopyState> {
+        self.copies.all.get(&partition)
+    }
+
+    /// The copies as a starting node offers them.
+    pub fn offer<'a>(&'a self, store: &'a Store) -> impl Iterator<Item = OfferedCopy> + 'a {
+        self.copies().filter_map(|(partition, copy)| {
+            let (end, base_epoch) = (store.next_sequence(partition)?, copy.base_epoch);
+            Some(OfferedCopy { partition, base_epoch, end, settled: copy.settled.clamp(1, end) })
+        })
+    }
+
+    /// The number of the block with the last record.
+    #[inline]
+    pub fn last(&self) -> u64 {
+        self.sent + u64::from(!self.records.is_empty())
+    }
+
+    /// Asks for a sync of all records so far, and returns the number of the block to wait for.
+    pub fn want_sync(&mut self) -> u64 {
+        let last = self.last();
+        if last <= self.synced && self.is_complete() {
+            return last;
+        }
+        // A block that was handed over does not ask for it, so another one has to.
+        if self.wanted < last.max(1) {
+            self.wanted = self.sent + 1;
+        }
+        self.wanted
+    }
+
+    /// Asks for a checkpoint, because many ticks in the files are dead.
+    pub fn want_checkpoint(&mut self) {
+        self.wants_checkpoint = true;
+    }
+
+    /// The last block that survives the death of the process, as of the last poll.
+    #[inline]
+    pub fn written(&self) -> u64 {
+        self.written
+    }
+
+    /// The last block that survives a loss of power, as of the last poll.
+    #[inline]
+    pub fn synced(&self) -> u64 {
+        self.synced
+    }
+
+    /// Whether the journal has the ticks from before it was switched on.
+    pub fn is_complete(&self) -> bool {
+        self.shared.is_complete()
+    }
+
+    /// Whether the shard may take another batch.
+    #[inline]
+    pub fn has_room(&self) -> bool {
+        self.records.len() < BUFFER_RECORDS
+    }
+
+    /// Whether new ticks have to be refused, because the disk is full or has failed.
+    #[inline]
+    pub fn refuses(&self) -> bool {
+        self.refuses
+    }
+
+    /// Learns what is written and synced. Returns whether a block was written, or a wanted sync done.
+    pub fn poll(&mut self) -> bool {
+        let before = (self.written, self.synced.min(self.wanted));
+        if self.spare.is_none()
+            && let Ok(buffer) = self.returned.try_recv()
+        {
+            (self.spare, self.written) = (Some(buffer), self.sent);
+        }
+        if self.is_complete() {
+            self.synced = self.log().synced_block.load(Acquire);
+        }
+        self.refuses = self.shared.refuses();
+        before != (self.written, self.synced.min(self.wanted))
+    }
+
+    /// Hands the records to the writer, if it is ready. Call it between two batches, with the store
+    /// and the producers that the records lead to.
+    pub fn hand_over(&mut self, store: &Store, producers: &Producers) {
+        if self.spare.is_none() {
+            return;
+        }
+        let image = self.is_checkpoint_due().then(|| Box::new(self.image(store, producers)));
+        let wants_sync = self.wanted > self.sent;
+        if self.records.is_empty() && !wants_sync && image.is_none() {
+            return;
+        }
+        let records = core::mem::replace(&mut self.records, self.spare.take().unwrap_or_default());
+        self.sent += 1;
+        // The queue is empty, since the writer has returned the other buffer.
+        if self.blocks.try_send(Block { records, wants_sync, image }).is_err() {
+            self.shared.fail(&"its writer has ended");
+        }
+        self.log().wake(Worker::Writer);
+    }
+
+    fn is_checkpoint_due(&self) -> bool {
+        let interval = self.shared.interval;
+        let interval = if self.refuses { interval.min(FULL_DISK_INTERVAL) } else { interval };
+        let log = self.log();
+        // A checkpoint that has just ended is seen here, with all its effects.
+        log.takes_image.load(Acquire)
+            && !self.is_sealed
+            && (self.wants_checkpoint
+                || log.is_checkpoint_owed.load(Relaxed)
+                || log.bytes() >= interval)
+    }
+
+    fn image(&mut self, store: &Store, producers: &Producers) -> Image {
+        self.log().takes_image.store(false, Relaxed);
+        self.wants_checkpoint = false;
+        self.producers = producer_table(producers);
+        let saved = producers.by_age().into_iter().map(|(index, sequences)| SavedProducer {
+            index,
+            producer: sequences.producer(),
+            numbers: sequences.all().collect(),
+        });
+        let copies = self.copies().filter_map(|(partition, copy)| {
+            Some((partition, *copy, store.image(partition, copy.is_filling)?))
+        });
+        Image {
+            copies: copies.collect(),
+            producers: saved.collect(),
+            changes: core::mem::take(&mut self.copies.changes),
+            rows: store.rows(),
+            position: 0,
+        }
+    }
+}
+
+/// The ids of producers by their indexes.
+pub(crate) fn producer_table(producers: &Producers) -> Vec<ProducerId> {
+    let mut table = Vec::new();
+    for (index, sequences) in producers.by_age() {
+        note_producer(&mut table, index, sequences.producer());
+    }
+    table
+}
+
+/// A replay has each producer at one index only.
+#[cold]
+fn note_producer(table: &mut Vec<ProducerId>, index: u32, producer: ProducerId) {
+    table.resize(table.len().max(index as usize + 1), ProducerId(0));
+    table.iter_mut().filter(|known| **known == producer).for_each(|known| *known = ProducerId(0));
+    table[index as usize] = producer;
+}

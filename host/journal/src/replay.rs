@@ -1,0 +1,248 @@
+//! Carries out a checkpoint and the records after it in a store.
+//!
+//! The node may have another number of shards than the journal. So a replay takes only the
+//! partitions of its store, and leaves out all others.
+
+use crate::copies::{Copies, note_change};
+use crate::manifest::{Layer, Manifest};
+use crate::record::{ROW, Record};
+use std::collections::BTreeSet;
+use zepto_core::dedupe::Producers;
+use zepto_core::hash::partition_of;
+use zepto_core::slot::{self, Expired, Slot};
+use zepto_core::view::shard_of;
+use zepto_core::{Epoch, PartitionId, Tick};
+use zepto_store::{Store, StoreError};
+
+/// Records between two runs of retention.
+const EXPIRE_EVERY: u64 = 1024;
+/// Bytes beyond a tenth by which a store may exceed its limit. A full one does so while it runs.
+const OVERDRAFT_BYTES: u64 = 64 << 20;
+
+/// `Full` if the ticks do not fit. Any other error means that the records are not those of a store.
+type Result = core::result::Result<(), StoreError>;
+
+/// The replay of one stream.
+pub(crate) struct Replay<'a> {
+    store: &'a mut Store,
+    bits: u8,
+    /// The shard of the store, and the number of shards.
+    shard: (u16, u16),
+    wall_ns: u64,
+    pub producers: Producers,
+    pub copies: Copies,
+    /// Records so far.
+    count: u64,
+    selected: BTreeSet<(u16, u32)>,
+}
+
+impl<'a> Replay<'a> {
+    /// `wall_ns` is the time for retention by age.
+    pub fn new(store: &'a mut Store, bits: u8, shard: (u16, u16), wall_ns: u64) -> Self {
+        store.set_overdraft(true);
+        let (producers, copies, count, selected) = Default::default();
+        Self { store, bits, shard, wall_ns, producers, copies, count, selected }
+    }
+
+    fn is_mine(&self, partition: PartitionId) -> bool {
+        shard_of(partition, self.shard.1) == self.shard.0
+    }
+
+    fn partition(&self, (table, symbol): (u16, u32)) -> PartitionId {
+        partition_of(table, symbol, self.bits)
+    }
+
+    /// Opens the copies of a checkpoint. Their ticks follow.
+    pub fn begin(&mut self, manifest: &Manifest) -> Result {
+        for (&partition, copy) in &manifest.copies {
+            if self.is_mine(partition) {
+                self.store.open_partition(partition, Epoch(0), 1)?;
+                self.copies.all.insert(partition, copy.state);
+            }
+        }
+        for saved in &manifest.producers {
+            let (index, producer) = (saved.index, saved.producer);
+            self.record(Record::Producer { index, producer })?;
+            for &(partition, last) in &saved.numbers {
+                self.record(Record::Accepted { index, partition, last })?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Stores those ticks from a file of a checkpoint that still count.
+    pub fn load(
+        &mut self,
+        (manifest, layer): (&Manifest, &Layer),
+        ticks: impl Iterator<Item = Tick>,
+    ) -> Result {
+        let mut known = (None, 0..0);
+        for tick in ticks {
+            let key = (tick.table, tick.symbol);
+            if known.0 != Some(key) {
+                let partition = self.partition(key);
+                let copy = manifest.copies.get(&partition).filter(|_| self.is_mine(partition));
+                let first = copy.and_then(|copy| match &copy.retained {
+                    Some(retained) => retained.firsts.get(&key).copied(),
+                    None => Some(0),
+                });
+                let both = first.zip(layer.ranges.get(&partition));
+                known = (Some(key), both.map_or(0..0, |(first, (_, to))| first..*to));
+            }
+            if known.1.contains(&tick.sequence) {
+                self.store.backfill(&tick)?;
+            }
+        }
+        self.check_room()
+    }
+
+    /// All files of the checkpoint are loaded.
+    pub fn resume(&mut self, manifest: &Manifest) -> Result {
+        for (&partition, copy) in &manifest.copies {
+            if !self.is_mine(partition) {
+                continue;
+            }
+            self.store.resume(partition, copy.end)?;
+            self.store.raise_watermark(partition, copy.end)?;
+            if let Some(retained) = &copy.retained {
+                self.store.note_kept_from(partition, retained.kept_from);
+                for (&(table, symbol), first) in &retained.firsts {
+                    let below = retained.kept_from.min(*first);
+                    self.store.note_expired(Expired { table, symbol, below });
+                }
+            }
+            if copy.state.is_filling {
+                // Only the checkpointer knew how far the layers have each series.
+                note_change(&mut self.copies.changes, partition, copy.end);
+            }
+        }
+        Ok(())
+    }
+
+    /// Carries out the records of a block.
+    pub fn block(&mut self, records: impl Iterator<Item = Slot>) -> Result {
+        for slot in records {
+            if slot::is_control(&slot) {
+                self.record(Record::of(&slot).ok_or(StoreError::OutOfBounds)?)?;
+            } else if self.is_mine(self.partition(slot::series_of(&slot))) {
+                self.tick(&slot)?;
+            }
+            self.count += 1;
+            if self.count.is_multiple_of(EXPIRE_EVERY) {
+                self.expire();
+                self.check_room()?;
+            }
+        }
+        Ok(())
+    }
+
+    #[inline]
+    fn tick(&mut self, slot: &Slot) -> Result {
+        let tick = slot::tick_of(slot);
+        if slot[0] & ROW != 0 {
+            return self.store.backfill(&Tick { sequence: slot[0] & !ROW, ..tick });
+        }
+        let series = self.store.create_series(tick.table, tick.symbol)?;
+        let (partition, (index, low)) = (self.store.partition_of(series), slot::producer_of(slot));
+        let sequences = self.producers.get_mut(index).ok_or(StoreError::OutOfBounds)?;
+        self.store.append(series, &tick)?;
+        let last = sequences.last(partition);
+        sequences.accept(partition, last.wrapping_add(low.wrapping_sub(last as u32).into()));
+        sequences.note_replayed(self.count);
+        Ok(())
+    }
+
+    fn record(&mut self, record: Record) -> Result {
+        let partition = match record {
+            Record::Expired(Expired { table, symbol, .. }) | Record::Selected { table, symbol } => {
+                Some(self.partition((table, symbol)))
+            }
+            _ => record.partition(),
+        };
+        if partition.is_some_and(|partition| partition.0 >> self.bits != 0) {
+            return Err(StoreError::OutOfBounds);
+        }
+        if partition.is_some_and(|partition| !self.is_mine(partition)) {
+            return Ok(());
+        }
+        match record {
+            Record::Producer { index, producer } => {
+                let sequences = self.producers.replay(index, producer);
+                sequences.ok_or(StoreError::OutOfBounds)?.note_replayed(self.count);
+                self.count += 1;
+            }
+            Record::Open { partition, .. } => {
+                self.close(partition);
+                self.store.open_partition(partition, Epoch(0), 1)?;
+            }
+            Record::Close { partition } => self.close(partition),
+            Record::Fill { partition, from } => {
+                self.store.truncate(partition, from)?;
+                self.producers.forget(partition);
+            }
+            Record::Filled { partition, end } => {
+                self.store.resume(partition, end)?;
+                self.store.raise_watermark(partition, end)?;
+            }
+            Record::Accepted { index, partition, last } => {
+                let sequences = self.producers.get_mut(index);
+                sequences.ok_or(StoreError::OutOfBounds)?.accept(partition, last);
+            }
+            Record::Expired(ticks) => {
+                self.store.create_series(ticks.table, ticks.symbol)?;
+                self.store.drop_series(ticks.table, ticks.symbol);
+                self.store.note_expired(ticks);
+            }
+            Record::Selected { table, symbol } => drop(self.selected.insert((table, symbol))),
+            Record::Delete { partition, first_ns, last_ns, below, .. } => {
+                let selected = core::mem::take(&mut self.selected);
+                let is_selected = |table, symbol| selected.contains(&(table, symbol));
+                self.store.delete(partition, is_selected, first_ns..=last_ns, below)?;
+            }
+            Record::Settled { .. } | Record::Rebase { .. } | Record::Deleted { .. } => {}
+        }
+        self.copies.follow(record);
+        Ok(())
+    }
+
+    fn close(&mut self, partition: PartitionId) {
+        if self.store.close_partition(partition).is_some() {
+            self.producers.forget(partition);
+        }
+    }
+
+    /// Retention is not recorded: it runs again.
+    fn expire(&mut self) {
+        if self.store.has_retention() {
+            self.store.publish();
+            while self.store.expire(self.wall_ns) + self.store.expire_surplus() > 0 {}
+        }
+    }
+
+    fn check_room(&self) -> Result {
+        let (used, limit) = self.store.bytes();
+        let most = limit.saturating_add(limit / 10 + OVERDRAFT_BYTES);
+        if used > most { Err(StoreError::Full) } else { Ok(()) }
+    }
+
+    /// Ends the replay. Returns the records that cut off the rows of fills that never ended; the log
+    /// needs them before any other.
+    pub fn end(&mut self) -> core::result::Result<Vec<Record>, StoreError> {
+        let filling = self.copies.all.iter().filter(|(_, copy)| copy.is_filling);
+        let mut records = Vec::new();
+        for (&partition, _) in filling {
+            match self.store.next_sequence(partition) {
+                Some(end @ 2..) => {
+                    records.extend([Record::Fill { partition, from: end }]);
+                    records.extend([Record::Filled { partition, end }]);
+                }
+                _ => records.push(Record::Close { partition }),
+            }
+        }
+        records.iter().try_for_each(|record| self.record(*record))?;
+        self.store.publish();
+        self.expire();
+        self.store.set_overdraft(false);
+        Ok(records)
+    }
+}

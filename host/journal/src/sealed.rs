@@ -1,0 +1,52 @@
+//! The bytes of the root and of manifests. They are small and everything hangs on them, so a file
+//! has them twice, and one flipped bit costs nothing.
+//!
+//! A copy is: `zeptojnl`, the format (4 bytes), the length of the value (8), its xxh3 seeded with
+//! the format (8), and the value in postcard. Numbers are little-endian.
+
+use crate::error::{JournalError, Result};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+/// The format of all files of a journal.
+const FORMAT: u32 = 1;
+const MAGIC: &[u8; 8] = b"zeptojnl";
+
+/// A value from a file.
+pub(crate) struct Unsealed<T> {
+    pub value: T,
+    /// What is wrong with the file, if one of its copies is damaged.
+    pub flaw: Option<String>,
+}
+
+pub(crate) fn seal(name: &str, value: &impl Serialize) -> Result<Vec<u8>> {
+    let body = postcard::to_stdvec(value).map_err(|error| JournalError::damaged(name, error))?;
+    let sum = xxh3_64_with_seed(&body, FORMAT.into()).to_le_bytes();
+    let length = (body.len() as u64).to_le_bytes();
+    Ok([&MAGIC[..], &FORMAT.to_le_bytes(), &length, &sum, &body].concat().repeat(2))
+}
+
+pub(crate) fn unseal<T: DeserializeOwned>(name: &str, bytes: &[u8]) -> Result<Unsealed<T>> {
+    let (first, second) = bytes.split_at(bytes.len() / 2);
+    let Some((format, body)) = copy(bytes).or_else(|| copy(second)) else {
+        return Err(JournalError::damaged(name, "its checksum is wrong"));
+    };
+    if format != FORMAT {
+        return Err(JournalError::Format(format));
+    }
+    let value = postcard::from_bytes(body).map_err(|error| JournalError::damaged(name, error))?;
+    let flaw =
+        (first != second).then(|| format!("{name} was damaged, and its second copy is used"));
+    Ok(Unsealed { value, flaw })
+}
+
+/// The format and the value of the copy at the start of some bytes, if it is intact.
+fn copy(bytes: &[u8]) -> Option<(u32, &[u8])> {
+    let (format, rest) = bytes.strip_prefix(MAGIC)?.split_first_chunk()?;
+    let (length, rest) = rest.split_first_chunk()?;
+    let (sum, rest) = rest.split_first_chunk()?;
+    let body = rest.get(..usize::try_from(u64::from_le_bytes(*length)).ok()?)?;
+    let format = u32::from_le_bytes(*format);
+    (xxh3_64_with_seed(body, format.into()) == u64::from_le_bytes(*sum)).then_some((format, body))
+}

@@ -1,0 +1,205 @@
+//! What the shards and the workers of a journal share.
+
+use crate::disk::{Disk, DiskFile};
+use crate::error::{JournalError, Result};
+use crate::names::Stream;
+use crate::position::{Mark, Positions};
+use crate::root::Root;
+use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
+use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::{Arc, Mutex, OnceLock};
+use zepto_core::lock::Lock;
+
+/// Those who work on the journal of a shard, and wake each other.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Worker {
+    /// The shard with its [`Recorder`](crate::Recorder).
+    Shard,
+    /// The [`Writer`](crate::Writer).
+    Writer,
+    /// The [`Syncer`](crate::Syncer).
+    Syncer,
+    /// The [`Checkpointer`](crate::Checkpointer).
+    Checkpointer,
+}
+
+/// The numbers of a journal, over all shards.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Counters {
+    /// Bytes written to the logs since the start.
+    pub written_bytes: u64,
+    /// Bytes of the logs that are not synced.
+    pub unsynced_bytes: u64,
+    /// Bytes of the logs since their last checkpoints.
+    pub log_bytes: u64,
+    /// Bytes of the files with the ticks of checkpoints.
+    pub checkpoint_bytes: u64,
+    /// Syncs of logs.
+    pub syncs: u64,
+    /// Completed checkpoints.
+    pub checkpoints: u64,
+    /// Checkpoints that found no room.
+    pub checkpoints_failed: u64,
+}
+
+pub(crate) struct Shared {
+    pub disk: Arc<dyn Disk>,
+    pub logs: Vec<Log>,
+    /// The root as it is once the journal is complete, and the shards without a checkpoint.
+    pub root: Mutex<(Root, usize)>,
+    /// Whether the root on the disk has this incarnation. Until then, no block counts as synced.
+    pub is_complete: AtomicBool,
+    pub is_full: AtomicBool,
+    pub is_stopping: AtomicBool,
+    /// Why nothing is written any more.
+    pub failure: OnceLock<String>,
+    /// Free bytes below which the disk counts as full.
+    pub reserve: u64,
+    /// Bytes of one log after which a checkpoint is due.
+    pub interval: u64,
+    pub syncs: AtomicU64,
+    pub checkpoints: AtomicU64,
+    pub checkpoints_failed: AtomicU64,
+}
+
+/// The log of one shard. A *position* counts its bytes over all files.
+pub(crate) struct Log {
+    pub stream: Stream,
+    pub positions: Positions,
+    /// The position at the start.
+    pub first: u64,
+    pub written: AtomicU64,
+    pub synced: AtomicU64,
+    /// The number of the last synced block.
+    pub synced_block: AtomicU64,
+    /// The position of the last checkpoint.
+    pub checkpoint: AtomicU64,
+    pub checkpoint_bytes: AtomicU64,
+    /// Whether the checkpointer is ready for an image.
+    pub takes_image: AtomicBool,
+    /// Whether the shard has no checkpoint yet, or the last attempt has found no room.
+    pub is_checkpoint_owed: AtomicBool,
+    /// The position at which the writer waits for the running checkpoint, or `u64::MAX`.
+    pub limit: AtomicU64,
+    pub unsynced: Mutex<Unsynced>,
+    /// Of the writer and the syncer: odd while it is in calls to the disk.
+    pub calls: [AtomicU64; 2],
+    pub wakers: [OnceLock<Box<dyn Fn() + Send + Sync>>; 4],
+}
+
+/// What the writer has left for the syncer.
+#[derive(Default)]
+pub(crate) struct Unsynced {
+    /// The number of the last written block.
+    pub block: u64,
+    pub position: u64,
+    /// The files that were written to, with their first positions.
+    pub files: Vec<(u64, Arc<dyn DiskFile>)>,
+    pub has_new_file: bool,
+    /// Whether a shard waits.
+    pub is_wanted: bool,
+}
+
+impl Log {
+    pub fn wake(&self, worker: Worker) {
+        if let Some(wake) = self.wakers[worker as usize].get() {
+            wake();
+        }
+    }
+
+    /// Bytes since the last checkpoint.
+    pub fn bytes(&self) -> u64 {
+        self.written.load(Relaxed).saturating_sub(self.checkpoint.load(Relaxed))
+    }
+
+    /// Runs calls to the disk, so that [`Self::calls`] shows it if they hang.
+    pub fn calling<T>(&self, worker: Worker, call: impl FnOnce() -> T) -> T {
+        let calls = &self.calls[usize::from(worker == Worker::Syncer)];
+        calls.fetch_add(1, Relaxed);
+        let result = call();
+        calls.fetch_add(1, Relaxed);
+        result
+    }
+}
+
+impl Shared {
+    /// Whether ticks have to be refused.
+    pub fn refuses(&self) -> bool {
+        self.is_full.load(Relaxed) || self.failure.get().is_some()
+    }
+
+    /// Ends all writing. After a failed sync, the system may have dropped bytes and call the next
+    /// one a success, so nothing is tried again.
+    pub fn fail(&self, why: &impl ToString) {
+        self.failure.get_or_init(|| why.to_string());
+    }
+
+    pub fn free(&self) -> Result<u64> {
+        self.disk.free().map_err(JournalError::disk("measure", "the folder"))
+    }
+
+    /// Notes whether the disk is full. It stays full until there is somewhat more room.
+    pub fn look_at_space(&self) -> Result<()> {
+        let margin = if self.is_full.load(Relaxed) { self.reserve / 8 } else { 0 };
+        self.is_full.store(self.free()? < self.reserve + margin, Relaxed);
+        Ok(())
+    }
+
+    /// Syncs all that was written to a log, and tells its shard.
+    pub fn sync(&self, log: &Log) -> Result<()> {
+        let now = {
+            let mut unsynced = log.unsynced.locked();
+            let rest =
+                Unsynced { block: unsynced.block, position: unsynced.position, ..<_>::default() };
+            core::mem::replace(&mut *unsynced, rest)
+        };
+        for (start, file) in &now.files {
+            file.sync().map_err(JournalError::disk("sync", &log.stream.log(*start)))?;
+        }
+        if now.has_new_file {
+            self.disk.sync_names()?;
+        }
+        log.synced.store(now.position, Relaxed);
+        log.synced_block.store(now.block, Release);
+        if now.is_wanted {
+            log.wake(Worker::Shard);
+        }
+        if now.files.is_empty() {
+            return Ok(());
+        }
+        self.syncs.fetch_add(1, Relaxed);
+        log.positions.set(Mark::Synced, now.position)
+    }
+
+    /// A shard has written its first checkpoint. With the last one, the journal is complete.
+    pub fn note_first_checkpoint(&self) -> Result<()> {
+        let mut root = self.root.locked();
+        if root.1 == 1 {
+            root.0.write(&*self.disk)?;
+            self.is_complete.store(true, Release);
+            self.logs.iter().for_each(|log| log.wake(Worker::Shard));
+            root.0.tidy(&*self.disk)?;
+        }
+        root.1 -= 1;
+        Ok(())
+    }
+
+    pub fn counters(&self) -> Counters {
+        let sum = |of: &dyn Fn(&Log) -> u64| self.logs.iter().map(of).sum();
+        Counters {
+            written_bytes: sum(&|log| log.written.load(Relaxed) - log.first),
+            unsynced_bytes: sum(&|log| {
+                log.written.load(Relaxed).saturating_sub(log.synced.load(Relaxed))
+            }),
+            log_bytes: sum(&Log::bytes),
+            checkpoint_bytes: sum(&|log| log.checkpoint_bytes.load(Relaxed)),
+            syncs: self.syncs.load(Relaxed),
+            checkpoints: self.checkpoints.load(Relaxed),
+            checkpoints_failed: self.checkpoints_failed.load(Relaxed),
+        }
+    }
+
+    pub fn is_complete(&self) -> bool {
+        self.is_complete.load(Acquire)
+    }
+}

@@ -1,0 +1,132 @@
+//! Appends the blocks of a shard to its log. Each checkpoint begins another file, so that the
+//! earlier ones can be removed as a whole.
+
+use crate::block;
+use crate::checkpoint::Image;
+use crate::disk::DiskFile;
+use crate::error::{JournalError, Result};
+use crate::position::Mark;
+use crate::recorder::{BUFFER_RECORDS, Block};
+use crate::shared::{Log, Shared, Worker};
+use core::time::Duration;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::mpsc::{Receiver, SyncSender};
+use zepto_core::lock::Lock;
+use zepto_core::slot::{SLOT_BYTES, Slot};
+
+/// Bytes between two looks at the free space.
+const LOOK_EVERY_BYTES: u64 = 2 << 20;
+/// Pause before a block is written again that has found no room.
+const AGAIN_AFTER: Duration = Duration::from_millis(200);
+/// Intervals of log that may be written during one checkpoint, or as much as a log of all ticks.
+const INTERVALS_MAX: u64 = 3;
+
+/// Writes the log of one shard.
+pub struct Writer {
+    pub(crate) shared: Arc<Shared>,
+    pub(crate) shard: usize,
+    pub(crate) blocks: Receiver<Block>,
+    pub(crate) returned: SyncSender<Vec<Slot>>,
+    pub(crate) images: SyncSender<Box<Image>>,
+    /// The current file, with its first position.
+    pub(crate) file: (u64, Arc<dyn DiskFile>),
+    /// A block that has found no room.
+    pub(crate) waiting: Option<Block>,
+    pub(crate) bytes: Vec<u8>,
+}
+
+impl Writer {
+    /// Writes a block, if there is one. Returns the time until the next step; `None` until the
+    /// writer is woken.
+    pub fn step(&mut self) -> Option<Duration> {
+        let shared = Arc::clone(&self.shared);
+        let log = &shared.logs[self.shard];
+        let is_ahead = log.written.load(Relaxed) >= log.limit.load(Relaxed);
+        if shared.failure.get().is_some() || is_ahead {
+            return None;
+        }
+        let block = self.waiting.take().or_else(|| self.blocks.try_recv().ok())?;
+        match log.calling(Worker::Writer, || self.write(log, &block)) {
+            Ok((end, next)) => {
+                self.finish(log, block, end, next);
+                None
+            }
+            Err(error) if error.is_no_room() => {
+                shared.is_full.store(true, Relaxed);
+                self.waiting = Some(block);
+                Some(AGAIN_AFTER)
+            }
+            Err(error) => {
+                shared.fail(&error);
+                None
+            }
+        }
+    }
+
+    /// Returns the position after the block, and the next file if one begins there. After an error,
+    /// the call can be repeated.
+    fn write(&mut self, log: &Log, block: &Block) -> Result<(u64, Option<Arc<dyn DiskFile>>)> {
+        let (position, (start, file)) = (log.written.load(Relaxed), &self.file);
+        let mut end = position;
+        if !block.records.is_empty() {
+            block::encode(log.stream, position, &block.records, &mut self.bytes);
+            let written = file.write_at(&self.bytes, position - start);
+            written.map_err(|error| JournalError::disk("write", &log.stream.log(*start))(error))?;
+            end += self.bytes.len() as u64;
+            log.positions.set(Mark::Written, end)?;
+        }
+        if end / LOOK_EVERY_BYTES != position / LOOK_EVERY_BYTES {
+            self.shared.look_at_space()?;
+        }
+        if block.image.is_none() || end == *start {
+            return Ok((end, None));
+        }
+        let name = log.stream.log(end);
+        Ok((
+            end,
+            Some(self.shared.disk.create(&name).map_err(JournalError::disk("create", &name))?),
+        ))
+    }
+
+    fn finish(&mut self, log: &Log, block: Block, end: u64, next: Option<Arc<dyn DiskFile>>) {
+        let Block { mut records, wants_sync, image } = block;
+        log.written.store(end, Relaxed);
+        let was_synced = {
+            let mut unsynced = log.unsynced.locked();
+            let was_synced = unsynced.files.is_empty();
+            let is_listed = unsynced.files.last().is_some_and(|(start, _)| *start == self.file.0);
+            if !records.is_empty() && !is_listed {
+                unsynced.files.push(self.file.clone());
+            }
+            (unsynced.block, unsynced.position) = (unsynced.block + 1, end);
+            unsynced.has_new_file |= next.is_some();
+            unsynced.is_wanted |= wants_sync;
+            was_synced
+        };
+        if let Some(file) = next {
+            self.file = (end, file);
+        }
+        if let Some(mut image) = image {
+            let most = (INTERVALS_MAX * self.shared.interval).max(image.rows * SLOT_BYTES);
+            log.limit.store(end.saturating_add(most), Relaxed);
+            image.position = end;
+            if self.images.try_send(image).is_err() {
+                self.shared.fail(&"its checkpointer has ended");
+            }
+            log.wake(Worker::Checkpointer);
+        }
+        // The end of a fill may have brought far more records than usual.
+        records.clear();
+        records.shrink_to(2 * BUFFER_RECORDS);
+        self.bytes.truncate(2 * BUFFER_RECORDS * SLOT_BYTES as usize);
+        self.bytes.shrink_to(2 * BUFFER_RECORDS * SLOT_BYTES as usize);
+        if self.returned.try_send(records).is_err() {
+            tracing::debug!("the shard of a journal has ended");
+        }
+        if was_synced || wants_sync {
+            log.wake(Worker::Syncer);
+        }
+        log.wake(Worker::Shard);
+    }
+}

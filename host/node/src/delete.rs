@@ -1,0 +1,182 @@
+//! Deletes ticks. Any member leads a deletion:
+//!
+//! 1. The owners tell the *cut*: how far their partitions are on all copies, and what is selected.
+//! 2. All members sync their journals, so that no sequence below the cut is ever used again.
+//! 3. One entry of the log says what is deleted ([`zepto_core::topology::deletions`]).
+//! 4. All members confirm that they have carried it out.
+
+use crate::context::Joined;
+use crate::journal::sync::{self, AGAIN_AFTER, left};
+use crate::refusal::{committed, refused};
+use crate::shards::{ShardPort, confirm, port_of};
+use core::time::Duration;
+use futures_util::future::join_all;
+use std::collections::{BTreeMap, BTreeSet};
+use tokio::time::{Instant, sleep};
+use zepto_control::{Command, ControlLog, Outcome, Reason};
+use zepto_core::partitions::Partitions;
+use zepto_core::topology::deletions::{Deletion, Selector};
+use zepto_core::topology::{Member, Refused};
+use zepto_core::version::Version;
+use zepto_core::{NodeId, PartitionId, Refusal};
+use zepto_protocol::ask_living;
+use zepto_protocol::message::{
+    CutRequest, DeleteRequest, Deleted, PartitionCut, Request, Response,
+};
+use zepto_rpc::{HandlerError, Peers};
+use zepto_shard::cut;
+use zepto_store::query::TimeRange;
+
+/// Time for which a deletion waits for a partition to become ready, as after a failover.
+const HINDERED_MAX: Duration = Duration::from_secs(3);
+
+/// Counts the selected ticks, and deletes them unless the request is dry.
+pub(crate) async fn delete(
+    (joined, peers): (&Joined, &Peers),
+    request: DeleteRequest,
+    until: Instant,
+) -> Result<Response, HandlerError> {
+    let (log, state) = (&joined.log, joined.log.state());
+    let barrier = log.read_barrier(left(until)).await;
+    barrier.map_err(|error| refused(Refusal::NoLeader, &error.to_string()))?;
+    if state.version() < Version::JOURNAL {
+        return Ok(Response::Version { cluster: state.version(), program: Version::NEWEST });
+    }
+    let Some(selector) = selector(joined, &request)? else {
+        return Ok(Response::Deleted(Deleted::default()));
+    };
+    loop {
+        let seen = state.index();
+        let cuts = collect_cuts((joined, peers), seen, &selector, until).await?;
+        let ticks = cuts.iter().map(|cut| cut.selected.ticks).sum();
+        let deleted = Deleted { ticks, symbols: cuts.iter().map(|cut| cut.selected.symbols).sum() };
+        if request.is_dry || ticks == 0 {
+            return Ok(Response::Deleted(deleted));
+        }
+        sync::members((joined, peers), seen, until).await?;
+        let cut = cuts.iter().filter(|cut| cut.selected.ticks > 0);
+        let cut = cut.map(|cut| (cut.partition, cut.end)).collect();
+        let deletion = Deletion { selector: selector.clone(), cut, seen, ticks };
+        let index = match log.propose(Command::Delete(Box::new(deletion)), left(until)).await {
+            // A node has failed meanwhile.
+            Outcome::Refused { why: Reason::Topology(Refused::Changed { .. }), .. } => continue,
+            outcome => committed(outcome)?,
+        };
+        return match sync::members((joined, peers), index, until).await {
+            Ok(()) => Ok(Response::Deleted(deleted)),
+            Err(HandlerError::Refused(_, why) | HandlerError::Unknown(why)) => {
+                Err(HandlerError::Unknown(format!(
+                    "the deletion of {ticks} ticks is decided, and not every node has confirmed it \
+                     ({why}); each one carries it out as soon as it can"
+                )))
+            }
+        };
+    }
+}
+
+/// What a request selects; `None` if that is nothing.
+fn selector(joined: &Joined, request: &DeleteRequest) -> Result<Option<Selector>, HandlerError> {
+    if request.all_symbols != request.symbols.is_empty() {
+        return Err(refused(Refusal::Malformed, "name either symbols or all of them"));
+    }
+    if request.table >= zepto_core::limits::TABLES_MAX {
+        let text = format!("a table is a number below {}", zepto_core::limits::TABLES_MAX);
+        return Err(refused(Refusal::Malformed, &text));
+    }
+    let id = |name: &String| {
+        let unknown = || refused(Refusal::UnknownSymbol, &format!("there is no symbol {name:?}"));
+        joined.log.state().symbol_id(name).ok_or_else(unknown)
+    };
+    let ids: BTreeSet<u32> = request.symbols.iter().map(id).collect::<Result<_, _>>()?;
+    let symbols = (!request.all_symbols).then(|| ids.into_iter().collect());
+    let (table, first_ns) = (request.table, request.range.from_ns);
+    Ok(request.range.last_ns().map(|last_ns| Selector { table, symbols, first_ns, last_ns }))
+}
+
+/// Asks the owners until each partition that may have selected ticks has a cut.
+async fn collect_cuts(
+    (joined, peers): (&Joined, &Peers),
+    index: u64,
+    selector: &Selector,
+    until: Instant,
+) -> Result<Vec<PartitionCut>, HandlerError> {
+    let (state, begun) = (joined.log.state(), Instant::now());
+    let view = state.view();
+    let mut missing: Partitions = match &selector.symbols {
+        Some(ids) => ids.iter().map(|symbol| view.partition(selector.table, *symbol)).collect(),
+        None => Partitions::all(view.partitions() as u32),
+    };
+    let mut cuts = BTreeMap::new();
+    loop {
+        let view = state.view();
+        let placement = view.placement();
+        let mut why = missing.iter().find_map(|partition| placement.hinders_deletion(partition));
+        if let Some(why) = why.as_ref().filter(|_| begun.elapsed() >= HINDERED_MAX) {
+            return Err(refused(Refusal::Offline, &format!("no ticks are deleted: {why}")));
+        }
+        let owners = missing.iter().filter_map(|partition| Some(view.owner(partition)?.id));
+        let owners: BTreeSet<NodeId> = owners.filter(|_| why.is_none()).collect();
+        let (selector, partitions) = (selector.clone(), missing.clone());
+        let request = Request::Cut(CutRequest { index, selector, partitions });
+        let ask = async |owner: &Member| {
+            let answer = ask_living(peers, &owner.address, &request, left(until)).await;
+            answer.map_err(|error| format!("node {}: {error}", owner.name))
+        };
+        let owners = owners.iter().filter_map(|owner| placement.member(*owner));
+        for answer in join_all(owners.map(ask)).await {
+            match answer {
+                Ok(Response::Cut(told)) => {
+                    cuts.extend(told.iter().map(|cut| (cut.partition, *cut)))
+                }
+                Ok(_) => {}
+                Err(error) => why = Some(error),
+            }
+        }
+        missing = missing.iter().filter(|partition| !cuts.contains_key(partition)).collect();
+        if missing.is_empty() {
+            return Ok(cuts.into_values().collect());
+        }
+        if left(until) <= AGAIN_AFTER {
+            let why = why.unwrap_or_else(|| "partitions are moving; try again".into());
+            return Err(refused(Refusal::NotReady, &format!("no ticks are deleted: {why}")));
+        }
+        sleep(AGAIN_AFTER).await;
+    }
+}
+
+/// An owner's part: the cuts of its partitions among those that are asked for.
+pub(crate) async fn cut(
+    joined: &Joined,
+    CutRequest { index, selector, partitions }: CutRequest,
+    until: Instant,
+) -> Result<Response, HandlerError> {
+    let (state, shards) = (joined.log.state(), joined.shards.clone());
+    let known = state.wait_for(index, left(until)).await;
+    known.map_err(|error| refused(Refusal::NotReady, &error.to_string()))?;
+    let view = state.view();
+    let mut ends = cut::ends(&view, joined.node, |partition| port_of(&shards, partition).reader());
+    ends.retain(|(partition, _)| partitions.contains(*partition));
+    confirm(&shards, &view, &cut::to_confirm(&ends)).await?;
+    let counted = tokio::task::spawn_blocking(move || {
+        ends.into_iter().filter_map(|end| count(&shards, end, &selector)).collect()
+    });
+    counted.await.map(Response::Cut).map_err(|error| HandlerError::Unknown(error.to_string()))
+}
+
+/// Counts the selected ticks of a partition below its end; `None` if it has moved away.
+fn count(
+    shards: &[ShardPort],
+    (partition, end): (PartitionId, u64),
+    selector: &Selector,
+) -> Option<PartitionCut> {
+    let range = TimeRange { from_ns: selector.first_ns, to_ns: selector.last_ns.saturating_add(1) };
+    let mut selected = Deleted::default();
+    for series in port_of(shards, partition).reader().hold(partition, end)? {
+        if selector.has_series(series.table(), series.symbol()) {
+            let ticks = series.ticks().summary(range).ticks;
+            selected.ticks += ticks;
+            selected.symbols += u64::from(ticks > 0);
+        }
+    }
+    Some(PartitionCut { partition, end, selected })
+}

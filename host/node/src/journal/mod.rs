@@ -1,0 +1,136 @@
+//! The journal of the node.
+//!
+//! * [`start`]: replays it before the node joins, and offers what it has.
+//! * [`place`]: makes sure that its folder is the one of the last start.
+//! * [`workers`]: the threads that write it.
+//! * [`watch`]: begins it when the cluster switches journals on, and reacts when its disk fails.
+//! * [`sync`]: waits until the ticks of a node, or of the cluster, are on the disks.
+
+mod place;
+pub(crate) mod start;
+pub(crate) mod sync;
+pub(crate) mod watch;
+mod workers;
+
+use crate::config::Config;
+use crate::context::Local;
+use crate::log::Log;
+use place::Place;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
+use workers::Workers;
+use zepto_control::ControlLog;
+use zepto_core::Incarnation;
+use zepto_core::size::Size;
+use zepto_journal::{Journal, JournalError, Setup};
+use zepto_protocol::message::{JournalCounters, JournalState, JournalStatus};
+
+/// Free bytes of the disk below which ticks are refused. They are for the ticks that are on their
+/// way, for a checkpoint, and for the control log.
+const RESERVE: u64 = 128 << 20;
+
+/// The journal of this node, whether the cluster keeps journals or not.
+pub(crate) struct NodeJournal {
+    place: Place,
+    name: String,
+    incarnation: Incarnation,
+    shards: u16,
+    checkpoint_bytes: u64,
+    journal: OnceLock<Journal>,
+    /// Why a journal that was switched on could not begin.
+    unbegun: OnceLock<String>,
+    replayed_ticks: AtomicU64,
+    workers: Workers,
+}
+
+impl NodeJournal {
+    pub fn new(config: &Config, local: &Local) -> Self {
+        Self {
+            place: Place::new(config),
+            name: local.name.clone(),
+            incarnation: local.incarnation,
+            shards: config.shard_count(),
+            checkpoint_bytes: config.journal.checkpoint_bytes.0,
+            journal: OnceLock::new(),
+            unbegun: OnceLock::new(),
+            replayed_ticks: AtomicU64::new(0),
+            workers: Workers::default(),
+        }
+    }
+
+    fn setup(&self, log: &Log, (cluster, bits): (u128, u8)) -> Setup {
+        let state = Arc::clone(log.state());
+        Setup {
+            cluster,
+            bits,
+            node: self.name.clone(),
+            incarnation: self.incarnation,
+            interval: self.checkpoint_bytes / u64::from(self.shards),
+            reserve: RESERVE,
+            names: Arc::new(move |symbol| state.symbol_name(symbol).unwrap_or_default()),
+        }
+    }
+
+    /// An error with the folder that it is about.
+    fn describe(&self, error: &JournalError) -> String {
+        format!("the journal in {}: {error}", self.place.dir.display())
+    }
+
+    /// Whether the next start will find all ticks that this node has acknowledged.
+    pub fn is_complete(&self) -> bool {
+        self.journal.get().is_some_and(Journal::is_complete)
+    }
+
+    /// Why nothing is written any more, and what to do.
+    pub fn failure(&self) -> Option<String> {
+        let failure = self.journal.get().and_then(Journal::failure);
+        let why = failure.or(self.unbegun.get().map(String::as_str))?;
+        Some(format!(
+            "the journal in {} has failed: {why}; repair its disk, then start the node again",
+            self.place.dir.display()
+        ))
+    }
+
+    /// The status, without the losses. `is_on` says whether the cluster keeps journals.
+    pub fn status(&self, is_on: bool) -> JournalStatus {
+        let (journal, dir) = (self.journal.get(), self.place.dir.display().to_string());
+        let (state, problem) = match self.failure() {
+            Some(why) => (JournalState::Failed, Some(why)),
+            None if journal.is_some_and(Journal::is_full) => {
+                let text = format!(
+                    "the disk of the journal in {dir} has less than {} free, so ticks are refused; \
+                     free space there, or delete ticks",
+                    Size(RESERVE)
+                );
+                (JournalState::Full, Some(text))
+            }
+            None if self.is_complete() => (JournalState::On, None),
+            None if is_on || journal.is_some() => (JournalState::Starting, None),
+            None => (JournalState::Off, None),
+        };
+        let all = journal.map(Journal::counters).unwrap_or_default();
+        let counters = JournalCounters {
+            written_bytes: all.written_bytes,
+            unsynced_bytes: all.unsynced_bytes,
+            log_bytes: all.log_bytes,
+            checkpoint_bytes: all.checkpoint_bytes,
+            syncs: all.syncs,
+            checkpoints: all.checkpoints,
+            checkpoints_failed: all.checkpoints_failed,
+            replayed_ticks: self.replayed_ticks.load(Ordering::Relaxed),
+        };
+        let damage = journal.map(|journal| journal.damage().to_vec()).unwrap_or_default();
+        JournalStatus { state, dir, problem, damage, shortened: Vec::new(), counters }
+    }
+
+    /// Ends the threads and notes a clean stop. The shards must have ended. Blocks on the disk.
+    pub fn close(&self) {
+        let Some(journal) = self.journal.get() else { return };
+        journal.interrupt();
+        self.workers.end();
+        if let Err(error) = journal.close() {
+            let text = self.describe(&error);
+            tracing::error!("{text}; its last ticks are lost if the machine loses power now");
+        }
+    }
+}

@@ -1,0 +1,232 @@
+//! The journal at the start of a node.
+//!
+//! The node replays it before it joins, with its voter running: a joining member that is silent for
+//! long is declared dead. It makes its offer before its first heartbeat, and so before any member can
+//! activate it.
+
+use super::NodeJournal;
+use super::workers::Team;
+use crate::config::Config;
+use crate::context::{Joined, Local};
+use crate::log::Log;
+use crate::observe::condition::Condition;
+use crate::shards::{ShardStart, open_stores};
+use crate::start_error::StartError;
+use crate::tasks::NodeFailure;
+use core::time::Duration;
+use futures_util::future::try_join_all;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use tokio::sync::oneshot;
+use tokio::time::{Instant, sleep};
+use zepto_control::{Command, ControlLog, Outcome, Reason};
+use zepto_core::NodeId;
+use zepto_core::limits::PROPOSE_MS;
+use zepto_core::size::Size;
+use zepto_core::topology::journals::{JournalStep, Offer};
+use zepto_journal::{Found, Journal, Parts, Recovered, Setup};
+use zepto_store::{Store, StoreReader};
+
+/// Time between two reports of the progress of a replay, and between two log lines about it.
+const REPORT_EVERY: Duration = Duration::from_millis(200);
+const LOG_EVERY: Duration = Duration::from_secs(2);
+/// Time for the log to take the offer. It may have to elect a leader first.
+const OFFER_WITHIN: Duration = Duration::from_secs(30);
+/// Pause before the offer is proposed again.
+const OFFER_AGAIN_AFTER: Duration = Duration::from_millis(100);
+
+/// What a starting node has of its journal.
+pub(crate) struct Starting {
+    found: Arc<Found>,
+    /// By shard; empty until the journal is open.
+    opened: Vec<((Store, StoreReader), Parts)>,
+}
+
+/// The workers of a journal whose shards have not started yet.
+pub(crate) struct Unstarted(Vec<Team>);
+
+/// Runs a call that may take long on a thread of its own, which no end of the runtime waits for.
+async fn apart<T: Send + 'static>(
+    failure: &NodeFailure,
+    call: impl FnOnce() -> Result<T, String> + Send + 'static,
+) -> Result<T, StartError> {
+    let (sender, answer) = oneshot::channel();
+    let spawned = failure.thread("zepto-replay", move || drop(sender.send(call())));
+    spawned.map_err(|error| StartError::system("a thread", error))?;
+    answer.await.unwrap_or_else(|_| Err("the journal panicked".into())).map_err(StartError::Journal)
+}
+
+impl Starting {
+    /// Checks that the journal is not that of another cluster than this one.
+    pub fn check_cluster(&self, journal: &NodeJournal, cluster: u128) -> Result<(), StartError> {
+        let checked = self.found.check_cluster(cluster);
+        checked.map_err(|error| StartError::Journal(journal.describe(&error)))
+    }
+}
+
+impl NodeJournal {
+    /// Brings back the ticks of the journal, if there is one. `known` is the cluster of the data
+    /// directory.
+    pub async fn replay(
+        self: &Arc<Self>,
+        (config, local, log): (&Config, &Local, &Log),
+        known: Option<u128>,
+        (condition, failure): (&Condition, &NodeFailure),
+    ) -> Result<Starting, StartError> {
+        let this = Arc::clone(self);
+        let found = Arc::new(apart(failure, move || this.place.find(&this.name)).await?);
+        let mut starting = Starting { found: Arc::clone(&found), opened: Vec::new() };
+        known.map_or(Ok(()), |cluster| starting.check_cluster(self, cluster))?;
+        let Some((cluster, bits)) = found.cluster() else { return Ok(starting) };
+
+        let (begun, wall_ns) = (Instant::now(), local.env.wall_ns());
+        let replays = (0..).zip(open_stores(config, bits)?).map(|(shard, mut store)| {
+            let (this, found) = (Arc::clone(self), Arc::clone(&found));
+            apart(failure, move || {
+                let recovered = found.replay((shard, this.shards), &mut store.0, wall_ns);
+                Ok((store, recovered.map_err(|error| this.describe(&error))?))
+            })
+        });
+        let replayed = tokio::select! {
+            replayed = try_join_all(replays) => replayed?,
+            never = report(&found, self.shards, condition) => match never {},
+        };
+        let ticks: u64 = replayed.iter().map(|((store, _), _)| store.rows()).sum();
+        self.replayed_ticks.store(ticks, Ordering::Relaxed);
+        let ms = begun.elapsed().as_millis() as u64;
+        tracing::info!(ticks, ms, "the journal is replayed");
+        condition.wait_for("its journal to be opened");
+        starting.opened =
+            self.open(&found, self.setup(log, (cluster, bits)), replayed, failure).await?;
+        condition.wait_for("");
+        Ok(starting)
+    }
+
+    /// Opens the journal, and writes its first checkpoints if it needs any.
+    async fn open(
+        self: &Arc<Self>,
+        found: &Arc<Found>,
+        setup: Setup,
+        shards: Vec<((Store, StoreReader), Recovered)>,
+        failure: &NodeFailure,
+    ) -> Result<Vec<((Store, StoreReader), Parts)>, StartError> {
+        let (stores, recovered): (Vec<_>, Vec<_>) = shards.into_iter().unzip();
+        let (this, found) = (Arc::clone(self), Arc::clone(found));
+        let parts = apart(failure, move || this.begin(&found, &setup, recovered)).await?;
+        let completed = stores.into_iter().zip(parts).map(|(store, mut parts)| {
+            let this = Arc::clone(self);
+            apart(failure, move || {
+                parts.complete(&store.0).map_err(|error| this.describe(&error))?;
+                Ok((store, parts))
+            })
+        });
+        try_join_all(completed).await
+    }
+
+    /// Opens the files of the journal. Blocks on the disk.
+    pub(super) fn begin(
+        &self,
+        found: &Found,
+        setup: &Setup,
+        shards: Vec<Recovered>,
+    ) -> Result<Vec<Parts>, String> {
+        self.place.make()?;
+        let opened = Journal::open(found, setup, shards);
+        let (journal, parts) = opened.map_err(|error| self.describe(&error))?;
+        self.place.note()?;
+        for damage in journal.damage() {
+            tracing::error!(
+                "the journal in {}: {damage}; what it lacks comes from other nodes, as far as they \
+                 have it",
+                self.place.dir.display()
+            );
+        }
+        self.journal.get_or_init(|| journal);
+        Ok(parts)
+    }
+
+    /// Tells the log what the journal of a node that has just joined has. Returns what its shards
+    /// start with.
+    pub async fn offer(
+        self: &Arc<Self>,
+        mut starting: Starting,
+        (config, log, node): (&Config, &Log, NodeId),
+        failure: &NodeFailure,
+    ) -> Result<(Vec<ShardStart>, Unstarted), StartError> {
+        let view = log.state().view();
+        let (cluster, bits) = (view.placement().cluster, view.placement().bits);
+        starting.check_cluster(self, cluster)?;
+        if starting.opened.is_empty() {
+            let stores = open_stores(config, bits)?.into_iter();
+            if !view.placement().journals.is_on() {
+                let shards = stores.map(|store| ShardStart { store, journal: None });
+                return Ok((shards.collect(), Unstarted(Vec::new())));
+            }
+            let empty = stores.map(|store| (store, Recovered::default())).collect();
+            let setup = self.setup(log, (cluster, bits));
+            starting.opened = self.open(&starting.found, setup, empty, failure).await?;
+        } else {
+            let copies = starting.opened.iter();
+            let copies = copies.flat_map(|((store, _), parts)| parts.recorder.offer(store));
+            let lives = self.journal.get().map(Journal::lives).unwrap_or_default();
+            let mut offer = Offer { lives, copies: copies.collect() };
+            offer.copies.sort_unstable_by_key(|copy| copy.partition);
+            propose(log, JournalStep::Offer { node, incarnation: self.incarnation, offer }).await?;
+        }
+        let split = starting.opened.into_iter().map(|(store, parts)| {
+            let Parts { recorder, producers, writer, syncer, checkpointer } = parts;
+            let shard = ShardStart { store, journal: Some((recorder, producers)) };
+            (shard, (writer, syncer, checkpointer))
+        });
+        let (shards, teams) = split.unzip();
+        Ok((shards, Unstarted(teams)))
+    }
+
+    /// Starts the threads of a journal that is open.
+    pub fn start_workers(
+        &self,
+        Unstarted(teams): Unstarted,
+        (local, joined): (&Local, &Joined),
+        failure: &NodeFailure,
+    ) -> Result<(), StartError> {
+        let Some(journal) = self.journal.get() else { return Ok(()) };
+        let started = self.workers.start(journal, teams, (&joined.shards, &local.env), failure);
+        started.map_err(|error| StartError::system("a thread", error))
+    }
+}
+
+/// Shows how far a replay is.
+async fn report(found: &Found, shards: u16, condition: &Condition) -> core::convert::Infallible {
+    let (bytes, mut logged) = (found.bytes(shards), None);
+    loop {
+        let percent = (found.done() * 100 / bytes.max(1)).min(100);
+        let progress = format!("{percent} % of {}", Size(bytes));
+        condition.wait_for(&format!("the replay of its journal ({progress})"));
+        if logged.is_none_or(|logged: Instant| logged.elapsed() >= LOG_EVERY) {
+            logged = Some(Instant::now());
+            tracing::info!("replaying the journal: {progress}");
+        }
+        sleep(REPORT_EVERY).await;
+    }
+}
+
+/// Proposes an offer until the log has it.
+async fn propose(log: &Log, offer: JournalStep) -> Result<(), StartError> {
+    let (command, until) = (Command::Journal(Box::new(offer)), Instant::now() + OFFER_WITHIN);
+    loop {
+        let (why, is_final) =
+            match log.propose(command.clone(), Duration::from_millis(PROPOSE_MS)).await {
+                Outcome::Committed { .. } => return Ok(()),
+                Outcome::Refused { why, .. } => {
+                    (why.to_string(), !matches!(why, Reason::NoLeader(_) | Reason::Overloaded))
+                }
+                Outcome::Unknown(why) => (why, false),
+            };
+        if is_final || Instant::now() >= until {
+            let text =
+                format!("the cluster has not noted what the journal has: {why}; start again");
+            return Err(StartError::Join(text));
+        }
+        sleep(OFFER_AGAIN_AFTER).await;
+    }
+}

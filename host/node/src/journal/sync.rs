@@ -1,0 +1,114 @@
+//! Waits until a node, or every node, has carried out the log and synced its journal.
+
+use super::NodeJournal;
+use crate::context::Joined;
+use crate::refusal::refused;
+use crate::shards::ShardPort;
+use core::time::Duration;
+use futures_util::future::{join_all, try_join_all};
+use tokio::time::{Instant, sleep, timeout};
+use zepto_control::ControlLog;
+use zepto_core::topology::{Member, Placement};
+use zepto_core::{Incarnation, NodeId, Refusal};
+use zepto_protocol::message::Request;
+use zepto_protocol::{AskError, ask_living};
+use zepto_rpc::{HandlerError, Peers};
+use zepto_shard::ShardCommand;
+
+/// Pause before members are asked again.
+pub(crate) const AGAIN_AFTER: Duration = Duration::from_millis(50);
+
+/// The time in which an answer still reaches the caller before its deadline.
+pub(crate) fn left(until: Instant) -> Duration {
+    until.saturating_duration_since(Instant::now()).saturating_sub(AGAIN_AFTER)
+}
+
+/// Waits until the shards have carried out the view with an index, and have synced their ticks.
+/// Returns whether they did in time.
+pub(crate) async fn shards(shards: &[ShardPort], index: u64, within: Duration) -> bool {
+    let asked = shards.iter().map(|port| port.ask(|reply| ShardCommand::Sync(index, reply)));
+    matches!(timeout(within, try_join_all(asked)).await, Ok(Ok(_)))
+}
+
+/// The same for this node and an index of the log. Returns whether the cluster keeps journals.
+pub(crate) async fn node(
+    (joined, journal): (&Joined, &NodeJournal),
+    index: u64,
+    until: Instant,
+) -> Result<bool, HandlerError> {
+    if let Some(why) = journal.failure() {
+        return Err(refused(Refusal::LimitReached, &why));
+    }
+    let state = joined.log.state();
+    let known = state.wait_for(index, left(until)).await;
+    known.map_err(|error| refused(Refusal::NotReady, &error.to_string()))?;
+    let view = state.view();
+    match shards(&joined.shards, view.index(), left(until)).await {
+        true => Ok(view.placement().journals.is_on()),
+        false => Err(refused(Refusal::NotReady, "its disk has not taken the ticks yet")),
+    }
+}
+
+/// The same for all members that take part.
+pub(crate) async fn members(
+    (joined, peers): (&Joined, &Peers),
+    index: u64,
+    until: Instant,
+) -> Result<(), HandlerError> {
+    let (state, request) = (joined.log.state(), Request::SyncNode { index });
+    loop {
+        let view = state.view();
+        let running = view.placement().members.iter().filter(|member| member.takes_part());
+        let ask = async |member: &Member| {
+            let answer = ask_living(peers, &member.address, &request, left(until)).await;
+            answer.err().map(|error| (member.name.clone(), error))
+        };
+        let failed = join_all(running.map(ask)).await.into_iter().flatten().next();
+        let why = match failed {
+            Some((name, error @ AskError::Refused { .. })) if !error.is_transient() => {
+                return Err(refused(Refusal::LimitReached, &format!("node {name}: {error}")));
+            }
+            Some((name, error)) => format!("node {name}: {error}"),
+            None => {
+                // A member may have come that has ticks by now, or another incarnation has answered.
+                let barrier = joined.log.read_barrier(left(until)).await;
+                barrier.map_err(|error| refused(Refusal::NoLeader, &error.to_string()))?;
+                if incarnations(state.view().placement()) == incarnations(view.placement()) {
+                    return Ok(());
+                }
+                "the members are changing".to_owned()
+            }
+        };
+        if left(until) <= AGAIN_AFTER {
+            return Err(refused(Refusal::NotReady, &why));
+        }
+        sleep(AGAIN_AFTER).await;
+    }
+}
+
+fn incarnations(placement: &Placement) -> Vec<(NodeId, Incarnation)> {
+    let running = placement.members.iter().filter(|member| member.takes_part());
+    running.map(|member| (member.id, member.incarnation)).collect()
+}
+
+/// Waits until all ticks that were acknowledged before are on the disks of their copies. Returns
+/// false, at once, if the cluster keeps no journals.
+pub(crate) async fn cluster(
+    (joined, peers): (&Joined, &Peers),
+    until: Instant,
+) -> Result<bool, HandlerError> {
+    let state = joined.log.state();
+    let since = state.view().placement().journals.since;
+    if since == 0 {
+        return Ok(false);
+    }
+    members((joined, peers), since, until).await?;
+    let view = state.view();
+    match view.placement().offline().next().and_then(|partition| view.owner(partition)) {
+        Some(Member { name, .. }) => {
+            let text = format!("node {name} has the last copy of partitions; start it");
+            Err(refused(Refusal::Offline, &text))
+        }
+        None => Ok(true),
+    }
+}

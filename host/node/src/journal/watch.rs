@@ -1,0 +1,124 @@
+//! Begins the journal when the cluster switches journals on, and watches its disk.
+
+use super::NodeJournal;
+use crate::context::Joined;
+use crate::log::wait;
+use crate::tasks::NodeFailure;
+use core::time::Duration;
+use std::sync::Arc;
+use tokio::time::sleep;
+use zepto_control::ControlLog;
+use zepto_core::breakdown::{Broken, Reaction, reaction};
+use zepto_core::env::Env;
+use zepto_journal::{Journal, Parts, Recovered};
+use zepto_protocol::message::JournalState;
+use zepto_shard::ShardCommand;
+
+/// Longest time between two checks whether journals were switched on.
+const CHECK_EVERY: Duration = Duration::from_secs(60);
+/// Time between two looks at the disk.
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// Time for one write or sync. A disk that takes longer has failed.
+const HUNG_AFTER: Duration = Duration::from_secs(30);
+
+/// Runs until the node ends.
+pub(crate) async fn run(
+    own: Arc<NodeJournal>,
+    joined: Joined,
+    env: Arc<dyn Env>,
+    failure: NodeFailure,
+) {
+    let state = joined.log.state();
+    while own.journal.get().is_none() {
+        let index = state.index();
+        if !state.view().placement().journals.is_on() {
+            wait::for_change(state, index, CHECK_EVERY).await;
+        } else if let Err(why) = switch_on(&own, &joined, &env, &failure).await {
+            own.unbegun.get_or_init(|| why);
+            break;
+        }
+    }
+    let (mut calls, mut reported) = (Calls::default(), own.status(true).state);
+    let mut looking = tokio::task::JoinSet::new();
+    loop {
+        if let Some(journal) = own.journal.get().cloned() {
+            if calls.has_hung(&journal) {
+                journal.fail(&format!("its disk has not answered for {} s", HUNG_AFTER.as_secs()));
+            }
+            // A disk that hangs gets one question at a time.
+            looking.try_join_next();
+            if looking.is_empty() {
+                looking.spawn_blocking(move || journal.look_at_space());
+            }
+        }
+        sleep(LOOK_EVERY).await;
+        let status = own.status(true);
+        let is_new = core::mem::replace(&mut reported, status.state) != status.state;
+        match (status.state, status.problem) {
+            (JournalState::Failed, Some(why)) if has_to_end(&joined) => {
+                return failure.end_node(why);
+            }
+            (JournalState::Failed, Some(why)) if is_new => {
+                tracing::error!("{why}; until then it answers queries, since it has only copies");
+            }
+            (_, Some(why)) if is_new => tracing::error!("{why}"),
+            (JournalState::On, _) if is_new => tracing::info!("the journal takes all ticks"),
+            _ => {}
+        }
+    }
+}
+
+/// Gives the running shards a journal. Their first checkpoints have the ticks that they have.
+async fn switch_on(
+    own: &Arc<NodeJournal>,
+    joined: &Joined,
+    env: &Arc<dyn Env>,
+    failure: &NodeFailure,
+) -> Result<(), String> {
+    let bits = joined.log.state().view().placement().bits;
+    let (this, setup) = (Arc::clone(own), own.setup(&joined.log, (joined.cluster, bits)));
+    let opened = tokio::task::spawn_blocking(move || {
+        let empty = (0..this.shards).map(|_| Recovered::default()).collect();
+        this.begin(&this.place.find(&this.name)?, &setup, empty)
+    });
+    let parts = opened.await.map_err(|error| error.to_string())??;
+    let split = |Parts { recorder, writer, syncer, checkpointer, .. }| {
+        (recorder, (writer, syncer, checkpointer))
+    };
+    let (recorders, teams): (Vec<_>, Vec<_>) = parts.into_iter().map(split).unzip();
+    let journal = own.journal.get().ok_or("it is not open")?;
+    let started = own.workers.start(journal, teams, (&joined.shards, env), failure);
+    started.map_err(|error| format!("cannot start a thread: {error}"))?;
+    for (port, recorder) in joined.shards.iter().zip(recorders) {
+        if !port.send(ShardCommand::Journal(Box::new(recorder))) {
+            return Err("a shard has not taken it".into());
+        }
+    }
+    Ok(())
+}
+
+fn has_to_end(joined: &Joined) -> bool {
+    let view = joined.log.state().view();
+    let is_heard = |node| {
+        let member = view.placement().member(node);
+        member.is_some_and(|member| member.takes_part() && !joined.opinions.suspects(member))
+    };
+    let broken = Broken::Journal { is_heard: &is_heard };
+    reaction(broken, view.placement(), joined.node) == Reaction::End
+}
+
+/// The calls to the disk that were running at the last look, and for how many looks. A clock would
+/// also count the time for which the whole process was paused.
+#[derive(Default)]
+struct Calls(Vec<(Option<u64>, u32)>);
+
+impl Calls {
+    fn has_hung(&mut self, journal: &Journal) -> bool {
+        let calls = journal.calls();
+        self.0.resize(calls.len(), (None, 0));
+        for (known, call) in self.0.iter_mut().zip(calls) {
+            *known = (call, if call.is_some() && known.0 == call { known.1 + 1 } else { 0 });
+        }
+        self.0.iter().any(|(_, looks)| LOOK_EVERY * *looks >= HUNG_AFTER)
+    }
+}

@@ -1,0 +1,95 @@
+//! The threads of a journal: for each shard one that writes, one that syncs, and one for checkpoints.
+//! Each sleeps until it is woken.
+
+use crate::shards::ShardPort;
+use crate::tasks::NodeFailure;
+use core::time::Duration;
+use std::io;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+use std::thread::{self, JoinHandle};
+use zepto_core::env::Env;
+use zepto_core::lock::Lock;
+use zepto_journal::{Checkpointer, Journal, Syncer, Worker, Writer};
+
+/// How much nicer than the shard the checkpoints are, so that they give way on a shared core. They
+/// cannot starve: the writer waits for one that is far behind.
+const NICER: i32 = 10;
+
+/// Those who work for one shard.
+pub(super) type Team = (Writer, Syncer, Checkpointer);
+
+/// Dropping it tells the threads to end.
+#[derive(Default)]
+pub(super) struct Workers {
+    stop: Arc<AtomicBool>,
+    threads: Mutex<Vec<JoinHandle<()>>>,
+}
+
+impl Workers {
+    /// Starts the threads of all shards.
+    pub fn start(
+        &self,
+        journal: &Journal,
+        teams: Vec<Team>,
+        (shards, env): (&[ShardPort], &Arc<dyn Env>),
+        failure: &NodeFailure,
+    ) -> io::Result<()> {
+        for (shard, (team, port)) in teams.into_iter().zip(shards).enumerate() {
+            let (mut writer, mut syncer, mut checkpointer) = team;
+            let (poller, of) = (Arc::clone(port.poller()), (journal, shard, failure));
+            journal.on_wake(shard, Worker::Shard, move || poller.wake());
+            self.spawn(of, ("write", Worker::Writer), move || writer.step())?;
+            let clock = Arc::clone(env);
+            self.spawn(of, ("sync", Worker::Syncer), move || syncer.step(clock.now()))?;
+            let clock = Arc::clone(env);
+            self.spawn(of, ("save", Worker::Checkpointer), move || checkpointer.step(clock.now()))?;
+        }
+        Ok(())
+    }
+
+    fn spawn(
+        &self,
+        (journal, shard, failure): (&Journal, usize, &NodeFailure),
+        (name, worker): (&str, Worker),
+        mut step: impl FnMut() -> Option<Duration> + Send + 'static,
+    ) -> io::Result<()> {
+        let stop = Arc::clone(&self.stop);
+        let spawned = failure.thread(&format!("zepto-{name}-{shard}"), move || {
+            if worker == Worker::Checkpointer
+                && let Err(error) = rustix::process::nice(NICER)
+            {
+                tracing::debug!(%error, "the thread for checkpoints keeps its priority");
+            }
+            while !stop.load(Ordering::Acquire) {
+                step().map_or_else(thread::park, thread::park_timeout);
+            }
+        })?;
+        let thread = spawned.thread().clone();
+        journal.on_wake(shard, worker, move || thread.unpark());
+        // The shard may have handed something over before it could wake the thread.
+        spawned.thread().unpark();
+        self.threads.locked().push(spawned);
+        Ok(())
+    }
+
+    fn tell_to_end(&self) -> Vec<JoinHandle<()>> {
+        self.stop.store(true, Ordering::Release);
+        let threads = core::mem::take(&mut *self.threads.locked());
+        threads.iter().for_each(|thread| thread.thread().unpark());
+        threads
+    }
+
+    /// Ends the threads and waits for them.
+    pub fn end(&self) {
+        if self.tell_to_end().into_iter().filter_map(|thread| thread.join().err()).count() > 0 {
+            tracing::error!("a thread of the journal panicked");
+        }
+    }
+}
+
+impl Drop for Workers {
+    fn drop(&mut self) {
+        self.tell_to_end();
+    }
+}

@@ -1,0 +1,93 @@
+//! Carries out the deletions of the log, one partition between two batches.
+//!
+//! A copy that is being filled or repaired does so at the end: the owner may have sent rows that it
+//! had not deleted yet. It had deleted all up to the epoch of the fill.
+
+use super::Ledger;
+use std::sync::Arc;
+use zepto_core::PartitionId;
+use zepto_core::topology::Placement;
+use zepto_core::topology::deletions::Selector;
+use zepto_journal::Record;
+use zepto_store::StoreError;
+
+impl Ledger {
+    /// Notes the copies that have deletions to carry out, after the roles have changed.
+    pub(super) fn find_deletions(&mut self, placement: &Placement) {
+        let last = placement.deletions.last();
+        for partition in (0..self.roles.len() as u32).map(PartitionId).filter(|_| last > 0) {
+            if self.deleted[partition.0 as usize] < last && self.may_delete(partition) {
+                self.undeleted.insert(partition);
+            }
+        }
+    }
+
+    fn may_delete(&self, partition: PartitionId) -> bool {
+        self.store.is_open(partition)
+            && !self.kept.contains(&partition)
+            && !self.is_incoming(partition)
+    }
+
+    /// Whether a copy still has ticks that the view has deleted.
+    pub fn has_undeleted(&self, partition: PartitionId) -> bool {
+        self.undeleted.contains(&partition)
+    }
+
+    /// Whether all complete copies have carried out the deletions of the view.
+    pub fn has_deleted_all(&self) -> bool {
+        self.undeleted.is_empty()
+    }
+
+    /// Carries out the deletions of one partition; returns whether it did.
+    pub fn delete_next(&mut self) -> bool {
+        let Some(partition) = self.undeleted.first().copied() else { return false };
+        self.apply_deletions(partition);
+        if let Some(journal) = self.journal.as_mut().filter(|_| self.undeleted.is_empty()) {
+            // The ticks are still on the disk.
+            journal.want_checkpoint();
+        }
+        !self.has_undeleted(partition)
+    }
+
+    /// Carries out the deletions of a partition. If the system has no memory, they stay due.
+    pub fn apply_deletions(&mut self, partition: PartitionId) {
+        self.undeleted.remove(&partition);
+        let (place, deletions) = (partition.0 as usize, Arc::clone(&self.deletions));
+        if deletions.last() == 0 || !self.may_delete(partition) {
+            return;
+        }
+        let before = self.deleted[place];
+        for (index, deletion) in deletions.after(before) {
+            let below = deletion.below(partition);
+            let done =
+                below.map_or(Ok(()), |below| self.delete(partition, &deletion.selector, below));
+            if let Err(error) = done {
+                tracing::error!(%partition, %error, "cannot delete ticks; trying again");
+                self.undeleted.insert(partition);
+                break;
+            }
+            self.deleted[place] = *index;
+        }
+        if self.deleted[place] != before {
+            self.record(Record::Deleted { partition, index: self.deleted[place] });
+        }
+    }
+
+    fn delete(
+        &mut self,
+        partition: PartitionId,
+        selector: &Selector,
+        below: u64,
+    ) -> Result<(), StoreError> {
+        let Selector { first_ns, last_ns, .. } = *selector;
+        let is_selected = |table, symbol| selector.has_series(table, symbol);
+        let removed = self.store.delete(partition, is_selected, first_ns..=last_ns, below)?;
+        for &(table, symbol) in &removed.series {
+            self.record(Record::Selected { table, symbol });
+        }
+        if !removed.series.is_empty() {
+            self.record(Record::Delete { partition, first_ns, last_ns, from: removed.from, below });
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,220 @@
+//! The journal of the ledger: what it records, and what becomes of the copies that it had at the
+//! start.
+//!
+//! Such a copy is *kept*: it is in the store, but has no role. It leads if the log chooses it, is cut
+//! back to its settled ticks if it is to catch up, and is dropped once the log has no use for it.
+
+use super::super::Identity;
+use super::super::role::PartitionRole;
+use super::Ledger;
+use std::collections::BTreeSet;
+use zepto_core::dedupe::Producers;
+use zepto_core::defect::Defect;
+use zepto_core::topology::{AssignmentChange, ChangeKind, MemberState, Placement};
+use zepto_core::{Epoch, PartitionId, Refusal};
+use zepto_journal::{Record, Recorder};
+
+impl Ledger {
+    /// Takes over what a journal has brought back into the store.
+    pub fn recover(&mut self, recorder: Recorder, producers: Producers) {
+        self.kept = recorder.copies().map(|(partition, _)| partition).collect();
+        (self.journal, self.producers) = (Some(recorder), producers);
+    }
+
+    /// Begins a journal with the copies that are here. Its first checkpoint has their ticks.
+    pub fn begin_journal(&mut self, recorder: Recorder) {
+        self.journal = Some(recorder);
+        for partition in (0..self.roles.len() as u32).map(PartitionId) {
+            if self.store.is_open(partition) {
+                self.record_open(partition);
+            }
+            if self.is_new_copy(partition) {
+                self.record(Record::Fill { partition, from: 1 });
+            }
+        }
+    }
+
+    pub(super) fn record(&mut self, record: Record) {
+        if let Some(journal) = &mut self.journal {
+            journal.record(record);
+        }
+    }
+
+    pub(super) fn record_open(&mut self, partition: PartitionId) {
+        let place = partition.0 as usize;
+        let (base_epoch, began) = (self.base_epochs[place], self.began[place]);
+        self.record(Record::Open { partition, base_epoch, began });
+        self.record(Record::Deleted { partition, index: self.deleted[place] });
+    }
+
+    /// Whether the store or the disk has no room for new ticks.
+    #[inline]
+    pub fn is_full(&self) -> bool {
+        self.store.is_full() || self.journal.as_ref().is_some_and(Recorder::refuses)
+    }
+
+    /// Whether lanes have to wait for the writer of the journal. They do not once new ticks are
+    /// refused: the writer may never go on, and refusals and reads must.
+    #[inline]
+    pub fn waits_for_disk(&self) -> bool {
+        self.journal.as_ref().is_some_and(|journal| !journal.has_room() && !journal.refuses())
+    }
+
+    /// The number of the block with all records so far; zero without a journal.
+    pub fn last_block(&self) -> u64 {
+        self.journal.as_ref().map_or(0, Recorder::last)
+    }
+
+    /// Whether a block is written.
+    pub fn is_written(&self, block: u64) -> bool {
+        self.journal.as_ref().is_none_or(|journal| journal.written() >= block)
+    }
+
+    /// Hands the records to the writer, if it is ready. Only between two batches.
+    pub fn hand_over(&mut self) {
+        if let Some(journal) = &mut self.journal {
+            journal.hand_over(&self.store, &self.producers);
+        }
+    }
+
+    /// Follows what a view says about journals, before the roles change.
+    pub(super) fn follow_journals(&mut self, me: Identity, placement: &Placement) {
+        let is_over = placement.member(me.node).is_some_and(|member| {
+            member.incarnation > me.incarnation
+                || member.incarnation == me.incarnation && member.state == MemberState::Dead
+        });
+        if let Some(journal) = self.journal.as_mut().filter(|_| is_over) {
+            journal.seal();
+        }
+        let is_planted = Defect::OutdatedHolderLeads.planted();
+        self.unreleased = placement.journals.with_eligible().filter(|_| !is_planted).collect();
+        self.demanded.retain(|partition| self.unreleased.contains(partition));
+        self.installed_block = self.last_block();
+    }
+
+    /// Decides about a kept copy. Returns whether that has given it its next role; otherwise it is
+    /// gone.
+    pub(super) fn follow_kept(
+        &mut self,
+        (me, placement): (Identity, &Placement),
+        partition: PartitionId,
+        (next, epoch): (PartitionRole, Epoch),
+    ) -> bool {
+        let copy = self.journal.as_ref().and_then(|journal| journal.copy(partition)).copied();
+        let copy = copy.filter(|copy| {
+            copy.base_epoch >= placement.began(partition)
+                && copy.deleted >= placement.deletions.forgotten
+        });
+        let has_joined = placement.member(me.node).is_some_and(|member| {
+            member.incarnation >= me.incarnation && member.state != MemberState::Joining
+        });
+        let is_wanted = !has_joined || placement.journals.offered(me.node, partition).is_some();
+        let place = partition.0 as usize;
+        match (copy, next) {
+            (Some(copy), PartitionRole::SoleOwner | PartitionRole::Owner) => {
+                self.deleted[place] = copy.deleted;
+                self.lead(partition, epoch, (copy.settled, copy.is_filling));
+            }
+            (Some(_), PartitionRole::Filling) if is_wanted => {}
+            (Some(_), PartitionRole::Outside) if is_wanted => drop(self.incoming.end(partition)),
+            _ => {
+                self.close(partition);
+                self.roles[place] = PartitionRole::Outside;
+                return false;
+            }
+        }
+        (self.roles[place], self.epochs[place]) = (next, epoch);
+        true
+    }
+
+    /// A kept copy becomes the owner's. Other holders may lack its ticks from `settled` on.
+    fn lead(&mut self, partition: PartitionId, epoch: Epoch, (settled, is_filling): (u64, bool)) {
+        self.kept.remove(&partition);
+        self.incoming.end(partition);
+        let end = self.store.next_sequence(partition).unwrap_or(1);
+        if is_filling {
+            // It had begun to catch up with an owner that is gone.
+            if let Err(reason) = self.cut_back(partition, end) {
+                tracing::error!(%partition, %reason, "cannot cut off the rows of a fill");
+            }
+            self.record(Record::Filled { partition, end });
+        }
+        let base_epoch = self.base_epochs[partition.0 as usize];
+        self.record(Record::Rebase { partition, base_epoch });
+        self.apply_deletions(partition);
+        self.commit_watermarks.insert(partition, settled.clamp(1, end));
+        self.raise(partition, end);
+        self.set_epoch(partition, epoch);
+    }
+
+    /// Begins to catch up: the copy keeps its ticks below `from`, which must be settled.
+    pub(super) fn begin_catching_up(
+        &mut self,
+        partition: PartitionId,
+        from: u64,
+    ) -> Result<(), Refusal> {
+        let (place, epoch) = (partition.0 as usize, self.epoch(partition));
+        let copy = self.journal.as_ref().and_then(|journal| journal.copy(partition)).copied();
+        let copy = copy.filter(|copy| {
+            copy.base_epoch == self.base_epochs[place]
+                && (copy.settled >= from || Defect::UnsettledTailKept.planted())
+        });
+        let index = copy.ok_or(Refusal::OutOfOrder)?.deleted.min(epoch.0);
+        self.cut_back(partition, from)?;
+        self.kept.insert(partition);
+        self.deleted[place] = index;
+        self.record(Record::Deleted { partition, index });
+        self.received_watermarks.remove(&partition);
+        self.lap_starts.forget(partition);
+        self.set_epoch(partition, epoch);
+        Ok(())
+    }
+
+    fn cut_back(&mut self, partition: PartitionId, from: u64) -> Result<(), Refusal> {
+        self.store.truncate(partition, from).map_err(|_| Refusal::OutOfOrder)?;
+        self.producers.forget(partition);
+        self.record(Record::Fill { partition, from });
+        Ok(())
+    }
+
+    /// Records that the ticks of a copy below a sequence are settled; returns whether that is news.
+    /// An eligible holder may lack ticks that count as settled here, and may still lead.
+    pub(super) fn record_settled(&mut self, partition: PartitionId, end: u64) -> bool {
+        let end = end.min(self.store.next_sequence(partition).unwrap_or(1));
+        let known = self.journal.as_ref().and_then(|journal| journal.copy(partition));
+        let is_news = known.is_some_and(|copy| !copy.is_filling && copy.settled < end)
+            && !self.unreleased.contains(&partition);
+        if is_news {
+            self.record(Record::Settled { partition, end });
+        }
+        is_news
+    }
+
+    /// Records how far the owned partitions are settled, and returns those that have advanced.
+    pub fn record_all_settled(&mut self) -> BTreeSet<PartitionId> {
+        let all = (0..self.roles.len() as u32).map(PartitionId);
+        all.filter(|&one| self.owns(one) && self.record_settled(one, self.unsettled(one))).collect()
+    }
+
+    /// Whether a partition has eligible holders, so that it takes no tick and begins no fill.
+    pub fn is_unreleased(&self, partition: PartitionId) -> bool {
+        self.unreleased.contains(&partition)
+    }
+
+    /// The changes that release the holders of partitions that could go on without them. The others
+    /// keep them: any of them can then bring the ticks back.
+    pub fn releases(&self) -> Vec<AssignmentChange> {
+        let Some(placement) = self.view.as_ref().map(|view| view.placement()) else {
+            return Vec::new();
+        };
+        let release = |&partition: &PartitionId| {
+            let assignment = placement.assignment(partition).filter(|_| self.owns(partition))?;
+            let goes_on = assignment.filling().next().is_some()
+                || assignment.count() >= usize::from(placement.copies)
+                || self.demanded.contains(&partition);
+            let (epoch, what) = (assignment.epoch, ChangeKind::Release);
+            goes_on.then_some(AssignmentChange { partition, epoch, what })
+        };
+        self.unreleased.iter().filter_map(release).collect()
+    }
+}

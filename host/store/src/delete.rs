@@ -1,0 +1,244 @@
+//! Removes rows from the middle or the end of series.
+//!
+//! Rows never change under a reader. So a series that loses rows is replaced by a new one, which
+//! shares all segments that lose nothing. Only those at the edges are copied, and a reader of the
+//! old series finishes with the old rows.
+
+use core::ops::{Range, RangeInclusive};
+use std::sync::Arc;
+
+use zepto_abi::{PartitionId, Tick};
+use zepto_core::limits::{SEGMENT_ROWS_MIN, STAGED_ROWS};
+
+use crate::row::pack;
+use crate::rows::Rows;
+use crate::segment::{Segment, SegmentWriter};
+use crate::series::Series;
+use crate::staging::Staging;
+use crate::store::Next;
+use crate::tail::Tail;
+use crate::{Store, StoreError};
+
+/// What a deletion has removed from a partition.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Removed {
+    /// Table and symbol of the series that have lost rows.
+    pub series: Vec<(u16, u32)>,
+    /// No row below this sequence was removed.
+    pub from: u64,
+}
+
+/// The rows to remove.
+struct Doomed {
+    times: RangeInclusive<u64>,
+    sequences: Range<u64>,
+}
+
+impl Doomed {
+    fn has(&self, time_ns: u64, sequence: u64) -> bool {
+        self.times.contains(&time_ns) && self.sequences.contains(&sequence)
+    }
+
+    /// Number of the rows of a segment that stay.
+    fn survivors(&self, rows: Rows<'_>) -> usize {
+        let (min_ns, max_ns) = rows.segment.time_bounds();
+        let (first, end) = (rows.segment.first_sequence, rows.segment.end_sequence());
+        let is_apart = max_ns < *self.times.start()
+            || min_ns > *self.times.end()
+            || end <= self.sequences.start
+            || first >= self.sequences.end;
+        if is_apart {
+            rows.len()
+        } else if self.has(min_ns, first) && self.has(max_ns, end - 1) {
+            0
+        } else {
+            (0..rows.len()).filter(|row| !self.has(rows.times[*row], rows.sequence(*row))).count()
+        }
+    }
+}
+
+/// A series that is ready to take the place of another one.
+struct Replacement {
+    series: Arc<Series>,
+    /// Without a writer if the old one goes on.
+    tail: Tail,
+    keeps_writer: bool,
+    staged: u32,
+    removed: u64,
+    /// No row below this sequence is removed.
+    from: u64,
+}
+
+impl Store {
+    /// Deletes the rows of the selected series of a partition that have one of these event times and
+    /// a sequence below `below`. A full store deletes, too.
+    ///
+    /// # Errors
+    /// `NotOpen`; `Full` if the system has no memory for the edges. Nothing has changed.
+    pub fn delete(
+        &mut self,
+        id: PartitionId,
+        is_selected: impl Fn(u16, u32) -> bool,
+        times: RangeInclusive<u64>,
+        below: u64,
+    ) -> Result<Removed, StoreError> {
+        self.remove(id, is_selected, &Doomed { times, sequences: 0..below })
+    }
+
+    /// Cuts a partition back: it loses the rows from sequence `end` on, and goes on there.
+    ///
+    /// # Errors
+    /// As of [`Self::delete`]; `OutOfBounds` if `end` is zero or above the next sequence.
+    pub fn truncate(&mut self, id: PartitionId, end: u64) -> Result<(), StoreError> {
+        let next = self.next_sequence(id).ok_or(StoreError::NotOpen)?;
+        if !(1..=next).contains(&end) {
+            return Err(StoreError::OutOfBounds);
+        }
+        self.remove(id, |_, _| true, &Doomed { times: 0..=u64::MAX, sequences: end..u64::MAX })?;
+        self.shared.lower_watermark(id, end);
+        self.next[id.0 as usize] = Next::untouched(end);
+        self.touched.retain(|touched| *touched != id.0);
+        let local = &mut self.partitions[id.0 as usize];
+        local.kept_from = local.kept_from.min(end);
+        Ok(())
+    }
+
+    fn remove(
+        &mut self,
+        id: PartitionId,
+        is_selected: impl Fn(u16, u32) -> bool,
+        doomed: &Doomed,
+    ) -> Result<Removed, StoreError> {
+        let before = self.shared.budget.set_overdraft(true);
+        let removed = self.try_remove(id, is_selected, doomed);
+        self.shared.budget.set_overdraft(before);
+        removed
+    }
+
+    fn try_remove(
+        &mut self,
+        id: PartitionId,
+        is_selected: impl Fn(u16, u32) -> bool,
+        doomed: &Doomed,
+    ) -> Result<Removed, StoreError> {
+        let local = self.partitions.get(id.0 as usize);
+        let partition = local.and_then(|local| local.shared.clone()).ok_or(StoreError::NotOpen)?;
+        let (mut kept, mut replacements) = (Vec::new(), Vec::new());
+        for old in partition.all_series() {
+            let is_selected = is_selected(old.table, old.symbol);
+            match if is_selected { self.without(&old, doomed)? } else { None } {
+                Some(new) => {
+                    let has_rows = new.tail.rows + u64::from(new.staged) > 0;
+                    kept.extend(has_rows.then(|| new.series.clone()));
+                    replacements.push((new, has_rows));
+                }
+                None => kept.push(old),
+            }
+        }
+        let mut removed = Removed { series: Vec::new(), from: u64::MAX };
+        if replacements.is_empty() {
+            return Ok(removed);
+        }
+        let count = kept.len() as u32;
+        partition.replace_series(kept)?;
+        let local = &mut self.partitions[id.0 as usize];
+        self.shared.counters.series.sub(u64::from(local.series - count));
+        local.series = count;
+        self.shared.counters.appended.set(self.appended);
+        for (new, has_rows) in replacements {
+            removed.series.push((new.series.table, new.series.symbol));
+            removed.from = removed.from.min(new.from);
+            self.shared.counters.closed.add(new.removed);
+            if has_rows {
+                self.replace(new);
+            } else {
+                self.remove_series(&new.series);
+            }
+        }
+        Ok(removed)
+    }
+
+    /// A series without the doomed rows; `None` if it can stay as it is.
+    fn without(&self, old: &Series, doomed: &Doomed) -> Result<Option<Replacement>, StoreError> {
+        let (index, view) = (old.index as usize, old.view(u64::MAX));
+        let directory = old.directory();
+        let all = directory.iter().flat_map(|directory| directory.segments());
+        let mut segments: Vec<(&Arc<Segment>, usize)> =
+            all.map(|segment| (segment, doomed.survivors(segment.rows(u64::MAX, false)))).collect();
+        let (gone, staged): (Vec<&Tick>, Vec<&Tick>) =
+            view.staged().iter().partition(|tick| doomed.has(tick.event_time_ns, tick.sequence));
+        let touched = segments.iter().filter(|(segment, left)| *left < segment.len());
+        let firsts = touched.map(|(segment, _)| segment.first_sequence);
+        let from = firsts.chain(gone.iter().map(|tick| tick.sequence)).min();
+        // A series without rows may still expect higher sequences than those after a cut.
+        let is_cut = doomed.sequences.end == u64::MAX;
+        let is_ahead = is_cut && old.end(self.cursors[index].staged) > doomed.sequences.start;
+        let Some(from) = from.or(is_ahead.then_some(doomed.sequences.start)) else {
+            return Ok(None);
+        };
+
+        let keeps_writer = segments.last().is_some_and(|(segment, left)| *left == segment.len());
+        segments.retain(|(_, left)| *left > 0);
+        let series = Series::create(&self.shared.budget, (old.table, old.symbol), old.index, 1)?;
+        let limit = if is_cut { doomed.sequences.start } else { u64::MAX };
+        series.note_expired(old.expired_below().min(limit));
+        let mut tail = Tail::default();
+        for (place, &(segment, left)) in segments.iter().enumerate() {
+            // The newest segment needs a writer: retention relies on that.
+            let is_last = place + 1 == segments.len();
+            let is_shared = left == segment.len() && (keeps_writer || !is_last);
+            let copy = if is_shared { None } else { Some(self.copy(segment, left, doomed)?) };
+            let segment = copy.as_ref().map_or(segment, SegmentWriter::segment).clone();
+            tail.note_segment(&series, &segment, is_last);
+            series.push_segment(segment);
+            tail.writer = copy.filter(|_| is_last);
+        }
+        for (slot, tick) in staged.iter().enumerate() {
+            series.staging.put(slot, &pack(tick, tick.sequence));
+        }
+        let removed = self.tails[index].rows - tail.rows + gone.len() as u64;
+        let staged = staged.len() as u32;
+        Ok(Some(Replacement { series, tail, keeps_writer, staged, removed, from }))
+    }
+
+    /// A segment with the `left` rows of another one that stay. It takes over its number, and so its
+    /// age.
+    fn copy(
+        &self,
+        old: &Segment,
+        left: usize,
+        doomed: &Doomed,
+    ) -> Result<SegmentWriter, StoreError> {
+        let rows = old.rows(u64::MAX, false);
+        let ticks = (0..rows.len()).map(|row| rows.tick(row, 0, 0));
+        let ticks: Vec<Tick> =
+            ticks.filter(|tick| !doomed.has(tick.event_time_ns, tick.sequence)).collect();
+        let rows_max = left.next_power_of_two().max(SEGMENT_ROWS_MIN);
+        let first = ticks.first().map_or(old.first_sequence, |tick| tick.sequence);
+        let mut writer = SegmentWriter::create(&self.shared.budget, old.number, rows_max, first)?;
+        let staging = Staging::new(1);
+        for chunk in ticks.chunks(STAGED_ROWS) {
+            let from = STAGED_ROWS - chunk.len();
+            for (slot, tick) in (from..).zip(chunk) {
+                staging.put(slot, &pack(tick, tick.sequence));
+            }
+            let pushed = writer.push(&staging, from)?;
+            debug_assert_eq!(pushed.count, chunk.len(), "the rows were in one segment before");
+        }
+        Ok(writer)
+    }
+
+    fn replace(&mut self, Replacement { series, mut tail, keeps_writer, staged, .. }: Replacement) {
+        let index = series.index as usize;
+        let mut old = self.tails[index].clear();
+        self.expiry.forget(index, &mut old);
+        tail.grown = old.grown;
+        if keeps_writer {
+            tail.writer = old.writer;
+        }
+        self.expiry.adopt(index, &mut tail, &series);
+        self.tails[index] = tail;
+        let cursor = &mut self.cursors[index];
+        (cursor.series, cursor.staged) = (Some(series), staged);
+    }
+}
