@@ -109,12 +109,10 @@ fn examples_work_with_every_compiler() {
                     ticks 100000 in 10 pages\n";
         assert_eq!(asked.stdout, want);
         let watched = runs(&built("watch.c"), &[&at, "0"]);
-        assert_eq!(
-            watched.stdout.matches(" ACTIVE at 127.0.0.1:").count(),
-            3,
-            "{}",
-            watched.stdout
-        );
+        // It prints another line for each change within its second.
+        let has_all = |line: &str| line.matches(" ACTIVE at 127.0.0.1:").count() == 3;
+        let lines = watched.stdout;
+        assert!(!lines.is_empty() && lines.lines().all(has_all), "{lines}");
         let node = built("node.cpp");
         for more in [&[][..], &["100000", "polled"]] {
             let owned = tempfile::tempdir().expect("a directory");

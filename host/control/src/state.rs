@@ -16,7 +16,7 @@ use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use zepto_core::lock::Lock;
 use zepto_core::topology::jobs::Jobs;
 use zepto_core::topology::snapshots::Snapshots;
-use zepto_core::topology::{Applied, Balancing, Event, Topology};
+use zepto_core::topology::{Applied, Balancing, Event, Placement, Topology};
 use zepto_core::version::Version;
 use zepto_core::view::View;
 
@@ -27,6 +27,12 @@ pub struct Position {
     pub index: u64,
     /// Chain hash over all entries up to it.
     pub hash: u64,
+}
+
+impl Position {
+    fn of(topology: &Topology) -> Self {
+        Self { index: topology.placement.index, hash: topology.placement.hash }
+    }
 }
 
 /// Receives index and events of each entry that changed something, in order, outside all locks, and
@@ -100,8 +106,9 @@ pub struct Applier {
     events: EventSink,
     /// Events of entries that are applied and not published yet.
     pending: Vec<(u64, Vec<Event>)>,
-    /// Whether the published view is older than the placement.
-    view_is_old: bool,
+    /// The last change of the placement, while the published view is older. The next view has this
+    /// position, wherever its batch ends: clients take a higher index of any member for a change.
+    changed: Option<Position>,
 }
 
 impl State {
@@ -122,7 +129,7 @@ impl State {
             position: sender,
             events,
             pending: Vec::new(),
-            view_is_old: false,
+            changed: None,
         };
         (state, applier)
     }
@@ -259,17 +266,19 @@ impl Applier {
     /// Applies an entry without publishing it: a batch compiles one view, in [`Self::publish`].
     pub(crate) fn step(&mut self, index: u64, bytes: &[u8]) -> Result<Applied, ApplyError> {
         let command = entry::decode(bytes).map_err(|error| ApplyError::Entry { index, error })?;
-        let applied = {
+        let (applied, position) = {
             let topology = &self.state.topology;
             let mut topology = topology.write().unwrap_or_else(PoisonError::into_inner);
             let expected = topology.placement.index + 1;
             if index != expected {
                 return Err(ApplyError::Gap { expected, index });
             }
-            topology.apply(index, entry::digest(bytes), &command)
+            (topology.apply(index, entry::digest(bytes), &command), Position::of(&topology))
         };
         if let Applied::Changed(events) = &applied {
-            self.view_is_old |= !command.leaves_placement();
+            if !command.leaves_placement() {
+                self.changed = Some(position);
+            }
             if !events.is_empty() {
                 self.pending.push((index, events.clone()));
             }
@@ -300,9 +309,9 @@ impl Applier {
             if index < applied {
                 return Err(ApplyError::Backwards { applied, index });
             }
+            self.changed = Some(Position::of(&restored));
             *topology = restored;
         }
-        self.view_is_old = true;
         self.publish();
         Ok(())
     }
@@ -323,22 +332,18 @@ impl Applier {
     /// The applied position, published or not.
     #[cfg(test)]
     pub(crate) fn position(&self) -> Position {
-        self.state.with_topology(|topology| Position {
-            index: topology.placement.index,
-            hash: topology.placement.hash,
-        })
+        self.state.with_topology(Position::of)
     }
 
     fn publish_state(&mut self) {
+        let changed = self.changed.take();
         let (position, symbols, placement) = self.state.with_topology(|topology| {
-            let placement = &topology.placement;
-            let position = Position { index: placement.index, hash: placement.hash };
-            let changed = self.view_is_old.then(|| placement.clone());
-            (position, topology.symbols.len(), changed)
+            let at =
+                |Position { index, hash }| Placement { index, hash, ..topology.placement.clone() };
+            (Position::of(topology), topology.symbols.len(), changed.map(at))
         });
         if let Some(placement) = placement {
             self.state.views.store(Arc::new(View::compile(placement)));
-            self.view_is_old = false;
             self.state.view_readers.locked().iter().for_each(|wake| wake());
         }
         self.state.symbols.store(symbols, Ordering::Release);

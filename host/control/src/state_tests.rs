@@ -37,6 +37,24 @@ fn view_changes_only_with_placement() {
     assert_eq!(state.view().index(), 7);
 }
 
+/// Members apply the same entries in different batches, and a client follows two of them.
+#[test]
+fn view_is_the_same_after_any_batch() {
+    let commands = [join("b", 1), intern("A"), bootstrap()];
+    let (single, mut applier) = State::new(no_events());
+    apply_all(&mut applier, &first_entries());
+    apply_all(&mut applier, &commands);
+
+    let (batched, mut applier) = State::new(no_events());
+    apply_all(&mut applier, &first_entries());
+    for (index, command) in (4..).zip(&commands) {
+        applier.step(index, &bytes(command)).unwrap();
+    }
+    applier.publish();
+    assert_eq!((batched.view().index(), batched.index()), (4, 6));
+    assert_eq!(batched.view().placement(), single.view().placement());
+}
+
 #[test]
 fn symbols_have_names_and_ids() {
     let (state, mut applier) = State::new(no_events());
