@@ -162,7 +162,7 @@ fn minority_acknowledges_no_tick() {
     eventually("a has lost its majority", SOON, || {
         (alone.status()["log"]["has_leader"] == false).then_some(())
     });
-    let feed = Feeder::start(alone);
+    let feed = Feeder::spawn(alone);
     cluster.feed(&made.file, &[]).code(1).reports(&["positions of earlier feeds"]);
     assert_eq!(feed.interrupt(Signal::INT).code(130).acknowledged(), 0);
 }

@@ -260,7 +260,8 @@ fn full_disk_ends_only_the_snapshot() {
         fs::write(folder.join("ballast"), &ballast).expect("room");
     }
 
-    let feed = Feeder::start(&nodes[1]);
+    // Without the ballast, the disks have room for a snapshot of 10 million ticks.
+    let feed = Feeder::start_slowly(&nodes[1]);
     snapshot(&nodes[0], &["create"]).code(1).reports(&["free space"]);
     for folder in &folders {
         eventually("nothing of the snapshot is left", SOON, || {
