@@ -108,6 +108,23 @@ dependencies() {
     fi
 }
 
+# Repeats what each failed test has printed, for logs that keep only their end: failures OUTPUT
+# Of a long text it shows the lines from the first panic on.
+failures() {
+    awk -v most=25 '
+        function show(    first, i) {
+            first = (count > most && panic) ? panic : 1
+            if (name) print name
+            for (i = first; i <= count && i < first + most; i++) print substr(lines[i], 1, 500)
+            if (count > most) printf "(%d of %d lines)\n", i - first, count
+            name = ""; count = panic = 0
+        }
+        /^---- .* stdout ----$/ { show(); name = $0; next }
+        /^(failures:$|test result:)/ { show() }
+        name && NF { lines[++count] = $0; if (!panic && /panicked at/) panic = count }
+        END { show() }' "$1"
+}
+
 provide "cc=gcc libc6-dev" "c++=g++" "ip=iproute2" "iptables=iptables" "unshare=util-linux" "clang=clang" "wasm-ld=lld" \
     "nm=binutils" "cmake=cmake make" "pkg-config=pkg-config" "valgrind=valgrind libc6-dbg" \
     "abidiff=abigail-tools" "ucx_info=ucx-utils" "dpkg-shlibdeps=dpkg-dev"
@@ -144,6 +161,7 @@ step defects cargo test --profile ci --workspace --features zepto-tests/defects 
     --test simulation every_planted_defect_is_caught
 
 grep -o 'SKIPPED.*' "$log.all" | sort -u || true
+failures "$log.all"
 [ ${#broken[@]} -eq 0 ] || echo "failed steps: ${broken[*]}"
 awk '/^test result:/ { passed += $4; failed += $6 }
      END { printf "%d passed, %d failed\n", passed, failed }' "$log.all"
