@@ -65,6 +65,7 @@ schedule_tests! {
     guarantees_survive_full_disks: Disks,
     retention_drops_only_oldest_ticks: Retention,
     saved_ticks_return_once: Nights,
+    journals_keep_what_each_level_promises: Journals,
 }
 
 /// Schedules that once failed: the description of their file, the focus and the seed.

@@ -76,6 +76,7 @@ impl World {
             Fault::Refeed { producer } => self.refeed(producer),
             Fault::Snapshot { within_ns } => drop(self.begin_snapshot(within_ns / 1_000_000)),
             Fault::CancelSnapshot => self.cancel_snapshot(),
+            Fault::Journal(fault) => self.inject_into_journals(fault),
             Fault::Sever { .. } if self.rng.chance(500_000) => self.sever_next_backfill = true,
             Fault::Sever { node } => self.reconnect_replicas(node as usize - 1),
         }
@@ -128,6 +129,7 @@ impl World {
         self.network.heal();
         self.end_hangs();
         self.free_disks();
+        self.heal_journals();
         // Pauses end without help, within a few milliseconds.
         for feeder in &mut self.feeders {
             feeder.idle = 0;

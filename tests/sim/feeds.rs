@@ -11,6 +11,9 @@ impl World {
     pub(super) fn refeed(&mut self, producer: usize) {
         if self.feeders[producer].plan.is_feed {
             self.reconnect(producer);
+            if self.plan.journals.is_some() {
+                return self.continue_from_log(producer);
+            }
             let newest = Arc::clone(self.log.view(self.log.index()));
             self.feeders[producer].start_again(newest);
         }

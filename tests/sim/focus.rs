@@ -48,10 +48,16 @@ pub enum Focus {
     Retention,
     /// Nodes save their ticks when they stop, and the ticks return.
     Nights,
+    /// Nodes keep journals. All of them are killed or lose power, and their disks fail.
+    Journals,
 }
 
 impl Focus {
-    /// Every focus. Without a given focus, the seed picks from this list.
+    /// Without a given focus, the seed picks one of these. A longer list would change the schedules
+    /// by which planted defects are found.
+    pub const DRAWN: &'static [Self] = Self::ALL.split_at(22).0;
+
+    /// Every focus.
     pub const ALL: &'static [Self] = &[
         Self::Failover,
         Self::Replicas,
@@ -75,6 +81,7 @@ impl Focus {
         Self::Disks,
         Self::Retention,
         Self::Nights,
+        Self::Journals,
     ];
 
     /// The name on the command line.
@@ -102,6 +109,7 @@ impl Focus {
             Self::Disks => "disks",
             Self::Retention => "retention",
             Self::Nights => "nights",
+            Self::Journals => "journals",
         }
     }
 

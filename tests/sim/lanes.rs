@@ -54,7 +54,7 @@ impl World {
         let role = Role::Ingress { producer, node: to.node, memory_only: plan.memory_only };
         self.watch.add_lane(role, lane.slots_link, lane.credit_link, plan.lane_slots);
         let (sender_gone, receiver_gone) = <(Arc<AtomicBool>, Arc<AtomicBool>)>::default();
-        let terms = ProducerLaneTerms { memory_only: plan.memory_only };
+        let terms = ProducerLaneTerms { memory_only: plan.memory_only, is_synced: plan.is_synced };
         let receiver = LaneReceiver::new(lane.receiver, Silent(Arc::clone(&sender_gone)));
         let command = ShardCommand::ProducerLane(receiver, terms);
         if !send(&self.machines[node], to.shard, command) {

@@ -4,6 +4,7 @@
 //! The shards are production code. The simulator decides only when they run.
 
 use super::comparison::Comparing;
+use super::journals::Workers;
 use super::parts::Work;
 use super::plan::Plan;
 use super::rng::Rng;
@@ -25,7 +26,7 @@ use zepto_core::version::Version;
 use zepto_core::view::{Destination, View};
 use zepto_core::{Incarnation, NodeId, PartitionId};
 use zepto_shard::{Identity, Shard, ShardCommand, ShardRequests};
-use zepto_store::{Retention, StoreConfig, StoreReader};
+use zepto_store::{Retention, Store, StoreConfig, StoreReader};
 
 /// Capacity of a shard's command queue, as in a real node.
 const COMMANDS: usize = 256;
@@ -44,6 +45,11 @@ impl Clock {
     /// A random clock: up to a day ahead, with a rate within 1 %.
     pub fn draw(rng: &mut Rng) -> Self {
         Self { offset_ns: rng.below(86_400_000_000_000), rate_ppm: rng.within(990_000, 1_010_001) }
+    }
+
+    /// Makes the clock run several times as fast.
+    pub fn speed_up(&mut self, factor: u64) {
+        self.rate_ppm *= factor;
     }
 
     /// The time that the clock shows.
@@ -93,6 +99,8 @@ pub struct Process {
     pub snapshot: Option<Work>,
     /// When the node has ended what earlier incarnations had left.
     pub cleaned_up: CleanUp,
+    /// The journal, if the node keeps one.
+    pub workers: Option<Workers>,
 }
 
 /// A node.
@@ -144,6 +152,12 @@ impl Machine {
 
     /// Starts the next incarnation, with empty memory and without a view.
     pub fn start(&mut self, plan: &Plan) {
+        let stores = self.begin_incarnation(plan);
+        self.run(plan, stores);
+    }
+
+    /// Begins the next incarnation, and returns the empty stores of its shards.
+    pub fn begin_incarnation(&mut self, plan: &Plan) -> Vec<(Store, StoreReader)> {
         self.incarnation = Incarnation(self.incarnation.0 + 1);
         self.view = empty_view();
         // Nodes of different sizes keep different ticks.
@@ -153,8 +167,16 @@ impl Machine {
             bytes_max: plan.store_bytes_of(self.id),
             retention: Retention { bytes_max, ..plan.retention },
         };
-        let handle = |shard| {
-            let (store, reader) = zepto_store::open(config).expect("a store");
+        (0..plan.shards).map(|_| zepto_store::open(config).expect("a store")).collect()
+    }
+
+    /// Starts the shards of the incarnation.
+    pub fn run(&mut self, plan: &Plan, stores: Vec<(Store, StoreReader)>) -> &mut Process {
+        self.paused_until = 0;
+        self.silent_since = None;
+        self.idle = 0;
+        self.restarting = false;
+        let handle = |(shard, (store, reader))| {
             let (commands, queue) = sync_channel(COMMANDS);
             let identity = Identity { node: self.id, incarnation: self.incarnation, shard };
             let shard = Shard::new(identity, Arc::clone(&self.view), store, queue);
@@ -167,8 +189,9 @@ impl Machine {
                 paused: 0..0,
             }
         };
-        self.process = Some(Process {
-            shards: (0..plan.shards).map(handle).collect(),
+        let shards = (0..).zip(stores).map(handle).collect();
+        self.process.insert(Process {
+            shards,
             has_lost_log: false,
             progress: Progress::default(),
             controller: Replication::new(self.id, DROP_AGAIN_AFTER, plan.switches_max),
@@ -179,11 +202,8 @@ impl Machine {
             stopping: None,
             snapshot: None,
             cleaned_up: CleanUp::default(),
-        });
-        self.paused_until = 0;
-        self.silent_since = None;
-        self.idle = 0;
-        self.restarting = false;
+            workers: None,
+        })
     }
 
     /// The node's number in the network.

@@ -15,6 +15,7 @@
 //!   │                            ├─ snapshots ──── controllers::snapshot
 //!   │                            ├─ parts ──────── controllers::part, zepto_shard::cut
 //!   │                            ├─ nights ─────── controllers::{stop, restore, files}
+//!   │                            ├─ journals ───── zepto_journal
 //!   │                            └─ faults, disks, lanes, feeds, readers
 //! watch ── oracles: one file for each guarantee
 //! ```
@@ -34,6 +35,7 @@ pub mod feeder;
 mod feeds;
 pub mod focus;
 mod jobs;
+pub mod journals;
 mod lanes;
 pub mod log;
 pub mod machine;

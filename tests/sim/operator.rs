@@ -113,8 +113,10 @@ impl World {
         let opinion = |machine: &Machine| {
             let since = machine.silent_since;
             let is_silent = since.is_some_and(|since| now - since >= self.plan.detect_ns);
-            let is_timed_out =
-                is_silent && (machine.process.is_none() || self.plan.times_out_paused);
+            let is_starting = self.journals.is_starting(machine.id.0 as usize - 1);
+            let is_timed_out = is_silent
+                && !is_starting
+                && (machine.process.is_none() || self.plan.times_out_paused);
             let opinion = if is_timed_out { Opinion::TimedOut } else { Opinion::Alive };
             let heard = machine.process.as_ref().map(|_| Nanos(now));
             (machine.id, Observed { incarnation: machine.incarnation, opinion, heard })
@@ -177,7 +179,8 @@ impl World {
     pub(super) fn may_lose(&self, node: usize) -> bool {
         let id = self.machines[node].id;
         let incarnation = self.machines[node].incarnation;
-        if self.plan.copies == 1 || self.plan.has_nights {
+        let loses_anyway = self.plan.copies == 1 && self.plan.journals.is_none();
+        if loses_anyway || self.plan.has_nights || self.journals.are_complete {
             return true;
         }
         // By then, all messages that a node sent before a crash have arrived.
@@ -237,6 +240,9 @@ impl World {
         if self.plan.has_nights {
             self.note_entry(command, &applied);
         }
+        if self.plan.journals.is_some() {
+            self.follow_entry(command, &applied);
+        }
         let index = self.log.index();
         for machine in 0..self.machines.len() {
             self.send_view(self.machines[machine].party(), index);
@@ -252,6 +258,7 @@ impl World {
     fn is_harmless(&self, command: &Command) -> bool {
         match command {
             _ if self.plan.has_nights => self.has_quorum(),
+            _ if self.journals.are_complete => true,
             Command::Change { node, changes, .. } if !self.is_healthy(*node) => {
                 let after = self.log.placement_after(command);
                 let touched = changes.iter().filter_map(|c| after.assignment(c.partition));
@@ -311,6 +318,9 @@ impl World {
         if self.machines[node].process.take().is_some() {
             self.network.cut(self.machines[node].party(), now);
             self.break_lanes_of(node);
+        }
+        if self.plan.journals.is_some() {
+            return self.boot(node);
         }
         let plan = self.plan.clone();
         self.install(node);

@@ -388,7 +388,7 @@ impl World {
 }
 
 /// The reader of the shard that has a partition.
-fn reader_of<'a>(process: &'a Process) -> impl Fn(PartitionId) -> &'a StoreReader {
+pub(super) fn reader_of<'a>(process: &'a Process) -> impl Fn(PartitionId) -> &'a StoreReader {
     move |partition| {
         let shard = shard_of(partition, process.shards.len() as u16);
         &process.shards[usize::from(shard)].reader

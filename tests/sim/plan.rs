@@ -2,14 +2,15 @@
 //! before the schedule runs.
 
 use super::focus::Focus;
+use super::journals::plan::{JournalFault, JournalPlan};
 use super::rng::Rng;
 use super::transport::Latency;
 use zepto_core::topology::Balancing;
 use zepto_core::version::Version;
 use zepto_store::Retention;
 
-const US: u64 = 1_000;
-const MS: u64 = 1_000 * US;
+pub(super) const US: u64 = 1_000;
+pub(super) const MS: u64 = 1_000 * US;
 const SECOND: u64 = 1_000 * MS;
 
 /// A fault, or an action of an operator. Nodes are numbered from 1.
@@ -162,6 +163,8 @@ pub enum Fault {
         /// Time until the node returns.
         down_ns: u64,
     },
+    /// Something that needs journals.
+    Journal(JournalFault),
 }
 
 /// The load of one producer.
@@ -169,6 +172,8 @@ pub enum Fault {
 pub struct ProducerPlan {
     /// Ticks are acknowledged once the owner has them.
     pub memory_only: bool,
+    /// Ticks are acknowledged once they are on the disks of all copies.
+    pub is_synced: bool,
     /// The ticks are the rows of a feed.
     pub is_feed: bool,
     /// Ticks to send before the faults are over.
@@ -206,6 +211,8 @@ pub struct Plan {
     pub has_snapshots: bool,
     /// Nodes save their ticks when they stop. The faults are drawn while the schedule runs.
     pub has_nights: bool,
+    /// How the nodes keep journals, if they do.
+    pub journals: Option<JournalPlan>,
     /// All nodes write snapshots into the same directory.
     pub shares_folder: bool,
     /// The producers.
@@ -283,6 +290,7 @@ impl Plan {
             breaks_admissions: focus == Focus::Admissions,
             has_snapshots: matches!(focus, Focus::Snapshots | Focus::Disks),
             has_nights: focus == Focus::Nights,
+            journals: None,
             shares_folder: heal_ns.is_multiple_of(3),
             producers,
             replica_slots: match focus {
@@ -309,9 +317,10 @@ impl Plan {
         if plan.asks_for_room() {
             plan.producers.iter_mut().for_each(|producer| producer.ticks *= 4);
         }
-        match plan.has_nights {
-            true => plan.draw_nights(rng),
-            false => plan.draw_faults(focus, rng),
+        match focus {
+            Focus::Nights => plan.draw_nights(rng),
+            Focus::Journals => plan.draw_journals(rng),
+            _ => plan.draw_faults(focus, rng),
         }
         plan
     }
@@ -451,6 +460,7 @@ impl ProducerPlan {
         };
         Self {
             memory_only: rng.chance(memory_only),
+            is_synced: false,
             is_feed: focus == Focus::Feeds,
             ticks,
             burst_max,
@@ -559,6 +569,10 @@ impl Fault {
             Focus::Disks => &[full(false), full(false), full(true), full(true), pin, crash, stall],
             Focus::Retention => &[pin, pin, weigh, crash, stall, stall, sever, pause, time_out],
             Focus::Nights => &[pause, pause, stall, partition, sever, reconnect, pin, weigh],
+            Focus::Journals => &[
+                pin, pin, pin, weigh, stop, stop, refeed, storm, storm, pause, time_out, stall,
+                stall, partition, sever, reconnect,
+            ],
             Focus::Jobs => &[
                 plan, plan, plan, cancel_job, undo, limit, no_limit, hold, go_on, weigh, sever,
                 crash, pause, time_out, more, more, same, same,

@@ -19,6 +19,8 @@ pub(super) struct Questions {
     about: Vec<(PartitionId, Epoch)>,
     /// Ticks that had been acknowledged by then.
     acknowledged: BTreeMap<u64, PartitionId>,
+    /// With journals: the number of acknowledgements by then, and the index of the node's view.
+    after: (usize, u64),
     answers: Vec<Receiver<bool>>,
 }
 
@@ -48,6 +50,7 @@ impl World {
                 incarnation: machine.incarnation,
                 answers: (0..QUERIES_MAX).flat_map(ask).collect(),
                 about,
+                after: (self.journals.levels.count(), view.index()),
                 acknowledged: self.durability.acknowledged().clone(),
             });
         }
@@ -64,7 +67,8 @@ impl World {
                     told == Err(TryRecvError::Empty)
                 });
             }
-            if is_confirmed && asked.is_open(&self.machines) && !self.lost_data {
+            let is_checked = !self.lost_data || self.plan.journals.is_some();
+            if is_confirmed && asked.is_open(&self.machines) && is_checked {
                 self.check_content(&asked)?;
             }
             if !asked.answers.is_empty() {
@@ -85,6 +89,7 @@ impl World {
             let Some(content) = content.filter(|_| reader.epoch(*partition) == Some(*epoch)) else {
                 continue;
             };
+            self.journals.levels.check(&content, asked.after, self.has_retention())?;
             let found: BTreeSet<u64> = content.ticks.iter().map(|tick| tick.user[0]).collect();
             let all = asked.acknowledged.iter().filter(|(_, of)| *of == partition);
             let missing = all.map(|(id, _)| *id).find(|id| !found.contains(id));

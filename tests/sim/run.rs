@@ -33,7 +33,7 @@ pub fn run(seed: u64, focus: Option<Focus>) -> Outcome {
 /// Runs a schedule, and keeps the text of its trace if `keep_text` is true.
 pub fn run_traced(seed: u64, focus: Option<Focus>, keep_text: bool) -> Outcome {
     let mut rng = Rng::new(seed);
-    let drawn = *rng.pick(Focus::ALL);
+    let drawn = *rng.pick(Focus::DRAWN);
     let focus = focus.unwrap_or(drawn);
     let plan = Plan::draw(focus, &mut rng);
     let trace = Trace::new(keep_text);

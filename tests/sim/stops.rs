@@ -24,7 +24,8 @@ impl World {
         let machine = &mut self.machines[node];
         let (id, incarnation) = (machine.id, machine.incarnation);
         let Some(process) = &mut machine.process else { return };
-        if process.stopping.is_none() {
+        let awaits_journals = self.plan.journals.is_some() && !self.journals.are_complete;
+        if process.stopping.is_none() && !awaits_journals {
             let controller = Leave::new(id, incarnation);
             process.stopping = Some(Stopping { controller, down_ns });
             self.after(1, Event::Leave(node, incarnation));
@@ -63,9 +64,9 @@ impl World {
             Effect::Leaderless => unreachable!("the simulator's log always has a leader"),
             Effect::NoRoom => unreachable!("nodes that stop have room for all ticks"),
             Effect::End => return self.finish_stop(node, down_ns),
-            // The last node takes its ticks with it. No guarantee covers this case.
+            // The last node takes its ticks with it. Only a journal covers this case.
             Effect::Alone => {
-                self.lost_data = true;
+                self.lost_data |= !self.journals.are_complete;
                 return self.finish_stop(node, down_ns);
             }
         }
@@ -83,6 +84,7 @@ impl World {
             send(&self.machines[node], shard, ShardCommand::Drain);
         }
         self.propose(Command::DeclareDead { node: id, incarnation });
+        self.close_journal(node);
         self.end(node, down_ns);
     }
 }

@@ -3,7 +3,9 @@
 use super::machine::ShardHandle;
 use super::oracle::conservation::Conservation;
 use super::oracle::durability::partition_of;
-use super::oracle::{Content, Failure, Oracle, Verdict, duplicates, fence, order, retention};
+use super::oracle::{
+    Content, Failure, Oracle, Verdict, duplicates, fence, levels, order, retention,
+};
 use super::watch::Seen;
 use super::world::{Event, World};
 use std::sync::Arc;
@@ -32,7 +34,9 @@ impl World {
                     if self.plan.has_nights {
                         self.note_acknowledged(producer, slot[6], partition);
                     }
-                    if !memory_only {
+                    if self.plan.journals.is_some() {
+                        self.note_level(producer, &slot, (partition, by.index()));
+                    } else if !memory_only {
                         self.durability.settled(&slot, partition, by.placement())?;
                     }
                 }
@@ -66,8 +70,8 @@ impl World {
     /// partitions that it now owns.
     pub(super) fn check_promoted(&self, node: usize, index: usize, earlier: u64) -> Verdict {
         let Some(process) = &self.machines[node].process else { return Ok(()) };
-        if self.plan.copies == 1 {
-            // No other node has a copy.
+        if self.plan.copies == 1 || self.plan.journals.is_some() {
+            // No other node has a copy, or the ticks come from a journal and not through a lane.
             return Ok(());
         }
         let (me, bits) = (self.machines[node].id, self.plan.bits);
@@ -102,15 +106,16 @@ impl World {
         Ok(())
     }
 
-    fn check_partition(&self, content: &Content) -> Verdict {
+    pub(super) fn check_partition(&self, content: &Content) -> Verdict {
         duplicates::check(content)?;
         match self.has_retention() {
+            _ if self.plan.journals.is_some() => levels::check_order(content),
             true => retention::check(content, &self.feeders[0].series),
             false => order::check(content),
         }
     }
 
-    fn has_retention(&self) -> bool {
+    pub(super) fn has_retention(&self) -> bool {
         self.plan.retention != Retention::default()
     }
 

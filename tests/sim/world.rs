@@ -9,6 +9,7 @@
 //! simulated: nodes and producers see the same mailbox either way.
 
 use super::feeder::{Exchange, Feeder};
+use super::journals::{self, Journals};
 use super::log::Log;
 use super::machine::{Clock, Machine, ShardHandle};
 use super::nights::{self, Nights};
@@ -38,7 +39,7 @@ use zepto_core::view::Destination;
 use zepto_core::{Incarnation, NodeId};
 
 /// Virtual time after the faults within which the cluster must recover.
-const RECOVER_WITHIN_NS: u64 = 3_000_000_000;
+pub(super) const RECOVER_WITHIN_NS: u64 = 3_000_000_000;
 /// Steps without progress after which a node or producer runs less often.
 const IDLE_STEPS: u32 = 8;
 
@@ -75,6 +76,8 @@ pub(super) enum Event {
     Snapshot(Step),
     /// Something happens in a schedule with nights.
     Night(nights::Step),
+    /// Something happens in a schedule with journals.
+    Journal(journals::Step),
     /// A planned fault happens.
     Fault(Fault),
     /// A reader checks the partitions of a node.
@@ -116,6 +119,7 @@ pub struct World {
     pub(super) planner: Planner,
     pub(super) snapshots: Snapshots,
     pub(super) nights: Nights,
+    pub(super) journals: Journals,
     /// What readers have asked, and not all answered yet.
     pub(super) questions: Vec<Questions>,
     /// (from, to, until): messages of the log do not get through.
@@ -181,6 +185,7 @@ impl World {
             planner: Planner::default(),
             snapshots: Snapshots::default(),
             nights: Nights::default(),
+            journals: Journals::default(),
             questions: Vec::new(),
             blocked: Vec::new(),
             healed: false,
@@ -214,9 +219,14 @@ impl World {
         if self.plan.has_nights {
             self.begin_nights();
         }
+        if self.plan.journals.is_some() {
+            self.begin_journals();
+        }
         for node in 0..self.machines.len() {
-            self.machines[node].start(&self.plan);
-            self.started(node);
+            if self.machines[node].process.is_none() {
+                self.machines[node].start(&self.plan);
+                self.started(node);
+            }
             self.at(0, Event::Read(node));
         }
         for producer in 0..self.plan.producers.len() {
@@ -258,6 +268,9 @@ impl World {
         if self.plan.has_nights {
             return self.run_nights();
         }
+        if self.plan.journals.is_some() {
+            return self.run_journals();
+        }
         self.run_until_rest(self.plan.heal_ns + RECOVER_WITHIN_NS)?;
         self.at_end()?;
         self.check_memory()?;
@@ -282,7 +295,7 @@ impl World {
         Ok(())
     }
 
-    fn run_until_rest(&mut self, deadline: u64) -> Verdict {
+    pub(super) fn run_until_rest(&mut self, deadline: u64) -> Verdict {
         while let Some(Reverse((at, number, EventBox(event)))) = self.queue.pop() {
             self.network.advance_to(at);
             if at > deadline {
@@ -293,6 +306,7 @@ impl World {
             }
             self.handle(event)?;
             let is_done = self.healed && self.feeders.iter().all(Feeder::is_done);
+            let is_done = is_done && self.have_journals_rested();
             let is_done = is_done && self.has_recovered() && !self.repair_feeds();
             if is_done && self.has_ended_snapshots() && self.has_answered() {
                 break;
@@ -335,6 +349,7 @@ impl World {
             Event::Node(node, _) => *node as u64,
             Event::Producer(producer) => 10 + *producer as u64,
             Event::View(party, index) => u64::from(*party) << 32 | index,
+            Event::Journal(journals::Step::Work(..) | journals::Step::Serve) => 1 << 59,
             other => {
                 self.network.trace.note(|| format!("{now:>12} {other:?}"));
                 1 << 60
@@ -362,6 +377,7 @@ impl World {
             Event::Leave(node, incarnation) => self.leave(node, incarnation),
             Event::Snapshot(step) => self.step_snapshot(step),
             Event::Night(step) => return self.step_night(&step),
+            Event::Journal(step) => self.step_journals(step),
             Event::Fault(fault) => self.inject(fault),
             Event::Read(node) => return self.read(node),
             Event::Heal => self.heal(),
@@ -454,7 +470,7 @@ impl World {
         feeder.idle = if feeder.progress() == before { feeder.idle + 1 } else { 0 };
         let (idle, step_ns) = (feeder.idle, feeder.plan.step_ns);
         if let Some(reason) = feeder.refused {
-            ensure(Oracle::Conservation, self.lost_data, || {
+            ensure(Oracle::Conservation, self.lost_data || self.journals.may_refuse, || {
                 format!("the feed of producer {producer} ended without a cause: {reason}")
             })?;
             self.refeed(producer);

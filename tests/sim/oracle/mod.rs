@@ -8,6 +8,7 @@ pub mod conservation;
 pub mod duplicates;
 pub mod durability;
 pub mod fence;
+pub mod levels;
 pub mod order;
 pub mod retention;
 pub mod snapshots;
@@ -42,6 +43,8 @@ pub enum Oracle {
     Snapshots,
     /// Retention drops only the oldest ticks of a series.
     Retention,
+    /// Deleted ticks never return.
+    Deletion,
     /// Full memory refuses ticks, and nothing else.
     Memory,
     /// The failure detector finds crashes in time, and has no false timeouts.

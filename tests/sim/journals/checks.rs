@@ -1,0 +1,124 @@
+//! Passes acknowledgements, losses and the contents of stores to the oracles.
+
+use crate::sim::lanes::send;
+use crate::sim::oracle::levels::{Cause, Level, agree};
+use crate::sim::oracle::{Content, Failure, Oracle, Verdict, ensure};
+use crate::sim::parts::reader_of;
+use crate::sim::plan::MS;
+use crate::sim::world::World;
+use std::sync::mpsc::sync_channel;
+use zepto_core::slot::{self, Slot};
+use zepto_core::topology::{Applied, Command, Event};
+use zepto_core::view::shard_of;
+use zepto_core::{NodeId, PartitionId};
+use zepto_shard::{ShardCommand, cut};
+
+/// Milliseconds within which the replicas of a cluster at rest have all ticks.
+const AGREE_WITHIN_MS: u32 = 200;
+
+impl World {
+    /// An owner has acknowledged a tick under the view with this index.
+    pub(in crate::sim) fn note_level(
+        &mut self,
+        producer: usize,
+        slot: &Slot,
+        (partition, index): (PartitionId, u64),
+    ) {
+        let plan = self.plan.producers[producer];
+        if !plan.memory_only {
+            let level = if plan.is_synced { Level::Synced } else { Level::Replicated };
+            self.journals.levels.acknowledged(&slot::tick_of(slot), partition, level, index);
+        }
+    }
+
+    /// Notes the partitions of which the last entry reports that they may lack ticks.
+    ///
+    /// # Panics
+    /// If nothing has happened that could cost ticks: the schedule has found a defect.
+    pub(super) fn note_losses(&mut self, command: &Command, applied: &Applied) {
+        let Applied::Changed(events) = applied else { return };
+        let (levels, index) = (&mut self.journals.levels, self.log.index());
+        if matches!(command, Command::Recover { .. }) || !self.journals.are_complete {
+            let is_loss = |event: &Event| matches!(event, Event::DataLost { .. });
+            if self.journals.are_complete || events.iter().any(is_loss) {
+                levels.expect(Cause::Damage);
+            }
+        }
+        let reports =
+            |event: &Event| matches!(event, Event::DataLost { .. } | Event::Shortened { .. });
+        if !events.iter().any(reports) {
+            return;
+        }
+        self.lost_data = true;
+        for (partition, _) in self.log.assignments().filter(|(_, it)| it.base_epoch.0 == index) {
+            let is_empty = self.log.placement().began(partition).0 == index;
+            let cause = if is_empty { Cause::Damage } else { Cause::PowerCut };
+            assert!(
+                levels.reported(partition, index, cause),
+                "{command:?} loses ticks: {events:?}"
+            );
+        }
+    }
+
+    fn content_at(&self, node: NodeId, partition: PartitionId) -> Option<Content> {
+        let process = self.machines[node.0 as usize - 1].process.as_ref()?;
+        Content::read(reader_of(process)(partition), partition, self.plan.bits)
+    }
+
+    /// Checks all copies of a cluster that is at rest.
+    pub(super) fn check_at_rest(&mut self) -> Verdict {
+        let mut contents = self.agreed_contents();
+        for _ in 0..AGREE_WITHIN_MS {
+            if contents.is_ok() {
+                break;
+            }
+            self.run_for(MS)?;
+            contents = self.agreed_contents();
+        }
+        let (contents, levels) = (contents?, &self.journals.levels);
+        for content in &contents {
+            self.check_partition(content)?;
+            levels.check(content, (levels.count(), self.log.index()), self.has_retention())?;
+        }
+        self.durability.at_end(&contents, true)?;
+        for feeder in self.feeders.iter().filter(|feeder| feeder.is_done()) {
+            if feeder.plan.is_feed && !self.has_retention() {
+                levels.check_feed((1..=feeder.sent).map(|row| feeder.id_of(row)), &contents)?;
+            }
+            let refused = feeder.producer.account().refused;
+            let has_cause = self.lost_data || self.journals.may_refuse || feeder.plan.memory_only;
+            ensure(Oracle::Conservation, has_cause || refused.is_empty(), || {
+                format!("producer {} has refusals without a cause: {refused:?}", feeder.number)
+            })?;
+            let outcomes = feeder.accepted.iter().zip(1..);
+            let outcomes = outcomes.map(|(id, ticket)| (*id, feeder.producer.outcome(ticket)));
+            if !feeder.plan.is_feed {
+                self.conservation.tickets(feeder.number, outcomes, &contents, true)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// What the owners have, if all replicas have the same. They are asked to show it next time.
+    fn agreed_contents(&self) -> Result<Vec<Content>, Failure> {
+        let (mut contents, mut verdict) = (Vec::new(), Ok(()));
+        for (partition, assignment) in self.log.assignments() {
+            let content = assignment.owner().and_then(|owner| self.content_at(owner, partition));
+            let Some(content) = content else {
+                let text = || format!("the owner has not opened partition {partition}");
+                verdict = verdict.and(ensure(Oracle::Durability, false, text));
+                continue;
+            };
+            for replica in assignment.replicas() {
+                let end = cut::watermark(self.log.placement(), partition, Some(content.watermark));
+                let raise = ShardCommand::RaiseWatermark(Vec::from_iter(end), sync_channel(1).0);
+                let machine = &self.machines[replica.0 as usize - 1];
+                send(machine, shard_of(partition, self.plan.shards), raise);
+                let copy = self.content_at(replica, partition);
+                verdict = verdict.and(agree(&content, (replica, copy), self.has_retention()));
+            }
+            contents.push(content);
+        }
+        verdict.map(|()| contents)
+    }
+}

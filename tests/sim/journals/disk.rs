@@ -1,0 +1,315 @@
+//! A disk in memory that keeps no more than a real one promises.
+//!
+//! When the power is cut, any of the sectors and names that were not synced may be there, whatever
+//! their order was. The disk can also be full, fail a call, flip a bit, and end its process in the
+//! middle of a call.
+
+use crate::sim::rng::Rng;
+use rustix::io::Errno;
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::{Arc, Mutex};
+use zepto_core::lock::Lock;
+use zepto_journal::{Disk, DiskFile};
+
+/// Bytes that reach the disk together or not at all.
+const SECTOR_BYTES: usize = 512;
+
+/// A disk with one folder. Clones are the same disk.
+#[derive(Clone)]
+pub struct SimDisk(Arc<Mutex<State>>);
+
+/// What happens to a call that changes the disk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Mishap {
+    /// The process is killed in it. A write is torn, and no later call has an effect.
+    Kill,
+    /// It fails. A sync drops the bytes, and the next one succeeds, as on Linux.
+    Error,
+}
+
+struct State {
+    rng: Rng,
+    /// By number, also those without a name.
+    files: Vec<File>,
+    names: BTreeMap<String, usize>,
+    durable_names: BTreeMap<String, usize>,
+    unsynced_names: Vec<Renaming>,
+    /// The bytes that the files may have together.
+    capacity: u64,
+    /// The calls that are left before a mishap.
+    due: Option<(u64, Mishap)>,
+    is_halted: bool,
+    has_refused: bool,
+}
+
+#[derive(Default)]
+struct File {
+    cached: Vec<u8>,
+    durable: Vec<u8>,
+    /// Offsets and bytes, each within one sector.
+    unsynced: Vec<(usize, Vec<u8>)>,
+}
+
+/// A file is created, renamed or removed.
+struct Renaming {
+    file: usize,
+    from: Option<String>,
+    to: Option<String>,
+}
+
+struct OpenFile {
+    disk: SimDisk,
+    file: usize,
+}
+
+impl SimDisk {
+    /// An empty disk without a limit.
+    pub fn new(rng: Rng) -> Self {
+        Self(Arc::new(Mutex::new(State {
+            rng,
+            files: Vec::new(),
+            names: BTreeMap::new(),
+            durable_names: BTreeMap::new(),
+            unsynced_names: Vec::new(),
+            capacity: u64::MAX,
+            due: None,
+            is_halted: false,
+            has_refused: false,
+        })))
+    }
+
+    /// Plans a mishap after some more calls that change the disk, in place of an earlier plan.
+    pub fn plan(&self, mishap: Option<(u64, Mishap)>) {
+        self.0.locked().due = mishap;
+    }
+
+    /// Leaves only this many bytes free; `None` ends the limit.
+    pub fn leave_free(&self, bytes: Option<u64>) {
+        let mut state = self.0.locked();
+        state.capacity = bytes.map_or(u64::MAX, |bytes| state.used() + bytes);
+    }
+
+    /// Whether the process was killed in a call.
+    pub fn is_halted(&self) -> bool {
+        self.0.locked().is_halted
+    }
+
+    /// Whether the disk has given its process a reason to fail.
+    pub fn has_refused(&self) -> bool {
+        let state = self.0.locked();
+        state.has_refused || state.capacity < u64::MAX
+    }
+
+    /// Another process begins to use the disk.
+    pub fn reopen(&self) {
+        let mut state = self.0.locked();
+        (state.is_halted, state.has_refused) = (false, false);
+    }
+
+    /// Forgets some or all of what was not synced.
+    pub fn cut_power(&self) {
+        let State { rng, files, names, durable_names, unsynced_names, .. } = &mut *self.0.locked();
+        let kept_ppm = *rng.pick(&[0, 0, 500_000, 900_000]);
+        for renaming in unsynced_names.drain(..).filter(|_| rng.chance(kept_ppm)) {
+            renaming.apply(durable_names);
+        }
+        names.clone_from(durable_names);
+        for file in files {
+            file.unsynced.retain(|_| rng.chance(kept_ppm));
+            file.sync();
+            // The length may have reached the disk without the bytes.
+            if rng.chance(kept_ppm) {
+                file.durable.resize(file.durable.len().max(file.cached.len()), 0);
+            }
+            file.cached.clone_from(&file.durable);
+        }
+    }
+
+    /// Flips a bit of a file, and returns its name.
+    pub fn flip_bit(&self) -> Option<String> {
+        let State { rng, files, names, .. } = &mut *self.0.locked();
+        let all: Vec<_> = names.iter().filter(|(_, it)| !files[**it].durable.is_empty()).collect();
+        let (name, file) = *all.get(rng.below(all.len().max(1) as u64) as usize)?;
+        let File { cached, durable, .. } = &mut files[*file];
+        let (byte, bit) = (rng.below(durable.len() as u64) as usize, 1 << rng.below(8));
+        durable[byte] ^= bit;
+        cached[byte] ^= bit;
+        Some(name.clone())
+    }
+
+    fn handle(&self, file: usize) -> Arc<dyn DiskFile> {
+        Arc::new(OpenFile { disk: self.clone(), file })
+    }
+}
+
+impl State {
+    fn used(&self) -> u64 {
+        self.names.values().map(|file| self.files[*file].cached.len() as u64).sum()
+    }
+
+    fn free(&self) -> u64 {
+        self.capacity.saturating_sub(self.used())
+    }
+
+    /// Counts a call that changes the disk, and returns its mishap.
+    fn begin_call(&mut self) -> io::Result<Option<Mishap>> {
+        if self.is_halted {
+            return Err(error_of(Mishap::Kill));
+        }
+        let mishap = self.due.take_if(|(calls, _)| *calls == 0).map(|(_, mishap)| mishap);
+        self.due.iter_mut().for_each(|(calls, _)| *calls -= 1);
+        self.is_halted = mishap == Some(Mishap::Kill);
+        self.has_refused |= mishap.is_some();
+        Ok(mishap)
+    }
+
+    /// Counts a call that has no effect if it has a mishap.
+    fn call(&mut self) -> io::Result<()> {
+        self.begin_call()?.map_or(Ok(()), |mishap| Err(error_of(mishap)))
+    }
+
+    fn find(&self, name: &str) -> io::Result<usize> {
+        self.names.get(name).copied().ok_or_else(|| io::ErrorKind::NotFound.into())
+    }
+
+    fn rename(&mut self, file: usize, from: Option<&str>, to: Option<&str>) {
+        let renaming = Renaming { file, from: from.map(Into::into), to: to.map(Into::into) };
+        renaming.apply(&mut self.names);
+        self.unsynced_names.push(renaming);
+    }
+}
+
+fn error_of(mishap: Mishap) -> io::Error {
+    match mishap {
+        Mishap::Kill => io::Error::other("the process was killed"),
+        Mishap::Error => Errno::IO.into(),
+    }
+}
+
+impl Renaming {
+    fn apply(&self, names: &mut BTreeMap<String, usize>) {
+        names.retain(|name, file| (Some(name), *file) != (self.from.as_ref(), self.file));
+        names.extend(self.to.clone().map(|name| (name, self.file)));
+    }
+}
+
+impl File {
+    fn write(&mut self, mut bytes: &[u8], mut offset: usize) {
+        while !bytes.is_empty() {
+            let (piece, rest) =
+                bytes.split_at(bytes.len().min(SECTOR_BYTES - offset % SECTOR_BYTES));
+            put(&mut self.cached, offset, piece);
+            self.unsynced.push((offset, piece.to_vec()));
+            (bytes, offset) = (rest, offset + piece.len());
+        }
+    }
+
+    fn sync(&mut self) {
+        for (offset, bytes) in self.unsynced.drain(..) {
+            put(&mut self.durable, offset, &bytes);
+        }
+    }
+}
+
+fn put(file: &mut Vec<u8>, offset: usize, bytes: &[u8]) {
+    file.resize(file.len().max(offset + bytes.len()), 0);
+    file[offset..][..bytes.len()].copy_from_slice(bytes);
+}
+
+impl Disk for SimDisk {
+    fn list(&self) -> io::Result<Vec<String>> {
+        Ok(self.0.locked().names.keys().cloned().collect())
+    }
+
+    fn create(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
+        let mut state = self.0.locked();
+        state.call()?;
+        let file = state.files.len();
+        state.files.push(File::default());
+        state.rename(file, None, Some(name));
+        Ok(self.handle(file))
+    }
+
+    fn open(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
+        Ok(self.handle(self.0.locked().find(name)?))
+    }
+
+    fn rename(&self, from: &str, to: &str) -> io::Result<()> {
+        let mut state = self.0.locked();
+        state.call()?;
+        state.find(from).map(|file| state.rename(file, Some(from), Some(to)))
+    }
+
+    fn remove(&self, name: &str) -> io::Result<()> {
+        let mut state = self.0.locked();
+        state.call()?;
+        state.find(name).map(|file| state.rename(file, Some(name), None))
+    }
+
+    fn sync(&self) -> io::Result<()> {
+        let mut state = self.0.locked();
+        state.call()?;
+        state.unsynced_names.clear();
+        state.durable_names = state.names.clone();
+        Ok(())
+    }
+
+    fn free(&self) -> io::Result<u64> {
+        Ok(self.0.locked().free())
+    }
+}
+
+impl DiskFile for OpenFile {
+    fn size(&self) -> io::Result<u64> {
+        Ok(self.disk.0.locked().files[self.file].cached.len() as u64)
+    }
+
+    fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
+        let state = self.disk.0.locked();
+        let mut rest = state.files[self.file].cached.get(offset as usize..).unwrap_or_default();
+        io::Read::read_exact(&mut rest, buffer)
+    }
+
+    fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
+        let mut state = self.disk.0.locked();
+        let mishap = state.begin_call()?;
+        let size = state.files[self.file].cached.len() as u64;
+        let room = state.free().saturating_add(size).saturating_sub(offset);
+        let mut count = room.min(bytes.len() as u64);
+        if mishap.is_some() {
+            // A write is torn between two sectors.
+            let end = offset + state.rng.below(count + 1);
+            count = (end - end % SECTOR_BYTES as u64).saturating_sub(offset);
+        }
+        state.files[self.file].write(&bytes[..count as usize], offset as usize);
+        match mishap {
+            Some(mishap) => Err(error_of(mishap)),
+            None if count == bytes.len() as u64 => Ok(()),
+            None => {
+                state.has_refused = true;
+                Err(Errno::NOSPC.into())
+            }
+        }
+    }
+
+    fn sync(&self) -> io::Result<()> {
+        let mut state = self.disk.0.locked();
+        let mishap = state.begin_call()?;
+        let file = &mut state.files[self.file];
+        match mishap {
+            None => file.sync(),
+            Some(Mishap::Error) => file.unsynced.clear(),
+            Some(Mishap::Kill) => {}
+        }
+        mishap.map_or(Ok(()), |mishap| Err(error_of(mishap)))
+    }
+
+    fn drop_cache(&self) -> io::Result<()> {
+        let mut state = self.disk.0.locked();
+        let File { cached, durable, unsynced } = &mut state.files[self.file];
+        cached.clone_from(durable);
+        unsynced.iter().for_each(|(offset, bytes)| put(cached, *offset, bytes));
+        Ok(())
+    }
+}

@@ -1,0 +1,188 @@
+//! The start of a node with a journal: it replays, joins, offers its copies, and only then runs.
+
+use super::{RESERVE_BYTES, Step, Workers};
+use crate::sim::lanes::send;
+use crate::sim::log::join;
+use crate::sim::world::{Event, World};
+use std::sync::Arc;
+use zepto_core::Incarnation;
+use zepto_core::topology::journals::{JournalStep, Offer};
+use zepto_core::topology::{Applied, Command};
+use zepto_journal::{Found, Journal, JournalError, Parts, Recovered, Setup};
+use zepto_shard::ShardCommand;
+use zepto_store::{Store, StoreReader};
+
+/// A process whose shards do not run yet.
+pub(super) struct Starting {
+    stores: Vec<(Store, StoreReader)>,
+    /// Until the journal is opened.
+    replayed: Option<(Found, Vec<Recovered>)>,
+    opened: Option<(Journal, Vec<Parts>)>,
+    /// `None` if there was nothing to replay.
+    offer: Option<Offer>,
+}
+
+impl World {
+    /// Starts the first incarnation of a node, which the log already has as a member.
+    pub(super) fn found(&mut self, node: usize) {
+        self.replay(node).and_then(|()| self.open_journal(node)).expect("an empty disk");
+        self.begin_running(node, self.machines[node].incarnation);
+    }
+
+    /// Starts the next incarnation of a node.
+    pub(in crate::sim) fn boot(&mut self, node: usize) {
+        if let Err(error) = self.replay(node) {
+            return self.give_up(node, &error);
+        }
+        let machine = &self.machines[node];
+        self.propose(join(machine.id.0, machine.incarnation, self.plan.shards));
+    }
+
+    fn read_folder(&self, node: usize) -> Result<Found, JournalError> {
+        let site = &self.journals.sites[node];
+        Found::read(Arc::new(site.disk.clone()), &format!("n{node}"), &site.boots.to_string())
+    }
+
+    fn setup(&self, node: usize) -> Setup {
+        Setup {
+            cluster: self.log.placement().cluster,
+            bits: self.plan.bits,
+            node: format!("n{node}"),
+            incarnation: self.machines[node].incarnation,
+            interval: self.journal_plan().interval,
+            reserve: RESERVE_BYTES,
+            names: Arc::new(|symbol| symbol.to_string()),
+        }
+    }
+
+    fn replay(&mut self, node: usize) -> Result<(), JournalError> {
+        let stores = self.machines[node].begin_incarnation(&self.plan);
+        self.journals.sites[node].disk.reopen();
+        let (found, shards) = (self.read_folder(node), self.plan.shards);
+        let starting = Starting { stores, replayed: None, opened: None, offer: None };
+        let (starting, found) = (self.journals.sites[node].starting.insert(starting), found?);
+        let each = (0..).zip(&mut starting.stores);
+        let recovered = each.map(|(shard, (store, _))| found.replay((shard, shards), store, 0));
+        let recovered = recovered.collect::<Result<_, _>>()?;
+        let has_journal = found.cluster().is_some();
+        starting.replayed = Some((found, recovered));
+        if has_journal { self.open_journal(node) } else { Ok(()) }
+    }
+
+    /// Opens the journal of a starting node, if the cluster has journals and it is not open yet.
+    fn open_journal(&mut self, node: usize) -> Result<(), JournalError> {
+        let (setup, is_on) = (self.setup(node), self.log.placement().journals.is_on());
+        let Some(starting) = &mut self.journals.sites[node].starting else { return Ok(()) };
+        let Some((found, recovered)) = starting.replayed.take().filter(|_| is_on) else {
+            return Ok(());
+        };
+        let (journal, mut all) = Journal::open(&found, &setup, recovered)?;
+        let mut copies = Vec::new();
+        for (parts, (store, _)) in all.iter_mut().zip(&starting.stores) {
+            parts.complete(store)?;
+            copies.extend(parts.recorder.offer(store));
+        }
+        copies.sort_by_key(|copy| copy.partition);
+        let (offer, damage) = (Offer { lives: journal.lives(), copies }, journal.damage());
+        self.network.trace.note(|| format!("node {} has found damage: {damage:?}", node + 1));
+        self.journals.levels.check_damage(damage);
+        starting.opened = Some((journal, all));
+        starting.offer = found.cluster().map(|_| offer);
+        Ok(())
+    }
+
+    /// A start has failed.
+    ///
+    /// # Panics
+    /// If the disk has done nothing wrong: the schedule has found a defect.
+    fn give_up(&mut self, node: usize, error: &JournalError) {
+        let text = format!("node {} cannot start: {error}", node + 1);
+        assert!(self.journals.sites[node].disk.has_refused(), "{text}");
+        self.trace().note(|| text);
+        self.end_by_disk(node);
+    }
+
+    fn is_starting(&self, node: usize, incarnation: Incarnation) -> bool {
+        self.journals.is_starting(node) && self.machines[node].incarnation == incarnation
+    }
+
+    /// Lets a starting node learn of its entries.
+    pub(super) fn follow_start(&mut self, command: &Command, applied: &Applied) {
+        let (node, incarnation, step): (usize, _, fn(_, _) -> _) = match command {
+            Command::Join { name, incarnation, .. } => {
+                (name[1..].parse().expect("a number"), *incarnation, Step::Joined)
+            }
+            Command::Journal(step) => match **step {
+                JournalStep::Offer { node, incarnation, .. } => {
+                    (node.0 as usize, incarnation, Step::Offered)
+                }
+                _ => return,
+            },
+            _ => return,
+        };
+        let (node, delay) = (node - 1, self.delay());
+        match applied {
+            _ if !self.is_starting(node, incarnation) => {}
+            Applied::Changed(_) => self.after(delay, Event::Journal(step(node, incarnation))),
+            Applied::Refused(_) => self.end_process(node, false, delay),
+        }
+    }
+
+    /// A node that has joined offers its copies.
+    pub(super) fn offer(&mut self, node: usize, incarnation: Incarnation) {
+        if !self.is_starting(node, incarnation) {
+            return;
+        }
+        let opened = self.open_journal(node);
+        let starting = self.journals.sites[node].starting.as_mut();
+        match opened.map(|()| starting?.offer.take()) {
+            Err(error) => self.give_up(node, &error),
+            Ok(None) => self.begin_running(node, incarnation),
+            Ok(Some(offer)) => {
+                let step = JournalStep::Offer { node: self.machines[node].id, incarnation, offer };
+                self.propose(Command::Journal(Box::new(step)));
+            }
+        }
+    }
+
+    /// The shards of a starting node begin to run.
+    pub(super) fn begin_running(&mut self, node: usize, incarnation: Incarnation) {
+        let machine = &mut self.machines[node];
+        let starting = &mut self.journals.sites[node].starting;
+        let Some(starting) = starting.take_if(|_| machine.incarnation == incarnation) else {
+            return;
+        };
+        let process = machine.run(&self.plan, starting.stores);
+        if let Some((journal, parts)) = starting.opened {
+            let (workers, ends) = Workers::new(journal, parts);
+            for (handle, (recorder, producers)) in process.shards.iter_mut().zip(ends) {
+                handle.shard.recover(recorder, producers);
+            }
+            process.workers = Some(workers);
+        }
+        self.started(node);
+        self.after(1, Event::Journal(Step::Work(node, incarnation)));
+    }
+
+    /// A running node begins a journal. It tries again if the disk is full.
+    pub(super) fn switch_on(&mut self, node: usize) {
+        let empty = (0..self.plan.shards).map(|_| Recovered::default()).collect();
+        let found = self.read_folder(node);
+        let (journal, parts) = match found
+            .and_then(|it| Journal::open(&it, &self.setup(node), empty))
+        {
+            Ok(opened) => opened,
+            Err(error) => return assert!(self.journals.sites[node].disk.has_refused(), "{error}"),
+        };
+        let ((workers, ends), machine) = (Workers::new(journal, parts), &mut self.machines[node]);
+        for (shard, (recorder, _)) in (0..).zip(ends) {
+            assert!(
+                send(machine, shard, ShardCommand::Journal(Box::new(recorder))),
+                "a full queue"
+            );
+        }
+        if let Some(process) = &mut machine.process {
+            process.workers = Some(workers);
+        }
+    }
+}
