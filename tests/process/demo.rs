@@ -166,6 +166,16 @@ fn failover_after_pause_loses_nothing() {
     ended.reports(&["stopped after", "found itself declared DEAD, and ended by itself"]);
 }
 
+#[test]
+fn demo_that_kills_all_nodes_loses_nothing() {
+    let _watchdog = Watchdog::new(LONG);
+    let ended = run(&["--kill=all", "--ticks", "40000", "--symbols", "300", "--json"]).code(0);
+    let report = ended.reports(&["all nodes killed after", "in their journals"]).last_json();
+    assert_clean(&report, 40_000);
+    assert_eq!((&report["kill"], &report["victim"]), (&json!("all"), &Value::Null), "{report}");
+    assert!(report["refilled_ms"].as_u64() > Some(0), "{report}");
+}
+
 /// A demo with `--kill=pause` and its three nodes, while one of them is paused.
 #[track_caller]
 fn paused() -> (Process, Vec<Running>, TempDir) {
@@ -251,6 +261,7 @@ fn malformed_line_ends_demo() {
 fn killed_node_fails_the_demo() {
     let _watchdog = Watchdog::new(LONG);
     let (demo, nodes, directory) = running();
+    assert!(nodes.iter().all(|node| node.option("--journal") == Some("off")), "{nodes:?}");
     let victim = &nodes[1];
     let name = victim.option("--node-id").expect("its name").to_owned();
     let pid = rustix::process::Pid::from_raw(victim.pid.cast_signed()).expect("an id");

@@ -24,6 +24,7 @@ Examples:
   zepto-host demo --input crypto-2024-08-08.csv.zst --json
   zepto-host demo --kill
   zepto-host demo --kill=pause --victim follower --json
+  zepto-host demo --kill=all
 
 Exit code 0 means that every row was acknowledged, is stored exactly once and in order, and that
 every node answers exactly. With --json, the last line on standard output is one object; its
@@ -38,7 +39,12 @@ declared DEAD, and other nodes took over its partitions.
   failover_ms   from the kill until every partition with a copy on the killed node has acknowledged
                 a tick that was sent after the kill; partitions without such ticks do not count
   refilled_ms   from the restart until every partition has all its copies again, nothing moves, and
-                the node owns its share")]
+                the node owns its share
+
+With --kill=all, the nodes keep a journal in the temporary directory; otherwise they have none. All
+of them are killed with SIGKILL after half of the rows, and restart at once. No acknowledged tick is
+sent again, so the checks prove that the journals had them. Of the three times, only refilled_ms
+is measured.")]
 pub struct DemoArgs {
     /// Number of nodes
     #[arg(
@@ -73,7 +79,7 @@ pub struct DemoArgs {
     /// File to feed instead: CSV or DBN, plain or compressed with zstd, gzip or zip
     #[arg(long, value_name = "FILE")]
     pub input: Option<PathBuf>,
-    /// Kill a node after half of the feed, and restart it
+    /// Kill a node after half of the feed, or all nodes, and restart them
     #[arg(
         long,
         value_name = "HOW",
@@ -114,6 +120,8 @@ pub enum Kill {
     Sigkill,
     /// SIGSTOP, and SIGCONT once other nodes have taken over
     Pause,
+    /// SIGKILL for all nodes, which then start from their journals
+    All,
 }
 
 impl Kill {
@@ -122,6 +130,7 @@ impl Kill {
         match self {
             Self::Sigkill => "sigkill",
             Self::Pause => "pause",
+            Self::All => "all",
         }
     }
 }
@@ -140,6 +149,11 @@ impl DemoArgs {
     /// The number of copies of every partition.
     pub(super) fn copies(&self) -> u8 {
         self.copies.unwrap_or(if self.nodes > 1 { 2 } else { 1 })
+    }
+
+    /// Whether all nodes are killed. Only then do they keep a journal.
+    pub(super) fn kills_all(&self) -> bool {
+        self.kill == Some(Kill::All)
     }
 
     pub(super) fn victim(&self) -> Victim {
@@ -161,7 +175,11 @@ impl DemoArgs {
                 self.copies()
             ));
         }
-        if self.kill.is_some() && (self.nodes < KILL_NODES_MIN || self.copies() < 2) {
+        if self.kills_all() && self.victim.is_some() {
+            return usage("--kill=all kills every node; leave out --victim".into());
+        }
+        let kills_one = self.kill.is_some() && !self.kills_all();
+        if kills_one && (self.nodes < KILL_NODES_MIN || self.copies() < 2) {
             return usage("--kill needs at least 3 nodes and 2 copies".into());
         }
         if let Victim::Named(name) = self.victim()
@@ -215,10 +233,12 @@ pub(super) mod tests {
         for victim in ["leader", "follower", "node-3"] {
             parsed(&["--kill", "--victim", victim]).unwrap().check().unwrap();
         }
+        parsed(&["--kill=all", "--nodes", "1"]).unwrap().check().unwrap();
         for line in [
             &["--kill", "--victim", "node-4"][..],
             &["--kill", "--nodes", "2"],
             &["--kill", "--copies", "1"],
+            &["--kill=all", "--victim", "leader"],
         ] {
             assert_eq!(parsed(line).unwrap().check().unwrap_err().exit_code(), 2, "{line:?}");
         }

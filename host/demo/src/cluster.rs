@@ -7,10 +7,12 @@
 
 use core::time::Duration;
 use std::fs::OpenOptions;
+use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use rustix::process::Signal;
 use serde_json::json;
 use tempfile::TempDir;
 use tokio::io::{AsyncBufReadExt, BufReader};
@@ -27,10 +29,14 @@ use zepto_core::lock::Lock;
 const START_WITHIN: Duration = Duration::from_secs(30);
 /// Time for a node to end after it closed its output.
 const END_WITHIN: Duration = Duration::from_secs(10);
+/// Time for a signal to take effect.
+pub(super) const SIGNAL_WITHIN: Duration = Duration::from_secs(5);
 /// Time between two checks of the child processes.
 const WATCH_EVERY: Duration = Duration::from_millis(50);
 /// The same during a measurement.
 const MEASURE_EVERY: Duration = Duration::from_millis(2);
+/// The address of a node that chooses its port.
+const ANY_PORT: &str = "127.0.0.1:0";
 
 /// The nodes, and the directory with their logs and data.
 #[derive(Debug)]
@@ -42,6 +48,7 @@ pub(super) struct Cluster {
     transport: Option<String>,
     secret_file: Option<PathBuf>,
     copies: u8,
+    has_journal: bool,
 }
 
 /// Name and address of a node.
@@ -64,6 +71,7 @@ impl Cluster {
             transport: args.transport.clone(),
             secret_file: args.secret.secret_file.clone(),
             copies: args.copies(),
+            has_journal: args.kills_all(),
         })
     }
 
@@ -91,7 +99,7 @@ impl Cluster {
     pub(super) async fn start_node(&self) -> Result<(), Failure> {
         let others = self.members();
         let name = name_of(others.len());
-        let (mut child, log) = self.spawn(&name, &others)?;
+        let (mut child, log) = self.spawn(&name, ANY_PORT, &others)?;
         let output = child.stdout.take();
         let node =
             Node { name: name.clone(), address: String::new(), child, log, is_victim: false };
@@ -99,18 +107,62 @@ impl Cluster {
         self.await_serving(&name, output).await
     }
 
+    /// Sends a signal to a node, whose end is no failure from then on.
+    pub(super) fn signal(&self, name: &str, signal: Signal) -> Result<(), Failure> {
+        let sent = self.with(name, |node| {
+            node.is_victim = true;
+            node.signal(signal)
+        });
+        sent.ok_or_else(|| Failure::failed("demo", format!("there is no node {name}")))?
+    }
+
+    /// Kills nodes at the same time, and checks that they have ended by signal 9.
+    pub(super) async fn kill(&self, names: &[String]) -> Result<(), Failure> {
+        names.iter().try_for_each(|name| self.signal(name, Signal::KILL))?;
+        for name in names {
+            let status = self.exit_of(name, SIGNAL_WITHIN).await;
+            if status.and_then(|status| status.signal()) != Some(Signal::KILL.as_raw()) {
+                let why = format!("{name} did not end by signal 9: {status:?}");
+                return Err(Failure::failed("demo", why));
+            }
+        }
+        Ok(())
+    }
+
     /// Restarts a node that has ended, with its data directory.
     pub(super) async fn restart(&self, name: &str) -> Result<(), Failure> {
-        let mut others = self.members();
+        let output = self.respawn(name, ANY_PORT, self.members())?;
+        self.await_serving(name, output).await
+    }
+
+    /// Restarts all nodes after they have ended, at the addresses that the producer knows. None
+    /// serves before a majority runs.
+    pub(super) async fn restart_all(&self) -> Result<(), Failure> {
+        let members = self.members();
+        let respawn = |(name, address): &Member| self.respawn(name, address, members.clone());
+        let outputs = members.iter().map(respawn).collect::<Result<Vec<_>, _>>()?;
+        for ((name, _), output) in members.iter().zip(outputs) {
+            self.await_serving(name, output).await?;
+        }
+        Ok(())
+    }
+
+    /// Replaces the process of a node that has ended, and returns the output of the new one.
+    fn respawn(
+        &self,
+        name: &str,
+        listen: &str,
+        mut others: Vec<Member>,
+    ) -> Result<Option<ChildStdout>, Failure> {
         others.retain(|(other, _)| other != name);
-        let (mut child, _) = self.spawn(name, &others)?;
+        let (mut child, _) = self.spawn(name, listen, &others)?;
         let output = child.stdout.take();
         self.with(name, |node| {
             node.address.clear();
             node.child = child;
             node.is_victim = false;
         });
-        self.await_serving(name, output).await
+        Ok(output)
     }
 
     async fn await_serving(&self, name: &str, out: Option<ChildStdout>) -> Result<(), Failure> {
@@ -139,20 +191,32 @@ impl Cluster {
         self.dir.path().join(format!("{name}.log"))
     }
 
-    fn spawn(&self, name: &str, others: &[Member]) -> Result<(Child, PathBuf), Failure> {
+    fn spawn(
+        &self,
+        name: &str,
+        listen: &str,
+        others: &[Member],
+    ) -> Result<(Child, PathBuf), Failure> {
         let log = self.log_of(name);
-        let child = self.spawn_logging(name, others, &log);
+        let child = self.spawn_logging(name, listen, others, &log);
         let child = child.map_err(|e| Failure::failed(&format!("cannot start {name}"), e));
         Ok((child?, log))
     }
 
-    fn spawn_logging(&self, name: &str, others: &[Member], log: &Path) -> std::io::Result<Child> {
+    fn spawn_logging(
+        &self,
+        name: &str,
+        listen: &str,
+        others: &[Member],
+        log: &Path,
+    ) -> std::io::Result<Child> {
         let (program, data_dir) = (std::env::current_exe()?, self.dir.path().join(name));
-        let command = node_command(&program, name, "127.0.0.1:0", &data_dir, &[]);
+        let command = node_command(&program, name, listen, &data_dir, &[]);
         let mut command = Command::from(command);
         command.args(["--profile", "fast", "--log", "info", "--copies", &self.copies.to_string()]);
         // The nodes share this machine, and each would choose shards for all of its cores.
         command.args(["--shards", "1"]);
+        command.args(["--journal", if self.has_journal { "on" } else { "off" }]);
         if let Some(memory) = &self.memory {
             command.args(["--memory", memory]);
         }

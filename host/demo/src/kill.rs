@@ -5,7 +5,6 @@
 //! deadline.
 
 use core::time::Duration;
-use std::os::unix::process::ExitStatusExt;
 
 use rustix::process::Signal;
 use tokio::task::JoinSet;
@@ -14,8 +13,8 @@ use zepto_client::Client;
 use zepto_core::topology::{MemberState, Placement};
 use zepto_core::{Incarnation, NodeId};
 
-use super::args::{Kill, Victim};
-use super::cluster::Cluster;
+use super::args::Victim;
+use super::cluster::{Cluster, SIGNAL_WITHIN};
 use super::display::Display;
 use super::form::{is_complete, shares};
 use super::outage::Outage;
@@ -23,8 +22,6 @@ use zepto_console::failure::Failure;
 use zepto_console::launch::log_tail;
 use zepto_load::pump::Gauges;
 
-/// Time for a signal to take effect.
-const SIGNAL_WITHIN: Duration = Duration::from_secs(5);
 /// Time for the other nodes to declare the node DEAD.
 const DECLARED_WITHIN: Duration = Duration::from_secs(30);
 /// Time for every affected partition to take ticks again after that.
@@ -32,13 +29,13 @@ const TAKES_WITHIN: Duration = Duration::from_secs(60);
 /// Time for a paused node that was declared DEAD to notice it and end.
 const ENDS_WITHIN: Duration = Duration::from_secs(30);
 /// Time for the restarted node to get its copies and its share.
-const REFILLED_WITHIN: Duration = Duration::from_secs(120);
+pub(super) const REFILLED_WITHIN: Duration = Duration::from_secs(120);
 /// Time for a node to answer.
 const ANSWER_WITHIN: Duration = Duration::from_secs(5);
 /// Time that a node waits for a new placement before it answers a poll.
 const POLL_WAIT: Duration = Duration::from_secs(1);
 /// Time between two checks of the counters of this process.
-const CHECK_EVERY: Duration = Duration::from_millis(2);
+pub(super) const CHECK_EVERY: Duration = Duration::from_millis(2);
 /// Time until a node that did not answer is polled again.
 const RETRY_AFTER: Duration = Duration::from_millis(20);
 
@@ -47,10 +44,9 @@ const DECLARED_DEAD_LOG: &str = "was declared DEAD";
 
 /// The scenario, and what it needs.
 pub(super) struct Scenario<'a> {
-    pub(super) kill: Kill,
+    /// Whether the node is paused instead of killed.
+    pub(super) pauses: bool,
     pub(super) victim: Victim,
-    /// Number of rows before the kill.
-    pub(super) half: u64,
     pub(super) cluster: &'a Cluster,
     pub(super) client: &'a Client,
     pub(super) gauges: &'a Gauges,
@@ -92,9 +88,6 @@ impl Target {
 impl Scenario<'_> {
     /// Runs the scenario while the feed is sent.
     pub(super) async fn run(&self) -> Result<Recovery, Failure> {
-        while self.gauges.sent() < self.half {
-            sleep(CHECK_EVERY).await;
-        }
         let (target, before) = self.choose_target().await?;
         let others: Vec<(String, String)> = {
             let members = self.cluster.members().into_iter();
@@ -118,7 +111,7 @@ impl Scenario<'_> {
             "every partition takes ticks again {} ms after the kill",
             self.outage.measure(detection).length.as_millis()
         ));
-        if self.kill == Kill::Pause {
+        if self.pauses {
             self.resume(&target).await?;
         }
         let refilled = self.restart_target(&target).await?;
@@ -180,36 +173,17 @@ impl Scenario<'_> {
     /// Kills or pauses the node, and checks that it worked. Returns when the signal was sent.
     async fn kill_target(&self, target: &Target, before: &Placement) -> Result<Instant, Failure> {
         let name = &target.name;
-        let signal = match self.kill {
-            Kill::Sigkill => Signal::KILL,
-            Kill::Pause => Signal::STOP,
-        };
         let killed_at = Instant::now();
-        let sent = self.cluster.with(name, |node| {
-            node.is_victim = true;
-            node.signal(signal)
-        });
-        sent.ok_or_else(|| scenario_failed("the victim is gone"))??;
-        match self.kill {
-            Kill::Sigkill => {
-                let status = self.cluster.exit_of(name, SIGNAL_WITHIN).await;
-                if status.and_then(|status| status.signal()) != Some(Signal::KILL.as_raw()) {
-                    return Err(scenario_failed(&format!(
-                        "{name} did not end by signal 9: {status:?}"
-                    )));
-                }
+        if self.pauses {
+            self.cluster.signal(name, Signal::STOP)?;
+            if !self.cluster.wait_paused(name, SIGNAL_WITHIN).await {
+                return Err(scenario_failed(&format!("{name} is not stopped after SIGSTOP")));
             }
-            Kill::Pause => {
-                if !self.cluster.wait_paused(name, SIGNAL_WITHIN).await {
-                    return Err(scenario_failed(&format!("{name} is not stopped after SIGSTOP")));
-                }
-            }
+        } else {
+            self.cluster.kill(core::slice::from_ref(name)).await?;
         }
         self.outage.begin(killed_at, before, target.node);
-        let what = match self.kill {
-            Kill::Sigkill => "killed",
-            Kill::Pause => "stopped",
-        };
+        let what = if self.pauses { "stopped" } else { "killed" };
         let leads = if target.leads { ", which leads the control log," } else { "" };
         let sent = zepto_console::format::count(self.gauges.sent());
         self.log(&format!("{name}{leads} {what} after {sent} ticks"));
@@ -293,8 +267,7 @@ impl Scenario<'_> {
         if !self.cluster.wait_paused(name, Duration::ZERO).await {
             return Err(scenario_failed(&format!("{name} did not stay stopped")));
         }
-        let sent = self.cluster.with(name, |node| node.signal(Signal::CONT));
-        sent.ok_or_else(|| scenario_failed("the victim is gone"))??;
+        self.cluster.signal(name, Signal::CONT)?;
         let log = self.cluster.log_of(name);
         let Some(status) = self.cluster.exit_of(name, ENDS_WITHIN).await else {
             let seconds = ENDS_WITHIN.as_secs();
@@ -330,6 +303,6 @@ impl Scenario<'_> {
     }
 }
 
-fn scenario_failed(what: &str) -> Failure {
+pub(super) fn scenario_failed(what: &str) -> Failure {
     Failure::failed("demo: --kill", what)
 }

@@ -2,13 +2,14 @@
 //!
 //! The demo starts real nodes as child processes and feeds them through one producer. It compares
 //! the answers of every node with its own tally, reads every row back, and stops the nodes. With
-//! `--kill`, one node is lost during the feed and returns. Every wait has a deadline. If a node
-//! ends unexpectedly, the demo fails with the name of the node.
+//! `--kill`, one node is lost during the feed and returns, or all of them. Every wait has a
+//! deadline. If a node ends unexpectedly, the demo fails with the name of the node.
 
 #![forbid(unsafe_code)]
 
 mod args;
 mod cluster;
+mod crash;
 mod display;
 mod form;
 mod kill;
@@ -24,14 +25,15 @@ use core::time::Duration;
 use std::sync::Arc;
 
 pub use args::{DemoArgs, Kill};
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use zepto_client::{Client, ClientOptions, ProducerOptions};
 
 use crate::tally::Tally;
 use cluster::Cluster;
+use crash::{Crash, crash};
 use display::{Display, while_shown};
 use form::form;
-use kill::{Recovery, Scenario};
+use kill::{CHECK_EVERY, Recovery, Scenario};
 use outage::Outage;
 use outcome::{Failover, Outcome, Verified, conclude};
 use verify::{Symbol, TABLE, verify};
@@ -212,7 +214,8 @@ async fn feed_and_verify(
     let feeding = feed_all(client.clone(), feed, plan, watched, Arc::clone(gauges));
     let scenario = run_scenario(args, plan, cluster, &client, gauges, &outage, display);
     let both = async { tokio::try_join!(feeding, scenario) };
-    let (fed, recovery) = while_shown(display, &client, cluster, gauges, progress, both).await?;
+    let (fed, (recovery, crash)) =
+        while_shown(display, &client, cluster, gauges, progress, both).await?;
     let failover =
         recovery.map(|recovery| Failover { outage: outage.measure(recovery.detection), recovery });
     let Fed { pumped, tally, feed } = fed;
@@ -220,6 +223,8 @@ async fn feed_and_verify(
     let symbols: Vec<Symbol> =
         symbols.map(|(name, id)| Symbol { name: name.clone(), id: *id }).collect();
     let findings = verify(&client, &cluster.members(), &tally, &symbols, display).await?;
+    let refilled = failover.as_ref().map(|failover| failover.recovery.refilled);
+    let refilled = refilled.or(crash.map(|crash| crash.refilled));
     let outcome = Outcome {
         nodes: args.nodes.into(),
         sent: tally.rows(),
@@ -236,11 +241,12 @@ async fn feed_and_verify(
         victim: failover.as_ref().map(|failover| failover.recovery.victim.clone()),
         detection_ms: failover.as_ref().map(|s| s.recovery.detection.as_millis() as u64),
         failover_ms: failover.as_ref().map(|s| s.outage.length.as_millis() as u64),
-        refilled_ms: failover.as_ref().map(|s| s.recovery.refilled.as_millis() as u64),
+        refilled_ms: refilled.map(|time| time.as_millis() as u64),
     };
-    Ok(Verified { outcome, pumped, findings, failover })
+    Ok(Verified { outcome, pumped, findings, failover, crash })
 }
 
+/// Kills one node or all of them after half of the rows, if the arguments ask for it.
 async fn run_scenario(
     args: &DemoArgs,
     plan: Option<Plan>,
@@ -249,11 +255,17 @@ async fn run_scenario(
     gauges: &Gauges,
     outage: &Outage,
     display: &Display,
-) -> Result<Option<Recovery>, Failure> {
-    let (Some(kill), Some(plan)) = (args.kill, plan) else { return Ok(None) };
-    let (victim, half) = (args.victim(), plan.half);
-    let scenario = Scenario { kill, victim, half, cluster, client, gauges, outage, display };
-    scenario.run().await.map(Some)
+) -> Result<(Option<Recovery>, Option<Crash>), Failure> {
+    let Some(plan) = plan else { return Ok((None, None)) };
+    while gauges.sent() < plan.half {
+        sleep(CHECK_EVERY).await;
+    }
+    if args.kills_all() {
+        return Ok((None, Some(crash(cluster, client, gauges, display).await?)));
+    }
+    let (pauses, victim) = (args.kill == Some(Kill::Pause), args.victim());
+    let scenario = Scenario { pauses, victim, cluster, client, gauges, outage, display };
+    Ok((Some(scenario.run().await?), None))
 }
 
 fn explain(error: &PumpError) -> String {

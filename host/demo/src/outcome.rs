@@ -3,6 +3,7 @@
 use serde::Serialize;
 
 use super::args::DemoArgs;
+use super::crash::Crash;
 use super::kill::Recovery;
 use super::outage::Measured;
 use super::verify::Findings;
@@ -45,6 +46,7 @@ pub(super) struct Verified {
     pub(super) pumped: Pumped,
     pub(super) findings: Findings,
     pub(super) failover: Option<Failover>,
+    pub(super) crash: Option<Crash>,
 }
 
 /// Prints the result. Fails if any check failed.
@@ -53,8 +55,9 @@ pub(super) fn conclude(
     verified: &Verified,
     is_stopped_cleanly: bool,
 ) -> Result<(), Failure> {
-    let Verified { outcome, pumped, findings, failover } = verified;
-    let text = text(outcome, failover.as_ref());
+    let Verified { outcome, pumped, findings, failover, crash } = verified;
+    let mut text = text(outcome, failover.as_ref());
+    text.extend(crash.as_ref().map(text_of_crash));
     if args.json {
         eprint!("{text}");
     } else {
@@ -72,6 +75,9 @@ pub(super) fn conclude(
     wrong.extend(unacknowledged(pumped));
     wrong.extend(wrong_counts(outcome));
     wrong.extend(failover.as_ref().and_then(wrong_outage));
+    if crash.is_some_and(|crash| crash.acked == 0) {
+        wrong.push("no tick was acknowledged before the kill, so the journals were empty".into());
+    }
     if !is_stopped_cleanly {
         wrong.push("a node did not stop cleanly".into());
     }
@@ -138,6 +144,17 @@ fn text_of_kill(kill: &str, Failover { recovery, outage }: &Failover) -> String 
     )
 }
 
+fn text_of_crash(Crash { acked, serving, refilled }: &Crash) -> String {
+    let acked = format::count(*acked);
+    let [serving, refilled] =
+        [serving, refilled].map(|time| format::count(time.as_millis() as u64));
+    format!(
+        "all nodes lost by sigkill, with {acked} acknowledged ticks in their journals\n\
+         {serving} ms from the restart until all served, {refilled} ms until they had their copies \
+         and shares\n"
+    )
+}
+
 #[cfg(test)]
 mod tests {
     use core::time::Duration;
@@ -188,7 +205,7 @@ mod tests {
             end: Ok(()),
         };
         let findings = Findings::default();
-        conclude(&args, &Verified { outcome, pumped, findings, failover }, true)
+        conclude(&args, &Verified { outcome, pumped, findings, failover, crash: None }, true)
     }
 
     #[test]
