@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Builds the packages from programs that exist already, and uses what is in them: a node takes ticks,
-# answers queries and stops, as an ordinary user whose root file system is read-only.
+# answers queries, has the ticks again after a kill, and stops, as an ordinary user whose root file
+# system is read-only.
 #   packaging/test.sh [TARGET_DIR]
 # The default is target/ci. It needs root, for mounts and a network of its own, and dpkg-dev.
 set -euo pipefail
@@ -30,6 +31,20 @@ shows() {
     return 1
 }
 
+# Starts a node with the command in $inside, sets $node, and waits for it: start ARGUMENTS...
+start() {
+    "${inside[@]}" zepto-host run --node-id a "$@" 2>"$work/log" &
+    node=$!
+    local tries=0
+    until "${inside[@]}" zepto-host query count --at $at >/dev/null 2>&1; do
+        if ! kill -0 $node 2>/dev/null || [ $((tries += 1)) -gt 100 ]; then
+            cat "$work/log"
+            return 1
+        fi
+        sleep 0.2
+    done
+}
+
 # Starts a node in $root, which becomes read-only, and uses it: use ARGUMENTS...
 use() {
     mount --bind "$root" "$root"
@@ -37,17 +52,13 @@ use() {
     mount -t proc proc "$root/proc"
     mount -t tmpfs -o uid=$user,gid=$user tmpfs "$root/var/lib/zepto"
     local inside=(chroot "--userspec=$user:$user" "$root")
-    "${inside[@]}" zepto-host run --node-id a "$@" 2>"$work/log" &
-    local node=$! tries=0
-    until "${inside[@]}" zepto-host status --at $at >/dev/null 2>&1; do
-        if ! kill -0 $node 2>/dev/null || [ $((tries += 1)) -gt 100 ]; then
-            cat "$work/log"
-            return 1
-        fi
-        sleep 0.2
-    done
+    local node
+    start "$@"
     printf 'ts_ns,symbol,kind,price,size\n1723161600000000000,spot:BTCUSDT,trade,61700.5,0.25\n' |
         "${inside[@]}" zepto-host feed - --to $at
+    kill -KILL $node
+    wait $node 2>/dev/null || [ $? -eq 137 ]
+    start "$@"
     shows 61700.5 "${inside[@]}" zepto-host query vwap spot:BTCUSDT --at $at
     [ ! -e "$root/usr/bin/feed" ] || shows 'acknowledged 100000, refused 0' "${inside[@]}" feed $at
     kill $node

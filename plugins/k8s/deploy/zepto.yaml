@@ -150,6 +150,7 @@ spec:
             - name: admin
               containerPort: 9900
               protocol: TCP
+          # /healthz also answers while the node replays its journal, so no probe limits the replay.
           startupProbe:
             httpGet:
               path: /healthz
@@ -192,7 +193,9 @@ spec:
           secret:
             secretName: zepto
             defaultMode: 0440
-  # Holds the identity and the control log. Ticks are only in memory.
+  # Holds the identity, the control log and the journal. The journal needs 1.5 times --memory plus
+  # 384 MiB, and more while checkpoints fall behind. Kubernetes refuses another size for a
+  # StatefulSet that exists; docs/kubernetes.md says how to change it.
   volumeClaimTemplates:
     - metadata:
         name: data
@@ -202,4 +205,4 @@ spec:
         accessModes: ["ReadWriteOnce"]
         resources:
           requests:
-            storage: 1Gi
+            storage: 4Gi
