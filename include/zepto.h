@@ -32,7 +32,7 @@
 #define ZEPTO_ABI_MAJOR 1
 
 // Minor version of the interface: adds functions and fields.
-#define ZEPTO_ABI_MINOR 6
+#define ZEPTO_ABI_MINOR 7
 
 // Success.
 #define ZEPTO_OK 0
@@ -109,11 +109,16 @@
 // Do not use shared memory, even with nodes on this machine.
 #define ZEPTO_CLIENT_NO_SHARED_MEMORY 1
 
-// Acknowledge a tick once the declared number of copies have it.
+// Acknowledge a tick once the declared number of copies have it. With a journal they have written
+// it, so it survives the death of all processes.
 #define ZEPTO_DURABILITY_REPLICATED 0
 
 // Acknowledge a tick once its owner has it in memory.
 #define ZEPTO_DURABILITY_MEMORY 1
+
+// Acknowledge a tick once it is on the disks of all copies, so that it survives a power cut. In a
+// cluster without journal, `zepto_producer_open` fails with `ZEPTO_E_UNSUPPORTED`. Since 1.7.
+#define ZEPTO_DURABILITY_SYNCED 2
 
 // Keep the outcomes of the last million ticks, for `zepto_outcome`.
 #define ZEPTO_PRODUCER_TICKETS 1
@@ -154,7 +159,7 @@
 // Ticks are still returning from snapshots.
 #define ZEPTO_PROBLEM_RETURNING 6
 
-// Acknowledged ticks were lost within the last day.
+// Acknowledged ticks were lost within the last day, or may have been.
 #define ZEPTO_PROBLEM_LOST_TICKS 7
 
 // Some partitions have fewer copies than declared.
@@ -166,11 +171,23 @@
 // The node has refused ticks, because its memory was full.
 #define ZEPTO_PROBLEM_FULL_MEMORY 10
 
+// The disk of the node's journal is full, so ticks are refused. Since 1.7.
+#define ZEPTO_PROBLEM_FULL_DISK 11
+
+// The disk of the node's journal has failed, so the node only answers queries. Since 1.7.
+#define ZEPTO_PROBLEM_FAILED_JOURNAL 12
+
+// The node found damaged files in its journal when it started. Since 1.7.
+#define ZEPTO_PROBLEM_DAMAGED_JOURNAL 13
+
 // Missing values are null: a receive time of 0, and the price of a tick without one.
 #define ZEPTO_ARROW_NULLS 1
 
 // Add a column with the name of the symbol, `symbol_name`, after the others. It is a dictionary.
 #define ZEPTO_ARROW_NAMES 2
+
+// Select all symbols of the table. Then `symbols_len` must be 0.
+#define ZEPTO_DELETION_ALL_SYMBOLS 1
 
 // Data was lost, or a component stopped.
 #define ZEPTO_LOG_ERROR 1
@@ -412,9 +429,10 @@ typedef struct zepto_gaps {
   uint32_t struct_size;
   // Number of partitions whose ticks are still returning from snapshots.
   uint32_t returning_partitions;
-  // When the node last noticed that ticks were lost, ns since 1970; 0 if not within a day.
+  // When the node last noticed that ticks were lost, or may have been in a power cut, ns since
+  // 1970; 0 if not within a day.
   uint64_t lost_at_ns;
-  // Changes whenever a partition begins empty again; 0 for an unknown symbol.
+  // Changes whenever a partition begins empty again or is shortened; 0 for an unknown symbol.
   uint64_t generation;
 } zepto_gaps;
 
@@ -478,6 +496,26 @@ typedef struct ArrowArray {
 } ArrowArray;
 
 #endif  // ARROW_C_DATA_INTERFACE
+
+// The ticks to delete, of all kinds. Zero the struct and set the fields you need. Since 1.7.
+typedef struct zepto_deletion {
+  // `sizeof` of this struct.
+  uint32_t struct_size;
+  // Table of the symbols.
+  uint32_t table;
+  // Symbol names.
+  const struct zepto_str *symbols;
+  // Number of names: 1 to 4096, or 0 with `ZEPTO_DELETION_ALL_SYMBOLS`.
+  uint32_t symbols_len;
+  // `ZEPTO_DELETION_*`.
+  uint32_t flags;
+  // Start of the range of event times, inclusive, ns since 1970.
+  uint64_t from_ns;
+  // End of the range, exclusive; 0 is no end.
+  uint64_t to_ns;
+  // Time for the answer, ns; 0 is 10 seconds.
+  uint64_t timeout_ns;
+} zepto_deletion;
 
 // Called with a log line: level, module of the library, and text. Both texts are valid only during
 // the call. The function must not throw. Functions that are not [callback-safe] fail in it, and
@@ -1162,6 +1200,55 @@ zepto_status zepto_snapshots_json(const struct zepto_client *client,
                                   uint64_t timeout_ns,
                                   struct zepto_text **out,
                                   struct zepto_error **error);
+
+// Makes all nodes of the cluster keep a journal, for good, and waits until those that run have
+// written their ticks. It does no harm if they have one. A cluster has none at first if it was
+// founded by a node inside a program, or by an older version. After `ZEPTO_E_TIMEOUT`, call it
+// again to wait longer. Since 1.7. [any thread] [not callback-safe]
+//
+// Requirements:
+// `client` must be a valid handle, `error` NULL or writable.
+ZEPTO_API
+zepto_status zepto_journal_on(const struct zepto_client *client,
+                              uint64_t timeout_ns,
+                              struct zepto_error **error);
+
+// Waits until all ticks that were acknowledged before, to any producer, are on the disks of their
+// copies, so that they survive a power cut. Call `zepto_flush` first. Fails with
+// `ZEPTO_E_UNSUPPORTED` if the cluster has no journal. Since 1.7. [any thread] [not callback-safe]
+//
+// Requirements:
+// `client` must be a valid handle, `error` NULL or writable.
+ZEPTO_API
+zepto_status zepto_sync(const struct zepto_client *client,
+                        uint64_t timeout_ns,
+                        struct zepto_error **error);
+
+// Counts the ticks that `zepto_delete` would delete now. Since 1.7.
+// [any thread] [not callback-safe]
+//
+// Requirements:
+// `client` must be a valid handle, `deletion` and its names readable, `ticks` and `error` NULL or
+// writable.
+ZEPTO_API
+zepto_status zepto_count_to_delete(const struct zepto_client *client,
+                                   const struct zepto_deletion *deletion,
+                                   uint64_t *ticks,
+                                   struct zepto_error **error);
+
+// Deletes ticks for good, and returns when all running copies have done it. `ticks` receives their
+// number, unless it is NULL. Ticks that arrive later stay, and so do snapshots. Nothing is deleted
+// after `ZEPTO_E_NOT_FOUND`, if a name is unknown, or after `ZEPTO_E_REFUSED`, while a partition
+// is offline or ticks return from snapshots. Since 1.7.
+// [any thread] [not callback-safe]
+//
+// Requirements:
+// Same as `zepto_count_to_delete`.
+ZEPTO_API
+zepto_status zepto_delete(const struct zepto_client *client,
+                          const struct zepto_deletion *deletion,
+                          uint64_t *ticks,
+                          struct zepto_error **error);
 
 // Passes the log lines of the whole library from `ZEPTO_LOG_ERROR` to `level` to `log`. With NULL,
 // the default, they are dropped. Any thread inside the library calls `log`, also concurrently, and

@@ -33,6 +33,7 @@ inline constexpr status busy = ZEPTO_E_BUSY;
 enum durability : uint32_t {
   replicated = ZEPTO_DURABILITY_REPLICATED,  // once the declared number of copies have the tick
   memory = ZEPTO_DURABILITY_MEMORY,          // once the owner has the tick in memory
+  synced = ZEPTO_DURABILITY_SYNCED,          // once it is on the disks of all copies
 };
 
 class error : public std::runtime_error {
@@ -255,6 +256,16 @@ struct query {
   }
 };
 
+// The ticks to delete, of all kinds.
+struct deletion {
+  std::vector<std::string> symbols;  // empty only with all_symbols
+  uint64_t from_ns = 0;
+  uint64_t to_ns = 0;  // exclusive; 0 is no end
+  uint16_t table = 0;
+  bool all_symbols = false;
+  nanoseconds timeout{};  // 0 is 10 seconds
+};
+
 // Something that is wrong in the cluster.
 struct problem {
   uint32_t kind;     // ZEPTO_PROBLEM_*
@@ -445,6 +456,24 @@ class client {
       page(zepto_ticks_data(before.get()), zepto_ticks_count(before.get()));
     } while (zepto_ticks_more(before.get()));
   }
+  // Waits until all acknowledged ticks are on the disks.  Throws if the cluster has no journal.
+  void sync(nanoseconds within = std::chrono::minutes(1)) const {
+    zepto_error *why = nullptr;
+    const zepto_status code = zepto_sync(handle_.get(), detail::ns(within), &why);
+    detail::check(code, why);
+  }
+  // Makes all nodes keep a journal, for good, and waits until they have written their ticks.
+  void journal_on(nanoseconds within = std::chrono::minutes(10)) const {
+    zepto_error *why = nullptr;
+    const zepto_status code = zepto_journal_on(handle_.get(), detail::ns(within), &why);
+    detail::check(code, why);
+  }
+  // The number of ticks that delete_ticks would delete now.
+  uint64_t count_to_delete(const deletion &which) const {
+    return ticks_of(zepto_count_to_delete, which);
+  }
+  // Deletes ticks for good, and returns their number.
+  uint64_t delete_ticks(const deletion &which) const { return ticks_of(zepto_delete, which); }
   // Returns JSON like `zepto-host status --json`.  An empty address selects any member.
   std::string status(std::string_view address = {},
                      nanoseconds within = std::chrono::seconds(5)) const {
@@ -494,6 +523,24 @@ class client {
     const zepto_status code = function(handle_.get(), &q, &answer, &why);
     detail::check(code, why);
     return answer;
+  }
+  uint64_t ticks_of(decltype(&zepto_delete) function, const deletion &which) const {
+    std::vector<zepto_str> names;
+    for (const std::string &name : which.symbols) names.push_back(detail::str(name));
+    zepto_deletion d{};
+    d.struct_size = sizeof d;
+    d.table = which.table;
+    d.symbols = names.data();
+    d.symbols_len = static_cast<uint32_t>(names.size());
+    d.flags = which.all_symbols ? ZEPTO_DELETION_ALL_SYMBOLS : 0u;
+    d.from_ns = which.from_ns;
+    d.to_ns = which.to_ns;
+    d.timeout_ns = detail::ns_or_default(which.timeout);
+    uint64_t ticks = 0;
+    zepto_error *why = nullptr;
+    const zepto_status code = function(handle_.get(), &d, &ticks, &why);
+    detail::check(code, why);
+    return ticks;
   }
   template <class Fetch>
   static std::vector<zepto_aggregate> all_bars(query &question, Fetch fetch) {

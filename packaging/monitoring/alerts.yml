@@ -9,7 +9,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} does not answer"
-          description: Start the node again. It is empty at first and gets its share of the partitions.
+          description: Start the node again. It catches up and gets its share of the partitions.
       - alert: ZeptoNoLeader
         expr: zepto_control_log_has_leader == 0
         for: 30s
@@ -29,10 +29,10 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "Some partitions of {{ $labels.job }} have lost their ticks"
+          summary: "Some partitions of {{ $labels.job }} have lost ticks, or may have"
           description: >-
             `zepto-host status` shows when, which node had the last copy, and which ticks have returned. Ticks of a
-            snapshot return with `zepto-host snapshot restore`.
+            snapshot return with `zepto-host snapshot restore`. After a power cut, repeat the feeds that were running.
       - alert: ZeptoReturnTakesLong
         expr: max by (job) (zepto_restore_running) > 0
         for: 10m
@@ -53,6 +53,33 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} refuses ticks, because its memory is full"
           description: Raise `--memory`, add a node, or set `[retention]`.
+      - alert: ZeptoDiskFull
+        expr: zepto_journal_state{state="full"} == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} refuses ticks, because the disk of its journal is full"
+          description: Free space on the disk that `zepto-host journal status` names. The node then goes on by itself.
+      - alert: ZeptoJournalFailed
+        expr: zepto_journal_state{state="failed"} == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot write its journal, and only answers queries"
+          description: >-
+            It has the only copy of some ticks. `zepto-host journal status` names the error. Save the ticks with
+            `zepto-host snapshot create` to another disk before you restart the node.
+      - alert: ZeptoJournalDamaged
+        expr: zepto_journal_damaged_files > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} found {{ $value }} damaged files in its journal when it started"
+          description: >-
+            `zepto-host journal status` lists them, and `zepto-host status` shows whether ticks are missing. Check the disk.
+      - alert: ZeptoCheckpointsFail
+        expr: increase(zepto_journal_checkpoints_failed_total[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot write checkpoints, so its journal grows"
+          description: The log of the node says why. Without checkpoints the disk fills up, and a start takes longer.
       - alert: ZeptoTooManyClients
         expr: increase(zepto_rpc_connections_turned_away_total{reason="full"}[5m]) > 0
         labels: {severity: warning}

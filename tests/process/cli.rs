@@ -4,11 +4,12 @@ use std::net::TcpListener;
 use zepto_tests::harness::process::zepto_host;
 use zepto_tests::harness::{Host, LONG, Process, SOON, Watchdog, data, run};
 
-const COMMANDS: [&str; 14] = [
+const COMMANDS: [&str; 16] = [
     "run",
     "demo",
     "feed",
     "query",
+    "delete",
     "status",
     "rebalance",
     "drain",
@@ -18,6 +19,7 @@ const COMMANDS: [&str; 14] = [
     "weight",
     "zone",
     "recover",
+    "journal",
     "completions",
 ];
 
@@ -74,6 +76,39 @@ fn address_comes_from_the_flag_or_else_the_environment() {
     let gone = gone.to_string();
     with(&gone, &["status"]).code(3).reports(&[&gone]);
     with(&node.address, &["status", "--at", &gone]).code(3).reports(&[&gone]);
+}
+
+#[test]
+fn journal_is_switched_on_and_ticks_are_deleted_only_with_yes() {
+    let _watchdog = Watchdog::new(LONG);
+    let directory = tempfile::tempdir().expect("a directory");
+    let node = Host::start("a", &directory.path().join("a"), &[], &["--journal", "off"]);
+    node.wait_ready();
+    let made = data::make(directory.path(), 100);
+    let file = made.file.to_string_lossy();
+    let feed = |more: &[&str]| run([&["feed", &file, "--to", &node.address], more].concat(), LONG);
+    let state = || node.run(&["status", "--json"]).code(0).json()["journal"]["state"].clone();
+    feed(&["--durability", "synced"]).code(1).reports(&["zepto-host journal on"]);
+    feed(&["--durability", "synced", "--memory-only"]).code(2).reports(&["--memory-only"]);
+    assert_eq!((state(), node.ticks()), ("off".into(), 0));
+    node.run(&["journal", "on"]).code(0);
+    assert_eq!(state(), "on");
+    let nodes = &node.run(&["journal", "status", "--json"]).code(0).json()["nodes"];
+    assert!(nodes[0]["name"] == "a" && nodes[0]["journal"]["state"] == "on", "{nodes}");
+    feed(&["--durability", "synced"]).code(0);
+
+    let delete = |words: &[&str]| node.run(&[&["delete", "--json"], words].concat());
+    delete(&["--yes"]).code(2).reports(&["SYMBOL"]);
+    delete(&["--yes", "--all-symbols", "A"]).code(2).reports(&["--all-symbols"]);
+    let backwards = ["--yes", "--all-symbols", "--from", "2024-08-09", "--to", "2024-08-08"];
+    delete(&backwards).code(2).reports(&["--from is not before --to"]);
+    delete(&["--yes", "no-such-name"]).code(1).reports(&["no-such-name"]);
+    let counted = delete(&["--all-symbols"]).code(0).json();
+    assert!(counted["ticks"] == 100 && counted["deleted"] == false, "{counted}");
+    assert_eq!(node.ticks(), 100);
+    let deleted = delete(&["--all-symbols", "--yes"]).code(0).json();
+    assert!(deleted["ticks"] == 100 && deleted["deleted"] == true, "{deleted}");
+    assert_eq!(node.run(&["query", "count"]).code(0).stdout, "0\n");
 }
 
 #[test]

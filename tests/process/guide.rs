@@ -74,7 +74,7 @@ fn documented_programs_work() {
     let secret = directory.join("zepto.secret");
     fs::write(&secret, "0123456789abcdef".repeat(4)).expect("a file");
     fs::set_permissions(&secret, fs::Permissions::from_mode(0o600)).expect("a file");
-    let open = Host::start("a", &directory.join("a"), &[], &[]);
+    let open = Host::start("a", &directory.join("a"), &[], &["--journal", "on"]);
     let flags = ["--secret-file", &secret.to_string_lossy()];
     let secured = Host::start("b", &directory.join("b"), &[], &flags);
     open.wait_ready();

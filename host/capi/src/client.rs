@@ -127,12 +127,7 @@ impl Connect {
             return Err(Failure::null("seeds"));
         }
         // SAFETY: the caller guarantees `seeds_len` elements.
-        let seeds = unsafe { core::slice::from_raw_parts(options.seeds, count) };
-        let read = |seed: &zepto_str| {
-            // SAFETY: guaranteed by the caller.
-            unsafe { seed.read("seed") }.map(str::to_owned)
-        };
-        let seeds = seeds.iter().map(read).collect::<Result<Vec<_>, _>>()?;
+        let seeds = unsafe { zepto_str::read_all(options.seeds, count, "seeds") }?;
         // SAFETY: guaranteed by the caller.
         let name = unsafe { options.name.read("name") }?;
         // SAFETY: guaranteed by the caller.

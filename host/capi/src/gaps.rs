@@ -15,9 +15,10 @@ pub struct zepto_gaps {
     pub struct_size: u32,
     /// Number of partitions whose ticks are still returning from snapshots.
     pub returning_partitions: u32,
-    /// When the node last noticed that ticks were lost, ns since 1970; 0 if not within a day.
+    /// When the node last noticed that ticks were lost, or may have been in a power cut, ns since
+    /// 1970; 0 if not within a day.
     pub lost_at_ns: u64,
-    /// Changes whenever a partition begins empty again; 0 for an unknown symbol.
+    /// Changes whenever a partition begins empty again or is shortened; 0 for an unknown symbol.
     pub generation: u64,
 }
 extensible!(zepto_gaps = 24);

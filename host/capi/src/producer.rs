@@ -10,17 +10,21 @@ use crate::status::*;
 use crate::text::zepto_str;
 use crate::tick::zepto_tick;
 use ::zepto_client::producer::IngestError;
-use ::zepto_client::{ProducerOptions, TickProducer};
+use ::zepto_client::{Durability, ProducerOptions, TickProducer};
 use core::cell::UnsafeCell;
 use core::sync::atomic::{AtomicU64, Ordering};
 use core::time::Duration;
 use std::os::fd::AsRawFd;
 use std::sync::Arc;
 
-/// Acknowledge a tick once the declared number of copies have it.
+/// Acknowledge a tick once the declared number of copies have it. With a journal they have written
+/// it, so it survives the death of all processes.
 pub const ZEPTO_DURABILITY_REPLICATED: u32 = 0;
 /// Acknowledge a tick once its owner has it in memory.
 pub const ZEPTO_DURABILITY_MEMORY: u32 = 1;
+/// Acknowledge a tick once it is on the disks of all copies, so that it survives a power cut. In a
+/// cluster without journal, `zepto_producer_open` fails with `ZEPTO_E_UNSUPPORTED`. Since 1.7.
+pub const ZEPTO_DURABILITY_SYNCED: u32 = 2;
 /// Keep the outcomes of the last million ticks, for `zepto_outcome`.
 pub const ZEPTO_PRODUCER_TICKETS: u32 = 1;
 
@@ -150,17 +154,18 @@ pub unsafe extern "C" fn zepto_producer_open(
         // SAFETY: guaranteed by the caller.
         let out = unsafe { Out::clear(out, "out") }?;
         not_in_callback()?;
-        let mut parsed = ProducerOptions::default();
+        let mut parsed = Default::default();
         if !options.is_null() {
             // SAFETY: guaranteed by the caller.
             parsed = read_options(unsafe { sized::read(options) }?)?;
         }
-        let producer = client.shared.client.producer(parsed);
+        let (shared, (durability, options)) = (&client.shared, parsed);
+        let producer = shared.block_on(shared.client.producer_for(durability, options))??;
         let opened = zepto_producer {
             state: HandleState::new(),
             owner: AtomicU64::new(0),
             producer: UnsafeCell::new(producer),
-            shared: Arc::clone(&client.shared),
+            shared: Arc::clone(shared),
         };
         out.put(opened)
     };
@@ -168,11 +173,12 @@ pub unsafe extern "C" fn zepto_producer_open(
     unsafe { client::with_client(client, error, body) }
 }
 
-fn read_options(options: zepto_producer_options) -> Result<ProducerOptions, Failure> {
+fn read_options(options: zepto_producer_options) -> Result<(Durability, ProducerOptions), Failure> {
     let default = ProducerOptions::default();
-    let memory_only = match options.durability {
-        ZEPTO_DURABILITY_REPLICATED => false,
-        ZEPTO_DURABILITY_MEMORY => true,
+    let durability = match options.durability {
+        ZEPTO_DURABILITY_REPLICATED => Durability::Replicated,
+        ZEPTO_DURABILITY_MEMORY => Durability::Memory,
+        ZEPTO_DURABILITY_SYNCED => Durability::Synced,
         other => return Err(Failure::invalid(format!("durability {other} is unknown"))),
     };
     if options.flags & !ZEPTO_PRODUCER_TICKETS != 0 {
@@ -190,7 +196,7 @@ fn read_options(options: zepto_producer_options) -> Result<ProducerOptions, Fail
             return Err(Failure::invalid(text));
         }
     };
-    Ok(ProducerOptions { lane_slots, memory_only, tickets: options.flags != 0, feed: None })
+    Ok((durability, ProducerOptions { lane_slots, tickets: options.flags != 0, ..default }))
 }
 
 /// Returns the id of a symbol name, and issues one if the name is new. Ticks that were taken are
@@ -242,15 +248,11 @@ pub unsafe extern "C" fn zepto_symbols(
     error: *mut *mut zepto_error,
 ) -> zepto_status {
     let body = |producer: &mut TickProducer| {
-        if count > 0 && (names.is_null() || out.is_null()) {
-            return Err(Failure::null(if names.is_null() { "names" } else { "out" }));
-        }
         // SAFETY: the caller guarantees `count` elements.
-        let names = unsafe { batch(names, count) }.iter().map(|name| {
-            // SAFETY: guaranteed by the caller.
-            unsafe { name.read("name") }.map(str::to_owned)
-        });
-        let names = names.collect::<Result<Vec<String>, Failure>>()?;
+        let names = unsafe { zepto_str::read_all(names, count, "names") }?;
+        if count > 0 && out.is_null() {
+            return Err(Failure::null("out"));
+        }
         not_in_callback()?;
         let ids = producer.symbols(&names, Duration::from_nanos(timeout_ns))?;
         // SAFETY: the caller guarantees room for `count` ids, and there is one for each name.

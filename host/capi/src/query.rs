@@ -96,23 +96,33 @@ impl ParsedQuery {
         let query = unsafe { sized::read(query) }?;
         // SAFETY: guaranteed by the caller.
         let symbol = unsafe { query.symbol.read("symbol") }?.to_owned();
-        let too_high =
-            |_| Failure::invalid(format!("table {} is not below {TABLES_MAX}", query.table));
-        let table = u16::try_from(query.table).map_err(too_high)?;
+        let table = table_of(query.table)?;
         if query.reserved != 0 {
             let text = "reserved field that this version of the library does not know";
             return Err(Failure::new(ZEPTO_E_UNSUPPORTED, text));
         }
-        let range = query.from_ns..if query.to_ns == 0 { u64::MAX } else { query.to_ns };
+        let range = range_of(query.from_ns, query.to_ns);
         let kinds = (query.kinds != [0; 4]).then(|| KindSet::of_words(query.kinds));
-        let within = match query.timeout_ns {
-            0 => TIMEOUT_DEFAULT,
-            ns => Duration::from_nanos(ns),
-        };
+        let within = timeout_of(query.timeout_ns);
         let limit = if query.limit == 0 { LIMIT_DEFAULT } else { query.limit };
         let series = Series { table, symbol, kinds };
         Ok(Self { client: client.within(within), series, range, within, limit })
     }
+}
+
+pub(crate) fn table_of(table: u32) -> Result<u16, Failure> {
+    let too_high = |_| Failure::invalid(format!("table {table} is not below {TABLES_MAX}"));
+    u16::try_from(table).map_err(too_high)
+}
+
+/// An end of 0 is no end.
+pub(crate) fn range_of(from_ns: u64, to_ns: u64) -> Range<u64> {
+    from_ns..if to_ns == 0 { u64::MAX } else { to_ns }
+}
+
+/// A time of 0 is the default.
+pub(crate) fn timeout_of(ns: u64) -> Duration {
+    if ns == 0 { TIMEOUT_DEFAULT } else { Duration::from_nanos(ns) }
 }
 
 /// Runs the body of a function that takes a query.

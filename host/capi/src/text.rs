@@ -42,6 +42,30 @@ impl zepto_str {
         let bytes = unsafe { core::slice::from_raw_parts(self.ptr.cast::<u8>(), self.len) };
         core::str::from_utf8(bytes).map_err(|_| Failure::invalid(format!("{what} is not UTF-8")))
     }
+
+    /// Copies `count` texts of the caller.
+    ///
+    /// # Safety
+    /// `first` must be NULL or readable for `count` elements, and so must their texts.
+    pub(crate) unsafe fn read_all(
+        first: *const Self,
+        count: usize,
+        what: &str,
+    ) -> Result<Vec<String>, Failure> {
+        if count == 0 {
+            return Ok(Vec::new());
+        }
+        if first.is_null() {
+            return Err(Failure::null(what));
+        }
+        let what = format!("one of the {what}");
+        let read = |text: &Self| {
+            // SAFETY: guaranteed by the caller.
+            unsafe { text.read(&what) }.map(str::to_owned)
+        };
+        // SAFETY: guaranteed by the caller; `first` is not NULL.
+        unsafe { core::slice::from_raw_parts(first, count) }.iter().map(read).collect()
+    }
 }
 
 /// A text that the library allocated. Free it with `zepto_text_free`.

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// The sources, in the order of the header.
-const SOURCES: [&str; 21] = [
+const SOURCES: [&str; 23] = [
     "version",
     "status",
     "text",
@@ -26,6 +26,8 @@ const SOURCES: [&str; 21] = [
     "arrow",
     "jobs",
     "snapshots",
+    "journal",
+    "delete",
     "log",
     "node",
 ];

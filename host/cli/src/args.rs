@@ -29,7 +29,6 @@ Usage: zepto-host [FLAGS]    run a node; `zepto-host run --help` has the flags
 {subcommands}
 
 Examples: zepto-host demo
-          zepto-host --plugin k8s.wasm
           zepto-host query vwap ES --at 10.0.0.1:9000
 
 --at and --to default to $ZEPTO_AT, then to 127.0.0.1:9000.
@@ -102,9 +101,15 @@ pub struct RunArgs {
     /// Memory for ticks, such as 512MiB [default: 1GiB]
     #[arg(long, value_name = "SIZE")]
     memory: Option<Size>,
-    /// Directory for the identity of the node and the control log [default: zepto-data/<node-id>]
+    /// Directory for the identity of the node, the control log and the journal [default:
+    /// zepto-data/<node-id>]
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
+    /// Whether a new cluster keeps its ticks on disk, so that they survive a crash of all nodes.
+    /// It matters only to the node that founds the cluster [default: on]
+    #[arg(long, value_name = "on|off", env = "ZEPTO_JOURNAL", value_parser = ["on", "off"])]
+    #[arg(hide_possible_values = true)]
+    journal: Option<String>,
     /// The cluster secret
     #[command(flatten)]
     secret: SecretArgs,
@@ -171,6 +176,7 @@ impl RunArgs {
         set(&mut config.ucx_library, self.ucx_library);
         set(&mut config.memory, self.memory);
         set(&mut config.data_dir, self.data_dir);
+        set(&mut config.journal.enabled, self.journal.map(|journal| Some(journal == "on")));
         set(&mut config.secret_file, self.secret.secret_file.map(Some));
         config.allow_native |= self.plugins.allow_native;
         set(&mut config.expect, self.plugins.expect.map(Some));

@@ -7,6 +7,7 @@ use clap::Args;
 use serde_json::{Value, json};
 use zepto_client::admin::{Operation, Problem};
 use zepto_client::message::Status;
+use zepto_client::producer::Account;
 use zepto_client::{Client, ClientError, ClientOptions, Refusal};
 use zepto_console::failure::Failure;
 use zepto_console::format;
@@ -21,6 +22,8 @@ pub const ANSWER_WITHIN: Duration = Duration::from_secs(5);
 pub const DECIDE_WITHIN: Duration = Duration::from_secs(15);
 /// Time for the first node to answer a command that sends ticks.
 const CONNECT_WITHIN: Duration = Duration::from_secs(10);
+/// Time for a node to tell how full it is.
+const ROOM_WITHIN: Duration = Duration::from_secs(2);
 
 /// The nodes to ask, and the format of the answer.
 #[derive(Args, Clone, Debug)]
@@ -71,6 +74,21 @@ pub async fn wait_for_return(
         Problem::of_gaps(gaps).iter().for_each(|why| eprintln!("zepto-host: waiting: {why}"));
     });
     signals.unless_interrupted(waiting).await?.map_err(|error| Failure::of_client(doing, &error))
+}
+
+/// The result of sending ticks. If nodes were overloaded, a failure says what is full.
+pub async fn explain_refusals(
+    client: &Client,
+    account: &Account,
+    sent: Result<(), Failure>,
+) -> Result<(), Failure> {
+    match sent {
+        Err(Failure::Failed(text)) if account.refused.contains_key(&Refusal::Overloaded) => {
+            let full = client.within(ROOM_WITHIN).explain_overload().await;
+            Err(Failure::Failed(format!("{text}; {full}")))
+        }
+        sent => sent,
+    }
 }
 
 impl ClusterArgs {

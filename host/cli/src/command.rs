@@ -5,8 +5,8 @@ use core::pin::Pin;
 
 use crate::feed::{self, FeedArgs};
 use crate::operate::{
-    self, CopiesArgs, DrainArgs, MemberArgs, PinArgs, RebalanceArgs, RecoverArgs, SnapshotArgs,
-    UnpinArgs, WeightArgs, ZoneArgs,
+    self, CopiesArgs, DeleteArgs, DrainArgs, JournalArgs, MemberArgs, PinArgs, RebalanceArgs,
+    RecoverArgs, SnapshotArgs, UnpinArgs, WeightArgs, ZoneArgs,
 };
 use crate::plugin::{self, PluginArgs};
 use crate::query::{self, QueryArgs};
@@ -21,6 +21,7 @@ pub enum Command {
     Demo(DemoArgs),
     Feed(FeedArgs),
     Query(QueryArgs),
+    Delete(DeleteArgs),
     Status(StatusArgs),
     Rebalance(RebalanceArgs),
     Drain(DrainArgs),
@@ -31,6 +32,7 @@ pub enum Command {
     Zone(ZoneArgs),
     Copies(CopiesArgs),
     Recover(RecoverArgs),
+    Journal(JournalArgs),
     Snapshot(SnapshotArgs),
     Plugin(PluginArgs),
 }
@@ -43,6 +45,7 @@ impl Command {
                 Self::Demo(args) => zepto_demo::run(args).await,
                 Self::Feed(args) => feed::run(args).await,
                 Self::Query(args) => query::run(args).await,
+                Self::Delete(args) => operate::delete(args).await,
                 Self::Status(args) => status::run(args).await,
                 Self::Rebalance(args) => operate::rebalance(args).await,
                 Self::Drain(args) => operate::drain(args).await,
@@ -53,6 +56,7 @@ impl Command {
                 Self::Zone(args) => operate::zone(args).await,
                 Self::Copies(args) => operate::copies(args).await,
                 Self::Recover(args) => operate::recover(args).await,
+                Self::Journal(args) => operate::journal(args).await,
                 Self::Snapshot(args) => operate::snapshot(args).await,
                 Self::Plugin(args) => plugin::plugin(args).await,
             }

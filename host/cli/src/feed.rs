@@ -3,12 +3,11 @@
 //! Ticks go through shared memory to nodes on the same machine, and over RPC to others. Each tick
 //! carries its row number in the first user word, so that a range query shows which rows arrived.
 
-use core::time::Duration;
 use std::path::{Path, PathBuf};
 
-use clap::Args;
+use clap::{Args, ValueEnum};
 use serde_json::json;
-use zepto_client::{Client, ClientError, FeedPosition, ProducerOptions};
+use zepto_client::{Client, ClientError, Durability, FeedPosition, ProducerOptions};
 
 use crate::{cluster, progress, retention};
 use zepto_console::argument::{TableArgs, show_kind, show_time};
@@ -19,7 +18,6 @@ use zepto_console::pumped::{report_skipped, unacknowledged};
 use zepto_console::secret::SecretArgs;
 use zepto_console::signal::Signals;
 use zepto_console::table::{Table, or_dash};
-use zepto_core::Refusal;
 use zepto_feed::decimal::Units;
 use zepto_feed::{self as feed, Feed, FeedError, ProgressUnit, Row};
 use zepto_load::pump::{self, Gauges, PumpError, Pumped, SendError, Target};
@@ -27,8 +25,6 @@ use zepto_load::retention::Watch;
 use zepto_load::start::{self, Earlier, Start, StartError};
 use zepto_store::query::NO_PRICE;
 
-/// Time for a node to tell how full its memory is.
-const MEMORY_WITHIN: Duration = Duration::from_secs(2);
 /// Rows that `--dry-run` shows.
 const ROWS_SHOWN: usize = 10;
 
@@ -44,7 +40,8 @@ Examples:
 Files are CSV or DBN (Databento), plain or compressed with zstd, gzip or zip. The columns of a CSV
 file are found by their names; --dry-run shows how, and the first rows. A time in another unit than
 its column promises is an error.
-Exit code 0 means that every row was acknowledged.")]
+Exit code 0 means that every row was acknowledged and, in a cluster with a journal, is on the disks.
+That holds for every --durability, which only says when a single row is acknowledged.")]
 pub struct FeedArgs {
     /// CSV or DBN files; - is standard input
     #[arg(required = true, value_name = "FILE")]
@@ -60,8 +57,11 @@ pub struct FeedArgs {
     /// Send all rows, also those that an earlier feed of the same file has stored
     #[arg(long)]
     pub again: bool,
-    /// Do not wait for replicas: a tick is acknowledged once its owner has it
-    #[arg(long)]
+    /// When a row is acknowledged
+    #[arg(long, value_enum, value_name = "LEVEL", default_value_t = Level::Replicated)]
+    pub durability: Level,
+    /// The same as --durability memory
+    #[arg(long, conflicts_with = "durability")]
     pub memory_only: bool,
     /// The table
     #[command(flatten)]
@@ -82,6 +82,27 @@ pub struct FeedArgs {
     /// How the file is read
     #[command(flatten)]
     pub reading: InputArgs,
+}
+
+/// The levels of durability.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum Level {
+    /// Once its owner has it in memory
+    Memory,
+    /// Once all copies have it, and have written it to their journals if there are any
+    Replicated,
+    /// Once it is on the disks of all copies; needs a journal
+    Synced,
+}
+
+impl FeedArgs {
+    fn durability(&self) -> Durability {
+        match if self.memory_only { Level::Memory } else { self.durability } {
+            Level::Memory => Durability::Memory,
+            Level::Replicated => Durability::Replicated,
+            Level::Synced => Durability::Synced,
+        }
+    }
 }
 
 /// Runs the command.
@@ -180,9 +201,9 @@ async fn send(
         ProgressUnit::Rows => progress::COUNT,
     };
     let bar = progress::bar(feed.progress().total, amount);
-    let options =
-        ProducerOptions { memory_only: args.memory_only, feed: target.from, ..Default::default() };
-    let producer = client.producer(options);
+    let options = ProducerOptions { feed: target.from, ..Default::default() };
+    let producer = client.producer_for(args.durability(), options).await;
+    let producer = producer.map_err(|error| Failure::of_client("feed", &error))?;
     let mut watch = Watch::begin(client, &target).await;
     // A pipe may never end.
     let reports_early = feed.progress().total.is_none();
@@ -199,15 +220,8 @@ async fn send(
         format!("{sent} rows sent, {acked} acknowledged, ")
     };
     let (pumped, feed, watch) = progress::while_sending((&bar, message), signals, send).await?;
-    match report(args, &pumped, &*feed, target.from, &watch) {
-        Err(Failure::Failed(text)) if pumped.account.refused.contains_key(&Refusal::Overloaded) => {
-            Err(Failure::Failed(format!(
-                "{text}; {}",
-                client.within(MEMORY_WITHIN).full_memory().await
-            )))
-        }
-        reported => reported.map(|()| pumped.rows),
-    }
+    let reported = report(args, &pumped, &*feed, target.from, &watch);
+    cluster::explain_refusals(client, &pumped.account, reported).await.map(|()| pumped.rows)
 }
 
 /// Shows how a file is read, and its first rows.
@@ -314,6 +328,17 @@ fn report(
             };
             Err(Failure::failed("feed", next))
         }
+        Err(PumpError::Send(error @ (SendError::NotSynced(_) | SendError::Lost { .. }))) => {
+            let advice = match from {
+                Some(_) if args.again => "run the command without --again to complete this file",
+                Some(_) => "run the same command again, which stores no row twice",
+                None => {
+                    "this input cannot continue by itself, so count its rows with `zepto-host \
+                     query` before you send any again"
+                }
+            };
+            Err(Failure::failed("feed", format!("{error}; {advice}")))
+        }
         Err(error) => Err(Failure::failed("feed", with_counts(error, pumped))),
         Ok(()) if pumped.rows == 0 && feed.skipped().total() > 0 => {
             Err(Failure::failed("feed", "every row was malformed, so nothing was sent"))
@@ -334,9 +359,11 @@ fn with_counts(error: &PumpError, pumped: &Pumped) -> String {
 
 #[cfg(test)]
 mod tests {
+    use core::time::Duration;
     use std::collections::BTreeMap;
 
     use zepto_client::producer::Account;
+    use zepto_core::Refusal;
 
     use super::*;
 

@@ -13,3 +13,4 @@ mod progress;
 mod query;
 mod retention;
 mod status;
+mod times;

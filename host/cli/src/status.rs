@@ -11,7 +11,7 @@ use zepto_core::version::Version;
 
 use crate::cluster::{ANSWER_WITHIN, ClusterArgs};
 use crate::loads;
-use crate::operate::time;
+use crate::operate::{journal_lines, time};
 use crate::plugin;
 use zepto_console::failure::Failure;
 use zepto_console::format::{self, show_state};
@@ -54,7 +54,7 @@ pub async fn run(StatusArgs { hot, cluster }: StatusArgs) -> Result<(), Failure>
     // The rest is shown even if the node cannot tell these.
     let version = client.cluster_version().await.unwrap_or(Version::FIRST);
     let snapshots = client.snapshots(ANSWER_WITHIN).await.unwrap_or_default();
-    let lines = emptied_lines(&report.emptied) + &snapshots_line(&snapshots, Timestamp::now());
+    let lines = emptied_lines(&report) + &snapshots_line(&snapshots, Timestamp::now());
     format::print(&text(&report, version, &lines))
 }
 
@@ -63,18 +63,21 @@ pub(crate) fn problem_line(report: &Report) -> String {
     report.problem.iter().map(|problem| format!("problem    {problem}\n")).collect()
 }
 
-/// Which partitions have lost their ticks.
-fn emptied_lines(emptied: &[Emptied]) -> String {
+/// Which partitions have lost their ticks, or may lack the last ones.
+fn emptied_lines(report: &Report) -> String {
     let line = |one: &Emptied| {
         let partitions = format::counted(one.partitions.into(), "partition");
         let at = time(Some(one.at_ms));
+        if report.journal.as_ref().is_some_and(|journal| journal.shortened.contains(one)) {
+            return format!("shortened  {partitions} at {at}: the last ticks may be missing\n");
+        }
         let ticks = match one.ticks {
             Some(ticks) => format!("their {}", format::counted(ticks, "tick")),
             None => "their ticks, which this node had not counted".to_owned(),
         };
         format!("emptied    {partitions} at {at}: only {} had {ticks}\n", one.node)
     };
-    emptied.iter().map(line).collect()
+    report.emptied.iter().map(line).collect()
 }
 
 /// How old the newest snapshot is, and what returns from snapshots or is missing since.
@@ -152,6 +155,7 @@ fn text(report: &Report, version: Version, snapshots: &str) -> String {
         format::count(expired(status)),
         format::count(store.refused_full),
     );
+    text.extend(report.journal.iter().map(journal_lines));
     text.push_str(snapshots);
     for note in &status.transport_notes {
         text.push_str(&format!("{:<10} {note}\n", status.transport));

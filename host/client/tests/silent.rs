@@ -116,6 +116,11 @@ impl Handler for Member {
                 }
                 Response::Operated { index: 7 }
             }
+            Request::Sync if self.leaderless.load(Ordering::Acquire) => {
+                self.asked.fetch_add(1, Ordering::AcqRel);
+                return Err(HandlerError::Refused(Refusal::NoLeader, "an election".into()));
+            }
+            Request::Sync => Response::Synced { has_journal: true },
             other => panic!("unexpected request: {other:?}"),
         };
         Ok(message::encode(&response))
@@ -195,6 +200,22 @@ async fn symbols_come_from_other_member() {
     intern(&client).await.expect("ids");
     assert!(before.elapsed() < Duration::from_millis(300), "{:?}", before.elapsed());
     assert_eq!(second.asked.load(Ordering::Acquire), 2);
+}
+
+#[tokio::test]
+async fn sync_goes_to_other_member_and_is_repeated() {
+    let ((first, a), (second, b)) = (member().await, member().await);
+    let client = connect(&[&a, &b]).await.within(LONG);
+    first.joining.store(true, Ordering::Release);
+    second.leaderless.store(true, Ordering::Release);
+    let elected = async {
+        while second.asked.load(Ordering::Acquire) == 0 {
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+        second.leaderless.store(false, Ordering::Release);
+    };
+    let both = timeout(LONG, async { tokio::join!(client.sync(), elected) });
+    assert!(both.await.expect("in time").0.expect("an answer"));
 }
 
 #[tokio::test]

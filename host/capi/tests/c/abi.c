@@ -820,6 +820,57 @@ static void cycles(long count) {
   EXPECT(resident_kib() < after_half + 8192);
 }
 
+/* The node of a program has no journal until it is switched on. */
+static void test_journal(void) {
+  const zepto_producer_options synced = { .struct_size = sizeof synced,
+                                          .durability = ZEPTO_DURABILITY_SYNCED };
+  zepto_account account = { .struct_size = sizeof account };
+  zepto_tick tick = { .table = 7, .kind = ZEPTO_KIND_TRADE, .price = 5, .size = 7 };
+  zepto_producer *producer = NULL;
+  GIVES(ZEPTO_E_UNSUPPORTED, zepto_producer_open(client, &synced, &producer, &error));
+  GIVES(ZEPTO_E_UNSUPPORTED, zepto_sync(client, 10 * SECOND, &error));
+  GIVES(ZEPTO_E_INVALID, zepto_sync(NULL, 10 * SECOND, &error));
+  GIVES(ZEPTO_E_INVALID, zepto_journal_on(NULL, 10 * SECOND, &error));
+  GIVES(ZEPTO_OK, zepto_journal_on(client, 30 * SECOND, &error));
+  GIVES(ZEPTO_OK, zepto_journal_on(client, UINT64_MAX, &error));
+  GIVES(ZEPTO_OK, zepto_producer_open(client, &synced, &producer, &error));
+  GIVES(ZEPTO_OK, zepto_symbol(producer, str("abi:KEPT"), 10 * SECOND, &tick.symbol, &error));
+  for (tick.event_time_ns = 1; tick.event_time_ns <= 10; tick.event_time_ns++)
+    EXPECT(zepto_ingest_wait(producer, &tick, 10 * SECOND) == ZEPTO_OK);
+  EXPECT(zepto_flush(producer, 30 * SECOND, &account) == ZEPTO_OK && account.acknowledged == 10);
+  GIVES(ZEPTO_OK, zepto_sync(client, 30 * SECOND, &error));
+  EXPECT(zepto_producer_free(producer) == ZEPTO_OK);
+}
+
+/* Deletes the ticks of test_journal. */
+static void test_deletion(void) {
+  const zepto_str names[] = { str("abi:KEPT"), str("abi:no such name") };
+  const zepto_query query = { .struct_size = sizeof query, .table = 7, .symbol = names[0] };
+  zepto_deletion some = { .struct_size = sizeof some, .table = 7, .from_ns = 3, .to_ns = 6 };
+  zepto_deletion all = { .struct_size = sizeof all, .table = 7, .flags = 2 };
+  uint64_t ticks = 0;
+  GIVES(ZEPTO_E_INVALID, zepto_delete(client, NULL, &ticks, &error));
+  GIVES(ZEPTO_E_INVALID, zepto_delete(client, &some, &ticks, &error));
+  GIVES(ZEPTO_E_UNSUPPORTED, zepto_delete(client, &all, &ticks, &error));
+  some.symbols_len = 2;
+  GIVES(ZEPTO_E_INVALID, zepto_delete(client, &some, &ticks, &error));
+  some.symbols = names;
+  GIVES(ZEPTO_E_NOT_FOUND, zepto_delete(client, &some, &ticks, &error));
+  some.symbols_len = 1;
+  some.flags = all.flags = ZEPTO_DELETION_ALL_SYMBOLS;
+  GIVES(ZEPTO_E_INVALID, zepto_delete(client, &some, &ticks, &error));
+  some.flags = 0;
+  GIVES(ZEPTO_OK, zepto_count_to_delete(client, &all, &ticks, &error));
+  EXPECT(ticks == 10);
+  GIVES(ZEPTO_OK, zepto_delete(client, &some, &ticks, &error));
+  EXPECT(ticks == 3);
+  GIVES(ZEPTO_OK, zepto_count(client, &query, &ticks, &error));
+  EXPECT(ticks == 7);
+  GIVES(ZEPTO_OK, zepto_delete(client, &all, NULL, &error));
+  GIVES(ZEPTO_OK, zepto_count(client, &query, &ticks, &error));
+  EXPECT(ticks == 0);
+}
+
 int main(int argc, char **argv) {
   struct sigaction before[32];
   signal(SIGUSR1, handler);
@@ -843,6 +894,8 @@ int main(int argc, char **argv) {
     test_subscription();
     test_forked_child();
     test_polled_node(argv[1]);
+    test_journal();
+    test_deletion();
   }
   check_signal_handlers(before);
   EXPECT(zepto_client_free(client) == ZEPTO_OK);

@@ -106,6 +106,16 @@ AT(zepto_gaps, returning_partitions, 4);
 AT(zepto_gaps, lost_at_ns, 8);
 AT(zepto_gaps, generation, 16);
 
+HOLDS(sizeof(zepto_deletion) == 48);
+AT(zepto_deletion, struct_size, 0);
+AT(zepto_deletion, table, 4);
+AT(zepto_deletion, symbols, 8);
+AT(zepto_deletion, symbols_len, 16);
+AT(zepto_deletion, flags, 20);
+AT(zepto_deletion, from_ns, 24);
+AT(zepto_deletion, to_ns, 32);
+AT(zepto_deletion, timeout_ns, 40);
+
 HOLDS(ZEPTO_OK == 0);
 HOLDS(ZEPTO_E_INVALID == -1);
 HOLDS(ZEPTO_E_UNSUPPORTED == -2);
@@ -133,6 +143,8 @@ HOLDS(ZEPTO_KIND_USER_FIRST == 128);
 HOLDS(ZEPTO_CLIENT_NO_SHARED_MEMORY == 1);
 HOLDS(ZEPTO_DURABILITY_REPLICATED == 0);
 HOLDS(ZEPTO_DURABILITY_MEMORY == 1);
+HOLDS(ZEPTO_DURABILITY_SYNCED == 2);
+HOLDS(ZEPTO_DELETION_ALL_SYMBOLS == 1);
 HOLDS(ZEPTO_PRODUCER_TICKETS == 1);
 HOLDS(ZEPTO_REFUSALS == 24);
 HOLDS(ZEPTO_MEMBER_JOINING == 1);

@@ -1,8 +1,10 @@
 //! The commands for operators: `rebalance`, `drain`, `member`, `pin`, `unpin`, `weight`, `zone`,
-//! `copies`, `snapshot` and `recover`.
+//! `copies`, `delete`, `journal`, `snapshot` and `recover`.
 
 mod copies;
+mod delete;
 mod drain;
+mod journal;
 mod member;
 mod rebalance;
 mod recover;
@@ -20,7 +22,10 @@ use zepto_console::failure::Failure;
 use zepto_console::table::or_dash;
 
 pub use copies::{CopiesArgs, copies};
+pub use delete::{DeleteArgs, delete};
 pub use drain::{DrainArgs, drain};
+pub(crate) use journal::journal_lines;
+pub use journal::{JournalArgs, journal};
 pub use member::{MemberArgs, member};
 pub use rebalance::{RebalanceArgs, rebalance};
 pub use recover::{RecoverArgs, recover};

@@ -1,5 +1,5 @@
-//! `zepto-host recover`: restarts offline partitions without their ticks, and lets a node decide
-//! alone after the loss of a majority.
+//! `zepto-host recover`: lets offline partitions go on without their missing nodes, and lets a node
+//! decide alone after the loss of a majority.
 //!
 //! The operation carries the number of offline partitions that was shown to the operator. The
 //! cluster refuses the operation if the number has changed.
@@ -7,6 +7,7 @@
 use clap::Args;
 use serde_json::json;
 use zepto_client::admin::{Operation, Problem};
+use zepto_client::message::JournalState;
 
 use crate::cluster::{ClusterArgs, DECIDE_WITHIN};
 use zepto_console::failure::Failure;
@@ -20,10 +21,11 @@ Examples:
   zepto-host recover --partitions 1365 --accept-loss --at localhost:9000
   zepto-host recover --without b,c --at localhost:9000             b and c are lost for good
 
-A partition is offline when every node that held a copy of it is gone. Ticks are in memory, so they
-come back with the node only if it has saved them. This command accepts the loss: offline partitions
-start empty on the running nodes, get what snapshots have, and take ticks again. Other partitions
-are not affected.
+A partition is offline when every node that held a copy of it is gone. With a journal, its ticks
+come back when these nodes start again; after a power cut, it waits for all of them. This command
+ends the wait and accepts the loss. A partition goes on from the best journal that a running node
+has, and may lack its last ticks. Without one, it starts empty and gets what snapshots have. Then it
+takes ticks again. Other partitions are not affected.
 
 Without a majority of its voters, a cluster decides nothing. Start the missing nodes again. If they
 are lost for good, --without makes the node at --at decide alone, until at least two others run. Be
@@ -33,7 +35,7 @@ pub struct RecoverArgs {
     /// Expected number of offline partitions; the command fails if the number differs
     #[arg(long, value_name = "N")]
     pub partitions: Option<u32>,
-    /// Confirm that the ticks of these partitions are lost
+    /// Confirm that ticks of these partitions may be lost
     #[arg(long)]
     pub accept_loss: bool,
     /// Let this node decide alone, without these nodes, which are lost for good
@@ -58,10 +60,20 @@ pub async fn recover(args: RecoverArgs) -> Result<(), Failure> {
         return Err(Failure::failed(&cluster.doing("recover"), problem));
     }
     let offline = cluster.explain("recover", cluster.client()?.offline().await)?;
+    let journal = cluster.explain("recover", cluster.client()?.journal().await)?;
+    let has_journal = journal.is_some_and(|journal| journal.state != JournalState::Off);
     if !accept_loss && offline.partitions > 0 {
+        let first = match has_journal {
+            true => {
+                "start these nodes again if you can, since their journals have the ticks; \
+                 otherwise each partition would go on from the best journal of a running node, and \
+                 may lack its last ticks; those that no such journal has"
+            }
+            false => "they",
+        };
         return Err(Failure::Usage(format!(
-            "recover: {offline}; they would restart empty, and their ticks would be lost for good \
-             unless a snapshot has them; add --accept-loss to confirm"
+            "recover: {offline}; {first} would restart empty, and their ticks would be lost for \
+             good unless a snapshot has them; add --accept-loss to confirm"
         )));
     }
     let wanted = partitions.unwrap_or(offline.partitions);
@@ -75,6 +87,10 @@ pub async fn recover(args: RecoverArgs) -> Result<(), Failure> {
     let recover = Operation::Recover { partitions: wanted };
     let index = cluster.operate("recover", recover).await?;
     let sentence = match has_snapshots {
+        _ if has_journal => format!(
+            "TICKS MAY BE LOST: {offline}; they go on from the journals of the running nodes, or \
+             restart empty if none has them; `zepto-host status` shows what is missing"
+        ),
         true => format!(
             "{offline}; they restart empty, and `zepto-host status` shows which of their ticks \
              return from snapshots"

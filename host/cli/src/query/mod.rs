@@ -17,6 +17,7 @@ use zepto_client::{Client, ClientError};
 use zepto_store::query::TimeRange;
 
 use crate::cluster::ClusterArgs;
+use crate::times;
 use show::{MissingNodes, Pages};
 use zepto_console::argument::{
     TableArgs, WrittenTime, parse_interval, parse_kinds, parse_time, parse_wait, parse_zone,
@@ -107,13 +108,7 @@ impl QueryArgs {
     }
 
     fn times(&self) -> Result<TimeRange, Failure> {
-        let zone = self.zone();
-        let read = |flag, time: Option<WrittenTime>, default| match time {
-            Some(time) => time.nanoseconds(&zone).map_err(|why| usage(&format!("{flag}: {why}"))),
-            None => Ok(default),
-        };
-        let from_ns = read("--from", self.from, 0)?;
-        Ok(TimeRange { from_ns, to_ns: read("--to", self.to, TimeRange::NO_END)? })
+        times::range((self.from, self.to), &self.zone()).map_err(|why| usage(&why))
     }
 
     fn calendar(&self) -> Result<Calendar, Failure> {
@@ -163,7 +158,7 @@ pub async fn run(args: QueryArgs) -> Result<(), Failure> {
     let before = gaps().await?;
     let warn = |text: &str| eprintln!("zepto-host: warning: the answer may be incomplete: {text}");
     // A known gap comes first, because the output may end early.
-    let known = Problem::of_gaps(&before).inspect(|gap| warn(&gap.text));
+    let known = client.explain_gaps(&before).await.inspect(|gap| warn(&gap.text));
     match series.clone() {
         Some(series) => one_symbol(&args, &client, series).await?,
         None => all_symbols(&args, &client).await?,
@@ -171,7 +166,10 @@ pub async fn run(args: QueryArgs) -> Result<(), Failure> {
     if known.is_none() {
         // Partitions may have come back empty meanwhile.
         match gaps().await {
-            Ok(after) => Problem::between(&before, &after).iter().for_each(|gap| warn(&gap.text)),
+            Ok(after) => {
+                let gap = client.explain_gaps(&after).await;
+                gap.or_else(|| Problem::between(&before, &after)).inspect(|gap| warn(&gap.text));
+            }
             Err(failure) => warn(&format!("the check for lost ticks failed: {failure}")),
         }
     }

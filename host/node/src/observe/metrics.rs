@@ -7,6 +7,7 @@
 
 pub(crate) mod format;
 mod jobs;
+mod journal;
 mod plugins;
 mod snapshots;
 
@@ -88,6 +89,7 @@ impl Collector for Numbers {
             state.and_then(|state| state.snapshots()).as_deref(),
             is_returning,
         )?;
+        journal::write(&mut page, &self.observer.journal_status())?;
         self.heartbeats(&mut page)?;
         self.shards(&mut page)?;
         self.store(&mut page)?;

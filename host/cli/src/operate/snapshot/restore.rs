@@ -13,10 +13,9 @@ use zepto_core::limits::TABLES_MAX;
 use zepto_load::restore::{Begin, Import, ImportError, RestoreError, Restored};
 use zepto_snapshot::choice::{Choice, choose};
 use zepto_snapshot::read::Selection;
-use zepto_store::query::TimeRange;
 
 use crate::cluster::{self, ClusterArgs, DECIDE_WITHIN};
-use crate::progress;
+use crate::{progress, times};
 use zepto_console::argument::{WrittenTime, parse_time};
 use zepto_console::failure::Failure;
 use zepto_console::format;
@@ -33,7 +32,7 @@ Examples:
 The cluster may have any number of nodes. If the nodes have written to folders of their own, name
 enough of them. All files are checked first; a damaged one is replaced by a copy from another of the
 directories. An interrupted restore continues when it is repeated. Exit code 0 means that every tick
-was acknowledged.")]
+was acknowledged and, in a cluster with a journal, is on the disks.")]
 pub struct RestoreArgs {
     /// Directories of the snapshot
     #[arg(required = true, value_name = "DIR")]
@@ -64,18 +63,8 @@ pub struct RestoreArgs {
 
 impl RestoreArgs {
     fn selection(&self) -> Result<Selection, Failure> {
-        let read = |flag: &str, time: Option<WrittenTime>, default| match time {
-            Some(time) => time
-                .nanoseconds(&TimeZone::UTC)
-                .map_err(|why| Failure::Usage(format!("snapshot restore: {flag}: {why}"))),
-            None => Ok(default),
-        };
-        let from_ns = read("--from", self.from, 0)?;
-        let range = TimeRange { from_ns, to_ns: read("--to", self.to, TimeRange::NO_END)? };
-        if range.last_ns().is_none() {
-            let text = "snapshot restore: --from is not before --to, so nothing is selected";
-            return Err(Failure::Usage(text.into()));
-        }
+        let range = times::selected((self.from, self.to), &TimeZone::UTC);
+        let range = range.map_err(|why| Failure::Usage(format!("snapshot restore: {why}")))?;
         let symbols: BTreeSet<String> = self.symbol.iter().cloned().collect();
         Ok(Selection { table: self.table, symbols, range })
     }
@@ -119,7 +108,8 @@ pub(super) async fn restore(args: RestoreArgs) -> Result<(), Failure> {
     let (inside, sender) = (Arc::clone(&import), client.clone());
     let send = move |gauges: &Gauges| inside.restore.run(&sender, from, gauges);
     let restored = progress::while_sending((&bar, |_| String::new()), &mut signals, send).await?;
-    report(&args, &import.choice, &restored, bar.elapsed())?;
+    let reported = report(&args, &import.choice, &restored, bar.elapsed());
+    cluster::explain_refusals(&client, &restored.account, reported).await?;
     let kept = import.restore.keep_feeds(&client, DECIDE_WITHIN).await;
     kept.map_err(|error| Failure::of_client(&doing, &error))
 }

@@ -68,7 +68,9 @@ async fn status(State(observer): State<Arc<Observer>>) -> Response {
         return health_answer("", observer.not_ready());
     };
     let (status, emptied) = (observer.status(joined), observer.emptied.last());
-    let report = Report::new(status, emptied, snapshots.gaps(None), &snapshots.list_restores());
+    let (gaps, restores) = (snapshots.gaps(None), snapshots.list_restores());
+    let journal = Some(observer.journal_status());
+    let report = Report::with_journal(status, emptied, gaps, &restores, journal);
     match serde_json::to_string(&report) {
         Ok(object) => answer(StatusCode::OK, JSON, object + "\n"),
         Err(error) => answer(StatusCode::INTERNAL_SERVER_ERROR, PLAIN, format!("{error}\n")),

@@ -1,0 +1,94 @@
+//! `zepto-host delete`: counts or deletes ticks by table, symbol and event time.
+
+use core::time::Duration;
+
+use clap::Args;
+use jiff::tz::TimeZone;
+use serde_json::json;
+use zepto_client::ClientError;
+use zepto_client::admin::{Deleted, Symbols};
+
+use crate::cluster::ClusterArgs;
+use crate::times;
+use zepto_console::argument::{TableArgs, WrittenTime, parse_time, parse_wait, parse_zone};
+use zepto_console::failure::Failure;
+use zepto_console::format;
+
+/// Delete ticks by symbol and time
+#[derive(Args, Clone, Debug)]
+#[command(after_help = "\
+Examples:
+  zepto-host delete ES NQ --at localhost:9000                 how many ticks would be deleted
+  zepto-host delete ES --from 2024-08-08 --to 2024-08-09 --yes --at localhost:9000
+  zepto-host delete --all-symbols --table 3 --yes --at localhost:9000
+
+Nothing is deleted without --yes. Times are event times, written as for `query`; the range includes
+--from but not --to. Ticks that arrive later stay. Feeds keep their positions, so `feed --again`
+loads the same file anew. Snapshots keep the ticks: `snapshot restore` brings them back, but an
+automatic return leaves them out.")]
+pub struct DeleteArgs {
+    /// Names of the symbols
+    #[arg(value_name = "SYMBOL", required_unless_present = "all_symbols")]
+    pub symbols: Vec<String>,
+    /// All symbols of the table
+    #[arg(long, conflicts_with = "symbols")]
+    pub all_symbols: bool,
+    /// The table
+    #[command(flatten)]
+    pub table: TableArgs,
+    /// Start of the time range (inclusive)
+    #[arg(long, value_name = "TIME", value_parser = parse_time)]
+    pub from: Option<WrittenTime>,
+    /// End of the time range (exclusive)
+    #[arg(long, value_name = "TIME", value_parser = parse_time)]
+    pub to: Option<WrittenTime>,
+    /// Time zone of times that are written without one, such as America/New_York [default: UTC]
+    #[arg(long, value_name = "ZONE", value_parser = parse_zone)]
+    pub timezone: Option<TimeZone>,
+    /// Delete the ticks for good; without it, they are only counted
+    #[arg(long)]
+    pub yes: bool,
+    /// How long to wait for an answer
+    #[arg(long, value_name = "LENGTH", default_value = "60s", value_parser = parse_wait)]
+    pub timeout: Duration,
+    /// The cluster
+    #[command(flatten)]
+    pub cluster: ClusterArgs,
+}
+
+/// Runs the command.
+///
+/// # Errors
+/// The range is empty, the deletion is refused, or no node answers.
+pub async fn delete(args: DeleteArgs) -> Result<(), Failure> {
+    let (cluster, table) = (&args.cluster, args.table.table);
+    let range = times::selected((args.from, args.to), &args.timezone.unwrap_or(TimeZone::UTC));
+    let range = range.map_err(|why| Failure::Usage(format!("delete: {why}")))?;
+    let range = range.from_ns..range.to_ns;
+    let symbols = match args.all_symbols {
+        true => Symbols::all(table),
+        false => Symbols::named(table, args.symbols),
+    };
+    let client = cluster.client()?.within(args.timeout);
+    let answer = match args.yes {
+        true => client.delete(symbols, range).await,
+        false => client.count_to_delete(symbols, range).await,
+    };
+    if let Err(ClientError::Unknown(why)) = &answer {
+        let hint = "; the ticks may have been deleted; repeat the command without --yes to see it";
+        let hint = if args.yes { hint } else { "" };
+        return Err(Failure::failed(&cluster.doing("delete"), format!("{why}{hint}")));
+    }
+    let Deleted { ticks, symbols } = cluster.explain("delete", answer)?;
+    let which = format!(
+        "{} of {} in table {table}",
+        format::counted(ticks, "tick"),
+        format::counted(symbols, "symbol")
+    );
+    let sentence = match (ticks, args.yes) {
+        (0, _) => format!("table {table} has no such ticks; nothing was deleted"),
+        (_, true) => format!("deleted {which}"),
+        (_, false) => format!("{which} would be deleted; add --yes to do it"),
+    };
+    cluster.print(&json!({"ticks": ticks, "symbols": symbols, "deleted": args.yes}), &sentence)
+}

@@ -1,0 +1,22 @@
+//! Metrics of the journal.
+
+use super::{Labels, Page, by, plain};
+use core::fmt;
+use zepto_protocol::message::{JournalCounters, JournalState, JournalStatus};
+
+pub(super) fn write(page: &mut Page<'_>, journal: &JournalStatus) -> fmt::Result {
+    let states = [
+        ("off", JournalState::Off),
+        ("starting", JournalState::Starting),
+        ("on", JournalState::On),
+        ("full", JournalState::Full),
+        ("failed", JournalState::Failed),
+    ];
+    let states = states.map(|(name, state)| (name, f64::from(u8::from(state == journal.state))));
+    let help = "1 for the state of the journal: off, starting, on, full (ticks are refused) or \
+                failed (only queries are answered)";
+    page.gauge("zepto_journal_state", help, by("state", states))?;
+    let help = "Damaged files that the node found in its journal when it started";
+    page.gauge("zepto_journal_damaged_files", help, plain(journal.damage.len() as f64))?;
+    page.all(JournalCounters::metrics(), [(Labels::new(), &journal.counters)].into_iter())
+}
