@@ -55,7 +55,7 @@ pub fn assert_exact(nodes: &[Host], made: &Made) {
 }
 
 /// Symbols of a made file.
-const SYMBOLS: u64 = 50;
+pub const SYMBOLS: u64 = 50;
 /// Time of the first row in every made feed.
 pub const START_NS: u64 = 1_700_000_000_000_000_000;
 const UNIT: u64 = 1_000_000_000;
@@ -76,8 +76,13 @@ pub fn write(file: &Path, trades: impl Iterator<Item = (String, Trade)>) {
 pub fn make(directory: &Path, rows: u64) -> Made {
     assert!(rows >= SYMBOLS, "each symbol has a row");
     let file = directory.join(format!("made-{rows}.csv"));
-    write(&file, (0..rows).map(|row| (format!("S{}", row % SYMBOLS), made_trade(row))));
+    write_made(&file, 0..rows);
     Made { file, expected: made_summary(0..rows) }
+}
+
+/// Writes these rows of a made file.
+pub fn write_made(file: &Path, rows: impl Iterator<Item = u64>) {
+    write(file, rows.map(|row| (format!("S{}", row % SYMBOLS), made_trade(row))));
 }
 
 fn made_trade(row: u64) -> Trade {

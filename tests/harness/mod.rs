@@ -6,6 +6,7 @@
 pub mod binary;
 pub mod cluster;
 pub mod data;
+pub mod disk;
 pub mod faults;
 pub mod feeder;
 pub mod host;

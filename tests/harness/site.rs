@@ -2,7 +2,8 @@
 //!
 //! Node `a` has the data directory `a` and the folder `snap-a`, unless all share the folder `snap`.
 
-use super::process::{Ended, Process};
+use super::disk::Disk;
+use super::process::{Ended, JOURNAL, Process};
 use super::{LONG, SOON, binary, now, pause};
 use core::time::Duration;
 use rustix::process::Signal;
@@ -20,6 +21,8 @@ use zepto_console::launch::node_command;
 const FIRST_PORT: usize = 24_000;
 /// Time between two rounds of questions. Each one starts a process.
 const ASK_EVERY: Duration = Duration::from_millis(250);
+/// Lines of each log that a failed test prints.
+const LOG_LINES: usize = 40;
 /// Idle shards of an earlier release sleep long, so that many clusters can share a core.
 const IDLE: &str = "[idle]\nspins = 0\nyields = 0\npark_us = 10000\n";
 
@@ -34,6 +37,9 @@ pub struct Node {
     pub folder: PathBuf,
     /// Further arguments for the next start.
     pub more: Vec<String>,
+    /// The beginning of the configuration for the next start.
+    pub config: String,
+    disk: Option<Disk>,
     process: Option<Process>,
     /// What the earlier processes have logged.
     logged: String,
@@ -43,6 +49,32 @@ impl Node {
     /// What all processes of this node have logged.
     pub fn log(&self) -> String {
         self.logged.clone() + &self.process.as_ref().map(Process::stderr).unwrap_or_default()
+    }
+
+    /// The last lines of [`Self::log`].
+    pub fn log_end(&self) -> String {
+        let log = self.log();
+        let lines: Vec<&str> = log.lines().collect();
+        lines[lines.len().saturating_sub(LOG_LINES)..].join("\n")
+    }
+
+    /// Whether its process has said that it serves.
+    pub fn has_announced(&self) -> bool {
+        self.process.as_ref().is_some_and(|process| !process.stdout().is_empty())
+    }
+
+    /// The disk of its journal, after [`Site::add_journals`].
+    #[track_caller]
+    pub fn disk(&self) -> &Disk {
+        self.disk.as_ref().expect("a cluster with journals")
+    }
+}
+
+impl Drop for Node {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            eprintln!("--- the end of the log of {}\n{}", self.name, self.log_end());
+        }
     }
 }
 
@@ -79,12 +111,26 @@ impl Site {
                 address: format!("{ip}:{}", FIRST_PORT + place),
                 folder: directory.path().join(folder),
                 more: Vec::new(),
+                config: String::new(),
+                disk: None,
                 process: None,
                 logged: String::new(),
             }
         };
         let nodes = ('a'..).take(nodes).enumerate().map(node).collect();
         Self { nodes, program: binary::path(), restore: "stopped", is_apart: false, directory }
+    }
+
+    /// Lets the nodes found a cluster with journals, each on a [`Disk`].
+    pub fn add_journals(&mut self) {
+        for node in &mut self.nodes {
+            let data_dir = self.directory.path().join(&node.name);
+            let disk = Disk::new(&data_dir.with_extension("disk"), &data_dir.join("journal"));
+            if self.is_apart {
+                disk.boot();
+            }
+            node.disk = Some(disk);
+        }
     }
 
     /// The directory with everything.
@@ -115,20 +161,23 @@ impl Site {
     #[track_caller]
     pub fn start(&mut self, nodes: impl IntoIterator<Item = usize>) {
         for place in nodes {
-            let Node { name, address, folder, more, process: None, .. } = &self.nodes[place] else {
-                continue;
-            };
+            let node = &self.nodes[place];
+            let Node { name, address, folder, more, process: None, .. } = node else { continue };
             let (data_dir, restore) = (self.path().join(name), self.restore);
             let config = data_dir.with_extension("toml");
             let idle = if self.program == binary::path() { "" } else { IDLE };
             let text = format!("{idle}[snapshots]\ndir = {folder:?}\nrestore = {restore:?}\n");
-            fs::write(&config, text).expect("a file");
+            fs::write(&config, node.config.clone() + &text).expect("a file");
             let known = if data_dir.exists() { self.all() } else { 0..place };
             let seeds = known.filter(|&other| other != place);
             let seeds: Vec<&str> = seeds.map(|other| self.nodes[other].address.as_str()).collect();
             let mut command = node_command(&self.program, name, address, &data_dir, &seeds);
             command.arg("--config").arg(config).args(more);
-            let command = if self.is_apart { super::system::apart(&command) } else { command };
+            match &node.disk {
+                Some(disk) => disk.apply(command.env(JOURNAL, "on")),
+                None if self.is_apart => command = super::system::apart(&command),
+                None => {}
+            }
             self.nodes[place].process = Some(Process::spawn(command));
         }
     }
@@ -146,19 +195,22 @@ impl Site {
         let nodes: Vec<usize> = nodes.into_iter().collect();
         nodes.iter().for_each(|&node| self.signal(node, signal));
         nodes.iter().for_each(|&node| self.signal(node, Signal::CONT));
-        let mut is_clean = true;
-        for node in nodes {
-            let node = &mut self.nodes[node];
-            let Some(process) = &mut node.process else { continue };
-            // The process stays in its place until it has ended, so that a failure has its log.
-            super::eventually(&format!("{} ends", node.name), LONG, || {
-                (!process.is_running()).then_some(())
-            });
-            let ended = node.process.take().expect("a process").wait(SOON);
-            node.logged += &format!("{}-- {}\n", ended.stderr, ended.status);
-            is_clean &= ended.status.success();
-        }
-        is_clean
+        let ended: Vec<Ended> = nodes.into_iter().filter_map(|node| self.ended(node)).collect();
+        ended.iter().all(|ended| ended.status.success())
+    }
+
+    /// Waits until a node has ended, if it was started.
+    #[track_caller]
+    pub fn ended(&mut self, node: usize) -> Option<Ended> {
+        let node = &mut self.nodes[node];
+        let process = node.process.as_mut()?;
+        // The process stays in its place until it has ended, so that a failure has its log.
+        super::eventually(&format!("{} ends", node.name), LONG, || {
+            (!process.is_running()).then_some(())
+        });
+        let ended = node.process.take()?.wait(SOON);
+        node.logged += &format!("{}-- {}\n", ended.stderr, ended.status);
+        Some(ended)
     }
 
     /// Starts a command of the program.
@@ -172,7 +224,14 @@ impl Site {
     /// Starts to feed a file through any node.
     #[track_caller]
     pub fn feed(&self, file: &Path) -> Process {
+        self.feed_with(file, &[])
+    }
+
+    /// Starts to feed a file through any node, with further arguments.
+    #[track_caller]
+    pub fn feed_with(&self, file: &Path, more: &[&str]) -> Process {
         let mut arguments = vec!["feed", file.to_str().expect("a path"), "--json"];
+        arguments.extend(more);
         arguments.extend(self.nodes.iter().flat_map(|node| ["--to", &node.address]));
         self.spawn(&arguments)
     }

@@ -6,6 +6,7 @@
 
 mod account;
 mod folders;
+mod journals;
 mod nights;
 mod operations;
 mod operator;
@@ -16,9 +17,9 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
 use std::sync::Mutex;
 
-/// The seeds that run unless others are asked for: one for each number of nodes, and together
-/// every kind of night.
-const SEEDS: &str = "5,7,9,50";
+/// The seeds that run unless others are asked for: together, they have every kind of night and
+/// every operation for journals.
+const SEEDS: &str = "1,7,10,172";
 /// Operations of each seed.
 const STEPS: usize = 6;
 
@@ -27,7 +28,8 @@ struct Settings {
     seeds: Vec<u64>,
     at_once: usize,
     program: Option<PathBuf>,
-    /// Names of operations that are left out, and "reports" for the checks of status and logs.
+    /// Names of operations that are left out, "reports" for the checks of status and logs, and
+    /// "journal" for the journals of the even seeds.
     without: Vec<String>,
 }
 
@@ -41,8 +43,9 @@ impl Settings {
         };
         let without = variable("WITHOUT").unwrap_or_default();
         let without: Vec<String> = without.split_terminator(',').map(Into::into).collect();
-        for name in without.iter().filter(|name| *name != "reports") {
-            assert!(operations::ALL.iter().any(|known| known.name == name), "no operation {name}");
+        for name in without.iter().filter(|name| *name != "reports" && *name != "journal") {
+            let mut all = operations::ALL.iter().chain(journals::ALL);
+            assert!(all.any(|known| known.name == name), "no operation {name}");
         }
         Self {
             seeds: variable("SEEDS")
@@ -66,7 +69,8 @@ fn operate(o: &mut Operator) {
     o.found();
     // Its own numbers, so that a change within an operation leaves the choice of the others.
     let mut choice = o.rng.split();
-    let lots = operations::ALL.iter().filter(|one| o.settings.has(one.name));
+    let further = if o.has_journal { journals::ALL } else { &[] };
+    let lots = operations::ALL.iter().chain(further).filter(|one| o.settings.has(one.name));
     let lots: Vec<_> = lots.flat_map(|one| std::iter::repeat_n(one, one.weight)).collect();
     operations::feed(o);
     for _ in 0..STEPS {

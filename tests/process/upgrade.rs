@@ -3,6 +3,7 @@
 mod files;
 mod released;
 
+use crate::journal;
 use core::time::Duration;
 use released::{FIRST, Release, SECOND};
 use rustix::process::Signal;
@@ -173,6 +174,32 @@ fn rolling_upgrade_and_downgrade_lose_nothing() {
 #[test]
 fn rolling_upgrade_from_second_release_loses_nothing() {
     upgrade_from(SECOND);
+}
+
+#[test]
+fn upgraded_cluster_gets_a_journal_by_command() {
+    let mut site = journal::small(3);
+    let Some(old) = SECOND.program(site.path()) else { return };
+    site.program = old.clone();
+    let mut site = journal::found(site, "");
+    journal::feed(&site, 10_000);
+    site.program = binary::path();
+    for node in site.all() {
+        site.run(node, &["journal", "on"]).code(1);
+        assert!(site.end([node], Signal::TERM));
+        site.start([node]);
+        site.wait_calm();
+    }
+    site.until("the cluster has the newest version", |site| {
+        site.run(0, &["status"]).stdout.contains(&format!(", version {NEWEST},")).then_some(())
+    });
+    assert_eq!(site.status(0).expect("a status")["journal"]["state"], "off");
+    site.run(0, &["journal", "on"]).code(0);
+    journal::crash(&mut site);
+    // The earlier release is still a client.
+    site.program = old;
+    journal::assert_rows(&mut site, 10_000);
+    assert_eq!(journal::feed(&site, 11_000), 1_000);
 }
 
 #[test]

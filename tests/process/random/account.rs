@@ -3,9 +3,10 @@
 //! Each file has symbols of its own, and the rows of a symbol are stored in their order. So a
 //! symbol always has the first so many of its rows, and their sums are known for any number. A row
 //! that is missing, changed or there twice is found even while the number itself is not certain.
+//! Deleted rows are left out: they never return.
 
 use serde_json::Value;
-use std::ops::RangeInclusive;
+use std::ops::{Range, RangeInclusive};
 use std::path::{Path, PathBuf};
 use zepto_tests::harness::data::{self, START_NS, Trade};
 use zepto_tests::sim::rng::splitmix;
@@ -25,6 +26,15 @@ struct File {
     held: Extent,
     /// What the newest stop or snapshot has.
     saved: Extent,
+    /// Whether each row is deleted.
+    deleted: Vec<bool>,
+}
+
+impl File {
+    /// The rows of the symbol that begins with row `first`, without the deleted ones.
+    fn rows_of(&self, first: u64) -> impl Iterator<Item = u64> {
+        (first..self.rows).step_by(SYMBOLS as usize).filter(|&row| !self.deleted[row as usize])
+    }
 }
 
 /// The files, and what the cluster has of them.
@@ -66,10 +76,12 @@ impl Account {
     /// Appends rows to a file, or begins the next file. From now on, any of them may be stored.
     pub fn grow(&mut self, file: usize, rows: u64) {
         if file == self.files.len() {
-            self.files.push(File { rows: 0, held: vec![0..=0], saved: vec![0..=0] });
+            let (held, saved) = (vec![0..=0], vec![0..=0]);
+            self.files.push(File { rows: 0, held, saved, deleted: Vec::new() });
         }
         let before = self.files[file].rows;
         self.files[file].rows += rows;
+        self.files[file].deleted.resize((before + rows) as usize, false);
         self.files[file].held.push(before..=before + rows);
         let trades = (0..before + rows).map(|row| (name(file, row), trade(file, row)));
         data::write(&self.path(file), trades);
@@ -117,20 +129,38 @@ impl Account {
         self.files.iter_mut().zip(rows).for_each(|(file, &rows)| file.held = vec![rows..=rows]);
     }
 
+    /// Deletes the ticks with the times of these rows: of all symbols, or of the one that a file has
+    /// in a row. Returns the arguments of `delete` for this, and the number of ticks.
+    pub fn delete(&mut self, symbol: Option<(usize, u64)>, rows: Range<u64>) -> (Vec<String>, u64) {
+        let (symbol, mut ticks) = (symbol.map(|(file, row)| name(file, row)), 0);
+        for (file, File { rows: end, deleted, .. }) in self.files.iter_mut().enumerate() {
+            for row in rows.start..rows.end.min(*end) {
+                if symbol.as_ref().is_none_or(|symbol| *symbol == name(file, row)) {
+                    ticks += u64::from(!core::mem::replace(&mut deleted[row as usize], true));
+                }
+            }
+        }
+        let [from, to] = [rows.start, rows.end].map(|row| trade(0, row).0.to_string());
+        let symbol = symbol.unwrap_or("--all-symbols".into());
+        (vec![symbol, "--from".into(), from, "--to".into(), to], ticks)
+    }
+
     /// Compares an answer to `query summary`, and names the first difference.
     pub fn compare(&self, summary: &Value) -> Result<(), String> {
         let mut total = 0;
-        for (file, File { held, .. }) in self.files.iter().enumerate() {
+        for (file, content @ File { held, .. }) in self.files.iter().enumerate() {
             for first in 0..SYMBOLS {
                 let name = name(file, first);
                 let found = summary["symbols"].get(&name);
                 let ticks = found.and_then(|found| found["ticks"].as_u64()).unwrap_or(0);
-                let share = |rows: &u64| rows.saturating_sub(first).div_ceil(SYMBOLS);
+                let rows: Vec<u64> = content.rows_of(first).collect();
+                let share = |end: &u64| rows.partition_point(|row| row < end) as u64;
                 let due: Extent = held.iter().map(|r| share(r.start())..=share(r.end())).collect();
                 if !due.iter().any(|range| range.contains(&ticks)) {
                     return Err(format!("{name} has {ticks} ticks instead of {due:?}"));
                 }
-                let trades: Vec<_> = (0..ticks).map(|n| trade(file, first + n * SYMBOLS)).collect();
+                let trades: Vec<_> =
+                    rows[..ticks as usize].iter().map(|&row| trade(file, row)).collect();
                 if let Some(due) = data::summary(&trades).filter(|due| Some(due) != found) {
                     return Err(format!(
                         "{name} is {} instead of {due}",

@@ -26,7 +26,8 @@ fn stop_all(o: &mut Operator) {
 fn saved(o: &mut Operator) {
     o.account.save();
     o.check_logs();
-    o.may_report_loss = false;
+    // The control log remembers that a partition went on from a journal that was not whole.
+    o.may_report_loss &= o.has_journal;
 }
 
 fn evening(o: &mut Operator) {

@@ -17,7 +17,8 @@ pub struct Operation {
     pub run: fn(&mut Operator),
 }
 
-const fn row(
+/// A row of a table of operations.
+pub const fn row(
     name: &'static str,
     weight: usize,
     is_possible: fn(&Operator) -> bool,
@@ -26,7 +27,7 @@ const fn row(
     Operation { name, weight, is_possible, run }
 }
 
-/// All operations.
+/// The operations, except [those for journals](super::journals::ALL).
 pub const ALL: &[Operation] = &[
     row("feed", 2, always, feed),
     row("feed-again", 1, always, feed_again),
@@ -37,21 +38,28 @@ pub const ALL: &[Operation] = &[
     row("memory", 1, always, memory),
     row("full", 3, |o| rows_beyond(o).1 <= 200_000, full),
     row("snapshot", 3, always, snapshot),
-    row("restore", 6, |o| o.snapshot.is_some(), restore),
-    row("crash", 3, always, crash),
+    row("restore", 6, |o| has_no_journal(o) && o.snapshot.is_some(), restore),
+    row("crash", 3, has_no_journal, crash),
     row("night", 2, always, nights::calm),
     row("night-under-feed", 2, always, nights::under_feed),
     row("troubled-night", 3, always, nights::troubled),
-    row("held-night", 5, always, nights::held),
-    row("cancelled-return", 1, always, nights::cancelled),
-    row("damaged-night", 2, |o| o.copies > 1, nights::damaged),
+    row("held-night", 5, has_no_journal, nights::held),
+    row("cancelled-return", 1, has_no_journal, nights::cancelled),
+    row("damaged-night", 2, |o| has_no_journal(o) && o.copies > 1, nights::damaged),
 ];
 
-fn always(_: &Operator) -> bool {
+/// For an operation that every cluster can have.
+pub fn always(_: &Operator) -> bool {
     true
 }
 
-fn has_peers(o: &Operator) -> bool {
+/// With journals, no ticks return from snapshots.
+fn has_no_journal(o: &Operator) -> bool {
+    !o.has_journal
+}
+
+/// Whether the cluster has several nodes.
+pub fn has_peers(o: &Operator) -> bool {
     o.site.nodes.len() > 1
 }
 

@@ -13,8 +13,6 @@ use zepto_tests::sim::rng::Rng;
 
 /// Memory in MiB that holds all ticks of any seed.
 pub const AMPLE: u64 = 64;
-/// Lines of each log that a failure prints.
-const LOG_LINES: usize = 25;
 
 /// A feed that runs.
 pub struct Feed {
@@ -30,6 +28,7 @@ pub struct Operator<'a> {
     /// The only source of choices. How often it is asked must not depend on timing.
     pub rng: Rng,
     pub copies: usize,
+    pub has_journal: bool,
     /// The directories of the newest snapshot, and the rows that the files had then.
     pub snapshot: Option<(Vec<String>, Vec<u64>)>,
     /// Whether ticks may have been lost since the last start of all nodes.
@@ -53,8 +52,18 @@ impl<'a> Operator<'a> {
         // Half of the seeds send all ticks over TCP.
         site.is_apart = seed % 4 >= 2 && zepto_tests::harness::system::can_run_apart();
         site.program = settings.program.clone().unwrap_or(site.program);
+        let has_journal = seed.is_multiple_of(2) && settings.has("journal");
+        if has_journal {
+            site.add_journals();
+            for node in &mut site.nodes {
+                let (shards, kib) = (*rng.pick(&[1, 1, 2]), *rng.pick(&[128, 1_024, 65_536]));
+                node.config =
+                    format!("shards = {shards}\n[journal]\ncheckpoint_bytes = \"{kib}KiB\"\n");
+            }
+        }
         Self {
             settings,
+            has_journal,
             account: Account::new(site.path()),
             site,
             rng,
@@ -76,6 +85,7 @@ impl<'a> Operator<'a> {
         self.note(format!("{nodes} nodes, {copies} copies, 2^{bits} partitions"));
         self.note(format!("restore = {restore}, a saves to {folder}"));
         self.note(if self.site.is_apart { "lanes over TCP" } else { "lanes in shared memory" });
+        self.note(if self.has_journal { "with journals" } else { "without journals" });
         let more = format!("--partition-bits {bits} --copies {copies} --memory {AMPLE}MiB");
         for node in &mut self.site.nodes {
             node.more = more.split(' ').map(Into::into).collect();
@@ -157,8 +167,11 @@ impl<'a> Operator<'a> {
         self.site.end(nodes.iter().copied(), Signal::KILL);
     }
 
-    /// All partitions have lost the ticks in memory, or some may have.
+    /// All partitions have lost the ticks in memory, or some may have. Journals bring them back.
     pub fn lose(&mut self, is_all: bool) {
+        if self.has_journal {
+            return;
+        }
         self.may_report_loss = true;
         self.account.lose(is_all, self.site.restore == "latest");
     }
@@ -207,6 +220,8 @@ impl<'a> Operator<'a> {
         let status = self.site.status(node)?;
         let gaps = &status["gaps"];
         if self.settings.has("reports") {
+            let damage = &status["journal"]["damage"][0];
+            assert!(damage.is_null(), "damage without a cause: {damage}");
             let has_loss = gaps["lost"].as_array().is_some_and(|lost| !lost.is_empty());
             assert!(self.may_report_loss || !has_loss, "a false loss in the status: {gaps}");
             if gaps["returning"] == 0
@@ -275,9 +290,12 @@ impl<'a> Operator<'a> {
             let end = log.rfind('\n').unwrap_or(0);
             let new = log[core::mem::replace(checked, end)..end].lines();
             for line in new.filter(|_| self.settings.has("reports")) {
-                let is_allowed = match line.contains("DATA LOST") {
-                    true => self.may_report_loss,
-                    false => self.may_log_errors || !line.contains(" ERROR "),
+                let is_allowed = if line.contains("DATA LOST") {
+                    self.may_report_loss && !self.has_journal
+                } else if line.contains("TICKS MAY BE MISSING") {
+                    self.may_report_loss
+                } else {
+                    self.may_log_errors || !line.contains(" ERROR ")
                 };
                 assert!(is_allowed, "{} has logged without a cause: {line}", node.name);
             }
@@ -298,8 +316,7 @@ impl<'a> Operator<'a> {
         for node in &self.site.nodes {
             let (file, log) = (self.site.path().join(format!("{}.log", node.name)), node.log());
             std::fs::write(&file, &log).expect("a file");
-            let lines: Vec<&str> = log.lines().collect();
-            let last = lines[lines.len().saturating_sub(LOG_LINES)..].join("\n");
+            let last = node.log_end();
             report += &format!("--- the end of {}\n{last}\n", file.display());
         }
         report

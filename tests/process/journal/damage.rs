@@ -1,0 +1,118 @@
+//! The files of one node are damaged or outdated. Other copies repair them.
+
+use super::{
+    SHORT_LOG, assert_no_loss, assert_rows, crash, feed, first_rows, journal, journaled, kill_all,
+    wait_checkpoint,
+};
+use rustix::process::Signal;
+use std::fs;
+use std::path::Path;
+use zepto_tests::harness::{Site, system};
+
+const ROWS: u64 = 20_000;
+
+/// Flips a bit in the largest file of a node with this ending. Returns the name of the file.
+fn flip_bit(site: &Site, node: usize, ending: &str) -> String {
+    let (_, file) = site.nodes[node].disk().files(ending).remove(0);
+    let mut bytes = fs::read(&file).expect("a file");
+    let place = bytes.len() / 3;
+    bytes[place] ^= 1;
+    fs::write(&file, bytes).expect("a file");
+    file.file_name().expect("a name").display().to_string()
+}
+
+/// All ticks are there, also without node a, so that c serves copies of its own.
+#[track_caller]
+fn assert_repaired(site: &mut Site) {
+    assert_rows(site, ROWS);
+    site.wait_calm();
+    kill_all(site);
+    site.start([1, 2]);
+    assert_rows(site, ROWS);
+    assert_no_loss(site);
+}
+
+fn repair_flipped_bit(mut site: Site, ending: &str) {
+    kill_all(&mut site);
+    let name = flip_bit(&site, 2, ending);
+    site.start(site.all());
+    assert_rows(&mut site, ROWS);
+    site.wait_calm();
+    let damage = journal(&mut site, 2)["damage"].to_string();
+    assert!(damage.contains(&name), "{name} in {damage}");
+    assert!(site.nodes[2].log().contains(&name), "the log names {name}");
+    let kept = system::entries(&site.nodes[2].disk().journal);
+    assert!(kept.iter().any(|it| it.starts_with("damaged-") && it.contains(&name)), "{kept:?}");
+    assert_repaired(&mut site);
+}
+
+fn with_checkpoint() -> Site {
+    let mut site = journaled(3, SHORT_LOG);
+    feed(&site, ROWS);
+    wait_checkpoint(&mut site, 2);
+    site
+}
+
+#[test]
+fn flipped_bit_in_a_log_is_repaired() {
+    let site = journaled(3, "");
+    feed(&site, ROWS);
+    repair_flipped_bit(site, ".log");
+}
+
+#[test]
+fn flipped_bit_in_a_checkpoint_is_repaired() {
+    repair_flipped_bit(with_checkpoint(), ".parquet");
+}
+
+#[test]
+fn flipped_bit_in_a_manifest_is_repaired() {
+    repair_flipped_bit(with_checkpoint(), ".manifest");
+}
+
+#[test]
+fn damage_of_the_only_copy_is_reported_and_the_feed_repairs_it() {
+    let mut site = journaled(1, "");
+    feed(&site, 1_000);
+    feed(&site, ROWS);
+    kill_all(&mut site);
+    // A log that ends early looks like a torn one, but it was synced further.
+    let (length, log) = site.nodes[0].disk().files(".log").remove(0);
+    let log = fs::File::options().write(true).open(log).expect("a file");
+    log.set_len(length / 2).expect("a file");
+    site.start([0]);
+    assert!((1..ROWS).contains(&first_rows(&mut site)));
+    assert!(journal(&mut site, 0)["damage"][0].is_string());
+    site.run(0, &["query", "count"]).code(0).reports(&["may be incomplete"]);
+    feed(&site, ROWS);
+    crash(&mut site);
+    assert_rows(&mut site, ROWS);
+}
+
+/// Puts an earlier copy of a directory of node c back, while no node runs.
+fn put_back(directory: &Path) {
+    let mut site = journaled(3, "");
+    let [now, old] = [directory, Path::new("old")].map(|name| site.path().join(name));
+    feed(&site, ROWS / 2);
+    site.end([2], Signal::KILL);
+    let paths = [&now, &old].map(|path| path.to_str().expect("a path"));
+    assert!(system::works("cp", &["-r", paths[0], paths[1]]));
+    site.start([2]);
+    site.wait_calm();
+    feed(&site, ROWS);
+    kill_all(&mut site);
+    fs::remove_dir_all(&now).expect("a directory");
+    fs::rename(old, now).expect("a directory");
+    site.start(site.all());
+    assert_repaired(&mut site);
+}
+
+#[test]
+fn old_data_directory_does_not_lead() {
+    put_back(Path::new("c"));
+}
+
+#[test]
+fn old_journal_does_not_lead() {
+    put_back(Path::new("c/journal"));
+}

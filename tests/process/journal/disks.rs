@@ -1,0 +1,111 @@
+//! The disk of a journal is full, slow or broken.
+
+use super::{
+    assert_no_loss, assert_rows, feed, file, first_rows, journal, journaled, stalled_feed,
+};
+use rustix::io::Errno;
+use rustix::process::Signal;
+use std::fs;
+use std::process::Command;
+use zepto_tests::harness::cluster::wait_balanced;
+use zepto_tests::harness::faults::Fault;
+use zepto_tests::harness::host::arguments;
+use zepto_tests::harness::{
+    Cluster, Host, LONG, Process, SOON, binary, data, eventually, skipped, system,
+};
+
+/// Runs the arguments with a disk of 144 MiB at `$0`, of which a node leaves 128 MiB free.
+const ON_SMALL_DISK: &str = r#"mkdir "$0" && mount -t tmpfs -o size=144m tmpfs "$0" && exec "$@""#;
+
+#[test]
+fn full_disk_refuses_ticks_until_there_is_room() {
+    if !system::is_root() || !system::works("unshare", &["--mount", "true"]) {
+        return skipped("a small disk: it needs root and mount namespaces");
+    }
+    let mut cluster = Cluster::of(&["a"], &["--journal", "on", "--partition-bits", "4"]);
+    let data_dir = cluster.data_dir("b");
+    let mut command = Command::new("unshare");
+    command.args(["--mount", "sh", "-c", ON_SMALL_DISK]).arg(&data_dir).arg(binary::path());
+    command.args(arguments("b", &data_dir, &[&cluster.get("a").address], &[]));
+    cluster.nodes.push(Host::serving("b", Process::spawn(command)));
+    let b = cluster.get("b");
+    wait_balanced(b, 2);
+    let wait_state = |state: &str| {
+        eventually(state, SOON, || Some(b.status()).filter(|it| it["journal"]["state"] == state))
+    };
+    let file = cluster.path().join("ticks.csv");
+    data::write_made(&file, 0..1_000);
+    cluster.feed(&file, &[]).code(0);
+
+    let other = format!("/proc/{}/root{}/other", b.process.id(), data_dir.display());
+    fs::write(&other, vec![1; 32 << 20]).expect("room for it");
+    let problem = wait_state("full")["journal"]["problem"].to_string();
+    assert!(problem.contains(data_dir.to_str().expect("a path")), "{problem}");
+    data::write_made(&file, 0..20_000);
+    let stored = cluster.feed(&file, &[]).code(1).reports(&["disk", "node b"]).acknowledged();
+    assert_eq!(cluster.get("a").ticks(), 1_000 + stored);
+
+    fs::remove_file(other).expect("a file");
+    wait_state("on");
+    cluster.feed(&file, &[]).code(0);
+    assert_eq!(b.summary(), data::made_summary(0..20_000));
+}
+
+#[test]
+fn slow_disk_holds_back_ticks_and_no_query() {
+    const ROWS: u64 = 200_000;
+    let mut site = journaled(2, "");
+    let mut stalled = stalled_feed(&site, 1, 500_000, (ROWS, &[]));
+    assert!(first_rows(&mut site) <= ROWS);
+    assert!(stalled.is_running(), "{}", stalled.stdout());
+    site.nodes[1].disk().faults.clear();
+    assert_eq!(stalled.wait(LONG).code(0).acknowledged(), ROWS);
+    assert_rows(&mut site, ROWS);
+}
+
+fn replace_node_whose_disk_fails(fault: Fault) {
+    let mut site = journaled(3, "");
+    feed(&site, 1_000);
+    let disk = site.nodes[2].disk();
+    disk.faults.set(fault, Errno::IO.raw_os_error().into());
+    let folder = disk.journal.display().to_string();
+    let running = site.feed(&file(&site, 20_000));
+    site.ended(2).expect("it runs").code(1).reports(&[&folder, "Input/output error"]);
+    running.wait(LONG).code(0);
+    site.nodes[2].disk().faults.clear();
+    site.start([2]);
+    site.wait_calm();
+    site.end([0], Signal::KILL);
+    assert_rows(&mut site, 20_000);
+    assert_no_loss(&mut site);
+}
+
+#[test]
+fn node_whose_journal_cannot_be_synced_is_replaced() {
+    replace_node_whose_disk_fails(Fault::JournalSyncError);
+}
+
+#[test]
+fn node_whose_journal_cannot_be_written_is_replaced() {
+    replace_node_whose_disk_fails(Fault::JournalWriteError);
+}
+
+#[test]
+fn only_copy_is_still_read_after_its_disk_has_failed() {
+    let mut site = journaled(1, "");
+    feed(&site, 1_000);
+    site.nodes[0].disk().faults.set(Fault::JournalWriteError, Errno::IO.raw_os_error().into());
+    let running = site.feed(&file(&site, 2_000));
+    site.until("a failed journal", |site| {
+        site.status(0).filter(|status| status["journal"]["state"] == "failed")
+    });
+    let problem = journal(&mut site, 0)["problem"].to_string();
+    assert!(problem.contains("Input/output error"), "{problem}");
+    assert!(first_rows(&mut site) >= 1_000);
+    assert_eq!(super::interrupt(running), 0);
+    super::kill_all(&mut site);
+    site.start([0]);
+    site.wait_calm();
+    feed(&site, 2_000);
+    assert_rows(&mut site, 2_000);
+}

@@ -1,0 +1,149 @@
+//! Processes are killed at any moment. Their machines keep running, so nothing is lost.
+
+use super::{
+    SHORT_LOG, assert_no_loss, assert_rows, crash, feed, file, first_rows, interrupt, journal,
+    journaled, kill_all, stalled_feed, wait_checkpoint,
+};
+use rustix::process::Signal;
+use zepto_tests::harness::faults::Fault;
+use zepto_tests::harness::{LONG, SOON, Site, eventually};
+
+#[test]
+fn killed_cluster_returns_with_a_majority_and_every_tick() {
+    const ROWS: u64 = 150_000;
+    let mut site = journaled(3, SHORT_LOG);
+    let stalled = stalled_feed(&site, 1, 3_000_000, (ROWS, &[]));
+    kill_all(&mut site);
+    let acknowledged = interrupt(stalled);
+    site.start([1, 2]);
+    let stored = first_rows(&mut site);
+    assert!(0 < acknowledged && acknowledged <= stored && stored < ROWS, "{acknowledged} {stored}");
+    feed(&site, ROWS);
+    assert_rows(&mut site, ROWS);
+    site.start([0]);
+    site.wait_calm();
+    assert_rows(&mut site, ROWS);
+    assert_no_loss(&mut site);
+}
+
+/// The first nodes to return are those that have missed ticks.
+#[test]
+fn nodes_that_are_killed_in_turn_lose_nothing() {
+    let mut site = journaled(3, SHORT_LOG);
+    feed(&site, 10_000);
+    site.end([0], Signal::KILL);
+    feed(&site, 20_000);
+    site.end([1], Signal::KILL);
+    site.end([2], Signal::KILL);
+    site.start([0, 1]);
+    site.until("a majority", |site| site.status(0).filter(|it| it["gaps"]["returning"] == 0));
+    site.start([2]);
+    assert_rows(&mut site, 20_000);
+    site.wait_calm();
+    assert_no_loss(&mut site);
+}
+
+#[test]
+fn torn_write_of_a_single_node_is_no_damage() {
+    let mut site = journaled(1, "");
+    feed(&site, 1_000);
+    let stalled = stalled_feed(&site, 0, 100_001, (20_000, &[]));
+    kill_all(&mut site);
+    drop(stalled);
+    site.start([0]);
+    assert!((1_000..20_000).contains(&first_rows(&mut site)));
+    assert_eq!(journal(&mut site, 0)["damage"].as_array().map(Vec::len), Some(0));
+    // What follows the torn end is found as well.
+    feed(&site, 20_000);
+    crash(&mut site);
+    assert_rows(&mut site, 20_000);
+    assert_no_loss(&mut site);
+}
+
+/// Whether the node has reached the file at which it is killed.
+fn is_killed(site: &Site) -> bool {
+    site.nodes[0].disk().faults.get(Fault::JournalKillsAt) == 0
+}
+
+#[test]
+fn kills_during_replay_lose_nothing() {
+    let mut site = journaled(1, SHORT_LOG);
+    feed(&site, 10_000);
+    wait_checkpoint(&mut site, 0);
+    site.end([0], Signal::KILL);
+    for files in 1.. {
+        site.nodes[0].disk().faults.set(Fault::JournalKillsAt, files);
+        site.start([0]);
+        let is_over = || is_killed(&site) || site.nodes[0].has_announced();
+        eventually("the node is killed or serves", SOON, || is_over().then_some(()));
+        if !is_killed(&site) {
+            assert!(files > 3, "the start has opened {files} files");
+            break;
+        }
+        site.ended(0).expect("it was started").killed_by(Signal::KILL);
+    }
+    site.signal(0, Signal::KILL);
+    site.ended(0);
+    site.nodes[0].disk().faults.clear();
+    site.start([0]);
+    assert_rows(&mut site, 10_000);
+    assert_no_loss(&mut site);
+}
+
+#[test]
+fn kills_during_checkpoints_lose_nothing() {
+    let (mut site, mut stored) = (journaled(1, SHORT_LOG), 0);
+    for files in 1..=8 {
+        site.nodes[0].disk().faults.set(Fault::JournalKillsAt, files);
+        let running = site.feed(&file(&site, stored + 100_000));
+        site.ended(0).expect("it runs").killed_by(Signal::KILL);
+        drop(running);
+        site.start([0]);
+        let before = core::mem::replace(&mut stored, first_rows(&mut site));
+        assert!(before <= stored, "{stored} ticks after {before}");
+    }
+    feed(&site, stored + 100_000);
+    crash(&mut site);
+    assert_rows(&mut site, stored + 100_000);
+    assert_no_loss(&mut site);
+}
+
+#[test]
+fn kills_while_a_node_catches_up_lose_nothing() {
+    const ROWS: u64 = 60_000;
+    let mut site = journaled(3, SHORT_LOG);
+    feed(&site, 10_000);
+    site.end([2], Signal::KILL);
+    feed(&site, ROWS);
+    for killed in [2..3, 0..3] {
+        site.nodes[2].disk().faults.set(Fault::JournalStallsAfter, 200_000);
+        site.start([2]);
+        super::wait_stalled(&site, 2);
+        site.end(killed, Signal::KILL);
+    }
+    site.nodes[2].disk().faults.clear();
+    site.start(site.all());
+    site.wait_calm();
+    site.end([0], Signal::KILL);
+    assert_rows(&mut site, ROWS);
+    assert_no_loss(&mut site);
+}
+
+#[test]
+fn node_that_was_away_gets_only_what_it_has_missed() {
+    const ROWS: u64 = 100_000;
+    let mut site = journaled(3, "");
+    feed(&site, ROWS);
+    site.end([2], Signal::KILL);
+    let running = site.feed(&file(&site, ROWS + 1_000));
+    site.start([2]);
+    running.wait(LONG).code(0);
+    site.wait_calm();
+    let status = site.until("a status", |site| site.status(2));
+    let shards = status["shards"].as_array().expect("shards").iter();
+    let filled: u64 = shards.map(|shard| shard["rows_filled"].as_u64().expect("a number")).sum();
+    let held = status["store"]["rows"].as_u64().expect("a number");
+    assert!(filled < held / 4, "{filled} of {held} ticks were sent again");
+    site.end([0], Signal::KILL);
+    assert_rows(&mut site, ROWS + 1_000);
+}

@@ -1,0 +1,154 @@
+//! Machines lose power, and with it what their disks have not synced.
+
+use super::{
+    ENDLESS, SHORT_LOG, assert_no_loss, assert_rows, crash, cut_power, feed, file, first_rows,
+    interrupt, journal, journaled, kill_all, set_all, stalled_feed,
+};
+use rustix::process::Signal;
+use zepto_tests::harness::disk::Unsynced;
+use zepto_tests::harness::faults::Fault;
+use zepto_tests::harness::{Process, Site};
+use zepto_tests::sim::rng::Rng;
+
+/// Rows that are on the disks.
+const SYNCED: u64 = 5_000;
+/// These and the rows that are only written.
+const WRITTEN: u64 = 10_000;
+
+/// A cluster with acknowledged ticks that no disk has synced. Their feed waits for the sync.
+fn with_unsynced_ticks() -> (Site, Process) {
+    let mut site = journaled(3, "");
+    feed(&site, SYNCED);
+    set_all(&site, Fault::JournalSyncMillis, ENDLESS);
+    let waiting = site.feed(&file(&site, WRITTEN));
+    site.until("all ticks", |site| site.summary(0).filter(|it| it["total_ticks"] == WRITTEN));
+    (site, waiting)
+}
+
+#[test]
+fn power_cut_loses_no_synced_tick() {
+    const ROWS: u64 = 200_000;
+    let mut site = journaled(3, SHORT_LOG);
+    set_all(&site, Fault::JournalSyncMillis, 20);
+    let stalled = stalled_feed(&site, 1, 5_000_000, (ROWS, &["--durability", "synced"]));
+    cut_power(&mut site);
+    let acknowledged = interrupt(stalled);
+    site.start(site.all());
+    let stored = first_rows(&mut site);
+    assert!(0 < acknowledged && acknowledged <= stored, "{stored} of {acknowledged} ticks");
+    feed(&site, ROWS);
+    assert_rows(&mut site, ROWS);
+}
+
+#[test]
+fn synced_tick_waits_for_the_disk_of_its_replica() {
+    let mut site = journaled(2, "");
+    site.nodes[1].disk().faults.set(Fault::JournalSyncMillis, ENDLESS);
+    let waiting = site.feed_with(&file(&site, 1_000), &["--durability", "synced"]);
+    site.until("both nodes have all ticks", |site| {
+        site.all()
+            .all(|node| site.status(node).is_some_and(|it| it["store"]["rows"] == 1_000))
+            .then_some(())
+    });
+    assert_eq!(interrupt(waiting), 0);
+}
+
+#[test]
+fn power_cut_is_reported_and_the_feed_repairs_it() {
+    let (mut site, waiting) = with_unsynced_ticks();
+    cut_power(&mut site);
+    drop(waiting);
+    // No copy is whole, and the third node may have the longest ones.
+    site.start([0, 1]);
+    site.until("partitions wait", |site| {
+        let status = site.status(0)?;
+        let members = status["members"].as_array()?.iter();
+        let is_dead = members.filter(|member| member["state"] == "DEAD").count() == 1;
+        (is_dead && status["offline"] != 0).then_some(())
+    });
+    site.run(0, &["query", "summary", "--timeout", "1s"]).code(1);
+    site.start([2]);
+    site.wait_calm();
+    assert_rows(&mut site, SYNCED);
+    assert!(journal(&mut site, 0)["shortened"][0].is_object());
+    let status = site.run(1, &["status"]).stdout;
+    assert!(status.contains("may lack"), "{status}");
+    site.run(2, &["query", "count"]).code(0).reports(&["may be incomplete", "may lack"]);
+    assert!(site.nodes.iter().any(|node| node.log().contains("TICKS MAY BE MISSING")));
+    assert_eq!(feed(&site, WRITTEN), WRITTEN - SYNCED);
+    crash(&mut site);
+    assert_rows(&mut site, WRITTEN);
+}
+
+#[test]
+fn recover_goes_on_from_the_journals_that_are_there() {
+    let (mut site, waiting) = with_unsynced_ticks();
+    kill_all(&mut site);
+    drop(waiting);
+    for (seed, node) in (0..).zip(&site.nodes) {
+        node.disk().cut_power(Unsynced::Torn(Rng::new(seed)));
+    }
+    site.start([0, 1]);
+    site.until("recover leaves no partition offline", |site| {
+        site.run(0, &["recover", "--accept-loss"]);
+        site.summary(0)
+    });
+    assert!(first_rows(&mut site) >= SYNCED);
+    feed(&site, WRITTEN);
+    site.start([2]);
+    site.wait_calm();
+    site.end([0], Signal::KILL);
+    assert_rows(&mut site, WRITTEN);
+}
+
+/// The node without its last ticks returns first, and is killed once more before the others do.
+#[test]
+fn whole_copy_leads_when_one_node_has_lost_power() {
+    let (mut site, waiting) = with_unsynced_ticks();
+    kill_all(&mut site);
+    drop(waiting);
+    site.nodes[0].disk().cut_power(Unsynced::Lost);
+    site.start([0, 1]);
+    site.until("a majority", |site| {
+        let status = site.status(1)?;
+        status["members"].as_array()?.iter().any(|member| member["state"] == "DEAD").then_some(())
+    });
+    site.end([0], Signal::KILL);
+    site.start([0, 2]);
+    assert_rows(&mut site, WRITTEN);
+    site.wait_calm();
+    site.end([1], Signal::KILL);
+    assert_rows(&mut site, WRITTEN);
+    assert_no_loss(&mut site);
+}
+
+#[test]
+fn power_cut_after_a_stop_loses_nothing() {
+    let mut site = journaled(3, SHORT_LOG);
+    feed(&site, WRITTEN);
+    assert!(site.end(site.all(), Signal::TERM));
+    cut_power(&mut site);
+    // The journals alone have the ticks.
+    site.restore = "never";
+    site.start(site.all());
+    assert_rows(&mut site, WRITTEN);
+    assert_no_loss(&mut site);
+}
+
+#[test]
+fn power_cuts_during_checkpoints_lose_no_synced_tick() {
+    let (mut site, mut rows) = (journaled(1, SHORT_LOG), 0);
+    for files in 1..=8 {
+        site.nodes[0].disk().faults.set(Fault::JournalKillsAt, files);
+        let running = site.feed(&file(&site, rows + 50_000));
+        site.ended(0).expect("it runs").killed_by(Signal::KILL);
+        drop(running);
+        site.nodes[0].disk().cut_power(Unsynced::Torn(Rng::new(files.cast_unsigned())));
+        site.start([0]);
+        assert!(first_rows(&mut site) >= rows, "after file {files}");
+        assert_eq!(journal(&mut site, 0)["damage"].as_array().map(Vec::len), Some(0));
+        rows += 50_000;
+        feed(&site, rows);
+    }
+    assert_rows(&mut site, rows);
+}

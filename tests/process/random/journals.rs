@@ -1,0 +1,106 @@
+//! Operations for clusters with journals. No kill loses a tick, and a power cut only those of a feed
+//! that has not ended.
+
+use super::operations::{Operation, always, has_peers, row, start_feed};
+use super::operator::{Feed, Operator};
+use zepto_tests::harness::LONG;
+use zepto_tests::harness::disk::Unsynced;
+use zepto_tests::harness::faults::Fault;
+
+/// The operations that only these clusters have.
+pub const ALL: &[Operation] = &[
+    row("crash-under-feed", 5, always, crash_under_feed),
+    row("kills-in-turn", 4, has_peers, kills_in_turn),
+    row("power-cut", 6, always, power_cut),
+    row("one-power-cut", 4, |o| o.copies > 1, one_power_cut),
+    row("delete", 6, always, delete),
+];
+
+/// Starts a feed, and waits for any moment of it. The disks are slow, so that much is not synced.
+fn begin_feed(o: &mut Operator) -> Feed {
+    for node in &o.site.nodes {
+        node.disk().faults.set(Fault::JournalSyncMillis, o.rng.below(100).cast_signed());
+    }
+    let feed = start_feed(o);
+    o.dawdle(250);
+    feed
+}
+
+/// Starts all nodes, and perhaps kills some of them again while they return. The feed is killed, or
+/// goes on.
+fn come_back(o: &mut Operator, feed: Feed) {
+    o.site.nodes.iter().for_each(|node| node.disk().faults.clear());
+    let feed = o.one_in(2).then_some(feed);
+    for _ in 0..o.rng.below(3) {
+        let nodes = o.all_nodes();
+        o.start(&nodes);
+        o.dawdle(2_500);
+        let killed = 1 + o.any_node();
+        o.kill(&nodes[..killed]);
+    }
+    let nodes = o.all_nodes();
+    o.start(&nodes);
+    if let Some(Feed { file, process }) = feed
+        && process.wait(LONG).status.success()
+    {
+        o.note("the feed has succeeded");
+        o.account.fed(file);
+    }
+}
+
+fn cut_power(o: &mut Operator, node: usize) {
+    let unsynced = if o.one_in(3) { Unsynced::Lost } else { Unsynced::Torn(o.rng.split()) };
+    o.note(format!("{} loses power", o.site.nodes[node].name));
+    o.site.nodes[node].disk().cut_power(unsynced);
+}
+
+fn crash_under_feed(o: &mut Operator) {
+    let (nodes, feed) = (o.all_nodes(), begin_feed(o));
+    o.kill(&nodes);
+    come_back(o, feed);
+}
+
+fn kills_in_turn(o: &mut Operator) {
+    let (nodes, feed) = (o.all_nodes(), begin_feed(o));
+    for node in nodes {
+        o.kill(&[node]);
+        o.dawdle(1_500);
+    }
+    come_back(o, feed);
+}
+
+fn power_cut(o: &mut Operator) {
+    let (nodes, feed) = (o.all_nodes(), begin_feed(o));
+    o.kill(&nodes);
+    o.may_report_loss = true;
+    nodes.into_iter().for_each(|node| cut_power(o, node));
+    come_back(o, feed);
+}
+
+/// One node loses power, and the others are killed. Their copies are whole.
+fn one_power_cut(o: &mut Operator) {
+    let (nodes, feed) = (o.all_nodes(), begin_feed(o));
+    o.kill(&nodes);
+    cut_power(o, nodes[0]);
+    come_back(o, feed);
+}
+
+/// Deletes a range of time, of one symbol or of all. In some cases, all nodes are killed at once.
+fn delete(o: &mut Operator) {
+    let rows = o.account.rows();
+    let file = o.rng.below(rows.len() as u64) as usize;
+    let from = o.rng.below(rows[file]);
+    let to = from + 1 + o.rng.below(rows[file]);
+    let symbol = o.one_in(2).then_some((file, from));
+    let (arguments, ticks) = o.account.delete(symbol, from..to);
+    o.note(format!("delete {}", arguments.join(" ")));
+    let mut command = vec!["delete", "--yes", "--json"];
+    command.extend(arguments.iter().map(String::as_str));
+    let at = o.any_node();
+    assert_eq!(o.site.run(at, &command).code(0).json()["ticks"], ticks);
+    if o.one_in(3) {
+        let nodes = o.all_nodes();
+        o.kill(&nodes);
+        o.start(&nodes);
+    }
+}
