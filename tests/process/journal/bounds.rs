@@ -1,7 +1,7 @@
 //! A journal does not outgrow the ticks in memory, and fits a node whose settings have changed.
 
 use super::{SHORT_LOG, assert_no_loss, assert_rows, crash, feed, journal, journaled, kill_all};
-use super::{assert_summary, wait_checkpoint};
+use super::{assert_summary, file, wait_checkpoint};
 use zepto_tests::harness::{LONG, Site, data};
 
 /// Rows of the busy symbols. Their log would take 25 MB.
@@ -77,11 +77,19 @@ fn journal_is_read_with_another_number_of_shards() {
 
 #[test]
 fn too_little_memory_for_the_journal_loses_nothing() {
-    let mut site = journaled(1, "[journal]\ncheckpoint_bytes = \"4MiB\"\n");
+    // A start may exceed the memory by 64 MiB, which these rows do not fit either.
+    const MANY: u64 = 2_000_000;
+    let mut site = journaled(1, "");
     feed(&site, 100_000);
     restart_with(&mut site, "--memory", "1MiB");
-    site.ended(0).expect("it was started").code(1).reports(&["journal", "memory"]);
-    restart_with(&mut site, "--memory", "64MiB");
     assert_rows(&mut site, 100_000);
+    site.feed(&file(&site, 101_000)).wait(LONG).code(1).reports(&["memory"]);
+    restart_with(&mut site, "--memory", "256MiB");
+    site.wait_calm();
+    feed(&site, MANY);
+    restart_with(&mut site, "--memory", "1MiB");
+    site.ended(0).expect("it was started").code(1).reports(&["journal", "--memory"]);
+    restart_with(&mut site, "--memory", "256MiB");
+    assert_rows(&mut site, MANY);
     assert_no_loss(&mut site);
 }

@@ -42,7 +42,8 @@ fn repair_flipped_bit(mut site: Site, ending: &str) {
     assert!(damage.contains(&name), "{name} in {damage}");
     assert!(site.nodes[2].log().contains(&name), "the log names {name}");
     let kept = system::entries(&site.nodes[2].disk().journal);
-    assert!(kept.iter().any(|it| it.starts_with("damaged-") && it.contains(&name)), "{kept:?}");
+    // A manifest has its content twice, and is written again.
+    assert_eq!(kept.contains(&format!("damaged-{name}")), ending != ".manifest", "{kept:?}");
     assert_repaired(&mut site);
 }
 

@@ -1,7 +1,8 @@
 //! The disk of a journal is full, slow or broken.
 
 use super::{
-    assert_no_loss, assert_rows, feed, file, first_rows, journal, journaled, stalled_feed,
+    SHORT_LOG, assert_no_loss, assert_rows, crash, feed, file, first_rows, interrupt, journal,
+    journaled, kill_all, stalled_feed,
 };
 use rustix::io::Errno;
 use rustix::process::Signal;
@@ -14,8 +15,8 @@ use zepto_tests::harness::{
     Cluster, Host, LONG, Process, SOON, binary, data, eventually, skipped, system,
 };
 
-/// Runs the arguments with a disk of 144 MiB at `$0`, of which a node leaves 128 MiB free.
-const ON_SMALL_DISK: &str = r#"mkdir "$0" && mount -t tmpfs -o size=144m tmpfs "$0" && exec "$@""#;
+/// Runs the arguments with a disk of 160 MiB at `$0`, of which a node leaves 128 MiB free.
+const ON_SMALL_DISK: &str = r#"mkdir "$0" && mount -t tmpfs -o size=160m tmpfs "$0" && exec "$@""#;
 
 #[test]
 fn full_disk_refuses_ticks_until_there_is_room() {
@@ -38,7 +39,7 @@ fn full_disk_refuses_ticks_until_there_is_room() {
     cluster.feed(&file, &[]).code(0);
 
     let other = format!("/proc/{}/root{}/other", b.process.id(), data_dir.display());
-    fs::write(&other, vec![1; 32 << 20]).expect("room for it");
+    fs::write(&other, vec![1; 40 << 20]).expect("room for it");
     let problem = wait_state("full")["journal"]["problem"].to_string();
     assert!(problem.contains(data_dir.to_str().expect("a path")), "{problem}");
     data::write_made(&file, 0..20_000);
@@ -53,13 +54,24 @@ fn full_disk_refuses_ticks_until_there_is_room() {
 
 #[test]
 fn slow_disk_holds_back_ticks_and_no_query() {
-    const ROWS: u64 = 200_000;
+    // They fit the buffer of a journal. Behind a full one, queries wait too.
+    const ROWS: u64 = 20_000;
     let mut site = journaled(2, "");
-    let mut stalled = stalled_feed(&site, 1, 500_000, (ROWS, &[]));
-    assert!(first_rows(&mut site) <= ROWS);
+    let mut stalled = stalled_feed(&site, 1, 100_000, (ROWS, &[]));
+    assert!(first_rows(&mut site) < ROWS);
     assert!(stalled.is_running(), "{}", stalled.stdout());
     site.nodes[1].disk().faults.clear();
     assert_eq!(stalled.wait(LONG).code(0).acknowledged(), ROWS);
+    assert_rows(&mut site, ROWS);
+}
+
+#[test]
+fn slow_disk_refuses_no_tick() {
+    const ROWS: u64 = 300_000;
+    let mut site = journaled(2, SHORT_LOG);
+    site.nodes[1].disk().faults.set(Fault::JournalSyncMillis, 100);
+    assert_eq!(feed(&site, ROWS), ROWS);
+    crash(&mut site);
     assert_rows(&mut site, ROWS);
 }
 
@@ -102,8 +114,8 @@ fn only_copy_is_still_read_after_its_disk_has_failed() {
     let problem = journal(&mut site, 0)["problem"].to_string();
     assert!(problem.contains("Input/output error"), "{problem}");
     assert!(first_rows(&mut site) >= 1_000);
-    assert_eq!(super::interrupt(running), 0);
-    super::kill_all(&mut site);
+    assert_eq!(interrupt(running), 0);
+    kill_all(&mut site);
     site.start([0]);
     site.wait_calm();
     feed(&site, 2_000);

@@ -4,9 +4,10 @@ use super::{
     SHORT_LOG, assert_no_loss, assert_rows, crash, feed, file, first_rows, interrupt, journal,
     journaled, kill_all, stalled_feed, wait_checkpoint,
 };
+use core::time::Duration;
 use rustix::process::Signal;
 use zepto_tests::harness::faults::Fault;
-use zepto_tests::harness::{LONG, SOON, Site, eventually};
+use zepto_tests::harness::{LONG, SOON, Site, eventually, pause};
 
 #[test]
 fn killed_cluster_returns_with_a_majority_and_every_tick() {
@@ -133,6 +134,9 @@ fn kills_while_a_node_catches_up_lose_nothing() {
 fn node_that_was_away_gets_only_what_it_has_missed() {
     const ROWS: u64 = 100_000;
     let mut site = journaled(3, "");
+    feed(&site, ROWS - 100);
+    // Journals note once in a second which ticks all copies have. Later ones are sent again.
+    pause(Duration::from_millis(1_500));
     feed(&site, ROWS);
     site.end([2], Signal::KILL);
     let running = site.feed(&file(&site, ROWS + 1_000));

@@ -7,7 +7,7 @@ use super::{
 use rustix::process::Signal;
 use zepto_tests::harness::disk::Unsynced;
 use zepto_tests::harness::faults::Fault;
-use zepto_tests::harness::{Process, Site};
+use zepto_tests::harness::{LONG, Process, Site, data};
 use zepto_tests::sim::rng::Rng;
 
 /// Rows that are on the disks.
@@ -15,12 +15,19 @@ const SYNCED: u64 = 5_000;
 /// These and the rows that are only written.
 const WRITTEN: u64 = 10_000;
 
+/// Feeds the rows after the synced ones from another file: a feed that continues begins with a sync.
+fn feed_rest(site: &Site) -> Process {
+    let rest = site.path().join("rest.csv");
+    data::write_made(&rest, SYNCED..WRITTEN);
+    site.feed(&rest)
+}
+
 /// A cluster with acknowledged ticks that no disk has synced. Their feed waits for the sync.
 fn with_unsynced_ticks() -> (Site, Process) {
     let mut site = journaled(3, "");
     feed(&site, SYNCED);
     set_all(&site, Fault::JournalSyncMillis, ENDLESS);
-    let waiting = site.feed(&file(&site, WRITTEN));
+    let waiting = feed_rest(&site);
     site.until("all ticks", |site| site.summary(0).filter(|it| it["total_ticks"] == WRITTEN));
     (site, waiting)
 }
@@ -75,7 +82,8 @@ fn power_cut_is_reported_and_the_feed_repairs_it() {
     assert!(status.contains("may lack"), "{status}");
     site.run(2, &["query", "count"]).code(0).reports(&["may be incomplete", "may lack"]);
     assert!(site.nodes.iter().any(|node| node.log().contains("TICKS MAY BE MISSING")));
-    assert_eq!(feed(&site, WRITTEN), WRITTEN - SYNCED);
+    assert_eq!(feed(&site, SYNCED), 0);
+    assert_eq!(feed_rest(&site).wait(LONG).code(0).acknowledged(), WRITTEN - SYNCED);
     crash(&mut site);
     assert_rows(&mut site, WRITTEN);
 }
@@ -94,7 +102,7 @@ fn recover_goes_on_from_the_journals_that_are_there() {
         site.summary(0)
     });
     assert!(first_rows(&mut site) >= SYNCED);
-    feed(&site, WRITTEN);
+    feed_rest(&site).wait(LONG).code(0);
     site.start([2]);
     site.wait_calm();
     site.end([0], Signal::KILL);
