@@ -1,5 +1,6 @@
 //! The path of a replicated tick allocates nothing: producer, owner and replica, over shared memory
-//! and over TCP with the secret. The allocator counts for the whole process, so this is one test.
+//! and over TCP with the secret, and with journals. The allocator counts for the whole process, so
+//! this is one test.
 
 use arc_swap::ArcSwap;
 use core::time::Duration;
@@ -7,6 +8,7 @@ use stats_alloc::{INSTRUMENTED_SYSTEM, Region, StatsAlloc};
 use std::alloc::System;
 use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use tokio::runtime::Runtime;
@@ -16,13 +18,14 @@ use zepto_core::time::Nanos;
 use zepto_core::topology::{Command, Topology};
 use zepto_core::view::{Destination, View};
 use zepto_core::{Incarnation, Kind, NodeId, ProducerId, Tick};
+use zepto_journal::{Folder, Found, Journal, Parts, Recovered, Setup, Writer};
 use zepto_protocol::lane::{accept_lane, open_rpc_lane};
 use zepto_rpc::{
     ClusterSecret, Config, Handler, HandlerError, Hello, HelloRefusal, Identity, OfferedLane,
     PeerInfo, Peers, Server, Welcome,
 };
 use zepto_shard::{OwnerLaneTerms, ProducerLaneTerms, Shard, ShardCommand};
-use zepto_store::StoreConfig;
+use zepto_store::{Store, StoreConfig};
 use zepto_transport::mailbox::{self, LaneReceiver, LaneSender, Opened, Silent};
 use zepto_transport::{LaneSpec, Shm};
 
@@ -125,29 +128,48 @@ fn shard(
     node: u32,
     views: &Arc<ArcSwap<View>>,
     commands: Receiver<ShardCommand<Shm>>,
-) -> Shard<Shm> {
+    journals: Option<&Path>,
+) -> (Shard<Shm>, Option<Writer>) {
     let identity = zepto_shard::Identity { node: NodeId(node), incarnation: INCARNATION, shard: 0 };
     let config =
         StoreConfig { partition_bits: 2, bytes_max: 64 << 20, retention: Default::default() };
-    let mut shard = Shard::new(
-        identity,
-        Arc::clone(views),
-        zepto_store::open(config).expect("a store").0,
-        commands,
-    );
+    let (store, _) = zepto_store::open(config).expect("a store");
+    let parts = journals.map(|folder| journal(&folder.join(node.to_string()), &store));
+    let mut shard = Shard::new(identity, Arc::clone(views), store, commands);
+    let writer = parts.map(|Parts { recorder, producers, writer, .. }| {
+        shard.recover(recorder, producers);
+        writer
+    });
     shard.do_work(Nanos(0), 0);
-    shard
+    (shard, writer)
+}
+
+/// A new journal in which no further checkpoint is due.
+fn journal(folder: &Path, store: &Store) -> Parts {
+    let folder = Folder::new(folder);
+    folder.make().expect("a folder");
+    let found = Found::read(Arc::new(folder), "a", "boot").expect("an empty folder");
+    let (node, names) = ("a".into(), Arc::new(|_| String::new()));
+    let (incarnation, interval) = (INCARNATION, 1 << 30);
+    let setup = Setup { cluster: 1, bits: 2, node, incarnation, interval, reserve: 0, names };
+    let opened = Journal::open(&found, &setup, vec![Recovered::default()]);
+    let mut parts = opened.expect("a journal").1.remove(0);
+    parts.complete(store).expect("a checkpoint");
+    parts
 }
 
 /// The fewest allocations in any run of 300 batches, after enough of them for every buffer to have
-/// grown. In some runs the stores grow: each symbol needs a segment for every 1,024 ticks.
-fn allocations(lane: fn(Destination) -> Lane) -> usize {
+/// grown. In some runs the stores grow: each symbol needs a segment for every 1,024 ticks. And
+/// once a second, a journal records which ticks are settled.
+fn allocations(lane: fn(Destination) -> Lane, journals: Option<&Path>) -> usize {
     let views = Arc::new(ArcSwap::from_pointee(view()));
-    let [(to_owner, mut owner), (to_replica, mut replica)] = [1, 2].map(|node| {
-        let (sender, commands) = sync_channel(4);
-        assert!(sender.send(ShardCommand::AskForRoom).is_ok());
-        (sender, shard(node, &views, commands))
-    });
+    let [(to_owner, (mut owner, first)), (to_replica, (mut replica, second))] =
+        [1, 2].map(|node| {
+            let (sender, commands) = sync_channel(4);
+            assert!(sender.send(ShardCommand::AskForRoom).is_ok());
+            (sender, shard(node, &views, commands, journals))
+        });
+    let mut writers: Vec<Writer> = first.into_iter().chain(second).collect();
     let [first, second] = [1, 2].map(|node| lane(Destination { node: NodeId(node), shard: 0 }));
     let terms = OwnerLaneTerms { node: NodeId(1), incarnation: INCARNATION };
     assert!(
@@ -170,6 +192,7 @@ fn allocations(lane: fn(Destination) -> Lane) -> usize {
                 producer.publish();
                 owner.do_work(now, 0);
                 replica.do_work(now, 0);
+                writers.iter_mut().for_each(|writer| assert_eq!(writer.step(), None));
                 producer.poll(now);
             }
         }
@@ -188,5 +211,7 @@ fn allocations(lane: fn(Destination) -> Lane) -> usize {
 #[test]
 fn replicated_batches_allocate_nothing() {
     let _watchdog = zepto_tests::harness::Watchdog::new(zepto_tests::harness::LONG);
-    assert_eq!([allocations(shared_lane), allocations(tcp_lane)], [0, 0]);
+    assert_eq!([allocations(shared_lane, None), allocations(tcp_lane, None)], [0, 0]);
+    let journals = tempfile::tempdir().expect("a folder");
+    assert_eq!(allocations(shared_lane, Some(journals.path())), 0);
 }

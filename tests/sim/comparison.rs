@@ -15,6 +15,8 @@ pub struct Comparing {
     of: ContentsOf,
     epoch: Epoch,
     next_owner: NodeId,
+    /// The last deletion of the log when it began, or if the members were not at it, none.
+    deletion: Option<u64>,
     /// What the owner has; `None` until it has answered.
     own: Option<Contents>,
     answer: Receiver<ContentsAnswer>,
@@ -34,11 +36,20 @@ impl World {
             for (of, epoch) in question.partitions.into_iter().zip(question.epochs) {
                 let answer = self.ask(node, of);
                 let next_owner = question.next_owner;
-                let comparing = Comparing { of, epoch, next_owner, own: None, answer };
+                let deletion = self.common_deletion([me, next_owner]);
+                let comparing = Comparing { of, epoch, deletion, next_owner, own: None, answer };
                 let Some(process) = &mut self.machines[node].process else { return };
                 process.comparing.push(comparing);
             }
         }
+    }
+
+    /// The last deletion of the log, if all shards of some members know it.
+    fn common_deletion(&self, members: [NodeId; 2]) -> Option<u64> {
+        let last = self.log.placement().deletions.last();
+        let processes = members.iter().flat_map(|id| &self.machines[id.0 as usize - 1].process);
+        let mut shards = processes.flat_map(|process| &process.shards);
+        shards.all(|handle| handle.shard.view_index() >= last).then_some(last)
     }
 
     fn ask(&self, node: usize, of: ContentsOf) -> Receiver<ContentsAnswer> {
@@ -66,8 +77,12 @@ impl World {
             let Some(process) = &mut self.machines[node].process else { return };
             return process.comparing.push(comparing);
         }
-        let Comparing { of, epoch, next_owner, own, .. } = comparing;
+        let Comparing { of, epoch, deletion, next_owner, own, .. } = comparing;
         let outcome = own.zip(told).map_or(Outcome::Unknown, |(own, told)| Outcome::of(own, told));
+        // As in a node, a comparison is repeated if one member may have been ahead with a deletion.
+        let is_unsure = deletion != Some(self.log.placement().deletions.last());
+        let outcome =
+            if is_unsure && outcome == Outcome::Different { Outcome::Unknown } else { outcome };
         // No memory is damaged here, so a difference is a defect.
         assert_ne!(outcome, Outcome::Different, "{of:?}: {next_owner} has {told:?}, not {own:?}");
         let Some(process) = &mut self.machines[node].process else { return };

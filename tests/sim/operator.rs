@@ -307,7 +307,8 @@ impl World {
             return;
         }
         // If all nodes had stopped at once, there is no data left to lose.
-        if !self.may_lose(node) && !self.lost_data {
+        let is_down = self.plan.journals.is_some() && self.machines[node].process.is_none();
+        if !self.may_lose(node) && !self.lost_data && !is_down {
             self.machines[node].restarting = false;
             if self.machines[node].process.is_none() {
                 self.after(1_000_000, Event::Restart(node, incarnation));

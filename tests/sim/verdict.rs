@@ -40,6 +40,8 @@ impl World {
                         self.durability.settled(&slot, partition, by.placement())?;
                     }
                 }
+                // With a journal, a replica acknowledges later, when it may have another view.
+                Seen::Replicated { .. } if self.plan.journals.is_some() => {}
                 Seen::Replicated { node, incarnation, from, epoch, slot } => {
                     let partition = partition_of(&slot, self.plan.bits);
                     fence::replicated(node, &slot, partition, epoch, by.placement())?;

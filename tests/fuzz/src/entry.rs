@@ -5,9 +5,11 @@
 
 use zepto_control::entry;
 use zepto_core::partitions::Partitions;
+use zepto_core::topology::deletions::{Deletion, Selector};
+use zepto_core::topology::journals::{Condition, JournalStep, Life, Offer, OfferedCopy};
 use zepto_core::topology::returns::{FeedNumbers, Outcome, ReturnStep, Source};
 use zepto_core::topology::{
-    AssignmentChange, Balancing, ChangeKind, Command, FeedPosition, Topology,
+    Applied, AssignmentChange, Balancing, ChangeKind, Command, FeedPosition, Topology,
 };
 use zepto_core::version::Version;
 use zepto_core::{Epoch, Incarnation, NodeId, PartitionId, ProducerId};
@@ -23,7 +25,7 @@ pub fn run(input: &[u8]) {
     let Ok(command) = entry::decode(input) else { return };
     let again = entry::encode(&command).expect("a decoded entry");
     assert_eq!(entry::decode(&again).as_ref(), Ok(&command));
-    for mut topology in [Topology::empty(), formed(), returning()] {
+    for mut topology in [Topology::empty(), formed(), returning(), restarted()] {
         let index = topology.placement.index + 1;
         let mut twin = topology.clone();
         topology.apply(index, entry::digest(input), &command);
@@ -55,6 +57,58 @@ fn returning() -> Topology {
     topology.apply(8, 0, &assign(6, "0-7"));
     assert_eq!(topology.placement.returns.parts.len(), 1);
     topology
+}
+
+/// The same with journals, while the first member starts again and has made its offer.
+pub(crate) fn restarted() -> Topology {
+    let mut topology = formed();
+    let mut again = join("a");
+    if let Command::Join { incarnation, .. } = &mut again {
+        *incarnation = Incarnation(2);
+    }
+    let (upgrade, on) = (Version::JOURNAL, Command::Journal(Box::new(JournalStep::On)));
+    let commands = [Command::Upgrade { version: upgrade }, on, deletion(), again, offer()];
+    for (index, command) in (6..).zip(&commands) {
+        let applied = topology.apply(index, 0, command);
+        assert!(matches!(applied, Applied::Changed(_)), "{command:?}: {applied:?}");
+    }
+    topology
+}
+
+fn offer() -> Command {
+    let life = |number, condition| Life { incarnation: Incarnation(number), condition };
+    let copy =
+        |id| OfferedCopy { partition: PartitionId(id), base_epoch: Epoch(4), end: 9, settled: 5 };
+    let lives = vec![life(1, Condition::Short), life(2, Condition::Whole)];
+    let offer = Offer { lives, copies: vec![copy(3), copy(4)] };
+    let step = JournalStep::Offer { node: NodeId(1), incarnation: Incarnation(2), offer };
+    Command::Journal(Box::new(step))
+}
+
+/// Some ticks of two symbols.
+pub(crate) fn selector() -> Selector {
+    Selector { table: 1, symbols: Some(vec![2, 300]), first_ns: 5, last_ns: u64::MAX }
+}
+
+fn deletion() -> Command {
+    let cut = vec![(PartitionId(3), 7), (PartitionId(4), 2)];
+    Command::Delete(Box::new(Deletion { selector: selector(), cut, seen: 7, ticks: 6 }))
+}
+
+/// Entries that fit [`restarted`], or create a cluster with journals.
+fn journal_steps() -> Vec<Command> {
+    let (node, incarnation) = (NodeId(1), Incarnation(2));
+    let (partition, epoch) = (PartitionId(3), Epoch(4));
+    let changes = vec![AssignmentChange { partition, epoch, what: ChangeKind::Release }];
+    vec![
+        Command::Journal(Box::new(JournalStep::Create { cluster: 1, bits: 4, copies: 2 })),
+        Command::Journal(Box::new(JournalStep::On)),
+        offer(),
+        deletion(),
+        Command::Activate { node, incarnation },
+        Command::DeclareDead { node, incarnation },
+        Command::Change { node, incarnation, changes },
+    ]
 }
 
 fn assign(seen: u64, partitions: &str) -> Command {
@@ -135,5 +189,6 @@ fn seeds() -> Vec<Vec<u8>> {
         Command::Intern { names: vec!["spot:BTCUSDT".into(), "A".into()] },
     ]);
     commands.extend(return_steps());
+    commands.extend(journal_steps());
     commands.iter().map(|command| entry::encode(command).expect("a small command")).collect()
 }

@@ -21,6 +21,7 @@ pub mod frame;
 pub mod grant;
 pub mod heartbeat;
 pub mod hello;
+pub mod journal;
 pub mod lane;
 pub mod mailbox_receiver;
 pub mod mailbox_sender;
@@ -56,7 +57,7 @@ impl Target {
 }
 
 /// Every target, by name.
-pub const TARGETS: [Target; 17] = [
+pub const TARGETS: [Target; 18] = [
     config::TARGET,
     csv::TARGET,
     dbn::TARGET,
@@ -65,6 +66,7 @@ pub const TARGETS: [Target; 17] = [
     grant::TARGET,
     heartbeat::TARGET,
     hello::TARGET,
+    journal::TARGET,
     lane::TARGET,
     mailbox_receiver::TARGET,
     mailbox_sender::TARGET,

@@ -5,13 +5,15 @@
 use core::fmt::Debug;
 
 use zepto_client::message::{
-    Answer, AnswerBody, JoinRequest, LaneOffer, LanePurpose, LaneRequest, Missing, Operation,
-    PartialResult, Query, QueryKind, Request, Response, SeriesQuery, SubQuery, decode, encode,
+    Answer, AnswerBody, CutRequest, DeleteRequest, Deleted, JoinRequest, JournalState,
+    JournalStatus, LaneOffer, LanePurpose, LaneRequest, Missing, Operation, PartialResult,
+    PartitionCut, Query, QueryKind, Request, Response, SeriesQuery, SubQuery, decode, encode,
     partition_of,
 };
+use zepto_core::partitions::Partitions;
 use zepto_core::topology::Topology;
 use zepto_core::view::View;
-use zepto_core::{Epoch, Incarnation, NodeId};
+use zepto_core::{Epoch, Incarnation, NodeId, PartitionId};
 use zepto_store::query::{Aggregate, Edge, KindSet, Position, Summary, TimeRange};
 
 use crate::Target;
@@ -109,6 +111,29 @@ fn requests() -> Vec<Request> {
         Request::Gaps { series: Some((0, "a".into())) },
         Request::PlacementNews { after: 7, wait_ms: 100 },
         Request::Retention,
+        Request::Operate(Operation::JournalOn),
+        Request::Journal,
+        Request::Sync,
+        Request::SyncNode { index: 300 },
+        Request::Delete(DeleteRequest {
+            table: 1,
+            all_symbols: false,
+            symbols: vec!["A".into(), "spot:BTCUSDT".into()],
+            range,
+            is_dry: true,
+        }),
+        Request::Cut(CutRequest {
+            index: 300,
+            selector: crate::entry::selector(),
+            partitions: Partitions::all(16),
+        }),
+        Request::OpenLane(LaneRequest {
+            node,
+            incarnation,
+            shard: 1,
+            slots: 64,
+            purpose: LanePurpose::SyncedProducer,
+        }),
         Request::DecideAlone { lost: vec!["a".into(), "b".into()] },
         Request::Join(JoinRequest {
             name: "c".into(),
@@ -146,9 +171,23 @@ fn responses() -> Vec<Response> {
     ];
     let missing = vec![Missing { node: "b".into(), why: "silent".into() }];
     let answer = |body| Response::Answer(Answer { body, missing: missing.clone() });
+    let selected = Deleted { ticks: 300, symbols: 2 };
     let mut responses = vec![
         Response::Pong { node, incarnation },
         Response::Placement { placement: Box::new(placement()), symbols: 9 },
+        Response::Placement {
+            placement: Box::new(crate::entry::restarted().placement),
+            symbols: 9,
+        },
+        Response::Journal(Box::new(JournalStatus {
+            state: JournalState::Full,
+            problem: Some("full".into()),
+            damage: vec!["a".into(), "b".into()],
+            ..JournalStatus::default()
+        })),
+        Response::Synced { has_journal: true },
+        Response::Deleted(selected),
+        Response::Cut(vec![PartitionCut { partition: PartitionId(3), end: 1 << 40, selected }]),
         Response::Interned { ids: vec![1, 2, 300] },
         Response::OpenLane { socket: "zepto".into(), nonce: 1 << 90 },
         Response::OfferLane { address: vec![8; 200] },

@@ -37,8 +37,17 @@ fn seeds() -> Vec<Vec<u8>> {
     let since = Epoch(3);
     let resume = Control::Continue { index: 1, partition: PartitionId(9), last: 1 << 40, since };
     let tick = Tick { symbol: 5, table: 2, kind: 1, price: -7, size: 9, ..Tick::default() };
-    let slots = [producer.slot(), partition.slot(), resume.slot(), slot::slot_of(&tick)];
-    let mut seeds: Vec<_> = slots.map(bytes).to_vec();
+    let (next, unsettled, keep) = (9, 7, false);
+    let fill = Control::BeginFill {
+        partition: PartitionId(9),
+        epoch: since,
+        next,
+        unsettled,
+        keep,
+        from: 5,
+    };
+    let slots = [producer, partition, resume, fill, Control::Sync].map(|record| record.slot());
+    let mut seeds: Vec<_> = slots.into_iter().chain([slot::slot_of(&tick)]).map(bytes).collect();
     seeds.push(seeds.concat());
     seeds
 }

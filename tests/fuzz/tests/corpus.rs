@@ -15,6 +15,8 @@ use zepto_fuzz::{TARGETS, Target, runner};
 static ALLOCATOR: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
 
 const EXECUTIONS: u64 = 30_000;
+/// An execution of this target takes a hundred times as long as those of the others.
+const JOURNAL_EXECUTIONS: u64 = 3_000;
 /// Bytes that the test harness, or the text of a panic, may allocate at the same time.
 const ELSEWHERE_BYTES: usize = 256 << 10;
 
@@ -46,8 +48,9 @@ fn check(name: &str) {
     for input in regressions(target) {
         run_within_bounds(target, &input);
     }
+    let executions = if name == "journal" { JOURNAL_EXECUTIONS } else { EXECUTIONS };
     let result =
-        runner::run_target(target, 1, EXECUTIONS, |input, _| run_within_bounds(target, input));
+        runner::run_target(target, 1, executions, |input, _| run_within_bounds(target, input));
     if let Err(failed) = result {
         let runner::Failed { execution, input } = failed;
         panic!("{name}: execution {execution} failed, its input is {input:02x?}");
@@ -80,6 +83,7 @@ targets! {
     fn arbitrary_grant_parses_or_fails() = "grant";
     fn arbitrary_heartbeat_decodes_or_fails() = "heartbeat";
     fn arbitrary_hello_decodes_or_fails() = "hello";
+    fn arbitrary_journal_replays_or_is_damaged() = "journal";
     fn arbitrary_lane_payload_breaks_no_rule() = "lane";
     fn mailbox_receiver_survives_hostile_sender() = "mailbox_receiver";
     fn mailbox_sender_survives_hostile_receiver() = "mailbox_sender";

@@ -38,16 +38,13 @@ impl World {
     pub(super) fn note_losses(&mut self, command: &Command, applied: &Applied) {
         let Applied::Changed(events) = applied else { return };
         let (levels, index) = (&mut self.journals.levels, self.log.index());
-        if matches!(command, Command::Recover { .. }) || !self.journals.are_complete {
-            let is_loss = |event: &Event| matches!(event, Event::DataLost { .. });
-            if self.journals.are_complete || events.iter().any(is_loss) {
-                levels.expect(Cause::Damage);
-            }
-        }
         let reports =
             |event: &Event| matches!(event, Event::DataLost { .. } | Event::Shortened { .. });
         if !events.iter().any(reports) {
             return;
+        }
+        if matches!(command, Command::Recover { .. }) || !self.journals.are_complete {
+            levels.expect(Cause::Damage);
         }
         self.lost_data = true;
         for (partition, _) in self.log.assignments().filter(|(_, it)| it.base_epoch.0 == index) {

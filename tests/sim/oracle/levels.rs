@@ -27,7 +27,8 @@ pub enum Level {
 pub enum Cause {
     /// A machine has lost power.
     PowerCut,
-    /// A disk has lost what was synced, or an operator has given up a node.
+    /// A disk has lost what was synced, an operator has given up a node, or a node has ended before
+    /// the journals were complete.
     Damage,
 }
 
@@ -52,6 +53,9 @@ pub struct Levels {
     /// By id: the index of the entry that has deleted a tick.
     deleted: BTreeMap<u64, u64>,
     selectors: Vec<Selector>,
+    /// Whether a file of a checkpoint was lost. Its partitions still know the numbers of its ticks,
+    /// so a feed does not bring them back.
+    has_holes: bool,
 }
 
 impl Levels {
@@ -94,7 +98,8 @@ impl Levels {
     ///
     /// # Panics
     /// If it has taken the traces of a kill or a power cut for damage.
-    pub fn check_damage(&self, damage: &[String]) {
+    pub fn check_damage(&mut self, damage: &[String]) {
+        self.has_holes |= damage.iter().any(|text| text.contains(".parquet"));
         assert!(damage.is_empty() || self.worst == Some(Cause::Damage), "no damage: {damage:?}");
     }
 
@@ -106,7 +111,7 @@ impl Levels {
     fn may_be_lost(&self, one: &Acknowledged) -> bool {
         self.reported.iter().any(|&(partition, index, cause)| {
             let is_safe = cause < Cause::Damage && one.synced_at.is_some_and(|at| at < index);
-            partition == one.partition && one.index < index && !is_safe
+            partition == one.partition && (one.index < index || self.has_holes) && !is_safe
         })
     }
 
@@ -157,10 +162,14 @@ impl Levels {
         let ticks = contents.iter().flat_map(|content| &content.ticks);
         let stored: BTreeSet<u64> = ticks.map(|tick| tick.user[0]).collect();
         let missing = rows.find(|id| !stored.contains(id) && !self.deleted.contains_key(id));
-        ensure(Oracle::Conservation, missing.is_none(), || {
-            let row = missing.map(name).unwrap_or_default();
-            format!("{row} of a feed is missing; reported: {:?}", self.reported)
-        })
+        ensure(
+            Oracle::Conservation,
+            missing.is_none() || self.has_holes && !self.reported.is_empty(),
+            || {
+                let row = missing.map(name).unwrap_or_default();
+                format!("{row} of a feed is missing; reported: {:?}", self.reported)
+            },
+        )
     }
 }
 

@@ -1,0 +1,110 @@
+//! `format-1/` has a journal of format 1. Every later program must read it, so its files never
+//! change. A program that writes other bytes needs a new format, and another such folder.
+
+use crate::node::{Change, Node, partitions};
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use zepto_core::time::Nanos;
+use zepto_core::topology::journals::{Condition, Life};
+use zepto_core::{Epoch, Incarnation, PartitionId};
+use zepto_journal::{CopyState, Folder, Record};
+
+/// By partition: what the checkpoint has.
+const BEFORE_CHECKPOINT: [&[Change]; 4] = [
+    &[Change::Open, Change::Ticks(1, 40), Change::Settle, Change::Ticks(2, 3)],
+    &[Change::Open, Change::Fill(1), Change::Rows(4), Change::Expire, Change::Filled(4)],
+    &[Change::Open, Change::Ticks(2, 6), Change::Settle],
+    &[Change::Open, Change::Ticks(1, 2)],
+];
+
+/// By partition: what the log has.
+const AFTER_CHECKPOINT: [&[Change]; 4] = [
+    &[Change::Delete(5, 1_002), Change::Ticks(3, 2), Change::Lead(6)],
+    &[Change::Ticks(1, 2), Change::Settle],
+    &[Change::Fill(5), Change::Rows(2), Change::Expire, Change::Rows(3), Change::Filled(9)],
+    &[Change::Close, Change::Open, Change::Ticks(2, 1)],
+];
+
+fn golden() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("journal/format-1")
+}
+
+fn files(folder: &Path) -> BTreeMap<String, Vec<u8>> {
+    let entries = folder.read_dir().expect("a folder").map(|entry| entry.expect("an entry"));
+    let read = |entry: fs::DirEntry| {
+        (entry.file_name().display().to_string(), fs::read(entry.path()).expect("a file"))
+    };
+    entries.map(read).collect()
+}
+
+/// Writes the journal of `format-1/` again.
+fn write(folder: &Path) -> Node {
+    let mut node = Node::start(Arc::new(Folder::new(folder)), (1, 0), 1).expect("an empty folder");
+    for (all, is_saved) in [(BEFORE_CHECKPOINT, true), (AFTER_CHECKPOINT, false)] {
+        for (partition, changes) in partitions().zip(all) {
+            changes.iter().for_each(|change| node.change(partition, *change));
+            node.shards[0].write();
+        }
+        if is_saved {
+            node.shards[0].parts.recorder.want_checkpoint();
+            node.shards[0].write();
+            node.shards[0].parts.checkpointer.step(Nanos(0));
+        }
+    }
+    node.journal.close().expect("a good disk");
+    node
+}
+
+#[test]
+fn journal_of_format_1_is_replayed_to_the_same_ticks() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut written = write(folder.path());
+    for shards in [1, 2] {
+        let copy = tempfile::tempdir().unwrap();
+        for (name, bytes) in files(&golden()) {
+            fs::write(copy.path().join(name), bytes).unwrap();
+        }
+        let mut node = Node::start(Arc::new(Folder::new(copy.path())), (2, 1), shards).unwrap();
+        assert_eq!(node.journal.damage(), [""; 0]);
+        let life = Life { incarnation: Incarnation(1), condition: Condition::Whole };
+        assert_eq!(node.journal.lives()[0], life);
+        let holdings: Vec<_> = partitions().map(|partition| node.holding(partition)).collect();
+        assert_eq!(holdings, Vec::from_iter(partitions().map(|one| written.holding(one))));
+        let sizes = holdings.iter().map(|holding| (holding.last, holding.ticks.len()));
+        assert_eq!(Vec::from_iter(sizes), [(45, 39), (6, 4), (9, 6), (1, 1)]);
+        let (base_epoch, began) = (Epoch(6), Epoch(2));
+        let state = CopyState { base_epoch, began, settled: 41, deleted: 5, is_filling: false };
+        assert_eq!(node.shards[0].parts.recorder.copy(PartitionId(0)), Some(&state));
+    }
+}
+
+/// Another release of the Parquet library may write other bytes, whose checksum is in the manifest.
+#[test]
+fn bytes_of_root_positions_blocks_and_records_have_not_changed() {
+    let folder = tempfile::tempdir().unwrap();
+    write(folder.path());
+    let [written, golden] = [folder.path(), &golden()].map(|folder| {
+        let mut files = files(folder);
+        let is_free = |name: &str| name.ends_with(".parquet") || name.ends_with(".manifest");
+        files.iter_mut().filter(|(name, _)| is_free(name)).for_each(|(_, bytes)| bytes.clear());
+        files
+    });
+    assert_eq!(written, golden);
+}
+
+#[test]
+fn log_of_format_1_has_every_kind_of_record() {
+    let (_, log) = files(&golden()).into_iter().find(|(name, _)| name.ends_with(".log")).unwrap();
+    let words: Vec<u64> = log.as_chunks().0.iter().map(|word| u64::from_le_bytes(*word)).collect();
+    let (mut rest, mut kinds) = (&words[..], BTreeSet::new());
+    while let Some(([_, _, count, _], after)) = rest.split_first_chunk() {
+        let records;
+        (records, rest) = after.split_at(*count as usize * 8);
+        // Records have their type, ticks a zero, and rows the highest bit.
+        let kind = |slot: &[u64; 8]| Record::of(slot).map_or(slot[0] & 1 << 63, |_| slot[3] >> 56);
+        kinds.extend(records.as_chunks().0.iter().map(kind));
+    }
+    assert_eq!(kinds, (0..=12).chain([1 << 63]).collect());
+}

@@ -1,0 +1,6 @@
+//! The journal without a cluster: what a crash leaves of it, and the format of its files.
+#![forbid(unsafe_code)]
+
+mod crashes;
+mod format;
+mod node;

@@ -1,0 +1,226 @@
+//! A node that has only stores and a journal. A test tells it what changes.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use zepto_core::slot::{self, Expired};
+use zepto_core::time::Nanos;
+use zepto_core::view::shard_of;
+use zepto_core::{Epoch, Incarnation, PartitionId, ProducerId, Tick, hash};
+use zepto_journal::{Disk, Found, Journal, JournalError, Parts, Record, Setup};
+use zepto_store::{Store, StoreConfig, StoreReader};
+use zepto_tests::sim::feeder::{symbols, tick_of};
+use zepto_tests::sim::oracle::Content;
+
+/// There are 2^bits partitions.
+pub const BITS: u8 = 2;
+
+/// What happens to a copy.
+#[derive(Clone, Copy, Debug)]
+pub enum Change {
+    Open,
+    Close,
+    /// A producer opens a lane.
+    Bind(u64),
+    /// A producer sends some ticks.
+    Ticks(u64, u64),
+    /// All ticks are settled.
+    Settle,
+    /// The copy leads, with this base epoch.
+    Lead(u64),
+    /// The entry with this index deletes the ticks of the first symbol from an event time on.
+    Delete(u64, u64),
+    /// A fill begins at this sequence.
+    Fill(u64),
+    /// The fill brings some rows.
+    Rows(u64),
+    /// The owner has dropped all rows of the first symbol so far.
+    Expire,
+    /// The fill ends, with the last number of the first producer.
+    Filled(u64),
+}
+
+/// What a copy has, without the rows of a fill that has not ended.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Holding {
+    /// The last sequence that was used.
+    pub last: u64,
+    pub ticks: Vec<Tick>,
+    /// The last number of each producer.
+    pub numbers: BTreeMap<ProducerId, u64>,
+}
+
+pub struct Shard {
+    store: Store,
+    reader: StoreReader,
+    pub parts: Parts,
+}
+
+pub struct Node {
+    pub journal: Journal,
+    pub shards: Vec<Shard>,
+    /// The id of the last tick.
+    id: u64,
+    /// The next sequence of each fill.
+    fills: BTreeMap<PartitionId, u64>,
+}
+
+pub fn partitions() -> impl Iterator<Item = PartitionId> {
+    (0..1 << BITS).map(PartitionId)
+}
+
+impl Node {
+    /// Starts an incarnation on a machine that has booted so many times.
+    pub fn start(
+        disk: Arc<dyn Disk>,
+        (incarnation, boots): (u64, u64),
+        shards: u16,
+    ) -> Result<Self, JournalError> {
+        let found = Found::read(disk, "a", &boots.to_string())?;
+        let config =
+            StoreConfig { partition_bits: BITS, bytes_max: 64 << 20, retention: <_>::default() };
+        let (mut stores, mut recovered) = (Vec::new(), Vec::new());
+        for shard in 0..shards {
+            let (mut store, reader) = zepto_store::open(config).expect("a store");
+            recovered.push(found.replay((shard, shards), &mut store, 0)?);
+            stores.push((store, reader));
+        }
+        let setup = Setup {
+            cluster: 7,
+            bits: BITS,
+            node: "a".into(),
+            incarnation: Incarnation(incarnation),
+            interval: 1 << 20,
+            reserve: 0,
+            names: Arc::new(|symbol| format!("S{symbol}")),
+        };
+        let (journal, parts) = Journal::open(&found, &setup, recovered)?;
+        let shards = stores.into_iter().zip(parts).map(|((store, reader), mut parts)| {
+            parts.complete(&store).map(|()| Shard { store, reader, parts })
+        });
+        let shards = shards.collect::<Result<_, _>>()?;
+        Ok(Self { journal, shards, id: incarnation << 32, fills: BTreeMap::new() })
+    }
+
+    pub fn shard_of(&mut self, partition: PartitionId) -> &mut Shard {
+        let shard = shard_of(partition, self.shards.len() as u16);
+        &mut self.shards[usize::from(shard)]
+    }
+
+    pub fn holding(&mut self, partition: PartitionId) -> Holding {
+        let Shard { store, reader, parts } = self.shard_of(partition);
+        let Some(end) = store.next_sequence(partition) else { return Holding::default() };
+        store.raise_watermark(partition, end).expect("an open partition");
+        let ticks = Content::read(reader, partition, BITS).expect("an open partition").ticks;
+        let producers = parts.producers.by_age().into_iter();
+        let numbers = producers.map(|(_, one)| (one.producer(), one.last(partition)));
+        Holding { last: end - 1, ticks, numbers: numbers.filter(|(_, last)| *last > 0).collect() }
+    }
+
+    /// Changes a store and records that, as a shard does.
+    pub fn change(&mut self, partition: PartitionId, change: Change) {
+        let mut own = symbols(BITS);
+        own.retain(|symbol| hash::partition_of(0, *symbol, BITS) == partition);
+        let count = match change {
+            Change::Ticks(_, count) | Change::Rows(count) => count,
+            _ => 0,
+        };
+        let ids = self.id + 1..=self.id + count;
+        self.id += count;
+        let ticks = ids.map(|id| tick_of(id, own[id as usize % own.len()]));
+        let mut fill = self.fills.get(&partition).copied().unwrap_or_default();
+        self.shard_of(partition).change((partition, own[0]), change, ticks, &mut fill);
+        self.fills.insert(partition, fill);
+    }
+}
+
+impl Shard {
+    /// Hands the records over, and writes them.
+    pub fn write(&mut self) {
+        self.parts.recorder.hand_over(&self.store, &self.parts.producers);
+        self.parts.writer.step();
+        self.parts.recorder.poll();
+    }
+
+    fn change(
+        &mut self,
+        (partition, symbol): (PartitionId, u32),
+        change: Change,
+        ticks: impl Iterator<Item = Tick>,
+        fill: &mut u64,
+    ) {
+        let (store, Parts { recorder, producers, .. }) = (&mut self.store, &mut self.parts);
+        let end = store.next_sequence(partition).unwrap_or(1);
+        let record = match change {
+            Change::Open => {
+                store.open_partition(partition, Epoch(1), 1).expect("a closed partition");
+                Record::Open { partition, base_epoch: Epoch(3), began: Epoch(2) }
+            }
+            Change::Close => {
+                store.close_partition(partition);
+                producers.forget(partition);
+                Record::Close { partition }
+            }
+            Change::Bind(producer) => {
+                producers.bind(ProducerId(producer), Nanos(0)).expect("room");
+                return;
+            }
+            Change::Ticks(producer, _) => {
+                let index = producers.bind(ProducerId(producer), Nanos(0)).expect("room");
+                let numbers = producers.get_mut(index).expect("a bound producer");
+                return ticks.for_each(|tick| {
+                    let series = store.create_series(0, tick.symbol).expect("room");
+                    store.append(series, &tick).expect("room");
+                    let number = numbers.last(partition) + 1;
+                    numbers.accept(partition, number);
+                    let sequence = slot::producer_word(0, number as u32);
+                    let slot = slot::slot_of(&Tick { sequence, ..tick });
+                    recorder.tick(&slot, index, ProducerId(producer));
+                });
+            }
+            Change::Settle => Record::Settled { partition, end },
+            Change::Lead(epoch) => Record::Rebase { partition, base_epoch: Epoch(epoch) },
+            Change::Delete(index, first_ns) => {
+                let (last_ns, below) = (first_ns + 2, end);
+                let removed =
+                    store.delete(partition, |_, it| it == symbol, first_ns..=last_ns, end);
+                let removed = removed.expect("an open partition");
+                if !removed.series.is_empty() {
+                    let from = removed.from;
+                    recorder.record(Record::Selected { table: 0, symbol });
+                    recorder.record(Record::Delete { partition, first_ns, last_ns, from, below });
+                }
+                Record::Deleted { partition, index }
+            }
+            Change::Fill(from) => {
+                store.truncate(partition, from).expect("a sequence of the partition");
+                producers.forget(partition);
+                *fill = from;
+                Record::Fill { partition, from }
+            }
+            Change::Rows(_) => {
+                return ticks.for_each(|tick| {
+                    let row = Tick { sequence: *fill, ..tick };
+                    *fill += 1;
+                    store.backfill(&row).expect("room");
+                    recorder.row(&slot::slot_of(&row));
+                });
+            }
+            Change::Expire => {
+                let ticks = Expired { table: 0, symbol, below: *fill };
+                store.create_series(0, symbol).expect("room");
+                store.drop_series(0, symbol);
+                store.note_expired(ticks);
+                Record::Expired(ticks)
+            }
+            Change::Filled(last) => {
+                store.resume(partition, *fill).expect("an open partition");
+                let index = producers.bind(ProducerId(1), Nanos(0)).expect("room");
+                producers.get_mut(index).expect("a bound producer").accept(partition, last);
+                recorder.introduce(index, ProducerId(1));
+                recorder.record(Record::Accepted { index, partition, last });
+                Record::Filled { partition, end: *fill }
+            }
+        };
+        recorder.record(record);
+    }
+}
