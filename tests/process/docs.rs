@@ -1,8 +1,9 @@
 //! Runs the commands in README and in the pages under `docs/`.
 //!
-//! Each block of shell commands runs in bash beside a cluster of three nodes, whose addresses
-//! replace those of the page. A command that would start a node only prints its configuration.
-//! Other programs (compilers, package managers, Kubernetes) are stand-ins that do nothing.
+//! Each block of shell commands runs in bash beside a cluster of three nodes with journals, whose
+//! addresses replace those of the page. A command that would start a node only prints its
+//! configuration. Other programs (compilers, package managers, Kubernetes) are stand-ins that do
+//! nothing.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -25,6 +26,8 @@ const REFUSED: &[(&str, &str)] = &[
     ("snapshot cancel-return", "no ticks are returning"),
     ("snapshot cancel", "no snapshot is being written"),
 ];
+/// Commands whose answers a page states, and a part of each answer.
+const ANSWERS: &[(&str, &str)] = &[("query vwap ESU4", "5300.25")];
 /// A cluster for `plugin try`.
 const EVENT: &str = r#"{"nodes": [{"id": "a", "state": "active"}, {"id": "b", "state": "active"}],
     "partitions": [{"id": 0, "owner": "a"}, {"id": 1, "owner": "a"}]}"#;
@@ -67,7 +70,7 @@ fn program(directory: &Path, name: &str, text: &str) {
 #[test]
 fn every_documented_command_works() {
     let _watchdog = Watchdog::new(2 * LONG);
-    let cluster = Cluster::start(&[]);
+    let cluster = Cluster::start(&["--journal", "on"]);
     let place = cluster.path().join("docs");
     let (programs, notes) = (place.join("programs"), place.join("notes"));
     fs::create_dir_all(&programs).expect("a directory");
@@ -103,9 +106,10 @@ fn every_documented_command_works() {
             let (code, rest) = line.split_once(' ').expect("a code");
             let (command, output) = rest.split_once(" => ").expect("a command");
             let refusal = REFUSED.iter().find(|(refused, _)| command.contains(refused));
+            let answer = ANSWERS.iter().find(|(asked, _)| command.contains(asked));
             let is_right = match refusal {
                 Some((_, words)) => code != "0" && output.contains(words),
-                None => code == "0",
+                None => code == "0" && answer.is_none_or(|(_, part)| output.contains(part)),
             };
             if !is_right {
                 writeln!(problems, "{}: {line}", page.display()).expect("a text");
