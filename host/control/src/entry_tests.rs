@@ -4,7 +4,9 @@ use super::*;
 use crate::testing::feed_position;
 use proptest::prelude::*;
 use zepto_core::partitions::Partitions;
+use zepto_core::topology::deletions::{Deletion, Selector};
 use zepto_core::topology::jobs::{JobId, Obstacle, Plan, PlannedMove, Purpose, Role};
+use zepto_core::topology::journals::{Condition, JournalStep, Life, Offer, OfferedCopy};
 use zepto_core::topology::restores::{RestoreEnd, RestorePart, RestoreStep};
 use zepto_core::topology::returns::{FeedNumbers, Outcome, ReturnStep, Source};
 use zepto_core::topology::snapshots::SnapshotStep;
@@ -105,6 +107,33 @@ fn every_command() -> Vec<(Command, &'static str)> {
             "07 17 ef9bafcdf8acd19101 0c 00",
         ),
         (Command::Return(Box::new(ReturnStep::Wait("w".into()))), "0b 18 01 01 77"),
+        (Command::Journal(Box::new(JournalStep::On)), "0c 19 01"),
+        (Command::Delete(Box::new(deletion())), "0c 1a 01 01 02 03 ac02 04 05 01 06 07 08 09"),
+    ]
+}
+
+fn deletion() -> Deletion {
+    let selector = Selector { table: 1, symbols: Some(vec![3, 300]), first_ns: 4, last_ns: 5 };
+    Deletion { selector, cut: vec![(PartitionId(6), 7)], seen: 8, ticks: 9 }
+}
+
+/// The other entries about journals.
+fn of_journals() -> Vec<(Command, &'static str)> {
+    let (node, incarnation) = (NodeId(7), Incarnation(300));
+    let conditions = [Condition::Damaged, Condition::Short, Condition::Whole];
+    let lives = conditions.map(|condition| Life { incarnation, condition }).into();
+    let (partition, base_epoch) = (PartitionId(3), Epoch(4));
+    let copies = vec![OfferedCopy { partition, base_epoch, end: 6, settled: 5 }];
+    let offer = JournalStep::Offer { node, incarnation, offer: Offer { lives, copies } };
+    let create = JournalStep::Create { cluster: 300, bits: 12, copies: 2 };
+    let changes = vec![AssignmentChange { partition, epoch: Epoch(9), what: ChangeKind::Release }];
+    vec![
+        (Command::Journal(Box::new(create)), "0c 19 00 ac02 0c 02"),
+        (
+            Command::Journal(Box::new(offer)),
+            "0c 19 02 07 ac02 03 ac02 00 ac02 01 ac02 02 01 03 04 06 05",
+        ),
+        (Command::Change { node, incarnation, changes }, "0c 05 07 ac02 01 03 09 07"),
     ]
 }
 
@@ -142,7 +171,7 @@ fn snapshot_steps() -> Vec<(SnapshotStep, &'static str)> {
     ]
 }
 
-/// Does not compile when a command is added, as a reminder to add its bytes above.
+/// The other steps of a return.
 fn return_steps() -> Vec<(ReturnStep, &'static str)> {
     let source = Source {
         node: NodeId(7),
@@ -176,6 +205,7 @@ fn return_steps() -> Vec<(ReturnStep, &'static str)> {
     ]
 }
 
+/// Does not compile when a command is added, as a reminder to add its bytes above.
 fn number(command: &Command) -> usize {
     match command {
         Command::Bootstrap { .. } => 0,
@@ -203,6 +233,8 @@ fn number(command: &Command) -> usize {
         Command::Copies { .. } => 22,
         Command::CreateCluster { .. } => 23,
         Command::Return(_) => 24,
+        Command::Journal(_) => 25,
+        Command::Delete(_) => 26,
     }
 }
 
@@ -219,12 +251,12 @@ fn bytes_of_every_command_are_stable() {
         assert_eq!(hex(&bytes), pinned.replace(' ', ""), "{command:?}");
         assert_eq!(decode(&bytes).as_ref(), Ok(command));
     }
-    assert_eq!(commands.len(), 25);
+    assert_eq!(commands.len(), 27);
     let snapshots = snapshot_steps().into_iter();
     let snapshots = snapshots.map(|(step, pinned)| (Command::Snapshot(Box::new(step)), pinned));
     let returns = return_steps().into_iter();
     let returns = returns.map(|(step, pinned)| (Command::Return(Box::new(step)), pinned));
-    for (command, pinned) in snapshots.chain(returns) {
+    for (command, pinned) in snapshots.chain(returns).chain(of_journals()) {
         let bytes = encode(&command).unwrap();
         assert_eq!(hex(&bytes), pinned.replace(' ', ""), "{command:?}");
         assert_eq!(decode(&bytes), Ok(command));

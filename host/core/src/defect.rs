@@ -171,6 +171,11 @@ impl Defect {
         Self::EarlierStopIsWhole,
         Self::RetiredPartSends,
         Self::OlderFileIsWhole,
+        Self::ShortCopyLeads,
+        Self::OutdatedHolderLeads,
+        Self::UnsettledTailKept,
+        Self::PositionBeforeSync,
+        Self::AdmittedBeforeSynced,
     ];
 
     /// Whether this defect is switched on in this thread.

@@ -421,7 +421,9 @@ mod tests {
                 next: 7,
                 unsettled: 6,
                 keep: true,
+                from: 5,
             },
+            Control::Sync,
             Control::Accepted { index: 3, partition: PartitionId(9), last: u64::MAX },
             Control::Rows { partition: PartitionId(9), count: u32::MAX, digest: 5 },
             Control::Expired {

@@ -31,8 +31,9 @@ pub enum JournalError {
     Foreign(String),
     /// The ticks do not fit into the store.
     #[error(
-        "its ticks need more than the {0} bytes of a shard; start the node with the --memory, \
-         --shards and [retention] that it had, or with more memory"
+        "its ticks need more than the {} MiB of a shard; start the node with the --memory, --shards \
+         and [retention] that it had, or with more memory",
+        .0.div_ceil(1 << 20)
     )]
     Memory(u64),
     /// The node stops.

@@ -6,7 +6,7 @@ use crate::error::{JournalError, Result};
 use crate::manifest::Manifest;
 use crate::names::{Kind, Stream};
 use crate::position::Positions;
-use crate::recorder::{Recorder, producer_table};
+use crate::recorder::Recorder;
 use crate::recover::{Found, Recovered};
 use crate::root::Root;
 use crate::shared::{Counters, Log, Shared, Unsynced, Worker};
@@ -108,6 +108,7 @@ impl Journal {
             is_full: false.into(),
             is_stopping: false.into(),
             failure: Default::default(),
+            is_given_up: false.into(),
             reserve: setup.reserve,
             interval: setup.interval.max(1),
             syncs: 0.into(),
@@ -162,6 +163,13 @@ impl Journal {
     /// Ends all writing for a reason that the node has found.
     pub fn fail(&self, why: &str) {
         self.shared.fail(&why);
+    }
+
+    /// Makes the shards refuse ticks, because the node goes on after a failure. Until then the ticks
+    /// wait, so that their producers send them to the node that takes over.
+    pub fn give_up(&self) {
+        self.shared.is_given_up.store(true, Relaxed);
+        self.shared.logs.iter().for_each(|log| log.wake(Worker::Shard));
     }
 
     /// For each writer and syncer, a number that identifies the call to the disk that it is in.
@@ -282,8 +290,8 @@ impl Parts {
         let ((blocks, taken), (returned, buffers)) = (sync_channel(1), sync_channel(1));
         let (images, received) = sync_channel(1);
         let is_first = !shared.is_complete();
-        let table = producer_table(&producers);
-        let mut recorder = Recorder::new((shared.clone(), shard), (blocks, buffers), copies, table);
+        let mut recorder =
+            Recorder::new((shared.clone(), shard), (blocks, buffers), copies, &producers);
         if !is_first {
             records.into_iter().for_each(|record| recorder.record(record));
         }

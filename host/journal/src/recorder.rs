@@ -58,8 +58,12 @@ impl Recorder {
         (shared, shard): (Arc<Shared>, usize),
         (blocks, returned): (SyncSender<Block>, Receiver<Vec<Slot>>),
         copies: Copies,
-        producers: Vec<ProducerId>,
+        replayed: &Producers,
     ) -> Self {
+        let mut producers = Vec::new();
+        for (index, sequences) in replayed.by_age() {
+            note_producer(&mut producers, index, sequences.producer());
+        }
         Self {
             wants_checkpoint: false,
             refuses: shared.refuses(),
@@ -244,7 +248,10 @@ impl Recorder {
     fn image(&mut self, store: &Store, producers: &Producers) -> Image {
         self.log().takes_image.store(false, Relaxed);
         self.wants_checkpoint = false;
-        self.producers = producer_table(producers);
+        // A replay must know the same producers whether the checkpoint is completed or not.
+        for (index, sequences) in producers.by_age() {
+            self.introduce(index, sequences.producer());
+        }
         let saved = producers.by_age().into_iter().map(|(index, sequences)| SavedProducer {
             index,
             producer: sequences.producer(),
@@ -261,15 +268,6 @@ impl Recorder {
             position: 0,
         }
     }
-}
-
-/// The ids of producers by their indexes.
-pub(crate) fn producer_table(producers: &Producers) -> Vec<ProducerId> {
-    let mut table = Vec::new();
-    for (index, sequences) in producers.by_age() {
-        note_producer(&mut table, index, sequences.producer());
-    }
-    table
 }
 
 /// A replay has each producer at one index only.

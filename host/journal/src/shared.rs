@@ -53,6 +53,8 @@ pub(crate) struct Shared {
     pub is_stopping: AtomicBool,
     /// Why nothing is written any more.
     pub failure: OnceLock<String>,
+    /// Whether the node goes on although nothing is written.
+    pub is_given_up: AtomicBool,
     /// Free bytes below which the disk counts as full.
     pub reserve: u64,
     /// Bytes of one log after which a checkpoint is due.
@@ -125,7 +127,7 @@ impl Log {
 impl Shared {
     /// Whether ticks have to be refused.
     pub fn refuses(&self) -> bool {
-        self.is_full.load(Relaxed) || self.failure.get().is_some()
+        self.is_full.load(Relaxed) || self.is_given_up.load(Relaxed)
     }
 
     /// Ends all writing. After a failed sync, the system may have dropped bytes and call the next

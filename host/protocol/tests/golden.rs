@@ -8,15 +8,17 @@ use zepto_core::controllers::part::{PartReport, PartStage};
 use zepto_core::controllers::restore::Offer;
 use zepto_core::copying::{Contents, ContentsOf, CopyProgress, CopyStage};
 use zepto_core::partitions::Partitions;
+use zepto_core::topology::deletions::Selector;
 use zepto_core::topology::{Balancing, Command, FeedPosition, Topology};
 use zepto_core::version::Version;
 use zepto_core::{Epoch, Incarnation, NodeId, PartitionId, ProducerId};
 use zepto_protocol::message::{
-    Access, Answer, AnswerBody, Emptied, FoundingState, Gaps, JobReport, JobsReport, JoinRequest,
-    LaneOffer, LanePurpose, LaneRequest, MoveReport, NamedMove, NamedPlan, NodeLoad, Operation,
-    PartialResult, PartitionLoad, PluginRequest, Query, QueryKind, Request, Response,
-    RestoreReport, Retention, SenderReport, SeriesQuery, SnapshotAnswer, SnapshotList,
-    SnapshotReport, SnapshotRequest, StoredSnapshot, SubQuery, SymbolLoad, decode, encode,
+    Access, Answer, AnswerBody, CutRequest, DeleteRequest, Deleted, Emptied, FoundingState, Gaps,
+    JobReport, JobsReport, JoinRequest, JournalCounters, JournalState, JournalStatus, LaneOffer,
+    LanePurpose, LaneRequest, MoveReport, NamedMove, NamedPlan, NodeLoad, Operation, PartialResult,
+    PartitionCut, PartitionLoad, PluginRequest, Query, QueryKind, Request, Response, RestoreReport,
+    Retention, SenderReport, SeriesQuery, SnapshotAnswer, SnapshotList, SnapshotReport,
+    SnapshotRequest, StoredSnapshot, SubQuery, SymbolLoad, decode, encode,
 };
 use zepto_store::query::{KindSet, TimeRange};
 
@@ -377,6 +379,49 @@ fn of_returns() -> (Vec<Request>, Vec<Response>) {
     (requests.map(Request::Snapshot).into(), answers.map(Response::Snapshot).into())
 }
 
+fn of_journals() -> (Vec<Request>, Vec<Response>) {
+    let range = TimeRange { from_ns: 3, to_ns: 300 };
+    let symbols = vec!["a".into()];
+    let delete = DeleteRequest { table: 1, all_symbols: false, symbols, range, is_dry: false };
+    let selector = Selector { table: 1, symbols: Some(vec![2]), first_ns: 3, last_ns: 300 };
+    let (node, incarnation, purpose) = (NODE, INCARNATION, LanePurpose::SyncedProducer);
+    let requests = vec![
+        Request::Journal,
+        Request::Sync,
+        Request::SyncNode { index: 300 },
+        Request::Delete(delete),
+        Request::Cut(CutRequest { index: 300, selector, partitions: Partitions::all(4) }),
+        Request::Operate(Operation::JournalOn),
+        Request::OpenLane(LaneRequest { node, incarnation, shard: 1, slots: 64, purpose }),
+    ];
+    let counters = JournalCounters {
+        written_bytes: 1,
+        unsynced_bytes: 2,
+        log_bytes: 3,
+        checkpoint_bytes: 4,
+        syncs: 5,
+        checkpoints: 6,
+        checkpoints_failed: 7,
+        replayed_ticks: 8,
+    };
+    let status = JournalStatus {
+        state: JournalState::Failed,
+        dir: "d".into(),
+        problem: Some("p".into()),
+        damage: vec!["f".into()],
+        shortened: vec![Emptied { at_ms: 300, node: "a".into(), partitions: 2, ticks: None }],
+        counters,
+    };
+    let selected = Deleted { ticks: 300, symbols: 2 };
+    let responses = vec![
+        Response::Journal(Box::new(status)),
+        Response::Synced { has_journal: true },
+        Response::Deleted(selected),
+        Response::Cut(vec![PartitionCut { partition: PARTITION, end: 301, selected }]),
+    ];
+    (requests, responses)
+}
+
 /// Adds a line for each message.
 fn add<M>(text: &mut String, messages: Vec<M>)
 where
@@ -409,7 +454,11 @@ fn examples() -> Vec<(Vec<Request>, Vec<Response>)> {
         Retention { rows_per_series_max: Some(300), bytes_max: Some(301), age_max_ns: Some(302) };
     let of_retention = (vec![Request::Retention], vec![Response::Retention(retention)]);
     let later = [newer(), of_jobs(), of_snapshots(), of_recovery, of_gaps, of_news, of_retention];
-    [(requests(), responses())].into_iter().chain(later).chain([of_returns()]).collect()
+    [(requests(), responses())]
+        .into_iter()
+        .chain(later)
+        .chain([of_returns(), of_journals()])
+        .collect()
 }
 
 #[test]
@@ -446,12 +495,16 @@ fn requests_keep_their_access() {
     };
     assert_eq!(
         group(Access::Read),
-        "Balance Emptied FeedPositions Gaps Jobs Leader Loads Ping Placement PlacementNews Query \
-         Retention SnapshotList Status Version"
+        "Balance Emptied FeedPositions Gaps Jobs Journal Leader Loads Ping Placement PlacementNews \
+         Query Retention SnapshotList Status Version"
     );
-    assert_eq!(group(Access::Write), "Intern KeepFeedPosition LaneProducer");
+    assert_eq!(
+        group(Access::Write),
+        "Intern KeepFeedPosition LaneProducer LaneSyncedProducer Sync"
+    );
     assert_eq!(
         group(Access::Operate),
-        "DecideAlone MakePlan Operate Plugin SnapshotCancelReturn SnapshotDelete SnapshotMayRestore"
+        "DecideAlone Delete MakePlan Operate Plugin SnapshotCancelReturn SnapshotDelete \
+         SnapshotMayRestore"
     );
 }

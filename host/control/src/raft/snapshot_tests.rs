@@ -4,9 +4,11 @@ use super::*;
 use crate::entry;
 use crate::testing::{activate, bootstrap, feed_position, intern};
 use proptest::prelude::*;
+use zepto_core::topology::deletions::{Deletion, Selector};
 use zepto_core::topology::jobs::{Plan, PlannedMove, Purpose, Role};
+use zepto_core::topology::journals::{Condition, JournalStep, Life, Offer, OfferedCopy};
 use zepto_core::topology::{Applied, Command};
-use zepto_core::{NodeId, PartitionId};
+use zepto_core::{Epoch, Incarnation, NodeId, PartitionId};
 
 fn after(mut topology: Topology, commands: impl IntoIterator<Item = Command>) -> Topology {
     for command in commands {
@@ -63,6 +65,37 @@ fn with_return(topology: Topology) -> Topology {
     topology
 }
 
+/// Two partitions that have gone on from a short journal, a deletion, and a node that is back.
+fn with_journal() -> Topology {
+    let (node, incarnation) = (NodeId(1), Incarnation);
+    let step = |step| Command::Journal(Box::new(step));
+    let restart = |number: u64| {
+        let lives = vec![Life { incarnation: incarnation(1), condition: Condition::Short }];
+        let (partition, base_epoch) = (PartitionId(1), Epoch(3));
+        let copies = vec![OfferedCopy { partition, base_epoch, end: 9, settled: 8 }];
+        let (offer, incarnation) = (Offer { lives, copies }, incarnation(number));
+        [crate::testing::join("a", number), step(JournalStep::Offer { node, incarnation, offer })]
+    };
+    let selector = Selector { table: 1, symbols: Some(vec![2]), first_ns: 3, last_ns: 4 };
+    let deletion = Deletion { selector, cut: vec![(PartitionId(1), 5)], seen: 6, ticks: 7 };
+    let create = step(JournalStep::Create { cluster: 0xC1, bits: 1, copies: 1 });
+    let first = [create, crate::testing::join("a", 1), activate(1, 1)];
+    let second = [activate(1, 2), Command::Delete(Box::new(deletion))];
+    after(Topology::empty(), first.into_iter().chain(restart(2)).chain(second).chain(restart(3)))
+}
+
+#[test]
+fn bytes_of_journals_and_deletions_are_stable() {
+    let placement = with_journal().placement;
+    let bytes = postcard::to_stdvec(&(&*placement.journals, &*placement.deletions)).unwrap();
+    let eligible = "02 00 01 01 02 01 01 01 02";
+    let offers = "01 01 01 01 01 01 01 03 09 08";
+    let shortened = "02 00 06 03 03 01 01 06 03 03 01";
+    let deletions = "01 07 01 01 01 02 03 04 01 01 05 06 07 00";
+    let pinned = ["01", eligible, offers, shortened, deletions].concat();
+    assert_eq!(hex(&bytes), pinned.replace(' ', ""));
+}
+
 #[test]
 fn new_cluster_keeps_its_open_copies_and_first_id() {
     let found = Command::CreateCluster { cluster: 0xC1, bits: 4, copies: 0 };
@@ -84,6 +117,7 @@ fn decoding_returns_encoded_topology() {
         (2, upgraded(topology())),
         (2, with_job(upgraded(topology()))),
         (2, with_return(topology())),
+        (2, with_journal()),
     ];
     for (format, topology) in topologies {
         let bytes = encode(&topology).unwrap();

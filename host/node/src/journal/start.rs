@@ -22,7 +22,6 @@ use tokio::time::{Instant, sleep};
 use zepto_control::{Command, ControlLog, Outcome, Reason};
 use zepto_core::NodeId;
 use zepto_core::limits::PROPOSE_MS;
-use zepto_core::size::Size;
 use zepto_core::topology::journals::{JournalStep, Offer};
 use zepto_journal::{Found, Journal, Parts, Recovered, Setup};
 use zepto_store::{Store, StoreReader};
@@ -40,6 +39,9 @@ pub(crate) struct Starting {
     found: Arc<Found>,
     /// By shard; empty until the journal is open.
     opened: Vec<((Store, StoreReader), Parts)>,
+    /// Whether the control log beside the journal is gone. The ticks may then follow decisions that
+    /// the cluster has given up, as after a survivor has decided alone.
+    has_new_log: bool,
 }
 
 /// The workers of a journal whose shards have not started yet.
@@ -70,12 +72,12 @@ impl NodeJournal {
     pub async fn replay(
         self: &Arc<Self>,
         (config, local, log): (&Config, &Local, &Log),
-        known: Option<u128>,
+        (known, has_new_log): (Option<u128>, bool),
         (condition, failure): (&Condition, &NodeFailure),
     ) -> Result<Starting, StartError> {
         let this = Arc::clone(self);
         let found = Arc::new(apart(failure, move || this.place.find(&this.name)).await?);
-        let mut starting = Starting { found: Arc::clone(&found), opened: Vec::new() };
+        let mut starting = Starting { found: Arc::clone(&found), opened: Vec::new(), has_new_log };
         known.map_or(Ok(()), |cluster| starting.check_cluster(self, cluster))?;
         let Some((cluster, bits)) = found.cluster() else { return Ok(starting) };
 
@@ -170,6 +172,9 @@ impl NodeJournal {
             let copies = copies.flat_map(|((store, _), parts)| parts.recorder.offer(store));
             let lives = self.journal.get().map(Journal::lives).unwrap_or_default();
             let mut offer = Offer { lives, copies: copies.collect() };
+            if starting.has_new_log {
+                offer.copies.iter_mut().for_each(|copy| copy.settled = 1);
+            }
             offer.copies.sort_unstable_by_key(|copy| copy.partition);
             propose(log, JournalStep::Offer { node, incarnation: self.incarnation, offer }).await?;
         }
@@ -200,7 +205,7 @@ async fn report(found: &Found, shards: u16, condition: &Condition) -> core::conv
     let (bytes, mut logged) = (found.bytes(shards), None);
     loop {
         let percent = (found.done() * 100 / bytes.max(1)).min(100);
-        let progress = format!("{percent} % of {}", Size(bytes));
+        let progress = format!("{percent} % of {} MiB", bytes.div_ceil(1 << 20));
         condition.wait_for(&format!("the replay of its journal ({progress})"));
         if logged.is_none_or(|logged: Instant| logged.elapsed() >= LOG_EVERY) {
             logged = Some(Instant::now());

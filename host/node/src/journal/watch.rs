@@ -38,7 +38,7 @@ pub(crate) async fn run(
             break;
         }
     }
-    let (mut calls, mut reported) = (Calls::default(), own.status(true).state);
+    let (mut calls, mut reported) = (Calls::default(), JournalState::On);
     let mut looking = tokio::task::JoinSet::new();
     loop {
         if let Some(journal) = own.journal.get().cloned() {
@@ -60,6 +60,7 @@ pub(crate) async fn run(
             }
             (JournalState::Failed, Some(why)) if is_new => {
                 tracing::error!("{why}; until then it answers queries, since it has only copies");
+                own.journal.get().into_iter().for_each(Journal::give_up);
             }
             (_, Some(why)) if is_new => tracing::error!("{why}"),
             (JournalState::On, _) if is_new => tracing::info!("the journal takes all ticks"),

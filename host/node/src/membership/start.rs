@@ -90,7 +90,7 @@ pub(crate) async fn enter(
     joining.log.get_or_init(|| log.clone());
     let (journal, failure) = (&observer.journal, tasks.failure());
     let watching = (&observer.condition, &failure);
-    let starting = journal.replay((config, local, &log), known, watching).await?;
+    let starting = journal.replay((config, local, &log), (known, fresh), watching).await?;
     // A node that has a log, or has belonged to a cluster, must not found another one.
     let is_new = fresh && known.is_none();
     let may_found = may_found(local, &joining.founding, &observer.condition, &seeds, config.expect);

@@ -270,3 +270,43 @@ impl Ledger {
         self.apply_deletions(partition);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::super::super::role::PartitionRole;
+    use super::super::tests::{P, row, with_role};
+    use super::*;
+
+    fn lane(number: u32) -> LaneOrigin {
+        LaneOrigin { number, node: NodeId(1), incarnation: Incarnation(1) }
+    }
+
+    #[test]
+    fn replaced_lane_cannot_change_copy() {
+        let (mut ledger, symbol) = with_role(PartitionRole::Filling);
+        ledger.begin_fill(P, &lane(1), (0, 3, 3)).unwrap();
+        ledger.take_row(&row(symbol, 1), P, 1).unwrap();
+        // The owner lost this lane, and fills the copy again through the next one.
+        ledger.begin_fill(P, &lane(2), (0, 4, 4)).unwrap();
+        let stale = Err(Refusal::StaleEpoch);
+        assert_eq!(ledger.take_row(&row(symbol, 2), P, 1), stale);
+        assert_eq!(ledger.accepted(P, 1, Some(0), 2), stale);
+        assert_eq!(ledger.end_fill(P, 1, 0), stale);
+        assert_eq!(ledger.begin_fill(P, &lane(1), (0, 3, 3)), stale);
+        assert_eq!(ledger.begin_repair(P, &lane(1), 3, 3), stale);
+        // The end of the old lane does not end the new backfill either.
+        ledger.forget_owner_lane(1);
+        (1..4).for_each(|sequence| ledger.take_row(&row(symbol, sequence), P, 2).unwrap());
+        ledger.end_fill(P, 2, 3).unwrap();
+        assert_eq!(ledger.store.next_sequence(P), Some(4));
+    }
+
+    #[test]
+    fn freeze_includes_frozen_partitions() {
+        let (mut ledger, _) = with_role(PartitionRole::Owner);
+        assert_eq!(ledger.freeze(&[P, PartitionId(1)]), [P]);
+        assert_eq!(ledger.freeze(&[P, PartitionId(1)]), [P], "its thaw was lost");
+        ledger.thaw(&[P]);
+        assert_eq!(ledger.role(P), PartitionRole::Owner);
+    }
+}
