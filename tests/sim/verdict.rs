@@ -109,6 +109,9 @@ impl World {
     }
 
     pub(super) fn check_partition(&self, content: &Content) -> Verdict {
+        if self.journals.levels.may_repeat(content.partition) {
+            return Ok(());
+        }
         duplicates::check(content)?;
         match self.has_retention() {
             _ if self.plan.journals.is_some() => levels::check_order(content),

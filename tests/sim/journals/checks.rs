@@ -38,6 +38,7 @@ impl World {
     pub(super) fn note_losses(&mut self, command: &Command, applied: &Applied) {
         let Applied::Changed(events) = applied else { return };
         let (levels, index) = (&mut self.journals.levels, self.log.index());
+        self.log.assignments().for_each(|(id, assignment)| levels.placed(id, &assignment, index));
         let reports =
             |event: &Event| matches!(event, Event::DataLost { .. } | Event::Shortened { .. });
         if !events.iter().any(reports) {

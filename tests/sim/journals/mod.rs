@@ -182,6 +182,11 @@ impl World {
                 let name = journals.sites[node as usize - 1].disk.flip_bit();
                 self.trace().note(|| format!("{now:>12} a bit flips in {name:?}"));
             }
+            JournalFault::Wipe { node, down_ns } => {
+                journals.levels.expect(Cause::Damage);
+                journals.sites[node as usize - 1].disk = SimDisk::new(self.rng.split());
+                self.end_process(node as usize - 1, false, down_ns);
+            }
             JournalFault::Recover => {
                 let partitions = self.log.placement().offline().count() as u32;
                 self.propose(Command::Recover { partitions });

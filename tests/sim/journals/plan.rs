@@ -64,6 +64,13 @@ pub enum JournalFault {
         /// The node.
         node: u32,
     },
+    /// A node is killed, and returns with an empty disk.
+    Wipe {
+        /// The node.
+        node: u32,
+        /// Time until it starts again.
+        down_ns: u64,
+    },
     /// An operator switches the journals on.
     SwitchOn,
     /// An operator deletes some ticks.
@@ -138,6 +145,9 @@ impl Plan {
                 [(0, free), (for_ns, None)]
                     .map(|(at, free)| (at, JournalFault::Fill { node, free }))
                     .into()
+            }
+            15 if for_ns.is_multiple_of(2) => {
+                vec![(0, JournalFault::Wipe { node, down_ns: for_ns })]
             }
             14 | 15 => vec![(0, JournalFault::Flip { node }), (for_ns / 4, end(node, false, rng))],
             16 => vec![(0, mishap(Mishap::Error, rng))],

@@ -93,6 +93,10 @@ impl World {
                         node + 1
                     );
                     self.network.trace.note(|| format!("{now:>12} node {}: {why}", node + 1));
+                    // A node with an only copy goes on, and refuses ticks.
+                    if self.rng.chance(500_000) {
+                        workers.journal.give_up();
+                    }
                     workers.ends_at = Some(now + self.rng.below(FAILED_NS_MAX));
                 }
                 let is_over = site.disk.is_halted() || workers.ends_at.is_some_and(|at| at <= now);

@@ -10,6 +10,7 @@
 
 use super::{Content, Oracle, Verdict, ensure, name};
 use std::collections::{BTreeMap, BTreeSet};
+use zepto_core::topology::Assignment;
 use zepto_core::topology::deletions::Selector;
 use zepto_core::{NodeId, PartitionId, Tick};
 
@@ -56,6 +57,10 @@ pub struct Levels {
     /// Whether a file of a checkpoint was lost. Its partitions still know the numbers of its ticks,
     /// so a feed does not bring them back.
     has_holes: bool,
+    /// Copies that began to be filled, and have not been in sync since.
+    unfinished: BTreeSet<(NodeId, PartitionId)>,
+    /// Partitions that went on from such a copy. It may have ticks without their numbers.
+    forgetful: BTreeSet<PartitionId>,
 }
 
 impl Levels {
@@ -86,6 +91,22 @@ impl Levels {
     pub fn reported(&mut self, partition: PartitionId, index: u64, cause: Cause) -> bool {
         self.reported.extend(self.worst.map(|worst| (partition, index, worst)));
         self.worst >= Some(cause)
+    }
+
+    /// Records the copies of a partition after an entry.
+    pub fn placed(&mut self, partition: PartitionId, assignment: &Assignment, index: u64) {
+        for node in assignment.in_sync() {
+            if self.unfinished.remove(&(node, partition)) && assignment.base_epoch.0 == index {
+                self.forgetful.insert(partition);
+            }
+        }
+        self.unfinished.extend(assignment.filling().map(|node| (node, partition)));
+    }
+
+    /// Whether a feed may store ticks of a partition twice: for lack of any better one, a copy has
+    /// led that was cut back in order to catch up.
+    pub fn may_repeat(&self, partition: PartitionId) -> bool {
+        self.forgetful.contains(&partition) && self.is_damaged(partition)
     }
 
     /// Records that the entry with this index has deleted ticks.
