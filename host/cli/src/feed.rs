@@ -331,7 +331,7 @@ fn report(
         Err(PumpError::Send(error @ (SendError::NotSynced(_) | SendError::Lost { .. }))) => {
             let advice = match from {
                 Some(_) if args.again => "run the command without --again to complete this file",
-                Some(_) => "run the same command again, which stores no row twice",
+                Some(_) => "run the same command again to complete the rows",
                 None => {
                     "this input cannot continue by itself, so count its rows with `zepto-host \
                      query` before you send any again"

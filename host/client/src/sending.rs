@@ -2,12 +2,14 @@
 //!
 //! For a thread that may block: the one that feeds a file, or restores a snapshot.
 
+use crate::message::JournalState;
 use crate::producer::{Account, IngestError};
 use crate::{ClientError, FeedPosition, TickProducer};
 use core::time::Duration;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use thiserror::Error;
+use tokio::task::JoinHandle;
 use zepto_core::Refusal;
 use zepto_core::Tick;
 use zepto_core::time::Nanos;
@@ -67,7 +69,8 @@ impl Gauges {
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum SendError {
-    /// The partition of a row has no running owner. Rows before it were sent.
+    /// The partition of a row has no running owner; with a journal, it has had none for a long
+    /// time. Rows before it were sent.
     #[error("row {row} cannot be sent: its partition is offline{}", gone(owner.as_deref()))]
     Offline {
         /// The row.
@@ -141,6 +144,10 @@ pub struct Sending<'a> {
     unknown: Option<String>,
     /// The view before the first row.
     begun: Arc<View>,
+    /// Whether the cluster is known to have a journal.
+    has_journal: bool,
+    /// Finds that out at the beginning: later, no node may be there to tell.
+    asking: Option<JoinHandle<bool>>,
 }
 
 impl<'a> Sending<'a> {
@@ -153,8 +160,23 @@ impl<'a> Sending<'a> {
     ) -> Self {
         let progress = Progress { settled: 0, at: producer.now() };
         let unsent = first + from.map_or(skip, |from| from.rows);
-        let (begun, kept, unknown) = (Arc::clone(producer.view()), None, None);
-        Self { producer, from, gauges, row: first, unsent, progress, kept, unknown, begun }
+        let client = producer.client().clone();
+        let asking = producer.client().inner.runtime.spawn(async move {
+            matches!(client.journal().await, Ok(Some(it)) if it.state != JournalState::Off)
+        });
+        Self {
+            begun: Arc::clone(producer.view()),
+            producer,
+            from,
+            gauges,
+            row: first,
+            unsent,
+            progress,
+            kept: None,
+            unknown: None,
+            has_journal: false,
+            asking: Some(asking),
+        }
     }
 
     /// The number of the next row.
@@ -202,8 +224,15 @@ impl<'a> Sending<'a> {
     #[cold]
     fn take_late(&mut self, tick: &Tick, mut error: IngestError) -> Result<(), SendError> {
         self.wait_begins();
-        while error == IngestError::Busy {
-            self.look(STALLED_AFTER)?;
+        // With a journal, an offline partition returns with its ticks once its nodes have started.
+        while error == IngestError::Busy || error == IngestError::Offline && self.has_journal() {
+            if error == IngestError::Offline {
+                self.producer.rest(LOOK_EVERY);
+            }
+            match self.look(STALLED_AFTER) {
+                Err(SendError::Stalled) if error == IngestError::Offline => break,
+                looked => looked?,
+            }
             match self.offer(tick) {
                 Ok(()) => {
                     self.row += 1;
@@ -225,6 +254,14 @@ impl<'a> Sending<'a> {
             }
             error => SendError::Ingest { row, error },
         })
+    }
+
+    fn has_journal(&mut self) -> bool {
+        if let Some(asking) = self.asking.take() {
+            let told = self.wait_for_cluster(async { Ok(asking.await) });
+            self.has_journal |= matches!(told, Ok(Ok(true)));
+        }
+        self.has_journal
     }
 
     /// Reads acknowledgements, and publishes the progress. `input_done` is how much was read.
@@ -310,7 +347,8 @@ impl<'a> Sending<'a> {
 
     fn sync(&mut self) -> Result<bool, SendError> {
         let client = self.producer.client().within(SYNC_WITHIN);
-        self.wait_for_cluster(async move { client.sync().await })
+        self.has_journal = self.wait_for_cluster(async move { client.sync().await })?;
+        Ok(self.has_journal)
     }
 
     fn wait_for_cluster<T: Send + 'static>(

@@ -24,7 +24,7 @@ Examples:
 
 Nothing is deleted without --yes. Times are event times, written as for `query`; the range includes
 --from but not --to. Ticks that arrive later stay. Feeds keep their positions, so `feed --again`
-loads the same file anew. Snapshots keep the ticks: `snapshot restore` brings them back, but an
+loads the same file again. Snapshots keep the ticks: `snapshot restore` brings them back, but an
 automatic return leaves them out.")]
 pub struct DeleteArgs {
     /// Names of the symbols

@@ -6,6 +6,7 @@ use crate::query::{check_table, time_range};
 use crate::{Client, ClientError};
 use core::ops::RangeBounds;
 use zepto_core::limits::DELETED_SYMBOLS_MAX;
+use zepto_core::version::Version;
 
 /// Some or all symbols of one table. A name converts to that symbol of table 0.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -95,6 +96,7 @@ impl Client {
     }
 
     async fn ask_deletion(&self, request: DeleteRequest) -> Result<Deleted, ClientError> {
+        self.allow_time_for(Version::JOURNAL).await?;
         answer!(self.ask(Request::Delete(request)).await?, Response::Deleted(deleted) => deleted)
     }
 }

@@ -7,6 +7,7 @@ use crate::{Client, ClientError};
 use core::time::Duration;
 use futures_util::future::join_all;
 use zepto_core::topology::MemberState;
+use zepto_core::version::Version;
 
 /// Time between two questions whether all journals are on.
 const POLL_EVERY: Duration = Duration::from_millis(100);
@@ -66,6 +67,7 @@ impl Client {
     /// # Errors
     /// As for [`Client::operate`]. It is refused until all nodes run a program that has journals.
     pub async fn switch_journal_on(&self) -> Result<u64, ClientError> {
+        self.allow_time_for(Version::JOURNAL).await?;
         self.operate(Operation::JournalOn, self.timeout).await
     }
 

@@ -1,15 +1,19 @@
 //! What a member knows about itself and the cluster.
 
 use super::Problem;
-use crate::ask::{answer, if_supported};
+use crate::ask::{TRY_PAUSES, answer, if_supported};
 use crate::message::{
     Emptied, Gaps, JournalStatus, Request, Response, RestoreReport, Retention, Status,
 };
 use crate::placement::ANSWER_WITHIN;
 use crate::{Client, ClientError};
 use core::time::Duration;
+use tokio::time::Instant;
 use zepto_core::topology::{Balancing, Placement};
 use zepto_core::version::Version;
+
+/// Time for a cluster whose programs all know a version to raise its own.
+const RAISED_WITHIN: Duration = Duration::from_secs(5);
 
 /// The status of a member with its diagnosis. As JSON, it is what `zepto-host status --json` and
 /// the route `/status` give.
@@ -101,6 +105,16 @@ impl Client {
             Some(response) => answer!(response, Response::Version { cluster, .. } => cluster),
             None => Ok(Version::FIRST),
         }
+    }
+
+    /// Gives the cluster a moment to reach a version: it is raised shortly after the cluster is
+    /// founded, and after its last node is upgraded. An older cluster then refuses the request.
+    pub(super) async fn allow_time_for(&self, version: Version) -> Result<(), ClientError> {
+        let until = Instant::now() + RAISED_WITHIN.min(self.timeout / 2);
+        while self.cluster_version().await? < version && Instant::now() < until {
+            tokio::time::sleep(TRY_PAUSES.first).await;
+        }
+        Ok(())
     }
 
     /// The address of the leader of the control log, if the member knows one.
