@@ -75,8 +75,8 @@ pub enum Control {
         /// If true, the receiver keeps its ticks, and only unsettled ones follow. Otherwise it
         /// discards its ticks, and all of them follow.
         keep: bool,
-        /// Unless it is zero, the receiver catches up: it discards only the ticks from this sequence
-        /// on. Only with journals.
+        /// Unless it is zero, the receiver catches up: it discards only the ticks from this
+        /// sequence on. Only with journals.
         from: u64,
     },
     /// The last tick of a producer that the partition had stored when the backfill began.

@@ -1,9 +1,9 @@
 //! The blocks of a log.
 //!
 //! A block is a header of 32 bytes and its records, of 64 bytes each. The header is `zeptoblk`, the
-//! position of the block in the log of its shard, the number of records, and their xxh3, seeded with
-//! stream and position. All words are little-endian. A file has blocks from the position in its
-//! name on.
+//! position of the block in the log of its shard, the number of records, and their xxh3, seeded
+//! with stream and position. All words are little-endian. A file has blocks from the position in
+//! its name on.
 
 use crate::disk::DiskFile;
 use crate::names::Stream;

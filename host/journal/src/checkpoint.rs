@@ -1,8 +1,8 @@
 //! Checkpoints, which bound the log of a shard.
 //!
-//! A checkpoint writes the ticks since the last one from memory, as a *layer* of Parquet files. Once
-//! half of the ticks in the layers are dead, or there are too many small layers, it writes all ticks
-//! again. Files are removed only after the manifest that replaces them is on the disk.
+//! A checkpoint writes the ticks since the last one from memory, as a *layer* of Parquet files.
+//! Once half of the ticks in the layers are dead, or there are too many small layers, it writes all
+//! ticks again. Files are removed only after the manifest that replaces them is on the disk.
 
 use crate::copies::{Changes, CopyState, note_change};
 use crate::error::{JournalError, Result};
@@ -65,8 +65,8 @@ pub struct Checkpointer {
 }
 
 impl Checkpointer {
-    /// Writes a checkpoint, if there is an image. Returns the time until the next step; `None` until
-    /// the checkpointer is woken.
+    /// Writes a checkpoint, if there is an image. Returns the time until the next step; `None`
+    /// until the checkpointer is woken.
     pub fn step(&mut self, now: Nanos) -> Option<Duration> {
         match self.try_step(now) {
             Ok(()) | Err(JournalError::Stopped) => {}

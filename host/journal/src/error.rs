@@ -31,8 +31,8 @@ pub enum JournalError {
     Foreign(String),
     /// The ticks do not fit into the store.
     #[error(
-        "its ticks need more than the {} MiB of a shard; start the node with the --memory, --shards \
-         and [retention] that it had, or with more memory",
+        "its ticks need more than the {} MiB of a shard; start the node with the --memory, \
+         --shards and [retention] that it had, or with more memory",
         .0.div_ceil(1 << 20)
     )]
     Memory(u64),
@@ -54,7 +54,8 @@ impl JournalError {
     /// Whether the disk has no room. Nothing is lost, and the call can be repeated.
     pub(crate) fn is_no_room(&self) -> bool {
         use io::ErrorKind::{QuotaExceeded, StorageFull};
-        matches!(self, Self::Disk { source, .. } if [StorageFull, QuotaExceeded].contains(&source.kind()))
+        let Self::Disk { source, .. } = self else { return false };
+        [StorageFull, QuotaExceeded].contains(&source.kind())
     }
 }
 

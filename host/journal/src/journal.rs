@@ -165,8 +165,8 @@ impl Journal {
         self.shared.fail(&why);
     }
 
-    /// Makes the shards refuse ticks, because the node goes on after a failure. Until then the ticks
-    /// wait, so that their producers send them to the node that takes over.
+    /// Makes the shards refuse ticks, because the node goes on after a failure. Until then the
+    /// ticks wait, so that their producers send them to the node that takes over.
     pub fn give_up(&self) {
         self.shared.is_given_up.store(true, Relaxed);
         self.shared.logs.iter().for_each(|log| log.wake(Worker::Shard));

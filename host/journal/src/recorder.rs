@@ -121,8 +121,8 @@ impl Recorder {
         }
     }
 
-    /// Keeps the copies in the journal as they are, whatever the shard drops from now on. The log has
-    /// declared this incarnation dead, and the next one will offer them.
+    /// Keeps the copies in the journal as they are, whatever the shard drops from now on. The log
+    /// has declared this incarnation dead, and the next one will offer them.
     pub fn seal(&mut self) {
         self.is_sealed = true;
     }
@@ -198,7 +198,8 @@ impl Recorder {
         self.refuses
     }
 
-    /// Learns what is written and synced. Returns whether a block was written, or a wanted sync done.
+    /// Learns what is written and synced. Returns whether a block was written, or a wanted sync
+    /// done.
     pub fn poll(&mut self) -> bool {
         let before = (self.written, self.synced.min(self.wanted));
         if self.spare.is_none()

@@ -225,8 +225,8 @@ impl<'a> Replay<'a> {
         if used > most { Err(StoreError::Full) } else { Ok(()) }
     }
 
-    /// Ends the replay. Returns the records that cut off the rows of fills that never ended; the log
-    /// needs them before any other.
+    /// Ends the replay. Returns the records that cut off the rows of fills that never ended; the
+    /// log needs them before any other.
     pub fn end(&mut self) -> core::result::Result<Vec<Record>, StoreError> {
         let filling = self.copies.all.iter().filter(|(_, copy)| copy.is_filling);
         let mut records = Vec::new();

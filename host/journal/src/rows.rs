@@ -1,9 +1,9 @@
 //! The Parquet files with the ticks of checkpoints, sorted by table, symbol and sequence.
 //!
-//! They are made to be read without a manifest, too: each row group has statistics of its times, and
-//! the first row of each series in a row group has the name of the symbol and the epoch at which its
-//! partition began empty. Prices and sizes are whole numbers of 1e-9, since a decimal of 64 bits
-//! cannot hold them all.
+//! They are made to be read without a manifest, too: each row group has statistics of its times,
+//! and the first row of each series in a row group has the name of the symbol and the epoch at
+//! which its partition began empty. Prices and sizes are whole numbers of 1e-9, since a decimal of
+//! 64 bits cannot hold them all.
 
 use bytes::Bytes;
 use parquet::basic::{Compression, Encoding, ZstdLevel};

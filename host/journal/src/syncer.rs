@@ -19,7 +19,8 @@ pub struct Syncer {
 }
 
 impl Syncer {
-    /// Syncs if that is due. Returns the time until the next step; `None` until the syncer is woken.
+    /// Syncs if that is due. Returns the time until the next step; `None` until the syncer is
+    /// woken.
     pub fn step(&mut self, now: Nanos) -> Option<Duration> {
         let (shared, log) = (&self.shared, &self.shared.logs[self.shard]);
         let (is_written, is_wanted) = {

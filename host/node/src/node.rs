@@ -1,8 +1,8 @@
 //! The lifecycle of a node: start, serve, stop.
 //!
-//! The start opens configuration, data directory, sockets, control log, journal, shards and agents, in
-//! this order. After an error, nothing is left running. The stop has five phases: hand over what other
-//! nodes do not have, leave, finish open requests, report what is left, end.
+//! The start opens configuration, data directory, sockets, control log, journal, shards and agents,
+//! in this order. After an error, nothing is left running. The stop has five phases: hand over what
+//! other nodes do not have, leave, finish open requests, report what is left, end.
 
 use crate::balance::Balancer;
 use crate::config::Config;

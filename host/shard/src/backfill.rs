@@ -440,8 +440,8 @@ impl<T: Transport> ReplicaLane<T> {
         true
     }
 
-    /// The sequence from which the replica lacks ticks, if its journal has the earlier ones, or else
-    /// zero. Where retention has dropped later ticks, those would leave a hole.
+    /// The sequence from which the replica lacks ticks, if its journal has the earlier ones, or
+    /// else zero. Where retention has dropped later ticks, those would leave a hole.
     fn caught_up_from(&self, ledger: &Ledger, partition: PartitionId, next: u64) -> u64 {
         let from = ledger.view.as_ref().and_then(|view| {
             let placement = view.placement();

@@ -88,8 +88,8 @@ const SURPLUS_AGAIN_AFTER: Duration = Duration::from_millis(1);
 /// Time between two checks whether commit watermarks are still needed.
 const WATERMARKS_EVERY: Duration = Duration::from_millis(10);
 
-/// Time between two records of how far partitions are settled. A copy that returns gets the ticks of
-/// about this time again.
+/// Time between two records of how far partitions are settled. A copy that returns gets the ticks
+/// of about this time again.
 const RECORD_SETTLED_EVERY: Duration = Duration::from_secs(1);
 /// Longest sleep while a lane may have work that nobody wakes the shard for.
 const POLL_EVERY: Duration = Duration::from_millis(1);

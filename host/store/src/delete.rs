@@ -70,8 +70,8 @@ struct Replacement {
 }
 
 impl Store {
-    /// Deletes the rows of the selected series of a partition that have one of these event times and
-    /// a sequence below `below`. A full store deletes, too.
+    /// Deletes the rows of the selected series of a partition that have one of these event times
+    /// and a sequence below `below`. A full store deletes, too.
     ///
     /// # Errors
     /// `NotOpen`; `Full` if the system has no memory for the edges. Nothing has changed.
@@ -201,8 +201,8 @@ impl Store {
         Ok(Some(Replacement { series, tail, keeps_writer, staged, removed, from }))
     }
 
-    /// A segment with the `left` rows of another one that stay. It takes over its number, and so its
-    /// age.
+    /// A segment with the `left` rows of another one that stay. It takes over its number, and so
+    /// its age.
     fn copy(
         &self,
         old: &Segment,

@@ -144,8 +144,8 @@ impl Store {
         Some(self.partitions[id.0 as usize].kept_from)
     }
 
-    /// Notes that retention has dropped rows of an open partition below a sequence, before they were
-    /// copied here.
+    /// Notes that retention has dropped rows of an open partition below a sequence, before they
+    /// were copied here.
     pub fn note_kept_from(&mut self, id: PartitionId, from: u64) {
         if let Some(local) = self.partitions.get_mut(id.0 as usize) {
             local.kept_from = local.kept_from.max(from);

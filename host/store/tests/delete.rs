@@ -45,7 +45,9 @@ fn step() -> impl Strategy<Value = Step> {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
     #[test]
-    fn store_has_exactly_the_ticks_that_are_left(steps in proptest::collection::vec(step(), 1..16)) {
+    fn store_has_exactly_the_ticks_that_are_left(
+        steps in proptest::collection::vec(step(), 1..16)
+    ) {
         let (mut store, reader, symbols) = open(1 << 30, Retention::default());
         let (mut all, mut now) = (Vec::<Tick>::new(), 0u64);
         for step in steps {
@@ -57,7 +59,8 @@ proptest! {
                 Step::Append(symbol, count, back) => {
                     let times = now.saturating_sub(back)..now.saturating_sub(back) + count;
                     now = now.max(times.end);
-                    all.extend(times.map(|time| append(&mut store, symbols[symbol], time).unwrap()));
+                    let symbol = symbols[symbol];
+                    all.extend(times.map(|time| append(&mut store, symbol, time).unwrap()));
                 }
                 Step::Delete(bits, first, last, below) => {
                     let times = now * first / 1000..=now * last / 1000;
@@ -66,9 +69,11 @@ proptest! {
                     let removed = store.delete(P, |_, symbol| has(symbol), times.clone(), below);
                     let from = removed.unwrap().from;
                     let is_gone = |tick: &mut Tick| {
-                        has(tick.symbol) && times.contains(&tick.event_time_ns) && tick.sequence < below
+                        let is_selected = has(tick.symbol) && times.contains(&tick.event_time_ns);
+                        is_selected && tick.sequence < below
                     };
-                    prop_assert!(all.extract_if(.., is_gone).filter(|t| t.sequence < from).count() == 0);
+                    let gone: Vec<Tick> = all.extract_if(.., is_gone).collect();
+                    prop_assert!(gone.iter().all(|tick| tick.sequence >= from));
                 }
                 Step::Truncate(part) => {
                     let end = (next * part / 1000).max(1);
@@ -80,10 +85,12 @@ proptest! {
             prop_assert_eq!(count(), before, "a reader keeps what it holds");
             prop_assert_eq!(store.rows(), all.len() as u64);
             for &symbol in &symbols {
-                let mut own: Vec<Tick> = all.iter().filter(|t| t.symbol == symbol).copied().collect();
+                let mut own = all.clone();
+                own.retain(|tick| tick.symbol == symbol);
                 prop_assert_eq!(&reader.since(0, symbol, 0, usize::MAX).unwrap().ticks, &own);
                 own.sort_by_key(|tick| tick.event_time_ns);
-                prop_assert_eq!(reader.range(0, symbol, TimeRange::ALL, None, usize::MAX).ticks, own);
+                let by_time = reader.range(0, symbol, TimeRange::ALL, None, usize::MAX);
+                prop_assert_eq!(by_time.ticks, own);
             }
         }
     }

@@ -109,8 +109,8 @@ impl Deletions {
 }
 
 impl Placement {
-    /// Why no ticks of a partition can be deleted now. A copy that may come back, or a snapshot that
-    /// is being sent, could have other ticks below the cut.
+    /// Why no ticks of a partition can be deleted now. A copy that may come back, or a snapshot
+    /// that is being sent, could have other ticks below the cut.
     pub fn hinders_deletion(&self, partition: PartitionId) -> Option<String> {
         let owner = self.member(self.assignment(partition)?.owner()?)?;
         if self.returns.awaits(partition).is_some() {

@@ -59,7 +59,8 @@ pub(crate) async fn compare(
     if !differs || log.state().version() < Version::JOURNAL {
         return compared;
     }
-    // One of the two may have been ahead with a deletion. If they cannot agree on that, they differ.
+    // One of the two may have been ahead with a deletion. If they cannot agree on that, they
+    // differ.
     let is_current = log.read_barrier(READ_WITHIN).await.is_ok();
     let view = log.state().view();
     let request = Request::SyncNode { index: view.index() };

@@ -1,8 +1,8 @@
 //! The journal at the start of a node.
 //!
 //! The node replays it before it joins, with its voter running: a joining member that is silent for
-//! long is declared dead. It makes its offer before its first heartbeat, and so before any member can
-//! activate it.
+//! long is declared dead. It makes its offer before its first heartbeat, and so before any member
+//! can activate it.
 
 use super::NodeJournal;
 use super::workers::Team;
@@ -29,7 +29,7 @@ use zepto_store::{Store, StoreReader};
 /// Time between two reports of the progress of a replay, and between two log lines about it.
 const REPORT_EVERY: Duration = Duration::from_millis(200);
 const LOG_EVERY: Duration = Duration::from_secs(2);
-/// Time for the log to take the offer. It may have to elect a leader first.
+/// Time for the log to take the offer of an embedded node. It may have to elect a leader first.
 const OFFER_WITHIN: Duration = Duration::from_secs(30);
 /// Pause before the offer is proposed again.
 const OFFER_AGAIN_AFTER: Duration = Duration::from_millis(100);
@@ -176,7 +176,13 @@ impl NodeJournal {
                 offer.copies.iter_mut().for_each(|copy| copy.settled = 1);
             }
             offer.copies.sort_unstable_by_key(|copy| copy.partition);
-            propose(log, JournalStep::Offer { node, incarnation: self.incarnation, offer }).await?;
+            let offer = JournalStep::Offer { node, incarnation: self.incarnation, offer };
+            // As in the join, the others may need this node for a majority.
+            let until = config.embedded.then(|| Instant::now() + OFFER_WITHIN);
+            tokio::select! {
+                proposed = propose(log, offer, until) => proposed?,
+                why = failure.reason() => return Err(StartError::Failed(why)),
+            }
         }
         let split = starting.opened.into_iter().map(|(store, parts)| {
             let Parts { recorder, producers, writer, syncer, checkpointer } = parts;
@@ -216,8 +222,8 @@ async fn report(found: &Found, shards: u16, condition: &Condition) -> core::conv
 }
 
 /// Proposes an offer until the log has it.
-async fn propose(log: &Log, offer: JournalStep) -> Result<(), StartError> {
-    let (command, until) = (Command::Journal(Box::new(offer)), Instant::now() + OFFER_WITHIN);
+async fn propose(log: &Log, offer: JournalStep, until: Option<Instant>) -> Result<(), StartError> {
+    let command = Command::Journal(Box::new(offer));
     loop {
         let (why, is_final) =
             match log.propose(command.clone(), Duration::from_millis(PROPOSE_MS)).await {
@@ -227,7 +233,7 @@ async fn propose(log: &Log, offer: JournalStep) -> Result<(), StartError> {
                 }
                 Outcome::Unknown(why) => (why, false),
             };
-        if is_final || Instant::now() >= until {
+        if is_final || until.is_some_and(|until| Instant::now() >= until) {
             let text =
                 format!("the cluster has not noted what the journal has: {why}; start again");
             return Err(StartError::Join(text));

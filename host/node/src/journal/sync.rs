@@ -70,7 +70,8 @@ pub(crate) async fn members(
             }
             Some((name, error)) => format!("node {name}: {error}"),
             None => {
-                // A member may have come that has ticks by now, or another incarnation has answered.
+                // A member may have come that has ticks by now, or another incarnation has
+                // answered.
                 let barrier = joined.log.read_barrier(left(until)).await;
                 barrier.map_err(|error| refused(Refusal::NoLeader, &error.to_string()))?;
                 if incarnations(state.view().placement()) == incarnations(view.placement()) {

@@ -1,5 +1,5 @@
-//! The threads of a journal: for each shard one that writes, one that syncs, and one for checkpoints.
-//! Each sleeps until it is woken.
+//! The threads of a journal: for each shard one that writes, one that syncs, and one for
+//! checkpoints. Each sleeps until it is woken.
 
 use crate::shards::ShardPort;
 use crate::tasks::NodeFailure;

@@ -139,6 +139,8 @@ pub(crate) async fn activate_first(
     match propose_fixed(log, PROPOSE_WITHIN, Command::Activate { node, incarnation }).await {
         // Another starting node has heard this one, and proposed the same.
         Outcome::Refused { why: Reason::Topology(_), .. } => Ok(()),
+        // The leader has just failed. This node may be needed to elect the next one.
+        Outcome::Refused { why: Reason::NoLeader(_), .. } | Outcome::Unknown(_) => Ok(()),
         outcome => committed(outcome),
     }
 }

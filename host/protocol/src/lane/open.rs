@@ -31,7 +31,7 @@ pub async fn open_lane(
     if host::is_same(host, &connection.peer().identity.host) {
         match open_shared(peers, address, &request).await {
             Err(AskError::Unknown(text)) => {
-                tracing::warn!(address, text, "no shared memory here; the lane goes over RPC");
+                tracing::warn!(address, text, "cannot open a lane in shared memory; trying RPC");
             }
             Ok(None) => {}
             Ok(Some(opened)) => return Ok(opened),

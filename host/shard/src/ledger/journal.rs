@@ -1,8 +1,9 @@
 //! The journal of the ledger: what it records, and what becomes of the copies that it had at the
 //! start.
 //!
-//! Such a copy is *kept*: it is in the store, but has no role. It leads if the log chooses it, is cut
-//! back to its settled ticks if it is to catch up, and is dropped once the log has no use for it.
+//! Such a copy is *kept*: it is in the store, but has no role. It leads if the log chooses it, is
+//! cut back to its settled ticks if it is to catch up, and is dropped once the log has no use for
+//! it.
 
 use super::super::Identity;
 use super::super::role::PartitionRole;

@@ -1,8 +1,9 @@
 //! The ticks that are stored here, and the role of this shard for every partition.
 //!
 //! This file takes ticks. `copy` fills and repairs copies of other nodes' partitions, `change`
-//! follows the view, and `returns` the return of ticks from snapshots. `journal` has the copies that
-//! a start has brought back, and `deletions` removes ticks. Every change of the store is recorded.
+//! follows the view, and `returns` the return of ticks from snapshots. `journal` has the copies
+//! that a start has brought back, and `deletions` removes ticks. Every change of the store is
+//! recorded.
 
 mod change;
 mod copy;

@@ -6,7 +6,7 @@
 //! | one is whole | it leads |
 //! | all of them, and none is whole | the best one leads, and the partition is *shortened* |
 //! | not all of them, and none is whole | offline, until they return or an operator gives them up |
-//! | all of them, and none has its journal | an outdated copy leads, or the partition begins empty |
+//! | all of them, and none has its journal | an outdated copy leads, or an empty one |
 //!
 //! All holders had the same acknowledged ticks, and a journal loses only its end. So among equals
 //! the longest copy is the best one. No other copy is trusted beyond its settled ticks.

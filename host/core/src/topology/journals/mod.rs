@@ -1,9 +1,10 @@
 //! What the log knows about the journals of the members.
 //!
 //! An in-sync member that dies or starts again has every acknowledged tick in its journal. It stays
-//! an *eligible* holder of its partitions until their owners *release* it, which they do before they
-//! take a tick or begin a fill without it. A node that starts makes an [`Offer`] of what its journal
-//! has. When a partition has no running copy, `choice` gives it to one of the eligible holders.
+//! an *eligible* holder of its partitions until their owners *release* it, which they do before
+//! they take a tick or begin a fill without it. A node that starts makes an [`Offer`] of what its
+//! journal has. When a partition has no running copy, `choice` gives it to one of the eligible
+//! holders.
 
 mod choice;
 

@@ -274,7 +274,9 @@ proptest! {
             match step {
                 0 if state(&log, node) != Some(MemberState::Dead) => log.kill(node),
                 1 => log.join(node),
-                2..=4 => drop(log.restart(node, [Whole, Short, Damaged][usize::from(step) - 2], end)),
+                2..=4 => {
+                    log.restart(node, [Whole, Short, Damaged][usize::from(step) - 2], end);
+                }
                 5 => drop(log.try_change(ChangeKind::Release)),
                 _ if log.0.placement.journals.has_eligible(P) => {}
                 _ => drop(log.try_change(ChangeKind::Admit(node))),

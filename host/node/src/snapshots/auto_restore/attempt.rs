@@ -68,8 +68,8 @@ impl Attempt<'_> {
         let checked = checked?;
         if self.deleted_since(&checked.manifest).is_none() {
             let why = format!(
-                "it may have ticks that were deleted long ago; `zepto-host snapshot restore {path}` \
-                 brings back all of them"
+                "it may have ticks that were deleted long ago; `zepto-host snapshot restore \
+                 {path}` brings back all of them"
             );
             return Err(Obstacle::Failed(self.partitions.clone(), why));
         }
