@@ -17,12 +17,19 @@ pub const ALL: &[Operation] = &[
 ];
 
 /// Starts a feed, and waits for any moment of it. The disks are slow, so that much is not synced.
+/// Perhaps partitions are moving: a drain ends when its node is killed.
 fn begin_feed(o: &mut Operator) -> Feed {
     for node in &o.site.nodes {
         node.disk().faults.set(Fault::JournalSyncMillis, o.rng.below(100).cast_signed());
     }
     let feed = start_feed(o);
-    o.dawdle(250);
+    let drain = (o.site.nodes.len() > o.copies && o.one_in(3)).then(|| {
+        let node = o.any_node();
+        let (name, address) = (o.site.nodes[node].name.clone(), o.site.nodes[node].address.clone());
+        o.note(format!("drain {name}"));
+        o.site.spawn(&["drain", &name, "--at", &address])
+    });
+    o.dawdle(if drain.is_some() { 1_000 } else { 250 });
     feed
 }
 
@@ -85,19 +92,25 @@ fn one_power_cut(o: &mut Operator) {
     come_back(o, feed);
 }
 
-/// Deletes a range of time, of one symbol or of all. In some cases, all nodes are killed at once.
+/// Deletes a range of time, of all symbols or of one. That one may get later ticks meanwhile.
+/// In some cases, all nodes are killed at once.
 fn delete(o: &mut Operator) {
     let rows = o.account.rows();
     let file = o.rng.below(rows.len() as u64) as usize;
     let from = o.rng.below(rows[file]);
-    let to = from + 1 + o.rng.below(rows[file]);
+    let to = from + 1 + o.rng.below(rows[file] - from);
     let symbol = o.one_in(2).then_some((file, from));
     let (arguments, ticks) = o.account.delete(symbol, from..to);
     o.note(format!("delete {}", arguments.join(" ")));
+    let feed = symbol.is_some().then(|| start_feed(o));
+    o.dawdle(100);
     let mut command = vec!["delete", "--yes", "--json"];
     command.extend(arguments.iter().map(String::as_str));
     let at = o.any_node();
     assert_eq!(o.site.run(at, &command).code(0).json()["ticks"], ticks);
+    if let Some(feed) = feed {
+        o.finish(feed);
+    }
     if o.one_in(3) {
         let nodes = o.all_nodes();
         o.kill(&nodes);
