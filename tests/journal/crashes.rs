@@ -1,5 +1,5 @@
-//! A node is killed in each call to its disk, with and without a power cut. Every copy must come back
-//! in a state that it has had, and in none before the last one that was confirmed.
+//! A node is killed in each call to its disk, with and without a power cut. Every copy must come
+//! back in a state that it has had, and in none before the last one that was confirmed.
 //!
 //! `ZEPTO_JOURNAL_SEEDS` is the number of runs whose calls are tried (2 by default).
 

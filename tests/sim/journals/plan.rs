@@ -14,7 +14,7 @@ pub struct JournalPlan {
     pub is_on: bool,
     /// Bytes of a log after which a checkpoint is due.
     pub interval: u64,
-    /// How many times too fast the clocks of nodes are. So a schedule has what happens every second.
+    /// How many times too fast the clocks of nodes are, so that a schedule has whole seconds.
     pub speed: u64,
     /// For writers, syncers and checkpointers: the chance per million to run when they could.
     pub diligence_ppm: [u64; 3],

@@ -1,4 +1,4 @@
-//! What nodes do for clients: they sync all journals, delete ticks, and keep the positions of feeds.
+//! What nodes do for clients: they sync all journals, delete ticks, and keep feed positions.
 //! A request that meets a fault is given up.
 
 use super::{Step, Workers};

@@ -1,5 +1,5 @@
-//! Runs writers, syncers and checkpointers. As on a thread, each one sleeps until it is woken or its
-//! time has come, and may be late.
+//! Runs writers, syncers and checkpointers. As on a thread, each one sleeps until it is woken or
+//! its time has come, and may be late.
 
 use super::Step;
 use crate::sim::rng::Rng;

@@ -87,7 +87,7 @@ impl Levels {
         self.worst = self.worst.max(Some(cause));
     }
 
-    /// Records that the log reports a loss, which takes at least `cause`. Returns whether it has one.
+    /// Records a loss that the log reports. Returns whether it has a cause as bad as `cause`.
     pub fn reported(&mut self, partition: PartitionId, index: u64, cause: Cause) -> bool {
         self.reported.extend(self.worst.map(|worst| (partition, index, worst)));
         self.worst >= Some(cause)
@@ -165,8 +165,8 @@ impl Levels {
         Ok(())
     }
 
-    /// Whether retention may have dropped a tick: its producer has no earlier one in the series, and
-    /// the series has others.
+    /// Whether retention may have dropped a tick: its producer has no earlier one in the series,
+    /// and the series has others.
     fn is_dropped(&self, tick: &Tick, content: &Content) -> bool {
         let series = || content.ticks.iter().filter(|other| other.symbol == tick.symbol);
         let earlier = tick.user[0] >> 32 << 32..tick.user[0];
