@@ -2,14 +2,14 @@
 
 node=
 
-# start_node ZEPTO_HOST DIRECTORY [FLAG...]: starts a node and sets `at` to its address.
+# start_node ZEPTO_HOST DIRECTORY [FLAG...]: starts a node without a journal, and sets `at` to its address.
 start_node() {
     local host=$1 directory=$2
     shift 2
     mkdir -p "$directory"
     rm -f "$directory/announced"
-    "$host" --node-id a --listen 127.0.0.1:0 --copies 1 --data-dir "$directory/data" --announce "$@" \
-        >"$directory/announced" 2>"$directory/log" &
+    ZEPTO_JOURNAL=off "$host" --node-id a --listen 127.0.0.1:0 --copies 1 --data-dir "$directory/data" \
+        --announce "$@" >"$directory/announced" 2>"$directory/log" &
     node=$!
     until [ -s "$directory/announced" ]; do
         kill -0 "$node" || { cat "$directory/log" >&2; exit 1; }

@@ -19,6 +19,7 @@ mod machine;
 mod moves;
 mod nodes;
 mod percentiles;
+mod replay;
 mod route;
 mod rpc;
 mod server;
@@ -28,7 +29,7 @@ mod storm;
 mod watch;
 
 use clap::{Parser, Subcommand};
-use cluster::{latency, throughput};
+use cluster::{journal, latency, throughput};
 use compare::Settings;
 use failure::{Failure, Result};
 use std::ffi::OsString;
@@ -63,6 +64,8 @@ enum Command {
     Cluster(throughput::ClusterArgs),
     Latency(latency::LatencyArgs),
     Last(latency::LastArgs),
+    Journal(journal::JournalArgs),
+    Replay(replay::ReplayArgs),
     Hop(hop::HopArgs),
     Failover(failover::FailoverArgs),
     Moves(moves::MovesArgs),
@@ -98,6 +101,8 @@ fn main() -> ExitCode {
         Command::Cluster(args) => with_servers(|| throughput::run(settings, args)),
         Command::Latency(args) => with_servers(|| latency::acknowledgements(settings, args)),
         Command::Last(args) => with_servers(|| latency::last(settings, args)),
+        Command::Journal(args) => with_servers(|| journal::run(settings, args)),
+        Command::Replay(args) => with_servers(|| replay::run(settings, args)),
         Command::Hop(args) => with_servers(|| hop::run(settings, args)),
         Command::Failover(args) => with_servers(|| failover::run(settings, args)),
         Command::Moves(args) => with_servers(|| moves::run(settings, args)),

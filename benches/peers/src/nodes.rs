@@ -2,6 +2,7 @@
 
 use crate::failure::{Context as _, Failure, Result, check_interrupted, fail};
 use crate::server::{Output, Server, directory, wait_until};
+use serde_json::Value;
 use std::fs;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;
@@ -53,7 +54,7 @@ pub struct Setup {
 }
 
 impl Setup {
-    /// Nodes that share memory, and otherwise have their default settings.
+    /// Nodes that share memory, keep no journal, and otherwise have their default settings.
     pub fn new(program: PathBuf, copies: u8, profile: &'static str, memory: u64) -> Self {
         let (config, flags) = Default::default();
         Self { program, copies, profile, memory, config, flags, is_apart: false }
@@ -197,6 +198,22 @@ impl Nodes {
             }));
         }
         Ok(samples)
+    }
+
+    /// The processor time that the nodes have taken since they last started.
+    pub fn processor_seconds(&self) -> Result<f64> {
+        self.nodes.iter().map(|node| node.server.processor_seconds()).sum()
+    }
+
+    /// Runs a command of `zepto-host` with these nodes, and returns its JSON object.
+    pub fn command(&self, arguments: &[&str]) -> Result<Value> {
+        let mut command = Command::new(&self.setup.program);
+        command.args(arguments).arg("--json").env("ZEPTO_AT", &self.addresses()[0]);
+        let output = command.output().doing("zepto-host")?;
+        if !output.status.success() {
+            return fail(String::from_utf8_lossy(&output.stderr));
+        }
+        serde_json::from_slice(&output.stdout).doing("the answer of zepto-host")
     }
 
     /// Fails if a node has ended.

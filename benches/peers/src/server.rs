@@ -20,6 +20,8 @@ use zepto_console::launch::log_tail;
 
 /// Time between two checks of a condition.
 const CHECK_EVERY: Duration = Duration::from_millis(20);
+/// Units of processor time in a second, in /proc.
+const USER_HZ: f64 = 100.0;
 /// Directories of programs that the PATH of an ordinary user may lack.
 const MORE_PATHS: [&str; 3] = ["/usr/sbin", "/usr/bin", "/usr/local/bin"];
 
@@ -45,6 +47,9 @@ impl Server {
         let mut command = Command::new(std::env::current_exe().doing(&doing)?);
         command.arg("exec").arg(program).args(arguments);
         command.stdin(Stdio::null()).process_group(0).current_dir(dir);
+        // A node has a journal only with `--journal=on`. Earlier releases would refuse the flag,
+        // but ignore the variable.
+        command.env("ZEPTO_JOURNAL", "off");
         match output {
             Output::Log => command.stdout(file.try_clone().doing(&doing)?),
             Output::Pipe => command.stdout(Stdio::piped()),
@@ -67,6 +72,16 @@ impl Server {
             }
             Err(error) => fail(format!("{} cannot be watched: {error}", self.name)),
         }
+    }
+
+    /// The processor time that all threads of the server have taken.
+    pub fn processor_seconds(&self) -> Result<f64> {
+        let path = format!("/proc/{}/stat", self.child.id());
+        let stat = std::fs::read_to_string(&path).doing(&path)?;
+        // The name may contain anything. User and system time are the 12th and 13th field after it.
+        let fields = stat.rsplit(')').next().unwrap_or_default().split_whitespace();
+        let times = fields.skip(11).take(2).map(|time| time.parse::<f64>().doing(&path));
+        Ok(times.sum::<Result<f64>>()? / USER_HZ)
     }
 
     /// Waits for the end of a program that ends by itself, and returns its piped output.

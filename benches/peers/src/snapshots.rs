@@ -2,7 +2,7 @@
 
 use crate::beside::{self, Load, LoadArgs};
 use crate::compare::Settings;
-use crate::failure::{Context as _, Result, fail};
+use crate::failure::{Context as _, Result};
 use crate::nodes::Nodes;
 use clap::Args;
 use serde_json::{Value, json};
@@ -39,20 +39,8 @@ pub struct SnapshotsArgs {
 pub fn run(settings: Settings, args: &SnapshotsArgs) -> Result<()> {
     let program = args.load.prepare()?;
     files(settings, args, &program)?;
-    let create = |nodes: &Nodes| command(&program, nodes, &["create"]).map(drop);
+    let create = |nodes: &Nodes| nodes.command(&["snapshot", "create"]).map(drop);
     args.load.measure(settings, &program, "a snapshot", &create)
-}
-
-/// Runs `zepto-host snapshot ...` and returns its JSON object.
-fn command(program: &Path, nodes: &Nodes, arguments: &[&str]) -> Result<Value> {
-    let address = &nodes.addresses()[0];
-    let mut command = Command::new(program);
-    command.arg("snapshot").args(arguments).args(["--json", "--at", address]);
-    let output = command.output().doing("zepto-host")?;
-    if !output.status.success() {
-        return fail(String::from_utf8_lossy(&output.stderr));
-    }
-    serde_json::from_slice(&output.stdout).doing("the answer of zepto-host")
 }
 
 /// One node writes a snapshot, and another one restores it.
@@ -63,10 +51,10 @@ fn files(settings: Settings, args: &SnapshotsArgs, program: &Path) -> Result<()>
     let (mut write, mut restore, mut peer) = (Vec::new(), Vec::new(), Vec::new());
     let seconds = |value: &Value, name: &str| value[name].as_f64().unwrap_or(f64::NAN);
     for round in 0..settings.rounds {
-        let made = command(program, &nodes, &["create", "--label", &format!("r{round}")])?;
+        let made = nodes.command(&["snapshot", "create", "--label", &format!("r{round}")])?;
         write.push(seconds(&made, "seconds"));
         let path = made["stored"][0][1].as_str().unwrap_or_default().to_owned();
-        let back = command(program, &other, &["restore", &path, "--add"])?;
+        let back = other.command(&["snapshot", "restore", &path, "--add"])?;
         restore.push(seconds(&back, "seconds"));
         let target = format!("{path}.duckdb");
         let ran = Command::new("python3").args(["-c", DUCKDB, &path, &target]).output();

@@ -39,6 +39,19 @@ impl Choice {
         ticks: u64,
         usual: &[&str],
     ) -> Result<Vec<Box<dyn System>>> {
+        let mut systems = self.ours(shapes, ticks)?;
+        if let Some(program) = peer("redis-server") {
+            systems.push(Box::new(Redis { program, fsync: None }));
+        }
+        if let Some(program) = peer("nats-server") {
+            systems.push(Box::new(Nats { program: program.clone(), storage: Storage::Memory }));
+            systems.push(Box::new(Nats { program, storage: Storage::File }));
+        }
+        self.select(systems, usual)
+    }
+
+    /// Every build of zepto in every shape, with room for `ticks`.
+    pub fn ours(&self, shapes: &[Shape], ticks: u64) -> Result<Vec<Box<dyn System>>> {
         let mut programs = Vec::new();
         for index in 0..self.nodes.len().max(1) {
             let program = nodes::program(self.nodes.get(index).map(PathBuf::as_path))?;
@@ -52,17 +65,20 @@ impl Choice {
                 let mut setup = Setup::new(program.clone(), shape.copies, "fast", memory);
                 (setup.config, setup.is_apart) = (self.config.clone(), shape.is_apart);
                 setup.flags.extend(shape.shards.map(|shards| format!("--shards={shards}")));
+                setup.flags.extend(shape.journal.map(|_| "--journal=on".into()));
                 let build = (programs.len() > 1).then_some(number);
                 systems.push(Box::new(Ours { setup, shape, build }));
             }
         }
-        if let Some(program) = peer("redis-server") {
-            systems.push(Box::new(Redis { program }));
-        }
-        if let Some(program) = peer("nats-server") {
-            systems.push(Box::new(Nats { program: program.clone(), storage: Storage::Memory }));
-            systems.push(Box::new(Nats { program, storage: Storage::File }));
-        }
+        Ok(systems)
+    }
+
+    /// The systems that `--only` names, or without it those whose names contain one of `usual`.
+    pub fn select(
+        &self,
+        mut systems: Vec<Box<dyn System>>,
+        usual: &[&str],
+    ) -> Result<Vec<Box<dyn System>>> {
         let only: Vec<&str> = self.only.iter().map(String::as_str).collect();
         let wanted = if only.is_empty() { usual } else { &only };
         let names: Vec<String> = systems.iter().map(|system| system.name()).collect();
@@ -74,7 +90,8 @@ impl Choice {
     }
 }
 
-fn peer(name: &str) -> Option<PathBuf> {
+/// Finds the program of a peer, or says how to install it.
+pub fn peer(name: &str) -> Option<PathBuf> {
     let found = server::find(name);
     match &found {
         Some(program) => eprintln!("{}: {}", program.display(), server::version(program)),

@@ -6,7 +6,7 @@
 use super::choice::Choice;
 use super::engine::{Idle, Load, Pace};
 use super::ours::Shape;
-use super::system::Running;
+use super::system::{Running, System};
 use crate::compare::Settings;
 use crate::failure::{Context as _, Result};
 use crate::machine::{self, Disturbance};
@@ -52,9 +52,12 @@ pub struct LastArgs {
     choice: Choice,
 }
 
+/// What is measured.
 #[derive(Clone, Copy)]
-enum Case {
+pub enum Case {
+    /// Acknowledgements at a fixed rate.
     Paced(Pace),
+    /// Queries for the last tick, for this long.
     Last(Duration),
 }
 
@@ -68,7 +71,8 @@ impl Case {
         }
     }
 
-    fn ticks(self) -> u64 {
+    /// The ticks that a system gets.
+    pub fn ticks(self) -> u64 {
         match self {
             Self::Paced(pace) => pace.ticks(),
             Self::Last(_) => BEFORE_LAST.ticks,
@@ -103,10 +107,21 @@ fn run(settings: Settings, args: &LastArgs, cases: &[Case]) -> Result<()> {
         [false, true].map(|is_apart| Shape { is_apart, ..Shape::of(3, args.copies as u8) });
     let ticks = cases.iter().map(|case| case.ticks()).sum();
     let systems = args.choice.systems(&shapes, ticks, &["zepto", "Redis"])?;
+    compare(settings, &systems, cases, "Redis")
+}
+
+/// Measures these systems alternately. Prints their latencies, also divided by those of the system
+/// whose name begins with `divisor`.
+pub fn compare(
+    settings: Settings,
+    systems: &[Box<dyn System>],
+    cases: &[Case],
+    divisor: &str,
+) -> Result<()> {
     let (mut table, mut disturbance) = (Table::default(), Disturbance::default());
     for round in 1..=settings.rounds {
         eprintln!("round {round} of {}", settings.rounds);
-        for system in &systems {
+        for system in systems {
             disturbance.look();
             // A batch is sent as soon as it can be, so the largest one only holds no tick back.
             let knob = system.knob().and_then(|(_, values)| values.iter().copied().max());
@@ -118,7 +133,7 @@ fn run(settings: Settings, args: &LastArgs, cases: &[Case]) -> Result<()> {
             }
         }
     }
-    table.print(settings, "Redis");
+    table.print(settings, divisor);
     disturbance.print(settings);
     Ok(())
 }

@@ -5,7 +5,9 @@
 //! counted.
 
 mod choice;
+mod disk;
 mod engine;
+pub mod journal;
 pub mod latency;
 mod nats;
 mod nats_client;

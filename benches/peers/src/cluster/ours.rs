@@ -16,7 +16,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use zepto_client::producer::IngestError;
 use zepto_client::real::Real;
-use zepto_client::{ProducerOptions, TickProducer};
+use zepto_client::{Durability, ProducerOptions, TickProducer};
 use zepto_core::slot::tick_of;
 
 /// Length of the sequence of symbols that is repeated.
@@ -33,12 +33,14 @@ pub struct Shape {
     pub shards: Option<u8>,
     /// As [`Setup::is_apart`].
     pub is_apart: bool,
+    /// The level of the producers, if the nodes keep a journal.
+    pub journal: Option<Durability>,
 }
 
 impl Shape {
-    /// Nodes with their default settings.
+    /// Nodes without a journal, and otherwise with their default settings.
     pub fn of(nodes: usize, copies: u8) -> Self {
-        Self { nodes, copies, shards: None, is_apart: false }
+        Self { nodes, copies, shards: None, is_apart: false, journal: None }
     }
 }
 
@@ -57,14 +59,15 @@ impl System for Ours {
         let plural = |count: usize, one: &str, more: &str| {
             format!("{count} {}", if count == 1 { one } else { more })
         };
-        let Shape { nodes, copies, shards, is_apart } = self.shape;
+        let Shape { nodes, copies, shards, is_apart, journal } = self.shape;
         format!(
-            "zepto{}, {}, {}{}, {}",
+            "zepto{}, {}, {}{}, {}{}",
             self.build.map(|number| format!(" #{number}")).unwrap_or_default(),
             plural(copies.into(), "copy", "copies"),
             plural(nodes, "node", "nodes"),
             shards.map(|shards| format!(" of {shards} shards")).unwrap_or_default(),
             if is_apart { "TCP, secret" } else { "shm" },
+            journal.map(|level| format!(", journal {level:?}").to_lowercase()).unwrap_or_default(),
         )
     }
 
@@ -83,12 +86,14 @@ impl System for Ours {
         let ids = runtime.block_on(client.intern(&names, ANSWER_WITHIN)).doing("the symbols")?;
         let stream = zepto_benches::symbols(STREAM, SYMBOLS, false).into_iter();
         let stream = stream.map(|index| ids[index as usize]).collect();
-        Ok(Box::new(Started { nodes, names, stream, sent: 0 }))
+        let level = self.shape.journal.unwrap_or(Durability::Replicated);
+        Ok(Box::new(Started { nodes, level, names, stream, sent: 0 }))
     }
 }
 
 struct Started {
     nodes: Nodes,
+    level: Durability,
     names: Vec<String>,
     /// The symbol ids of consecutive ticks.
     stream: Arc<[u32]>,
@@ -141,7 +146,9 @@ impl Running for Started {
 
 impl Started {
     fn publisher(&self) -> Result<Counting> {
-        let producer = self.nodes.client()?.producer(ProducerOptions::default());
+        let (client, runtime) = self.nodes.with_runtime()?;
+        let producer = client.producer_for(self.level, ProducerOptions::default());
+        let producer = runtime.block_on(producer).doing("a producer")?;
         Ok(Counting { producer, stream: Arc::clone(&self.stream), settled: 0 })
     }
 

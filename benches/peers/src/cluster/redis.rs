@@ -1,4 +1,4 @@
-//! Peer: Redis Streams with a primary and a replica, without persistence.
+//! Peer: Redis Streams with a primary and a replica, with or without append-only files.
 //!
 //! Each batch of XADD ends with a WAIT for the replica. The answer to WAIT acknowledges the batch.
 //! A connection has two batches in flight, so that Redis never waits for the next one.
@@ -27,11 +27,32 @@ const LAST: &[u8] =
 pub struct Redis {
     /// `redis-server`.
     pub program: PathBuf,
+    /// When both servers sync their append-only files, if they have any.
+    pub fsync: Option<Fsync>,
+}
+
+/// A value of `appendfsync`.
+#[derive(Clone, Copy, Debug)]
+pub enum Fsync {
+    /// The file is written before the answer, and synced in the background.
+    EverySecond,
+    /// The file is synced before the answer.
+    Always,
+}
+
+impl Fsync {
+    fn name(self) -> &'static str {
+        match self {
+            Self::EverySecond => "everysec",
+            Self::Always => "always",
+        }
+    }
 }
 
 impl System for Redis {
     fn name(&self) -> String {
-        "Redis Streams, a replica, WAIT 1".into()
+        let files = self.fsync.map(|fsync| format!(", appendfsync {}", fsync.name()));
+        format!("Redis Streams, a replica, WAIT 1{}", files.unwrap_or_default())
     }
 
     fn role(&self) -> Role {
@@ -46,10 +67,14 @@ impl System for Redis {
         let dir = directory()?;
         let ports: [u16; 2] = free_ports()?;
         let start = |name: &str, port: u16, more: &[String]| {
-            let common = ["--bind", "127.0.0.1", "--save", "", "--appendonly", "no"];
+            let common = ["--bind", "127.0.0.1", "--save", ""];
+            let file = format!("{name}.aof");
+            let files = self.fsync.into_iter().flat_map(|fsync| {
+                ["--appendonly", "yes", "--appendfilename", &file, "--appendfsync", fsync.name()]
+            });
             let own = ["--port".to_owned(), port.to_string(), "--dbfilename".into(), name.into()];
             let link = ["--repl-diskless-sync-delay", "0", "--repl-backlog-size", "64mb"];
-            let arguments = common.iter().chain(&link).map(|text| (*text).to_owned());
+            let arguments = common.into_iter().chain(link).chain(files).map(str::to_owned);
             let arguments = arguments.chain(own).chain(more.iter().cloned());
             let mut server =
                 Server::start(name, &self.program, arguments, dir.path(), Output::Log)?;
@@ -66,6 +91,14 @@ impl System for Redis {
             ask(&mut link, b"*2\r\n$4\r\nINFO\r\n$11\r\nreplication\r\n", |reply| {
                 let Reply::Text(text) = reply else { return false };
                 String::from_utf8_lossy(text).contains("state=online")
+            })
+        })?;
+        // A replica writes its first append-only file in a child process.
+        let mut link = Link::connect(ports[1])?;
+        wait_until("the replica's files", START_WITHIN, || {
+            ask(&mut link, b"*2\r\n$4\r\nINFO\r\n$11\r\npersistence\r\n", |reply| {
+                let Reply::Text(text) = reply else { return false };
+                String::from_utf8_lossy(text).contains("aof_rewrite_in_progress:0")
             })
         })?;
         Ok(Box::new(started))

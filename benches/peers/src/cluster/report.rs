@@ -10,11 +10,12 @@ use serde_json::{Value, json};
 const RULES: &str = "\
 All systems and their producers share the same two cores of this machine. They are measured one
 after another in every round, and each system starts empty for every measurement. Every tick has 64
-bytes. Only the systems that are marked with files write to a disk. A tick is acknowledged when:
-with one copy, the owner has it, which is less than any peer promises; with two copies, the replica
-has it, too; with WAIT 1, the replica has it; with R3, two of three servers have it. Peers use
-their best batch or window, their clients connect to the server that takes the ticks, and their
-producers sleep until an answer arrives. The stored ticks are counted after every measurement.";
+bytes. Only the systems that are marked with a journal, appendfsync or files write to a disk. A tick
+is acknowledged when: with one copy, the owner has it, which is less than any peer promises; with
+two copies, the replica has it, too; with WAIT 1, the replica has it; with R3, two of three servers
+have it. Peers use their best batch or window, their clients connect to the server that takes the
+ticks, and their producers sleep until an answer arrives. The stored ticks are counted after every
+measurement.";
 
 /// Prints why a system has no figures.
 pub fn print_left_out(settings: Settings, name: &str, why: &str) {
@@ -70,13 +71,17 @@ fn print_table(settings: Settings, Load { ticks, within }: Load, contenders: &[C
     println!();
 }
 
-/// True for zepto and a peer, for more nodes or shards and fewer, and for a later build and the
-/// first one.
+/// True for zepto and a peer, for a journal and none, for more nodes or shards and fewer, and for a
+/// later build and the first one.
 fn is_compared(ours: Role, other: Role) -> bool {
     let Role::Ours { shape, build } = ours else { return false };
+    let plain = Shape { journal: None, ..shape };
     match other {
         // One copy promises less than any peer.
-        Role::Peer => shape == Shape::of(3, 2),
+        Role::Peer => plain == Shape::of(3, 2),
+        Role::Ours { shape: other, build: same } if same == build && shape != plain => {
+            other == plain
+        }
         Role::Ours { shape: other, build: same } if same == build => [
             (Shape::of(2, 1), Shape::of(1, 1)),
             (Shape::of(3, 1), Shape::of(1, 1)),

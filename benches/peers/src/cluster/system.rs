@@ -50,7 +50,7 @@ pub enum Role {
         /// The number of its program, if there are several.
         build: Option<usize>,
     },
-    /// Another product.
+    /// Another product, or the disk.
     Peer,
 }
 

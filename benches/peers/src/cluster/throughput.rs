@@ -64,10 +64,14 @@ pub fn run(settings: Settings, args: &ClusterArgs) -> Result<()> {
         shapes.extend((copies == 1).then_some(Shape { shards: Some(2), ..Shape::of(1, 1) }));
         shapes.extend((copies.into()..=3).map(|nodes| Shape::of(nodes, copies)));
     }
-    let systems = args.choice.systems(&shapes, 2 * args.ticks, &[""])?.into_iter();
+    let systems = args.choice.systems(&shapes, 2 * args.ticks, &[""])?;
+    compare(settings, Load { ticks: args.ticks, within: args.seconds }, systems)
+}
+
+/// Measures these systems alternately, and prints the figures. Fails as [`run`] does.
+pub fn compare(settings: Settings, load: Load, systems: Vec<Box<dyn System>>) -> Result<()> {
     let contender = |system| Contender { system, knobs: [0; 2], per_second: Default::default() };
-    let mut ready: Vec<Contender> = systems.map(contender).collect();
-    let load = Load { ticks: args.ticks, within: args.seconds };
+    let mut ready: Vec<Contender> = systems.into_iter().map(contender).collect();
     let (mut disturbance, mut is_ours_left_out) = (Disturbance::default(), false);
     for round in 1..=settings.rounds {
         for mut contender in std::mem::take(&mut ready) {
