@@ -41,7 +41,7 @@ Files are CSV or DBN (Databento), plain or compressed with zstd, gzip or zip. Th
 file are found by their names; --dry-run shows how, and the first rows. A time in another unit than
 its column promises is an error.
 Exit code 0 means that every row was acknowledged and, in a cluster with a journal, is on the disks.
-That holds for every --durability, which only says when a single row is acknowledged.")]
+That holds for every --durability: with a journal, memory is raised to replicated.")]
 pub struct FeedArgs {
     /// CSV or DBN files; - is standard input
     #[arg(required = true, value_name = "FILE")]
@@ -87,7 +87,7 @@ pub struct FeedArgs {
 /// The levels of durability.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Level {
-    /// Once its owner has it in memory
+    /// Once its owner has it in memory; only in a cluster without a journal
     Memory,
     /// Once all copies have it, and have written it to their journals if there are any
     Replicated,
@@ -96,12 +96,14 @@ pub enum Level {
 }
 
 impl FeedArgs {
-    fn durability(&self) -> Durability {
-        match if self.memory_only { Level::Memory } else { self.durability } {
+    async fn durability(&self, client: &Client) -> Result<Durability, ClientError> {
+        Ok(match if self.memory_only { Level::Memory } else { self.durability } {
+            // A row that is lost with its owner is never sent again, and no sync would notice it.
+            Level::Memory if client.has_journal().await? => Durability::Replicated,
             Level::Memory => Durability::Memory,
             Level::Replicated => Durability::Replicated,
             Level::Synced => Durability::Synced,
-        }
+        })
     }
 }
 
@@ -202,8 +204,8 @@ async fn send(
     };
     let bar = progress::bar(feed.progress().total, amount);
     let options = ProducerOptions { feed: target.from, ..Default::default() };
-    let producer = client.producer_for(args.durability(), options).await;
-    let producer = producer.map_err(|error| Failure::of_client("feed", &error))?;
+    let producer = async { client.producer_for(args.durability(client).await?, options).await };
+    let producer = producer.await.map_err(|error| Failure::of_client("feed", &error))?;
     let mut watch = Watch::begin(client, &target).await;
     // A pipe may never end.
     let reports_early = feed.progress().total.is_none();

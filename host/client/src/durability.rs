@@ -68,7 +68,8 @@ impl Client {
     /// their copies. Returns `false` if the cluster has no journal: then no tick is on a disk.
     ///
     /// One call after many ticks costs less than [`Durability::Synced`] for each of them. On the
-    /// thread of a producer, use [`TickProducer::sync`].
+    /// thread of a producer, use [`TickProducer::sync`]. It does not notice ticks of the level
+    /// [`Durability::Memory`] that were lost with their owner before.
     ///
     /// ```no_run
     /// # async fn example(client: zepto_client::Client) -> Result<(), zepto_client::ClientError> {

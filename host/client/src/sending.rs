@@ -2,7 +2,6 @@
 //!
 //! For a thread that may block: the one that feeds a file, or restores a snapshot.
 
-use crate::message::JournalState;
 use crate::producer::{Account, IngestError};
 use crate::{ClientError, FeedPosition, TickProducer};
 use core::time::Duration;
@@ -161,9 +160,8 @@ impl<'a> Sending<'a> {
         let progress = Progress { settled: 0, at: producer.now() };
         let unsent = first + from.map_or(skip, |from| from.rows);
         let client = producer.client().clone();
-        let asking = producer.client().inner.runtime.spawn(async move {
-            matches!(client.journal().await, Ok(Some(it)) if it.state != JournalState::Off)
-        });
+        let asking = async move { matches!(client.has_journal().await, Ok(true)) };
+        let asking = producer.client().inner.runtime.spawn(asking);
         Self {
             begun: Arc::clone(producer.view()),
             producer,

@@ -154,9 +154,10 @@ impl Found {
 
 fn read_root(disk: &(dyn Disk + 'static)) -> Result<Unsealed<Root>> {
     let root: Unsealed<Root> = unseal(ROOT, &disk.read(ROOT)?)?;
-    let Root { bits, shards, .. } = root.value;
+    let Root { bits, shards, generation, .. } = root.value;
     let fits = (1..=PARTITION_BITS_MAX).contains(&bits)
-        && (shards == 0 || shards.is_power_of_two() && shards <= SHARDS_MAX);
+        && (shards == 0 || shards.is_power_of_two() && shards <= SHARDS_MAX)
+        && root.value.damaged.iter().all(|(damaged, _)| *damaged != generation);
     if fits { Ok(root) } else { Err(JournalError::damaged(ROOT, "no cluster has such numbers")) }
 }
 

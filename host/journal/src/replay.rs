@@ -6,7 +6,7 @@
 use crate::copies::{Copies, note_change};
 use crate::manifest::{Layer, Manifest};
 use crate::record::{ROW, Record};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use zepto_core::dedupe::Producers;
 use zepto_core::hash::partition_of;
 use zepto_core::slot::{self, Expired, Slot};
@@ -34,14 +34,16 @@ pub(crate) struct Replay<'a> {
     /// Records so far.
     count: u64,
     selected: BTreeSet<(u16, u32)>,
+    /// For fills that have not ended: the highest sequence that their rows may have.
+    highest_rows: BTreeMap<PartitionId, u64>,
 }
 
 impl<'a> Replay<'a> {
     /// `wall_ns` is the time for retention by age.
     pub fn new(store: &'a mut Store, bits: u8, shard: (u16, u16), wall_ns: u64) -> Self {
         store.set_overdraft(true);
-        let (producers, copies, count, selected) = Default::default();
-        Self { store, bits, shard, wall_ns, producers, copies, count, selected }
+        let (producers, copies, count, selected, highest_rows) = Default::default();
+        Self { store, bits, shard, wall_ns, producers, copies, count, selected, highest_rows }
     }
 
     fn is_mine(&self, partition: PartitionId) -> bool {
@@ -114,6 +116,7 @@ impl<'a> Replay<'a> {
             if copy.state.is_filling {
                 // Only the checkpointer knew how far the layers have each series.
                 note_change(&mut self.copies.changes, partition, copy.end);
+                self.highest_rows.insert(partition, u64::MAX);
             }
         }
         Ok(())
@@ -140,10 +143,19 @@ impl<'a> Replay<'a> {
     fn tick(&mut self, slot: &Slot) -> Result {
         let tick = slot::tick_of(slot);
         if slot[0] & ROW != 0 {
-            return self.store.backfill(&Tick { sequence: slot[0] & !ROW, ..tick });
+            let (sequence, partition) = (slot[0] & !ROW, self.partition(slot::series_of(slot)));
+            let highest = self.highest_rows.entry(partition).or_default();
+            *highest = sequence.max(*highest);
+            return self.store.backfill(&Tick { sequence, ..tick });
         }
         let series = self.store.create_series(tick.table, tick.symbol)?;
         let (partition, (index, low)) = (self.store.partition_of(series), slot::producer_of(slot));
+        // A new tick would come before a row of a fill.
+        if let Some(highest) = self.highest_rows.remove(&partition)
+            && Some(highest) >= self.store.next_sequence(partition)
+        {
+            return Err(StoreError::OutOfBounds);
+        }
         let sequences = self.producers.get_mut(index).ok_or(StoreError::OutOfBounds)?;
         self.store.append(series, &tick)?;
         let last = sequences.last(partition);
@@ -178,10 +190,12 @@ impl<'a> Replay<'a> {
             Record::Close { partition } => self.close(partition),
             Record::Fill { partition, from } => {
                 self.store.truncate(partition, from)?;
+                self.highest_rows.remove(&partition);
                 self.producers.forget(partition);
             }
             Record::Filled { partition, end } => {
                 self.store.resume(partition, end)?;
+                self.highest_rows.remove(&partition);
                 self.store.raise_watermark(partition, end)?;
             }
             Record::Accepted { index, partition, last } => {
@@ -206,6 +220,7 @@ impl<'a> Replay<'a> {
     }
 
     fn close(&mut self, partition: PartitionId) {
+        self.highest_rows.remove(&partition);
         if self.store.close_partition(partition).is_some() {
             self.producers.forget(partition);
         }

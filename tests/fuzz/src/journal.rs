@@ -35,8 +35,7 @@ const FILES: [(&str, &[u8]); 5] = files!(
     "1-0.position",
     "1-0-000000.parquet"
 );
-/// The places of the root and the log in [`FILES`]. Those before the log have a sealed value.
-const ROOT: usize = 0;
+/// The place of the log in [`FILES`]. The files before it have a sealed value.
 const LOG: usize = 2;
 /// The position at which the log begins.
 const LOG_START: u64 = 4_416;
@@ -56,8 +55,6 @@ pub fn run(input: &[u8]) {
     let files = files.map(|(name, bytes)| (name.to_owned(), Arc::new(File(Mutex::new(bytes)))));
     let (disk, shards) = (Arc::new(Memory(Mutex::new(files.into()))), 1 + u16::from(choice >> 7));
     match start(&disk, 2, shards) {
-        // A forged root may call its own files damaged, which are then put aside.
-        Ok(_) if usize::from(choice % 8) == FILES.len() + ROOT => {}
         Ok((copies, _)) => {
             let again = start(&disk, 3, shards).expect("a journal that a start has left");
             assert_eq!(again.0, copies, "a second start must have the same copies");

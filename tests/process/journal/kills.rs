@@ -61,6 +61,16 @@ fn torn_write_of_a_single_node_is_no_damage() {
     assert_no_loss(&mut site);
 }
 
+#[test]
+fn feed_at_the_level_memory_succeeds_only_with_all_rows() {
+    let mut site = journaled(1, "");
+    let stalled = stalled_feed(&site, 0, 100_001, (20_000, &["--durability", "memory"]));
+    kill_all(&mut site);
+    site.start([0]);
+    stalled.wait(LONG).code(0);
+    assert_rows(&mut site, 20_000);
+}
+
 /// Whether the node has reached the file at which it is killed.
 fn is_killed(site: &Site) -> bool {
     site.nodes[0].disk().faults.get(Fault::JournalKillsAt) == 0

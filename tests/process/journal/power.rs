@@ -15,7 +15,8 @@ const SYNCED: u64 = 5_000;
 /// These and the rows that are only written.
 const WRITTEN: u64 = 10_000;
 
-/// Feeds the rows after the synced ones from another file: a feed that continues begins with a sync.
+/// Feeds the rows after the synced ones from another file: a feed that continues begins with a
+/// sync.
 fn feed_rest(site: &Site) -> Process {
     let rest = site.path().join("rest.csv");
     data::write_made(&rest, SYNCED..WRITTEN);

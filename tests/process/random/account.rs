@@ -129,8 +129,8 @@ impl Account {
         self.files.iter_mut().zip(rows).for_each(|(file, &rows)| file.held = vec![rows..=rows]);
     }
 
-    /// Deletes the ticks with the times of these rows: of all symbols, or of the one that a file has
-    /// in a row. Returns the arguments of `delete` for this, and the number of ticks.
+    /// Deletes the ticks with the times of these rows: of all symbols, or of the one that a file
+    /// has in a row. Returns the arguments of `delete` for this, and the number of ticks.
     pub fn delete(&mut self, symbol: Option<(usize, u64)>, rows: Range<u64>) -> (Vec<String>, u64) {
         let (symbol, mut ticks) = (symbol.map(|(file, row)| name(file, row)), 0);
         for (file, File { rows: end, deleted, .. }) in self.files.iter_mut().enumerate() {

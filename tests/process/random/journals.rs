@@ -1,5 +1,5 @@
-//! Operations for clusters with journals. No kill loses a tick, and a power cut only those of a feed
-//! that has not ended.
+//! Operations for clusters with journals. No kill loses a tick, and a power cut only those of a
+//! feed that has not ended.
 
 use super::operations::{Operation, always, has_peers, row, start_feed};
 use super::operator::{Feed, Operator};

@@ -7,7 +7,6 @@
 use clap::Args;
 use serde_json::json;
 use zepto_client::admin::{Operation, Problem};
-use zepto_client::message::JournalState;
 
 use crate::cluster::{ClusterArgs, DECIDE_WITHIN};
 use zepto_console::failure::Failure;
@@ -60,8 +59,7 @@ pub async fn recover(args: RecoverArgs) -> Result<(), Failure> {
         return Err(Failure::failed(&cluster.doing("recover"), problem));
     }
     let offline = cluster.explain("recover", cluster.client()?.offline().await)?;
-    let journal = cluster.explain("recover", cluster.client()?.journal().await)?;
-    let has_journal = journal.is_some_and(|journal| journal.state != JournalState::Off);
+    let has_journal = cluster.explain("recover", cluster.client()?.has_journal().await)?;
     if !accept_loss && offline.partitions > 0 {
         let first = match has_journal {
             true => {

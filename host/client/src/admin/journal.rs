@@ -43,6 +43,11 @@ impl Client {
         answer!(response, Response::Journal(journal) => Some(*journal))
     }
 
+    /// Whether the cluster has a journal.
+    pub async fn has_journal(&self) -> Result<bool, ClientError> {
+        Ok(self.journal().await?.is_some_and(|journal| journal.state != JournalState::Off))
+    }
+
     /// The journals of all members that are not dead.
     pub async fn journals(&self) -> Result<Vec<MemberJournal>, ClientError> {
         let ask = async |member: MemberStatus| MemberJournal {
