@@ -1,8 +1,8 @@
 //! Deleted ticks are gone from all copies and never return. All other ticks stay.
 
 use crate::journal::{
-    assert_rows, assert_summary, crash, cut_power, feed, file, found, journaled, small,
-    wait_checkpoint,
+    assert_rows, assert_summary, crash, cut_power, feed, file, found, journaled, kill_all, small,
+    stalled_feed, wait_checkpoint,
 };
 use core::ops::Range;
 use rustix::process::Signal;
@@ -61,6 +61,37 @@ fn wrongly_loaded_day_is_deleted_and_loaded_again() {
     assert_summary(&mut site, &expected);
     crash(&mut site);
     assert_summary(&mut site, &expected);
+}
+
+#[test]
+fn interrupted_feed_after_a_deletion_continues() {
+    let mut site = journaled(1, "");
+    feed(&site, ROWS);
+    delete(&site, "--all-symbols --yes");
+    drop(stalled_feed(&site, 0, 100_001, (ROWS, &["--again"])));
+    kill_all(&mut site);
+    site.start([0]);
+    site.wait_calm();
+    feed(&site, ROWS);
+    assert_rows(&mut site, ROWS);
+}
+
+#[test]
+fn restored_ticks_are_deleted_and_restored_again() {
+    let mut site = found(small(1), "");
+    feed(&site, 1_000);
+    let backup = site.path().join("backup");
+    site.run(0, &["snapshot", "create", "--dir", backup.to_str().expect("a path")]).code(0);
+    let all = std::fs::read_dir(backup).expect("a folder").map(|one| one.expect("a file").path());
+    let snapshot = all.filter(|path| path.is_dir()).max().expect("a snapshot");
+    let restore = ["snapshot", "restore", snapshot.to_str().expect("a path"), "--again"];
+    delete(&site, "--all-symbols --yes");
+    site.run(0, &restore[..3]).code(0);
+    site.run(0, &restore).code(1).reports(&["stored twice"]);
+    delete(&site, "--all-symbols --yes");
+    site.run(0, &restore[..3]).code(0).reports(&["--again"]);
+    site.run(0, &restore).code(0);
+    assert_rows(&mut site, 1_000);
 }
 
 #[test]

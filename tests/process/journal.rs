@@ -124,7 +124,7 @@ fn set_all(site: &Site, fault: Fault, value: i64) {
 
 /// Starts a feed, and waits until a journal stands still within a write, after so many bytes.
 #[track_caller]
-fn stalled_feed(site: &Site, node: usize, bytes: i64, (rows, more): (u64, &[&str])) -> Process {
+pub fn stalled_feed(site: &Site, node: usize, bytes: i64, (rows, more): (u64, &[&str])) -> Process {
     site.nodes[node].disk().faults.set(Fault::JournalStallsAfter, bytes);
     let feed = site.feed_with(&file(site, rows), more);
     wait_stalled(site, node);
@@ -148,7 +148,7 @@ fn interrupt(feed: Process) -> u64 {
 
 /// Kills all nodes, and ends the faults of their disks.
 #[track_caller]
-fn kill_all(site: &mut Site) {
+pub fn kill_all(site: &mut Site) {
     site.end(site.all(), Signal::KILL);
     site.nodes.iter().for_each(|node| node.disk().faults.clear());
 }

@@ -52,8 +52,10 @@ pub async fn find(
 ) -> Result<Start, StartError> {
     let first_row = zepto_feed::first_row(file, options)?;
     let mut kept = client.feed_positions(POSITIONS_WITHIN).await?;
-    kept.retain(|kept| !again && kept.table == table && Some(kept.first_row) == first_row);
-    let as_read = |kept: &FeedPosition| Position { bytes: kept.bytes, checksum: kept.checksum };
+    kept.retain(|kept| kept.table == table && Some(kept.first_row) == first_row);
+    if again {
+        forget(client, file, core::mem::take(&mut kept)).await?;
+    }
     let found = zepto_feed::furthest(file, &kept.iter().map(as_read).collect::<Vec<_>>())?;
     let is_found = |kept: &&FeedPosition| found.is_some_and(|at| at.position == as_read(kept));
     let from = kept.iter().rev().find(is_found).copied();
@@ -65,4 +67,27 @@ pub async fn find(
     };
     let from = from.unwrap_or_else(|| client.new_feed(table, first_row.unwrap_or_default()));
     Ok(Start { from, earlier, is_inside_line: found.is_some_and(|at| at.is_inside_line) })
+}
+
+fn as_read(kept: &FeedPosition) -> Position {
+    Position { bytes: kept.bytes, checksum: kept.checksum }
+}
+
+/// Has the cluster forget those of these positions that fit a file. Otherwise an interrupted feed
+/// with `again` would continue behind the rows of an earlier one, which may be deleted.
+async fn forget(
+    client: &Client,
+    file: &Path,
+    mut kept: Vec<FeedPosition>,
+) -> Result<(), StartError> {
+    while let Some(found) =
+        zepto_feed::furthest(file, &kept.iter().map(as_read).collect::<Vec<_>>())?
+    {
+        let fitting: Vec<_> = kept.extract_if(.., |one| as_read(one) == found.position).collect();
+        for FeedPosition { feed, table, .. } in fitting {
+            let of_no_file = FeedPosition { feed, ..client.new_feed(table, 0) };
+            client.keep_feed_position(&of_no_file, POSITIONS_WITHIN).await?;
+        }
+    }
+    Ok(())
 }

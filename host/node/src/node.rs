@@ -356,7 +356,7 @@ impl Node {
                 && own.failure().is_none()
                 && journal::sync::shards(&joined.shards, 0, END_WITHIN.min(patience)).await;
             if let Some(abandoned) = &mut abandoned {
-                abandoned.is_journaled = is_journaled;
+                (abandoned.is_journaled, abandoned.has_journal) = (is_journaled, own.is_complete());
                 save(snapshots, abandoned, interrupt).await;
             }
             // The server must still run, to receive the log's decision.

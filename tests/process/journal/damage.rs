@@ -4,6 +4,7 @@ use super::{
     SHORT_LOG, assert_no_loss, assert_rows, crash, feed, first_rows, journal, journaled, kill_all,
     wait_checkpoint,
 };
+use core::ops::Range;
 use rustix::process::Signal;
 use std::fs;
 use std::path::Path;
@@ -90,8 +91,8 @@ fn damage_of_the_only_copy_is_reported_and_the_feed_repairs_it() {
     assert_rows(&mut site, ROWS);
 }
 
-/// Puts an earlier copy of a directory of node c back, while no node runs.
-fn put_back(directory: &Path) {
+/// Puts an earlier copy of a directory of node c back, while these nodes do not run.
+fn put_back(directory: &Path, ended: Range<usize>) {
     let mut site = journaled(3, "");
     let [now, old] = [directory, Path::new("old")].map(|name| site.path().join(name));
     feed(&site, ROWS / 2);
@@ -101,7 +102,7 @@ fn put_back(directory: &Path) {
     site.start([2]);
     site.wait_calm();
     feed(&site, ROWS);
-    kill_all(&mut site);
+    site.end(ended, Signal::KILL);
     fs::remove_dir_all(&now).expect("a directory");
     fs::rename(old, now).expect("a directory");
     site.start(site.all());
@@ -110,10 +111,15 @@ fn put_back(directory: &Path) {
 
 #[test]
 fn old_data_directory_does_not_lead() {
-    put_back(Path::new("c"));
+    put_back(Path::new("c"), 0..3);
+}
+
+#[test]
+fn old_data_directory_catches_up_with_a_running_cluster() {
+    put_back(Path::new("c"), 2..3);
 }
 
 #[test]
 fn old_journal_does_not_lead() {
-    put_back(Path::new("c/journal"));
+    put_back(Path::new("c/journal"), 0..3);
 }

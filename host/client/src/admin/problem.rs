@@ -195,7 +195,9 @@ fn shortened(losses: &[&Emptied]) -> Option<String> {
     let (partitions, at) = extent(losses)?;
     Some(format!(
         "{partitions} may lack the last ticks before a power cut or damage to a journal, noticed \
-         at {at}; to bring them back, repeat the feeds that were running then"
+         at {at}; after a power cut, repeat the feeds that were running then; after damage or \
+         `recover`, earlier ticks may be missing, too: delete their days, and load them with \
+         `zepto-host feed --again`"
     ))
 }
 

@@ -100,7 +100,8 @@ impl Raft {
     /// Ends consensus on this peer, which has applied entries that the cluster does not have.
     async fn end_contradicted(&self) -> HandleError {
         let why = "the cluster was recovered without this node and does not have its last \
-                   decisions; delete its data directory, and start it again";
+                   decisions; move its data directory and its journal away, since they may have \
+                   the only copy of some ticks, and start it again";
         self.flights.close(Reason::Failed(why.into()));
         if let Err(error) = self.core.shutdown().await {
             tracing::error!(%error, "consensus stopped with an error");

@@ -239,8 +239,9 @@ fn config(times: &Times, compaction: Compaction) -> Result<Config, LogError> {
         enable_pre_vote: Some(true),
         // A restarted leader may know fewer committed entries than before, so it is elected again.
         enable_leader_restore: Some(false),
-        // A voter that lost its log comes back as another voter.
-        allow_log_reversion: Some(false),
+        // A voter that lost its log comes back as another voter. One whose data directory was put
+        // back from a backup has to catch up.
+        allow_log_reversion: Some(true),
         ..Config::default()
     };
     config.validate().map_err(|error| LogError::Consensus(error.to_string()))

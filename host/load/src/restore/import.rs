@@ -25,6 +25,8 @@ pub struct Import {
     pub restore: Restore,
     /// The totals of the selected symbols.
     pub totals: Vec<Total>,
+    /// Whether it begins with the first tick, also after an earlier restore of the same ticks.
+    pub again: bool,
     attempt: Attempt,
 }
 
@@ -60,7 +62,7 @@ impl Import {
         totals.retain(|total| is_selected(total, &selection));
         let attempt = Attempt::new(&choice, &selection);
         let restore = Restore::new(&choice.manifest, choice.sources.clone(), selection);
-        Ok(Self { choice, restore, totals, attempt })
+        Ok(Self { choice, restore, totals, again: false, attempt })
     }
 
     /// Reads all files, and counts the selected ticks and their symbols.
@@ -76,7 +78,7 @@ impl Import {
 
     /// Finds what the cluster has already. With `add`, ticks from the same time do not matter.
     pub async fn check(&self, client: &Client, add: bool) -> Result<Begin, ImportError> {
-        let from = self.restore.earlier(client, ANSWER_WITHIN).await?;
+        let from = self.restore.earlier(client, ANSWER_WITHIN).await?.filter(|_| !self.again);
         let is_other = self.attempt.follows_another(client, ANSWER_WITHIN).await?;
         let is_safe = !is_other && (from.is_some() || add);
         let twice = if is_safe { Vec::new() } else { self.stored(client).await? };

@@ -99,7 +99,7 @@ impl NodeJournal {
             None if journal.is_some_and(Journal::is_full) => {
                 let text = format!(
                     "the disk of the journal in {dir} has less than {} free, so ticks are refused; \
-                     free space there, or delete ticks",
+                     free space there",
                     Size(RESERVE)
                 );
                 (JournalState::Full, Some(text))

@@ -50,6 +50,8 @@ pub struct Abandoned {
     pub is_refused: bool,
     /// Whether the journal of the node has them.
     pub is_journaled: bool,
+    /// Whether it has at least those that it could write.
+    pub has_journal: bool,
 }
 
 /// Why a node ended before other nodes had taken over its partitions.
@@ -97,6 +99,11 @@ impl fmt::Display for Abandoned {
             None if self.is_journaled => {
                 write!(f, "their ticks are in the journal and return when this node starts again")
             }
+            None if self.has_journal => write!(
+                f,
+                "their ticks return from the journal when this node starts again, but it could not \
+                 be synced, so the last ones may be missing"
+            ),
             None => {
                 let partitions = Partitions::from_iter(self.partitions.iter().copied());
                 let partitions = partitions.in_words(RANGES_SHOWN);
@@ -125,7 +132,14 @@ impl Leaver<'_> {
             Departure::Holds(partitions) => (partitions, why),
             Departure::Last(partitions) => (partitions, Cause::Alone),
         };
-        Some(Abandoned { partitions, why, saved: None, is_refused: false, is_journaled: false })
+        Some(Abandoned {
+            partitions,
+            why,
+            saved: None,
+            is_refused: false,
+            is_journaled: false,
+            has_journal: false,
+        })
     }
 
     /// Declares this node dead, so that the others need not wait for its silence. Returns whether

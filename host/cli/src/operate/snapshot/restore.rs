@@ -56,6 +56,9 @@ pub struct RestoreArgs {
     /// Restore although the cluster has ticks of the same symbols and times, which may be the same
     #[arg(long)]
     pub add: bool,
+    /// Send all ticks, also those that an earlier restore has stored, as after a deletion
+    #[arg(long)]
+    pub again: bool,
     /// The cluster
     #[command(flatten)]
     pub cluster: ClusterArgs,
@@ -76,7 +79,9 @@ pub(super) async fn restore(args: RestoreArgs) -> Result<(), Failure> {
     let failed = |error| Failure::failed("snapshot restore", error);
     let choice = choose(&args.directories, &selection).map_err(failed)?;
     warn(&choice);
-    let import = Arc::new(Import::new(choice, selection).map_err(failed)?);
+    let mut import = Import::new(choice, selection).map_err(failed)?;
+    import.again = args.again;
+    let import = Arc::new(import);
     if import.totals.is_empty() {
         let text = format!("snapshot {} has no such ticks", import.choice.manifest.name);
         return Err(Failure::failed("snapshot restore", text));
@@ -100,6 +105,12 @@ pub(super) async fn restore(args: RestoreArgs) -> Result<(), Failure> {
             format::counted(twice.len() as u64, "symbol"),
         );
         return Err(Failure::failed(&doing, text));
+    }
+    if let Some(from) = from.filter(|from| from.rows > 0) {
+        eprintln!(
+            "zepto-host: an earlier restore has stored {}; if they were deleted since, use --again",
+            format::counted(from.rows, "tick"),
+        );
     }
     let announced = import.announce(&client, &args.directories[0].display().to_string()).await;
     announced.map_err(|error| Failure::of_client(&doing, &error))?;
