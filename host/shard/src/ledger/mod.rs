@@ -411,6 +411,7 @@ mod tests {
         ledger.roles = vec![role, PartitionRole::Outside];
         ledger.epochs = vec![Epoch(3), Epoch(0)];
         ledger.base_epochs = ledger.epochs.clone();
+        (ledger.began, ledger.deleted) = (ledger.epochs.clone(), vec![0; 2]);
         let symbol = (0..).find(|symbol| zepto_core::hash::partition_of(0, *symbol, 1) == P);
         (ledger, symbol.unwrap())
     }
