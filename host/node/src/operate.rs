@@ -113,8 +113,26 @@ fn command_of(
         }
         Operation::Copies { copies } => Command::Copies { copies: *copies },
         Operation::JournalOn => Command::Journal(Box::new(JournalStep::On)),
-        Operation::Recover { partitions } => Command::Recover { partitions: *partitions },
+        Operation::Recover { partitions } => {
+            check_none_starts(placement)?;
+            Command::Recover { partitions: *partitions }
+        }
     })
+}
+
+/// The journal of a member counts only once it is active, so no ticks are given up until then.
+fn check_none_starts(placement: &Placement) -> Result<(), HandlerError> {
+    let starting = placement.members.iter().find(|member| member.state == MemberState::Joining);
+    match starting.filter(|_| placement.journals.is_on()) {
+        Some(Member { name, .. }) => {
+            let text = format!(
+                "node {name} is starting, and its journal may have the ticks; wait until it is \
+                 active"
+            );
+            Err(refused(Refusal::Malformed, &text))
+        }
+        None => Ok(()),
+    }
 }
 
 /// The entry that begins a snapshot.

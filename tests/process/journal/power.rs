@@ -98,6 +98,8 @@ fn recover_goes_on_from_the_journals_that_are_there() {
         node.disk().cut_power(Unsynced::Torn(Rng::new(seed)));
     }
     site.start([0, 1]);
+    site.until("both have joined", |site| site.status(0).and(site.status(1)));
+    // It is refused until both are active.
     site.until("recover leaves no partition offline", |site| {
         site.run(0, &["recover", "--accept-loss"]);
         site.summary(0)
