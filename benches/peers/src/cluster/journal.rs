@@ -4,12 +4,12 @@
 use super::choice::{Choice, peer};
 use super::disk::Disk;
 use super::engine::{Idle, Load, Pace};
-use super::latency::{self, Case};
+use super::latency::{self, Case, RatesArgs};
 use super::nats::{Nats, Storage};
 use super::ours::Shape;
 use super::redis::{Fsync, Redis};
 use super::system::System;
-use super::throughput;
+use super::throughput::{self, TicksArgs};
 use crate::compare::Settings;
 use crate::failure::Result;
 use crate::machine;
@@ -28,26 +28,13 @@ const SYNCING: [&str; 3] = ["journal synced", "appendfsync always", "the disk"];
 TMPDIR chooses the disk. Peers must be installed; missing ones are left out:
   apt-get install -y --no-install-recommends fio redis-server nats-server")]
 pub struct JournalArgs {
-    /// Maximum number of ticks in a measurement of throughput
-    #[arg(
-        long,
-        value_name = "N",
-        default_value_t = 10_000_000,
-        value_parser = clap::value_parser!(u64).range(1000..=100_000_000)
-    )]
-    ticks: u64,
+    #[command(flatten)]
+    most: TicksArgs,
     /// Maximum seconds of sending in a measurement
     #[arg(long, value_name = "S", default_value = "2", value_parser = machine::seconds)]
     seconds: Duration,
-    /// Ticks per second in the measurements of latency
-    #[arg(
-        long,
-        value_name = "N",
-        value_delimiter = ',',
-        default_values_t = [1000, 100_000],
-        value_parser = clap::value_parser!(u64).range(100..=1_000_000)
-    )]
-    rates: Vec<u64>,
+    #[command(flatten)]
+    paces: RatesArgs,
     #[command(flatten)]
     choice: Choice,
 }
@@ -56,9 +43,9 @@ pub struct JournalArgs {
 pub fn run(settings: Settings, args: &JournalArgs) -> Result<()> {
     machine::pin_to_two_cores();
     let pace = |&rate| Case::Paced(Pace { rate, lasts: args.seconds, idle: Idle::Blocks });
-    let cases: Vec<Case> = args.rates.iter().map(pace).collect();
-    let ticks = (2 * args.ticks).max(cases.iter().map(|case| case.ticks()).sum());
-    let load = Load { ticks: args.ticks, within: args.seconds };
+    let cases: Vec<Case> = args.paces.rates.iter().map(pace).collect();
+    let ticks = (2 * args.most.ticks).max(cases.iter().map(|case| case.ticks()).sum());
+    let load = Load { ticks: args.most.ticks, within: args.seconds };
     throughput::compare(settings, load, systems(&args.choice, ticks)?)?;
     let (syncing, others): (Vec<_>, Vec<_>) = systems(&args.choice, ticks)?
         .into_iter()

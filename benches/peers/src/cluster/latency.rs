@@ -23,7 +23,19 @@ const SETTLE_FOR: Duration = Duration::from_secs(1);
 /// Compare the latency of acknowledgements with Redis Streams
 #[derive(Args, Clone, Debug)]
 pub struct LatencyArgs {
-    /// Ticks per second
+    #[command(flatten)]
+    paces: RatesArgs,
+    /// What the producer does between ticks
+    #[arg(long, value_name = "KIND", value_delimiter = ',', default_value = "blocks,yields,hogs")]
+    producers: Vec<Idle>,
+    #[command(flatten)]
+    common: LastArgs,
+}
+
+/// How fast the measurements of latency send.
+#[derive(Args, Clone, Debug)]
+pub struct RatesArgs {
+    /// Ticks per second in the measurements of latency
     #[arg(
         long,
         value_name = "N",
@@ -31,12 +43,7 @@ pub struct LatencyArgs {
         default_values_t = [1000, 100_000],
         value_parser = clap::value_parser!(u64).range(100..=1_000_000)
     )]
-    rates: Vec<u64>,
-    /// What the producer does between ticks
-    #[arg(long, value_name = "KIND", value_delimiter = ',', default_value = "blocks,yields,hogs")]
-    producers: Vec<Idle>,
-    #[command(flatten)]
-    common: LastArgs,
+    pub rates: Vec<u64>,
 }
 
 /// Compare the query for the last tick with Redis Streams
@@ -90,7 +97,7 @@ impl Case {
 /// Compares the latency of acknowledgements, and prints it.
 pub fn acknowledgements(settings: Settings, args: &LatencyArgs) -> Result<()> {
     let (mut cases, lasts) = (Vec::new(), args.common.seconds);
-    for &rate in &args.rates {
+    for &rate in &args.paces.rates {
         cases.extend(args.producers.iter().map(|&idle| Case::Paced(Pace { rate, lasts, idle })));
     }
     run(settings, &args.common, &cases)

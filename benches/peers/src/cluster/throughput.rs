@@ -22,14 +22,8 @@ const TUNE_WITHIN: Duration = Duration::from_secs(2);
 Peers must be installed; missing ones are left out:
   apt-get install -y --no-install-recommends redis-server nats-server")]
 pub struct ClusterArgs {
-    /// Maximum number of ticks in a measurement
-    #[arg(
-        long,
-        value_name = "N",
-        default_value_t = 10_000_000,
-        value_parser = clap::value_parser!(u64).range(1000..=100_000_000)
-    )]
-    ticks: u64,
+    #[command(flatten)]
+    most: TicksArgs,
     /// Maximum seconds of sending in a measurement
     #[arg(long, value_name = "S", default_value = "5", value_parser = machine::seconds)]
     seconds: Duration,
@@ -44,6 +38,19 @@ pub struct ClusterArgs {
     copies: Vec<u8>,
     #[command(flatten)]
     choice: Choice,
+}
+
+/// How much a measurement of throughput sends.
+#[derive(Args, Clone, Debug)]
+pub struct TicksArgs {
+    /// Maximum number of ticks in a measurement of throughput
+    #[arg(
+        long,
+        value_name = "N",
+        default_value_t = 10_000_000,
+        value_parser = clap::value_parser!(u64).range(1000..=100_000_000)
+    )]
+    pub ticks: u64,
 }
 
 /// A system, its best settings, and its figures.
@@ -64,8 +71,8 @@ pub fn run(settings: Settings, args: &ClusterArgs) -> Result<()> {
         shapes.extend((copies == 1).then_some(Shape { shards: Some(2), ..Shape::of(1, 1) }));
         shapes.extend((copies.into()..=3).map(|nodes| Shape::of(nodes, copies)));
     }
-    let systems = args.choice.systems(&shapes, 2 * args.ticks, &[""])?;
-    compare(settings, Load { ticks: args.ticks, within: args.seconds }, systems)
+    let systems = args.choice.systems(&shapes, 2 * args.most.ticks, &[""])?;
+    compare(settings, Load { ticks: args.most.ticks, within: args.seconds }, systems)
 }
 
 /// Measures these systems alternately, and prints the figures. Fails as [`run`] does.

@@ -96,7 +96,7 @@ pub(crate) fn journal_lines(journal: &JournalStatus) -> String {
     let JournalCounters { checkpoint_bytes, log_bytes, unsynced_bytes, .. } = journal.counters;
     let mut text = format!(
         "journal    {} in {}: {} in checkpoints, {} of log, {} not synced\n",
-        state(journal.state),
+        journal.state.name(),
         journal.dir,
         format::bytes(checkpoint_bytes),
         format::bytes(log_bytes),
@@ -104,16 +104,6 @@ pub(crate) fn journal_lines(journal: &JournalStatus) -> String {
     );
     text.extend(journal.damage.iter().map(|damage| format!("damage     {damage}\n")));
     text
-}
-
-fn state(state: JournalState) -> &'static str {
-    match state {
-        JournalState::Off => "off",
-        JournalState::Starting => "starting",
-        JournalState::On => "on",
-        JournalState::Full => "full",
-        JournalState::Failed => "failed",
-    }
 }
 
 /// The journal of a member, or why it is unknown.
@@ -135,7 +125,7 @@ fn text(all: &[MemberJournal]) -> String {
     };
     let mut text = Table::of(all)
         .left("NODE", |one| &*one.member.name)
-        .left("STATE", |one| known(one).map_or("unknown", |journal| state(journal.state)))
+        .left("STATE", |one| known(one).map_or("unknown", |journal| journal.state.name()))
         .right("CHECKPOINTS", |one| bytes(one, |counters| counters.checkpoint_bytes))
         .right("LOG", |one| bytes(one, |counters| counters.log_bytes))
         .right("NOT SYNCED", |one| bytes(one, |counters| counters.unsynced_bytes))

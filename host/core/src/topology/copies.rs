@@ -6,7 +6,6 @@
 //! there is one.
 
 use super::event::Event;
-use super::journals::Absent;
 use super::{Assignment, AssignmentChange, ChangeKind, Member, MemberState, Placement, Refused};
 use crate::balance::ownership::{self, Candidate, Holder};
 use crate::balance::ring::Ring;
@@ -333,75 +332,6 @@ impl Placement {
                 self.assignments[partition] = Assignment { epoch, ..new };
             }
         }
-    }
-
-    /// Offline partitions: the owner is gone, and no other member was in sync.
-    pub fn offline(&self) -> impl Iterator<Item = PartitionId> + '_ {
-        let partitions = self.assignments.iter().zip((0u32..).map(PartitionId));
-        let gone = |owner: NodeId| !self.member(owner).is_some_and(Member::takes_part);
-        partitions.filter(move |(a, _)| a.owner().is_some_and(gone)).map(|(_, p)| p)
-    }
-
-    /// Resets offline partitions, whose ticks an operator gives up: they begin empty elsewhere.
-    pub(super) fn recover(&mut self, epoch: Epoch, partitions: u32) -> Result<Vec<Event>, Refused> {
-        let offline: Vec<PartitionId> = self.offline().collect();
-        if offline.is_empty() || offline.len() != partitions as usize {
-            let text = format!("{} partitions are offline, not {partitions}", offline.len());
-            return Err(Refused::Invalid(text));
-        }
-        self.check_takers()?;
-        let mut events = self.choose_leaders(epoch, None, Absent::GivenUp);
-        let offline: Vec<PartitionId> = self.offline().collect();
-        events.extend(self.reassign_offline(epoch, &offline)?);
-        self.give_up_absent_holders(&offline);
-        Ok(events)
-    }
-
-    fn check_takers(&self) -> Result<(), Refused> {
-        match self.members.iter().any(Member::can_hold) {
-            true => Ok(()),
-            false => Err(Refused::Invalid("no active member can take the partitions".into())),
-        }
-    }
-
-    /// Gives the partitions whose last running copy is gone to eligible holders, and counts those
-    /// that stay offline.
-    pub(super) fn resume_without(
-        &mut self,
-        epoch: Epoch,
-        gone: NodeId,
-        tally: &mut Tally,
-    ) -> Vec<Event> {
-        let events = self.choose_leaders(epoch, None, Absent::Awaited);
-        if !events.is_empty() {
-            let left = self.owned_by(gone).count();
-            tally.offline = Vec::from_iter((left > 0).then_some((gone, left)));
-            self.prefer_offered(epoch, |_| false, tally);
-            self.spread(epoch, tally);
-        }
-        events
-    }
-
-    /// Gives offline partitions to active members, where they begin empty and await their ticks.
-    pub(super) fn reassign_offline(
-        &mut self,
-        epoch: Epoch,
-        offline: &[PartitionId],
-    ) -> Result<Vec<Event>, Refused> {
-        self.check_takers()?;
-        self.await_ticks(epoch, offline);
-        let mut lost = Vec::new();
-        for partition in offline {
-            self.release(*partition);
-            let slot = &mut self.assignments[partition.0 as usize];
-            count(&mut lost, slot.copies[0]);
-            *slot = Assignment::NOBODY;
-        }
-        let mut tally = Tally::default();
-        self.spread(epoch, &mut tally);
-        let lost = lost.into_iter();
-        let lost = lost.map(|(node, partitions)| Event::DataLost { node, partitions });
-        Ok(lost.chain(tally.events()).collect())
     }
 
     /// Applies the changes of an owner. Those that do not fit are skipped.

@@ -13,6 +13,7 @@ mod event;
 mod feeds;
 pub mod jobs;
 pub mod journals;
+mod offline;
 pub mod restores;
 pub mod returns;
 pub mod snapshots;

@@ -25,8 +25,6 @@ pub struct Import {
     pub restore: Restore,
     /// The totals of the selected symbols.
     pub totals: Vec<Total>,
-    /// Whether it begins with the first tick, also after an earlier restore of the same ticks.
-    pub again: bool,
     attempt: Attempt,
 }
 
@@ -62,7 +60,7 @@ impl Import {
         totals.retain(|total| is_selected(total, &selection));
         let attempt = Attempt::new(&choice, &selection);
         let restore = Restore::new(&choice.manifest, choice.sources.clone(), selection);
-        Ok(Self { choice, restore, totals, again: false, attempt })
+        Ok(Self { choice, restore, totals, attempt })
     }
 
     /// Reads all files, and counts the selected ticks and their symbols.
@@ -77,8 +75,15 @@ impl Import {
     }
 
     /// Finds what the cluster has already. With `add`, ticks from the same time do not matter.
-    pub async fn check(&self, client: &Client, add: bool) -> Result<Begin, ImportError> {
-        let from = self.restore.earlier(client, ANSWER_WITHIN).await?.filter(|_| !self.again);
+    /// With `again`, it begins with the first tick, also after an earlier restore of the same
+    /// ticks.
+    pub async fn check(
+        &self,
+        client: &Client,
+        add: bool,
+        again: bool,
+    ) -> Result<Begin, ImportError> {
+        let from = self.restore.earlier(client, ANSWER_WITHIN).await?.filter(|_| !again);
         let is_other = self.attempt.follows_another(client, ANSWER_WITHIN).await?;
         let is_safe = !is_other && (from.is_some() || add);
         let twice = if is_safe { Vec::new() } else { self.stored(client).await? };

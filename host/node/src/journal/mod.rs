@@ -22,7 +22,7 @@ use workers::Workers;
 use zepto_control::ControlLog;
 use zepto_core::Incarnation;
 use zepto_core::size::Size;
-use zepto_journal::{Journal, JournalError, Setup};
+use zepto_journal::{Journal, Setup};
 use zepto_protocol::message::{JournalCounters, JournalState, JournalStatus};
 
 /// Free bytes of the disk below which ticks are refused. They are for the ticks that are on their
@@ -69,11 +69,6 @@ impl NodeJournal {
             reserve: RESERVE,
             names: Arc::new(move |symbol| state.symbol_name(symbol).unwrap_or_default()),
         }
-    }
-
-    /// An error with the folder that it is about.
-    fn describe(&self, error: &JournalError) -> String {
-        format!("the journal in {}: {error}", self.place.dir.display())
     }
 
     /// Whether the next start will find all ticks that this node has acknowledged.
@@ -129,7 +124,7 @@ impl NodeJournal {
         journal.interrupt();
         self.workers.end();
         if let Err(error) = journal.close() {
-            let text = self.describe(&error);
+            let text = self.place.describe(&error);
             tracing::error!("{text}; its last ticks are lost if the machine loses power now");
         }
     }

@@ -2,6 +2,7 @@
 //! looks like a lost disk, and the cluster would go on without its ticks.
 
 use crate::config::Config;
+use core::fmt::Display;
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::PathBuf;
@@ -24,6 +25,11 @@ impl Place {
         Self { dir, data_dir, is_configured: config.journal.dir.is_some() }
     }
 
+    /// An error with the folder that it is about.
+    pub fn describe(&self, error: &dyn Display) -> String {
+        format!("the journal in {}: {error}", self.dir.display())
+    }
+
     /// Reads the root of the journal. Blocks on the disk.
     ///
     /// # Errors
@@ -33,7 +39,7 @@ impl Place {
         let boot = fs::read_to_string(BOOT_ID).unwrap_or_default();
         let (dir, note) = (self.dir.display(), self.data_dir.join(NOTE));
         let found = Found::read(Arc::new(Folder::new(&self.dir)), node, boot.trim());
-        let found = found.map_err(|error| format!("the journal in {dir}: {error}"))?;
+        let found = found.map_err(|error| self.describe(&error))?;
         let earlier = match fs::read_to_string(&note) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(found),
             read => read.map_err(|error| format!("cannot read {}: {error}", note.display()))?,

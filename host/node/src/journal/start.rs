@@ -62,7 +62,7 @@ impl Starting {
     /// Checks that the journal is not that of another cluster than this one.
     pub fn check_cluster(&self, journal: &NodeJournal, cluster: u128) -> Result<(), StartError> {
         let checked = self.found.check_cluster(cluster);
-        checked.map_err(|error| StartError::Journal(journal.describe(&error)))
+        checked.map_err(|error| StartError::Journal(journal.place.describe(&error)))
     }
 }
 
@@ -86,7 +86,7 @@ impl NodeJournal {
             let (this, found) = (Arc::clone(self), Arc::clone(&found));
             apart(failure, move || {
                 let recovered = found.replay((shard, this.shards), &mut store.0, wall_ns);
-                Ok((store, recovered.map_err(|error| this.describe(&error))?))
+                Ok((store, recovered.map_err(|error| this.place.describe(&error))?))
             })
         });
         let replayed = tokio::select! {
@@ -118,7 +118,7 @@ impl NodeJournal {
         let completed = stores.into_iter().zip(parts).map(|(store, mut parts)| {
             let this = Arc::clone(self);
             apart(failure, move || {
-                parts.complete(&store.0).map_err(|error| this.describe(&error))?;
+                parts.complete(&store.0).map_err(|error| this.place.describe(&error))?;
                 Ok((store, parts))
             })
         });
@@ -134,14 +134,11 @@ impl NodeJournal {
     ) -> Result<Vec<Parts>, String> {
         self.place.make()?;
         let opened = Journal::open(found, setup, shards);
-        let (journal, parts) = opened.map_err(|error| self.describe(&error))?;
+        let (journal, parts) = opened.map_err(|error| self.place.describe(&error))?;
         self.place.note()?;
         for damage in journal.damage() {
-            tracing::error!(
-                "the journal in {}: {damage}; what it lacks comes from other nodes, as far as they \
-                 have it",
-                self.place.dir.display()
-            );
+            let text = self.place.describe(damage);
+            tracing::error!("{text}; what it lacks comes from other nodes, as far as they have it");
         }
         self.journal.get_or_init(|| journal);
         Ok(parts)

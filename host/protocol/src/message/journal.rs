@@ -90,6 +90,19 @@ pub enum JournalState {
     Failed,
 }
 
+impl JournalState {
+    /// The word for it in text, JSON and metrics.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Off => "off",
+            Self::Starting => "starting",
+            Self::On => "on",
+            Self::Full => "full",
+            Self::Failed => "failed",
+        }
+    }
+}
+
 counters! {
     /// The journal of one node since the node started.
     #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

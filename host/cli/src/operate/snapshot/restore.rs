@@ -79,9 +79,7 @@ pub(super) async fn restore(args: RestoreArgs) -> Result<(), Failure> {
     let failed = |error| Failure::failed("snapshot restore", error);
     let choice = choose(&args.directories, &selection).map_err(failed)?;
     warn(&choice);
-    let mut import = Import::new(choice, selection).map_err(failed)?;
-    import.again = args.again;
-    let import = Arc::new(import);
+    let import = Arc::new(Import::new(choice, selection).map_err(failed)?);
     if import.totals.is_empty() {
         let text = format!("snapshot {} has no such ticks", import.choice.manifest.name);
         return Err(Failure::failed("snapshot restore", text));
@@ -90,7 +88,7 @@ pub(super) async fn restore(args: RestoreArgs) -> Result<(), Failure> {
     let ClusterArgs { at, secret, .. } = &args.cluster;
     let client = cluster::connect(("restore", &doing), (at, secret), &mut signals).await?;
     cluster::wait_for_return(&client, &doing, &mut signals).await?;
-    let begin = import.check(&client, args.add).await.map_err(|error| match error {
+    let begin = import.check(&client, args.add, args.again).await.map_err(|error| match error {
         ImportError::Cluster(error) => Failure::of_client(&doing, &error),
         ImportError::OtherCopies => Failure::failed(&doing, error),
     })?;

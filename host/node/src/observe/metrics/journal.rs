@@ -5,14 +5,9 @@ use core::fmt;
 use zepto_protocol::message::{JournalCounters, JournalState, JournalStatus};
 
 pub(super) fn write(page: &mut Page<'_>, journal: &JournalStatus) -> fmt::Result {
-    let states = [
-        ("off", JournalState::Off),
-        ("starting", JournalState::Starting),
-        ("on", JournalState::On),
-        ("full", JournalState::Full),
-        ("failed", JournalState::Failed),
-    ];
-    let states = states.map(|(name, state)| (name, f64::from(u8::from(state == journal.state))));
+    use JournalState::{Failed, Full, Off, On, Starting};
+    let states = [Off, Starting, On, Full, Failed];
+    let states = states.map(|state| (state.name(), f64::from(u8::from(state == journal.state))));
     let help = "1 for the state of the journal: off, starting, on, full (ticks are refused) or \
                 failed (only queries are answered)";
     page.gauge("zepto_journal_state", help, by("state", states))?;
