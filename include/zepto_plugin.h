@@ -1,5 +1,5 @@
 /* zepto_plugin.h - the one header of zepto's plugins, native (.so) and WebAssembly (.wasm).
- * ABI 1.3.  C11 and C++17.  Needs <stddef.h> and <stdint.h> only, and no libc on wasm.
+ * ABI 1.4.  C11 and C++17.  Needs <stddef.h> and <stdint.h> only, and no libc on wasm.
  *
  * A plugin is one file that defines zp_plugin_open_v1, zp_plugin_event_v1, zp_plugin_close_v1 and
  * invokes ZP_PLUGIN(...) once.  The host opens it, then delivers events; the plugin answers with
@@ -29,7 +29,7 @@
 #include <stdint.h>
 
 #define ZP_ABI_MAJOR 1
-#define ZP_ABI_MINOR 3
+#define ZP_ABI_MINOR 4
 /* Lowest host minor this plugin must be able to load on; the header hides anything newer.  Define
  * it as N before the #include to use what is marked with 1.N; older hosts then refuse the plugin. */
 #ifndef ZP_TARGET_MINOR
@@ -37,6 +37,11 @@
 #endif
 #if ZP_TARGET_MINOR > ZP_ABI_MINOR
 #error "ZP_TARGET_MINOR is newer than this header"
+#endif
+
+/* ZP_FLAG_* of this plugin; define it before the #include. */
+#ifndef ZP_PLUGIN_FLAGS
+#define ZP_PLUGIN_FLAGS 0
 #endif
 
 #if defined(__wasm__)
@@ -93,12 +98,18 @@ enum { ZP_CLOCK_MONO = 1, ZP_CLOCK_WALL = 2 };
 enum { ZP_KIND_DISCOVERY = 0, ZP_KIND_MIGRATION = 1, ZP_KIND_SNAPSHOT = 2 };
 
 /* capabilities: bits in zp_plugin_info.caps/optional_caps and zp_open.granted_caps.
- * log, clock, timer, cancel, emit, reply, set_error, info and wake need no grant. */
+ * log, clock, timer, cancel, emit, reply, set_error, info, wake and partition_of need no grant. */
 #define ZP_CAP_RANDOM (1ull << 0)
 #define ZP_CAP_HTTP   (1ull << 1)
 #define ZP_CAP_UDP    (1ull << 2)
 #define ZP_CAP_KV     (1ull << 3)
 #define ZP_CAP_METRIC (1ull << 4)
+#define ZP_CAP_DNS    (1ull << 5) /* 1.4 */
+#define ZP_CAP_FILES  (1ull << 6) /* 1.4: the files of snapshots as bodies of requests */
+
+/* zp_plugin_info.flags, 1.4; older hosts refuse a plugin that has one.  STAY_ON_FAILURE: while the
+ * plugin fails, no partition moves for the sake of balance, and no old snapshot is deleted. */
+enum { ZP_FLAG_STAY_ON_FAILURE = 1 };
 
 /* states of a node; a discovery plugin may leave 0 */
 enum { ZP_NODE_UNKNOWN, ZP_NODE_JOINING, ZP_NODE_ACTIVE, ZP_NODE_SUSPECT, ZP_NODE_LEAVING,
@@ -107,12 +118,15 @@ enum { ZP_NODE_UNKNOWN, ZP_NODE_JOINING, ZP_NODE_ACTIVE, ZP_NODE_SUSPECT, ZP_NOD
 enum { ZP_NODES_FULL = 0, ZP_NODES_DELTA = 1 };
 /* zp_http_req.flags and zp_http_resp.flags */
 enum { ZP_HTTP_STREAM = 1 }; /* parts arrive as several ZP_EV_HTTP, such as a Kubernetes watch */
+enum { ZP_HTTP_FILE = 2 };   /* 1.4: the body is a range of a file */
 enum { ZP_HTTP_FIRST = 1, ZP_HTTP_LAST = 2, ZP_HTTP_TRUNCATED = 4 };
 /* zp_partition.flags, zp_plan_req.reason */
 enum { ZP_PARTITION_PINNED = 1, ZP_PARTITION_COPYING = 2 };
 enum { ZP_COPY_FILLING = 1 };                  /* zp_copy.flags */
 enum { ZP_ROLE_OWNER = 0, ZP_ROLE_COPY = 1 };  /* zp_move.role */
 enum { ZP_REASON_ASKED = 1, ZP_REASON_JOINED = 2, ZP_REASON_LEAVING = 3, ZP_REASON_LOAD = 4 };
+enum { ZP_REST_STAYS = 0, ZP_REST_BALANCED = 1, ZP_REST_COPIES = 2 }; /* 1.4: zp_plan.rest */
+enum { ZP_DNS_A = 1, ZP_DNS_AAAA = 28, ZP_DNS_SRV = 33 }; /* 1.4: types of zp_resolve */
 /* items of zp_info */
 enum { ZP_INFO_FEATURES = 1, ZP_INFO_NODE_ID = 2, ZP_INFO_LAST_ERROR = 3 };
 /* zp_metric types */
@@ -147,6 +161,7 @@ enum { /* events.  Host never sends a kind newer than the plugin's abi_minor. */
   ZP_EV_HTTP = 0x111,         /* token = request; body = zp_http_resp (may be a stream part) */
   ZP_EV_UDP = 0x112,          /* token = socket; body = zp_udp_dgram, or status = why it is gone */
   ZP_EV_WAKE = 0x113,
+  ZP_EV_DNS = 0x114,          /* 1.4: token = lookup; body = zp_records */
   ZP_EV_DISC_RESYNC = 0x120,  /* host wants a full ZP_MSG_NODES snapshot soon */
   ZP_EV_MIG_PLAN = 0x130,     /* body = zp_plan_req; reply with ZP_MSG_PLAN; see zp_plan */
   ZP_EV_MIG_RESULT = 0x131,   /* a move finished: token = partition, status; body = why it failed */
@@ -157,7 +172,8 @@ enum { /* events.  Host never sends a kind newer than the plugin's abi_minor. */
   ZP_EV_SNAP_RESTORE = 0x143, /* before a restore; reply ZP_OK / veto */
   ZP_EV_SNAP_PREPARED = 0x144, /* 1.2: this node has written its part, which is still hidden; again
                                  if it writes more, in place of a node that died */
-  ZP_EV_SNAP_DELETE = 0x145   /* 1.2: before an old snapshot is deleted; reply ZP_OK / error = not yet */
+  ZP_EV_SNAP_DELETE = 0x145,  /* 1.2: before an old snapshot is deleted; reply ZP_OK / error = not yet */
+  ZP_EV_SNAP_KEPT = 0x146     /* 1.4: this node has a complete snapshot; see zp_snap for the reply */
 };
 
 typedef struct zp_event {
@@ -246,7 +262,8 @@ typedef struct zp_plan_req {
   uint32_t partition_bits;  /* there are 2^bits partitions */
   uint32_t copies;          /* declared copies of each */
   zp_span asked_by;         /* the operator, for ZP_REASON_ASKED */
-  zp_list moving;           /* zp_move[] that have begun and are not done */
+  zp_list moving;           /* zp_move[] that have begun and are not done; for a plugin of 1.4,
+                               also those that wait for their not_before_ns */
   uint64_t bytes_per_s;     /* a node may send; 0 without a limit */
   uint32_t window_ms;       /* over which ticks_per_s was measured */
   uint32_t reserved;
@@ -264,16 +281,29 @@ typedef struct zp_move {
 #endif
 } zp_move;
 /* Which host asks, and when: the node that leads the control log, a few seconds after a node has
- * joined, left or died, or an operator has changed weights, zones or pins; and any node that an
- * operator asks with `zepto-host rebalance plan --strategy NAME`, which changes nothing.  So the
- * plugin belongs on every node.  One plan answers each change.  Without a reply within 2 s, after an
- * error or a refused plan, the built-in policy decides about this change.  An empty plan decides
- * that nothing moves.  Leaving nodes give their partitions away in any case, missing copies are made,
- * and pins are followed: a plan need not do that.
+ * joined, left or died, or an operator has changed weights, zones or pins; after ask_again_ns; when
+ * a node begins to lead; and after the plugin was restarted, reloaded or configured.  So the plugin
+ * belongs on every node.  Any node asks for `zepto-host rebalance plan --strategy NAME`, which
+ * changes nothing.
+ *
+ * Only what the plan says moves, so an empty one moves nothing, not even copies.  Leaving nodes give
+ * their partitions away in any case, missing copies are made, and pins are followed.  With `rest`,
+ * the built-in policy also evens out the copies (ZP_REST_COPIES), or the copies and the owners of
+ * all other partitions (ZP_REST_BALANCED).  It leaves alone what any plan has named since nodes,
+ * weights, zones or pins last changed.  With such a `rest`, a move with from == to says that the
+ * partition stays: name in every plan each partition that you care about.
+ *
+ * A plan with moves replaces the moves that have not begun.  A plan without any leaves them, unless
+ * nodes, weights, zones or pins have changed.
+ *
+ * Without a reply within 2 s, after an error or a refused plan, the host asks again, with pauses
+ * from 2 s to 5 min.  Meanwhile the plugin's last plan holds.  If there is none for this change, the
+ * built-in policy decides; with ZP_FLAG_STAY_ON_FAILURE, nothing moves.
  *
  * A plan is valid if every move is, else all of it is refused: the partition is in the request, owned
- * by `from`, not pinned, not moving and named once; `to` is another node, ACTIVE, and not filled above
- * its capacity (unless it holds as much now); and there are at most max_moves. */
+ * by `from` and named once; unless it stays, it is not pinned and not moving, and `to` is another
+ * node, ACTIVE, and not filled above its capacity (unless it holds as much now); and there are at
+ * most max_moves. */
 typedef struct zp_plan {
   zp_msg h;
   uint64_t index;           /* the request's, else the plan is stale and refused */
@@ -284,13 +314,25 @@ typedef struct zp_plan {
   uint32_t reserved;
   zp_span why;              /* a reason for operators, at most 256 bytes */
 #endif
+#if ZP_TARGET_MINOR >= 4
+  uint32_t rest;            /* ZP_REST_*: what happens to the partitions that no move names */
+  uint32_t reserved2;
+#endif
 } zp_plan;
 
 /* Every node that takes part in a snapshot asks its own plugin before, and tells it the end.  One
  * veto gives the snapshot up for all nodes.  Nodes delete old snapshots that the cluster has made by
  * itself; after an error they ask again when the next one is complete, so an upload can end first.
  * One node asks before a restore.  No reply within 2 s, ZP_E_UNSUPPORTED and a plugin that does not run
- * forbid nothing. */
+ * forbid nothing.  The snapshot that a node writes when it stops cannot be forbidden: it has only
+ * ZP_EV_SNAP_PREPARED and _COMMIT, and the node waits for the requests that these begin.
+ *
+ * ZP_EV_SNAP_KEPT is for uploads that must not get lost.  The node asks about each complete snapshot
+ * in its folders, the newest first, also after a restart, and about once a second until the reply is
+ * ZP_OK: the plugin does not need the files any more.  Until then the node does not delete it by
+ * itself.  ZP_E_BUSY says that the work goes on, and a node that stops waits for it; any other error
+ * says that it fails for now.  `files` has all files in the directory, this node's first, as many as
+ * fit into a message. */
 typedef struct zp_snap {
   zp_msg h;
   uint64_t snapshot_id;
@@ -302,12 +344,17 @@ typedef struct zp_snap {
   zp_span asked_by;         /* the operator; absent when the cluster makes it by itself */
   zp_span why;              /* it was given up */
 #endif
-#if ZP_TARGET_MINOR >= 3    /* only with ZP_EV_SNAP_PREPARED and _COMMIT, if this node has files */
+#if ZP_TARGET_MINOR >= 3    /* with ZP_EV_SNAP_PREPARED, _COMMIT and _KEPT, if this node has files */
   zp_span directory;        /* where they are now; a commit renames it to that of the uri */
   zp_span manifest;         /* its path below the directory */
   zp_list files;            /* zp_snap_file[]: what this node has written; at most 4,096 */
   uint32_t file_count;      /* of this node; above files.count, the rest is only in the manifest */
   uint32_t reserved;
+#endif
+#if ZP_TARGET_MINOR >= 4    /* only with ZP_EV_SNAP_KEPT */
+  zp_span name;             /* of the snapshot, such as 20261220T081500Z-close */
+  zp_span folder;           /* names this directory among those of the snapshot; letters and digits */
+  uint64_t manifest_bytes;
 #endif
 } zp_snap;
 typedef struct zp_snap_file {
@@ -331,8 +378,12 @@ typedef struct zp_http_req {
   zp_span body;
   uint32_t timeout_ms;      /* for all of it, a stream's last part too; 0 = 30 s, at most 1 h */
   uint32_t max_body;        /* bytes of the answer's body; 0 = 1 MiB, at most 8 MiB; see zp_http */
-  uint32_t flags;           /* ZP_HTTP_STREAM */
+  uint32_t flags;           /* ZP_HTTP_STREAM, ZP_HTTP_FILE */
   uint32_t reserved;
+#if ZP_TARGET_MINOR >= 4    /* only with ZP_HTTP_FILE, in place of body */
+  zp_span file;             /* zp_snap.directory, a slash, and a path below it */
+  uint64_t file_offset, file_bytes;
+#endif
 } zp_http_req;
 typedef struct zp_http_resp {
   zp_msg h;
@@ -346,6 +397,18 @@ typedef struct zp_udp_dgram {
   zp_span from;             /* "ip:port" / "[ip6]:port" */
   zp_span data;
 } zp_udp_dgram;
+typedef struct zp_record {  /* 1.4 */
+  zp_span host;             /* A, AAAA: an IP address as text; SRV: the name of the target */
+  uint32_t ttl_s;           /* 0 when not known */
+  uint16_t port, priority, weight; /* only SRV */
+  uint16_t reserved;
+  uint32_t reserved2;
+} zp_record;
+typedef struct zp_records { /* 1.4 */
+  zp_msg h;
+  zp_list records;          /* zp_record[] */
+  zp_span why;              /* with an event.status other than ZP_OK: what went wrong */
+} zp_records;
 
 /* The descriptor.  No pointers, 256 bytes, identical bytes in ELF and wasm. */
 typedef struct zp_plugin_info {
@@ -355,7 +418,7 @@ typedef struct zp_plugin_info {
   uint16_t min_host_minor;
   uint16_t ptr_bits;        /* 32 wasm32, 64 native */
   uint32_t kinds;           /* 1<<ZP_KIND_* */
-  uint32_t flags;           /* 0 */
+  uint32_t flags;           /* ZP_FLAG_* */
   uint64_t caps;            /* refused at load if not granted */
   uint64_t optional_caps;
   uint32_t state_version, min_state_version; /* hot reload: what it exports / oldest it imports */
@@ -371,7 +434,9 @@ typedef struct zp_plugin_info {
 #else
 #define ZP_GREW(T, old, now) ZP_LAYOUT(T, old)
 #endif
-#if ZP_TARGET_MINOR >= 3
+#if ZP_TARGET_MINOR >= 4
+#define ZP_SNAP_LAYOUT ZP_LAYOUT(zp_snap, 152)
+#elif ZP_TARGET_MINOR >= 3
 #define ZP_SNAP_LAYOUT ZP_LAYOUT(zp_snap, 128)
 #elif ZP_TARGET_MINOR >= 2
 #define ZP_SNAP_LAYOUT ZP_LAYOUT(zp_snap, 88)
@@ -383,9 +448,14 @@ ZP_LAYOUT(zp_msg, 16);       ZP_LAYOUT(zp_event, 72);    ZP_LAYOUT(zp_open, 112)
 ZP_LAYOUT(zp_node, 40);      ZP_LAYOUT(zp_nodes, 64);    ZP_LAYOUT(zp_copy, 8);
 ZP_GREW(zp_node_load, 48, 56);       ZP_GREW(zp_partition, 32, 72);
 ZP_GREW(zp_plan_req, 64, 112);       ZP_GREW(zp_move, 24, 40);
-ZP_GREW(zp_plan, 40, 64);            ZP_LAYOUT(zp_symbol_load, 24);
+ZP_LAYOUT(zp_symbol_load, 24);
 ZP_SNAP_LAYOUT;              ZP_LAYOUT(zp_snap_file, 24);ZP_LAYOUT(zp_veto, 24);
-ZP_LAYOUT(zp_http_req, 72);
+#if ZP_TARGET_MINOR >= 4
+ZP_LAYOUT(zp_plan, 72);      ZP_LAYOUT(zp_http_req, 96);
+#else
+ZP_GREW(zp_plan, 40, 64);    ZP_LAYOUT(zp_http_req, 72);
+#endif
+ZP_LAYOUT(zp_record, 24);    ZP_LAYOUT(zp_records, 40);
 ZP_LAYOUT(zp_http_resp, 48); ZP_LAYOUT(zp_udp_dgram, 32);ZP_LAYOUT(zp_plugin_info, 256);
 ZP_STATIC_ASSERT(offsetof(zp_event, token) == 24 && offsetof(zp_event, status) == 56 &&
                  offsetof(zp_event, body) == 64, "zp_event");
@@ -406,10 +476,10 @@ ZP_STATIC_ASSERT(offsetof(zp_plugin_info, caps) == 32 && offsetof(zp_plugin_info
  *    ZP_E_BAD_HANDLE: c belongs to another instance.  ZP_E_BAD_ADDRESS: some bytes are outside the
  *    module's memory (wasm), or p is NULL (native).  ZP_E_TOO_BIG: n exceeds zp_open.max_msg_bytes.
  *    ZP_E_DENIED: the required capability is not granted.
- *  - Calls with external effects (timer, cancel, emit, reply, http, udp_bind, udp_send) are carried
- *    out in order after the handler has returned, and not at all if it traps, panics or exceeds its
- *    deadline.  A handler may make 1,024 such calls, with a total of four times max_msg_bytes;
- *    further calls return ZP_E_BUSY.
+ *  - Calls with external effects (timer, cancel, emit, reply, http, udp_bind, udp_send, resolve)
+ *    are carried out in order after the handler has returned, and not at all if it traps, panics or
+ *    exceeds its deadline.  A handler may make 1,024 such calls, with a total of four times
+ *    max_msg_bytes; further calls return ZP_E_BUSY.
  * zp_wake has its own rules, below.
  *
  * zp_log(c, level, p, n): writes a line of text to the host's log, under the plugin's name.  A
@@ -441,8 +511,8 @@ ZP_STATIC_ASSERT(offsetof(zp_plugin_info, caps) == 32 && offsetof(zp_plugin_info
  *   ZP_TOKEN_BIT.  An id in use gets the new times; a 65th timer is ZP_E_BUSY.  A late timer skips
  *   missed periods.  A timer without a period ends before its event is delivered.
  *
- * zp_cancel(c, token): ends a timer, a request or a socket.  Its events are no longer delivered,
- *   not even queued ones.  ZP_E_BAD_HANDLE: it has ended, or was never this instance's.
+ * zp_cancel(c, token): ends a timer, a request, a lookup or a socket.  Its events are no longer
+ *   delivered, not even queued ones.  ZP_E_BAD_HANDLE: it has ended, or was never this instance's.
  *
  * zp_emit(c, msg, n): reports the nodes of the cluster.  msg is one zp_nodes of n bytes; the host
  *   accepts all of it or nothing, and keeps a copy.  ZP_E_UNSUPPORTED: the plugin is not a
@@ -474,6 +544,11 @@ ZP_STATIC_ASSERT(offsetof(zp_plugin_info, caps) == 32 && offsetof(zp_plugin_info
  *   or a header that the host sets itself (such as Host, Content-Length or Connection).
  *   ZP_E_INVALID: a malformed message, URL or header.  ZP_E_UNSUPPORTED: unknown flags.
  *   ZP_E_TOO_BIG: more than 64 headers, or 64 KiB of them.  ZP_E_BUSY: 16 requests are in flight.
+ *   With ZP_HTTP_FILE (1.4) the host streams a range of a file as the body, of any size.  That needs
+ *   ZP_CAP_FILES, and a file below a zp_snap.directory that this instance was told, else
+ *   ZP_E_DENIED.  The request ends with ZP_E_NOT_FOUND if the file is gone, and with ZP_E_IO if it
+ *   is too short.  With a grant sigv4= for the server, the host signs the request as AWS requires,
+ *   and sets Authorization, X-Amz-Date, X-Amz-Content-Sha256 and X-Amz-Security-Token itself.
  *
  * zp_udp_bind(c, addr, n, out_sock): binds a UDP socket; addr is the text "ip:port" or
  *   "[ip6]:port", not a name.  Needs ZP_CAP_UDP, and a grant for this address.  *out_sock is the
@@ -508,6 +583,17 @@ ZP_STATIC_ASSERT(offsetof(zp_plugin_info, caps) == 32 && offsetof(zp_plugin_info
  *   native plugin may call it from any thread at any time; it never waits for a handler.
  *   ZP_E_BAD_HANDLE: the instance does not exist any more.
  *
+ * zp_resolve(c, type, name, n, out_token), 1.4: looks up the records of a ZP_DNS_* type through the
+ *   system's resolvers.  Needs ZP_CAP_DNS, and a grant for the name.  The answer is one ZP_EV_DNS
+ *   with *out_token and a zp_records; its event.status is ZP_E_NOT_FOUND if there is no such name
+ *   or record, else ZP_E_TIMEOUT or ZP_E_IO if the lookup failed.  ZP_E_INVALID: an unknown type or
+ *   an invalid name.  ZP_E_DENIED: no grant.  ZP_E_BUSY: 16 requests and lookups are in flight.
+ *
+ * zp_partition_of(c, table, name, n, out_partition), 1.4: returns the zp_partition.id of a symbol
+ *   in a table, also if it has no ticks now.  ZP_E_NOT_FOUND: the cluster has never seen the name,
+ *   or this node is not in a cluster yet.  ZP_E_INVALID: a table above 65,535, or a name that is
+ *   not UTF-8.  ZP_E_UNSUPPORTED: the plugin is not a migration strategy.
+ *
  * X(name, (parameters), (arguments)).  One macro per released minor ("band"), never edited after
  * release; ZP_TARGET_MINOR cuts the list, so a plugin sees (and links) only what it may use. */
 #define ZP_HOST_FNS_0(X) /* band 1.0: 17 functions, frozen */                                     \
@@ -536,9 +622,16 @@ ZP_STATIC_ASSERT(offsetof(zp_plugin_info, caps) == 32 && offsetof(zp_plugin_info
   X(metric, (zp_ctx c, uint32_t type, const void *name, uint32_t n, int64_t value),            \
     (c, type, name, n, value))                                                                    \
   X(wake, (zp_ctx c), (c))
-/* The next functions go here:  #if ZP_TARGET_MINOR >= 2
- *                              #define ZP_HOST_FNS_2(X) X(…)      appended to ZP_HOST_FNS below. */
-#define ZP_HOST_FNS(X) ZP_HOST_FNS_0(X)
+#if ZP_TARGET_MINOR >= 4
+#define ZP_HOST_FNS_4(X) /* band 1.4: 2 functions, frozen */                                      \
+  X(resolve, (zp_ctx c, uint32_t type, const void *name, uint32_t n, uint64_t *out_token),     \
+    (c, type, name, n, out_token))                                                                \
+  X(partition_of, (zp_ctx c, uint32_t table, const void *name, uint32_t n,                     \
+    uint64_t *out_partition), (c, table, name, n, out_partition))
+#else
+#define ZP_HOST_FNS_4(X)
+#endif
+#define ZP_HOST_FNS(X) ZP_HOST_FNS_0(X) ZP_HOST_FNS_4(X)
 
 #if !ZP_WASM
 typedef struct zp_host_api {
@@ -550,7 +643,8 @@ typedef struct zp_host_api {
 } zp_host_api;
 ZP_STATIC_ASSERT(sizeof(void *) == 8, "native plugins are 64-bit only");
 ZP_STATIC_ASSERT(offsetof(zp_host_api, log) == 8 && offsetof(zp_host_api, wake) == 8 + 16 * 8 &&
-                 sizeof(zp_host_api) == 8 + 17 * 8, "zp_host_api is append-only");
+                 sizeof(zp_host_api) == 8 + (ZP_TARGET_MINOR >= 4 ? 19 : 17) * 8,
+                 "zp_host_api is append-only");
 extern const zp_host_api *zp_host__ __attribute__((visibility("hidden"))); /* set by bind */
 #define ZP_X_FN(name, params, args)                                                        \
   static inline int32_t zp_##name params {                                                        \
@@ -585,15 +679,35 @@ int32_t zp_plugin_bind_v1(const zp_host_api *host); /* native only, once per dlo
 
 #define ZP_PLUGIN_INFO_INIT(KINDS, CAPS, OPTCAPS, STATEV, MINSTATEV, NAME, VER, VENDOR)           \
   { {'Z','E','P','T','O','P','L','G'}, 256, ZP_ABI_MAJOR, ZP_ABI_MINOR, ZP_TARGET_MINOR,          \
-    (uint16_t)(sizeof(void *) * 8), (KINDS), 0, (CAPS), (OPTCAPS), (STATEV), (MINSTATEV), 0, 0,   \
-    NAME, VER, VENDOR, {0} }
+    (uint16_t)(sizeof(void *) * 8), (KINDS), (ZP_PLUGIN_FLAGS), (CAPS), (OPTCAPS), (STATEV),      \
+    (MINSTATEV), 0, 0, NAME, VER, VENDOR, {0} }
 
 #if ZP_WASM
+/* Constructors run once, before open.  With WASI, the host calls _initialize.  Without it, they run
+ * at the first zp_alloc_v1, which every host calls first; unless the module itself refers to
+ * __wasm_call_ctors, the linker would run them again before every event. */
+#ifdef __wasi__
+#define ZP_CONSTRUCT_()
+#else
+void __wasm_call_ctors(void);
+#define ZP_CONSTRUCT_()                                                                           \
+  static volatile int constructed;                                                                \
+  if (!constructed) {                                                                             \
+    constructed = 1;                                                                              \
+    __wasm_call_ctors();                                                                          \
+  }
+#endif
 #define ZP_PLUGIN_GLUE_                                                                           \
-  ZP_EXPORT(zp_alloc_v1) void *zp_alloc_v1(uint32_t n) { return ZP_ALLOC(n); }                    \
+  ZP_EXPORT(zp_alloc_v1) void *zp_alloc_v1(uint32_t n) {                                          \
+    ZP_CONSTRUCT_()                                                                               \
+    return ZP_ALLOC(n);                                                                           \
+  }                                                                                               \
   ZP_EXPORT(zp_free_v1) void zp_free_v1(void *p, uint32_t n) { ZP_FREE(p, n); }
 #define ZP_SECTION_
-#ifndef ZP_ALLOC /* default: whole pages from memory.grow; fine for one long-lived inbox */
+#if !defined(ZP_ALLOC) && defined(__wasi__) /* malloc may take all pages for its own */
+#define ZP_ALLOC(n) __builtin_malloc(n)
+#define ZP_FREE(p, n) ((void)(n), __builtin_free(p))
+#elif !defined(ZP_ALLOC) /* whole pages from memory.grow; fine for one long-lived inbox */
 static inline void *zp_grow__(uint32_t n) {
   __SIZE_TYPE__ pages = ((__SIZE_TYPE__)n + 65535u) / 65536u;
   __SIZE_TYPE__ at = __builtin_wasm_memory_grow(0, pages);
@@ -714,7 +828,7 @@ static inline const zp_plan_req *zp_plan_req_of(const void *p, uint32_t n) {
 }
 /* The snapshot in a ZP_EV_SNAP_*, or NULL. */
 static inline const zp_snap *zp_snap_of(const void *p, uint32_t n) {
-  return (const zp_snap *)zp_body_of_(p, n, ZP_EV_SNAP_BEGIN, ZP_EV_SNAP_DELETE, ZP_MSG_BYTES,
+  return (const zp_snap *)zp_body_of_(p, n, ZP_EV_SNAP_BEGIN, ZP_EV_SNAP_KEPT, ZP_MSG_BYTES,
                                       sizeof(zp_snap));
 }
 /* The value of a response's first header with that lower-case name; empty if there is none. */

@@ -9,9 +9,10 @@ use std::process::Command;
 use zepto_abi::plugin::{ABI_MINOR, CONSTANTS, FUNCTIONS, LAYOUTS, PluginStatus};
 
 /// Structs of the header that the two sides do not exchange.
-const FOR_AUTHORS: [&str; 3] = ["zp_host_api", "zp_text", "zp_nodes_writer"];
+const FOR_AUTHORS: [&str; 5] =
+    ["zp_host_api", "zp_text", "zp_nodes_writer", "zp_plan_writer", "zp_http_writer"];
 /// Macros with a value that are not part of the interface.
-const OF_THE_COMPILER: [&str; 3] = ["ZP_TARGET_MINOR", "ZP_WASM", "ZP_E_"];
+const OF_THE_COMPILER: [&str; 4] = ["ZP_TARGET_MINOR", "ZP_PLUGIN_FLAGS", "ZP_WASM", "ZP_E_"];
 
 fn header() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../include/zepto_plugin.h")
@@ -135,6 +136,7 @@ fn structs_of_first_version_keep_their_sizes() {
         ("zp_move", 24),
         ("zp_plan", 40),
         ("zp_snap", 64),
+        ("zp_http_req", 72),
         ("zp_http_resp", 48),
         ("zp_udp_dgram", 32),
     ];

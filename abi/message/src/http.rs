@@ -4,7 +4,7 @@ use crate::read::{Fields, Malformed, Message};
 use crate::write::Writer;
 use alloc::vec::Vec;
 use core::mem::offset_of;
-use zepto_abi::plugin::{self as abi, HTTP_STREAM, MSG_BYTES, MSG_HTTP_REQ};
+use zepto_abi::plugin::{self as abi, HTTP_FILE, HTTP_STREAM, MSG_BYTES, MSG_HTTP_REQ};
 
 /// Maximum number of headers that are read from one message.
 const HEADERS_READ_MAX: u32 = 256;
@@ -28,6 +28,35 @@ pub struct Request<'a> {
     pub is_stream: bool,
 }
 
+/// A range of a file, which the host sends as the body of a request. Since ABI 1.4.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct FileRange<'a> {
+    /// The directory of a snapshot, a slash, and a path below it.
+    pub path: &'a str,
+    /// The first byte.
+    pub offset: u64,
+    /// The number of bytes.
+    pub bytes: u64,
+}
+
+impl<'a> FileRange<'a> {
+    /// Reads the range of a request, if it has one.
+    ///
+    /// # Errors
+    /// The bytes are not a request.
+    pub fn read(bytes: &'a [u8]) -> Result<Option<Self>, Malformed> {
+        let fields = Message::expect(bytes, MSG_HTTP_REQ)?;
+        if fields.u32(offset_of!(abi::HttpRequest, flags)) & HTTP_FILE == 0 {
+            return Ok(None);
+        }
+        Ok(Some(Self {
+            path: fields.text(offset_of!(abi::HttpRequest, file))?,
+            offset: fields.u64(offset_of!(abi::HttpRequest, file_offset)),
+            bytes: fields.u64(offset_of!(abi::HttpRequest, file_bytes)),
+        }))
+    }
+}
+
 impl<'a> Request<'a> {
     /// Reads a request.
     ///
@@ -36,7 +65,7 @@ impl<'a> Request<'a> {
     pub fn read(bytes: &'a [u8]) -> Result<Self, Malformed> {
         let fields = Message::expect(bytes, MSG_HTTP_REQ)?;
         let flags = fields.u32(offset_of!(abi::HttpRequest, flags));
-        if flags & !HTTP_STREAM != 0 {
+        if flags & !(HTTP_STREAM | HTTP_FILE) != 0 {
             return Err(Malformed::Flags(flags));
         }
         Ok(Self {
@@ -52,6 +81,11 @@ impl<'a> Request<'a> {
 
     /// Writes the request.
     pub fn write(&self) -> Vec<u8> {
+        self.write_with(None)
+    }
+
+    /// Writes the request, whose body may be a range of a file.
+    pub fn write_with(&self, file: Option<&FileRange<'_>>) -> Vec<u8> {
         let mut writer = Writer::new(MSG_HTTP_REQ, size_of::<abi::HttpRequest>());
         writer.bytes(offset_of!(abi::HttpRequest, method), self.method.as_bytes());
         writer.bytes(offset_of!(abi::HttpRequest, url), self.url.as_bytes());
@@ -59,7 +93,13 @@ impl<'a> Request<'a> {
         writer.bytes(offset_of!(abi::HttpRequest, body), self.body);
         writer.u32(offset_of!(abi::HttpRequest, timeout_ms), self.timeout_ms);
         writer.u32(offset_of!(abi::HttpRequest, max_body), self.max_body);
-        let flags = if self.is_stream { HTTP_STREAM } else { 0 };
+        let mut flags = if self.is_stream { HTTP_STREAM } else { 0 };
+        if let Some(file) = file {
+            flags |= HTTP_FILE;
+            writer.bytes(offset_of!(abi::HttpRequest, file), file.path.as_bytes());
+            writer.u64(offset_of!(abi::HttpRequest, file_offset), file.offset);
+            writer.u64(offset_of!(abi::HttpRequest, file_bytes), file.bytes);
+        }
         writer.u32(offset_of!(abi::HttpRequest, flags), flags);
         writer.finish()
     }
@@ -143,6 +183,9 @@ mod tests {
             max_body: 2,
             is_stream: true,
         };
+        let range = FileRange { path: "/a/b", offset: 1 << 40, bytes: 3 };
+        assert_eq!(FileRange::read(&request.write_with(Some(&range))), Ok(Some(range)));
+        assert_eq!(FileRange::read(&request.write()), Ok(None));
         assert_eq!(Request::read(&request.write()), Ok(request));
         let response = Response {
             code: 410,
@@ -157,7 +200,7 @@ mod tests {
     #[test]
     fn unknown_flags_are_refused() {
         let mut bytes = Request { method: "GET", ..Request::default() }.write();
-        bytes[offset_of!(abi::HttpRequest, flags)] = 3;
-        assert_eq!(Request::read(&bytes), Err(Malformed::Flags(3)));
+        bytes[offset_of!(abi::HttpRequest, flags)] = 5;
+        assert_eq!(Request::read(&bytes), Err(Malformed::Flags(5)));
     }
 }

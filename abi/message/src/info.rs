@@ -21,7 +21,7 @@ pub struct Info {
     pub ptr_bits: u16,
     /// `1 << KIND_*`.
     pub kinds: u32,
-    /// Flags; version 1.0 has none.
+    /// `FLAG_*`.
     pub flags: u32,
     /// Capabilities that it requires.
     pub caps: u64,
@@ -91,6 +91,11 @@ impl Info {
         bytes = put(bytes, offset_of!(abi::PluginInfo, name), name.as_bytes(), 47);
         bytes = put(bytes, offset_of!(abi::PluginInfo, version), version.as_bytes(), 31);
         put(bytes, offset_of!(abi::PluginInfo, vendor), vendor.as_bytes(), 47)
+    }
+
+    /// The bytes of a descriptor with these flags.
+    pub const fn with_flags(bytes: [u8; SIZE], flags: u32) -> [u8; SIZE] {
+        put(bytes, offset_of!(abi::PluginInfo, flags), &flags.to_le_bytes(), 4)
     }
 }
 

@@ -13,6 +13,7 @@
 extern crate alloc;
 
 mod details;
+mod dns;
 mod event;
 mod http;
 mod info;
@@ -27,15 +28,16 @@ mod udp;
 mod write;
 
 pub use details::{Copy, Details, PartitionDetails, SymbolLoad};
+pub use dns::{Record, RecordType, Records};
 pub use event::Event;
-pub use http::{Request, Response};
+pub use http::{FileRange, Request, Response};
 pub use info::Info;
 pub use names::{is_dns_name, is_hidden, is_host, is_node_id};
 pub use nodes::{Mode, Node, Nodes, write_nodes};
 pub use open::Open;
 pub use plan::{Move, NodeLoad, Partition, Plan, PlanRequest};
 pub use read::{Fields, List, Malformed, Message};
-pub use schedule::{Schedule, ScheduledMove};
-pub use snap::{Snap, SnapDetails, SnapFile, SnapFiles, VetoAnswer};
+pub use schedule::{Rest, Schedule, ScheduledMove};
+pub use snap::{Snap, SnapDetails, SnapFile, SnapFiles, SnapKept, VetoAnswer};
 pub use udp::Datagram;
 pub use write::Writer;

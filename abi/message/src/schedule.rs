@@ -42,6 +42,34 @@ pub struct Schedule {
     pub why: String,
 }
 
+/// What happens to the partitions that no move of a plan names. Hosts before ABI 1.4 ignore it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[repr(u32)]
+pub enum Rest {
+    /// They stay where they are.
+    #[default]
+    Stays = abi::REST_STAYS,
+    /// The built-in policy places them.
+    Balanced = abi::REST_BALANCED,
+    /// Their owners stay, and the built-in policy evens out their copies.
+    Copies = abi::REST_COPIES,
+}
+
+impl Rest {
+    /// Reads it from a plan of any version.
+    ///
+    /// # Errors
+    /// The bytes are not a plan, or the value is unknown.
+    pub fn read(bytes: &[u8]) -> Result<Self, Malformed> {
+        match Message::expect(bytes, MSG_PLAN)?.u32(offset_of!(abi::Plan, rest)) {
+            abi::REST_STAYS => Ok(Self::Stays),
+            abi::REST_BALANCED => Ok(Self::Balanced),
+            abi::REST_COPIES => Ok(Self::Copies),
+            other => Err(Malformed::Flags(other)),
+        }
+    }
+}
+
 impl From<Move> for ScheduledMove {
     fn from(one: Move) -> Self {
         let Move { partition, from, to, priority } = one;
@@ -109,7 +137,13 @@ impl Schedule {
 
     /// Writes the plan.
     pub fn write(&self) -> Vec<u8> {
+        self.write_with(Rest::Stays)
+    }
+
+    /// Writes the plan, and what happens to the other partitions.
+    pub fn write_with(&self, rest: Rest) -> Vec<u8> {
         let mut writer = Writer::new(MSG_PLAN, size_of::<abi::Plan>());
+        writer.u32(offset_of!(abi::Plan, rest), rest as u32);
         writer.u64(offset_of!(abi::Plan, index), self.index);
         writer.u64(offset_of!(abi::Plan, ask_again_ns), self.ask_again_ns);
         writer.u32(offset_of!(abi::Plan, parallel), self.parallel);
@@ -141,6 +175,8 @@ mod tests {
             parallel: 4,
             why: "hot".into(),
         };
+        assert_eq!(Rest::read(&schedule.write()), Ok(Rest::Stays));
+        assert_eq!(Rest::read(&schedule.write_with(Rest::Balanced)), Ok(Rest::Balanced));
         assert_eq!(Schedule::read(&schedule.write(), 2), Ok(schedule));
     }
 

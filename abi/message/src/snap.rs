@@ -49,6 +49,17 @@ pub struct SnapFiles<'a> {
     pub count: u32,
 }
 
+/// What hosts since ABI 1.4 tell about a complete snapshot that their node keeps.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct SnapKept<'a> {
+    /// Name of the snapshot, such as `20261220T081500Z-close`.
+    pub name: &'a str,
+    /// Names the directory among those of the snapshot. Nodes that share one have the same name.
+    pub folder: &'a str,
+    /// Size of the manifest.
+    pub manifest_bytes: u64,
+}
+
 /// A file of a snapshot.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SnapFile<'a> {
@@ -96,7 +107,20 @@ impl<'a> Snap<'a> {
 
     /// Writes the message.
     pub fn write_all(&self, details: &SnapDetails<'_>, files: &SnapFiles<'_>) -> Vec<u8> {
+        self.write_kept(details, files, &SnapKept::default())
+    }
+
+    /// Writes the message about a snapshot that the node keeps.
+    pub fn write_kept(
+        &self,
+        details: &SnapDetails<'_>,
+        files: &SnapFiles<'_>,
+        kept: &SnapKept<'_>,
+    ) -> Vec<u8> {
         let mut writer = Writer::new(MSG_BYTES, size_of::<abi::Snap>());
+        writer.bytes(offset_of!(abi::Snap, name), kept.name.as_bytes());
+        writer.bytes(offset_of!(abi::Snap, folder), kept.folder.as_bytes());
+        writer.u64(offset_of!(abi::Snap, manifest_bytes), kept.manifest_bytes);
         writer.u64(offset_of!(abi::Snap, snapshot_id), self.snapshot_id);
         writer.u64(offset_of!(abi::Snap, index), self.index);
         writer.u64(offset_of!(abi::Snap, ticks), self.ticks);
@@ -146,6 +170,21 @@ impl<'a> SnapFiles<'a> {
             writer.bytes(at + offset_of!(abi::SnapFile, checksum), file.checksum.as_bytes());
             writer.u64(at + offset_of!(abi::SnapFile, bytes), file.bytes);
         }
+    }
+}
+
+impl<'a> SnapKept<'a> {
+    /// Reads these fields of a message.
+    ///
+    /// # Errors
+    /// As for [`Snap::read`].
+    pub fn read(bytes: &'a [u8]) -> Result<Self, Malformed> {
+        let fields = Message::expect(bytes, MSG_BYTES)?;
+        Ok(Self {
+            name: fields.text(offset_of!(abi::Snap, name))?,
+            folder: fields.text(offset_of!(abi::Snap, folder))?,
+            manifest_bytes: fields.u64(offset_of!(abi::Snap, manifest_bytes)),
+        })
     }
 }
 
@@ -199,6 +238,9 @@ mod tests {
         assert_eq!((Snap::read(&bytes), SnapDetails::read(&bytes)), (Ok(snap), Ok(details)));
         assert_eq!(SnapFiles::read(&bytes, 2), Ok(files));
         assert_eq!(SnapFiles::read(&bytes, 1), Err(Malformed::TooMany { count: 2, most: 1 }));
+        let kept = SnapKept { name: "n", folder: "f", manifest_bytes: 9 };
+        let bytes = snap.write_kept(&details, &SnapFiles::default(), &kept);
+        assert_eq!(SnapKept::read(&bytes), Ok(kept));
         let veto = VetoAnswer { again_ns: 8 };
         assert_eq!(VetoAnswer::read(&veto.write()), Ok(veto));
     }

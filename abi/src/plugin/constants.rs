@@ -20,7 +20,7 @@ constants! {
     /// Major version of the interface.
     ABI_MAJOR: u16 = 1, "ZP_ABI_MAJOR";
     /// Minor version of the interface.
-    ABI_MINOR: u16 = 3, "ZP_ABI_MINOR";
+    ABI_MINOR: u16 = 4, "ZP_ABI_MINOR";
     /// Set in every token of the host, clear in the ids of timers.
     TOKEN_BIT: u64 = 1 << 63, "ZP_TOKEN_BIT";
     /// Level of a log line.
@@ -53,6 +53,12 @@ constants! {
     CAP_KV: u64 = 1 << 3, "ZP_CAP_KV";
     /// Capability: metrics.
     CAP_METRIC: u64 = 1 << 4, "ZP_CAP_METRIC";
+    /// Capability: lookups in DNS. Since 1.4.
+    CAP_DNS: u64 = 1 << 5, "ZP_CAP_DNS";
+    /// Capability: the files of snapshots as bodies of requests. Since 1.4.
+    CAP_FILES: u64 = 1 << 6, "ZP_CAP_FILES";
+    /// While the plugin fails, nothing is balanced and no old snapshot is deleted. Since 1.4.
+    FLAG_STAY_ON_FAILURE: u32 = 1, "ZP_FLAG_STAY_ON_FAILURE";
     /// State of a node: unknown.
     NODE_UNKNOWN: u8 = 0, "ZP_NODE_UNKNOWN";
     /// State of a node: JOINING.
@@ -71,6 +77,8 @@ constants! {
     NODES_DELTA: u32 = 1, "ZP_NODES_DELTA";
     /// The answer arrives in parts.
     HTTP_STREAM: u32 = 1, "ZP_HTTP_STREAM";
+    /// The body is a range of a file. Since 1.4.
+    HTTP_FILE: u32 = 2, "ZP_HTTP_FILE";
     /// The first part.
     HTTP_FIRST: u32 = 1, "ZP_HTTP_FIRST";
     /// The last part.
@@ -95,6 +103,18 @@ constants! {
     REASON_LEAVING: u32 = 3, "ZP_REASON_LEAVING";
     /// The load is uneven.
     REASON_LOAD: u32 = 4, "ZP_REASON_LOAD";
+    /// The partitions that no move names stay where they are. Since 1.4.
+    REST_STAYS: u32 = 0, "ZP_REST_STAYS";
+    /// The built-in policy places the partitions that no move names. Since 1.4.
+    REST_BALANCED: u32 = 1, "ZP_REST_BALANCED";
+    /// No other owner changes, and the built-in policy evens out the copies. Since 1.4.
+    REST_COPIES: u32 = 2, "ZP_REST_COPIES";
+    /// Record with an IPv4 address. Since 1.4.
+    DNS_A: u32 = 1, "ZP_DNS_A";
+    /// Record with an IPv6 address. Since 1.4.
+    DNS_AAAA: u32 = 28, "ZP_DNS_AAAA";
+    /// Record with the host and port of a service. Since 1.4.
+    DNS_SRV: u32 = 33, "ZP_DNS_SRV";
     /// Bitmap of the host's functions, in the order of the header.
     INFO_FEATURES: u32 = 1, "ZP_INFO_FEATURES";
     /// The node's text id.
@@ -137,6 +157,8 @@ constants! {
     EV_UDP: u32 = 0x112, "ZP_EV_UDP";
     /// Event: `zp_wake` was called.
     EV_WAKE: u32 = 0x113, "ZP_EV_WAKE";
+    /// Event: the answer of a lookup. Since 1.4.
+    EV_DNS: u32 = 0x114, "ZP_EV_DNS";
     /// Event: the host needs an answer with all nodes soon.
     EV_DISC_RESYNC: u32 = 0x120, "ZP_EV_DISC_RESYNC";
     /// Event: reply with a plan.
@@ -157,4 +179,6 @@ constants! {
     EV_SNAP_PREPARED: u32 = 0x144, "ZP_EV_SNAP_PREPARED";
     /// An old snapshot is about to be deleted; expects a reply. Since 1.2.
     EV_SNAP_DELETE: u32 = 0x145, "ZP_EV_SNAP_DELETE";
+    /// This node has a complete snapshot; reply whether its files are still needed. Since 1.4.
+    EV_SNAP_KEPT: u32 = 0x146, "ZP_EV_SNAP_KEPT";
 }

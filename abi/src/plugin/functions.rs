@@ -26,7 +26,7 @@ pub struct Function {
     pub capability: u64,
 }
 
-use super::constants::{CAP_HTTP, CAP_KV, CAP_METRIC, CAP_RANDOM, CAP_UDP};
+use super::constants::{CAP_DNS, CAP_HTTP, CAP_KV, CAP_METRIC, CAP_RANDOM, CAP_UDP};
 use Value::{I32, I64};
 
 macro_rules! functions {
@@ -58,4 +58,6 @@ functions! {
     "kv_del" (I64 I32 I32) CAP_KV;
     "metric" (I64 I32 I32 I32 I64) CAP_METRIC;
     "wake" (I64) 0;
+    "resolve" (I64 I32 I32 I32 I32) CAP_DNS;
+    "partition_of" (I64 I32 I32 I32 I32) 0;
 }

@@ -246,6 +246,10 @@ super::layout::structs! {
         reserved: u32,
         /// A reason for operators, or absent.
         why: Span,
+        /// `REST_*`.
+        rest: u32,
+        /// 0.
+        reserved2: u32,
     }
     /// The snapshot that a hook is called for.
     Snap = "zp_snap" {
@@ -279,6 +283,12 @@ super::layout::structs! {
         file_count: u32,
         /// 0.
         reserved: u32,
+        /// Name of the snapshot and of its directory.
+        name: Span,
+        /// Names this directory among those of the snapshot.
+        folder: Span,
+        /// Size of the manifest.
+        manifest_bytes: u64,
     }
     /// A file of a snapshot.
     SnapFile = "zp_snap_file" {
@@ -312,10 +322,16 @@ super::layout::structs! {
         timeout_ms: u32,
         /// Largest body of the answer in bytes; 0 is the host's default.
         max_body: u32,
-        /// `HTTP_STREAM`.
+        /// `HTTP_STREAM`, `HTTP_FILE`.
         flags: u32,
         /// 0.
         reserved: u32,
+        /// The file of which a range is the body.
+        file: Span,
+        /// The first byte of that range.
+        file_offset: u64,
+        /// Its size.
+        file_bytes: u64,
     }
     /// An HTTP answer, or a part of one.
     HttpResponse = "zp_http_resp" {
@@ -339,6 +355,32 @@ super::layout::structs! {
         /// Its bytes.
         data: Span,
     }
+    /// A record of DNS.
+    Record = "zp_record" {
+        /// An IP address as text, or the name of a service's target.
+        host: Span,
+        /// Seconds for which it holds; 0 if that is not known.
+        ttl_s: u32,
+        /// The port of a service.
+        port: u16,
+        /// The priority of a service's target.
+        priority: u16,
+        /// The weight of a service's target.
+        weight: u16,
+        /// 0.
+        reserved: u16,
+        /// 0.
+        reserved2: u32,
+    }
+    /// The answer of a lookup.
+    Records = "zp_records" {
+        /// Kind: an event's body has `MSG_BYTES`.
+        h: Msg,
+        /// A list of `Record`.
+        records: List,
+        /// Why the lookup failed, or absent.
+        why: Span,
+    }
     /// The description of a plugin, readable before any of its code runs.
     PluginInfo = "zp_plugin_info" {
         /// `ZEPTOPLG`.
@@ -355,7 +397,7 @@ super::layout::structs! {
         ptr_bits: u16,
         /// `1 << KIND_*`.
         kinds: u32,
-        /// 0.
+        /// `FLAG_*`.
         flags: u32,
         /// Capabilities that it requires.
         caps: u64,

@@ -14,7 +14,7 @@ pub use functions::{FUNCTIONS, Function, IMPORT_MODULE, IMPORT_MODULE_PREFIX, Va
 pub use layout::{Field, Layout};
 pub use messages::{
     Copy, Event, HttpRequest, HttpResponse, KeyValue, LAYOUTS, List, Move, Msg, Node, NodeLoad,
-    Nodes, Open, Partition, Plan, PlanRequest, PluginInfo, Snap, SnapFile, Span, SymbolLoad,
-    UdpDatagram, Veto,
+    Nodes, Open, Partition, Plan, PlanRequest, PluginInfo, Record, Records, Snap, SnapFile, Span,
+    SymbolLoad, UdpDatagram, Veto,
 };
 pub use status::PluginStatus;

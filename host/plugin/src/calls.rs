@@ -5,8 +5,9 @@
 use crate::context::Context;
 use zepto_abi::plugin::PluginStatus;
 
-/// Passes the list of host functions, except `wake`, to a macro: each with the arguments after the
-/// plugin's handle. An `Address` is as wide as in the target; `wide!` extends it to 64 bits.
+/// Passes the list of host functions to a macro, in the order of the header: each with its
+/// arguments after the plugin's handle. An `Address` is as wide as in the target; `wide!`
+/// extends it to 64 bits.
 macro_rules! host_functions {
     ($then:ident) => {
         $then! {
@@ -26,6 +27,9 @@ macro_rules! host_functions {
             kv_put(k: Address, kn: u32, v: Address, vn: u32)
             kv_del(k: Address, kn: u32)
             metric(kind: u32, p: Address, n: u32, value: i64)
+            wake()
+            resolve(kind: u32, p: Address, n: u32, out: Address)
+            partition_of(table: u32, p: Address, n: u32, out: Address)
         }
     };
 }
@@ -198,5 +202,18 @@ calls! {
     wake(context, _memory) {
         context.wake();
         Ok(())
+    }
+    /// `zp_resolve`.
+    resolve(context, memory, kind: u32, p: u64, n: u32, out: u64) {
+        let name = read(context, memory, p, n)?;
+        write(context, memory, out, &0u64.to_le_bytes())?;
+        let token = context.resolve(kind, &name)?;
+        write(context, memory, out, &token.to_le_bytes())
+    }
+    /// `zp_partition_of`.
+    partition_of(context, memory, table: u32, p: u64, n: u32, out: u64) {
+        let name = read(context, memory, p, n)?;
+        let partition = context.partition_of(table, &name)?;
+        write(context, memory, out, &u64::from(partition).to_le_bytes())
     }
 }

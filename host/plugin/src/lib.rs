@@ -10,12 +10,13 @@
 //! * [`vet`]: checks answers.
 //! * [`runner`], [`manager`], [`plugins`]: one instance, one plugin, all plugins of a node.
 //! * [`stock`]: the plugins that come with zepto.
-//! * [`http`], [`kv`]: HTTP requests and stored values.
+//! * [`http`], [`dns`], [`kv`]: HTTP requests, lookups and stored values.
 #![deny(unsafe_op_in_unsafe_fn)]
 
 pub mod calls;
 pub mod config;
 pub mod context;
+pub mod dns;
 pub mod error;
 pub mod file;
 pub mod grant;

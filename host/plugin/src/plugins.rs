@@ -1,7 +1,7 @@
 //! All plugins of a node.
 
 use crate::config::PluginConfig;
-use crate::context::Setting;
+use crate::context::{Partitions, Setting};
 use crate::error::LoadError;
 use crate::file::PluginFile;
 use crate::grant::Grants;
@@ -34,6 +34,8 @@ pub struct Surroundings {
     pub signals: bool,
     /// Clocks and random numbers.
     pub env: Arc<dyn Env>,
+    /// Answers `zp_partition_of`.
+    pub partitions: Partitions,
     /// Starts threads.
     pub spawn: Spawn,
     /// Receives the error of a failed plugin whose policy is to stop the node.
@@ -55,6 +57,7 @@ pub struct Plugins {
     handles: BTreeMap<String, Handle>,
     /// The file that each plugin is reloaded from.
     files: Mutex<BTreeMap<String, PathBuf>>,
+    partitions: Partitions,
 }
 
 /// Creates the loader. Its ticker must run before [`start`].
@@ -93,7 +96,10 @@ pub async fn start(
         handles.insert(name.clone(), handle);
         files.insert(name, config.file.clone());
     }
-    Ok((Plugins { handles, files: Mutex::new(files) }, managers))
+    Ok((
+        Plugins { handles, files: Mutex::new(files), partitions: around.partitions.clone() },
+        managers,
+    ))
 }
 
 async fn open(
@@ -115,6 +121,7 @@ async fn open(
         limits: config.limits,
         env: Arc::clone(&around.env),
         waker: Arc::new(|| {}),
+        partitions: around.partitions.clone(),
     };
     let parts = Parts {
         config: config.clone(),
@@ -150,6 +157,11 @@ impl Plugins {
     /// plugin.
     pub fn own_zone(&self) -> Option<watch::Receiver<Option<String>>> {
         self.discovery().map(|handle| handle.own_zone.clone())
+    }
+
+    /// What answers `zp_partition_of` for these plugins.
+    pub fn partitions(&self) -> &Partitions {
+        &self.partitions
     }
 
     fn discovery(&self) -> Option<&Handle> {
@@ -236,13 +248,24 @@ impl Plugins {
         answer.await.unwrap_or(Err(NoReply::Down))
     }
 
-    /// Gives the plugin of this kind, if there is one, an event that needs no reply.
+    /// Gives the plugin of this kind, if there is one, an event that needs no reply. Returns when
+    /// it was handled.
     pub async fn notify(&self, kind: u32, event: Delivery) {
         if let Some((name, handle)) = self.of_kind(kind)
             && handle.commands.send(Command::Deliver(event)).await.is_err()
         {
             tracing::debug!(plugin = name, "the plugin has stopped");
         }
+        // Commands are carried out in order.
+        self.is_requesting(kind).await;
+    }
+
+    /// Whether the plugin of this kind waits for the answer to a request.
+    pub async fn is_requesting(&self, kind: u32) -> bool {
+        let Some((_, handle)) = self.of_kind(kind) else { return false };
+        let (reply, answer) = oneshot::channel();
+        send(&handle.commands, Command::IsRequesting(reply)).await.is_ok()
+            && answer.await.unwrap_or(false)
     }
 
     /// Stops all plugins at the same time and waits until they have stopped.

@@ -10,12 +10,13 @@ use crate::loader::Loaded;
 use core::time::Duration;
 use std::collections::BTreeMap;
 use zepto_abi::plugin::{
-    ABI_MINOR, EV_CONFIG, EV_DISC_RESYNC, EV_EXPORT_STATE, EV_HEALTH, EV_HTTP, EV_IMPORT_STATE,
-    EV_MIG_REFUSED, EV_SNAP_DELETE, EV_SNAP_PREPARED, EV_START, EV_STOP, EV_TIMER, EV_UDP, EV_WAKE,
-    PluginStatus,
+    ABI_MINOR, EV_CONFIG, EV_DISC_RESYNC, EV_DNS, EV_EXPORT_STATE, EV_HEALTH, EV_HTTP,
+    EV_IMPORT_STATE, EV_MIG_REFUSED, EV_SNAP_COMMIT, EV_SNAP_DELETE, EV_SNAP_KEPT,
+    EV_SNAP_PREPARED, EV_START, EV_STOP, EV_TIMER, EV_UDP, EV_WAKE, PluginStatus,
 };
-use zepto_message::{Datagram, Event, Open, Response};
+use zepto_message::{Datagram, Event, Open, Record, Records, Response};
 
+use crate::dns::{Failed, Found};
 use crate::http::Part;
 
 /// What an instance learns about the node when it opens.
@@ -36,6 +37,7 @@ fn since(event: u32) -> u16 {
     match event {
         EV_MIG_REFUSED => 1,
         EV_SNAP_PREPARED | EV_SNAP_DELETE => 2,
+        EV_SNAP_KEPT => 4,
         _ => 0,
     }
 }
@@ -125,6 +127,23 @@ impl Delivery {
         let is_last = response.is_last();
         let (status, body) = (part.status.code(), response.write());
         Self { token, status, body, is_last, ..Self::plain(EV_HTTP) }
+    }
+
+    /// The answer of a lookup.
+    pub fn dns(token: u64, answer: &Result<Vec<Found>, Failed>) -> Self {
+        let (status, found, why) = match answer {
+            Ok(found) => (PluginStatus::Ok, &found[..], ""),
+            Err(failed) => (failed.status, &[][..], failed.why.as_str()),
+        };
+        let records = found.iter().map(|Found { host, ttl_s, port, priority, weight }| Record {
+            host,
+            ttl_s: *ttl_s,
+            port: *port,
+            priority: *priority,
+            weight: *weight,
+        });
+        let body = Records { records: records.collect(), why }.write();
+        Self { token, status: status.code(), body, is_last: true, ..Self::plain(EV_DNS) }
     }
 
     /// A datagram arrived.
@@ -246,7 +265,7 @@ impl Runner {
         let context = self.instance.context();
         let setting = context.setting();
         let (limits, env) = (setting.limits, setting.env.clone());
-        let belongs = matches!(delivery.kind, EV_TIMER | EV_HTTP | EV_UDP);
+        let belongs = matches!(delivery.kind, EV_TIMER | EV_HTTP | EV_DNS | EV_UDP);
         if belongs && !context.owns(delivery.token) {
             return Ok(self.done(None, None, env.now().0));
         }
@@ -266,6 +285,9 @@ impl Runner {
         match delivery.kind {
             EV_START => context.set_serving(true),
             EV_STOP => context.set_serving(false),
+            EV_SNAP_PREPARED | EV_SNAP_COMMIT | EV_SNAP_KEPT => {
+                context.note_snapshot(&delivery.body);
+            }
             _ => {}
         }
         let within = delivery.within(&limits);

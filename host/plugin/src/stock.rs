@@ -16,6 +16,7 @@ pub struct Stock {
 
 /// All stock plugins.
 pub const STOCK: &[Stock] = &[
+    Stock { name: "dns", bytes: include_bytes!("../../../plugins/dns/dns.wasm") },
     Stock { name: "gossip", bytes: include_bytes!("../../../plugins/gossip/gossip.wasm") },
     Stock { name: "k8s", bytes: include_bytes!("../../../plugins/k8s/k8s.wasm") },
     Stock {
@@ -30,6 +31,7 @@ pub const STOCK: &[Stock] = &[
         name: "migrate-steady",
         bytes: include_bytes!("../../../plugins/migrate-steady/migrate-steady.wasm"),
     },
+    Stock { name: "s3", bytes: include_bytes!("../../../plugins/s3/s3.wasm") },
     Stock {
         name: "snapshot-veto",
         bytes: include_bytes!("../../../plugins/snapshot-veto/snapshot-veto.wasm"),

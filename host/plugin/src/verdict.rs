@@ -3,8 +3,8 @@
 
 use crate::error::LoadError;
 use zepto_abi::plugin::{
-    ABI_MAJOR, ABI_MINOR, CAP_HTTP, CAP_KV, CAP_METRIC, CAP_RANDOM, CAP_UDP, KIND_DISCOVERY,
-    KIND_MIGRATION, KIND_SNAPSHOT,
+    ABI_MAJOR, ABI_MINOR, CAP_DNS, CAP_FILES, CAP_HTTP, CAP_KV, CAP_METRIC, CAP_RANDOM, CAP_UDP,
+    FLAG_STAY_ON_FAILURE, KIND_DISCOVERY, KIND_MIGRATION, KIND_SNAPSHOT,
 };
 use zepto_message::Info;
 
@@ -16,12 +16,14 @@ const KINDS: [(u32, &str); 3] = [
     (1 << KIND_SNAPSHOT, "snapshot_hooks"),
 ];
 
-const CAPABILITIES: [(u64, &str); 5] = [
+const CAPABILITIES: [(u64, &str); 7] = [
     (CAP_RANDOM, "random"),
     (CAP_HTTP, "http"),
     (CAP_UDP, "udp"),
     (CAP_KV, "kv"),
     (CAP_METRIC, "metric"),
+    (CAP_DNS, "dns"),
+    (CAP_FILES, "files"),
 ];
 
 /// The names of kinds.
@@ -83,7 +85,7 @@ fn judge_versions(info: &Info, target: Target) -> Result<(), LoadError> {
         let text = format!("its descriptor has {}-bit pointers, not {bits}-bit", info.ptr_bits);
         return Err(LoadError::NotAPlugin(text));
     }
-    if info.flags != 0 {
+    if info.flags & !FLAG_STAY_ON_FAILURE != 0 {
         let text = format!("its descriptor has flags {:#x}: it needs a newer host", info.flags);
         return Err(LoadError::Version(text));
     }
@@ -128,7 +130,7 @@ mod tests {
         let newer = format!("ABI 1.{} or newer, this one has 1.{ABI_MINOR}", ABI_MINOR + 1);
         refused(|i| i.min_host_minor = ABI_MINOR + 1, &newer);
         refused(|i| i.ptr_bits = 32, "32-bit pointers, not 64-bit");
-        refused(|i| i.flags = 1, "needs a newer host");
+        refused(|i| i.flags = 2, "needs a newer host");
         refused(|i| i.kinds = 0, "this host knows");
         refused(|i| i.kinds = 9, "this host knows");
         refused(

@@ -3,7 +3,7 @@
 use crate::error::Error;
 use crate::glue::calls;
 use zepto_abi::plugin::{self as abi, PluginStatus};
-use zepto_message::{Mode, Node, Request, write_nodes};
+use zepto_message::{FileRange, Mode, Node, RecordType, Request, write_nodes};
 
 /// The severity of a log line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,7 +20,7 @@ pub enum Level {
     Error,
 }
 
-/// Identifies a request or a socket.
+/// Identifies a request, a lookup or a socket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Token(pub u64);
 
@@ -172,9 +172,48 @@ impl Host {
     /// # Errors
     /// If the request is invalid or not granted, or 16 requests are in flight.
     pub fn http(&self, request: &Request<'_>) -> Result<Token, Error> {
+        self.request(&request.write())
+    }
+
+    /// Sends an HTTP request whose body the host streams from a file of a snapshot. Hosts before
+    /// ABI 1.4 cannot.
+    ///
+    /// # Errors
+    /// As for [`Self::http`]; or [`crate::capability::FILES`] is not granted, or the file is not in
+    /// a directory that this instance was told.
+    pub fn http_file(&self, request: &Request<'_>, file: &FileRange<'_>) -> Result<Token, Error> {
+        self.request(&request.write_with(Some(file)))
+    }
+
+    fn request(&self, message: &[u8]) -> Result<Token, Error> {
         let mut token = 0;
-        self.explained(calls::http(self.ctx, &request.write(), &mut token), "http")?;
+        self.explained(calls::http(self.ctx, message, &mut token), "http")?;
         Ok(Token(token))
+    }
+
+    /// Looks a name up in DNS. The answer arrives at [`crate::Plugin::resolved`]. Hosts before ABI
+    /// 1.4 cannot.
+    ///
+    /// # Errors
+    /// If the name is invalid or not granted, or 16 requests and lookups are in flight.
+    pub fn resolve(&self, kind: RecordType, name: &str) -> Result<Token, Error> {
+        let mut token = 0;
+        let code = calls::resolve(self.ctx, kind as u32, name.as_bytes(), &mut token);
+        self.explained(code, "resolve")?;
+        Ok(Token(token))
+    }
+
+    /// The partition of a symbol in a table, also if it has no ticks now; `None` if the cluster has
+    /// never seen the name.
+    ///
+    /// # Errors
+    /// If the plugin is not a migration strategy, or the host is older than ABI 1.4.
+    pub fn partition_of(&self, table: u16, symbol: &str) -> Result<Option<u64>, Error> {
+        let mut partition = 0;
+        match calls::partition_of(self.ctx, table.into(), symbol.as_bytes(), &mut partition) {
+            code if code == PluginStatus::NotFound.code() => Ok(None),
+            code => self.explained(code, "partition_of").map(|()| Some(partition)),
+        }
     }
 
     /// Binds a UDP socket to `ip:port`. Its datagrams arrive at [`crate::Plugin::datagram`].

@@ -1,5 +1,6 @@
 //! The SDK for zepto plugins in Rust: implement [`Plugin`], call [`export!`], and build a `cdylib`
-//! for the host's own target or for `wasm32-unknown-unknown`. Plugins need no `unsafe` code.
+//! for the host's own target or for `wasm32-unknown-unknown` or `wasm32-wasip1`. Plugins need no
+//! `unsafe` code.
 //!
 //! ```standalone_crate
 //! use zepto_sdk::{About, Error, Host, Node, Open, Plugin};
@@ -43,7 +44,8 @@ pub use plugin::{About, Plugin, capability};
 pub use zepto_abi::plugin as abi;
 pub use zepto_abi::plugin::PluginStatus as Status;
 pub use zepto_message::{
-    Copy, Datagram, Details, Mode, Move, Node, NodeLoad, Open, Partition, PartitionDetails, Plan,
-    PlanRequest, Request, Response, Schedule, ScheduledMove, Snap, SnapDetails, SnapFile,
-    SnapFiles, SymbolLoad, is_dns_name, is_host, is_node_id,
+    Copy, Datagram, Details, FileRange, Mode, Move, Node, NodeLoad, Open, Partition,
+    PartitionDetails, Plan, PlanRequest, Record, RecordType, Records, Request, Response, Rest,
+    Schedule, ScheduledMove, Snap, SnapDetails, SnapFile, SnapFiles, SnapKept, SymbolLoad,
+    is_dns_name, is_host, is_node_id,
 };

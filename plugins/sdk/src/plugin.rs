@@ -2,16 +2,19 @@
 
 use crate::error::{Error, Veto};
 use crate::host::{Host, Token};
-use zepto_abi::plugin::{KIND_DISCOVERY, KIND_MIGRATION, KIND_SNAPSHOT, PluginStatus};
+use zepto_abi::plugin::{
+    FLAG_STAY_ON_FAILURE, KIND_DISCOVERY, KIND_MIGRATION, KIND_SNAPSHOT, PluginStatus,
+};
 use zepto_message::{
-    Datagram, Details, Info, Open, Plan, PlanRequest, Response, Schedule, Snap, SnapDetails,
-    SnapFiles,
+    Datagram, Details, Info, Open, Plan, PlanRequest, Records, Response, Rest, Schedule, Snap,
+    SnapDetails, SnapFiles, SnapKept,
 };
 
 /// The capabilities that a plugin can request.
 pub mod capability {
     pub use zepto_abi::plugin::{
-        CAP_HTTP as HTTP, CAP_KV as KV, CAP_METRIC as METRIC, CAP_RANDOM as RANDOM, CAP_UDP as UDP,
+        CAP_DNS as DNS, CAP_FILES as FILES, CAP_HTTP as HTTP, CAP_KV as KV, CAP_METRIC as METRIC,
+        CAP_RANDOM as RANDOM, CAP_UDP as UDP,
     };
 }
 
@@ -19,6 +22,7 @@ pub mod capability {
 #[derive(Clone, Copy, Debug)]
 pub struct About {
     kinds: u32,
+    flags: u32,
     caps: u64,
     optional_caps: u64,
     states: (u32, u32),
@@ -33,7 +37,7 @@ impl About {
         vendor: &'static str,
     ) -> Self {
         let texts = (name, version, vendor);
-        Self { kinds: 1 << kind, caps: 0, optional_caps: 0, states: (1, 1), texts }
+        Self { kinds: 1 << kind, flags: 0, caps: 0, optional_caps: 0, states: (1, 1), texts }
     }
 
     /// Describes a discovery plugin.
@@ -78,9 +82,17 @@ impl About {
         self
     }
 
+    /// While the plugin fails, no partition moves for the sake of balance, and no old snapshot is
+    /// deleted. Hosts before ABI 1.4 refuse such a plugin.
+    pub const fn stay_on_failure(mut self) -> Self {
+        self.flags |= FLAG_STAY_ON_FAILURE;
+        self
+    }
+
     #[doc(hidden)]
     pub const fn bytes(self) -> [u8; 256] {
-        Info::bytes((self.kinds, self.caps, self.optional_caps), self.states, self.texts)
+        let caps = (self.kinds, self.caps, self.optional_caps);
+        Info::with_flags(Info::bytes(caps, self.states, self.texts), self.flags)
     }
 }
 
@@ -128,6 +140,21 @@ pub trait Plugin: Send + Sized + 'static {
         _token: Token,
         _status: PluginStatus,
         _response: &Response<'_>,
+    ) -> Result<(), Error> {
+        Err(Error::unsupported())
+    }
+
+    /// The answer of a lookup has arrived. `status` is `NotFound` if there is no such name or
+    /// record, and another error if the lookup failed.
+    ///
+    /// # Errors
+    /// As for `start`.
+    fn resolved(
+        &mut self,
+        _host: &Host,
+        _token: Token,
+        _status: PluginStatus,
+        _records: &Records<'_>,
     ) -> Result<(), Error> {
         Err(Error::unsupported())
     }
@@ -204,7 +231,7 @@ pub trait Plugin: Send + Sized + 'static {
     /// Plans which partitions move to which nodes.
     ///
     /// # Errors
-    /// If there is no plan; nothing moves.
+    /// If there is no plan. The built-in policy decides, unless [`About::stay_on_failure`] is set.
     fn plan(&mut self, _host: &Host, _request: &PlanRequest<'_>) -> Result<Plan, Error> {
         Err(Error::unsupported())
     }
@@ -213,7 +240,7 @@ pub trait Plugin: Send + Sized + 'static {
     /// [`Self::plan`], which hosts of every version understand completely.
     ///
     /// # Errors
-    /// If there is no plan; nothing moves.
+    /// As for `plan`.
     fn schedule(
         &mut self,
         host: &Host,
@@ -221,6 +248,11 @@ pub trait Plugin: Send + Sized + 'static {
         _details: &Details<'_>,
     ) -> Result<Schedule, Error> {
         self.plan(host, request).map(Schedule::from)
+    }
+
+    /// What happens to the partitions that the last plan has not named.
+    fn rest(&self) -> Rest {
+        Rest::Stays
     }
 
     /// The host has refused the last plan, for this reason.
@@ -300,6 +332,22 @@ pub trait Plugin: Send + Sized + 'static {
     /// Not yet. The host asks again when the next snapshot is complete.
     fn snapshot_deletes(&mut self, _host: &Host, _snap: &Snap<'_>) -> Result<(), Error> {
         Ok(())
+    }
+
+    /// This node has a complete snapshot, with these files. The host asks about once a second, also
+    /// after a restart, until this succeeds; until then it does not delete the snapshot by itself.
+    /// Hosts before ABI 1.4 do not ask.
+    ///
+    /// # Errors
+    /// The plugin still needs the files. With the status `Busy` its work goes on, and a node that
+    /// stops waits for it.
+    fn snapshot_kept(
+        &mut self,
+        _host: &Host,
+        _kept: &SnapKept<'_>,
+        _files: &SnapFiles<'_>,
+    ) -> Result<(), Error> {
+        Err(Error::unsupported())
     }
 
     /// A snapshot is about to be restored.

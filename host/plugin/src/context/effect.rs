@@ -1,5 +1,6 @@
 //! The effects that a handler requests.
 
+use crate::dns::Lookup;
 use crate::grant::UdpGrant;
 use crate::http::Prepared;
 use crate::vet::Answer;
@@ -37,6 +38,13 @@ pub enum Effect {
         /// The checked request.
         request: Box<Prepared>,
     },
+    /// Look a name up.
+    Resolve {
+        /// Its token.
+        token: u64,
+        /// The checked lookup.
+        lookup: Box<Lookup>,
+    },
     /// Bind a UDP socket.
     Bind {
         /// Its token.
@@ -64,6 +72,7 @@ impl Effect {
             Self::Nodes(answer) => answer.len(),
             Self::Reply { bytes, .. } | Self::Send { bytes, .. } => bytes.len(),
             Self::Http { request, .. } => request.bytes(),
+            Self::Resolve { lookup, .. } => lookup.name.len(),
             Self::Timer { .. } | Self::Cancel(_) | Self::Bind { .. } => 0,
         }
     }
@@ -81,6 +90,9 @@ impl fmt::Debug for Effect {
             }
             Self::Cancel(token) => write!(f, "cancel {token:#x}"),
             Self::Http { token, request } => write!(f, "http {token:#x}: {request:?}"),
+            Self::Resolve { token, lookup } => {
+                write!(f, "resolve {token:#x}: {:?} {}", lookup.kind, lookup.name)
+            }
             Self::Bind { token, address, .. } => write!(f, "bind {token:#x}: {address}"),
             Self::Send { token, to, bytes } => {
                 write!(f, "send {token:#x}: {} bytes to {to}", bytes.len())

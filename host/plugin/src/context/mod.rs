@@ -4,16 +4,20 @@
 //! manager carries out after the handler has returned. So no call blocks or calls the plugin back.
 
 mod budget;
+mod directories;
 mod effect;
 mod output;
+mod partitions;
 mod services;
 
 pub use effect::Effect;
+pub use partitions::Partitions;
 
 use crate::config::Limits;
 use crate::grant::{Grants, UdpGrant};
 use crate::kv::Kv;
 use budget::PerSecond;
+use directories::Directories;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use zepto_abi::plugin::{PluginStatus, TOKEN_BIT};
@@ -24,11 +28,12 @@ use zepto_core::limits::{
 use zepto_message::is_hidden;
 
 /// All reasons for which calls and answers are refused: the labels in metrics.
-pub const REFUSALS: [&str; 27] = [
+pub const REFUSALS: [&str; 28] = [
     "bad_address",
     "bad_handle",
     "bad_moves",
     "bad_token",
+    "dns_name",
     "duplicate",
     "host",
     "http_busy",
@@ -69,6 +74,8 @@ pub struct Setting {
     pub env: Arc<dyn Env>,
     /// Called by `zp_wake`, from any thread.
     pub waker: Arc<dyn Fn() + Send + Sync>,
+    /// Answers `zp_partition_of`.
+    pub partitions: Partitions,
 }
 
 /// The call that the instance is running.
@@ -100,6 +107,7 @@ pub struct Context {
     requests: BTreeSet<u64>,
     sockets: BTreeMap<u64, UdpGrant>,
     datagrams: PerSecond,
+    directories: Directories,
     kv: Kv,
     metrics: BTreeMap<String, i64>,
     revision: u64,
@@ -126,6 +134,7 @@ impl Context {
             requests: BTreeSet::new(),
             sockets: BTreeMap::new(),
             datagrams: PerSecond::new(PLUGIN_UDP_PER_S_MAX),
+            directories: Directories::default(),
             kv,
             metrics: BTreeMap::new(),
             revision: 0,
@@ -186,6 +195,11 @@ impl Context {
         let token = self.token();
         self.questions.insert(token);
         Some(token)
+    }
+
+    /// Allows the instance to send the files of the snapshot that an event is about.
+    pub(crate) fn note_snapshot(&mut self, body: &[u8]) {
+        self.directories.note(body);
     }
 
     /// Clears the error of the previous event.

@@ -1,20 +1,23 @@
-//! Calls that use a service of the host: clocks, random numbers, timers, requests, sockets, values.
+//! Calls that use a service of the host: clocks, random numbers, timers, requests, lookups, sockets,
+//! values, partitions.
 
 use super::Context;
 use super::effect::Effect;
+use crate::dns::Lookup;
 use crate::grant::Target;
 use crate::http;
 use core::str;
 use std::net::SocketAddr;
 use zepto_abi::plugin::{
-    CAP_HTTP, CAP_KV, CAP_RANDOM, CAP_UDP, CLOCK_MONO, CLOCK_WALL, FUNCTIONS, INFO_FEATURES,
-    INFO_LAST_ERROR, INFO_NODE_ID, PluginStatus, TOKEN_BIT,
+    CAP_DNS, CAP_FILES, CAP_HTTP, CAP_KV, CAP_RANDOM, CAP_UDP, CLOCK_MONO, CLOCK_WALL, FUNCTIONS,
+    HOST_BYTES, INFO_FEATURES, INFO_LAST_ERROR, INFO_NODE_ID, KIND_MIGRATION, PluginStatus,
+    TOKEN_BIT,
 };
 use zepto_core::limits::{
     PLUGIN_HTTP_MAX, PLUGIN_RANDOM_BYTES_MAX, PLUGIN_TIMER_DELAY_MS_MIN,
     PLUGIN_TIMER_PERIOD_MS_MIN, PLUGIN_TIMERS_MAX, PLUGIN_UDP_BYTES_MAX, PLUGIN_UDP_SOCKETS_MAX,
 };
-use zepto_message::Request;
+use zepto_message::{FileRange, RecordType, Request};
 
 type CallResult = Result<(), PluginStatus>;
 
@@ -95,24 +98,83 @@ impl Context {
     /// `zp_http`.
     pub(crate) fn http(&mut self, bytes: &[u8]) -> Result<u64, PluginStatus> {
         self.check_grant(CAP_HTTP)?;
-        let request = Request::read(bytes).map_err(|malformed| {
+        let read = Request::read(bytes).and_then(|request| Ok((request, FileRange::read(bytes)?)));
+        let (request, range) = read.map_err(|malformed| {
             self.refuse("malformed", malformed.status(), &malformed.to_string())
         })?;
-        if self.requests.len() >= PLUGIN_HTTP_MAX {
-            return Err(self.refuse("http_busy", PluginStatus::Busy, "too many requests"));
-        }
+        self.check_room()?;
+        let file = range.map(|range| self.file(&range)).transpose()?;
         let target: Target = request
             .url
             .parse()
             .map_err(|text: String| self.refuse("http_url", PluginStatus::Invalid, &text))?;
         let message_max = self.setting.limits.message.0 as usize;
-        let prepared = http::prepare(&request, target, &self.setting.grants, message_max);
+        let prepared = http::prepare(&request, file, target, &self.setting.grants, message_max);
         let prepared =
             prepared.map_err(|wrong| self.refuse(wrong.reason, wrong.status, &wrong.text))?;
         let token = self.token();
         self.push(Effect::Http { token, request: Box::new(prepared) })?;
         self.requests.insert(token);
         Ok(token)
+    }
+
+    /// Checks that another request or lookup may begin.
+    fn check_room(&mut self) -> CallResult {
+        if self.requests.len() >= PLUGIN_HTTP_MAX {
+            return Err(self.refuse("http_busy", PluginStatus::Busy, "too many requests"));
+        }
+        Ok(())
+    }
+
+    /// Checks that the instance may send a file.
+    fn file(&mut self, range: &FileRange<'_>) -> Result<http::FileBody, PluginStatus> {
+        self.check_grant(CAP_FILES)?;
+        let Some(directory) = self.directories.above(range.path) else {
+            let text = format!("{} is not in a snapshot that the plugin was told", range.path);
+            return Err(self.refuse("not_granted", PluginStatus::Denied, &text));
+        };
+        Ok(http::FileBody::new(directory, range))
+    }
+
+    /// `zp_resolve`.
+    pub(crate) fn resolve(&mut self, kind: u32, name: &[u8]) -> Result<u64, PluginStatus> {
+        self.check_grant(CAP_DNS)?;
+        let Some(kind) = RecordType::from_code(kind) else {
+            let text = format!("{kind} is not a ZP_DNS_* type");
+            return Err(self.refuse("malformed", PluginStatus::Invalid, &text));
+        };
+        // The names of services have underscores, and a full name ends with a dot.
+        let is_name = |name: &&str| {
+            let is_odd = |c: char| !c.is_ascii_graphic() || c == '\\';
+            (1..=HOST_BYTES + 1).contains(&name.len()) && !name.contains(is_odd)
+        };
+        let Some(name) = str::from_utf8(name).ok().filter(is_name) else {
+            return Err(self.refuse("dns_name", PluginStatus::Invalid, "the name is not valid"));
+        };
+        let grant = self.setting.grants.dns.iter().find(|grant| grant.allows(name));
+        let Some(grant) = grant.cloned() else {
+            let text = format!("no grant to look up {name}");
+            return Err(self.refuse("not_granted", PluginStatus::Denied, &text));
+        };
+        self.check_room()?;
+        let (token, lookup) = (self.token(), Lookup { kind, name: name.to_owned(), grant });
+        self.push(Effect::Resolve { token, lookup: Box::new(lookup) })?;
+        self.requests.insert(token);
+        Ok(token)
+    }
+
+    /// `zp_partition_of`.
+    pub(crate) fn partition_of(&mut self, table: u32, name: &[u8]) -> Result<u32, PluginStatus> {
+        self.check_phase()?;
+        if self.kinds & (1 << KIND_MIGRATION) == 0 {
+            let text = "only a migration strategy may ask for partitions";
+            return Err(self.refuse("kind", PluginStatus::Unsupported, text));
+        }
+        let (Ok(table), Ok(name)) = (u16::try_from(table), str::from_utf8(name)) else {
+            let text = "the table is above 65535, or the symbol's name is not UTF-8";
+            return Err(self.refuse("malformed", PluginStatus::Invalid, text));
+        };
+        self.setting.partitions.find(table, name).ok_or(PluginStatus::NotFound)
     }
 
     /// `zp_udp_bind`.

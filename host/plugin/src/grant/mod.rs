@@ -8,19 +8,26 @@
 //! | `kv` or `kv=1MiB` | keys and values that survive restarts |
 //! | `http=GET,POST https://host:443/path*;ca=FILE` | matching requests; a star makes a prefix |
 //! | `secret=NAME=file:PATH@https://host:443` | `${secret:NAME}` in requests to that origin |
+//! | `sigv4=REGION/SERVICE=file:PATH@https://host:443` | requests to that origin are signed |
+//! | `files` | the files of the snapshots that it is told, as bodies of requests |
+//! | `dns=NAME,NAME` | lookups of these names |
 //! | `udp=bind ADDR peers NET,NET` | sockets at that address, to and from these networks |
 
+mod dns;
 mod http;
 mod secret;
+mod sigv4;
 mod udp;
 
+pub use dns::DnsGrant;
 pub use http::{HttpGrant, Origin, Target};
 pub use secret::SecretGrant;
+pub use sigv4::{Credentials, SigningGrant};
 pub use udp::UdpGrant;
 
 use core::fmt;
 use core::str::FromStr;
-use zepto_abi::plugin::{CAP_HTTP, CAP_KV, CAP_METRIC, CAP_RANDOM, CAP_UDP};
+use zepto_abi::plugin::{CAP_DNS, CAP_FILES, CAP_HTTP, CAP_KV, CAP_METRIC, CAP_RANDOM, CAP_UDP};
 use zepto_core::limits::{PLUGIN_KV_BYTES_DEFAULT, PLUGIN_KV_BYTES_MAX};
 use zepto_core::size::Size;
 
@@ -37,6 +44,12 @@ pub enum Grant {
     Http(HttpGrant),
     /// A secret that the host fills in.
     Secret(SecretGrant),
+    /// Credentials with which the host signs requests.
+    Signing(SigningGrant),
+    /// The files of snapshots, as bodies of requests.
+    Files,
+    /// Lookups in DNS.
+    Dns(DnsGrant),
     /// A UDP socket.
     Udp(UdpGrant),
 }
@@ -57,10 +70,14 @@ impl FromStr for Grant {
             },
             ("http", _) => needed()?.parse().map(Self::Http),
             ("secret", _) => needed()?.parse().map(Self::Secret),
+            ("sigv4", _) => needed()?.parse().map(Self::Signing),
+            ("files", None) => Ok(Self::Files),
+            ("dns", _) => needed()?.parse().map(Self::Dns),
             ("udp", _) => needed()?.parse().map(Self::Udp),
             _ => Err(format!(
                 "grant {text:?}: there is random, metric, kv[=SIZE], http=METHODS URL, \
-                 secret=NAME=file:PATH@ORIGIN and udp=bind ADDR peers NETWORKS"
+                 secret=NAME=file:PATH@ORIGIN, sigv4=REGION/SERVICE=file:PATH@ORIGIN, files, \
+                 dns=NAME and udp=bind ADDR peers NETWORKS"
             )),
         }
     }
@@ -74,6 +91,9 @@ impl fmt::Display for Grant {
             Self::Kv(size) => write!(f, "kv={size}"),
             Self::Http(grant) => write!(f, "http={grant}"),
             Self::Secret(grant) => write!(f, "secret={grant}"),
+            Self::Signing(grant) => write!(f, "sigv4={grant}"),
+            Self::Files => f.write_str("files"),
+            Self::Dns(grant) => write!(f, "dns={grant}"),
             Self::Udp(grant) => write!(f, "udp={grant}"),
         }
     }
@@ -90,6 +110,10 @@ pub struct Grants {
     pub http: Vec<HttpGrant>,
     /// Secrets that the host fills in.
     pub secrets: Vec<SecretGrant>,
+    /// Credentials with which the host signs requests.
+    pub signing: Vec<SigningGrant>,
+    /// Lookups in DNS.
+    pub dns: Vec<DnsGrant>,
     /// UDP sockets.
     pub udp: Vec<UdpGrant>,
     caps: u64,
@@ -115,6 +139,15 @@ impl Grants {
                     all.udp.push(grant.clone());
                     CAP_UDP
                 }
+                Grant::Files => CAP_FILES,
+                Grant::Dns(grant) => {
+                    all.dns.push(grant.clone());
+                    CAP_DNS
+                }
+                Grant::Signing(grant) => {
+                    all.signing.push(grant.clone());
+                    0
+                }
                 Grant::Secret(grant) => {
                     all.secrets.push(grant.clone());
                     0
@@ -139,6 +172,9 @@ mod tests {
         for text in [
             "random",
             "metric",
+            "files",
+            "sigv4=eu-west-1/s3=env@https://b.example:443",
+            "sigv4=auto/s3=file:/etc/keys#backup@http://10.0.0.9:8333",
             "kv=1MiB",
             "http=GET https://10.96.0.1:443/api/v1/*;ca=/var/run/ca.crt",
             "http=GET,POST http://consul.service:8500/v1/health",

@@ -5,7 +5,7 @@ use core::fmt;
 use core::str::FromStr;
 use std::fs::File;
 use std::io::Read;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use zepto_core::limits::PLUGIN_SECRET_BYTES_MAX;
 
 /// A secret for one origin. It is in a file, which is read again for each request.
@@ -18,6 +18,18 @@ pub struct SecretGrant {
     path: PathBuf,
 }
 
+/// The text of a file with secrets.
+pub(super) fn read_file(path: &Path) -> Result<String, String> {
+    let file = File::open(path).map_err(|error| error.to_string())?;
+    let mut text = String::new();
+    let mut limited = file.take(PLUGIN_SECRET_BYTES_MAX + 1);
+    limited.read_to_string(&mut text).map_err(|error| error.to_string())?;
+    if text.len() as u64 > PLUGIN_SECRET_BYTES_MAX {
+        return Err(format!("more than {PLUGIN_SECRET_BYTES_MAX} bytes"));
+    }
+    Ok(text)
+}
+
 impl SecretGrant {
     /// The secret, without white space around it.
     ///
@@ -26,13 +38,7 @@ impl SecretGrant {
     pub fn read(&self) -> Result<String, String> {
         let failed =
             |text: String| format!("secret {:?}: {}: {text}", self.name, self.path.display());
-        let file = File::open(&self.path).map_err(|error| failed(error.to_string()))?;
-        let mut text = String::new();
-        let mut limited = file.take(PLUGIN_SECRET_BYTES_MAX + 1);
-        limited.read_to_string(&mut text).map_err(|error| failed(error.to_string()))?;
-        if text.len() as u64 > PLUGIN_SECRET_BYTES_MAX {
-            return Err(failed(format!("more than {PLUGIN_SECRET_BYTES_MAX} bytes")));
-        }
+        let text = read_file(&self.path).map_err(failed)?;
         let text = text.trim();
         if text.is_empty() || text.contains(|c: char| c.is_control() || !c.is_ascii()) {
             return Err(failed("empty, or not one line of ASCII".into()));

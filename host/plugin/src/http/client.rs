@@ -1,16 +1,20 @@
 //! Makes one request over its own connection: to a checked address, without redirects and without
 //! a proxy, with TLS by rustls.
 
+use super::body::{Body, Stream};
 use super::prepare::Prepared;
+use super::sign::{Signed, sign};
 use core::time::Duration;
-use http_body_util::{BodyExt, Full};
+use http_body_util::BodyExt;
 use hyper::body::{Bytes, Incoming};
 use hyper::client::conn::http1;
-use hyper::header::HOST;
+use hyper::header::{CONTENT_LENGTH, HOST};
+use hyper::http::{HeaderMap, Method};
 use hyper_util::rt::TokioIo;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, RootCertStore};
+use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
@@ -103,6 +107,8 @@ async fn exchange(
     parts: &PartSender<'_>,
 ) -> Result<(), HttpError> {
     let origin = &request.target.origin;
+    // First, since hashing a file takes time, and servers close idle connections.
+    let message = message(request).await?;
     let stream = connect(request).await?;
     let (mut sender, _connection) = if origin.is_tls {
         let name = ServerName::try_from(origin.host.clone()).map_err(io)?;
@@ -114,17 +120,7 @@ async fn exchange(
     } else {
         handshake(stream).await?
     };
-    let mut message = hyper::Request::builder()
-        .method(request.method.clone())
-        .uri(&request.target.path_and_query)
-        .header(HOST, origin.authority());
-    let headers = request.headers.clone();
-    let headers = tokio::task::spawn_blocking(move || headers.fill()).await;
-    for (name, value) in headers.map_err(io)?.map_err(io)? {
-        message = message.header(name, value);
-    }
-    let body = Full::new(Bytes::copy_from_slice(&request.body));
-    let answer = sender.send_request(message.body(body).map_err(io)?).await.map_err(io)?;
+    let answer = sender.send_request(message).await.map_err(with_cause)?;
     let head = answer.headers().iter().map(|(name, value)| {
         (name.as_str().to_owned(), String::from_utf8_lossy(value.as_bytes()).into_owned())
     });
@@ -140,6 +136,46 @@ async fn exchange(
         let part = Part { code: status, flags, headers: head, body, status: PluginStatus::Ok };
         let _gone = parts.send(part).await;
         Ok(())
+    }
+}
+
+/// The request with its secrets, its body and its signature.
+async fn message(request: &Prepared) -> Result<hyper::Request<Stream>, HttpError> {
+    let Prepared { method, target, .. } = request;
+    let body = match &request.file {
+        None => Body::Bytes(Bytes::copy_from_slice(&request.body)),
+        Some(file) => Body::open(file).await.map_err(|error| match error.kind() {
+            ErrorKind::NotFound => failure(PluginStatus::NotFound, error),
+            _ => io(error),
+        })?,
+    };
+    let (own, signing) = (request.headers.clone(), request.signing.clone());
+    let secrets = tokio::task::spawn_blocking(move || {
+        Ok::<_, String>((own.fill()?, signing.map(|grant| grant.read()).transpose()?))
+    });
+    let (own, key) = secrets.await.map_err(io)?.map_err(io)?;
+    let mut headers = HeaderMap::new();
+    headers.insert(HOST, target.origin.authority().try_into().map_err(io)?);
+    headers.extend(own);
+    if let Some((grant, key)) = request.signing.as_ref().zip(key) {
+        let body = body.hash().await.map_err(io)?;
+        let signed = Signed { method, target, body, time: jiff::Timestamp::now() };
+        sign(&mut headers, &signed, grant, &key).map_err(io)?;
+    }
+    if body.len() > 0 || [Method::PUT, Method::POST].contains(method) {
+        headers.insert(CONTENT_LENGTH, body.len().into());
+    }
+    let message = hyper::Request::builder().method(method).uri(&target.path_and_query);
+    let mut message = message.body(body.into_stream()).map_err(io)?;
+    *message.headers_mut() = headers;
+    Ok(message)
+}
+
+/// The errors of hyper name only the step that has failed.
+fn with_cause(error: hyper::Error) -> HttpError {
+    match core::error::Error::source(&error) {
+        Some(cause) => io(format!("{error}: {cause}")),
+        None => io(error),
     }
 }
 
@@ -198,7 +234,7 @@ impl Drop for Connection {
     }
 }
 
-async fn handshake<S>(stream: S) -> Result<(http1::SendRequest<Full<Bytes>>, Connection), HttpError>
+async fn handshake<S>(stream: S) -> Result<(http1::SendRequest<Stream>, Connection), HttpError>
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {

@@ -1,7 +1,8 @@
 //! Checks a request against the grants before it is sent. Secrets are filled in only when it is
 //! sent, only into header values, and only for their own origin.
 
-use crate::grant::{Grants, SecretGrant, Target};
+use super::FileBody;
+use crate::grant::{Grants, SecretGrant, SigningGrant, Target};
 use crate::vet::Rejected;
 use core::fmt;
 use core::time::Duration;
@@ -42,6 +43,9 @@ pub struct Prepared {
     pub(super) target: Target,
     pub(super) headers: Headers,
     pub(super) body: Vec<u8>,
+    /// The file that is sent in place of `body`.
+    pub(super) file: Option<FileBody>,
+    pub(super) signing: Option<SigningGrant>,
     pub(super) ca: Option<PathBuf>,
     pub(super) timeout: Duration,
     /// Size limit of the answer's body.
@@ -116,6 +120,7 @@ impl Headers {
 /// The reason why the request is refused.
 pub fn prepare(
     request: &Request<'_>,
+    file: Option<FileBody>,
     target: Target,
     grants: &Grants,
     message_max: usize,
@@ -129,6 +134,9 @@ pub fn prepare(
     if elsewhere.iter().any(|bytes| contains(bytes, SECRET.as_bytes())) {
         return Err(denied("a secret is allowed only in a header's value".into()));
     }
+    if file.is_some() && !request.body.is_empty() {
+        return Err(invalid("a request has a body or a file, not both".into()));
+    }
     let wanted = match request.timeout_ms {
         0 => PLUGIN_HTTP_TIMEOUT_MS,
         ms => u64::from(ms).min(PLUGIN_HTTP_TIMEOUT_MS_MAX),
@@ -138,6 +146,8 @@ pub fn prepare(
         method: method.map_err(|error| invalid(error.to_string()))?,
         headers: Headers::check(request, &target, grants)?,
         body: request.body.to_vec(),
+        file,
+        signing: grants.signing.iter().find(|grant| grant.origin == target.origin).cloned(),
         ca: allowed.ca.clone(),
         timeout: Duration::from_millis(wanted),
         body_max: match request.max_body as usize {
@@ -211,7 +221,7 @@ mod tests {
         let method = if body.is_empty() { "GET" } else { "POST" };
         let headers = headers.to_vec();
         let request = Request { method, url, headers, body, ..Request::default() };
-        prepare(&request, url.parse().unwrap(), &Grants::of(&grants), 1 << 20)
+        prepare(&request, None, url.parse().unwrap(), &Grants::of(&grants), 1 << 20)
     }
 
     fn refused(url: &str, headers: &[(&str, &str)], body: &[u8], text: &str) {

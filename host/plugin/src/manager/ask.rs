@@ -18,6 +18,8 @@ pub enum NoReply {
     /// The plugin refused, or failed.
     #[error("{why}")]
     Refused {
+        /// Its status.
+        status: i32,
         /// Its reason.
         why: String,
         /// The message that came with the refusal, or nothing.
@@ -95,7 +97,7 @@ pub(super) async fn ask_and_wait(
     until: Nanos,
     outcomes: &mut Vec<Outcome>,
 ) -> Result<Vec<u8>, NoReply> {
-    let ended = |fault: Fault| NoReply::Refused { why: fault.to_string(), bytes: Vec::new() };
+    let ended = |fault: Fault| refused(PluginStatus::Panic.code(), &fault.to_string(), Vec::new());
     let mut outcome = live.deliver(delivery).await.map_err(ended)?;
     let token = outcome.question.ok_or(NoReply::Busy)?;
     let at_once = outcome.status.filter(|status| *status < 0);
@@ -134,6 +136,6 @@ pub(super) fn refused(status: i32, own: &str, bytes: Vec<u8>) -> NoReply {
     let text = if own.is_empty() { text.to_owned() } else { own.to_owned() };
     match status == PluginStatus::Unsupported.code() {
         true => NoReply::Unsupported(text),
-        false => NoReply::Refused { why: text, bytes },
+        false => NoReply::Refused { status, why: text, bytes },
     }
 }

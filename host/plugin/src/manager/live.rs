@@ -3,6 +3,7 @@
 use super::timers::Timers;
 use super::worker::{self, Job, Spawn};
 use crate::context::{Effect, Setting};
+use crate::dns::{self, Lookup};
 use crate::error::LoadError;
 use crate::grant::UdpGrant;
 use crate::http::{Part, Prepared, perform};
@@ -83,6 +84,7 @@ pub(super) struct Live {
     requests: BTreeMap<u64, Task>,
     sockets: BTreeMap<u64, (Arc<UdpSocket>, Task)>,
     parts: Queue<(u64, Part)>,
+    answers: Queue<Delivery>,
     datagrams: Queue<Datagram>,
     /// Sockets that could not be bound. The plugin still has to get an event for each.
     gone: Vec<u64>,
@@ -124,6 +126,7 @@ impl Live {
             requests: BTreeMap::new(),
             sockets: BTreeMap::new(),
             parts: mpsc::channel(PLUGIN_HTTP_QUEUE_MAX),
+            answers: mpsc::channel(PLUGIN_HTTP_QUEUE_MAX),
             datagrams: mpsc::channel(PLUGIN_QUEUE_MAX),
             gone: Vec::new(),
             dropped: Arc::default(),
@@ -195,6 +198,7 @@ impl Live {
         }
         self.gone.clear();
         self.parts = mpsc::channel(PLUGIN_HTTP_QUEUE_MAX);
+        self.answers = mpsc::channel(PLUGIN_HTTP_QUEUE_MAX);
         self.datagrams = mpsc::channel(PLUGIN_QUEUE_MAX);
     }
 
@@ -229,8 +233,9 @@ impl Live {
             tokio::select! {
                 () = tokio::time::sleep(pause) => {}
                 () = self.wake.notified() => return Delivery::wake(),
-                // `self` has a sender for each queue, so neither queue ends.
+                // `self` has a sender for each queue, so no queue ends.
                 Some((token, part)) = self.parts.1.recv() => return Delivery::http(token, &part),
+                Some(answer) = self.answers.1.recv() => return answer,
                 Some((token, from, bytes)) = self.datagrams.1.recv() => {
                     return Delivery::datagram(token, &from.to_string(), &bytes);
                 }
@@ -242,6 +247,9 @@ impl Live {
     fn waiting(&mut self) -> Option<Delivery> {
         if let Ok((token, part)) = self.parts.1.try_recv() {
             return Some(Delivery::http(token, &part));
+        }
+        if let Ok(answer) = self.answers.1.try_recv() {
+            return Some(answer);
         }
         let (token, from, bytes) = self.datagrams.1.try_recv().ok()?;
         Some(Delivery::datagram(token, &from.to_string(), &bytes))
@@ -271,6 +279,7 @@ impl Live {
                     }
                 }
                 Effect::Http { token, request } => self.request(token, request),
+                Effect::Resolve { token, lookup } => self.resolve(token, lookup),
                 Effect::Bind { token, address, grant } => self.bind(token, address, grant).await,
                 Effect::Send { token, to, bytes } => self.send(token, to, &bytes),
             }
@@ -294,10 +303,29 @@ impl Live {
     }
 
     fn request(&mut self, token: u64, request: Box<Prepared>) {
-        self.requests.retain(|_, task| !task.0.is_finished());
         let queue = self.parts.0.clone();
-        let task = tokio::spawn(async move { perform(&request, token, &queue).await });
-        self.requests.insert(token, Task(task));
+        self.spawn(token, async move { perform(&request, token, &queue).await });
+    }
+
+    fn resolve(&mut self, token: u64, lookup: Box<Lookup>) {
+        let queue = self.answers.0.clone();
+        self.spawn(token, async move {
+            let answer = dns::resolve(&lookup).await;
+            // The instance may have ended.
+            drop(queue.send(Delivery::dns(token, &answer)).await);
+        });
+    }
+
+    fn spawn(&mut self, token: u64, work: impl Future<Output = ()> + Send + 'static) {
+        self.requests.retain(|_, task| !task.0.is_finished());
+        self.requests.insert(token, Task(tokio::spawn(work)));
+    }
+
+    /// Whether a request or a lookup runs, or its answer waits.
+    pub fn is_requesting(&self) -> bool {
+        self.requests.values().any(|task| !task.0.is_finished())
+            || !self.parts.1.is_empty()
+            || !self.answers.1.is_empty()
     }
 
     async fn bind(&mut self, token: u64, address: SocketAddr, grant: UdpGrant) {

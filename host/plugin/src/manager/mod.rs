@@ -45,7 +45,7 @@ const TALLY_EVERY_NS: u64 = 1_000_000_000;
 const MS: u64 = 1_000_000;
 
 /// Refusals because of limits and grants. Other refusals show that a plugin violates the interface.
-const HARMLESS_REFUSALS: [&str; 11] = [
+const HARMLESS_REFUSALS: [&str; 12] = [
     "log_lines",
     "http_busy",
     "udp_busy",
@@ -56,6 +56,7 @@ const HARMLESS_REFUSALS: [&str; 11] = [
     "not_granted",
     "not_serving",
     "http_url",
+    "dns_name",
     "udp_address",
 ];
 
@@ -71,6 +72,8 @@ pub enum Command {
     Ask(Delivery, Reply),
     /// Deliver an event.
     Deliver(Delivery),
+    /// Say whether the plugin waits for the answer to a request.
+    IsRequesting(oneshot::Sender<bool>),
     /// Stop the plugin.
     Stop(oneshot::Sender<()>),
 }
@@ -245,6 +248,9 @@ impl Manager {
             Command::Configure(json, reply) => drop(reply.send(self.configure(json).await)),
             Command::Ask(delivery, reply) => self.ask(delivery, reply).await,
             Command::Deliver(delivery) => self.deliver(delivery).await,
+            Command::IsRequesting(reply) => {
+                let _gone = reply.send(self.live.as_ref().is_some_and(Live::is_requesting));
+            }
             Command::Stop(_) => {}
         }
     }

@@ -62,6 +62,7 @@ impl Manager {
         }
         taken.map_err(|why| why.to_string())?;
         tracing::info!(plugin = self.parts.setting.name, "new configuration");
+        self.report.send_modify(|report| report.configurations += 1);
         // Later instances open with it.
         self.parts.opening.config = json;
         Ok(())

@@ -57,6 +57,12 @@ pub struct Report {
     pub version: String,
     /// Its kinds.
     pub kinds: Vec<&'static str>,
+    /// `FLAG_*` of its descriptor.
+    pub flags: u32,
+    /// The minor version of the header that it was built with.
+    pub minor: u16,
+    /// New configurations that it has accepted.
+    pub configurations: u64,
     /// Events delivered.
     pub events: u64,
     /// Events that it answered with an error.
@@ -109,6 +115,7 @@ impl Report {
         self.target = loaded.target().text();
         self.version = format!("{} {}", loaded.info.name, loaded.info.version);
         self.kinds = kind_names(loaded.info.kinds);
+        (self.flags, self.minor) = (loaded.info.flags, loaded.info.abi_minor);
     }
 
     /// Refused calls of all instances, for every reason.

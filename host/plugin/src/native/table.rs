@@ -49,11 +49,10 @@ macro_rules! table {
             major: u16,
             minor: u16,
             $($name: extern "C" fn(u64 $(, $type)*) -> i32,)*
-            wake: extern "C" fn(u64) -> i32,
         }
 
-        /// The table that all native plugins get.
-        pub(super) static HOST_API: HostApi = HostApi {
+        /// The functions for the thread that the host has called.
+        const IN_HANDLER: HostApi = HostApi {
             struct_size: size_of::<HostApi>() as u32,
             major: ABI_MAJOR,
             minor: ABI_MINOR,
@@ -65,18 +64,18 @@ macro_rules! table {
                 }
                 $name
             },)*
-            wake: {
-                // The only function that any thread may call.
-                extern "C" fn from_any_thread(handle: u64) -> i32 {
-                    guarded(|| wake(handle))
-                }
-                from_any_thread
-            },
         };
     };
 }
 
 calls::host_functions!(table);
+
+/// The table that all native plugins get.
+pub(super) static HOST_API: HostApi = HostApi { wake: wake_from_any_thread, ..IN_HANDLER };
+
+extern "C" fn wake_from_any_thread(handle: u64) -> i32 {
+    guarded(|| wake(handle))
+}
 
 /// Catches a panic of the host, which must not unwind through the plugin's code.
 fn guarded(call: impl FnOnce() -> i32) -> i32 {

@@ -82,3 +82,13 @@ pub fn kv_del(ctx: u64, key: &[u8]) -> i32 {
 pub fn metric(ctx: u64, kind: u32, name: &[u8], value: i64) -> i32 {
     host!(metric(ctx, kind, name.as_ptr(), name.len() as u32, value))
 }
+
+/// `zp_resolve`.
+pub fn resolve(ctx: u64, kind: u32, name: &[u8], token: &mut u64) -> i32 {
+    host!(resolve(ctx, kind, name.as_ptr(), name.len() as u32, token))
+}
+
+/// `zp_partition_of`.
+pub fn partition_of(ctx: u64, table: u32, name: &[u8], partition: &mut u64) -> i32 {
+    host!(partition_of(ctx, table, name.as_ptr(), name.len() as u32, partition))
+}

@@ -1,7 +1,8 @@
 //! The host functions of a native plugin: a table that the host passes to `zp_plugin_bind_v1`.
 
 use core::ffi::c_void;
-use core::sync::atomic::{AtomicPtr, Ordering};
+use core::mem::{MaybeUninit, offset_of};
+use std::sync::OnceLock;
 use zepto_abi::plugin::{ABI_MAJOR, PluginStatus};
 
 macro_rules! table {
@@ -13,7 +14,6 @@ macro_rules! table {
             major: u16,
             minor: u16,
             $(pub(super) $name: Option<unsafe extern "C" fn(u64 $(, $type)*) -> i32>,)*
-            wake: Option<unsafe extern "C" fn(u64) -> i32>,
         }
     };
 }
@@ -28,8 +28,8 @@ struct Head {
     _minor: u16,
 }
 
-/// The host's table. It is null until the host calls [`bind`], such as in unit tests.
-static TABLE: AtomicPtr<Table> = AtomicPtr::new(core::ptr::null_mut());
+/// A copy of the host's table. There is none until the host calls [`bind`], such as in unit tests.
+static TABLE: OnceLock<Table> = OnceLock::new();
 
 /// `zp_plugin_bind_v1`.
 ///
@@ -42,18 +42,21 @@ pub unsafe fn bind(table: *const c_void) -> i32 {
     }
     // SAFETY: every version of the table begins with these 8 bytes, and they never change.
     let head = unsafe { table.cast::<Head>().read() };
-    // A table with all functions of this version has the same minor version or a newer one.
-    if head.major != ABI_MAJOR || (head.struct_size as usize) < size_of::<Table>() {
+    let size = size_of::<Table>().min(head.struct_size as usize & !7);
+    if head.major != ABI_MAJOR || size < offset_of!(Table, resolve) {
         return PluginStatus::Version.code();
     }
-    TABLE.store(table.cast_mut(), Ordering::Release);
+    // The functions that an older host lacks stay `None`.
+    let mut copy = MaybeUninit::<Table>::zeroed();
+    // SAFETY: both tables have at least `size` bytes, and the copy is a new variable.
+    unsafe { core::ptr::copy_nonoverlapping(table.cast::<u8>(), copy.as_mut_ptr().cast(), size) };
+    // SAFETY: each field is the host's, or zero, which is valid for all of them.
+    TABLE.get_or_init(|| unsafe { copy.assume_init() });
     PluginStatus::Ok.code()
 }
 
 pub(super) fn table() -> Option<&'static Table> {
-    let table = TABLE.load(Ordering::Acquire);
-    // SAFETY: the pointer is null, or `bind` has checked it. The table is never freed or changed.
-    unsafe { table.as_ref() }
+    TABLE.get()
 }
 
 /// Calls a host function.

@@ -9,6 +9,7 @@ macro_rules! imports {
     };
 }
 
+#[allow(dead_code, reason = "the SDK does not use `wake`")]
 pub(super) mod raw {
     host_functions!(imports);
 }
@@ -27,5 +28,7 @@ pub fn log_panics(ctx: u64) {
     std::panic::set_hook(Box::new(move |panic| {
         let text = panic.to_string();
         let _left_out = super::calls::log(ctx, zepto_abi::plugin::LOG_ERROR, text.as_bytes());
+        let status = zepto_abi::plugin::PluginStatus::Panic.code();
+        let _left_out = super::calls::set_error(ctx, status, text.as_bytes());
     }));
 }

@@ -2,7 +2,7 @@
 //! not use it directly.
 
 /// Passes the signatures of the host functions, in the order of `zepto_plugin.h`, to a macro. Each
-/// target declares them in its own way. `wake` is left out because the SDK does not use it.
+/// target declares them in its own way.
 macro_rules! host_functions {
     ($with:ident) => {
         $with! {
@@ -22,6 +22,9 @@ macro_rules! host_functions {
             kv_put(k: *const u8, kn: u32, v: *const u8, vn: u32);
             kv_del(k: *const u8, kn: u32);
             metric(kind: u32, p: *const u8, n: u32, value: i64);
+            wake();
+            resolve(kind: u32, p: *const u8, n: u32, out: *mut u64);
+            partition_of(table: u32, p: *const u8, n: u32, out: *mut u64);
         }
     };
 }

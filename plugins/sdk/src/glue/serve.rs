@@ -8,7 +8,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use zepto_abi::plugin::{self as abi, PluginStatus};
 use zepto_message::{
-    Datagram, Details, Event, Open, PlanRequest, Response, Snap, SnapDetails, SnapFiles, VetoAnswer,
+    Datagram, Details, Event, Open, PlanRequest, Records, Response, Snap, SnapDetails, SnapFiles,
+    SnapKept, VetoAnswer,
 };
 
 /// Maximum number of elements in a list of the host.
@@ -136,7 +137,7 @@ fn handle<P: Plugin>(plugin: &mut P, host: &Host, event: &Event<'_>) -> Result<(
     let malformed = |error: zepto_message::Malformed| Error::new(error.status(), error.to_string());
     let status = || PluginStatus::from_code(event.status).unwrap_or(PluginStatus::Internal);
     let snap = || Snap::read(event.body).map_err(malformed);
-    if matches!(event.kind, abi::EV_SNAP_BEGIN..=abi::EV_SNAP_DELETE) {
+    if matches!(event.kind, abi::EV_SNAP_BEGIN..=abi::EV_SNAP_KEPT) {
         plugin.snapshot_details(host, &SnapDetails::read(event.body).map_err(malformed)?);
     }
     if matches!(event.kind, abi::EV_SNAP_PREPARED | abi::EV_SNAP_COMMIT) {
@@ -166,12 +167,17 @@ fn handle<P: Plugin>(plugin: &mut P, host: &Host, event: &Event<'_>) -> Result<(
             let datagram = Datagram::read(event.body).map_err(malformed)?;
             plugin.datagram(host, Token(event.token), &datagram)
         }
+        abi::EV_DNS => {
+            let records = Records::read(event.body, ITEMS_MAX).map_err(malformed)?;
+            plugin.resolved(host, Token(event.token), status(), &records)
+        }
         abi::EV_WAKE => plugin.wake(host),
         abi::EV_DISC_RESYNC => plugin.resync(host),
         abi::EV_MIG_PLAN => answer(host, event, |host| {
             let request = PlanRequest::read(event.body, ITEMS_MAX).map_err(malformed)?;
             let details = Details::read(event.body, ITEMS_MAX).map_err(malformed)?;
-            plugin.schedule(host, &request, &details).map(|schedule| schedule.write())
+            let schedule = plugin.schedule(host, &request, &details)?;
+            Ok(schedule.write_with(plugin.rest()))
         }),
         abi::EV_MIG_REFUSED => plugin.refused(host, &String::from_utf8_lossy(event.body)),
         abi::EV_MIG_RESULT => plugin.moved(host, event.token, status()),
@@ -195,6 +201,11 @@ fn handle<P: Plugin>(plugin: &mut P, host: &Host, event: &Event<'_>) -> Result<(
         abi::EV_SNAP_DELETE => {
             answer(host, event, |host| no_bytes(plugin.snapshot_deletes(host, &snap()?)))
         }
+        abi::EV_SNAP_KEPT => answer(host, event, |host| {
+            let kept = SnapKept::read(event.body).map_err(malformed)?;
+            let files = SnapFiles::read(event.body, ITEMS_MAX).map_err(malformed)?;
+            no_bytes(plugin.snapshot_kept(host, &kept, &files))
+        }),
         abi::EV_SNAP_RESTORE => {
             answer(host, event, |host| no_bytes(plugin.snapshot_restores(host, &snap()?)))
         }

@@ -2,6 +2,9 @@
 //! operator gives none. A preset applies only to the exact content of a stock module; another file
 //! with the same name gets nothing.
 
+mod dns;
+mod s3;
+
 use crate::config::{Config, ConfigError};
 use serde_json::{Map, Value, json};
 use std::net::{IpAddr, SocketAddr, UdpSocket};
@@ -49,6 +52,8 @@ pub fn apply(config: &mut Config, place: &Place<'_>) -> Result<(), ConfigError> 
         match stock::which(file.sha256) {
             Some("k8s") => kubernetes(config, plugin, place)?,
             Some("gossip") => gossip(config, plugin)?,
+            Some("dns") => dns::apply(config, plugin)?,
+            Some("s3") => s3::apply(plugin, place)?,
             _ => return Ok(()),
         }
         if plugin.grants.len() > asked {

@@ -1,0 +1,161 @@
+//! The preset of `s3.wasm`: the URL of a bucket, and the grants to upload there.
+
+use super::{Place, grant, invalid, object};
+use crate::config::ConfigError;
+use serde::Deserialize;
+use serde_json::{Value, json};
+use zepto_plugin::config::PluginConfig;
+use zepto_plugin::grant::{SigningGrant, Target};
+
+/// The region of servers that have none.
+const DEFAULT_REGION: &str = "us-east-1";
+
+/// What an operator writes.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Bucket {
+    bucket: String,
+    #[serde(default)]
+    prefix: String,
+    region: Option<String>,
+    endpoint: Option<String>,
+    credentials: Option<String>,
+    profile: Option<String>,
+    ca: Option<String>,
+    part_mib: Option<u32>,
+}
+
+pub(super) fn apply(plugin: &mut PluginConfig, place: &Place<'_>) -> Result<(), ConfigError> {
+    let (name, own) = (plugin.called(), object(plugin)?);
+    if own.contains_key("url") && !plugin.grants.is_empty() {
+        return Ok(());
+    }
+    let wrong = |why: String| invalid(format!("{name}: {why}"));
+    let bucket: Bucket = serde_json::from_value(Value::Object(own)).map_err(|error| {
+        wrong(format!(
+            "{error}; give --plugin-config {name}='{{\"bucket\": \"NAME\", \"region\": \
+             \"eu-west-1\"}}'"
+        ))
+    })?;
+    let var = |name: &str| (place.var)(name).filter(|value| !value.is_empty());
+    let (url, region) = bucket.url(&var).map_err(wrong)?;
+    let origin = url.parse::<Target>().map_err(wrong)?.origin;
+    plugin.config = json!({"url": url, "part_mib": bucket.part_mib});
+    if !plugin.grants.is_empty() {
+        return Ok(());
+    }
+    let source = bucket.source(&var).map_err(wrong)?;
+    let signing = format!("{region}/s3={source}@{origin}");
+    if source != "env" {
+        signing.parse::<SigningGrant>().map_err(wrong)?.read().map_err(wrong)?;
+    }
+    let ca = bucket.ca.map(|file| format!(";ca={file}")).unwrap_or_default();
+    let http = format!("http=HEAD,PUT,POST,DELETE {url}*{ca}");
+    grant(plugin, &[http, format!("sigv4={signing}"), "files".into(), "kv".into(), "metric".into()])
+}
+
+impl Bucket {
+    /// The URL of the prefix, which ends with a slash, and the region.
+    fn url(&self, var: &dyn Fn(&str) -> Option<String>) -> Result<(String, String), String> {
+        let Self { bucket, .. } = self;
+        let has_only = |text: &str, more: &str| {
+            text.chars().all(|c| c.is_ascii_alphanumeric() || more.contains(c))
+        };
+        if bucket.is_empty() || !has_only(bucket, ".-_") {
+            return Err(format!(
+                "{bucket:?} is not the name of a bucket; give only the name, and a folder as \
+                 \"prefix\""
+            ));
+        }
+        if !has_only(&self.prefix, ".-_/=") {
+            return Err("\"prefix\" may have letters, digits and . - _ / = only".into());
+        }
+        let folders = self.prefix.split('/').filter(|folder| !folder.is_empty());
+        let prefix: String = folders.map(|folder| folder.replace('=', "%3D") + "/").collect();
+        let given = |value: &Option<String>, names: [&str; 2]| {
+            value.clone().or_else(|| names.into_iter().find_map(var))
+        };
+        let region = given(&self.region, ["AWS_REGION", "AWS_DEFAULT_REGION"]);
+        if let Some(endpoint) = given(&self.endpoint, ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"]) {
+            let url = format!("{}/{bucket}/{prefix}", endpoint.trim_end_matches('/'));
+            return Ok((url, region.unwrap_or_else(|| DEFAULT_REGION.into())));
+        }
+        let region = region.ok_or(
+            "give the bucket's \"region\", or the \"endpoint\" of a server other than Amazon's",
+        )?;
+        // Amazon's certificates do not cover names with more dots.
+        let url = match bucket.contains('.') {
+            true => format!("https://s3.{region}.amazonaws.com/{bucket}/{prefix}"),
+            false => format!("https://{bucket}.s3.{region}.amazonaws.com/{prefix}"),
+        };
+        Ok((url, region))
+    }
+
+    /// Where the credentials are, as a grant names it.
+    fn source(&self, var: &dyn Fn(&str) -> Option<String>) -> Result<String, String> {
+        let is_named = self.credentials.is_some() || self.profile.is_some();
+        if !is_named && var("AWS_ACCESS_KEY_ID").is_some() {
+            let secret = var("AWS_SECRET_ACCESS_KEY").map(|_| "env".to_owned());
+            return secret.ok_or_else(|| "set AWS_SECRET_ACCESS_KEY, too".to_owned());
+        }
+        let at_home = var("HOME").map(|home| format!("{home}/.aws/credentials"));
+        let at_home = at_home.filter(|file| std::path::Path::new(file).exists());
+        let file = self.credentials.clone().or_else(|| var("AWS_SHARED_CREDENTIALS_FILE"));
+        let file = file.or(at_home).ok_or(
+            "there are no credentials; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or name a \
+             file like ~/.aws/credentials as \"credentials\"",
+        )?;
+        let profile = self.profile.clone().or_else(|| var("AWS_PROFILE"));
+        Ok(format!("file:{file}#{}", profile.as_deref().unwrap_or("default")))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The plugin after its preset, with variables such as `A=b`.
+    fn preset(config: Value, variables: &[&str]) -> Result<PluginConfig, String> {
+        let mut plugin = PluginConfig { config, ..PluginConfig::of("s3".into(), "s3.wasm".into()) };
+        let var = |name: &str| {
+            let mut pairs = variables.iter().filter_map(|pair| pair.split_once('='));
+            pairs.find(|(key, _)| *key == name).map(|(_, value)| value.to_owned())
+        };
+        apply(&mut plugin, &Place::of_process(&var)).map_err(|error| error.to_string())?;
+        Ok(plugin)
+    }
+
+    const KEY: [&str; 3] = ["AWS_ACCESS_KEY_ID=a", "AWS_SECRET_ACCESS_KEY=b", "AWS_REGION=r"];
+
+    #[test]
+    fn grants_reach_only_the_prefix() {
+        let plugin = preset(json!({"bucket": "ticks", "prefix": "/desk=a//x"}), &KEY).unwrap();
+        assert_eq!(plugin.config["url"], "https://ticks.s3.r.amazonaws.com/desk%3Da/x/");
+        let grants: Vec<String> = plugin.grants.iter().map(ToString::to_string).collect();
+        let origin = "https://ticks.s3.r.amazonaws.com:443";
+        assert_eq!(grants[0], format!("http=HEAD,PUT,POST,DELETE {origin}/desk%3Da/x/*"));
+        assert_eq!(grants[1], format!("sigv4=r/s3=env@{origin}"));
+        let url = |config| preset(config, &KEY).unwrap().config["url"].clone();
+        assert_eq!(url(json!({"bucket": "a.b"})), "https://s3.r.amazonaws.com/a.b/");
+        assert_eq!(url(json!({"bucket": "b", "endpoint": "http://h:1/"})), "http://h:1/b/");
+    }
+
+    #[test]
+    fn what_is_missing_is_named() {
+        for (config, variables, text) in [
+            (Value::Null, &KEY[..], "missing field `bucket`; give --plugin-config s3="),
+            (json!({"bucket": "b", "secret": "x"}), &KEY, "unknown field `secret`"),
+            (json!({"bucket": "s3://b/x"}), &KEY, "give only the name"),
+            (json!({"bucket": "b", "prefix": "a b"}), &KEY, "may have letters"),
+            (json!({"bucket": "b", "prefix": "a/.."}), &KEY, "must not have . or .."),
+            (json!({"bucket": "b", "endpoint": "h:1"}), &KEY, "h:1/b/"),
+            (json!({"bucket": "b"}), &KEY[..2], "\"region\""),
+            (json!({"bucket": "b"}), &KEY[1..], "there are no credentials"),
+            (json!({"bucket": "b", "region": "r"}), &KEY[..1], "AWS_SECRET_ACCESS_KEY, too"),
+            (json!({"bucket": "b", "credentials": "/no/keys"}), &KEY, "credentials /no/keys"),
+        ] {
+            let error = preset(config, variables).unwrap_err();
+            assert!(error.contains(text), "{error}");
+        }
+    }
+}

@@ -1,0 +1,1 @@
+//! Snapshot hook: uploads every snapshot to an S3 bucket.
