@@ -235,6 +235,8 @@ fn number(command: &Command) -> usize {
         Command::Return(_) => 24,
         Command::Journal(_) => 25,
         Command::Delete(_) => 26,
+        Command::Deploy(_) => 27,
+        Command::Strategy(_) => 28,
     }
 }
 

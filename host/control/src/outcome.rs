@@ -118,7 +118,9 @@ impl Subject {
             Command::Snapshot(_)
             | Command::Return(_)
             | Command::Journal(_)
-            | Command::Delete(_) => Vec::new(),
+            | Command::Delete(_)
+            | Command::Deploy(_)
+            | Command::Strategy(_) => Vec::new(),
             Command::Join { name, .. } => vec![match placement.member_named(name) {
                 Some(member) => Self::Member(member.id),
                 None => Self::Newcomer(name.clone()),

@@ -14,6 +14,7 @@ use core::time::Duration;
 use serde::{Deserialize, Serialize};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use zepto_core::lock::Lock;
+use zepto_core::topology::deploys::Deploys;
 use zepto_core::topology::jobs::Jobs;
 use zepto_core::topology::snapshots::Snapshots;
 use zepto_core::topology::{Applied, Balancing, Event, Placement, Topology};
@@ -196,6 +197,11 @@ impl State {
             let is_known = topology.version >= Version::SNAPSHOTS;
             is_known.then(|| Arc::clone(&topology.snapshots))
         })
+    }
+
+    /// The deploys of plugins.
+    pub fn deploys(&self) -> Arc<Deploys> {
+        self.with_topology(|topology| Arc::clone(&topology.deploys))
     }
 
     /// The id of a symbol name.

@@ -430,6 +430,12 @@ pub const PLUGIN_PROBATION_MS: u64 = 600_000;
 pub const PLUGIN_QUARANTINE_MS: u64 = 600_000;
 /// Files in quarantine. If there are more, the oldest one may be tried again.
 pub const PLUGIN_QUARANTINE_MAX: usize = 64;
+/// Plugins of which the log keeps a deploy.
+pub const DEPLOYS_MAX: usize = 64;
+/// Bytes of the reason why a node has refused a deploy.
+pub const DEPLOY_WHY_BYTES_MAX: usize = 2 << 10;
+/// Bytes of a module in one message.
+pub const MODULE_PART_BYTES_MAX: usize = 1 << 20;
 
 const _: () = {
     assert!(
@@ -467,6 +473,7 @@ const _: () = {
             + FEED_NUMBERS_MAX * 16
             + DELETION_WORDS_MAX * 16
             + MEMBERS_MAX * 1024
+            + DEPLOYS_MAX * (MEMBERS_MAX * 6 + 2 * DEPLOY_WHY_BYTES_MAX)
             < SNAPSHOT_BYTES_MAX
     );
     assert!(PROPOSAL_BYTES_MAX >= 2 * LOG_ENTRY_BYTES_MAX);

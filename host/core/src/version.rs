@@ -39,8 +39,10 @@ impl Version {
     pub const RETURNS: Self = Self(10);
     /// Since this version, members can keep journals, and ticks can be deleted.
     pub const JOURNAL: Self = Self(11);
+    /// Since this version, the log keeps deploys of plugins, and the state of the strategy.
+    pub const PLUGINS: Self = Self(12);
     /// The newest version that this program knows.
-    pub const NEWEST: Self = Self::JOURNAL;
+    pub const NEWEST: Self = Self::PLUGINS;
 
     /// The version after this one.
     #[must_use]

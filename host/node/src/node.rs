@@ -26,7 +26,7 @@ use crate::transport::{self, IncomingLanes};
 use crate::{heartbeat, journal, plugins};
 use core::fmt;
 use core::time::Duration;
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, FutureExt};
 use std::net::{SocketAddr, UdpSocket};
 use std::sync::{Arc, Mutex, OnceLock};
 use tokio::net::TcpListener;
@@ -137,7 +137,8 @@ async fn start(mut config: Config) -> Result<Node, StartError> {
     let admin = Admin::start(&config, &observer).await?;
     let (stop_server, server) = serve(bound.tcp, &service, rpc)?;
     let joining = async {
-        plugins::start(&config, &local, data_dir.path(), &mut tasks).await?;
+        let deployer = plugins::start(&config, &local, data_dir.path(), &mut tasks).await?;
+        service.deployer.get_or_init(|| Arc::new(deployer));
         let node = (&*local, &service.joining, &observer);
         let (entered, settings, starting) =
             enter(&config, &mut data_dir, node, consensus.clone(), &mut tasks).await?;
@@ -251,6 +252,9 @@ fn assemble(
     if let Some(nodes) = local.plugins.get().and_then(|all| all.nodes()) {
         tasks.spawn(plugins::forget_unlisted(joined.log.clone(), nodes));
     }
+    if let Some(deployer) = service.deployer.get().cloned() {
+        tasks.spawn(plugins::deploy::follow(deployer, Arc::clone(&service.local), joined.clone()));
+    }
     Replication::start(local, &joined, observer.switches.clone(), tasks);
     let balancer = Balancer::start(local, &joined, tasks);
     let emptied = Arc::clone(&observer.emptied);
@@ -329,14 +333,16 @@ impl Node {
         Box::pin(self.end(interrupt))
     }
 
-    async fn end(self, mut interrupt: BoxFuture<'static, ()>) -> StopReport {
+    async fn end(self, interrupt: BoxFuture<'static, ()>) -> StopReport {
+        let (interrupt, within) = (interrupt.shared(), self.stop_timeout);
         let Self { service, admin, data_dir, stop_server, server, tasks, .. } = self;
         // A part that has failed may never hand over its partitions, or answer.
         let patience = if tasks.failure().is_broken() { BROKEN_WAIT } else { Duration::MAX };
         // Load balancers must learn first that this node takes no more work.
         service.observer.condition.drain();
         let (mut left, mut abandoned) = (false, None);
-        if let Some(Parts { joined, snapshots, .. }) = service.parts.get() {
+        if let Some(Parts { joined, snapshots, balancer, .. }) = service.parts.get() {
+            balancer.stop_calls().await;
             let leaver = Leaver { local: &service.local, joined };
             let view = joined.log.state().view();
             let own = view.placement().member(joined.node);
@@ -344,7 +350,7 @@ impl Node {
                 // It has no ticks, whatever waits for it in the log, and must not get any.
                 drain(joined);
             } else {
-                abandoned = leaver.hand_over(self.stop_timeout.min(patience), &mut interrupt).await;
+                abandoned = leaver.hand_over(within.min(patience), interrupt.clone()).await;
             }
             snapshots.stop().await;
             // The shards take what producers have published by now, and refuse later ticks.
@@ -357,10 +363,11 @@ impl Node {
                 && journal::sync::shards(&joined.shards, 0, END_WITHIN.min(patience)).await;
             if let Some(abandoned) = &mut abandoned {
                 (abandoned.is_journaled, abandoned.has_journal) = (is_journaled, own.is_complete());
-                save(snapshots, abandoned, interrupt).await;
+                save(snapshots, abandoned, interrupt.clone()).await;
             }
             // The server must still run, to receive the log's decision.
             left = leaver.end().await;
+            snapshots.wait_for_hook(within.min(patience), interrupt).await;
         }
         if let Some(plugins) = service.local.plugins.get() {
             plugins.stop().await;
@@ -395,7 +402,11 @@ fn drain(joined: &Joined) {
 }
 
 /// Writes the ticks that no other node has taken over, if a folder is configured.
-async fn save(snapshots: &Snapshots, abandoned: &mut Abandoned, interrupt: BoxFuture<'static, ()>) {
+async fn save(
+    snapshots: &Snapshots,
+    abandoned: &mut Abandoned,
+    interrupt: impl Future<Output = ()>,
+) {
     // The caller does not wait any longer, or the journal has the ticks.
     if abandoned.why == Cause::Interrupted || (abandoned.is_journaled && !snapshots.is_configured) {
         return;

@@ -13,7 +13,7 @@ use zepto_core::limits::SNAPSHOT_LABEL_MAX;
 use zepto_core::topology::jobs::JobId;
 use zepto_core::topology::journals::JournalStep;
 use zepto_core::topology::snapshots::SnapshotStep;
-use zepto_core::topology::{Member, MemberState, Placement};
+use zepto_core::topology::{Balancing, Member, MemberState, Placement};
 use zepto_core::version::Version;
 use zepto_core::{PartitionId, Refusal};
 use zepto_protocol::message::{Operation, Response};
@@ -33,6 +33,9 @@ pub(crate) async fn operate(
     // This node must know everything that the operator has been shown.
     let barrier = log.read_barrier(deadline).await;
     barrier.map_err(|error| refused(Refusal::NoLeader, &error.to_string()))?;
+    if operation == (Operation::Balance { balancing: Balancing::Running }) {
+        crate::balance::guard::resume(log, deadline).await?;
+    }
     // While copies move, owners propose all the time, so an operator's proposal may need retries.
     let outcome = propose_with_retry(log, deadline, |placement| {
         let command = command_of(log, placement, &operation, now_ms);

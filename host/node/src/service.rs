@@ -12,6 +12,7 @@ use crate::membership::start::Joining;
 use crate::observe::Observer;
 use crate::operate::{decide_alone, operate};
 use crate::placement::{self, PlacementAnswers};
+use crate::plugins::deploy::Deployer;
 use crate::query::Queries;
 use crate::refusal::refused;
 use crate::shards::retention;
@@ -27,7 +28,7 @@ use zepto_control::ControlLog;
 use zepto_core::limits::CHANGES_MAX;
 use zepto_core::version::Version;
 use zepto_core::{NodeId, Refusal};
-use zepto_protocol::message::{self, MessageError, Request, Response};
+use zepto_protocol::message::{self, MessageError, PluginList, Request, Response};
 use zepto_rpc::{
     Handler, HandlerError, Hello, HelloRefusal, Identity, LaneSink, OfferedLane, PeerInfo, Welcome,
 };
@@ -46,6 +47,8 @@ pub(crate) struct Service {
     pub local: Arc<Local>,
     pub observer: Arc<Observer>,
     pub joining: Joining,
+    /// Set once the plugins have started.
+    pub deployer: OnceLock<Arc<Deployer>>,
     /// Set once the node is a member.
     pub parts: OnceLock<Parts>,
     placements: PlacementAnswers,
@@ -54,12 +57,16 @@ pub(crate) struct Service {
 impl Service {
     /// The service of a node that has not joined yet.
     pub fn new(local: Arc<Local>, observer: Arc<Observer>) -> Self {
-        let (joining, parts, placements) = Default::default();
-        Self { local, observer, joining, parts, placements }
+        let (joining, deployer, parts, placements) = Default::default();
+        Self { local, observer, joining, deployer, parts, placements }
     }
 
     fn parts(&self) -> Result<&Parts, (Refusal, String)> {
         self.parts.get().ok_or_else(|| (Refusal::NotReady, self.observer.condition.not_joined()))
+    }
+
+    fn deployer(&self) -> Result<&Arc<Deployer>, HandlerError> {
+        self.deployer.get().ok_or_else(|| refused(Refusal::NotReady, "the plugins are starting"))
     }
 
     /// The log, once it is open: its peers need it before the node is a member.
@@ -109,6 +116,12 @@ impl Service {
             }
             Request::Jobs { history } => {
                 Response::Jobs(Box::new(self.parts()?.balancer.jobs_report(history).await))
+            }
+            Request::Outlook => Response::Outlook(Box::new(self.parts()?.balancer.outlook())),
+            Request::Plugins => {
+                let (deployer, all) = (self.deployer()?, self.observer.plugin_status());
+                let plugins = all.into_iter().map(|status| deployer.list(status)).collect();
+                Response::Plugins(PluginList { node: local.name.clone(), plugins })
             }
             Request::Loads { window_ms, symbols } => {
                 Response::Loads(Box::new(self.parts()?.balancer.load(window_ms, symbols).await))
@@ -177,6 +190,9 @@ impl Service {
 
             // The group depends on what is inside.
             Request::Delete(request) => delete::delete(members()?, request, deadline).await?,
+            Request::Deploy(request) => {
+                self.deployer()?.answer(joined(), request, deadline).await?
+            }
             Request::OpenLane(request) => self.parts()?.lanes.expect(request)?,
             Request::Snapshot(request) => {
                 Response::Snapshot(self.parts()?.snapshots.answer(request).await?)

@@ -1,5 +1,6 @@
 //! The configuration of one plugin, from the command line or from `[[plugins]]` in the file.
 
+use crate::error::LoadError;
 use crate::file::{PluginFile, Sha256};
 use crate::grant::Grant;
 use core::fmt;
@@ -28,6 +29,9 @@ pub struct PluginConfig {
     /// The only hash that the file may have.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sha256: Option<Sha256>,
+    /// Whether `zepto-host plugin deploy` may replace it.
+    #[serde(default)]
+    pub deploy: bool,
     /// What it may do.
     #[serde(default)]
     pub grants: Vec<Grant>,
@@ -49,6 +53,7 @@ impl PluginConfig {
             name,
             file,
             sha256: None,
+            deploy: false,
             grants: Vec::new(),
             limits: Limits::default(),
             on_failure: OnFailure::default(),
@@ -64,6 +69,12 @@ impl PluginConfig {
     /// Its configuration as JSON; empty when there is none.
     pub fn json(&self) -> String {
         if self.config.is_null() { String::new() } else { self.config.to_string() }
+    }
+
+    /// Checks that the plugin may run a file with this hash.
+    pub(crate) fn check_hash(&self, found: Sha256) -> Result<(), LoadError> {
+        let Some(wanted) = self.sha256.filter(|wanted| *wanted != found) else { return Ok(()) };
+        Err(LoadError::Hash { found: found.to_string(), wanted: wanted.to_string() })
     }
 
     /// Checks all values.

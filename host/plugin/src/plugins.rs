@@ -11,7 +11,7 @@ use crate::runner::{Delivery, Opening};
 use crate::stock;
 use crate::vet::Discovered;
 use core::time::Duration;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use tokio::sync::{mpsc, oneshot, watch};
@@ -57,6 +57,8 @@ pub struct Plugins {
     handles: BTreeMap<String, Handle>,
     /// The file that each plugin is reloaded from.
     files: Mutex<BTreeMap<String, PathBuf>>,
+    /// The plugins that run a deployed version in place of that file.
+    deployed: Mutex<BTreeSet<String>>,
     partitions: Partitions,
 }
 
@@ -77,12 +79,40 @@ pub async fn start(
     around: &Surroundings,
     loader: &Arc<Loader>,
 ) -> Result<(Plugins, Vec<Manager>), StartPluginError> {
+    start_deployed(configs, BTreeMap::new(), around, loader).await
+}
+
+/// Like [`start`], with deployed versions by the names of their plugins. Where one does not open,
+/// the configured file is used.
+///
+/// # Errors
+/// As for [`start`].
+pub async fn start_deployed(
+    configs: &[PluginConfig],
+    mut deployed: BTreeMap<String, PluginFile>,
+    around: &Surroundings,
+    loader: &Arc<Loader>,
+) -> Result<(Plugins, Vec<Manager>), StartPluginError> {
     let mut handles: BTreeMap<String, Handle> = BTreeMap::new();
-    let (mut files, mut managers) = (BTreeMap::new(), Vec::new());
+    let (mut files, mut running, mut managers) = (BTreeMap::new(), BTreeSet::new(), Vec::new());
     for config in configs.iter().take(PLUGINS_MAX) {
         let name = config.called();
         let failed = |error| StartPluginError { name: name.clone(), error };
-        let (manager, handle) = open(config, around, loader).await.map_err(failed)?;
+        let mut opened = None;
+        if let Some(file) = deployed.remove(&name) {
+            let warn = |error: &LoadError| {
+                tracing::warn!(plugin = name, %error, "the deployed version does not open");
+            };
+            opened = open(config, file, around, loader).await.inspect_err(warn).ok();
+            running.extend(opened.is_some().then(|| name.clone()));
+        }
+        let (manager, handle) = match opened {
+            Some(opened) => opened,
+            None => {
+                let file = read(&config.file).await.map_err(failed)?;
+                open(config, file, around, loader).await.map_err(failed)?
+            }
+        };
         let is_discovery = |handle: &Handle| handle.kinds & (1 << KIND_DISCOVERY) != 0;
         if let Some((other, _)) = handles.iter().find(|(_, other)| is_discovery(other))
             && is_discovery(&handle)
@@ -91,29 +121,29 @@ pub async fn start(
                 format!("{other} is for discovery already, and a node has only one such plugin");
             return Err(failed(LoadError::Kind(text)));
         }
-        tracing::info!(plugin = name, file = %config.file.display(), "opened");
+        tracing::info!(plugin = name, file = %handle.report.borrow().file, "opened");
         managers.push(manager);
         handles.insert(name.clone(), handle);
         files.insert(name, config.file.clone());
     }
     Ok((
-        Plugins { handles, files: Mutex::new(files), partitions: around.partitions.clone() },
+        Plugins {
+            deployed: Mutex::new(running),
+            handles,
+            files: Mutex::new(files),
+            partitions: around.partitions.clone(),
+        },
         managers,
     ))
 }
 
 async fn open(
     config: &PluginConfig,
+    file: PluginFile,
     around: &Surroundings,
     loader: &Arc<Loader>,
 ) -> Result<(Manager, Handle), LoadError> {
-    let file = read(&config.file).await?;
-    if let Some(wanted) = config.sha256
-        && wanted != file.sha256
-    {
-        let (found, wanted) = (file.sha256.to_string(), wanted.to_string());
-        return Err(LoadError::Hash { found, wanted });
-    }
+    config.check_hash(file.sha256)?;
     let setting = Setting {
         name: config.called(),
         node_id: around.node_id.clone(),
@@ -148,15 +178,9 @@ impl Plugins {
         self.handles.values().map(|handle| handle.report.borrow().clone()).collect()
     }
 
-    /// The nodes that discovery has found; `None` without a discovery plugin.
+    /// The nodes that discovery has found, maybe with this one; `None` without a discovery plugin.
     pub fn nodes(&self) -> Option<watch::Receiver<Arc<Vec<Discovered>>>> {
         self.discovery().map(|handle| handle.nodes.clone())
-    }
-
-    /// The failure zone of this node, once discovery has found it; `None` without a discovery
-    /// plugin.
-    pub fn own_zone(&self) -> Option<watch::Receiver<Option<String>>> {
-        self.discovery().map(|handle| handle.own_zone.clone())
     }
 
     /// What answers `zp_partition_of` for these plugins.
@@ -191,19 +215,68 @@ impl Plugins {
     /// # Errors
     /// The reason why the new version is refused. The old version stays in service.
     pub async fn reload(&self, name: &str, path: &Path) -> Result<String, String> {
-        let handle = self.handle(name)?;
+        self.handle(name)?;
         let file = read(path).await.map_err(|error| error.to_string())?;
-        let (reply, answer) = oneshot::channel();
-        send(&handle.commands, Command::Reload(Box::new(file), reply)).await?;
-        let reloaded = answer.await.unwrap_or_else(|_| Err("the plugin is stopping".into()))?;
+        if self.is_deployed(name) {
+            return Err(format!(
+                "{name} runs a deployed version; replace it with `zepto-host plugin deploy`, or \
+                 end that with `zepto-host plugin deploy --undo {name}`"
+            ));
+        }
+        let reloaded = self.deploy(name, file).await?;
         self.files.locked().insert(name.to_owned(), path.to_owned());
         Ok(reloaded)
+    }
+
+    /// Like [`Self::reload`], for a file that later reloads do not read.
+    ///
+    /// # Errors
+    /// As for [`Self::reload`].
+    pub async fn deploy(&self, name: &str, file: PluginFile) -> Result<String, String> {
+        let (reply, answer) = oneshot::channel();
+        send(&self.handle(name)?.commands, Command::Reload(Box::new(file), reply)).await?;
+        answer.await.unwrap_or_else(|_| Err("the plugin is stopping".into()))
+    }
+
+    /// Returns a plugin to an earlier version, or with `None` to its own file. There is no
+    /// probation, and no quarantine.
+    ///
+    /// # Errors
+    /// As for [`Self::reload`].
+    pub async fn go_back(&self, name: &str, file: Option<PluginFile>) -> Result<String, String> {
+        let handle = self.handle(name)?;
+        let path = self.files.locked().get(name).cloned().unwrap_or_default();
+        let file = match file {
+            Some(file) => file,
+            None => read(&path).await.map_err(|error| error.to_string())?,
+        };
+        let (reply, answer) = oneshot::channel();
+        send(&handle.commands, Command::GoBack(Box::new(file), reply)).await?;
+        answer.await.unwrap_or_else(|_| Err("the plugin is stopping".into()))
+    }
+
+    /// Whether a plugin runs a deployed version, which no reload replaces.
+    pub fn is_deployed(&self, name: &str) -> bool {
+        self.deployed.locked().contains(name)
+    }
+
+    /// Sets what [`Self::is_deployed`] returns.
+    pub fn set_deployed(&self, name: &str, is_deployed: bool) {
+        match is_deployed {
+            true => self.deployed.locked().insert(name.to_owned()),
+            false => self.deployed.locked().remove(name),
+        };
+    }
+
+    /// The reports of a plugin; `None` if there is none of this name.
+    pub fn watch(&self, name: &str) -> Option<watch::Receiver<Report>> {
+        self.handles.get(name).map(|handle| handle.report.clone())
     }
 
     /// Reloads all plugins whose files changed, and passes changed configurations to their plugins.
     pub async fn reload_all(&self, configs: &[PluginConfig]) {
         let files = self.files.locked().clone();
-        for (name, path) in &files {
+        for (name, path) in files.iter().filter(|(name, _)| !self.is_deployed(name)) {
             match self.reload(name, path).await {
                 Ok(text) => tracing::info!(plugin = name, text, "reloaded"),
                 Err(error) => tracing::error!(plugin = name, error, "not reloaded"),

@@ -52,7 +52,7 @@ async fn check_room(
 }
 
 /// The operator, for the history of jobs and snapshots.
-fn operator() -> String {
+pub(crate) fn operator() -> String {
     let user = std::env::var("USER").or_else(|_| std::env::var("LOGNAME"));
     let user = user.unwrap_or_else(|_| "operator".into());
     let host = rustix::system::uname();

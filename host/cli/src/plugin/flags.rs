@@ -33,6 +33,9 @@ pub struct PluginFlags {
     /// then=abort]
     #[arg(long = "on-failure", value_name = "NAME=POLICY")]
     policies: Vec<String>,
+    /// Allow `plugin deploy` to replace this plugin; may be repeated
+    #[arg(long = "allow-deploy", value_name = "NAME")]
+    deploys: Vec<String>,
     /// Allow native plugins; they are trusted code
     #[arg(long)]
     pub allow_native: bool,
@@ -55,6 +58,10 @@ impl PluginFlags {
                 Some(known) => known.file = plugin.file,
                 None => plugins.push(plugin),
             }
+        }
+        for name in &self.deploys {
+            let usage = |why| Failure::Usage(format!("--allow-deploy {name}: {why}"));
+            find(plugins, name).map_err(usage)?.deploy = true;
         }
         apply_each(plugins, "--plugin-config", '=', &self.configs, |plugin, text| {
             let json = match text.strip_prefix('@') {
@@ -96,20 +103,20 @@ fn apply_each(
         let (name, rest) = text.split_once(separator).ok_or_else(|| {
             usage(format!("write NAME{separator}... with the name of the plugin"))
         })?;
-        let known = plugins.iter().map(PluginConfig::called).collect::<Vec<_>>().join(", ");
-        let plugin = plugins.iter_mut().find(|plugin| plugin.called() == name);
-        let plugin = plugin.ok_or_else(|| {
-            usage(match known.as_str() {
-                "" => "there is no plugin; give --plugin".to_owned(),
-                _ => format!("there is no plugin {name:?}; known plugins: {known}"),
-            })
-        })?;
-        act(plugin, rest).map_err(usage)?;
+        find(plugins, name).and_then(|plugin| act(plugin, rest)).map_err(usage)?;
     }
     Ok(())
 }
 
-fn read(path: &Path) -> Result<String, String> {
+fn find<'a>(plugins: &'a mut [PluginConfig], name: &str) -> Result<&'a mut PluginConfig, String> {
+    let known = plugins.iter().map(PluginConfig::called).collect::<Vec<_>>().join(", ");
+    plugins.iter_mut().find(|plugin| plugin.called() == name).ok_or_else(|| match known.as_str() {
+        "" => "there is no plugin; give --plugin".to_owned(),
+        _ => format!("there is no plugin {name:?}; known plugins: {known}"),
+    })
+}
+
+pub(super) fn read(path: &Path) -> Result<String, String> {
     let failed = |text: String| format!("{}: {text}", path.display());
     let bytes = std::fs::metadata(path).map_err(|error| failed(error.to_string()))?.len();
     if bytes > PLUGIN_CONFIG_BYTES_MAX as u64 {
@@ -176,6 +183,10 @@ mod tests {
             (&["--plugin", "a.wasm", "--plugin-config", "a=@/nowhere"], "No such file"),
             (&["--plugin", "a.wasm", "--plugin-sha256", "a=12"], "64 hexadecimal"),
             (&["--plugin", "a.wasm", "--limit", "a:mem=1"], "mem="),
+            (
+                &["--plugin", "a.wasm", "--allow-deploy", "b"],
+                "--allow-deploy b: there is no plugin",
+            ),
             (&["--expect", "0"], "0 is not in"),
         ] {
             let error = apply(arguments).unwrap_err();

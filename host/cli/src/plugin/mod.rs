@@ -2,12 +2,14 @@
 //! node.
 
 mod check;
+mod deploy;
 mod flags;
+mod new;
 mod trial;
 
 use clap::{Args, Subcommand};
-use serde_json::json;
-use zepto_client::message::PluginStatus;
+use serde_json::{Value, json};
+use zepto_client::message::{ListedPlugin, PluginList, PluginStatus};
 
 use crate::cluster::{ClusterArgs, DECIDE_WITHIN};
 use zepto_console::failure::Failure;
@@ -25,7 +27,8 @@ Examples:
   zepto-host plugin check k8s.wasm
   zepto-host plugin try migrate-load.wasm --event plan.json
   zepto-host plugin list --at localhost:9000
-  zepto-host plugin reload k8s /opt/zepto/k8s-2.wasm --at localhost:9000")]
+  zepto-host plugin reload k8s /opt/zepto/k8s-2.wasm --at localhost:9000
+  zepto-host plugin deploy mine.wasm --at localhost:9000")]
 pub struct PluginArgs {
     /// The subcommand
     #[command(subcommand)]
@@ -35,14 +38,16 @@ pub struct PluginArgs {
 /// The subcommands of `plugin`.
 #[derive(Clone, Debug, Subcommand)]
 pub enum PluginCommand {
+    /// Write a new plugin that is ready to build
+    New(new::NewArgs),
     /// Check whether a file is a valid plugin, and show what it asks for
     Check(CheckArgs),
-    /// Ask a migration strategy for a plan, without a cluster
+    /// Run a plugin without a cluster
     Try(TrialArgs),
     /// List the plugins of a node
     #[command(after_help = "Example:\n  zepto-host plugin list --at localhost:9000 --json")]
     List(ClusterArgs),
-    /// Replace a plugin with a new version
+    /// Replace a plugin on one node, until it restarts
     #[command(after_help = "\
 Example:
   zepto-host plugin reload k8s /opt/zepto/k8s-2.wasm --at localhost:9000
@@ -53,6 +58,8 @@ If the new version fails within ten minutes, the node returns to the old one. On
 reads the new file again, with the configuration of all plugins; after a restart, it loads the
 configured file.")]
     Reload(ReloadArgs),
+    /// Replace a plugin on all nodes, for good
+    Deploy(deploy::DeployArgs),
 }
 
 /// The plugin and its new file.
@@ -73,8 +80,10 @@ pub struct ReloadArgs {
 /// The request is refused, or no node answers.
 pub async fn plugin(args: PluginArgs) -> Result<(), Failure> {
     match args.command {
+        PluginCommand::New(args) => new::write(&args),
         PluginCommand::Check(args) => check(args).await,
         PluginCommand::Try(args) => try_plugin(args).await,
+        PluginCommand::Deploy(args) => deploy::deploy(args).await,
         PluginCommand::List(cluster) => list(&cluster).await,
         PluginCommand::Reload(ReloadArgs { name, file, cluster }) => {
             let client = cluster.client()?.within(DECIDE_WITHIN);
@@ -86,16 +95,31 @@ pub async fn plugin(args: PluginArgs) -> Result<(), Failure> {
 }
 
 async fn list(cluster: &ClusterArgs) -> Result<(), Failure> {
-    let status = cluster.status("plugin list").await?;
+    let PluginList { node, plugins } =
+        cluster.explain("plugin list", cluster.client()?.plugins().await)?;
     if cluster.json {
-        let plugins = serde_json::to_string(&status.plugins);
-        let plugins = plugins.map_err(|e| Failure::failed(&cluster.doing("plugin list"), e))?;
-        return format::print(&format!("{plugins}\n"));
+        let object = |plugin: &ListedPlugin| {
+            let mut object = json!(plugin.status);
+            object["allows_deploy"] = json!(plugin.allows_deploy);
+            object["deployed"] = json!(plugin.is_deployed);
+            object["deploy_error"] = json!(plugin.deploy_error);
+            object
+        };
+        return format::print(&format!("{}\n", Value::from_iter(plugins.iter().map(object))));
     }
-    if status.plugins.is_empty() {
-        return format::print(&format!("{} has no plugins\n", status.name));
+    if plugins.is_empty() {
+        return format::print(&format!("{node} has no plugins\n"));
     }
-    format::print(&table(&status.plugins))
+    let mut text = table(&Vec::from_iter(plugins.iter().map(|plugin| plugin.status.clone())));
+    for ListedPlugin { status, is_deployed, deploy_error, .. } in &plugins {
+        if *is_deployed {
+            text.push_str(&format!("{}: deployed, sha256 {}\n", status.name, status.sha256));
+        }
+        if let Some(why) = deploy_error {
+            text.push_str(&format!("{}: not the version of the cluster: {why}\n", status.name));
+        }
+    }
+    format::print(&text)
 }
 
 /// A row for each plugin, and then the last errors.

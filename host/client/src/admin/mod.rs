@@ -1,5 +1,5 @@
 //! What operators do: read the state of a cluster and what is wrong with it, change it, plan moves,
-//! make snapshots, switch the journal on, and delete ticks.
+//! make snapshots, switch the journal on, delete ticks, and deploy plugins.
 //!
 //! Any member accepts an operation and proposes it to the control log. The operation is done once
 //! the log has committed it. The cluster then moves partitions on its own.
@@ -27,6 +27,7 @@ mod drain;
 mod journal;
 mod offline;
 mod plan;
+mod plugins;
 mod problem;
 mod room;
 mod snapshots;
@@ -40,9 +41,10 @@ pub use plan::{Cost, Goal, Loads, Plan};
 pub use problem::{Problem, ProblemKind};
 pub use room::Shortage;
 pub use status::Report;
+pub use zepto_core::topology::deploys::{Answer as NodeAnswer, Module, Stage as DeployStage};
 
 use crate::ask::answer;
-use crate::message::{JobsReport, PluginRequest, Request, Response};
+use crate::message::{JobsReport, Outlook, PluginRequest, Request, Response};
 use crate::{Client, ClientError};
 use core::time::Duration;
 
@@ -76,6 +78,15 @@ impl Client {
     pub async fn jobs(&self, history: bool, within: Duration) -> Result<JobsReport, ClientError> {
         let response = self.within(within).ask(Request::Jobs { history }).await?;
         answer!(response, Response::Jobs(report) => *report)
+    }
+
+    /// What the running jobs will still do.
+    ///
+    /// # Errors
+    /// No member answers, or it runs an older program.
+    pub async fn outlook(&self, within: Duration) -> Result<Outlook, ClientError> {
+        let response = self.within(within).ask(Request::Outlook).await?;
+        answer!(response, Response::Outlook(outlook) => *outlook)
     }
 
     /// Replaces a plugin of the member that is asked by a file on its machine. Returns what was

@@ -4,8 +4,9 @@
 //! order of their ids. Format 2 has the cluster version before the placement. From version 3 on, it
 //! has the feed positions and the state of the balancing after the placement, from version 4 on
 //! also the jobs, from version 5 on the snapshots of ticks, from version 6 on whether the
-//! number of copies is still open, from version 10 on the return of ticks, and from version 11 on
-//! journals and deletions. From version 6 on, the first name may be empty: no symbol has its id.
+//! number of copies is still open, from version 10 on the return of ticks, from version 11 on
+//! journals and deletions, and from version 12 on deploys and the state of the strategy. From
+//! version 6 on, the first name may be empty: no symbol has its id.
 //! Clusters of version 1 use format 1, because their members may know no other. The format is
 //! stable, on disk and on the wire. A snapshot is not trusted more than a message: [`decode`]
 //! returns only a topology that obeys every rule.
@@ -21,6 +22,7 @@ use zepto_core::hash::digest;
 use zepto_core::limits::{FEED_POSITIONS_MAX, SNAPSHOT_BYTES_MAX, SYMBOLS_MAX};
 use zepto_core::symbols::Symbols;
 use zepto_core::topology::deletions::Deletions;
+use zepto_core::topology::deploys::Deploys;
 use zepto_core::topology::jobs::Jobs;
 use zepto_core::topology::journals::Journals;
 use zepto_core::topology::returns::Returns;
@@ -100,6 +102,10 @@ fn extend_without_names(mut bytes: Vec<u8>, topology: &Topology) -> Result<Vec<u
     }
     if *version >= Version::JOURNAL {
         let both = (&*placement.journals, &*placement.deletions);
+        bytes = postcard::to_extend(&both, bytes).map_err(malformed)?;
+    }
+    if *version >= Version::PLUGINS {
+        let both = (&*topology.deploys, &topology.strategy);
         bytes = postcard::to_extend(&both, bytes).map_err(malformed)?;
     }
     Ok(bytes)
@@ -218,6 +224,12 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<Topology, SnapshotError> {
         topology.placement.journals = Arc::new(journals);
         topology.placement.deletions = Arc::new(deletions);
         body = rest;
+    }
+    if version >= Version::PLUGINS {
+        let deploys: Deploys;
+        ((deploys, topology.strategy), body) = take(body)?;
+        deploys.check().map_err(malformed)?;
+        topology.deploys = Arc::new(deploys);
     }
     let (count, mut body) = take::<u32>(body)?;
     if count > SYMBOLS_MAX {

@@ -45,6 +45,9 @@ impl Topology {
             Ok(mut events) => {
                 events.extend(self.close_copies(Epoch(index)));
                 self.advance_jobs(Epoch(index), command);
+                if self.deploys.is_due(&self.placement) {
+                    events.extend(Arc::make_mut(&mut self.deploys).advance(&self.placement));
+                }
                 if events.iter().any(|event| matches!(event, Event::Shortened { .. })) {
                     self.renew_feeds(Epoch(index));
                 }
@@ -132,6 +135,12 @@ impl Topology {
             Command::Return(step) => self.step_return(epoch, step),
             Command::Journal(step) => self.step_journal(epoch, step),
             Command::Delete(deletion) => placement.delete(epoch, deletion),
+            Command::Deploy(step) => {
+                Arc::make_mut(&mut self.deploys).apply(epoch.0, step, placement)
+            }
+            Command::Strategy(change) => {
+                self.strategy.apply(change, placement).map(|()| Vec::new())
+            }
             Command::Copies { copies } => {
                 let events = placement.set_copies(epoch, *copies, version)?;
                 self.copies_are_open = false;

@@ -2,10 +2,12 @@
 
 use super::FeedPosition;
 use super::deletions::Deletion;
+use super::deploys::DeployStep;
 use super::jobs::{JobId, Obstacle, Plan};
 use super::journals::JournalStep;
 use super::returns::ReturnStep;
 use super::snapshots::SnapshotStep;
+use super::strategy;
 use crate::symbols::SymbolError;
 use crate::version::Version;
 use serde::{Deserialize, Serialize};
@@ -181,6 +183,10 @@ pub enum Command {
     Journal(Box<JournalStep>),
     /// Deletes ticks.
     Delete(Box<Deletion>),
+    /// Begins or advances the deploy of a plugin.
+    Deploy(Box<DeployStep>),
+    /// Changes what the log knows about the migration strategy.
+    Strategy(strategy::Change),
 }
 
 /// Whether partitions and copies move to give every member its share. Replicas take over and are
@@ -207,6 +213,7 @@ impl Command {
             | Self::LimitBalancing { .. } => Version::JOBS,
             Self::Snapshot(_) => Version::SNAPSHOTS,
             Self::Return(_) => Version::RETURNS,
+            Self::Deploy(_) | Self::Strategy(_) => Version::PLUGINS,
             Self::Journal(_) | Self::Delete(_) => Version::JOURNAL,
             Self::Change { changes, .. } if changes.iter().any(AssignmentChange::releases) => {
                 Version::JOURNAL
@@ -256,6 +263,8 @@ impl Command {
                 | Self::EndJob { .. }
                 | Self::LimitBalancing { .. }
                 | Self::Snapshot(_)
+                | Self::Deploy(_)
+                | Self::Strategy(_)
         )
     }
 }

@@ -1,5 +1,6 @@
 //! What an entry did, for the log lines that operators read.
 
+use super::deploys::{Module, Stage};
 use super::jobs::{Ending, JobId, Purpose, Trigger};
 use super::restores::RestoreEnd;
 use super::{Balancing, Placement};
@@ -131,6 +132,8 @@ pub enum Event {
     },
     /// This many ticks are deleted.
     Deleted(u64),
+    /// The deploy of a module for this plugin has reached a stage.
+    Deploy(String, Option<Module>, Stage),
     /// Symbol ids were issued.
     Interned {
         /// The first new id.
@@ -250,6 +253,7 @@ impl Event {
                 name(*node),
                 count(*partitions)
             ),
+            Self::Deploy(plugin, module, stage) => stage.describe(plugin, *module),
             Self::Deleted(ticks) => format!("{ticks} ticks are deleted"),
             Self::Interned { first, count } => format!("new symbols: {count}, from id {first} on"),
         }

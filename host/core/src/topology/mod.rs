@@ -9,6 +9,7 @@ mod check;
 mod command;
 mod copies;
 pub mod deletions;
+pub mod deploys;
 mod event;
 mod feeds;
 pub mod jobs;
@@ -17,6 +18,7 @@ mod offline;
 pub mod restores;
 pub mod returns;
 pub mod snapshots;
+pub mod strategy;
 
 pub use apply::Applied;
 pub use check::Violation;
@@ -28,6 +30,7 @@ use crate::limits::{COPIES_MAX, IN_SYNC_MAX};
 use crate::symbols::Symbols;
 use crate::version::Version;
 use deletions::Deletions;
+use deploys::Deploys;
 use jobs::Jobs;
 use journals::Journals;
 use returns::Returns;
@@ -216,6 +219,10 @@ pub struct Topology {
     pub snapshots: Arc<Snapshots>,
     /// Whether nobody has declared a number of copies yet.
     pub copies_are_open: bool,
+    /// The modules that plugins run in place of their configured files.
+    pub deploys: Arc<Deploys>,
+    /// What every leader must know about the migration strategy.
+    pub strategy: strategy::State,
 }
 
 impl Placement {
@@ -282,6 +289,8 @@ impl Topology {
             placed,
             snapshots,
             copies_are_open,
+            deploys: Arc::default(),
+            strategy: strategy::State::default(),
         }
     }
 }

@@ -8,6 +8,7 @@ use zepto_control::ControlLog;
 use zepto_control::state::EventSink;
 use zepto_core::Epoch;
 use zepto_core::balance::{self, Guide};
+use zepto_core::topology::deploys::Stage;
 use zepto_core::topology::restores::RestoreEnd;
 use zepto_core::topology::{Assignment, Event, Placement};
 
@@ -30,6 +31,7 @@ pub(crate) fn log_events(emptied: Arc<EmptiedPartitions>) -> EventSink {
                 | Event::Stopped { .. }
                 | Event::SnapshotAborted(..)
                 | Event::ReturnWaits(_)
+                | Event::Deploy(_, _, Stage::RolledBack { .. } | Stage::Unwanted)
                 | Event::ReturnCancelled(_) => tracing::warn!(index, "{text}"),
                 // There are many of these; `log_balance` reports the result.
                 Event::Moved { .. }
@@ -43,6 +45,7 @@ pub(crate) fn log_events(emptied: Arc<EmptiedPartitions>) -> EventSink {
                 | Event::JournalOn
                 | Event::Resumed { .. }
                 | Event::Deleted(_)
+                | Event::Deploy(..)
                 | Event::Bootstrapped { .. }
                 | Event::Joining(..)
                 | Event::Active(..)

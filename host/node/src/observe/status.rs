@@ -76,7 +76,8 @@ impl Observer {
         }
     }
 
-    fn plugin_status(&self) -> Vec<PluginStatus> {
+    /// The plugins as of now.
+    pub(crate) fn plugin_status(&self) -> Vec<PluginStatus> {
         let reports = self.local.plugins.get().map(|all| all.reports()).unwrap_or_default();
         let now = self.local.env.now();
         let status = |report: Report| {

@@ -1,23 +1,30 @@
 //! The node's plugins. They start before the node joins, because discovery finds the other nodes.
 
+pub(crate) mod deploy;
 mod founding;
+mod identify;
 mod listed;
 pub mod preset;
 pub(crate) mod promise;
 mod seeds;
+mod zone;
 
 pub(crate) use founding::may_found;
 pub(crate) use listed::forget_unlisted;
 pub(crate) use seeds::Seeds;
+pub(crate) use zone::FoundZone;
 
 use crate::config::Config;
 use crate::context::Local;
 use crate::start_error::StartError;
 use crate::tasks::{NodeFailure, Tasks};
+use deploy::Deployer;
 use std::path::Path;
 use std::sync::Arc;
 use zepto_core::Refusal;
+use zepto_core::topology::deploys::Module;
 use zepto_plugin::config::PluginConfig;
+use zepto_plugin::context::Partitions;
 use zepto_plugin::manager::Spawn;
 use zepto_plugin::plugins::{self, Plugins, Surroundings};
 use zepto_plugin::runner::Opening;
@@ -30,28 +37,34 @@ const DIRECTORY: &str = "plugins";
 /// process would end.
 const STACK_BYTES: usize = 4 << 20;
 
-/// Starts the plugins and the thread that they need.
+/// Starts the plugins and the thread that they need. Returns what carries out their deploys.
 pub(crate) async fn start(
     config: &Config,
     local: &Local,
     data_dir: &Path,
     tasks: &mut Tasks,
-) -> Result<(), StartError> {
+) -> Result<Deployer, StartError> {
+    let deployer = Deployer::new(&config.plugins, &data_dir.join(DIRECTORY));
     if config.plugins.is_empty() {
-        return Ok(());
+        return Ok(deployer);
     }
     let around = surroundings(config, local, data_dir, &tasks.failure());
     let failed = |error: zepto_plugin::error::LoadError| StartError::Plugin(error.to_string());
     let loader = plugins::loader(&around).map_err(failed)?;
     let ticker = Arc::clone(loader.engines().ticker());
     tasks.thread("zepto-ticks", move |stop| ticker.run(stop))?;
-    let started = plugins::start(&config.plugins, &around, &loader).await;
+    let deployed = deployer.last_run().await;
+    let started =
+        plugins::start_deployed(&config.plugins, deployed.clone(), &around, &loader).await;
     let (plugins, managers) = started.map_err(|error| StartError::Plugin(error.to_string()))?;
     for manager in managers {
         tasks.spawn(manager.run());
     }
+    for (name, file) in deployed.iter().filter(|(name, _)| plugins.is_deployed(name)) {
+        deployer.show(name, Some(Module { sha256: file.sha256.0 }), None);
+    }
     local.plugins.get_or_init(|| Arc::new(plugins));
-    Ok(())
+    Ok(deployer)
 }
 
 fn surroundings(
@@ -72,6 +85,7 @@ fn surroundings(
         allow_native: config.allow_native,
         signals: !config.embedded,
         env: Arc::clone(&local.env),
+        partitions: Partitions::default(),
         spawn: spawner(),
         fail: failure.sender(),
     }

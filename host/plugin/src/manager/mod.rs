@@ -64,6 +64,8 @@ const HARMLESS_REFUSALS: [&str; 12] = [
 pub enum Command {
     /// Replace the plugin by a new version.
     Reload(Box<PluginFile>, oneshot::Sender<Result<String, String>>),
+    /// Return to an earlier version, for good.
+    GoBack(Box<PluginFile>, oneshot::Sender<Result<String, String>>),
     /// Apply the held answer, which an operator has confirmed.
     Confirm(oneshot::Sender<Option<String>>),
     /// Use another configuration, JSON.
@@ -115,7 +117,6 @@ pub struct Manager {
     commands: mpsc::Receiver<Command>,
     report: watch::Sender<Report>,
     nodes: watch::Sender<Arc<Vec<Discovered>>>,
-    own_zone: watch::Sender<Option<String>>,
 }
 
 /// Access to a plugin.
@@ -125,10 +126,8 @@ pub struct Handle {
     pub commands: mpsc::Sender<Command>,
     /// Its latest report.
     pub report: watch::Receiver<Report>,
-    /// The nodes that it has found; empty unless it is for discovery.
+    /// The nodes that it has found, which may include this one; empty unless it is for discovery.
     pub nodes: watch::Receiver<Arc<Vec<Discovered>>>,
-    /// The failure zone of this node, if the plugin has found it.
-    pub own_zone: watch::Receiver<Option<String>>,
     /// `1 << KIND_*`.
     pub kinds: u32,
     /// Bytes of the largest message that it takes.
@@ -149,13 +148,13 @@ impl Manager {
         let loaded = loading.await.map_err(|error| LoadError::System(error.to_string()))??;
         let env = Arc::clone(&parts.setting.env);
         let is_discovery = loaded.info.kinds & (1 << KIND_DISCOVERY) != 0;
-        let roster = is_discovery.then(|| Roster::new(&parts.setting.node_id));
+        let roster =
+            is_discovery.then(|| Roster::new(&parts.setting.node_id).at(&parts.opening.address));
         let mut first = Report { name: parts.setting.name.clone(), ..Report::default() };
         first.set_loaded(&loaded);
         let ((commands, waiting), (report, told)) =
             (mpsc::channel(COMMANDS_MAX), watch::channel(first));
         let (nodes, known) = watch::channel(Arc::default());
-        let (own_zone, zone) = watch::channel(None);
         let mut manager = Self {
             restarts: Restarts::new(parts.config.on_failure),
             env,
@@ -171,7 +170,6 @@ impl Manager {
             commands: waiting,
             report,
             nodes,
-            own_zone,
             loaded,
             parts,
         };
@@ -180,14 +178,7 @@ impl Manager {
         manager.handle_outcome(outcome).await;
         let kinds = manager.loaded.info.kinds;
         let message_bytes_max = manager.parts.setting.limits.message.0;
-        let handle = Handle {
-            commands,
-            report: told,
-            nodes: known,
-            own_zone: zone,
-            kinds,
-            message_bytes_max,
-        };
+        let handle = Handle { commands, report: told, nodes: known, kinds, message_bytes_max };
         Ok((manager, handle))
     }
 
@@ -244,6 +235,7 @@ impl Manager {
         // The receiver of a reply may be gone.
         match command {
             Command::Reload(file, reply) => drop(reply.send(self.reload(*file).await)),
+            Command::GoBack(file, reply) => drop(reply.send(self.go_back(*file).await)),
             Command::Confirm(reply) => drop(reply.send(self.confirm())),
             Command::Configure(json, reply) => drop(reply.send(self.configure(json).await)),
             Command::Ask(delivery, reply) => self.ask(delivery, reply).await,

@@ -19,10 +19,7 @@ impl Manager {
     /// version does not get into service, the old one continues.
     pub(super) async fn reload(&mut self, file: PluginFile) -> Result<String, String> {
         let sha256 = file.sha256;
-        if let Some(wanted) = self.parts.config.sha256.filter(|wanted| *wanted != sha256) {
-            let (found, wanted) = (sha256.to_string(), wanted.to_string());
-            return Err(LoadError::Hash { found, wanted }.to_string());
-        }
+        self.parts.config.check_hash(sha256).map_err(|error| error.to_string())?;
         if let Some(why) = self.quarantine.why(sha256, self.env.now()) {
             return Err(LoadError::Quarantined(why.to_owned()).to_string());
         }
@@ -41,8 +38,33 @@ impl Manager {
         if let Some(why) = self.quarantine.why(sha256, self.env.now()) {
             return Err(format!("rolled back at once: {why}"));
         }
-        let info = &self.loaded.info;
-        Ok(format!("{} {} {sha256}", info.name, info.version))
+        Ok(self.version())
+    }
+
+    /// Returns to an earlier version, whether or not it is in quarantine. It has no probation,
+    /// whose failure would bring the unwanted version back.
+    pub(super) async fn go_back(&mut self, file: PluginFile) -> Result<String, String> {
+        let sha256 = file.sha256;
+        self.parts.config.check_hash(sha256).map_err(|error| error.to_string())?;
+        if let Some((old, _)) = self.previous.take_if(|(old, _)| old.loaded.sha256 == sha256) {
+            if let Some(live) = self.live.take() {
+                self.stop_instance(live).await;
+            }
+            self.reinstate(old).await;
+        } else if self.loaded.sha256 != sha256 {
+            self.replace(file).await.map_err(|error| error.to_string())?;
+        }
+        self.end_probation().await;
+        match self.loaded.sha256 == sha256 {
+            true => Ok(self.version()),
+            false => Err(format!("it failed at once: {}", self.report.borrow().last_error)),
+        }
+    }
+
+    /// The name, version and hash of the version in service.
+    fn version(&self) -> String {
+        let Loaded { info, sha256, .. } = &self.loaded;
+        format!("{} {} {sha256}", info.name, info.version)
     }
 
     /// Passes another configuration to the instance. If the instance refuses it, nothing changes.
@@ -160,15 +182,20 @@ impl Manager {
     /// Returns to the previous version after the new one failed, if the previous one is still open.
     pub(super) async fn roll_back(&mut self, why: &str) {
         let Some((old, _)) = self.previous.take() else { return };
-        let failed = core::mem::replace(&mut self.loaded, old.loaded.clone());
-        let plugin = &self.parts.setting.name;
-        tracing::error!(plugin, sha256 = %failed.sha256, why, "new version failed; rolled back");
-        self.quarantine.put(failed.sha256, why, self.env.now());
-        let live = self.live.take();
-        self.abandon();
-        if let Some(live) = live {
+        let (plugin, sha256) = (&self.parts.setting.name, self.loaded.sha256);
+        tracing::error!(plugin, %sha256, why, "new version failed; rolled back");
+        self.quarantine.put(sha256, why, self.env.now());
+        if let Some(live) = self.live.take() {
             live.close().await;
         }
+        self.report.send_modify(|report| report.last_error = why.to_owned());
+        self.reinstate(old).await;
+    }
+
+    /// Puts the previous version into service again.
+    async fn reinstate(&mut self, old: Live) {
+        self.abandon();
+        self.loaded = old.loaded.clone();
         self.live = Some(old);
         self.begin_roster();
         let loaded = &self.loaded;
@@ -176,7 +203,6 @@ impl Manager {
             report.set_loaded(loaded);
             report.end_tally();
             report.rollbacks += 1;
-            report.last_error = why.to_owned();
             report.state = State::Running;
         });
         Box::pin(self.begin()).await;

@@ -54,6 +54,7 @@ fn parts(
         limits: config.limits,
         env: RealEnv::new(),
         waker: Arc::new(|| {}),
+        partitions: Default::default(),
     };
     let parts = Parts {
         config,
@@ -65,6 +66,11 @@ fn parts(
         fail,
     };
     (parts, failed)
+}
+
+/// The number of nodes other than the plugin's own.
+fn others(nodes: &[zepto_plugin::vet::Discovered]) -> usize {
+    nodes.iter().filter(|node| node.id != "n0").count()
 }
 
 impl Case {
@@ -84,7 +90,7 @@ impl Case {
     /// Waits until this number of other nodes is known.
     async fn nodes(&self, count: usize) {
         let mut nodes = self.handle.nodes.clone();
-        let known = timeout(DEADLINE, nodes.wait_for(|nodes| nodes.len() == count)).await;
+        let known = timeout(DEADLINE, nodes.wait_for(|nodes| others(nodes) == count)).await;
         known.unwrap_or_else(|_| panic!("{:?}", self.report())).unwrap();
     }
 
@@ -161,7 +167,7 @@ async fn crashed_plugin_restarts_with_answer_kept() {
     let report = case.wait_report(|report| report.restarts == 1).await;
     assert_eq!(report.faults[&FaultKind::Trap], 1);
     case.wait_report(|report| report.state == State::Running).await;
-    assert_eq!(case.handle.nodes.borrow().len(), 1);
+    assert_eq!(others(&case.handle.nodes.borrow()), 1);
     assert!(case.ask(EV_HEALTH).await.is_ok());
     case.stop().await;
 }
@@ -179,8 +185,8 @@ async fn crash_loop_ends_with_answer_kept() {
     let report = case.wait_report(|report| report.state == State::Failed).await;
     assert_eq!((report.restarts, report.faults[&FaultKind::Trap]), (3, 4));
     assert!(report.last_error.contains("unreachable"), "{}", report.last_error);
-    assert_eq!(case.handle.nodes.borrow().len(), 1, "the last good answer");
-    assert_eq!(case.ask(EV_HEALTH).await, Err(NoReply::Down));
+    assert_eq!(others(&case.handle.nodes.borrow()), 1, "the last good answer");
+    assert_eq!(case.ask(EV_HEALTH).await, Err(NoReply::Ended(report.last_error)));
     assert_eq!(*case.failed.borrow(), None, "the node continues");
     // A new version may start all the same.
     case.reload(&["NODES=3"]).await.unwrap();
@@ -242,7 +248,7 @@ async fn hung_native_plugin_is_replaced() {
     case.send_event(0xA0D).await;
     let report = case.wait_report(|report| report.restarts == 1).await;
     assert_eq!(report.faults[&FaultKind::Hung], 1);
-    assert_eq!(case.handle.nodes.borrow().len(), 1, "the last good answer");
+    assert_eq!(others(&case.handle.nodes.borrow()), 1, "the last good answer");
     case.wait_report(|report| report.state == State::Running).await;
     assert!(case.ask(EV_HEALTH).await.is_ok());
     case.stop().await;
@@ -310,7 +316,7 @@ async fn crash_on_probation_is_rolled_back() {
     let report = case.report();
     assert_eq!((report.sha256, report.rollbacks), (before.clone(), 1));
     case.wait_report(|report| report.state == State::Running).await;
-    assert_eq!(case.handle.nodes.borrow().len(), 1);
+    assert_eq!(others(&case.handle.nodes.borrow()), 1);
     assert!(case.ask(EV_HEALTH).await.is_ok());
     let again = case.reload(&["TRAPS"]).await.unwrap_err();
     assert!(again.contains("quarantine"), "{again}");
@@ -427,7 +433,7 @@ async fn large_removal_on_probation_is_rolled_back() {
             None,
             "the held answer is dropped with its version"
         );
-        assert_eq!(case.handle.nodes.borrow().len(), 8);
+        assert_eq!(others(&case.handle.nodes.borrow()), 8);
         case.stop().await;
     }
 }
@@ -447,7 +453,7 @@ async fn operator_confirms_the_held_answer() {
         case.call(call::EMIT, [0; 3], &nobody, b"").await;
         let held = |r: &Report| r.discovery.as_ref().is_some_and(|d| d.held == Some((1, 1, true)));
         case.wait_report(held).await;
-        assert_eq!(case.handle.nodes.borrow().len(), 1);
+        assert_eq!(others(&case.handle.nodes.borrow()), 1);
         assert_eq!(confirm().await, Some("1 removed, 0 added".into()));
         case.nodes(0).await;
         case.stop().await;

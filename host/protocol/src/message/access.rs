@@ -2,7 +2,7 @@
 //!
 //! No `match` here has a default arm, so a new request must be given its group.
 
-use super::{LanePurpose, PluginRequest, Request, SnapshotRequest};
+use super::{DeployRequest, LanePurpose, PluginRequest, Request, SnapshotRequest};
 
 /// The group of callers that a request is meant for. Nodes do not enforce it: every caller that has
 /// the cluster secret may send every request.
@@ -36,11 +36,15 @@ impl Request {
             | Self::FeedPositions
             | Self::Balance
             | Self::Jobs { .. }
+            | Self::Outlook
+            | Self::Plugins
+            | Self::Deploy(DeployRequest::Report { .. })
             | Self::Loads { .. } => Access::Read,
             Self::Intern { .. } | Self::KeepFeedPosition(_) | Self::Sync => Access::Write,
             Self::Delete(request) if request.is_dry => Access::Read,
             Self::Operate(_)
             | Self::Delete(_)
+            | Self::Deploy(DeployRequest::Upload { .. } | DeployRequest::Begin { .. })
             | Self::DecideAlone { .. }
             | Self::MakePlan { .. }
             | Self::Plugin(PluginRequest::Reload { .. } | PluginRequest::Confirm) => {
@@ -55,6 +59,7 @@ impl Request {
             | Self::Copies
             | Self::SyncNode { .. }
             | Self::Cut(_)
+            | Self::Deploy(DeployRequest::Fetch { .. })
             | Self::Contents(_) => Access::Peer,
             Self::OpenLane(lane) => match lane.purpose {
                 LanePurpose::Producer { .. } | LanePurpose::SyncedProducer => Access::Write,

@@ -10,19 +10,23 @@ mod access;
 mod jobs;
 mod journal;
 mod operation;
+mod plugins;
 mod query;
 mod snapshots;
 mod status;
 
 pub use access::Access;
 pub use jobs::{
-    JobReport, JobsReport, MoveReport, NamedMove, NamedPlan, NodeLoad, PartitionLoad, SenderReport,
-    SymbolLoad,
+    JobReport, JobsReport, MoveReport, NamedMove, NamedPlan, NodeLoad, Outlook, PartitionLoad,
+    SenderReport, SymbolLoad, Waiting,
 };
 pub use journal::{
     CutRequest, DeleteRequest, Deleted, JournalCounters, JournalState, JournalStatus, PartitionCut,
 };
 pub use operation::Operation;
+pub use plugins::{
+    DeployAnswer, DeployNode, DeployReport, DeployRequest, ListedPlugin, ModulePart, PluginList,
+};
 pub use query::{
     Answer, AnswerBody, Missing, PartialResult, Query, QueryKind, SeriesQuery, SubQuery,
 };
@@ -167,6 +171,12 @@ pub enum Request {
     Delete(DeleteRequest),
     /// An owner's part of a deletion.
     Cut(CutRequest),
+    /// What the running jobs will still do.
+    Outlook,
+    /// The plugins of the node, which need not be a member yet.
+    Plugins,
+    /// About the deploy of a plugin.
+    Deploy(DeployRequest),
 }
 
 impl Request {
@@ -186,6 +196,7 @@ impl Request {
             Self::Gaps { .. } => Version::GAPS,
             Self::PlacementNews { .. } => Version::PLACEMENT_NEWS,
             Self::Retention => Version::RETURNS,
+            Self::Outlook | Self::Plugins | Self::Deploy(_) => Version::PLUGINS,
             Self::Journal | Self::Sync | Self::SyncNode { .. } | Self::Delete(_) | Self::Cut(_) => {
                 Version::JOURNAL
             }
@@ -344,6 +355,12 @@ pub enum Response {
     Deleted(Deleted),
     /// To [`Request::Cut`]: the partitions that the node owns among those that were named.
     Cut(Vec<PartitionCut>),
+    /// To [`Request::Outlook`].
+    Outlook(Box<Outlook>),
+    /// To [`Request::Plugins`].
+    Plugins(PluginList),
+    /// To [`Request::Deploy`].
+    Deploy(DeployAnswer),
 }
 
 /// A command of an operator about plugins.

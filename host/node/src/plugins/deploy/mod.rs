@@ -1,0 +1,192 @@
+//! Deploys of plugins ([`zepto_core::topology::deploys`]): the requests about them. [`follow`]
+//! runs what the log wants, and [`modules`] keeps it for the next start.
+
+mod follow;
+mod modules;
+
+use crate::context::Joined;
+use crate::journal::sync::left;
+use crate::refusal::{committed, refused};
+use modules::Modules;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::sync::Mutex;
+use tokio::time::Instant;
+use zepto_control::{Command, ControlLog, State};
+use zepto_core::Refusal;
+use zepto_core::lock::Lock;
+use zepto_core::topology::Member;
+use zepto_core::topology::deploys::{DeployChange, DeployStep, Deploys, Module};
+use zepto_core::version::Version;
+use zepto_plugin::config::PluginConfig;
+use zepto_plugin::file::{PluginFile, Sha256};
+use zepto_protocol::message::{
+    DeployAnswer, DeployNode, DeployReport, DeployRequest, ListedPlugin, ModulePart, PluginStatus,
+    Response,
+};
+use zepto_rpc::HandlerError;
+
+pub(crate) use follow::follow;
+
+/// Directory of the modules, below that of the plugins.
+const DIRECTORY: &str = "deployed";
+
+/// A plugin whose deploys this node allows.
+#[derive(Clone, Default)]
+struct Allowed {
+    /// The only hash that its module may have.
+    pinned: Option<Sha256>,
+    /// The deployed version in service.
+    runs: Option<Module>,
+    /// Why that is not the version that the log wants.
+    problem: Option<String>,
+}
+
+/// This node's part in deploys.
+pub(crate) struct Deployer {
+    modules: Modules,
+    allowed: Mutex<BTreeMap<String, Allowed>>,
+}
+
+impl Deployer {
+    /// For these plugins, whose data is in `directory`.
+    pub fn new(configs: &[PluginConfig], directory: &Path) -> Self {
+        let allowed = configs.iter().filter(|config| config.deploy).map(|config| {
+            (config.called(), Allowed { pinned: config.sha256, ..Allowed::default() })
+        });
+        let modules = Modules::new(&directory.join(DIRECTORY));
+        Self { modules, allowed: Mutex::new(allowed.collect()) }
+    }
+
+    fn names(&self) -> BTreeSet<String> {
+        self.allowed.locked().keys().cloned().collect()
+    }
+
+    /// The deployed versions that ran before this start, by the names of their plugins. The node
+    /// has no log yet, and may need one of them to find its cluster.
+    pub async fn last_run(&self) -> BTreeMap<String, PluginFile> {
+        let mut files = BTreeMap::new();
+        for plugin in self.names() {
+            let name = plugin.clone();
+            let opened = self.modules.with(move |modules| match modules.noted(&name)? {
+                Some(module) => modules.open(module),
+                None => Ok(None),
+            });
+            match opened.await {
+                Ok(file) => files.extend(file.map(|file| (plugin, file))),
+                Err(why) => tracing::warn!(plugin, why, "starting with the configured file"),
+            }
+        }
+        files
+    }
+
+    /// Notes which deployed version of a plugin is in service, and why not the wanted one.
+    pub fn show(&self, plugin: &str, runs: Option<Module>, problem: Option<&str>) {
+        if let Some(allowed) = self.allowed.locked().get_mut(plugin) {
+            (allowed.runs, allowed.problem) = (runs, problem.map(str::to_owned));
+        }
+    }
+
+    /// Adds what deploys have to do with a plugin.
+    pub fn list(&self, status: PluginStatus) -> ListedPlugin {
+        let allowed = self.allowed.locked().get(&status.name).cloned();
+        let allows_deploy = allowed.is_some();
+        let Allowed { runs, problem, .. } = allowed.unwrap_or_default();
+        ListedPlugin { status, allows_deploy, is_deployed: runs.is_some(), deploy_error: problem }
+    }
+
+    /// The hashes of the modules that this node runs, or may have to run.
+    fn needed(&self, deploys: &Deploys) -> BTreeSet<String> {
+        let all = self.allowed.locked();
+        let modules = all.iter().flat_map(|(plugin, allowed)| {
+            let deploy = deploys.of(plugin);
+            [allowed.runs, deploy.and_then(|one| one.module), deploy.and_then(|one| one.previous)]
+        });
+        modules.flatten().map(|module| module.to_string()).collect()
+    }
+
+    /// Answers a request. Modules are given out even before the node is a member again.
+    pub async fn answer(
+        &self,
+        joined: Result<&Joined, (Refusal, String)>,
+        request: DeployRequest,
+        until: Instant,
+    ) -> Result<Response, HandlerError> {
+        let malformed = |text| HandlerError::Refused(Refusal::Malformed, text);
+        Ok(Response::Deploy(match request {
+            DeployRequest::Fetch { module, offset } => {
+                let part = self.modules.with(move |modules| modules.read(module, offset));
+                DeployAnswer::Part(part.await.map_err(malformed)?)
+            }
+            DeployRequest::Upload { plugin, module, part } => {
+                let deploys = joined?.log.state().deploys();
+                self.upload(&deploys, &plugin, module, part).await.map_err(malformed)?;
+                DeployAnswer::Uploaded
+            }
+            DeployRequest::Begin { plugin, module, asked_by } => {
+                let log = &joined?.log;
+                let barrier = log.read_barrier(left(until)).await;
+                barrier.map_err(|error| refused(Refusal::NoLeader, &error.to_string()))?;
+                let cluster = log.state().version();
+                if cluster < Version::PLUGINS {
+                    return Ok(Response::Version { cluster, program: Version::NEWEST });
+                }
+                let what = DeployChange::Begin { module, asked_by };
+                let step = Box::new(DeployStep { plugin: plugin.clone(), what });
+                let index = committed(log.propose(Command::Deploy(step), left(until)).await)?;
+                report(log.state(), &plugin, index)?
+            }
+            DeployRequest::Report { plugin, after, wait_ms } => {
+                let state = joined?.log.state();
+                let wait = core::time::Duration::from_millis(wait_ms.into()).min(left(until) / 2);
+                let reached = state.wait_for(after.saturating_add(1), wait).await;
+                report(state, &plugin, reached.map_or(state.index(), |position| position.index))?
+            }
+        }))
+    }
+
+    async fn upload(
+        &self,
+        deploys: &Deploys,
+        plugin: &str,
+        module: Module,
+        part: ModulePart,
+    ) -> Result<(), String> {
+        if !self.allowed.locked().contains_key(plugin) {
+            return Err(format!("this node does not allow deploys of {plugin:?}"));
+        }
+        let mut needed = self.needed(deploys);
+        needed.insert(module.to_string());
+        let store = move |modules: &Modules| {
+            modules.make_room(&needed)?;
+            modules.write(module, &part)?;
+            if part.is_last { modules.finish(module) } else { Ok(()) }
+        };
+        self.modules.with(store).await
+    }
+}
+
+/// The report about the last deploy of a plugin, which includes the entry with this index.
+fn report(state: &State, plugin: &str, index: u64) -> Result<DeployAnswer, HandlerError> {
+    let report = state.with_topology(|topology| {
+        let deploy = topology.deploys.of(plugin)?;
+        let node = |member: &Member| DeployNode {
+            name: member.name.clone(),
+            state: member.state,
+            has_turn: deploy.is_turn_of(member.id),
+            answer: deploy.answers.get(&member.id).copied(),
+        };
+        Some(DeployReport {
+            id: deploy.id,
+            index,
+            module: deploy.module,
+            previous: deploy.previous,
+            asked_by: deploy.asked_by.clone(),
+            stage: deploy.stage.clone(),
+            nodes: topology.placement.members.iter().map(node).collect(),
+        })
+    });
+    let unknown =
+        || refused(Refusal::NotReady, &format!("this node knows no deploy of {plugin:?}"));
+    report.map(|report| DeployAnswer::Report(Box::new(report))).ok_or_else(unknown)
+}

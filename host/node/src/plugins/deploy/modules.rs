@@ -1,0 +1,272 @@
+//! The deployed modules in a node's data directory.
+//!
+//! * `HASH.upload` is a module that is arriving, or that no deploy has used yet.
+//! * `HASH.wasm` is a module that a deploy uses.
+//! * `NAME.runs` has the hash of the module with which this plugin starts.
+//!
+//! No module is believed before its hash is checked.
+
+use std::collections::BTreeSet;
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, ErrorKind, Read, Seek, SeekFrom};
+use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use zepto_core::limits::{MODULE_PART_BYTES_MAX, PLUGIN_FILE_BYTES_MAX};
+use zepto_core::topology::deploys::Module;
+use zepto_plugin::file::{PluginFile, Sha256, Target};
+use zepto_plugin::kv;
+use zepto_protocol::message::ModulePart;
+
+const UPLOAD: &str = "upload";
+const KEPT: &str = "wasm";
+const RUNS: &str = "runs";
+/// Uploads that may wait for their deploy. One more replaces the oldest.
+const UPLOADS_MAX: usize = 4;
+
+/// The directory of the modules. Its errors are texts that name the file.
+#[derive(Clone)]
+pub(super) struct Modules(Arc<Path>);
+
+type Result<T> = core::result::Result<T, String>;
+
+fn about(path: &Path) -> impl Fn(io::Error) -> String {
+    move |error| format!("{}: {error}", path.display())
+}
+
+/// `None` for a file that does not exist.
+fn if_present<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+    match result {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        result => result.map(Some),
+    }
+}
+
+fn remove(path: &Path) -> Result<()> {
+    if_present(fs::remove_file(path)).map(drop).map_err(about(path))
+}
+
+fn sync(directory: &Path) -> Result<()> {
+    File::open(directory).and_then(|open| open.sync_all()).map_err(about(directory))
+}
+
+/// The file at a path, if it is this module, and WebAssembly.
+fn verified(path: &Path, module: Module) -> Result<PluginFile> {
+    let file = PluginFile::read(path).map_err(|error| error.to_string())?;
+    if file.sha256.0 != module.sha256 {
+        return Err(format!("{} is damaged: it has the hash {}", path.display(), file.sha256));
+    }
+    if file.target != Target::Wasm {
+        return Err("native code is never deployed; build the plugin for wasm32".into());
+    }
+    Ok(file)
+}
+
+impl Modules {
+    /// The modules in a directory, which is created with the first one.
+    pub fn new(directory: &Path) -> Self {
+        Self(directory.into())
+    }
+
+    /// Does some work on a thread for blocking calls.
+    pub async fn with<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Self) -> Result<T> + Send + 'static,
+    ) -> Result<T> {
+        let modules = self.clone();
+        let done = tokio::task::spawn_blocking(move || work(&modules)).await;
+        done.map_err(|error| error.to_string())?
+    }
+
+    fn path(&self, stem: impl core::fmt::Display, extension: &str) -> PathBuf {
+        self.0.join(format!("{stem}.{extension}"))
+    }
+
+    /// Writes a part of a module. After the last one, the module is on the disk.
+    pub fn write(&self, module: Module, part: &ModulePart) -> Result<()> {
+        let end = part.offset.saturating_add(part.bytes.len() as u64);
+        if part.bytes.len() > MODULE_PART_BYTES_MAX || end > PLUGIN_FILE_BYTES_MAX {
+            return Err(format!(
+                "a module has up to {PLUGIN_FILE_BYTES_MAX} bytes, in parts of up to \
+                 {MODULE_PART_BYTES_MAX}"
+            ));
+        }
+        let path = self.path(module, UPLOAD);
+        let write = || {
+            fs::create_dir_all(&self.0)?;
+            // Two operators may send the same module at once.
+            let mut options = OpenOptions::new();
+            let file = options.write(true).create(true).truncate(false).mode(0o600).open(&path)?;
+            file.write_all_at(&part.bytes, part.offset)?;
+            if part.is_last {
+                file.set_len(end)?;
+                file.sync_all()?;
+            }
+            Ok(())
+        };
+        if let Err(error) = write() {
+            // It may be what fills the disk.
+            return remove(&path).and(Err(about(&path)(error)));
+        }
+        if part.is_last { self.0.ancestors().take(2).try_for_each(sync) } else { Ok(()) }
+    }
+
+    /// Checks a module whose last part is written. An upload that is wrong or needless is removed.
+    pub fn finish(&self, module: Module) -> Result<()> {
+        let path = self.path(module, UPLOAD);
+        if verified(&self.path(module, KEPT), module).is_ok() {
+            return remove(&path);
+        }
+        verified(&path, module).map(drop).or_else(|why| remove(&path).and(Err(why)))
+    }
+
+    /// A module for use; `None` if the node has no intact copy.
+    pub fn open(&self, module: Module) -> Result<Option<PluginFile>> {
+        let (path, upload) = (self.path(module, KEPT), self.path(module, UPLOAD));
+        match verified(&path, module) {
+            Ok(file) => return Ok(Some(file)),
+            Err(why) if path.exists() => {
+                tracing::warn!(why, "a deployed module is unusable; the node fetches it again");
+                remove(&path)?;
+            }
+            Err(_) => {}
+        }
+        let Ok(file) = verified(&upload, module) else { return Ok(None) };
+        fs::rename(&upload, &path).map_err(about(&path))?;
+        sync(&self.0)?;
+        Ok(Some(PluginFile { path, ..file }))
+    }
+
+    /// A part of a module for another node, which checks the whole.
+    pub fn read(&self, module: Module, offset: u64) -> Result<ModulePart> {
+        let path = self.path(module, KEPT);
+        let read = || {
+            // An upload may get its final name between the first two attempts.
+            let upload = || File::open(self.path(module, UPLOAD));
+            let mut file =
+                File::open(&path).or_else(|_| upload()).or_else(|_| File::open(&path))?;
+            file.seek(SeekFrom::Start(offset))?;
+            let mut bytes = Vec::new();
+            file.take(MODULE_PART_BYTES_MAX as u64).read_to_end(&mut bytes)?;
+            Ok(ModulePart { offset, is_last: bytes.len() < MODULE_PART_BYTES_MAX, bytes })
+        };
+        if_present(read()).map_err(about(&path))?.ok_or_else(|| "it does not have it".to_owned())
+    }
+
+    /// The module with which a plugin starts; `None` for its configured file.
+    pub fn noted(&self, plugin: &str) -> Result<Option<Module>> {
+        let path = self.path(plugin, RUNS);
+        let Some(text) = if_present(fs::read_to_string(&path)).map_err(about(&path))? else {
+            return Ok(None);
+        };
+        let hash = text.trim().parse::<Sha256>();
+        let hash = hash.map_err(|_| format!("{} is damaged", path.display()))?;
+        Ok(Some(Module { sha256: hash.0 }))
+    }
+
+    /// Notes that module on the disk.
+    pub fn note(&self, plugin: &str, module: Option<Module>) -> Result<()> {
+        let path = self.path(plugin, RUNS);
+        match module {
+            Some(module) => {
+                kv::replace(&path, format!("{module}\n").as_bytes()).map_err(about(&path))
+            }
+            None if path.exists() => remove(&path).and_then(|()| sync(&self.0)),
+            None => Ok(()),
+        }
+    }
+
+    /// The files with this extension whose stems are not among `used`.
+    fn unused(&self, extension: &str, used: &BTreeSet<String>) -> Result<Vec<PathBuf>> {
+        let mut paths = Vec::new();
+        for entry in
+            if_present(fs::read_dir(&self.0)).map_err(about(&self.0))?.into_iter().flatten()
+        {
+            let path = entry.map_err(about(&self.0))?.path();
+            if path.extension() == Some(extension.as_ref())
+                && !used.contains(&PluginFile::stem(&path))
+            {
+                paths.push(path);
+            }
+        }
+        Ok(paths)
+    }
+
+    /// Removes all modules but those with these hashes, and the notes of all plugins but these.
+    pub fn sweep(&self, hashes: &BTreeSet<String>, plugins: &BTreeSet<String>) -> Result<()> {
+        let unused = [self.unused(RUNS, plugins)?, self.unused(KEPT, hashes)?];
+        unused.iter().flatten().try_for_each(|path| remove(path))
+    }
+
+    /// Makes room for one more upload. Those with these hashes stay.
+    pub fn make_room(&self, hashes: &BTreeSet<String>) -> Result<()> {
+        let mut waiting = self.unused(UPLOAD, hashes)?;
+        waiting.sort_by_cached_key(|path| path.metadata().and_then(|meta| meta.modified()).ok());
+        waiting.iter().rev().skip(UPLOADS_MAX - 1).try_for_each(|path| remove(path))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn named(bytes: &[u8]) -> Module {
+        Module { sha256: Sha256::of(bytes).0 }
+    }
+
+    fn upload(modules: &Modules, module: Module, bytes: &[u8]) -> Result<()> {
+        modules.write(module, &ModulePart { offset: 0, bytes: bytes.to_vec(), is_last: true })?;
+        modules.finish(module)
+    }
+
+    fn files(modules: &Modules) -> usize {
+        fs::read_dir(&modules.0).unwrap().count()
+    }
+
+    #[test]
+    fn only_intact_webassembly_is_used() {
+        let directory = tempfile::tempdir().unwrap();
+        let modules = Modules::new(&directory.path().join("deployed"));
+        let (wasm, native) = (b"\0asm\x01\0\0\0", b"\x7fELF\x02\x01\x01\0");
+        let module = named(wasm);
+        assert!(upload(&modules, named(native), native).unwrap_err().contains("never deployed"));
+        assert!(upload(&modules, module, b"\0asm\x01\0\0\0x").unwrap_err().contains("damaged"));
+        let far = ModulePart { offset: u64::MAX, bytes: vec![1], is_last: false };
+        assert!(modules.write(module, &far).unwrap_err().contains("up to"));
+        assert_eq!(files(&modules), 0);
+
+        // An interrupted upload has left more bytes than the module has.
+        modules
+            .write(module, &ModulePart { offset: 0, bytes: vec![1; 99], is_last: false })
+            .unwrap();
+        assert!(modules.open(module).unwrap().is_none());
+        upload(&modules, module, wasm).unwrap();
+        assert_eq!(modules.read(module, 0).unwrap().bytes, wasm);
+        let path = modules.open(module).unwrap().unwrap().path;
+        upload(&modules, module, wasm).unwrap();
+        assert_eq!(files(&modules), 1);
+        fs::write(path, b"\0asm\x01\0\0\0x").unwrap();
+        assert!(modules.open(module).unwrap().is_none());
+        assert!(modules.read(module, 0).is_err());
+    }
+
+    #[test]
+    fn unused_files_are_bounded() {
+        let directory = tempfile::tempdir().unwrap();
+        let modules = Modules::new(directory.path());
+        let all = [0, 1, 2, 3, 4, 5, 6, 7].map(|n| [&b"\0asm\x01\0\0\0"[..], &[n]].concat());
+        let first = named(&all[0]);
+        let used = BTreeSet::from([first.to_string()]);
+        for bytes in &all {
+            modules.make_room(&used).unwrap();
+            upload(&modules, named(bytes), bytes).unwrap();
+        }
+        assert_eq!(files(&modules), UPLOADS_MAX + 1);
+        modules.open(first).unwrap().unwrap();
+        modules.note("a", Some(first)).unwrap();
+        modules.sweep(&used, &["a".to_owned()].into()).unwrap();
+        assert_eq!((modules.noted("a"), files(&modules)), (Ok(Some(first)), UPLOADS_MAX + 2));
+        modules.sweep(&BTreeSet::new(), &BTreeSet::new()).unwrap();
+        assert_eq!((modules.noted("a"), files(&modules)), (Ok(None), UPLOADS_MAX));
+    }
+}
