@@ -17,6 +17,7 @@ use zepto_plugin::grant::Grants;
 use zepto_plugin::instance::Instance;
 use zepto_plugin::kv::Kv;
 use zepto_plugin::loader::{Loaded, Loader};
+use zepto_plugin::runner::{Delivery, Opening, Runner};
 use zepto_plugin::stock;
 use zepto_plugin::vet::Answer;
 
@@ -74,6 +75,7 @@ impl Setup {
 impl Drop for Setup {
     fn drop(&mut self) {
         self.stop.store(true, Ordering::Release);
+        self.loader.engines().ticker().wake();
     }
 }
 
@@ -85,6 +87,7 @@ fn setting() -> Setting {
         limits: Limits::default(),
         env: Arc::new(Real::new()),
         waker: Arc::new(|| {}),
+        partitions: Default::default(),
     }
 }
 
@@ -101,13 +104,46 @@ fn event(kind: u32) -> Vec<u8> {
     Event { kind, ..Event::default() }.write()
 }
 
+/// The least that an event can cost: a call of the same handler with an event that is in its memory
+/// already, without a deadline.
+fn bare_call(path: &Path) -> impl FnMut() + use<> {
+    let engine = wasmtime::Engine::default();
+    let module = wasmtime::Module::from_file(&engine, path).expect("a module");
+    let mut linker = wasmtime::Linker::new(&engine);
+    linker.define_unknown_imports_as_traps(&module).expect("imports");
+    let mut store = wasmtime::Store::new(&engine, ());
+    let instance = linker.instantiate(&mut store, &module).expect("an instance");
+    let memory = instance.get_memory(&mut store, "memory").expect("a memory");
+    let at = memory.grow(&mut store, 1).expect("a page") as u32 * (64 << 10);
+    let message = event(WAKE);
+    memory.write(&mut store, at as usize, &message).expect("room");
+    let handler = instance.get_typed_func::<(i64, u32, u32), i32>(&mut store, "zp_plugin_event_v1");
+    let handler = handler.expect("a handler");
+    move || {
+        let status = handler.call(&mut store, black_box((1, at, message.len() as u32)));
+        assert_eq!(status.expect("it returns"), 0);
+    }
+}
+
 fn calls(c: &mut Criterion) {
     let setup = Setup::new();
     let mut group = c.benchmark_group("plugin");
     for (target, is_wasm) in [("native", false), ("wasm", true)] {
-        let mut instance = open(&setup.load(&setup.build(is_wasm)));
+        let path = setup.build(is_wasm);
+        let loaded = setup.load(&path);
+        if is_wasm {
+            let mut call = bare_call(&path);
+            group.bench_function("empty event, a bare call of wasmtime", |b| b.iter(&mut call));
+        }
+        let mut runner = Runner::new(&loaded, setting(), 2, Kv::default()).expect("an instance");
+        runner.open(&Opening::default()).expect("it opens");
+        let wake = Delivery::wake();
+        group.bench_function(format!("empty event, with three clock readings, {target}"), |b| {
+            b.iter(|| runner.deliver(black_box(&wake)).expect("it returns"));
+        });
+        let mut instance = open(&loaded);
         for (name, kind) in [
-            ("an event of 72 bytes", WAKE),
+            ("empty event", WAKE),
             ("an answer of 2 nodes", START),
             ("an answer of 10,000 nodes", RESYNC),
         ] {

@@ -57,11 +57,6 @@ pub trait Memory {
 
 type CallResult = Result<(), PluginStatus>;
 
-/// The status code that the plugin receives.
-fn code(done: CallResult) -> i32 {
-    done.err().unwrap_or(PluginStatus::Ok).code()
-}
-
 fn read(
     context: &mut Context,
     memory: &impl Memory,
@@ -106,7 +101,8 @@ macro_rules! calls {
             $context: &mut Context, $memory: &mut M $(, $arg: $type)*
         ) -> i32 {
             let call = move |$context: &mut Context, $memory: &mut M| -> CallResult { $body };
-            code(call($context, $memory))
+            let done = call($context, $memory);
+            $context.end_call(stringify!($name), done)
         }
     )*};
 }

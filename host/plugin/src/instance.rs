@@ -1,6 +1,6 @@
 //! One instance of a plugin, of either target.
 
-use crate::context::Context;
+use crate::context::{Context, clip};
 use crate::native::NativeInstance;
 use crate::wasm::WasmInstance;
 use core::time::Duration;
@@ -39,13 +39,13 @@ impl FaultKind {
 pub struct Fault {
     /// The kind of fault.
     pub kind: FaultKind,
-    /// What happened, with a backtrace if there is one.
+    /// What happened, in one line that begins with the cause.
     pub text: String,
 }
 
 impl Fault {
     pub(crate) fn new(kind: FaultKind, text: String) -> Self {
-        Self { kind, text }
+        Self { kind, text: clip(text.as_bytes(), text.len()) }
     }
 }
 
@@ -59,6 +59,7 @@ pub enum Instance {
 
 impl Instance {
     /// The host's state for this instance.
+    #[inline]
     pub fn context(&mut self) -> &mut Context {
         match self {
             Self::Wasm(instance) => instance.context(),
@@ -81,6 +82,7 @@ impl Instance {
     ///
     /// # Errors
     /// When the instance faults.
+    #[inline]
     pub fn event(&mut self, message: &[u8], within: Duration) -> Result<i32, Fault> {
         match self {
             Self::Wasm(instance) => instance.event(message, within),

@@ -58,7 +58,7 @@ impl Loaded {
     /// Creates an instance.
     ///
     /// # Errors
-    /// When it needs more memory than its limit, or its start function fails.
+    /// When it needs more memory than its limit, or fails while its runtime starts.
     pub fn instantiate(&self, mut context: Context) -> Result<Instance, LoadError> {
         context.set_kinds(self.info.kinds);
         Ok(match &self.code {
@@ -106,6 +106,9 @@ impl Loader {
                 let mut instance = WasmInstance::new(&module, bare(setting))?;
                 let info = instance.info()?;
                 judge(&info, file.target, &setting.name, granted)?;
+                if let Some(warning) = module.scan.warning() {
+                    tracing::warn!(plugin = setting.name, "{warning}");
+                }
                 (info, Code::Wasm(module))
             }
             Target::Native => {
@@ -158,7 +161,10 @@ impl Loader {
     }
 }
 
-/// A context for an instance that is only asked for its descriptor.
+/// A context for an instance that is only asked for its descriptor. What its constructors print is
+/// logged when the plugin is opened.
 fn bare(setting: &Setting) -> Context {
-    Context::new(setting.clone(), 0, Kv::default())
+    let mut context = Context::new(setting.clone(), 0, Kv::default());
+    context.mute();
+    context
 }

@@ -263,11 +263,11 @@ impl Runner {
     /// A fault, which ends the instance.
     pub fn deliver(&mut self, delivery: &Delivery) -> Result<Delivered, Fault> {
         let context = self.instance.context();
-        let setting = context.setting();
-        let (limits, env) = (setting.limits, setting.env.clone());
+        let within = delivery.within(&context.setting().limits);
+        let now = context.setting().env.now().0;
         let belongs = matches!(delivery.kind, EV_TIMER | EV_HTTP | EV_DNS | EV_UDP);
         if belongs && !context.owns(delivery.token) {
-            return Ok(self.done(None, None, env.now().0));
+            return Ok(self.done(None, None, now));
         }
         if delivery.is_last {
             // Before the handler runs, which may set the same timer again.
@@ -276,11 +276,11 @@ impl Runner {
         context.begin_event();
         let question = if delivery.is_question { context.ask() } else { None };
         if delivery.is_question && question.is_none() {
-            return Ok(self.done(None, None, env.now().0));
+            return Ok(self.done(None, None, now));
         }
         if since(delivery.kind) > self.abi_minor {
             let status = PluginStatus::Unsupported.code();
-            return Ok(self.done(Some(status), question, env.now().0));
+            return Ok(self.done(Some(status), question, now));
         }
         match delivery.kind {
             EV_START => context.set_serving(true),
@@ -290,15 +290,13 @@ impl Runner {
             }
             _ => {}
         }
-        let within = delivery.within(&limits);
-        let now = env.now().0;
         self.seq += 1;
         let event = Event {
             kind: delivery.kind,
             seq: self.seq,
             token: question.unwrap_or(delivery.token),
             mono_ns: now,
-            wall_ns: env.wall_ns(),
+            wall_ns: context.setting().env.wall_ns(),
             deadline_ns: now + within.as_nanos() as u64,
             status: delivery.status,
             needs_reply: question.is_some(),
@@ -308,6 +306,11 @@ impl Runner {
         let status = self.instance.event(&self.buffer, within)?;
         if status == PluginStatus::Panic.code() {
             return Err(self.panicked(within));
+        }
+        // With "busy", a plugin may ask to be asked again.
+        let is_postponed = delivery.is_question && status == PluginStatus::Busy.code();
+        if status < 0 && status != PluginStatus::Unsupported.code() && !is_postponed {
+            self.instance.context().warn_of_status(delivery.kind, status);
         }
         Ok(self.done(Some(status), question, now))
     }
@@ -327,7 +330,9 @@ impl Runner {
     fn done(&mut self, status: Option<i32>, question: Option<u64>, begun_ns: u64) -> Delivered {
         let context = self.instance.context();
         let took_ns = context.setting().env.now().0.saturating_sub(begun_ns);
-        let (effects, kv_file) = (context.take_effects(), context.kv().take_changes());
+        // The values are behind a lock.
+        let kv_file = context.setting().grants.kv_bytes.and_then(|_| context.kv().take_changes());
+        let effects = context.take_effects();
         let error = context.last_error().to_owned();
         Delivered { status, question, effects, kv_file, error, took_ns }
     }

@@ -22,7 +22,12 @@ pub fn run(input: &[u8]) {
     let Ok(file) = PluginFile::of(Path::new("x"), input.into()) else { return };
     match file.target {
         Made::Wasm => {
-            if let Ok(scanned) = scan(input) {
+            let scanned = scan(input);
+            if let Err(error) = &scanned {
+                // Names in the file must not reach a terminal as they are.
+                assert!(!error.to_string().contains('\u{1b}'), "{error:?}");
+            }
+            if let Ok(scanned) = scanned {
                 assert!(scanned.unknown.is_subset(&scanned.imports));
             }
         }
@@ -41,7 +46,10 @@ fn seeds() -> Vec<Vec<u8>> {
         r#"(module
           (import "zepto_host_v1" "log" (func (param i64 i32 i32 i32) (result i32)))
           (import "zepto_host_v1" "later" (func (param i64) (result i32)))
+          (import "wasi_snapshot_preview1" "fd_close" (func (param i32) (result i32)))
+          (import "wasi_snapshot_preview1" "proc_exit" (func $exit (param i32)))
           (memory (export "memory") 2)
+          (func (export "_initialize") (call $exit (i32.const 1)))
           (func (export "zp_plugin_info_v1") (result i32) (i32.const 0))
           (func (export "zp_plugin_open_v1") (param i64 i32 i32) (result i64) (i64.const 1))
           (func (export "zp_plugin_event_v1") (param i64 i32 i32) (result i32) (i32.const 0))
@@ -51,6 +59,8 @@ fn seeds() -> Vec<Vec<u8>> {
     );
     let mut seeds: Vec<Vec<u8>> = heads.collect();
     seeds.push(small.expect("a module"));
+    let program = r#"(module (import "env" "abort" (func)) (func (export "_start") (call 0)))"#;
+    seeds.push(wat::parse_str(program).expect("a module"));
     seeds.push(library());
     seeds
 }

@@ -15,9 +15,12 @@ use zepto_plugin::grant::Grants;
 use zepto_plugin::loader::Loader;
 use zepto_plugin::stock;
 use zepto_plugin::verdict::{capability_names, kind_names};
+use zepto_plugin::wasm::is_closed;
 
 use zepto_console::failure::Failure;
 use zepto_console::format;
+
+const RANDOM_NOTE: &str = "; without the grant random, random_get returns one fixed seed";
 
 /// Check whether a file is a valid plugin, and show what it asks for
 #[derive(Args, Clone, Debug)]
@@ -89,9 +92,11 @@ fn facts(loader: &Loader, path: &Path, limits: Limits) -> Result<Value, LoadErro
         limits,
         env: Arc::new(Real::new()),
         waker: Arc::new(|| {}),
+        partitions: Default::default(),
     };
     let (info, scan) = loader.examine(&file, &setting)?;
     let scan = scan.unwrap_or_default();
+    let (closed, wasi): (Vec<_>, Vec<_>) = scan.wasi.iter().partition(|name| is_closed(name));
     Ok(json!({
         "file": path.display().to_string(),
         "ok": true,
@@ -109,6 +114,9 @@ fn facts(loader: &Loader, path: &Path, limits: Limits) -> Result<Value, LoadErro
         "uses": capability_names(info.optional_caps),
         "imports": scan.imports,
         "unknown_imports": scan.unknown,
+        "wasi": wasi,
+        "wasi_closed": closed,
+        "warnings": Vec::from_iter(scan.warning()),
         "memory_bytes": (file.target == Target::Wasm).then_some(scan.memory_bytes),
         "state_version": info.state_version,
         "min_state_version": info.min_state_version,
@@ -128,10 +136,18 @@ fn text(facts: &Value) -> String {
         || "native code: no limit".to_owned(),
         |bytes| format!("starts with {}", format::bytes(bytes)),
     );
-    let unknown = match list("unknown_imports").as_str() {
+    let line = |title: &str, key: &str, note: &str| match list(key).as_str() {
         "nothing" => String::new(),
-        names => format!("unknown   {names}: calls return ZP_E_UNSUPPORTED\n"),
+        names => format!("{title:10}{names}{note}\n"),
     };
+    let random = if list("wasi").contains("random_get") { RANDOM_NOTE } else { "" };
+    let more = [
+        line("unknown", "unknown_imports", ": calls return ZP_E_UNSUPPORTED"),
+        line("WASI", "wasi", random),
+        line("closed", "wasi_closed", ": calls return an error"),
+        line("warning", "warnings", ""),
+    ]
+    .concat();
     let imports = match facts["target"].as_str() {
         Some("wasm") => format!("imports   {}\n", list("imports")),
         _ => String::new(),
@@ -144,7 +160,7 @@ fn text(facts: &Value) -> String {
          ABI       {}, needs a host with {} or newer: fits\n\
          needs     {}\n\
          uses      {}\n\
-         {imports}{unknown}\
+         {imports}{more}\
          memory    {memory}\n\
          verdict   would be loaded{}\n",
         one("file"),

@@ -9,6 +9,7 @@ mod effect;
 mod output;
 mod partitions;
 mod services;
+mod warnings;
 
 pub use effect::Effect;
 pub use partitions::Partitions;
@@ -20,6 +21,7 @@ use budget::PerSecond;
 use directories::Directories;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use warnings::Warnings;
 use zepto_abi::plugin::{PluginStatus, TOKEN_BIT};
 use zepto_core::env::Env;
 use zepto_core::limits::{
@@ -101,7 +103,12 @@ pub struct Context {
     effects: Vec<Effect>,
     effect_bytes: usize,
     log_lines: PerSecond,
+    warnings: Warnings,
+    /// Whether nothing about the instance goes to the log.
+    is_muted: bool,
     error: String,
+    /// Whether the current host call has set the error.
+    has_refused: bool,
     timers: BTreeSet<u64>,
     questions: BTreeSet<u64>,
     requests: BTreeSet<u64>,
@@ -128,7 +135,10 @@ impl Context {
             effects: Vec::new(),
             effect_bytes: 0,
             log_lines: PerSecond::new(PLUGIN_LOG_LINES_PER_S),
+            warnings: Warnings::default(),
+            is_muted: false,
             error: String::new(),
+            has_refused: false,
             timers: BTreeSet::new(),
             questions: BTreeSet::new(),
             requests: BTreeSet::new(),
@@ -157,11 +167,17 @@ impl Context {
         self.kinds = kinds;
     }
 
+    /// Keeps the instance out of the log.
+    pub(crate) fn mute(&mut self) {
+        self.is_muted = true;
+    }
+
     pub(crate) fn set_phase(&mut self, phase: Phase) {
         self.phase = phase;
     }
 
     /// The effects requested since the last call, in order.
+    #[inline]
     pub fn take_effects(&mut self) -> Vec<Effect> {
         self.effect_bytes = 0;
         core::mem::take(&mut self.effects)
@@ -261,6 +277,7 @@ impl Context {
 
     fn refuse(&mut self, reason: &'static str, status: PluginStatus, text: &str) -> PluginStatus {
         self.count_refusal(reason);
+        self.has_refused = true;
         self.error = clip(text.as_bytes(), zepto_core::limits::PLUGIN_ERROR_BYTES_MAX);
         status
     }
@@ -279,7 +296,11 @@ impl Context {
 
     /// Refuses a handle that is not the one of the calling instance.
     pub(crate) fn refuse_handle(&mut self) -> PluginStatus {
-        self.refuse("bad_handle", PluginStatus::BadHandle, "the zp_ctx is not the plugin's")
+        let text = "the zp_ctx is not the plugin's";
+        self.count_refusal("bad_handle");
+        self.error = text.to_owned();
+        self.warn(&format!("a call was refused: {text}"));
+        PluginStatus::BadHandle
     }
 
     /// Counts a refused call without setting an error.

@@ -19,6 +19,18 @@ impl Context {
         if self.phase == Phase::Idle {
             return Err(PluginStatus::BadState);
         }
+        self.write_line(level, bytes)
+    }
+
+    /// Logs a line that the plugin has printed, which it may do whenever it runs.
+    pub(crate) fn print(&mut self, level: u32, bytes: &[u8]) {
+        if !self.is_muted {
+            // A line above the limit is counted, and the writer is not told: runtimes would abort.
+            self.write_line(level, bytes).unwrap_or_default();
+        }
+    }
+
+    fn write_line(&mut self, level: u32, bytes: &[u8]) -> CallResult {
         let now = self.setting.env.now();
         if !self.log_lines.take(now) {
             self.count_refusal("log_lines");
@@ -95,10 +107,7 @@ impl Context {
                 self.revision = revision;
                 Ok(())
             }
-            Err(wrong) => {
-                tracing::warn!(plugin = self.setting.name, "answer refused: {wrong}");
-                Err(self.refuse(wrong.reason, wrong.status, &wrong.text))
-            }
+            Err(wrong) => Err(self.refuse(wrong.reason, wrong.status, &wrong.text)),
         }
     }
 

@@ -34,6 +34,9 @@ pub enum NoReply {
     /// It is not running.
     #[error("the plugin is not running")]
     Down,
+    /// It is not running, because of this fault.
+    #[error("the plugin is not running: {0}")]
+    Ended(String),
     /// Too many questions are open.
     #[error("{PLUGIN_QUESTIONS_MAX} questions wait for a reply; ask again later")]
     Busy,
@@ -45,12 +48,12 @@ pub(super) type Reply = oneshot::Sender<Result<Vec<u8>, NoReply>>;
 impl Manager {
     /// Asks a question. The reply may come with a later event.
     pub(super) async fn ask(&mut self, delivery: Delivery, reply: Reply) {
-        let Some(live) = &mut self.live else { return drop(reply.send(Err(NoReply::Down))) };
+        let Some(live) = &mut self.live else { return drop(reply.send(Err(self.why_down()))) };
         let outcome = match live.deliver(delivery).await {
             Ok(outcome) => outcome,
             Err(fault) => {
                 self.fault(&fault).await;
-                return drop(reply.send(Err(NoReply::Down)));
+                return drop(reply.send(Err(NoReply::Ended(fault.to_string()))));
             }
         };
         let Some(token) = outcome.question else { return drop(reply.send(Err(NoReply::Busy))) };
@@ -67,6 +70,13 @@ impl Manager {
             self.forget(token).await;
             drop(reply.send(Err(why)));
         }
+    }
+
+    /// Why there is no instance.
+    fn why_down(&self) -> NoReply {
+        let report = self.report.borrow();
+        let cause = &report.last_error;
+        if cause.is_empty() { NoReply::Down } else { NoReply::Ended(cause.clone()) }
     }
 
     /// Forgets a question whose reply is no longer expected.

@@ -17,6 +17,7 @@ impl Manager {
             report.last_error = fault.to_string();
             report.end_tally();
         });
+        self.end_questions(&NoReply::Ended(fault.to_string()));
         self.abandon();
         if self.previous.is_some() {
             self.roll_back(&fault.to_string()).await;
@@ -28,8 +29,12 @@ impl Manager {
     /// Drops the instance and ends its questions.
     pub(super) fn abandon(&mut self) {
         self.live = None;
+        self.end_questions(&NoReply::Down);
+    }
+
+    fn end_questions(&mut self, why: &NoReply) {
         for (_, (_, reply)) in core::mem::take(&mut self.questions) {
-            drop(reply.send(Err(NoReply::Down)));
+            drop(reply.send(Err(why.clone())));
         }
     }
 

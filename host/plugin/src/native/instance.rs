@@ -71,12 +71,13 @@ impl NativeInstance {
         call: impl FnOnce(*const c_void, u32) -> R,
     ) -> R {
         self.inbox.clear();
-        let words = message.chunks(8).map(|chunk| {
+        let (words, rest) = message.as_chunks();
+        self.inbox.extend(words.iter().copied().map(u64::from_ne_bytes));
+        if !rest.is_empty() {
             let mut word = [0; 8];
-            word[..chunk.len()].copy_from_slice(chunk);
-            u64::from_ne_bytes(word)
-        });
-        self.inbox.extend(words);
+            word[..rest.len()].copy_from_slice(rest);
+            self.inbox.push(u64::from_ne_bytes(word));
+        }
         let at = self.inbox.as_ptr().cast::<c_void>();
         self.context().set_phase(phase);
         let result = lend(&mut self.context, || call(at, message.len() as u32));

@@ -82,7 +82,7 @@ impl Engines {
             None => self.compile(file)?,
         };
         let mut linker = self.linker.clone();
-        imports::add_unknown(&mut linker, &module, &scan.unknown)?;
+        imports::add_refusing(&mut linker, &module, &scan)?;
         let pre = linker.instantiate_pre(&module);
         let pre = pre.map_err(|error| LoadError::Link(format!("{error:#}")))?;
         Ok(Module { pre, scan, is_cached, ticker: Arc::clone(&self.ticker) })

@@ -2,41 +2,34 @@
 //! but the memory may be in any state.
 
 use super::engine::Module;
-use super::ticker::{Ticker, ticks};
+use super::fault::fault_of;
+use super::limiter::Limiter;
+use super::printed::Printed;
+use super::scan::INITIALIZE;
+use super::ticker::Deadline;
 use crate::context::{Context, Phase};
 use crate::error::LoadError;
 use crate::instance::{Fault, FaultKind};
 use core::time::Duration;
 use std::sync::Arc;
-use wasmtime::{
-    Instance, Memory, Store, StoreLimits, StoreLimitsBuilder, Trap, TypedFunc, WasmParams,
-    WasmResults,
-};
-use zepto_core::limits::PLUGIN_OPEN_MS;
+use wasmtime::{Instance, Memory, Store, TypedFunc, UpdateDeadline, WasmParams, WasmResults};
 use zepto_message::Info;
 
-/// Largest number of elements in a table of a module.
-const TABLE_ELEMENTS_MAX: usize = 4096;
 /// Smallest size of the inbox, where the host writes messages.
 const INBOX_BYTES: u32 = 4096;
 /// Messages are 8-aligned.
 const ALIGN: u32 = 8;
 
-/// Time limit for functions that only allocate memory or return the descriptor.
-const GLUE_WITHIN: Duration = Duration::from_millis(PLUGIN_OPEN_MS);
-
 /// The data in the wasmtime store of an instance.
 pub(super) struct State {
     pub context: Context,
-    limits: StoreLimits,
-    memory: Option<Memory>,
-}
-
-impl State {
+    pub deadline: Deadline,
+    pub limiter: Limiter,
+    pub printed: Printed,
+    /// Whether it has called `random_get`.
+    pub is_seeded: bool,
     /// The instance's memory; none while its start function runs.
-    pub fn memory(&self) -> Option<Memory> {
-        self.memory
-    }
+    pub memory: Option<Memory>,
 }
 
 /// An instance of a Wasm plugin.
@@ -52,7 +45,6 @@ pub struct WasmInstance {
 /// function: a clone would change four reference counts that all threads share.
 struct Machine {
     store: Store<State>,
-    ticker: Arc<Ticker>,
     is_dead: bool,
 }
 
@@ -79,33 +71,39 @@ impl Functions {
 }
 
 impl WasmInstance {
-    /// Instantiates a module. Its start function, if it has one, runs with the deadline of `open`.
+    /// Instantiates a module. Its start function and then its `_initialize` run, if it has them,
+    /// each with the deadline of `open`.
     ///
     /// # Errors
-    /// When it needs more memory than its limit, or its start function fails.
+    /// When it needs more memory than its limit, or one of these functions fails.
     pub fn new(module: &Module, context: Context) -> Result<Self, LoadError> {
-        let engine = module.pre.module().engine().clone();
-        let memory_max = context.setting().limits.memory.0 as usize;
-        let limits = StoreLimitsBuilder::new()
-            .memory_size(memory_max)
-            .memories(1)
-            .tables(8)
-            .table_elements(TABLE_ELEMENTS_MAX)
-            .instances(1)
-            .build();
-        let mut store = Store::new(&engine, State { context, limits, memory: None });
-        store.limiter(|state| &mut state.limits);
-        store.set_epoch_deadline(ticks(Duration::from_millis(PLUGIN_OPEN_MS)));
-        let ticking = module.ticker.enter();
-        let instance = module.pre.instantiate(&mut store);
-        drop(ticking);
-        let link = |error: wasmtime::Error| LoadError::Link(fault_of(&error).text);
-        let instance = instance.map_err(link)?;
-        let functions = Functions::of(&instance, &mut store).map_err(link)?;
-        let memory = instance.get_memory(&mut store, "memory");
+        let limits = context.setting().limits;
+        let state = State {
+            context,
+            deadline: Deadline::new(Arc::clone(&module.ticker)),
+            limiter: Limiter::new(limits.memory.0 as usize),
+            printed: Printed::default(),
+            is_seeded: false,
+            memory: None,
+        };
+        let mut store = Store::new(module.pre.module().engine(), state);
+        store.limiter(|state| &mut state.limiter);
+        store.epoch_deadline_callback(|mut store| {
+            Ok(UpdateDeadline::Continue(store.data_mut().deadline.left()?))
+        });
+        let mut machine = Machine { store, is_dead: false };
+        let made = machine.run(limits.open(), Phase::Idle, |store| module.pre.instantiate(store));
+        let instance = made.map_err(|fault| LoadError::Link(fault.text))?;
+        let (store, link) = (&mut machine.store, |error| LoadError::Link(format!("{error:#}")));
+        let functions = Functions::of(&instance, store).map_err(link)?;
+        let memory = instance.get_memory(&mut *store, "memory");
         let memory = memory.ok_or_else(|| LoadError::NotAPlugin("it has no memory".into()))?;
         store.data_mut().memory = Some(memory);
-        let machine = Machine { store, ticker: Arc::clone(&module.ticker), is_dead: false };
+        if module.scan.is_reactor {
+            let initialize = instance.get_typed_func::<(), ()>(store, INITIALIZE).map_err(link)?;
+            let done = machine.call(limits.open(), Phase::Idle, &initialize, ());
+            done.map_err(|fault| LoadError::Open(format!("{INITIALIZE}: {fault}")))?;
+        }
         Ok(Self { machine, memory, functions, inbox: (0, 0), handle: -1 })
     }
 
@@ -119,7 +117,8 @@ impl WasmInstance {
     /// # Errors
     /// When the plugin traps, or returns no descriptor.
     pub fn info(&mut self) -> Result<Info, LoadError> {
-        let at = self.machine.call(GLUE_WITHIN, Phase::Idle, &self.functions.info, ());
+        let within = self.context().setting().limits.open();
+        let at = self.machine.call(within, Phase::Idle, &self.functions.info, ());
         let at = at.map_err(|fault| LoadError::Open(fault.to_string()))? as usize;
         let bytes = self.memory.data(&self.machine.store).get(at..).unwrap_or_default();
         Info::read(bytes)
@@ -142,6 +141,7 @@ impl WasmInstance {
     ///
     /// # Errors
     /// When the plugin traps or exceeds the deadline.
+    #[inline]
     pub fn event(&mut self, message: &[u8], within: Duration) -> Result<i32, Fault> {
         let (at, len) = self.put(message)?;
         let parameters = (self.handle, at, len);
@@ -162,11 +162,10 @@ impl WasmInstance {
     }
 
     /// Copies a message into the inbox, which grows if necessary.
+    #[inline]
     fn put(&mut self, message: &[u8]) -> Result<(u32, u32), Fault> {
-        let len = u32::try_from(message.len());
-        let len = len.map_err(|_| Fault::new(FaultKind::Broken, "a message above 4 GiB".into()))?;
-        if len > self.inbox.1 {
-            self.grow(len)?;
+        if message.len() > self.inbox.1 as usize {
+            self.grow(message.len())?;
         }
         let (at, capacity) = self.inbox;
         // Checked at every use, since the address comes from the plugin.
@@ -175,28 +174,36 @@ impl WasmInstance {
         let space = memory.get_mut(begin..begin + capacity as usize);
         match space.and_then(|space| space.get_mut(..message.len())) {
             Some(space) if at != 0 && at.is_multiple_of(ALIGN) => space.copy_from_slice(message),
-            _ => {
-                self.machine.is_dead = true;
-                let text = format!(
-                    "zp_alloc_v1 returned {at:#x} for {capacity} bytes; if the plugin is out of \
-                                          memory, raise --limit NAME:mem=..."
-                );
-                return Err(Fault::new(FaultKind::Broken, text));
-            }
+            _ => return Err(self.without_inbox()),
         }
-        Ok((at, len))
+        Ok((at, message.len() as u32))
+    }
+
+    #[cold]
+    fn without_inbox(&mut self) -> Fault {
+        self.machine.is_dead = true;
+        let ((at, capacity), name) = (self.inbox, &self.context().setting().name);
+        let text = format!(
+            "zp_alloc_v1 returned {at:#x} for {capacity} bytes; if the plugin is out of memory, \
+             raise --limit {name}:mem=..."
+        );
+        Fault::new(FaultKind::Broken, text)
     }
 
     /// Allocates a new inbox: with spare room, or else just large enough for this message.
-    fn grow(&mut self, len: u32) -> Result<(), Fault> {
+    #[cold]
+    fn grow(&mut self, len: usize) -> Result<(), Fault> {
+        let len = u32::try_from(len);
+        let len = len.map_err(|_| Fault::new(FaultKind::Broken, "a message above 4 GiB".into()))?;
+        let within = self.context().setting().limits.open();
         let Functions { alloc, free, .. } = &self.functions;
         let inbox = core::mem::take(&mut self.inbox);
         if inbox.0 != 0 {
-            self.machine.call(GLUE_WITHIN, Phase::Idle, free, inbox)?;
+            self.machine.call(within, Phase::Idle, free, inbox)?;
         }
         let roomy = len.max(INBOX_BYTES).checked_next_power_of_two().unwrap_or(len);
         for capacity in [roomy, len.next_multiple_of(ALIGN)] {
-            self.inbox = (self.machine.call(GLUE_WITHIN, Phase::Idle, alloc, capacity)?, capacity);
+            self.inbox = (self.machine.call(within, Phase::Idle, alloc, capacity)?, capacity);
             if self.inbox.0 != 0 {
                 break;
             }
@@ -206,6 +213,7 @@ impl WasmInstance {
 }
 
 impl Machine {
+    #[inline]
     fn call<P: WasmParams, R: WasmResults>(
         &mut self,
         within: Duration,
@@ -213,27 +221,33 @@ impl Machine {
         function: &TypedFunc<P, R>,
         parameters: P,
     ) -> Result<R, Fault> {
+        self.run(within, phase, |store| function.call(store, parameters))
+    }
+
+    /// Runs code of the module with a deadline.
+    #[inline]
+    fn run<R>(
+        &mut self,
+        within: Duration,
+        phase: Phase,
+        code: impl FnOnce(&mut Store<State>) -> wasmtime::Result<R>,
+    ) -> Result<R, Fault> {
         if self.is_dead {
             return Err(Fault::new(FaultKind::Broken, "the instance failed before".into()));
         }
-        self.store.set_epoch_deadline(ticks(within));
-        self.store.data_mut().context.set_phase(phase);
-        let ticking = self.ticker.enter();
-        let result = function.call(&mut self.store, parameters);
-        drop(ticking);
-        self.store.data_mut().context.set_phase(Phase::Idle);
+        self.store.set_epoch_deadline(1);
+        let state = self.store.data_mut();
+        state.deadline.begin(within);
+        state.context.set_phase(phase);
+        let result = code(&mut self.store);
+        let state = self.store.data_mut();
+        state.context.set_phase(Phase::Idle);
+        state.deadline.end();
+        let has_printed = state.printed.is_used;
+        let complaint = if has_printed { state.printed.finish(&mut state.context) } else { None };
         result.map_err(|error| {
             self.is_dead = true;
-            fault_of(&error)
+            fault_of(&error, state, complaint)
         })
     }
-}
-
-fn fault_of(error: &wasmtime::Error) -> Fault {
-    let kind = match error.downcast_ref::<Trap>() {
-        Some(Trap::Interrupt) => FaultKind::Deadline,
-        Some(_) => FaultKind::Trap,
-        None => FaultKind::Broken,
-    };
-    Fault::new(kind, format!("{error:?}"))
 }

@@ -2,12 +2,17 @@
 
 mod cache;
 mod engine;
+mod fault;
 mod imports;
 mod instance;
+mod limiter;
+mod printed;
 mod scan;
 mod ticker;
+mod wasi;
 
 pub use engine::{Engines, Module};
 pub use instance::WasmInstance;
 pub use scan::{Scan, scan};
 pub use ticker::Ticker;
+pub use wasi::is_closed;

@@ -1,10 +1,12 @@
 //! Checks the imports and exports of a module before it is compiled.
 
+use super::wasi;
 use crate::context::clip;
 use crate::error::LoadError;
 use std::collections::{BTreeMap, BTreeSet};
 use wasmparser::{
-    CompositeInnerType, ExternalKind, Parser, Payload, SubType, TypeRef, ValType, WasmFeatures,
+    CompositeInnerType, ExternalKind, FunctionBody, Operator, Parser, Payload, SubType, TypeRef,
+    ValType, WasmFeatures,
 };
 use zepto_abi::plugin::{ABI_MAJOR, FUNCTIONS, IMPORT_MODULE, IMPORT_MODULE_PREFIX, Value};
 
@@ -12,8 +14,13 @@ use zepto_abi::plugin::{ABI_MAJOR, FUNCTIONS, IMPORT_MODULE, IMPORT_MODULE_PREFI
 const ITEMS_MAX: u32 = 10_000;
 /// Longest name of an import in bytes.
 const NAME_BYTES: usize = 64;
+/// Unknown imports that an error names.
+const NAMED_MAX: usize = 256;
 /// Bytes of a page of memory.
 const PAGE: u64 = 64 << 10;
+
+/// The function that starts the runtime of a module, which WASI then calls a reactor.
+pub(super) const INITIALIZE: &str = "_initialize";
 
 /// The functions that a plugin exports, with their types.
 const EXPORTS: [(&str, &[Value], &[Value]); 6] = [
@@ -37,6 +44,23 @@ pub struct Scan {
     pub unknown: BTreeSet<String>,
     /// Initial size of its memory in bytes.
     pub memory_bytes: u64,
+    /// Functions of WASI that it imports.
+    pub wasi: BTreeSet<String>,
+    /// Whether it exports `_initialize`.
+    pub is_reactor: bool,
+    /// Whether all its exports begin with a call of the same function. That is how wasm-ld runs
+    /// constructors that nothing else calls.
+    pub repeats_constructors: bool,
+}
+
+impl Scan {
+    /// What the author of the module should change, although it can be loaded.
+    pub fn warning(&self) -> Option<&'static str> {
+        self.repeats_constructors.then_some(
+            "its constructors run again at every event, which resets its globals; build it with \
+             zepto_plugin.h 1.4 or newer, and with a libc also with -mexec-model=reactor",
+        )
+    }
 }
 
 /// Checks a module and returns its imports and initial memory.
@@ -90,6 +114,10 @@ struct Sections {
     functions: Vec<u32>,
     exports: BTreeMap<String, (ExternalKind, u32)>,
     memories: usize,
+    /// For each function, the function that its first instruction calls.
+    first_calls: Vec<Option<u32>>,
+    /// Imports that are neither the host's nor WASI's.
+    foreign: BTreeSet<String>,
     scan: Scan,
 }
 
@@ -131,6 +159,7 @@ impl Sections {
                     self.exports.insert(export.name.to_owned(), (export.kind, export.index));
                 }
             }
+            Payload::CodeSectionEntry(body) => self.first_calls.push(first_call(&body)),
             _ => {}
         }
         Ok(())
@@ -148,14 +177,10 @@ impl Sections {
                 env!("CARGO_PKG_VERSION")
             )));
         }
-        if module != IMPORT_MODULE {
-            let text = format!(
-                "it imports {}::{}; a plugin may import {IMPORT_MODULE} only (build for \
-                 wasm32-unknown-unknown, not for WASI)",
-                shown(module),
-                shown(name)
-            );
-            return Err(not(text));
+        let is_wasi = module == wasi::MODULE && wasi::has(name);
+        if module != IMPORT_MODULE && !is_wasi {
+            self.foreign.insert(format!("{}::{}", shown(module), shown(name)));
+            return Ok(());
         }
         let plain = |b: u8| b.is_ascii_alphanumeric() || b == b'_';
         if name.len() > NAME_BYTES || !name.bytes().all(plain) {
@@ -167,6 +192,13 @@ impl Sections {
         let TypeRef::Func(index) = ty else {
             return Err(not(format!("it imports {module}::{name}, which is not a function")));
         };
+        self.functions.push(index);
+        self.first_calls.push(None);
+        if is_wasi {
+            // The linker checks its type.
+            self.scan.wasi.insert(name.to_owned());
+            return Ok(());
+        }
         let signature = self.types.get(index as usize).cloned().flatten();
         let known = FUNCTIONS.iter().find(|function| function.name == name);
         let fits = match (&signature, known) {
@@ -185,23 +217,21 @@ impl Sections {
             self.scan.unknown.insert(name.to_owned());
         }
         self.scan.imports.insert(name.to_owned());
-        self.functions.push(index);
         Ok(())
     }
 
-    fn verdict(self) -> Result<Scan, LoadError> {
+    fn verdict(mut self) -> Result<Scan, LoadError> {
+        self.scan.is_reactor = self.exports.contains_key(INITIALIZE);
+        self.check_imports()?;
+        self.check_start()?;
+        let mut first_calls = BTreeSet::new();
         for (name, parameters, results) in EXPORTS {
-            let Some(&(ExternalKind::Func, index)) = self.exports.get(name) else {
-                return Err(not(format!("it does not export the function {name}")));
-            };
-            let signature = self.functions.get(index as usize);
-            let signature = signature.and_then(|index| self.types.get(*index as usize));
-            let fits = signature.is_some_and(|signature| {
-                signature.as_ref().is_some_and(|(p, r)| p == parameters && r == results)
-            });
-            if !fits {
-                return Err(not(format!("its export {name} has the wrong type")));
-            }
+            let index = self.export(name, parameters, results)?;
+            first_calls.insert(self.first_calls.get(index).copied().flatten());
+        }
+        self.scan.repeats_constructors = first_calls.len() == 1 && !first_calls.contains(&None);
+        if self.scan.is_reactor {
+            self.export(INITIALIZE, &[], &[])?;
         }
         if !matches!(self.exports.get("memory"), Some((ExternalKind::Memory, 0))) {
             return Err(not("it does not export its memory as \"memory\"".into()));
@@ -210,6 +240,60 @@ impl Sections {
             return Err(not(format!("it defines {} memories instead of one", self.memories)));
         }
         Ok(self.scan)
+    }
+
+    fn check_imports(&self) -> Result<(), LoadError> {
+        if self.foreign.is_empty() {
+            return Ok(());
+        }
+        let names: Vec<&str> = self.foreign.iter().take(NAMED_MAX).map(String::as_str).collect();
+        let more = match self.foreign.len() - names.len() {
+            0 => String::new(),
+            more => format!(" and {more} more"),
+        };
+        Err(not(format!(
+            "it imports {}{more}; a plugin may import {IMPORT_MODULE} and the functions of {} \
+             only: define the others in the module, or build it for WASI preview 1 as a library",
+            names.join(", "),
+            wasi::MODULE
+        )))
+    }
+
+    /// Refuses a program: its runtime works only while `_start` runs. A plugin without WASI may
+    /// have a function of this name, which is never called.
+    fn check_start(&self) -> Result<(), LoadError> {
+        let has_start = self.exports.contains_key("_start") && !self.scan.is_reactor;
+        let is_plugin = self.scan.wasi.is_empty() && self.exports.contains_key(EXPORTS[0].0);
+        if !has_start || is_plugin {
+            return Ok(());
+        }
+        Err(not(format!(
+            "it is a program (it exports _start), not a library (which exports {INITIALIZE}); \
+             build C and C++ with -mexec-model=reactor, Go with -buildmode=c-shared, and Rust as \
+             a cdylib"
+        )))
+    }
+
+    /// The index of an exported function that must have this type.
+    fn export(&self, name: &str, takes: &[Value], returns: &[Value]) -> Result<usize, LoadError> {
+        let Some(&(ExternalKind::Func, index)) = self.exports.get(name) else {
+            return Err(not(format!("it does not export the function {name}")));
+        };
+        let signature = self.functions.get(index as usize);
+        match signature.and_then(|index| self.types.get(*index as usize)) {
+            Some(Some((parameters, results))) if parameters == takes && results == returns => {
+                Ok(index as usize)
+            }
+            _ => Err(not(format!("its export {name} has the wrong type"))),
+        }
+    }
+}
+
+/// The function that the first instruction calls. The compiler reports a body that is not valid.
+fn first_call(body: &FunctionBody<'_>) -> Option<u32> {
+    match body.get_operators_reader().ok()?.read().ok()? {
+        Operator::Call { function_index } => Some(function_index),
+        _ => None,
     }
 }
 

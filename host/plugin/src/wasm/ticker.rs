@@ -1,20 +1,27 @@
-//! The ticker for the deadlines of Wasm calls. It ticks once a millisecond while a call runs, and
-//! sleeps otherwise.
+//! The deadlines of Wasm calls, and their ticker. It ticks once a millisecond while a call runs,
+//! and sleeps otherwise.
+//!
+//! Most calls are over before the next tick, and should write nothing that threads share. So a call
+//! only makes sure that one more tick comes. If it still runs then, or calls the host, it counts as
+//! a long call, and the ticker goes on until it has ended.
 
-use core::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use core::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering, fence};
 use core::time::Duration;
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 use std::thread::Thread;
-use wasmtime::Engine;
+use wasmtime::{Engine, Trap};
 
-/// Time between two ticks.
+/// Shortest time between two ticks.
 const TICK: Duration = Duration::from_millis(1);
 
 /// The ticker of one engine.
 pub struct Ticker {
     engine: Engine,
-    calls: AtomicUsize,
-    sleeps: AtomicBool,
+    /// Ticks so far. The engine counts them too, but does not tell.
+    ticks: AtomicU64,
+    /// While it is set, another tick is certain to come.
+    is_wanted: AtomicBool,
+    long_calls: AtomicUsize,
     thread: OnceLock<Thread>,
 }
 
@@ -22,8 +29,9 @@ impl Ticker {
     pub(super) fn new(engine: Engine) -> Self {
         Self {
             engine,
-            calls: AtomicUsize::new(0),
-            sleeps: AtomicBool::new(false),
+            ticks: AtomicU64::new(0),
+            is_wanted: AtomicBool::new(false),
+            long_calls: AtomicUsize::new(0),
             thread: OnceLock::new(),
         }
     }
@@ -32,44 +40,89 @@ impl Ticker {
     /// run before any plugin does: without it no call is interrupted.
     pub fn run(&self, stop: &AtomicBool) {
         self.thread.get_or_init(std::thread::current);
+        // With the fence in `wake`: a call finds this thread, or this thread sees the call.
+        fence(Ordering::SeqCst);
         while !stop.load(Ordering::Acquire) {
-            // Also after a call that has ended already: so calls wake it once a tick at most.
-            std::thread::park_timeout(TICK);
-            self.engine.increment_epoch();
-            self.sleeps.store(true, Ordering::SeqCst);
-            // This sees a call that began before the store; a later call wakes this thread.
-            if self.calls.load(Ordering::SeqCst) == 0 && !stop.load(Ordering::Acquire) {
+            let has_long_calls = self.long_calls.load(Ordering::Relaxed) > 0;
+            if !has_long_calls && !self.is_wanted.load(Ordering::Relaxed) {
                 std::thread::park();
+                continue;
             }
-            self.sleeps.store(false, Ordering::SeqCst);
+            #[expect(clippy::disallowed_methods, reason = "a call must not shorten a tick")]
+            std::thread::sleep(TICK);
+            self.is_wanted.store(false, Ordering::Relaxed);
+            self.ticks.fetch_add(1, Ordering::Relaxed);
+            // With the fence in `want_tick`: a call that sees this epoch sees the flag cleared.
+            fence(Ordering::Release);
+            self.engine.increment_epoch();
         }
     }
 
     /// Ends the sleep of the ticker.
     pub fn wake(&self) {
+        fence(Ordering::SeqCst);
         self.thread.get().into_iter().for_each(Thread::unpark);
     }
 
-    /// Keeps the ticker awake until the guard is dropped.
-    pub(super) fn enter(&self) -> Ticking<'_> {
-        self.calls.fetch_add(1, Ordering::SeqCst);
-        if self.sleeps.load(Ordering::SeqCst) {
+    /// Makes sure that the epoch advances beyond the one that this thread has just read.
+    #[inline]
+    fn want_tick(&self) {
+        fence(Ordering::Acquire);
+        if !self.is_wanted.load(Ordering::Relaxed) {
+            self.is_wanted.store(true, Ordering::Relaxed);
             self.wake();
         }
-        Ticking(self)
     }
 }
 
-/// A running call.
-pub(super) struct Ticking<'a>(&'a Ticker);
+/// The deadline of the call that an instance runs.
+pub(super) struct Deadline {
+    ticker: Arc<Ticker>,
+    /// The time that the call has.
+    pub within: Duration,
+    /// The tick before the call.
+    begun: u64,
+    is_long: bool,
+}
 
-impl Drop for Ticking<'_> {
+impl Deadline {
+    pub fn new(ticker: Arc<Ticker>) -> Self {
+        Self { ticker, within: Duration::ZERO, begun: 0, is_long: false }
+    }
+
+    /// Begins a call. The store must already be set to ask for [`Self::left`] at the next epoch.
+    #[inline]
+    pub fn begin(&mut self, within: Duration) {
+        self.within = within;
+        self.begun = self.ticker.ticks.load(Ordering::Relaxed);
+        self.ticker.want_tick();
+    }
+
+    /// The ticks, or milliseconds, that are left. Keeps the ticker awake until the call ends.
+    pub fn left(&mut self) -> Result<u64, Trap> {
+        if !self.is_long {
+            self.is_long = true;
+            self.ticker.long_calls.fetch_add(1, Ordering::Relaxed);
+            self.ticker.wake();
+        }
+        // The first tick may come at once, so it does not count.
+        let last = self.begun + self.within.as_millis() as u64 + 1;
+        let left = last.saturating_sub(self.ticker.ticks.load(Ordering::Relaxed));
+        if left > 0 { Ok(left) } else { Err(Trap::Interrupt) }
+    }
+
+    /// Ends the call.
+    #[inline]
+    pub fn end(&mut self) {
+        if self.is_long {
+            self.is_long = false;
+            self.ticker.long_calls.fetch_sub(1, Ordering::Relaxed);
+        }
+    }
+}
+
+impl Drop for Deadline {
     fn drop(&mut self) {
-        self.0.calls.fetch_sub(1, Ordering::SeqCst);
+        self.end();
     }
-}
-
-/// The number of ticks after which a deadline has certainly passed.
-pub(super) fn ticks(within: Duration) -> u64 {
-    within.as_millis() as u64 + 1
 }

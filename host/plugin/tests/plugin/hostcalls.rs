@@ -2,7 +2,7 @@
 
 #![expect(clippy::unwrap_used, reason = "a test, and clippy sees tests only in #[test] functions")]
 
-use crate::common::{Called, Puppet, call, targets};
+use crate::common::{Called, Puppet, call, logged, targets};
 use core::time::Duration;
 use zepto_abi::plugin::{self as abi, PluginStatus};
 use zepto_message::{Mode, Node, Request, write_nodes};
@@ -226,5 +226,26 @@ fn http_requests_follow_their_grant() {
         assert_eq!(http(puppet, "http://127.0.0.1:1/v1/x", "accept"), PluginStatus::Busy);
         let malformed = puppet.call(call::HTTP, [0; 3], b"GET /", b"");
         assert_eq!(status(&malformed), PluginStatus::Invalid);
+    });
+}
+
+#[test]
+fn refused_call_and_failed_handler_are_logged_once_a_minute() {
+    both(&["kv", "udp=bind 127.0.0.1:0 peers 127.0.0.0/8"], |puppet| {
+        let send = |puppet: &mut Puppet| {
+            logged(|| puppet.call(call::UDP_SEND, [1, 0, 0], b"nowhere", b"")).1
+        };
+        let why = "the receiver is not an IP address with a port";
+        let expected = [
+            format!("WARN zp_udp_send was refused: {why} ({})", PluginStatus::Invalid.text()),
+            format!("WARN the handler of event 0x90b returned -1: {why}"),
+        ];
+        assert_eq!(send(puppet), expected);
+        assert!(send(puppet).is_empty());
+        puppet.env.advance(Duration::from_secs(60));
+        assert_eq!(send(puppet)[0], format!("{} skipped=2", expected[0]));
+        // A missing key is an answer, not a refusal.
+        let (_, lines) = logged(|| puppet.call(call::KV_GET, [8, 0, 0], b"key", b""));
+        assert!(!lines.concat().contains("refused"), "{lines:?}");
     });
 }

@@ -1,6 +1,8 @@
 //! Plugins that break the rules. The host and other instances must not be affected.
 
-use crate::common::{ManualEnv, Puppet, call, loader, module, refusal, setting, targets};
+use crate::common::{
+    GOOD, ManualEnv, Puppet, assert_contains, call, loader, module, refusal, setting, targets,
+};
 use core::time::Duration;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -19,28 +21,10 @@ use zepto_plugin::kv::Kv;
 use zepto_plugin::loader::Loader;
 use zepto_plugin::runner::{Delivery, Opening, Runner};
 
-/// A valid module. Tests replace parts of it.
-const GOOD: &str = r#"(module
-  (import "zepto_host_v1" "log" (func $log (param i64 i32 i32 i32) (result i32)))
-  (memory (export "memory") 2)
-  (data (i32.const 1024) "ZEPTOPLG\00\01\00\00\01\00\00\00\00\00\20\00\01\00\00\00")
-  (func (export "zp_plugin_info_v1") (result i32) (i32.const 1024))
-  (func (export "zp_plugin_open_v1") (param i64 i32 i32) (result i64) (i64.const 1))
-  (func (export "zp_plugin_event_v1") (param i64 i32 i32) (result i32) (i32.const 0))
-  (func (export "zp_plugin_close_v1") (param i64) (result i32) (i32.const 0))
-  (func (export "zp_alloc_v1") (param i32) (result i32) (i32.const 65536))
-  (func (export "zp_free_v1") (param i32 i32))
-)"#;
-
 /// The error from opening a variant of the valid module.
 fn without(part: &str, instead: &str) -> String {
     assert!(GOOD.contains(part), "{part}");
     refusal(&module(&GOOD.replace(part, instead)))
-}
-
-#[track_caller]
-fn assert_contains(text: &str, part: &str) {
-    assert!(text.contains(part), "{part:?} is not in: {text}");
 }
 
 #[test]
@@ -70,6 +54,31 @@ fn trap_ends_only_its_instance() {
         assert_eq!(again.kind, FaultKind::Broken);
         assert_eq!(other.ask(EV_HEALTH, Vec::new()).unwrap().effects.len(), 1);
     }
+}
+
+/// Between calls the ticker sleeps, and a call may begin at any moment of a tick.
+#[test]
+fn every_endless_call_is_ended() {
+    let text = GOOD.replacen("(i32.const 0))", "(loop $l (br $l)) (i32.const 0))", 1);
+    let limits = Limits { event: Duration::from_millis(1), ..Limits::default() };
+    let setting = setting(&[], limits, &Arc::new(ManualEnv::default()));
+    let loaded = loader().load(&module(&text), &setting).unwrap();
+    for _ in 0..100 {
+        let mut runner = Runner::new(&loaded, setting.clone(), 1, Kv::default()).unwrap();
+        runner.open(&Opening::default()).unwrap();
+        let fault = runner.deliver(&Delivery::wake()).unwrap_err().to_string();
+        let advice = "if it needs more, raise --limit puppet:event=...";
+        assert_eq!(fault, format!("deadline: interrupted after 1 ms; {advice}; in function 3"));
+    }
+}
+
+#[test]
+fn trap_without_memory_names_the_limit() {
+    let grow = "(result i64) (drop (memory.grow (i32.const 200))) unreachable";
+    assert_contains(
+        &without("(result i64) (i64.const 1)", grow),
+        "executed; it wanted more than 8MiB of memory: raise --limit puppet:mem=",
+    );
 }
 
 #[test]
@@ -127,6 +136,7 @@ fn large_memory_grows_within_deadline() {
 #[test]
 fn oversized_initial_memory_is_refused() {
     assert_contains(&without("\"memory\") 2)", "\"memory\") 65536)"), "exceeds memory limits");
+    assert_contains(&without("\"memory\") 2)", "\"memory\") 129)"), "raise --limit puppet:mem=");
     let table = "(table 100000 funcref)\n  (memory (export";
     assert_contains(&without("(memory (export", table), "exceeds");
     assert_contains(&without("\"memory\") 2)", "\"memory\") i64 2)"), "ZP-LOAD-002");
@@ -173,7 +183,7 @@ fn wrong_exports_and_imports_are_named() {
     let import = without("(param i64 i32 i32 i32) (result i32)))", "(param i64) (result i32)))");
     assert_contains(&import, "incompatible import type for zepto_host_v1::log");
     for other in ["wasi_snapshot_preview1", "env"] {
-        assert_contains(&without("zepto_host_v1", other), "a plugin may import zepto_host_v1 only");
+        assert_contains(&without("zepto_host_v1", other), &format!("it imports {other}::log; a"));
     }
     let memory = r#"(import "zepto_host_v1" "m" (memory 1)) (import "zepto_host_v1""#;
     assert_contains(&without(r#"(import "zepto_host_v1""#, memory), "which is not a function");

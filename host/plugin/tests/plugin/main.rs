@@ -2,6 +2,7 @@
 //! one program, since each program contains a compiler for WebAssembly.
 
 mod common;
+mod constructors;
 mod gossip;
 mod hostcalls;
 mod hostile;
@@ -12,3 +13,4 @@ mod manager;
 mod random;
 mod readme;
 mod rebuilt;
+mod wasi;

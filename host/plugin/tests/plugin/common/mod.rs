@@ -3,6 +3,10 @@
 #![allow(dead_code, reason = "each test program uses a part of it")]
 #![expect(clippy::unwrap_used, reason = "tests, and clippy sees them only in #[test] functions")]
 
+mod log;
+
+pub use log::logged;
+
 use core::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use core::time::Duration;
 use std::path::{Path, PathBuf};
@@ -21,6 +25,29 @@ use zepto_plugin::instance::Fault;
 use zepto_plugin::kv::Kv;
 use zepto_plugin::loader::{Loaded, Loader};
 use zepto_plugin::runner::{Delivered, Delivery, Opening, Runner, Tally};
+
+/// A valid module. Tests replace parts of it.
+pub const GOOD: &str = r#"(module
+  (import "zepto_host_v1" "log" (func $log (param i64 i32 i32 i32) (result i32)))
+  (memory (export "memory") 2)
+  (data (i32.const 1024) "ZEPTOPLG\00\01\00\00\01\00\00\00\00\00\20\00\01\00\00\00")
+  (func (export "zp_plugin_info_v1") (result i32) (i32.const 1024))
+  (func (export "zp_plugin_open_v1") (param i64 i32 i32) (result i64) (i64.const 1))
+  (func (export "zp_plugin_event_v1") (param i64 i32 i32) (result i32) (i32.const 0))
+  (func (export "zp_plugin_close_v1") (param i64) (result i32) (i32.const 0))
+  (func (export "zp_alloc_v1") (param i32) (result i32) (i32.const 65536))
+  (func (export "zp_free_v1") (param i32 i32))
+)"#;
+
+/// The flags of a C compiler for a native plugin, and for a module without a libc.
+pub const NATIVE: [&str; 4] = ["-fPIC", "-shared", "-fvisibility=hidden", "-Wl,-z,nodelete"];
+pub const WASM: [&str; 5] =
+    ["--target=wasm32", "-nostdlib", "-ffreestanding", "-mbulk-memory", "-Wl,--no-entry"];
+
+#[track_caller]
+pub fn assert_contains(text: &str, part: &str) {
+    assert!(text.contains(part), "{part:?} is not in: {text}");
+}
 
 /// A clock that only the test moves, and ascending numbers instead of random ones.
 #[derive(Default)]
@@ -130,19 +157,12 @@ pub fn build(source: &str, target: Target, defines: &[&str]) -> PathBuf {
     let mut command = match target {
         Target::Native => {
             let mut command = Command::new("cc");
-            command.args([
-                "-fPIC",
-                "-shared",
-                "-fvisibility=hidden",
-                "-Wl,-z,nodelete",
-                "-pthread",
-            ]);
+            command.args(NATIVE).arg("-pthread");
             command
         }
         Target::Wasm => {
             let mut command = Command::new("clang");
-            command.args(["--target=wasm32", "-nostdlib", "-ffreestanding", "-mbulk-memory"]);
-            command.args(["-Wl,--no-entry", "-Wl,-z,stack-size=65536"]);
+            command.args(WASM).arg("-Wl,-z,stack-size=65536");
             command
         }
     };
@@ -203,6 +223,7 @@ pub fn setting(grants: &[&str], limits: Limits, env: &Arc<ManualEnv>) -> Setting
         limits,
         env: Arc::clone(env) as Arc<dyn Env>,
         waker: Arc::new(|| {}),
+        partitions: Default::default(),
     }
 }
 
