@@ -330,9 +330,9 @@ typedef struct zp_plan {
  * ZP_EV_SNAP_KEPT is for uploads that must not get lost.  The node asks about each complete snapshot
  * in its folders, the newest first, also after a restart, and about once a second until the reply is
  * ZP_OK: the plugin does not need the files any more.  Until then the node does not delete it by
- * itself.  ZP_E_BUSY says that the work goes on, and a node that stops waits for it; any other error
- * says that it fails for now.  `files` has all files in the directory, this node's first, as many as
- * fit into a message. */
+ * itself.  ZP_E_BUSY says that the work goes on: older snapshots wait for it, and so does a node that
+ * stops.  Any other error says that it fails for now.  `files` has all files in the directory, this
+ * node's first, as many as fit into a message. */
 typedef struct zp_snap {
   zp_msg h;
   uint64_t snapshot_id;
@@ -831,6 +831,23 @@ static inline const zp_snap *zp_snap_of(const void *p, uint32_t n) {
   return (const zp_snap *)zp_body_of_(p, n, ZP_EV_SNAP_BEGIN, ZP_EV_SNAP_KEPT, ZP_MSG_BYTES,
                                       sizeof(zp_snap));
 }
+#if ZP_TARGET_MINOR >= 3
+/* File i of a snapshot; NULL after the last one. */
+static inline const zp_snap_file *zp_snap_file_at(const zp_snap *s, uint32_t i) {
+  return (const zp_snap_file *)zp_list_at(&s->h, s->files, i, sizeof(zp_snap_file));
+}
+#endif
+#if ZP_TARGET_MINOR >= 4
+/* The answer in a ZP_EV_DNS, or NULL. */
+static inline const zp_records *zp_records_of(const void *p, uint32_t n) {
+  return (const zp_records *)zp_body_of_(p, n, ZP_EV_DNS, ZP_EV_DNS, ZP_MSG_BYTES,
+                                         sizeof(zp_records));
+}
+/* Record i of an answer; NULL after the last one. */
+static inline const zp_record *zp_record_at(const zp_records *r, uint32_t i) {
+  return (const zp_record *)zp_list_at(&r->h, r->records, i, sizeof(zp_record));
+}
+#endif
 /* The value of a response's first header with that lower-case name; empty if there is none. */
 static inline zp_text zp_http_header(const zp_http_resp *r, const char *name) {
   zp_text none = { "", 0 };
@@ -840,28 +857,93 @@ static inline zp_text zp_http_header(const zp_http_resp *r, const char *name) {
     if (zp_text_is(zp_span_of(&r->h, kv->key), name)) return zp_span_of(&r->h, kv->val);
   }
 }
+
+/* Appends a text to a message that is being written. */
+static inline zp_span zp_append_(unsigned char *buf, uint32_t cap, uint32_t *used, int32_t *status,
+                                 zp_text t) {
+  zp_span s = { *used, t.n };
+  if (*status == ZP_OK && t.n > cap - *used) *status = ZP_E_TOO_BIG;
+  if (*status != ZP_OK) return s;
+  for (uint32_t i = 0; i < t.n; i++) buf[*used + i] = (unsigned char)t.p[i];
+  *used += t.n;
+  return s;
+}
+static inline void zp_zero_(void *p, uint32_t n) {
+  for (uint32_t i = 0; i < n; i++) ((unsigned char *)p)[i] = 0;
+}
+
+/* Writes a request into the plugin's buffer: begin, add headers and a body, send. */
+typedef struct zp_http_writer {
+  zp_http_req req; /* set timeout_ms, max_body and ZP_HTTP_STREAM here, after zp_http_begin */
+  unsigned char *buf;
+  uint32_t cap, used, room;
+  int32_t status; /* the first failure; zp_http_send returns it */
+} zp_http_writer;
+static inline zp_span zp_http_text_(zp_http_writer *w, zp_text t) {
+  return zp_append_(w->buf, w->cap, &w->used, &w->status, t);
+}
+/* method is "GET", "PUT", "POST" or another one that the grant names. */
+static inline void zp_http_begin(zp_http_writer *w, uint64_t *buf, uint32_t cap, const char *method,
+                                 zp_text url, uint32_t headers_max) {
+  uint64_t fixed = sizeof(zp_http_req) + (uint64_t)headers_max * sizeof(zp_kv);
+  zp_zero_(&w->req, sizeof w->req);
+  w->buf = (unsigned char *)buf;
+  w->cap = cap;
+  w->room = headers_max;
+  w->used = (uint32_t)fixed;
+  w->status = fixed <= cap ? ZP_OK : ZP_E_TOO_BIG;
+  w->req.h.struct_size = sizeof(zp_http_req);
+  w->req.h.kind = ZP_MSG_HTTP_REQ;
+  w->req.headers.off = sizeof(zp_http_req);
+  w->req.headers.stride = sizeof(zp_kv);
+  w->req.method = zp_http_text_(w, zp_text_of(method));
+  w->req.url = zp_http_text_(w, url);
+}
+static inline void zp_http_add_header(zp_http_writer *w, const char *name, zp_text value) {
+  zp_kv *header;
+  if (w->status == ZP_OK && w->req.headers.count >= w->room) w->status = ZP_E_TOO_BIG;
+  if (w->status != ZP_OK) return;
+  header = (zp_kv *)(void *)(w->buf + sizeof(zp_http_req)) + w->req.headers.count++;
+  header->key = zp_http_text_(w, zp_text_of(name));
+  header->val = zp_http_text_(w, value);
+}
+static inline void zp_http_set_body(zp_http_writer *w, zp_text body) {
+  w->req.body = zp_http_text_(w, body);
+}
+#if ZP_TARGET_MINOR >= 4
+/* Makes a range of a file the body, which the host reads and sends; see zp_http_req. */
+static inline void zp_http_set_file(zp_http_writer *w, zp_text path, uint64_t offset,
+                                    uint64_t bytes) {
+  w->req.flags |= ZP_HTTP_FILE;
+  w->req.file = zp_http_text_(w, path);
+  w->req.file_offset = offset;
+  w->req.file_bytes = bytes;
+}
+#endif
+/* Sends the request with zp_http.  ZP_E_TOO_BIG also if the buffer or headers_max is too small. */
+static inline int32_t zp_http_send(zp_http_writer *w, zp_ctx c, uint64_t *out_token) {
+  zp_text head = { (const char *)&w->req, sizeof w->req };
+  uint32_t at = 0;
+  w->req.h.total_size = w->used;
+  zp_append_(w->buf, w->cap, &at, &w->status, head);
+  return w->status != ZP_OK ? w->status : zp_http(c, w->buf, w->used, out_token);
+}
 /* Sends a GET request without headers.  A URL above 1,024 bytes is ZP_E_TOO_BIG.  The response is
- * one ZP_EV_HTTP with *out_token; timeout_ms 0 is the host's default.  For other requests, fill a
- * zp_http_req and call zp_http, which explains the statuses. */
+ * one ZP_EV_HTTP with *out_token; timeout_ms 0 is the host's default. */
 static inline int32_t zp_http_get(zp_ctx c, const char *url, uint32_t url_len, uint32_t timeout_ms,
                                   uint64_t *out_token) {
-  struct { zp_http_req req; char get[8], url[1024]; uint64_t aligns; } m;
-  unsigned char *head = (unsigned char *)&m;
-  if (url_len > sizeof m.url) return ZP_E_TOO_BIG;
-  for (uint32_t i = 0; i < sizeof m.req + sizeof m.get; i++) head[i] = 0;
-  m.get[0] = 'G';
-  m.get[1] = 'E';
-  m.get[2] = 'T';
-  for (uint32_t i = 0; i < url_len; i++) m.url[i] = url[i];
-  m.req.method.off = sizeof m.req;
-  m.req.method.len = 3;
-  m.req.url.off = sizeof m.req + sizeof m.get;
-  m.req.url.len = url_len;
-  m.req.timeout_ms = timeout_ms;
-  m.req.h.struct_size = sizeof m.req;
-  m.req.h.total_size = m.req.url.off + url_len;
-  m.req.h.kind = ZP_MSG_HTTP_REQ;
-  return zp_http(c, &m, m.req.h.total_size, out_token);
+  uint64_t buf[(sizeof(zp_http_req) + 8 + 1024) / 8];
+  zp_text text = { url, url_len };
+  zp_http_writer w;
+  if (url_len > 1024) return ZP_E_TOO_BIG;
+  zp_http_begin(&w, buf, sizeof buf, "GET", text, 0);
+  w.req.timeout_ms = timeout_ms;
+  return zp_http_send(&w, c, out_token);
+}
+/* Reports why the plugin fails, and returns the status: return zp_fail(c, ZP_E_INVALID, "..."). */
+static inline int32_t zp_fail(zp_ctx c, int32_t status, const char *why) {
+  zp_set_error(c, status, why, zp_text_of(why).n);
+  return status;
 }
 static inline int32_t zp_log_text(zp_ctx c, uint32_t level, const char *text) {
   return zp_log(c, level, text, zp_text_of(text).n);
@@ -871,8 +953,7 @@ static inline int32_t zp_log_text(zp_ctx c, uint32_t level, const char *text) {
 static inline int32_t zp_snap_veto(zp_ctx c, uint64_t token, const char *why, uint64_t again_ns) {
   zp_veto veto = { { sizeof(zp_veto), sizeof(zp_veto), ZP_MSG_VETO, 0 }, 0 };
   veto.again_ns = again_ns;
-  zp_set_error(c, ZP_E_BAD_STATE, why, zp_text_of(why).n);
-  return zp_reply(c, token, ZP_E_BAD_STATE, &veto, sizeof veto);
+  return zp_reply(c, token, zp_fail(c, ZP_E_BAD_STATE, why), &veto, sizeof veto);
 }
 
 /* Writes a ZP_MSG_NODES into the plugin's buffer: begin, add each node, emit. */
@@ -891,7 +972,7 @@ static inline void zp_nodes_begin(zp_nodes_writer *w, uint64_t *buf, uint32_t ca
   w->used = (uint32_t)fixed;
   w->status = fixed <= cap ? ZP_OK : ZP_E_TOO_BIG;
   if (w->status != ZP_OK) return;
-  for (uint32_t i = 0; i < w->used; i++) w->buf[i] = 0;
+  zp_zero_(w->buf, w->used);
   m->h.struct_size = sizeof(zp_nodes);
   m->h.kind = ZP_MSG_NODES;
   m->revision = revision;
@@ -899,12 +980,7 @@ static inline void zp_nodes_begin(zp_nodes_writer *w, uint64_t *buf, uint32_t ca
   m->nodes.stride = sizeof(zp_node);
 }
 static inline zp_span zp_nodes_text_(zp_nodes_writer *w, zp_text t) {
-  zp_span s = { w->used, t.n };
-  if (w->status == ZP_OK && t.n > w->cap - w->used) w->status = ZP_E_TOO_BIG;
-  if (w->status != ZP_OK) return s;
-  for (uint32_t i = 0; i < t.n; i++) w->buf[w->used + i] = (unsigned char)t.p[i];
-  w->used += t.n;
-  return s;
+  return zp_append_(w->buf, w->cap, &w->used, &w->status, t);
 }
 /* Adds a node and returns it, to set its other fields; NULL if there is no room. */
 static inline zp_node *zp_nodes_add(zp_nodes_writer *w, zp_text id, zp_text host, uint16_t port) {
@@ -922,6 +998,326 @@ static inline int32_t zp_nodes_emit(zp_nodes_writer *w, zp_ctx c) {
   if (w->status != ZP_OK) return w->status;
   ((zp_nodes *)(void *)w->buf)->h.total_size = w->used;
   return zp_emit(c, w->buf, w->used);
+}
+
+/* The lists in a request for a plan.  Each function returns NULL after the last element. */
+static inline const zp_node_load *zp_plan_node(const zp_plan_req *q, uint32_t i) {
+  return (const zp_node_load *)zp_list_at(&q->h, q->nodes, i, sizeof(zp_node_load));
+}
+static inline const zp_partition *zp_plan_partition(const zp_plan_req *q, uint32_t i) {
+  return (const zp_partition *)zp_list_at(&q->h, q->partitions, i, sizeof(zp_partition));
+}
+#if ZP_TARGET_MINOR >= 1
+static inline const zp_copy *zp_plan_copy(const zp_plan_req *q, const zp_partition *p, uint32_t i) {
+  return (const zp_copy *)zp_list_at(&q->h, p->copies, i, sizeof(zp_copy));
+}
+static inline const zp_symbol_load *zp_plan_symbol(const zp_plan_req *q, const zp_partition *p,
+                                                   uint32_t i) {
+  return (const zp_symbol_load *)zp_list_at(&q->h, p->symbols, i, sizeof(zp_symbol_load));
+}
+#endif
+/* Finds the index of the node with this id.  ZP_E_NOT_FOUND: there is none. */
+static inline int32_t zp_plan_find_node(const zp_plan_req *q, const char *id, uint32_t *out) {
+  for (uint32_t i = 0;; i++) {
+    const zp_node_load *node = zp_plan_node(q, i);
+    if (!node) return ZP_E_NOT_FOUND;
+    if (!zp_text_is(zp_span_of(&q->h, node->id), id)) continue;
+    *out = i;
+    return ZP_OK;
+  }
+}
+/* The partition with this id, or NULL. */
+static inline const zp_partition *zp_plan_find_partition(const zp_plan_req *q, uint64_t id) {
+  for (uint32_t i = 0;; i++) {
+    const zp_partition *p = zp_plan_partition(q, i);
+    if (!p || p->id == id) return p;
+  }
+}
+/* Whether a partition is neither pinned nor moving, and `to` is another node that is ACTIVE. */
+static inline int zp_plan_may_move(const zp_plan_req *q, const zp_partition *p, uint32_t to) {
+  const zp_node_load *node = zp_plan_node(q, to);
+  return node && node->state == ZP_NODE_ACTIVE && to != p->owner &&
+         (p->flags & (ZP_PARTITION_PINNED | ZP_PARTITION_COPYING)) == 0;
+}
+
+/* Writes a plan into the plugin's buffer: begin, add each move, reply. */
+typedef struct zp_plan_writer {
+  zp_plan plan; /* set ask_again_ns, parallel and rest here, after zp_plan_begin */
+#if ZP_TARGET_MINOR >= 1
+  zp_text why;  /* and the reason for operators, which zp_plan_reply copies */
+#endif
+  unsigned char *buf;
+  uint32_t cap, used;
+  int32_t status; /* the first failure; zp_plan_reply returns it */
+} zp_plan_writer;
+static inline void zp_plan_begin(zp_plan_writer *w, uint64_t *buf, uint32_t cap,
+                                 const zp_plan_req *q) {
+  zp_zero_(w, sizeof *w);
+  w->buf = (unsigned char *)buf;
+  w->cap = cap;
+  w->used = sizeof(zp_plan);
+  w->status = w->used <= cap ? ZP_OK : ZP_E_TOO_BIG;
+  w->plan.h.struct_size = sizeof(zp_plan);
+  w->plan.h.kind = ZP_MSG_PLAN;
+  w->plan.index = q->index;
+  w->plan.moves.off = sizeof(zp_plan);
+  w->plan.moves.stride = sizeof(zp_move);
+}
+/* Adds the move of a partition to the node with this index, and returns it, to set its other
+ * fields; NULL if there is no room. */
+static inline zp_move *zp_plan_add(zp_plan_writer *w, const zp_partition *p, uint32_t to) {
+  zp_move *move;
+  if (w->status == ZP_OK && sizeof *move > w->cap - w->used) w->status = ZP_E_TOO_BIG;
+  if (w->status != ZP_OK) return (zp_move *)0;
+  move = (zp_move *)(void *)(w->buf + w->used);
+  w->used += (uint32_t)sizeof *move;
+  w->plan.moves.count++;
+  zp_zero_(move, sizeof *move);
+  move->partition = p->id;
+  move->from = p->owner;
+  move->to = to;
+  return move;
+}
+/* Answers the ZP_EV_MIG_PLAN with that token.  ZP_E_TOO_BIG: the buffer is too small; nothing is
+ * sent, and a handler that returns this status refuses to plan. */
+static inline int32_t zp_plan_reply(zp_plan_writer *w, zp_ctx c, uint64_t token) {
+  zp_text head = { (const char *)&w->plan, sizeof w->plan };
+  uint32_t at = 0, total = w->used;
+#if ZP_TARGET_MINOR >= 1
+  w->plan.why = zp_append_(w->buf, w->cap, &total, &w->status, w->why);
+#endif
+  w->plan.h.total_size = total;
+  zp_append_(w->buf, w->cap, &at, &w->status, head);
+  if (w->status != ZP_OK) return zp_fail(c, w->status, "the plan does not fit into its buffer");
+  return zp_reply(c, token, ZP_OK, w->buf, total);
+}
+
+/* Reads JSON, such as the configuration, where it lies.  A value is the zp_text that spells it:
+ *
+ *   zp_json_int(zp_json_get(config, "servers.0.port"), 1, 65535, &port)
+ *
+ * A value that is absent is an empty text.  Looking into malformed JSON, or into a value of another
+ * type, gives a text that is no JSON.  Both pass through further calls, until zp_json_text, _int or
+ * _bool returns ZP_E_NOT_FOUND or ZP_E_INVALID and leaves *out as it was.  Lists and objects nest up
+ * to 64 deep.  Bytes above 127 are taken as they are. */
+static inline int zp_json_peek_(zp_text t, uint32_t at) {
+  return at < t.n ? (unsigned char)t.p[at] : -1;
+}
+/* Skips white space and returns the next byte, or -1 at the end. */
+static inline int zp_json_space_(zp_text t, uint32_t *at) {
+  for (;; ++*at) {
+    int c = zp_json_peek_(t, *at);
+    if (c != ' ' && c != '\t' && c != '\n' && c != '\r') return c;
+  }
+}
+/* Skips these bytes if they come next. */
+static inline int zp_json_take_(zp_text t, uint32_t *at, const char *word) {
+  uint32_t end = *at;
+  for (; *word; word++, end++)
+    if (zp_json_peek_(t, end) != *word) return 0;
+  *at = end;
+  return 1;
+}
+/* Skips digits and returns their number. */
+static inline uint32_t zp_json_digits_(zp_text t, uint32_t *at) {
+  uint32_t first = *at;
+  while (zp_json_peek_(t, *at) >= '0' && zp_json_peek_(t, *at) <= '9') ++*at;
+  return *at - first;
+}
+/* Reads an escape with four hexadecimal digits; -1 if there is none. */
+static inline int32_t zp_json_unit_(zp_text t, uint32_t *at) {
+  int32_t unit = 0;
+  if (!zp_json_take_(t, at, "\\u")) return -1;
+  for (int i = 0; i < 4; i++, ++*at) {
+    int c = zp_json_peek_(t, *at), lower = c | 0x20;
+    if (c >= '0' && c <= '9') unit = unit * 16 + (c - '0');
+    else if (lower >= 'a' && lower <= 'f') unit = unit * 16 + (lower - 'a' + 10);
+    else return -1;
+  }
+  return unit;
+}
+/* Decodes the next byte or escape of a string into up to four bytes, and returns their number; 0
+ * for the closing quote, -1 if the string is malformed. */
+static inline int zp_json_decode_(zp_text t, uint32_t *at, char *out) {
+  int c = zp_json_peek_(t, *at), n;
+  int32_t code;
+  if (c < 0x20) return -1;
+  if (c != '\\') {
+    out[0] = t.p[(*at)++];
+    return c != '"';
+  }
+  for (const char *pair = "\"\"\\\\//b\bf\fn\nr\rt\t"; *pair; pair += 2) {
+    if (zp_json_peek_(t, *at + 1) != pair[0]) continue;
+    out[0] = pair[1];
+    *at += 2;
+    return 1;
+  }
+  code = zp_json_unit_(t, at);
+  if (code >= 0xd800 && code < 0xe000) { /* two halves of a code above 16 bits */
+    int32_t low = zp_json_unit_(t, at);
+    if (code >= 0xdc00 || low < 0xdc00 || low >= 0xe000) return -1;
+    code = 0x10000 + (code - 0xd800) * 0x400 + (low - 0xdc00);
+  }
+  if (code < 0) return -1;
+  n = 1 + (code >= 0x80) + (code >= 0x800) + (code >= 0x10000);
+  for (int i = n - 1; i > 0; i--, code >>= 6) out[i] = (char)(0x80 | (code & 0x3f));
+  out[0] = (char)(n == 1 ? code : ((0xf00 >> n) & 0xff) | code);
+  return n;
+}
+/* Skips a string.  Returns 1 if it says `like`, 0 if it says something else, -1 if there is none. */
+static inline int zp_json_string_(zp_text t, uint32_t *at, zp_text like) {
+  char bytes[4];
+  uint32_t seen = 0;
+  int n, same = 1;
+  if (!zp_json_take_(t, at, "\"")) return -1;
+  while ((n = zp_json_decode_(t, at, bytes)) > 0)
+    for (int i = 0; i < n; i++, seen++) same = same && seen < like.n && like.p[seen] == bytes[i];
+  return n < 0 ? -1 : same && seen == like.n;
+}
+/* The same for a key and its colon. */
+static inline int zp_json_name_(zp_text t, uint32_t *at, zp_text like) {
+  int same = zp_json_space_(t, at) == '"' ? zp_json_string_(t, at, like) : -1;
+  zp_json_space_(t, at);
+  return zp_json_take_(t, at, ":") ? same : -1;
+}
+/* Skips a value that is neither a list nor an object; 0 if there is none. */
+static inline int zp_json_scalar_(zp_text t, uint32_t *at) {
+  if (zp_json_peek_(t, *at) == '"') return zp_json_string_(t, at, zp_text_of("")) >= 0;
+  if (zp_json_take_(t, at, "true") || zp_json_take_(t, at, "false") || zp_json_take_(t, at, "null"))
+    return 1;
+  zp_json_take_(t, at, "-");
+  if (!zp_json_take_(t, at, "0") && !zp_json_digits_(t, at)) return 0;
+  if (zp_json_take_(t, at, ".") && !zp_json_digits_(t, at)) return 0;
+  if (!zp_json_take_(t, at, "e") && !zp_json_take_(t, at, "E")) return 1;
+  if (!zp_json_take_(t, at, "+")) zp_json_take_(t, at, "-");
+  return zp_json_digits_(t, at) != 0;
+}
+static inline zp_text zp_json_bad_(void) { return zp_text_of("?"); }
+/* Skips the next value and returns it. */
+static inline zp_text zp_json_value_(zp_text t, uint32_t *at) {
+  uint64_t objects = 0; /* a bit for each open list or object, the innermost in bit 0 */
+  uint32_t depth = 0, first;
+  zp_json_space_(t, at);
+  for (first = *at;;) {
+    int c;
+    if ((objects & 1) && zp_json_name_(t, at, zp_text_of("")) < 0) return zp_json_bad_();
+    c = zp_json_space_(t, at);
+    if (c == '[' || c == '{') {
+      if (depth++ == 64) return zp_json_bad_();
+      objects = objects << 1 | (c == '{' ? 1u : 0u);
+      ++*at;
+      if (zp_json_space_(t, at) != (c == '{' ? '}' : ']')) continue;
+    } else if (!zp_json_scalar_(t, at)) {
+      return zp_json_bad_();
+    }
+    for (; depth != 0 && zp_json_space_(t, at) == ((objects & 1) ? '}' : ']'); depth--, ++*at)
+      objects >>= 1;
+    if (depth == 0) {
+      zp_text value = { t.p + first, *at - first };
+      return value;
+    }
+    if (!zp_json_take_(t, at, ",")) return zp_json_bad_();
+  }
+}
+/* The one value of a text, without the white space around it. */
+static inline zp_text zp_json_whole_(zp_text t) {
+  uint32_t at = 0;
+  zp_text value = t.n != 0 ? zp_json_value_(t, &at) : t;
+  return zp_json_space_(t, &at) < 0 ? value : zp_json_bad_();
+}
+static inline zp_text zp_json_member_(zp_text object, zp_text key) {
+  zp_text t = zp_json_whole_(object), found = { "", 0 };
+  uint32_t at = 0;
+  if (t.n != 0 && !zp_json_take_(t, &at, "{")) return zp_json_bad_();
+  while (zp_json_space_(t, &at) == '"') {
+    int same = zp_json_name_(t, &at, key);
+    zp_text value = zp_json_value_(t, &at);
+    if (same > 0) found = value;
+    zp_json_space_(t, &at);
+    zp_json_take_(t, &at, ",");
+  }
+  return found;
+}
+/* The value of a key in an object; the last one, if the key occurs twice. */
+static inline zp_text zp_json_key(zp_text object, const char *key) {
+  return zp_json_member_(object, zp_text_of(key));
+}
+/* The elements of a list; a list that is absent has none:
+ *   for (zp_text one = zp_json_first(list); one.n != 0; one = zp_json_next(list, one)) */
+static inline zp_text zp_json_first(zp_text list) {
+  zp_text t = zp_json_whole_(list);
+  uint32_t at = 0;
+  if (t.n == 0) return t;
+  if (!zp_json_take_(t, &at, "[")) return zp_json_bad_();
+  return zp_json_space_(t, &at) == ']' ? zp_text_of("") : zp_json_value_(t, &at);
+}
+static inline zp_text zp_json_next(zp_text list, zp_text one) {
+  uintptr_t end = (uintptr_t)one.p - (uintptr_t)list.p + one.n;
+  uint32_t at = end < list.n ? (uint32_t)end : list.n;
+  zp_json_space_(list, &at);
+  return zp_json_take_(list, &at, ",") ? zp_json_value_(list, &at) : zp_text_of("");
+}
+/* The value at a path: keys of objects and indexes of lists, with dots between them. */
+static inline zp_text zp_json_get(zp_text json, const char *path) {
+  for (zp_text step = { path, 0 };; step.p += step.n + 1) {
+    uint32_t at = 0, digits = 0, index = 0;
+    for (step.n = 0; step.p[step.n] && step.p[step.n] != '.';) step.n++;
+    zp_json_digits_(step, &digits);
+    if (zp_json_space_(json, &at) == '[' && digits == step.n && digits >= 1 && digits <= 9) {
+      zp_text list = json;
+      for (uint32_t i = 0; i < digits; i++) index = index * 10 + (uint32_t)(step.p[i] - '0');
+      for (json = zp_json_first(list); index != 0 && json.n != 0 && json.p[0] != '?'; index--)
+        json = zp_json_next(list, json);
+    } else {
+      json = zp_json_member_(json, step);
+    }
+    if (!step.p[step.n]) return json;
+  }
+}
+/* Writes a string into buf, with its escapes decoded and a NUL after it.  *out, unless out is NULL,
+ * is the text without that NUL.  ZP_E_TOO_BIG: cap is too small.  Errors leave buf as it was. */
+static inline int32_t zp_json_text(zp_text value, char *buf, uint32_t cap, zp_text *out) {
+  zp_text t = zp_json_whole_(value);
+  char bytes[4];
+  uint32_t at = 1, used = 0;
+  int n;
+  if (t.n == 0) return ZP_E_NOT_FOUND;
+  if (t.p[0] != '"') return ZP_E_INVALID;
+  while ((n = zp_json_decode_(t, &at, bytes)) > 0) used += (uint32_t)n;
+  if (used >= cap) return ZP_E_TOO_BIG;
+  for (at = 1, used = 0; (n = zp_json_decode_(t, &at, bytes)) > 0;)
+    for (int i = 0; i < n; i++) buf[used++] = bytes[i];
+  buf[used] = 0;
+  t.p = buf;
+  t.n = used;
+  if (out) *out = t;
+  return ZP_OK;
+}
+/* Reads an integer from min to max.  A fraction or an exponent is ZP_E_INVALID. */
+static inline int32_t zp_json_int(zp_text value, int64_t min, int64_t max, int64_t *out) {
+  zp_text t = zp_json_whole_(value);
+  uint32_t at = 0;
+  int negative = zp_json_take_(t, &at, "-");
+  int64_t number = 0; /* with a minus, since the lowest number has no opposite */
+  if (t.n == 0) return ZP_E_NOT_FOUND;
+  for (; at < t.n; at++) {
+    int digit = t.p[at] - '0';
+    if (digit < 0 || digit > 9 || number < (INT64_MIN + digit) / 10) return ZP_E_INVALID;
+    number = number * 10 - digit;
+  }
+  if (!negative && number == INT64_MIN) return ZP_E_INVALID;
+  if (!negative) number = -number;
+  if (number < min || number > max) return ZP_E_INVALID;
+  *out = number;
+  return ZP_OK;
+}
+/* Reads true as 1 and false as 0. */
+static inline int32_t zp_json_bool(zp_text value, int *out) {
+  zp_text t = zp_json_whole_(value);
+  if (t.n == 0) return ZP_E_NOT_FOUND;
+  if (t.p[0] != 't' && t.p[0] != 'f') return ZP_E_INVALID;
+  *out = t.p[0] == 't';
+  return ZP_OK;
 }
 
 #ifdef __cplusplus

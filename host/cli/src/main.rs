@@ -19,6 +19,8 @@ use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 use zepto_console::failure::Failure;
 use zepto_console::format;
+use zepto_host::command::Command as Tool;
+use zepto_host::plugin::{PluginArgs, PluginCommand};
 
 fn main() -> ExitCode {
     let cli = Cli::parse();
@@ -69,11 +71,23 @@ fn dispatch(cli: Cli) -> Result<(), Failure> {
     }
 }
 
-/// Sends log lines to standard error, by default from `info` for a node and from `warn` for a
-/// command. openraft logs each of its steps at `info`, so a plain level shows only its errors.
+/// A command logs only warnings, but `plugin try` also has the lines of its plugin.
+fn default_level(cli: &Cli) -> &'static str {
+    match &cli.command {
+        Some(Command::Tool(tool))
+            if matches!(**tool, Tool::Plugin(PluginArgs { command: PluginCommand::Try(_) })) =>
+        {
+            "warn,zepto_plugin::context=info,zepto_plugin::wasm=info"
+        }
+        _ if is_node(cli) => "info",
+        _ => "warn",
+    }
+}
+
+/// Sends log lines to standard error. openraft logs each of its steps at `info`, so a plain level
+/// shows only its errors.
 fn start_logging(cli: &Cli) -> Result<(), Failure> {
-    let default_level = if is_node(cli) { "info" } else { "warn" };
-    let level = cli.log.as_deref().unwrap_or(default_level);
+    let level = cli.log.as_deref().unwrap_or_else(|| default_level(cli));
     let quiet = zepto_node::QUIET_TARGETS.map(|target| format!("{target}=off")).join(",");
     let level = match level.parse::<LevelFilter>() {
         Ok(LevelFilter::OFF) | Err(_) => level.to_owned(),

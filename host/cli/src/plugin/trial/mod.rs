@@ -1,0 +1,168 @@
+//! `zepto-host plugin try`: runs a plugin as a node would, without a cluster, and shows what it
+//! answers.
+
+mod cluster;
+mod discovery;
+mod hook;
+mod running;
+mod snapshot;
+mod strategy;
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::Args;
+use serde_json::Value;
+use zepto_abi::plugin::{KIND_DISCOVERY, KIND_MIGRATION, KIND_SNAPSHOT};
+use zepto_plugin::config::Limits;
+use zepto_plugin::grant::Grant;
+
+use super::new::Kind;
+use running::{Running, Workplace};
+use snapshot::Snapshot;
+use zepto_console::argument::parse_wait;
+use zepto_console::failure::Failure;
+use zepto_console::format;
+use zepto_console::signal::Signals;
+
+/// Run a plugin without a cluster
+#[derive(Args, Clone, Debug)]
+#[command(after_help = concat!(r#"Examples:
+  zepto-host plugin try mine.wasm --config @config.json
+  zepto-host plugin try migrate-load.wasm --event plan.json
+  zepto-host plugin try snapshot-veto.wasm --snapshot snapshots/20261220T081500Z
+
+The plugin runs as on a node: its timers fire, and what is granted is really carried out. Its log
+lines go to standard error. Exit code 1 means that it failed, or that a node would refuse its answer.
+
+Discovery runs until its first answer, for at most 10 s, and the nodes are shown.
+
+Snapshot hooks get the events of one snapshot, which is made up unless --snapshot names one. Nothing
+is deleted or restored. A veto is shown, and is no failure.
+
+A migration strategy is asked for a plan. Without --event, the cluster is this one; all but ids and
+owners may be left out, and zp_partition_of knows the symbols that are listed:
+"#, include_str!("example.json")))]
+pub struct TrialArgs {
+    /// The plugin, .wasm or .so
+    pub file: PathBuf,
+    /// What to try, if the plugin is of several kinds
+    #[arg(long, conflicts_with_all = ["event", "snapshot"])]
+    pub kind: Option<Kind>,
+    /// For a strategy: the cluster, in JSON
+    #[arg(long, value_name = "FILE", conflicts_with = "snapshot")]
+    pub event: Option<PathBuf>,
+    /// For hooks: the directory of a snapshot
+    #[arg(long, value_name = "DIR")]
+    pub snapshot: Option<PathBuf>,
+    /// How long discovery runs, hooks may work on the snapshot [default: 60s], or a strategy runs
+    /// before it is asked
+    #[arg(long, value_name = "LENGTH", value_parser = parse_wait)]
+    pub wait: Option<Duration>,
+    /// Configuration of the plugin, in JSON
+    #[arg(
+        long,
+        value_name = "JSON|@FILE",
+        default_value = "",
+        hide_default_value = true
+    )]
+    pub config: String,
+    /// What the plugin may do, as for a node; may be repeated
+    #[arg(long, value_name = "GRANT")]
+    pub grant: Vec<Grant>,
+    /// Limits of the plugin [default: mem=8MiB,event=50ms,msg=4MiB,nodes=10000]
+    #[arg(
+        long,
+        value_name = "LIMITS",
+        default_value_t,
+        hide_default_value = true
+    )]
+    pub limit: Limits,
+    /// The id that the plugin is told for its node
+    #[arg(long, value_name = "ID", default_value = "try")]
+    pub node_id: String,
+    /// The address that the plugin is told for its node
+    #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:9000")]
+    pub address: String,
+    /// A seed that the plugin is told; may be repeated
+    #[arg(long, value_name = "HOST:PORT")]
+    pub seed: Vec<String>,
+    /// Run native code, which is not limited
+    #[arg(long)]
+    pub allow_native: bool,
+    /// Print one JSON object
+    #[arg(long)]
+    pub json: bool,
+}
+
+/// What a trial has found, for people and for programs.
+struct Shown {
+    text: String,
+    json: Value,
+}
+
+/// Runs the command.
+///
+/// # Errors
+/// The plugin fails, or gives no answer that a node would accept.
+pub async fn try_plugin(args: TrialArgs) -> Result<(), Failure> {
+    let failed = |error| Failure::failed(&format!("plugin try {}", args.file.display()), error);
+    let mut signals = Signals::listen()?;
+    let shown = signals
+        .unless_interrupted(run(&args))
+        .await?
+        .map_err(failed)?;
+    format::print(&if args.json {
+        format!("{}\n", shown.json)
+    } else {
+        shown.text
+    })
+}
+
+async fn run(args: &TrialArgs) -> Result<Shown, String> {
+    let cluster = cluster::Cluster::read(args.event.as_deref())?;
+    let directory =
+        tempfile::tempdir().map_err(|error| format!("no temporary directory: {error}"))?;
+    let snapshot = match &args.snapshot {
+        Some(path) => Snapshot::read(path)?,
+        None => Snapshot::make_up(&directory.path().join("snapshots"), &args.node_id)
+            .map_err(|error| format!("{}: {error}", directory.path().display()))?,
+    };
+    let workplace = Workplace::new(args, directory.path(), &snapshot.directory)?;
+    let running = workplace.start(cluster.partitions_by_symbol()?).await?;
+    let shown = match kind_of(args, &running)? {
+        Kind::Discovery => discovery::run(&running, args.wait).await,
+        Kind::Strategy => strategy::run(&running, &cluster, args.wait).await,
+        Kind::Hook => hook::run(&running, &snapshot, args).await,
+    };
+    running.plugins.stop().await;
+    shown
+}
+
+/// The kind that the arguments ask for, or else the first that the plugin has.
+fn kind_of(args: &TrialArgs, running: &Running) -> Result<Kind, String> {
+    let all = [
+        (
+            Kind::Strategy,
+            KIND_MIGRATION,
+            args.event.is_some(),
+            "a migration strategy",
+        ),
+        (
+            Kind::Hook,
+            KIND_SNAPSHOT,
+            args.snapshot.is_some(),
+            "a plugin with snapshot hooks",
+        ),
+        (Kind::Discovery, KIND_DISCOVERY, false, "a discovery plugin"),
+    ];
+    let has = |bit: u32| running.handle.kinds & (1 << bit) != 0;
+    let asked = all
+        .iter()
+        .find(|(kind, _, has_input, _)| *has_input || args.kind == Some(*kind));
+    match asked.or_else(|| all.iter().find(|(_, bit, ..)| has(*bit))) {
+        Some((kind, bit, ..)) if has(*bit) => Ok(*kind),
+        Some((.., what)) => Err(format!("it is not {what}; `plugin check` shows its kinds")),
+        None => Err("it is of no kind that can be tried".into()),
+    }
+}

@@ -1,0 +1,163 @@
+//! The plugin of a trial, under the manager that a node has.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use tokio::runtime;
+use tokio::sync::watch;
+use zepto_client::real::Real;
+use zepto_node::config::Config;
+use zepto_node::plugins::preset::{self, Place};
+use zepto_plugin::config::PluginConfig;
+use zepto_plugin::context::Partitions;
+use zepto_plugin::loader::Loader;
+use zepto_plugin::manager::{Handle, Report};
+use zepto_plugin::plugins::{self, Plugins, Surroundings};
+use zepto_plugin::runner::Opening;
+
+use super::TrialArgs;
+use super::cluster::PartitionsBySymbol;
+use crate::plugin::flags;
+
+/// What a node provides to a plugin.
+pub(super) struct Workplace {
+    configs: Vec<PluginConfig>,
+    around: Surroundings,
+    loader: Arc<Loader>,
+    stop_ticker: Arc<AtomicBool>,
+}
+
+/// A plugin that has got its `START`.
+pub(super) struct Running {
+    pub plugins: Plugins,
+    pub handle: Handle,
+}
+
+/// The plugin, with what a node adds to the configuration and the grants of a stock module.
+fn configs(args: &TrialArgs, snapshot: &Path) -> Result<Vec<PluginConfig>, String> {
+    let mut plugin = PluginConfig::of(String::new(), args.file.clone());
+    let json = match args.config.strip_prefix('@') {
+        Some(path) => flags::read(path.as_ref())?,
+        None => args.config.clone(),
+    };
+    if !json.is_empty() {
+        plugin.config = serde_json::from_str(&json)
+            .map_err(|error| format!("--config is not JSON: {error}"))?;
+    }
+    (plugin.grants, plugin.limits) = (args.grant.clone(), args.limit);
+    let mut node = Config::default();
+    (node.node_id, node.listen) = (args.node_id.clone(), args.address.clone());
+    (node.seeds, node.plugins) = (args.seed.clone(), vec![plugin]);
+    node.snapshots.dir = snapshot.parent().map(Path::to_owned);
+    let var = |name: &str| std::env::var(name).ok();
+    preset::apply(&mut node, &Place::of_process(&var)).map_err(|error| error.to_string())?;
+    Ok(node.plugins)
+}
+
+impl Workplace {
+    pub fn new(args: &TrialArgs, directory: &Path, snapshot: &Path) -> Result<Self, String> {
+        let configs = configs(args, snapshot)?;
+        let threads = runtime::Handle::current();
+        let around = Surroundings {
+            node_id: args.node_id.clone(),
+            opening: Opening {
+                incarnation: 1,
+                address: args.address.clone(),
+                seeds: args.seed.clone(),
+                ..Opening::default()
+            },
+            directory: directory.to_owned(),
+            allow_native: args.allow_native,
+            signals: true,
+            env: Arc::new(Real::new()),
+            spawn: Arc::new(move |_, run| {
+                drop(threads.spawn_blocking(run));
+                Ok(())
+            }),
+            fail: watch::channel(None).0,
+            partitions: Partitions::default(),
+        };
+        let loader = plugins::loader(&around).map_err(|error| error.to_string())?;
+        let stop_ticker = Arc::new(AtomicBool::new(false));
+        let (ticker, stop) = (
+            Arc::clone(loader.engines().ticker()),
+            Arc::clone(&stop_ticker),
+        );
+        drop(tokio::task::spawn_blocking(move || ticker.run(&stop)));
+        Ok(Self {
+            configs,
+            around,
+            loader,
+            stop_ticker,
+        })
+    }
+
+    /// Opens and starts the plugin.
+    pub async fn start(&self, symbols: PartitionsBySymbol) -> Result<Running, String> {
+        let partition_of =
+            move |table: u16, name: &str| symbols.get(&(table, name.to_owned())).copied();
+        self.around.partitions.set(partition_of);
+        let started = plugins::start(&self.configs, &self.around, &self.loader).await;
+        let (plugins, managers) = started.map_err(|failure| failure.error.to_string())?;
+        managers
+            .into_iter()
+            .for_each(|manager| drop(tokio::spawn(manager.run())));
+        let handle = (0..u32::BITS).find_map(|kind| plugins.of_kind(kind));
+        let handle = handle
+            .ok_or("it is of no kind that can be tried")?
+            .1
+            .clone();
+        let running = Running { plugins, handle };
+        running.until(|report| report.events > 0).await?;
+        Ok(running)
+    }
+}
+
+impl Drop for Workplace {
+    fn drop(&mut self) {
+        self.stop_ticker.store(true, Ordering::Release);
+        self.loader.engines().ticker().wake();
+    }
+}
+
+impl Running {
+    /// The report as it is now.
+    pub fn report(&self) -> Report {
+        self.handle.report.borrow().clone()
+    }
+
+    /// Waits until the report says so. A trap or an overrun deadline is an error.
+    pub async fn until(&self, is_done: impl Fn(&Report) -> bool) -> Result<(), String> {
+        let mut reports = self.handle.report.clone();
+        let report = reports
+            .wait_for(|report| is_done(report) || !report.faults.is_empty())
+            .await;
+        match report {
+            Ok(report) if report.faults.is_empty() => Ok(()),
+            Ok(report) => Err(format!("it has failed: {}", report.last_error)),
+            Err(_) => Err("it has stopped".into()),
+        }
+    }
+
+    /// Waits until the manager has handled all that came before. A fault until then is an error.
+    pub async fn settled(&self) -> Result<(), String> {
+        // Commands are carried out in order, and this one never reaches the plugin.
+        self.plugins
+            .is_requesting(self.handle.kinds.trailing_zeros())
+            .await;
+        self.until(|_| true).await
+    }
+
+    /// Lets the plugin run until the report says so, or for this time.
+    pub async fn within(
+        &self,
+        time: Duration,
+        is_done: impl Fn(&Report) -> bool,
+    ) -> Result<(), String> {
+        tokio::time::timeout(time, self.until(is_done))
+            .await
+            .unwrap_or(Ok(()))
+    }
+}
