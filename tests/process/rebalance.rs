@@ -179,6 +179,7 @@ fn strategy_plugin_decides_what_moves() {
     assert_eq!(job["asked_by"], "plugin migrate-load");
     let partitions = a.member("d").expect("d")["partitions"].as_u64().expect("a number");
     assert!(partitions > 500, "{partitions} of 4096");
+    assert_eq!(a.member("d").expect("d")["copies"], 2048, "a quarter of all copies");
     let plan = rebalance(a, &["plan", "--strategy", "migrate-load", "--json"]).code(0).json();
     assert!(plan["plan"]["moves"].as_array().is_some_and(|moves| moves.len() < 500), "{plan}");
     rebalance(a, &["plan", "--strategy", "other"]).code(1).reports(&["is migrate-load"]);

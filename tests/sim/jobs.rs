@@ -9,10 +9,10 @@ use zepto_core::{NodeId, PartitionId};
 impl World {
     /// Lets the leader decide about jobs.
     pub(super) fn run_planner(&mut self) {
-        let Some(jobs) = self.log.jobs() else { return };
-        let (placement, balancing) = (self.log.placement(), self.log.balancing());
-        let now_ms = 1 + self.now() / 1_000_000;
-        let inputs = Inputs { placement, jobs: &jobs, balancing, now_ms, has_strategy: false };
+        if self.log.jobs().is_none() {
+            return;
+        }
+        let inputs = Inputs::of(self.log.topology(), 1 + self.now() / 1_000_000);
         if let Some(Effect::Propose(command)) = self.planner.step(&inputs) {
             self.propose(command);
         }

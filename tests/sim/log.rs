@@ -100,6 +100,11 @@ impl Log {
         &self.topology.placement
     }
 
+    /// The committed topology.
+    pub fn topology(&self) -> &Topology {
+        &self.topology
+    }
+
     /// The cluster version.
     pub fn version(&self) -> Version {
         self.topology.version

@@ -63,16 +63,16 @@ impl Forecast {
             .then(|| Self { before, ..Self::of(topology.placement) })
     }
 
-    /// Carries out these moves, and no others.
+    /// Carries out these moves, and of the others only those that need no plan.
     pub fn of_moves(before: Placement, moves: &[PlannedMove]) -> Self {
         let mut topology = newest(before.clone());
         let begun = moves.iter().filter_map(|one| one.begin(&before));
         let mut changes = balance::by_owner(&before, begun);
-        for _ in 0..STEPS_MAX {
-            if !carry_out(&mut topology, changes) {
+        for step in 0..STEPS_MAX {
+            if !carry_out(&mut topology, changes) && step > 0 {
                 break;
             }
-            changes = balance::settling(&topology.placement);
+            changes = balance::next_needed(&topology.placement);
         }
         Self { before, after: topology.placement }
     }

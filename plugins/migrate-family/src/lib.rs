@@ -7,19 +7,27 @@
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use zepto_balancer::Balancer;
-use zepto_sdk::{About, Details, Error, Host, Open, PlanRequest, Plugin, Schedule, Status};
+use zepto_sdk::abi::REASON_LOAD;
+use zepto_sdk::{About, Details, Error, Host, Open, PlanRequest, Plugin, Rest, Schedule, Status};
 
 /// A node may be this much busier than an average one to keep a family together, in percent.
 const SLACK_PERCENT: u128 = 25;
 /// Nodes may differ by this part of an average load, in percent.
 const TOLERANCE_PERCENT: u32 = 10;
 
-/// The configuration: the beginnings of the names of each family's symbols.
+/// The configuration.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Config {
+    /// The beginnings of the names of each family's symbols.
     families: BTreeMap<String, Vec<String>>,
+    /// In these tables, a beginning that is a whole name counts even while its symbol is idle.
+    #[serde(default)]
+    tables: Vec<u8>,
 }
+
+/// The partitions of the symbols that the configuration names in full, with their families.
+pub type Named = BTreeMap<u64, usize>;
 
 /// The plugin, which has no other state.
 #[derive(Debug)]
@@ -47,11 +55,29 @@ impl Plugin for Family {
 
     fn schedule(
         &mut self,
-        _: &Host,
+        host: &Host,
         request: &PlanRequest<'_>,
         details: &Details<'_>,
     ) -> Result<Schedule, Error> {
-        Ok(schedule(&self.0, request, details))
+        // A new leader asks although no node has changed, perhaps while no symbol ticks.
+        if request.reason == REASON_LOAD {
+            return Ok(Schedule { index: request.index, ..Schedule::default() });
+        }
+        let mut named = Named::new();
+        for (family, names) in self.0.families.values().enumerate() {
+            for table in &self.0.tables {
+                for name in names {
+                    if let Some(partition) = host.partition_of((*table).into(), name)? {
+                        named.entry(partition).or_insert(family);
+                    }
+                }
+            }
+        }
+        Ok(schedule(&self.0, request, details, &named))
+    }
+
+    fn rest(&self) -> Rest {
+        Rest::Copies
     }
 
     /// Does nothing: the next request has the new owners.
@@ -74,12 +100,18 @@ fn family_of(config: &Config, details: &Details<'_>, partition: usize) -> Option
 }
 
 /// Plans the moves.
-pub fn schedule(config: &Config, request: &PlanRequest<'_>, details: &Details<'_>) -> Schedule {
+pub fn schedule(
+    config: &Config,
+    request: &PlanRequest<'_>,
+    details: &Details<'_>,
+    named: &Named,
+) -> Schedule {
     let mut balancer = Balancer::new(request, |partition| partition.ticks_per_s);
     let mut families: Vec<(u64, usize, Vec<usize>)> =
         (0..config.families.len()).map(|family| (0, family, Vec::new())).collect();
     for partition in 0..request.partitions.len() {
-        if let Some(family) = family_of(config, details, partition) {
+        let idle = || named.get(&request.partitions[partition].id).copied();
+        if let Some(family) = family_of(config, details, partition).or_else(idle) {
             families[family].0 += balancer.loads()[partition];
             families[family].2.push(partition);
         }
@@ -148,7 +180,10 @@ mod tests {
             ..PartitionDetails::default()
         };
         let details = Details { partitions: (0..16).map(more).collect(), ..Details::default() };
-        let schedule = schedule(&config, &request, &details);
+        let named = (0..16).filter(|id| id % 4 < 3).map(|id| (id, usize::from(id % 4 < 2)));
+        let idle = schedule(&config, &request, &Details::default(), &named.collect());
+        let schedule = schedule(&config, &request, &details, &Named::new());
+        assert_eq!(idle, schedule, "names do what ticks do");
         let owner = |id: u64| {
             let moved = schedule.moves.iter().find(|one| one.partition == id);
             moved.map_or((id / 4 % 2) as u32, |one| one.to)

@@ -3,7 +3,8 @@
 
 use serde::Deserialize;
 use zepto_balancer::Balancer;
-use zepto_sdk::{About, Details, Error, Host, Open, PlanRequest, Plugin, Schedule, Status};
+use zepto_sdk::abi::REASON_LOAD;
+use zepto_sdk::{About, Details, Error, Host, Open, PlanRequest, Plugin, Rest, Schedule, Status};
 
 /// The configuration.
 #[derive(Clone, Copy, Debug, Deserialize)]
@@ -53,6 +54,10 @@ impl Plugin for Load {
         request: &PlanRequest<'_>,
         _: &Details<'_>,
     ) -> Result<Schedule, Error> {
+        // A new leader asks although no node has changed.
+        if request.reason == REASON_LOAD && self.0.every_s == 0 {
+            return Ok(Schedule { index: request.index, ..Schedule::default() });
+        }
         let mut balancer = Balancer::new(request, |partition| partition.ticks_per_s);
         balancer.level_out(self.0.tolerance_percent);
         let moves = balancer.into_moves();
@@ -60,6 +65,10 @@ impl Plugin for Load {
         let ask_again_ns = self.0.every_s.saturating_mul(1_000_000_000);
         let index = request.index;
         Ok(Schedule { index, moves, ask_again_ns, why: why.into(), ..Schedule::default() })
+    }
+
+    fn rest(&self) -> Rest {
+        Rest::Copies
     }
 
     /// Does nothing: the next request has the new owners.

@@ -6,7 +6,7 @@ mod steady;
 
 pub use steady::plan;
 
-use zepto_sdk::{About, Error, Host, Open, Plan, PlanRequest, Plugin, Status};
+use zepto_sdk::{About, Error, Host, Open, Plan, PlanRequest, Plugin, Rest, Status};
 
 /// The plugin, which has no state.
 #[derive(Debug)]
@@ -28,6 +28,10 @@ impl Plugin for Steady {
 
     fn plan(&mut self, _: &Host, request: &PlanRequest<'_>) -> Result<Plan, Error> {
         Ok(plan(request))
+    }
+
+    fn rest(&self) -> Rest {
+        Rest::Copies
     }
 
     /// Does nothing: the next request has the new owners.

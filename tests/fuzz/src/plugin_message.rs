@@ -2,9 +2,9 @@
 
 use zepto_abi::plugin::NODE_ACTIVE;
 use zepto_message::{
-    Datagram, Details, Event, Info, Mode, Move, Node, NodeLoad, Nodes, Open, Partition,
-    PartitionDetails, Plan, PlanRequest, Request, Response, Schedule, ScheduledMove, Snap,
-    SnapDetails, SnapFile, SnapFiles, VetoAnswer, write_nodes,
+    Datagram, Details, Event, FileRange, Info, Mode, Move, Node, NodeLoad, Nodes, Open, Partition,
+    PartitionDetails, Plan, PlanRequest, Records, Request, Response, Rest, Schedule, ScheduledMove,
+    Snap, SnapDetails, SnapFile, SnapFiles, SnapKept, VetoAnswer, write_nodes,
 };
 use zepto_plugin::vet::{Answer, Question, Roster, vet_plan};
 
@@ -28,6 +28,19 @@ pub fn run(input: &[u8]) {
     }
     if let Ok(request) = Request::read(input) {
         assert_eq!(Request::read(&request.write()).as_ref(), Ok(&request));
+        if let Ok(range) = FileRange::read(input) {
+            assert_eq!(FileRange::read(&request.write_with(range.as_ref())), Ok(range));
+        }
+    }
+    if let Ok(records) = Records::read(input, MOST) {
+        assert_eq!(Records::read(&records.write(), MOST).as_ref(), Ok(&records));
+    }
+    if let Ok(rest) = Rest::read(input) {
+        assert_eq!(Rest::read(&Schedule::default().write_with(rest)), Ok(rest));
+    }
+    if let Ok(kept) = SnapKept::read(input) {
+        let (details, files) = (SnapDetails::default(), SnapFiles::default());
+        assert_eq!(SnapKept::read(&Snap::default().write_kept(&details, &files, &kept)), Ok(kept));
     }
     if let Ok(response) = Response::read(input) {
         assert_eq!(Response::read(&response.write()).as_ref(), Ok(&response));
@@ -78,7 +91,8 @@ fn vet(input: &[u8]) {
     }
     let question = PlanRequest { max_moves: MOST, ..request() };
     if let Ok(plan) = vet_plan(&Question::of(&question), input) {
-        assert!(plan.moves.len() <= 1, "only one partition may move");
+        let moves = plan.moves.iter().filter(|one| one.from != one.to);
+        assert!(moves.count() <= 1, "only one partition may move");
     }
 }
 

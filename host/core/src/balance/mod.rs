@@ -73,18 +73,38 @@ pub fn planned(placement: &Placement, me: NodeId, guide: &Guide<'_>) -> Vec<Assi
     changes
 }
 
-/// Which partitions a [`wave`] may give to other owners.
+/// What a strategy leaves to the built-in policy. Pins are followed in any case.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Rest {
+    /// Nothing.
+    #[default]
+    Stays,
+    /// The copies.
+    Copies,
+    /// The copies, and the owners of the partitions that it has not named.
+    Balanced,
+}
+
+/// What a [`wave`] may move.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Scope {
-    /// All.
+pub enum Scope<'a> {
+    /// Everything.
     All,
-    /// Only pinned ones: a strategy plugin has decided about the others.
-    Pinned,
+    /// What a strategy leaves to it.
+    Rest {
+        /// How much that is.
+        rest: Rest,
+        /// The partitions that the strategy has named, as in
+        /// [`Choice`](crate::topology::strategy::Choice).
+        named: &'a BTreeMap<PartitionId, Role>,
+        /// The strategy's moves that have not begun. They count as done.
+        moves: &'a [PlannedMove],
+    },
 }
 
 /// The next moves that give every member its share: first owners, and once all owners are in place,
 /// copies. Does not include what owners do without a plan.
-pub fn wave(placement: &Placement, scope: Scope) -> Vec<PlannedMove> {
+pub fn wave(placement: &Placement, scope: Scope<'_>) -> Vec<PlannedMove> {
     let planned = |change: AssignmentChange| {
         let from = owner_of(placement, change.partition)?;
         let (to, role) = match change.what {
@@ -94,31 +114,71 @@ pub fn wave(placement: &Placement, scope: Scope) -> Vec<PlannedMove> {
         };
         Some(PlannedMove::new(change.partition, from, to, role))
     };
-    let mut changes = owner_moves(placement, Givers::Staying);
-    if scope == Scope::Pinned {
-        changes.retain(|change| placement.pins.contains_key(&change.partition));
-    }
-    if changes.is_empty() && is_calm(placement) {
+    let (rest, named, moves) = match scope {
+        Scope::All => (Rest::Balanced, &BTreeMap::new(), &[][..]),
+        Scope::Rest { rest, named, moves } => (rest, named, moves),
+    };
+    let mut changes = match rest == Rest::Balanced && !named.is_empty() {
+        true => owner_moves(&with_pins_for(placement, named, moves), Givers::Staying),
+        false => owner_moves(placement, Givers::Staying),
+    };
+    changes.retain(|AssignmentChange { partition, .. }| {
+        placement.pins.contains_key(partition)
+            || (rest == Rest::Balanced && !named.contains_key(partition))
+    });
+    if rest != Rest::Stays && changes.is_empty() && moves.is_empty() && is_calm(placement) {
         changes = copy_moves(placement, Givers::Staying);
+        changes.retain(|change| named.get(&change.partition) != Some(&Role::Copy));
     }
     changes.into_iter().filter_map(planned).collect()
 }
 
+/// The placement with the partitions of a strategy pinned where they will be.
+fn with_pins_for(
+    placement: &Placement,
+    named: &BTreeMap<PartitionId, Role>,
+    moves: &[PlannedMove],
+) -> Placement {
+    let coming = moves.iter().filter(|one| one.role == Role::Owner);
+    let staying = named.keys().filter_map(|partition| {
+        let assignment = placement.assignment(*partition)?;
+        let target = Some(assignment.target).filter(|target| *target != NodeId(0));
+        Some((*partition, target.or(assignment.owner())?))
+    });
+    let mut pinned = placement.clone();
+    for (partition, node) in coming.map(|one| (one.partition, one.to)).chain(staying) {
+        pinned.pins.entry(partition).or_insert(node);
+    }
+    pinned
+}
+
 /// The next changes of every owner, if each backfill and each change of an owner succeeds at once.
 pub fn next_changes(placement: &Placement) -> BTreeMap<NodeId, Vec<AssignmentChange>> {
+    next_changes_of(placement, Givers::All)
+}
+
+/// The same for the changes that owners make without a plan.
+pub(crate) fn next_needed(placement: &Placement) -> BTreeMap<NodeId, Vec<AssignmentChange>> {
+    next_changes_of(placement, Givers::Leaving)
+}
+
+fn next_changes_of(
+    placement: &Placement,
+    givers: Givers,
+) -> BTreeMap<NodeId, Vec<AssignmentChange>> {
     let settling = settling(placement);
     if !settling.is_empty() {
         return settling;
     }
-    let mut changes = owner_moves(placement, Givers::All);
+    let mut changes = owner_moves(placement, givers);
     if changes.is_empty() {
-        changes = copy_moves(placement, Givers::All);
+        changes = copy_moves(placement, givers);
     }
     by_owner(placement, changes)
 }
 
 /// What follows the moves that have begun: the next changes of every owner.
-pub(crate) fn settling(placement: &Placement) -> BTreeMap<NodeId, Vec<AssignmentChange>> {
+fn settling(placement: &Placement) -> BTreeMap<NodeId, Vec<AssignmentChange>> {
     by_owner(placement, begun(placement).chain(surplus_copies(placement)))
 }
 

@@ -1,5 +1,7 @@
 //! Tests of the plans of owners and of the leader.
 
+mod strategy;
+
 use super::*;
 use crate::breakdown::{Broken, Reaction, reaction};
 use crate::controllers::jobs::{Effect, Inputs, Planner};
@@ -39,10 +41,7 @@ impl Log {
     /// Lets the leader decide until it has nothing more to do.
     fn plan(&mut self) {
         while self.0.version >= Version::JOBS {
-            let Topology { placement, jobs, balancing, .. } = &self.0;
-            let (balancing, jobs) = (*balancing, &**jobs);
-            let inputs = Inputs { placement, jobs, balancing, now_ms: 1, has_strategy: false };
-            match self.1.step(&inputs) {
+            match self.1.step(&Inputs::of(&self.0, 1)) {
                 Some(Effect::Propose(command)) => assert!(self.run(&command), "{command:?}"),
                 Some(Effect::Ask(_)) => panic!("there is no strategy"),
                 None => return,
@@ -84,28 +83,34 @@ impl Log {
     fn balance(&mut self) -> usize {
         for round in 0..200 {
             self.plan();
-            let mut steps: Vec<(NodeId, Vec<AssignmentChange>)> = Vec::new();
-            for member in self.0.placement.members.clone() {
-                let placement = &self.0.placement;
-                let mut changes = planned(placement, member.id, &self.guide());
-                let is_mine = |change: &AssignmentChange| {
-                    owner_of(placement, change.partition) == Some(member.id)
-                };
-                changes.extend(begun(placement).filter(is_mine));
-                steps.push((member.id, changes));
-            }
-            let is_over = steps.iter().all(|(_, changes)| changes.is_empty());
             let is_balanced = is_balanced(&self.0.placement);
+            let is_over = !self.carry_out();
             assert!(is_balanced == is_over || self.0.balancing == Balancing::Paused);
             if is_over {
                 return round;
             }
-            for (node, changes) in steps.into_iter().filter(|(_, c)| !c.is_empty()) {
-                let incarnation = self.0.placement.member(node).unwrap().incarnation;
-                self.run(&Command::Change { node, incarnation, changes });
-            }
         }
         panic!("the moves never end");
+    }
+
+    /// Lets every owner take its next step. Returns whether there was any.
+    fn carry_out(&mut self) -> bool {
+        let mut steps: Vec<(NodeId, Vec<AssignmentChange>)> = Vec::new();
+        for member in self.0.placement.members.clone() {
+            let placement = &self.0.placement;
+            let mut changes = planned(placement, member.id, &self.guide());
+            let is_mine = |change: &AssignmentChange| {
+                owner_of(placement, change.partition) == Some(member.id)
+            };
+            changes.extend(begun(placement).filter(is_mine));
+            steps.extend((!changes.is_empty()).then_some((member.id, changes)));
+        }
+        let has_steps = !steps.is_empty();
+        for (node, changes) in steps {
+            let incarnation = self.0.placement.member(node).unwrap().incarnation;
+            self.run(&Command::Change { node, incarnation, changes });
+        }
+        has_steps
     }
 
     fn held(&self, node: NodeId) -> (usize, usize) {

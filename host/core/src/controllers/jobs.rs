@@ -1,11 +1,14 @@
 //! Plans the moves that balance the members, and ends jobs that have nothing left to do. Runs at
 //! the leader of the log. The log decides, so two leaders do no harm.
 
-use crate::balance::{Scope, is_settled, wave};
+use super::strategy::{Answer, Outcome, Plugin, Questions, Reason, untried};
+use crate::balance::{Rest, Scope, is_settled, wave};
 use crate::topology::jobs::{
-    Job, JobId, Jobs, Move, Plan, PlannedMove, Purpose, Requester, Trigger,
+    Ending, Job, JobId, Jobs, Move, Plan, PlannedMove, Purpose, Requester,
 };
-use crate::topology::{Balancing, Command, Placement};
+use crate::topology::strategy::{Change, Choice, State};
+use crate::topology::{Balancing, Command, Placement, Topology};
+use crate::version::Version;
 use std::collections::BTreeMap;
 
 /// Pause after which failed moves are tried again, in milliseconds.
@@ -22,8 +25,23 @@ pub struct Inputs<'a> {
     pub balancing: Balancing,
     /// Milliseconds since 1970, UTC.
     pub now_ms: u64,
-    /// Whether a strategy plugin is to be asked.
-    pub has_strategy: bool,
+    /// [`Topology::placed`].
+    pub placed: u64,
+    /// The version of the cluster.
+    pub version: Version,
+    /// What the log knows about the strategy.
+    pub strategy: &'a State,
+    /// The strategy plugin of this node, if it has one.
+    pub plugin: Option<Plugin>,
+}
+
+impl<'a> Inputs<'a> {
+    /// What a leader without a strategy plugin knows.
+    pub fn of(topology: &'a Topology, now_ms: u64) -> Self {
+        let Topology { placement, jobs, balancing, placed, version, strategy, .. } = topology;
+        let (balancing, placed, version) = (*balancing, *placed, *version);
+        Self { placement, jobs, balancing, now_ms, placed, version, strategy, plugin: None }
+    }
 }
 
 /// What the leader has to do.
@@ -31,8 +49,9 @@ pub struct Inputs<'a> {
 pub enum Effect {
     /// Propose this to the log.
     Propose(Command),
-    /// Ask the strategy plugin for a plan, then call [`Planner::answered`].
-    Ask(Trigger),
+    /// Ask the strategy plugin, propose [`Planner::plan_for`] its answer, and then call
+    /// [`Planner::concluded`].
+    Ask(Reason),
 }
 
 /// Whether the last job to balance the members has ended with failed moves, and it is time to try
@@ -45,24 +64,57 @@ fn has_failed_before(jobs: &Jobs, now_ms: u64) -> bool {
     })
 }
 
+/// Whether an operator has begun or cancelled a job with moves.
+fn is_of_operator(job: &Job) -> bool {
+    let is_cancelled = job.end.is_some_and(|end| end.how == Ending::Cancelled);
+    job.has_moves() && (job.purpose != Purpose::Balance || is_cancelled)
+}
+
+/// A plan of the leader.
+fn balancing(input: &Inputs<'_>, moves: Vec<PlannedMove>) -> Plan {
+    Plan {
+        purpose: Purpose::Balance,
+        asked_by: Requester::Cluster,
+        why: String::new(),
+        at_ms: input.now_ms,
+        for_index: input.jobs.changed,
+        leave: Vec::new(),
+        parallel: 0,
+        moves,
+    }
+}
+
+fn propose(plan: Plan) -> Effect {
+    Effect::Propose(Command::Plan(Box::new(plan)))
+}
+
+/// What the built-in policy still has to do after the strategy's last plan.
+#[derive(Debug)]
+struct Sequel {
+    rest: Rest,
+    parallel: u16,
+    /// The jobs that operators had begun or cancelled before. One more ends the sequel.
+    of_operators: Vec<JobId>,
+}
+
 /// The controller. A new leader begins with a new one.
 #[derive(Debug, Default)]
 pub struct Planner {
     /// When each running job was first seen.
     begun_ms: BTreeMap<JobId, u64>,
-    /// The last change of the shares about which the strategy plugin was asked, and whether it has
-    /// decided.
-    answered: Option<(u64, bool)>,
+    /// The change of the shares that `choice`, `sequel` and `has_failed` are about.
+    changed: u64,
+    /// What the strategy has decided at this leader.
+    choice: Option<Choice>,
+    sequel: Option<Sequel>,
+    /// Whether the strategy has failed; and then, whether everything stays where it is.
+    has_failed: Option<bool>,
+    questions: Questions,
     /// The last change of the shares after which nothing had to move.
     settled: u64,
 }
 
 impl Planner {
-    /// The strategy plugin was asked. If it has not decided, the built-in policy does.
-    pub fn answered(&mut self, changed: u64, has_decided: bool) {
-        self.answered = Some((changed, has_decided));
-    }
-
     /// Decides what to do next.
     pub fn step(&mut self, input: &Inputs<'_>) -> Option<Effect> {
         let Inputs { placement, jobs, now_ms, .. } = *input;
@@ -70,64 +122,160 @@ impl Planner {
         for job in jobs.running() {
             self.begun_ms.entry(job.id).or_insert(now_ms);
         }
+        if core::mem::replace(&mut self.changed, jobs.changed) != jobs.changed {
+            (self.choice, self.sequel, self.has_failed) = (None, None, None);
+        }
         let is_over = |job: &&Job| job.purpose != Purpose::Balance && job.left(placement) == 0;
         if let Some(job) = jobs.running().find(is_over) {
             return Some(self.end(job, input));
         }
-        let changed = jobs.changed;
-        if input.balancing == Balancing::Running && has_failed_before(jobs, now_ms) {
+        if input.balancing == Balancing::Paused {
+            return None;
+        }
+        if has_failed_before(jobs, now_ms) {
             return Some(Effect::Propose(Command::Balance { balancing: Balancing::Running }));
         }
-        let balance = jobs.balance();
+        if let Some(choice) = &self.choice
+            && input.version >= Version::PLUGINS
+            && *choice != input.strategy.choice
+        {
+            return Some(Effect::Propose(Command::Strategy(Change::Decided(choice.clone()))));
+        }
+        let Some(plugin) = input.plugin else { return self.next_wave(input) };
+        let is_open = self.choice(input).is_none() && (jobs.is_due() || self.has_failed.is_some());
+        if is_open && self.has_failed.is_none() {
+            if placement.is_catching_up() {
+                return None;
+            }
+        } else if let Some(effect) = self.next_wave(input) {
+            // Questions take seconds, and may follow each other without a pause.
+            return Some(effect);
+        }
+        self.questions.begin(jobs.changed, plugin).then(|| match is_open {
+            true => Effect::Ask(Reason::Changed(jobs.trigger)),
+            false if self.questions.is_new_edition() => Effect::Ask(Reason::Renewed),
+            false => Effect::Ask(Reason::Again),
+        })
+    }
+
+    /// The entry that carries out an answer of the strategy, if it needs one.
+    pub fn plan_for(&self, answer: &Answer, input: &Inputs<'_>) -> Option<Command> {
+        if !self.counts(answer, input) {
+            return None;
+        }
+        let job = input.jobs.balance();
+        let current = job.filter(|job| job.changed == self.changed);
+        let is_own = |job: &Job| job.asked_by != Requester::Cluster && !job.open.is_empty();
+        if answer.moves.is_empty() && current.is_some_and(is_own) {
+            return None;
+        }
+        let mut moves = answer.with_rest(input.placement, input.jobs, self.earlier(input));
+        moves.sort_by_key(|one| one.partition);
+        let open = job.into_iter().flat_map(|job| job.open.values());
+        let is_same = open.filter(|one| !one.has_begun()).map(|one| &one.planned).eq(&moves);
+        if is_same && (current.is_some() || moves.is_empty()) {
+            return None;
+        }
+        Some(Command::Plan(Box::new(Plan {
+            asked_by: Requester::Plugin(answer.by.clone()),
+            why: answer.why.clone(),
+            parallel: answer.parallel,
+            ..balancing(input, moves)
+        })))
+    }
+
+    /// A question to the strategy has ended. `input` is what [`Self::plan_for`] has got, if it was
+    /// called.
+    pub fn concluded(&mut self, outcome: &Outcome, input: &Inputs<'_>) {
+        let rest = match outcome {
+            Outcome::Decided(answer) if self.counts(answer, input) => {
+                self.choice = Some(answer.choice(self.changed, self.earlier(input)));
+                Some((answer.rest, answer.parallel))
+            }
+            Outcome::Failed { stays } => {
+                self.has_failed = Some(*stays);
+                None
+            }
+            Outcome::Decided(_) | Outcome::Postponed => None,
+        };
+        if let Some((rest, parallel)) = rest {
+            let of_operators = input.jobs.iter().filter(|job| is_of_operator(job));
+            let of_operators = of_operators.map(|job| job.id).collect();
+            self.sequel = Some(Sequel { rest, parallel, of_operators });
+        }
+        if let Some(plugin) = input.plugin {
+            self.questions.end(outcome, plugin.now);
+        }
+    }
+
+    /// Whether an answer is carried out. It is not if the shares have changed meanwhile. And what an
+    /// operator has decided holds, unless the strategy has a timer or is another edition.
+    fn counts(&self, answer: &Answer, input: &Inputs<'_>) -> bool {
+        let last = input.jobs.iter().rfind(|job| job.has_moves());
+        let holds = last.is_some_and(|job| is_of_operator(job) && job.changed == self.changed);
+        input.jobs.changed == self.changed
+            && (!holds || answer.ask_again_ns > 0 || self.questions.is_new_edition())
+    }
+
+    /// What the strategy has decided about the last change of the shares, at any leader.
+    fn choice<'a>(&'a self, input: &Inputs<'a>) -> Option<&'a Choice> {
+        self.choice.as_ref().or(input.strategy.choice_for(input.jobs))
+    }
+
+    /// The choice that an answer adds to.
+    fn earlier<'a>(&'a self, input: &Inputs<'a>) -> Option<&'a Choice> {
+        self.choice(input).filter(|_| !self.questions.is_new_edition())
+    }
+
+    /// Plans the next moves of the built-in policy, or ends its job.
+    fn next_wave(&mut self, input: &Inputs<'_>) -> Option<Effect> {
+        let Inputs { placement, jobs, .. } = *input;
+        self.sequel.take_if(|sequel| {
+            jobs.iter().any(|job| is_of_operator(job) && !sequel.of_operators.contains(&job.id))
+        });
+        let (changed, balance) = (jobs.changed, jobs.balance());
         let is_busy = balance.is_some_and(|job| !job.open.is_empty() && job.changed == changed);
-        if input.balancing == Balancing::Paused || is_busy || self.settled == changed {
+        if is_busy || (self.settled == changed && self.sequel.is_none() && balance.is_none()) {
             return None;
         }
         if placement.is_catching_up() {
             // Once these copies are in sync, fewer ticks have to move.
             return None;
         }
-        if !jobs.is_due() {
-            // An operator's plan holds instead.
+        if !jobs.is_due() && self.sequel.is_none() {
+            // An earlier plan holds.
             return balance.filter(|job| job.open.is_empty()).map(|job| self.end(job, input));
         }
-        let answered = self.answered.filter(|(asked, _)| *asked == changed);
-        if input.has_strategy && answered.is_none() {
-            return Some(Effect::Ask(jobs.trigger));
-        }
-        let is_decided = answered.is_some_and(|(_, has_decided)| has_decided);
-        let scope = if is_decided { Scope::Pinned } else { Scope::All };
-        let is_tried = |one: &PlannedMove| {
-            balance.is_some_and(|job| {
-                job.failed.contains_key(&one.partition)
-                    || job.open.get(&one.partition).is_some_and(Move::has_begun)
-            })
+        let (rest, parallel) =
+            self.sequel.as_ref().map_or((Rest::Stays, 0), |sequel| (sequel.rest, sequel.parallel));
+        let nothing = BTreeMap::new();
+        let scope = match (self.choice(input), self.has_failed) {
+            (Some(Choice { named, .. }), _) => Scope::Rest { rest, named, moves: &[] },
+            (None, Some(true)) => Scope::Rest { rest, named: &nothing, moves: &[] },
+            (None, _) => Scope::All,
         };
-        let mut moves = wave(placement, scope);
-        moves.retain(|one| !is_tried(one));
+        let moves = untried(wave(placement, scope), jobs);
         // Pending moves of an earlier plan do not begin any more. This plan replaces them.
         let has_outdated = balance.is_some_and(|job| !job.open.values().all(Move::has_begun));
         if !moves.is_empty() || has_outdated {
-            let plan = Plan {
-                purpose: Purpose::Balance,
-                asked_by: Requester::Cluster,
-                why: String::new(),
-                at_ms: now_ms,
-                for_index: changed,
-                leave: Vec::new(),
-                parallel: 0,
-                moves,
-            };
-            return Some(Effect::Propose(Command::Plan(Box::new(plan))));
+            return Some(propose(Plan { parallel, ..balancing(input, moves) }));
+        }
+        if scope != Scope::All && jobs.is_due() && balance.is_none() {
+            // An empty plan that holds like an operator's. A new member is not ready before.
+            let (purpose, for_index) = (Purpose::Plan, input.placed);
+            return Some(propose(Plan { purpose, for_index, ..balancing(input, moves) }));
         }
         if !is_settled(placement) {
             return None;
         }
         match balance {
-            Some(job) if job.open.is_empty() => Some(self.end(job, input)),
+            Some(job) if job.open.is_empty() => {
+                self.sequel = None;
+                Some(self.end(job, input))
+            }
             Some(_) => None,
             None => {
-                self.settled = changed;
+                (self.settled, self.sequel) = (changed, None);
                 None
             }
         }
@@ -145,8 +293,7 @@ mod tests {
     use super::*;
     use crate::limits::MOVE_ATTEMPTS;
     use crate::topology::jobs::Obstacle;
-    use crate::topology::{Applied, AssignmentChange, ChangeKind, Topology};
-    use crate::version::Version;
+    use crate::topology::{Applied, AssignmentChange, ChangeKind};
     use zepto_abi::{Incarnation, NodeId};
 
     /// Two members with one copy of each partition. The first has all of them.
@@ -179,24 +326,13 @@ mod tests {
         apply(topology, &Command::Change { node, incarnation, changes });
     }
 
-    fn step(
-        planner: &mut Planner,
-        topology: &Topology,
-        now_ms: u64,
-        strategy: bool,
-    ) -> Option<Effect> {
-        planner.step(&Inputs {
-            placement: &topology.placement,
-            jobs: &topology.jobs,
-            balancing: topology.balancing,
-            now_ms,
-            has_strategy: strategy,
-        })
+    fn step(planner: &mut Planner, topology: &Topology, now_ms: u64) -> Option<Effect> {
+        planner.step(&Inputs::of(topology, now_ms))
     }
 
     /// Proposes what the planner wants, and returns the number of planned moves.
-    fn plan(planner: &mut Planner, topology: &mut Topology, strategy: bool) -> usize {
-        match step(planner, topology, 5, strategy) {
+    fn plan(planner: &mut Planner, topology: &mut Topology) -> usize {
+        match step(planner, topology, 5) {
             Some(Effect::Propose(command @ Command::Plan(_))) => apply(topology, &command),
             other => panic!("{other:?}"),
         }
@@ -208,33 +344,21 @@ mod tests {
     #[test]
     fn pending_moves_follow_every_change() {
         let (mut planner, mut topology) = (Planner::default(), unbalanced());
-        assert_eq!(plan(&mut planner, &mut topology, false), 8);
+        assert_eq!(plan(&mut planner, &mut topology), 8);
         // The same moves are still right.
         apply(&mut topology, &Command::Zone { node: NodeId(2), zone: "r".into() });
-        assert_eq!(plan(&mut planner, &mut topology, false), 8);
+        assert_eq!(plan(&mut planner, &mut topology), 8);
         // No move is right any more.
         apply(&mut topology, &Command::Weight { node: NodeId(2), weight: 0 });
-        assert_eq!(plan(&mut planner, &mut topology, false), 0);
-        let end = step(&mut planner, &topology, 5, false);
+        assert_eq!(plan(&mut planner, &mut topology), 0);
+        let end = step(&mut planner, &topology, 5);
         assert!(matches!(end, Some(Effect::Propose(Command::EndJob { .. }))), "{end:?}");
-    }
-
-    #[test]
-    fn built_in_policy_decides_when_the_strategy_does_not() {
-        let (mut planner, mut topology) = (Planner::default(), unbalanced());
-        let ask = step(&mut planner, &topology, 5, true);
-        assert!(matches!(ask, Some(Effect::Ask(Trigger::Joined(NodeId(2))))), "{ask:?}");
-        planner.answered(topology.jobs.changed, true);
-        assert_eq!(step(&mut planner, &topology, 5, true), None, "it wants no moves");
-        let mut planner = Planner::default();
-        planner.answered(topology.jobs.changed, false);
-        assert_eq!(plan(&mut planner, &mut topology, true), 8);
     }
 
     #[test]
     fn failed_moves_are_tried_again_later() {
         let (mut planner, mut topology) = (Planner::default(), unbalanced());
-        plan(&mut planner, &mut topology, false);
+        plan(&mut planner, &mut topology);
         for _ in 0..MOVE_ATTEMPTS {
             let begun = topology.jobs.to_begin(&topology.placement, NodeId(1), 5, 100);
             change(&mut topology, begun);
@@ -247,12 +371,12 @@ mod tests {
             let given_up = given_up.collect();
             change(&mut topology, given_up);
         }
-        let Some(Effect::Propose(end)) = step(&mut planner, &topology, 5, false) else { panic!() };
+        let Some(Effect::Propose(end)) = step(&mut planner, &topology, 5) else { panic!() };
         apply(&mut topology, &end);
-        assert_eq!(step(&mut planner, &topology, RETRY_AFTER_MS, false), None);
-        let retry = step(&mut planner, &topology, RETRY_AFTER_MS + 5, false);
+        assert_eq!(step(&mut planner, &topology, RETRY_AFTER_MS), None);
+        let retry = step(&mut planner, &topology, RETRY_AFTER_MS + 5);
         let Some(Effect::Propose(retry)) = retry else { panic!("{retry:?}") };
         apply(&mut topology, &retry);
-        assert_eq!(plan(&mut planner, &mut topology, false), 8);
+        assert_eq!(plan(&mut planner, &mut topology), 8);
     }
 }

@@ -5,6 +5,7 @@
 //! virtual time.
 
 pub mod comparison;
+pub mod deploy;
 pub mod files;
 pub mod jobs;
 pub mod leave;
@@ -14,6 +15,7 @@ pub mod replication;
 pub mod restore;
 pub mod snapshot;
 pub mod stop;
+pub mod strategy;
 pub mod upgrade;
 
 /// The result of a proposal to the log.

@@ -2,16 +2,20 @@
 //! ([`zepto_core::controllers::jobs`]), and asks the strategy plugin if there is one.
 
 use super::Balancer;
-use super::strategy::{self, Reason, Wanted};
+use super::guard::Withheld;
+use super::question::Occasion;
+use super::strategy::{NoPlan, Strategy};
 use crate::log::wait;
 use core::time::Duration;
-use std::collections::BTreeMap;
 use std::sync::Arc;
-use tokio::time::Instant;
-use zepto_control::{Command, ControlLog, Outcome};
-use zepto_core::PartitionId;
+use zepto_control::{Command, ControlLog, Outcome as Proposed, Reason as Refusal};
 use zepto_core::controllers::jobs::{Effect, Inputs, Planner};
-use zepto_core::topology::jobs::{JobId, Jobs, Plan, Purpose, Requester};
+use zepto_core::controllers::strategy::{Answer, Outcome, Reason, Results};
+use zepto_core::topology::jobs::Jobs;
+use zepto_core::topology::strategy::State;
+use zepto_core::topology::{Balancing, Refused};
+use zepto_core::version::Version;
+use zepto_core::view::View;
 
 /// Time for the log to decide.
 const PROPOSE_WITHIN: Duration = Duration::from_secs(5);
@@ -26,6 +30,7 @@ pub(super) async fn run(balancer: Arc<Balancer>) {
     let mut leader = Leader::new(&balancer);
     loop {
         let index = state.index();
+        balancer.remove_old_note().await;
         if !log.is_leader() || log.status().leader.is_none() {
             leader = Leader::new(&balancer);
         } else if leader.step().await {
@@ -35,117 +40,158 @@ pub(super) async fn run(balancer: Arc<Balancer>) {
     }
 }
 
+/// Why the log has not taken a proposal.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum NotTaken {
+    #[error("{0}")]
+    Invalid(String),
+    /// Another attempt may succeed.
+    #[error("{0}")]
+    NotNow(String),
+}
+
+impl Balancer {
+    pub(super) async fn propose(&self, command: Command) -> Result<(), NotTaken> {
+        let why = match self.log.propose(command, PROPOSE_WITHIN).await {
+            Proposed::Committed { .. } => return Ok(()),
+            Proposed::Refused {
+                why: Refusal::Invalid(why) | Refusal::Topology(Refused::Invalid(why)),
+                ..
+            } => NotTaken::Invalid(why),
+            Proposed::Refused { why, .. } => NotTaken::NotNow(why.to_string()),
+            Proposed::Unknown(why) => NotTaken::NotNow(why),
+        };
+        tracing::debug!(%why, "the log did not take a proposal about moves");
+        tokio::time::sleep(PROPOSE_AGAIN_AFTER).await;
+        Err(why)
+    }
+}
+
+/// What the controller needs of the topology.
+struct Known {
+    jobs: Arc<Jobs>,
+    balancing: Balancing,
+    placed: u64,
+    version: Version,
+    strategy: State,
+    view: Arc<View>,
+}
+
+impl Known {
+    fn now(balancer: &Balancer) -> Self {
+        let state = balancer.log.state();
+        let (jobs, strategy, balancing, placed, version) = state.with_topology(|all| {
+            (Arc::clone(&all.jobs), all.strategy.clone(), all.balancing, all.placed, all.version)
+        });
+        Self { jobs, balancing, placed, version, strategy, view: state.view() }
+    }
+
+    fn inputs(&self, balancer: &Balancer) -> Inputs<'_> {
+        Inputs {
+            placement: self.view.placement(),
+            jobs: &self.jobs,
+            balancing: self.balancing,
+            now_ms: balancer.env.wall_ms(),
+            placed: self.placed,
+            version: self.version,
+            strategy: &self.strategy,
+            plugin: balancer.strategy.as_ref().map(|strategy| strategy.at(balancer.env.now())),
+        }
+    }
+}
+
 /// What the leader remembers. A new leader begins without it.
 struct Leader<'a> {
     balancer: &'a Balancer,
     planner: Planner,
-    /// When the strategy wants to be asked again.
-    ask_again_at: Option<Instant>,
-    /// The moves of the strategy that were not over at the last check.
-    watched: BTreeMap<PartitionId, JobId>,
+    results: Results,
 }
 
 impl<'a> Leader<'a> {
     fn new(balancer: &'a Balancer) -> Self {
-        let (planner, ask_again_at, watched) = (Planner::default(), None, BTreeMap::new());
-        Self { balancer, planner, ask_again_at, watched }
+        Self { balancer, planner: Planner::default(), results: Results::default() }
     }
 
     /// Does what is due. Returns whether more may be due at once.
     async fn step(&mut self) -> bool {
-        let state = self.balancer.log.state();
-        let Some(jobs) = state.jobs() else { return false };
-        self.tell_results(&jobs).await;
-        if self.ask_again_at.is_some_and(|at| at <= Instant::now()) {
-            self.ask_again_at = None;
-            self.ask_strategy(Reason::Again, jobs.changed).await;
-            return true;
+        let balancer = self.balancer;
+        if let (Some(strategy), Some(jobs)) = (&balancer.strategy, balancer.log.state().jobs()) {
+            self.tell_results(strategy, &jobs).await;
         }
-        let view = state.view();
-        let inputs = Inputs {
-            placement: view.placement(),
-            jobs: &jobs,
-            balancing: state.balancing(),
-            now_ms: self.balancer.env.wall_ms(),
-            has_strategy: self.balancer.strategy.is_some(),
-        };
-        match self.planner.step(&inputs) {
-            None => false,
-            Some(Effect::Propose(command)) => self.propose(command).await.is_ok(),
-            Some(Effect::Ask(trigger)) => {
-                self.ask_strategy(Reason::Changed(trigger), jobs.changed).await;
+        let known = Known::now(balancer);
+        if known.version < Version::JOBS {
+            return false;
+        }
+        match (self.planner.step(&known.inputs(balancer)), &balancer.strategy) {
+            (Some(Effect::Propose(command)), _) => balancer.propose(command).await.is_ok(),
+            (Some(Effect::Ask(reason)), Some(strategy)) => {
+                self.ask(strategy, reason).await;
                 true
             }
+            (Some(Effect::Ask(_)) | None, _) => false,
         }
     }
 
-    /// Asks the strategy, and proposes its plan. If there is none, the built-in policy decides.
-    async fn ask_strategy(&mut self, reason: Reason<'_>, changed: u64) {
-        let Some(plugins) = &self.balancer.strategy else { return };
-        let wanted = strategy::ask(self.balancer, plugins, reason).await;
-        let Wanted { by, moves, why, parallel, ask_again_ns, .. } = match wanted {
-            Ok(wanted) => wanted,
+    /// Asks the strategy, and proposes its plan.
+    async fn ask(&mut self, strategy: &Strategy, reason: Reason) {
+        let asked = strategy.ask(self.balancer, Occasion::Leader(reason)).await;
+        let known = Known::now(self.balancer);
+        let inputs = known.inputs(self.balancer);
+        let taken = match asked {
+            Ok((answer, _)) => self.propose_plan(strategy, answer, &inputs).await,
+            Err(error) => Err(error),
+        };
+        let outcome = match taken {
+            Ok(outcome) => outcome,
+            Err(NoPlan::Withheld(Withheld::Postponed(why))) => {
+                tracing::debug!(why, "the migration strategy is asked later");
+                Outcome::Postponed
+            }
             Err(error) => {
-                tracing::warn!(
-                    error,
-                    "the migration strategy gave no plan; the built-in policy decides"
-                );
-                return self.planner.answered(changed, false);
+                // A member that is missing during an upgrade is no reason to undo the strategy.
+                let is_missing = matches!(error, NoPlan::Withheld(Withheld::Missing(_)));
+                let stays = is_missing || strategy.stays_on_failure();
+                let meanwhile = match stays {
+                    true => "nothing moves that it has not asked for",
+                    false => "the built-in policy decides about changes that it has not answered",
+                };
+                let plugin = &strategy.name;
+                tracing::warn!(plugin, %error, "the migration strategy gave no plan; {meanwhile}");
+                Outcome::Failed { stays }
             }
         };
-        self.ask_again_at =
-            (ask_again_ns > 0).then(|| Instant::now() + Duration::from_nanos(ask_again_ns));
-        if moves.is_empty() {
-            return self.planner.answered(changed, true);
-        }
-        let plan = Plan {
-            purpose: Purpose::Balance,
-            asked_by: Requester::Plugin(by),
-            why,
-            at_ms: self.balancer.env.wall_ms(),
-            for_index: changed,
-            leave: Vec::new(),
-            parallel,
-            moves,
-        };
-        let taken = self.propose(Command::Plan(Box::new(plan))).await;
-        if self.balancer.log.state().jobs().is_some_and(|jobs| jobs.changed != changed) {
-            // Members have changed meanwhile: the strategy is asked again.
-            return;
-        }
-        if let Err(error) = &taken {
-            tracing::warn!(error, "the log refused the plan of the migration strategy");
-            strategy::refuse(plugins, error).await;
-        }
-        self.planner.answered(changed, taken.is_ok());
+        self.planner.concluded(&outcome, &inputs);
     }
 
-    async fn propose(&self, command: Command) -> Result<(), String> {
-        let why = match self.balancer.log.propose(command, PROPOSE_WITHIN).await {
-            Outcome::Committed { .. } => return Ok(()),
-            Outcome::Refused { why, .. } => why.to_string(),
-            Outcome::Unknown(why) => why,
+    async fn propose_plan(
+        &self,
+        strategy: &Strategy,
+        answer: Answer,
+        inputs: &Inputs<'_>,
+    ) -> Result<Outcome, NoPlan> {
+        let Some(plan) = self.planner.plan_for(&answer, inputs) else {
+            return Ok(Outcome::Decided(answer));
         };
-        tracing::debug!(why, "the log did not take a proposal about a job");
-        tokio::time::sleep(PROPOSE_AGAIN_AFTER).await;
-        Err(why)
+        let changed = || self.balancer.log.state().jobs().map(|jobs| jobs.changed);
+        match self.balancer.propose(plan).await {
+            Ok(()) => Ok(Outcome::Decided(answer)),
+            Err(NotTaken::Invalid(why)) if changed() == Some(inputs.jobs.changed) => {
+                self.balancer.guarded(strategy.refuse(&why)).await?;
+                Err(NoPlan::Refused(why))
+            }
+            Err(why) => Err(Withheld::Postponed(why.to_string()).into()),
+        }
     }
 
     /// Tells the strategy which of its moves are over.
-    async fn tell_results(&mut self, jobs: &Jobs) {
-        let Some(plugins) = &self.balancer.strategy else { return };
-        let of_plugin = jobs.running().filter(|job| matches!(job.asked_by, Requester::Plugin(_)));
-        let open: BTreeMap<PartitionId, JobId> = of_plugin
-            .flat_map(|job| job.open.keys().map(|partition| (*partition, job.id)))
-            .collect();
-        for (partition, id) in core::mem::replace(&mut self.watched, open) {
-            if self.watched.contains_key(&partition) {
-                continue;
-            }
-            let job = jobs.get(id);
-            let is_done = job.is_some_and(|job| job.done.iter().any(|d| d.partition == partition));
-            let failed = job.and_then(|job| job.failed.get(&partition)?.obstacle);
-            strategy::tell_result(plugins, partition, (!is_done).then_some(failed)).await;
+    async fn tell_results(&mut self, strategy: &Strategy, jobs: &Jobs) {
+        let results = self.results.due(jobs, self.balancer.env.now());
+        if results.is_empty() {
+            return;
+        }
+        match self.balancer.guarded(strategy.tell(&results)).await {
+            Ok(()) | Err(Withheld::Suspended(_)) => self.results.forget(&results),
+            Err(why) => tracing::debug!(%why, "the migration strategy gets its results later"),
         }
     }
 }

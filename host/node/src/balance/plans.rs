@@ -1,10 +1,9 @@
 //! Plans as operators write them, with names of nodes, and plans as the log takes them.
 
 use super::Balancer;
-use super::strategy::{self, Reason};
+use super::question::Occasion;
 use crate::refusal::refused;
 use std::collections::BTreeSet;
-use zepto_abi::plugin::KIND_MIGRATION;
 use zepto_control::ControlLog;
 use zepto_core::balance::{Scope, wave};
 use zepto_core::topology::jobs::{JobId, Jobs, Plan, PlannedMove, Purpose, Requester, Role};
@@ -137,24 +136,27 @@ impl Balancer {
             return Ok(NamedPlan { index, leave, moves, ..NamedPlan::default() });
         };
         let wrong = |text: String| refused(Refusal::Malformed, &text);
-        let plugins = self.strategy.as_deref();
-        let known = plugins.and_then(|plugins| Some((plugins, plugins.of_kind(KIND_MIGRATION)?.0)));
-        let (plugins, name) = known.ok_or_else(|| {
+        let own = self.strategy.as_ref().ok_or_else(|| {
             wrong(format!("{} has no migration strategy; start it with --plugin", self.name))
         })?;
+        let name = &own.name;
         if name != strategy {
             let text = format!("the migration strategy of {} is {name}, not {strategy}", self.name);
             return Err(wrong(text));
         }
-        let asked = strategy::ask(self, plugins, Reason::Asked("operator")).await;
-        let wanted = asked.map_err(|why| wrong(format!("{name} gave no plan: {why}")))?;
+        let asked = own.ask(self, Occasion::Operator).await;
+        let (answer, index) = asked.map_err(|why| wrong(format!("{name} gave no plan: {why}")))?;
+        let (placement, jobs, known) = self.log.state().with_topology(|topology| {
+            (topology.placement.clone(), topology.jobs.clone(), topology.strategy.clone())
+        });
+        let moves = answer.with_rest(&placement, &jobs, known.choice_for(&jobs));
         Ok(NamedPlan {
-            index: wanted.placed,
-            asked_by: Requester::Plugin(wanted.by).into(),
-            why: wanted.why,
+            index,
+            asked_by: Requester::Plugin(answer.by).into(),
+            why: answer.why,
             leave,
-            parallel: wanted.parallel,
-            moves: wanted.moves.iter().map(|one| named(one, &placement)).collect(),
+            parallel: answer.parallel,
+            moves: moves.iter().map(|one| named(one, &placement)).collect(),
         })
     }
 }

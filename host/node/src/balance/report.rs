@@ -1,17 +1,20 @@
 //! What moves between nodes, for operators.
 
 use super::Balancer;
+use super::strategy::Strategy;
 use core::time::Duration;
 use futures_util::future::join_all;
 use std::collections::{BTreeMap, BTreeSet};
 use zepto_control::ControlLog;
 use zepto_core::copying::{CopyProgress, CopyStage};
 use zepto_core::slot::SLOT_BYTES;
-use zepto_core::topology::jobs::{Ending, Job, Move, Obstacle, Purpose};
+use zepto_core::topology::jobs::{Ending, Job, Move, Obstacle, Purpose, Requester};
 use zepto_core::topology::{Balancing, Placement};
 use zepto_core::{NodeId, PartitionId};
 use zepto_protocol::ask;
-use zepto_protocol::message::{JobReport, JobsReport, MoveReport, Request, Response, SenderReport};
+use zepto_protocol::message::{
+    JobReport, JobsReport, MoveReport, Outlook, Request, Response, SenderReport, Waiting,
+};
 
 /// Time over which a node measures how fast it sends copies.
 const WINDOW: Duration = Duration::from_millis(500);
@@ -91,6 +94,30 @@ impl Balancer {
         report
     }
 
+    /// What the running jobs will still do.
+    pub(crate) fn outlook(&self) -> Outlook {
+        let (jobs, has_decided) = self.log.state().with_topology(|topology| {
+            (topology.jobs.clone(), topology.strategy.choice_for(&topology.jobs).is_some())
+        });
+        let now_ms = self.env.wall_ms();
+        let waiting = |job: &Job| {
+            let waiting = job.open.values().filter(|one| one.waits(now_ms));
+            let until_ms = waiting.clone().map(|one| one.planned.not_before_ms).min()?;
+            Some(Waiting { job: job.id.0, moves: waiting.count() as u64, until_ms })
+        };
+        let stays = self.strategy.as_ref().is_some_and(Strategy::stays_on_failure);
+        let is_chosen =
+            has_decided || stays || jobs.running().any(|job| job.asked_by != Requester::Cluster);
+        let suspended = self.strategy.as_ref().zip(self.check_not_suspended().err());
+        Outlook {
+            moves: is_chosen.then(|| jobs.open().map(|(_, one)| one.planned).collect()),
+            waiting: jobs.running().filter_map(waiting).collect(),
+            suspended: suspended.map_or_else(String::new, |(Strategy { name, .. }, why)| {
+                format!("the migration strategy {name} is not asked: {why}")
+            }),
+        }
+    }
+
     /// The copies that each member sends, by the names of the members.
     async fn all_copies(&self, placement: &Placement) -> Vec<(String, (Vec<CopyProgress>, u64))> {
         let members = placement.members.iter().filter(|member| member.takes_part());
@@ -146,7 +173,8 @@ fn describe(job: &Job, placement: &Placement, is_paused: bool, now_ms: u64) -> J
         Some(Ending::Done) => "DONE",
     };
     let begun_ms = Some(job.begun_ms).filter(|begun| *begun > 0);
-    let speed = begun_ms.filter(|_| is_running && progress.done > 0);
+    let waits = job.open.values().any(|one| one.waits(now_ms));
+    let speed = begun_ms.filter(|_| is_running && progress.done > 0 && !waits);
     JobReport {
         id: job.id.0,
         kind: job.purpose.word().to_owned(),

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use zepto_abi::plugin::{
     NODE_ACTIVE, PARTITION_COPYING, PARTITION_PINNED, PluginStatus, ROLE_COPY,
 };
-use zepto_message::{PlanRequest, Schedule, ScheduledMove};
+use zepto_message::{PlanRequest, Rest, Schedule, ScheduledMove};
 
 /// Bad moves that a refusal lists.
 const LISTED_MAX: usize = 8;
@@ -39,7 +39,13 @@ impl Question {
         }
     }
 
-    fn check(&self, one: &ScheduledMove, moved: &mut BTreeSet<u64>) -> Result<u64, String> {
+    /// The bytes that a valid move takes from one node to another.
+    fn check(
+        &self,
+        one: &ScheduledMove,
+        rest: Rest,
+        moved: &mut BTreeSet<u64>,
+    ) -> Result<u64, String> {
         let found = self.partitions.binary_search_by_key(&one.partition, |(id, ..)| *id);
         let partition = found.ok().and_then(|at| self.partitions.get(at));
         let &(id, bytes, owner, flags) = partition
@@ -54,8 +60,17 @@ impl Question {
         if one.from != owner {
             return Err(format!("partition {id} is owned by node {owner}, not {}", one.from));
         }
+        if one.role > ROLE_COPY {
+            return Err(format!("partition {id}: there is no role {}", one.role));
+        }
+        if !moved.insert(id) {
+            return Err(format!("partition {id} moves twice"));
+        }
         if one.to == one.from {
-            return Err(format!("partition {id} stays where it is"));
+            return match rest {
+                Rest::Stays => Err(format!("partition {id} stays where it is; leave it out")),
+                Rest::Copies | Rest::Balanced => Ok(0),
+            };
         }
         if !self.is_active[one.to as usize] {
             return Err(format!("partition {id} cannot move to node {}: it is not active", one.to));
@@ -66,17 +81,12 @@ impl Question {
         if flags & PARTITION_COPYING != 0 {
             return Err(format!("partition {id} is moving already"));
         }
-        if one.role > ROLE_COPY {
-            return Err(format!("partition {id}: there is no role {}", one.role));
-        }
-        if !moved.insert(id) {
-            return Err(format!("partition {id} moves twice"));
-        }
         Ok(bytes)
     }
 }
 
-/// Checks a plan as the answer to a question.
+/// Checks a plan as the answer to a question. If it leaves a [`Rest`] to the built-in policy, a
+/// move to the owner itself says that the partition stays.
 ///
 /// # Errors
 /// The reason why the whole plan is refused.
@@ -89,11 +99,12 @@ pub fn vet_plan(question: &Question, bytes: &[u8]) -> Result<Schedule, Rejected>
         );
         return Err(Rejected::new("stale", PluginStatus::Conflict, text));
     }
+    let rest = Rest::read(bytes)?;
     let mut wrong = Vec::new();
     let mut moved = BTreeSet::new();
     let mut used: Vec<u64> = question.nodes.iter().map(|(used, _)| *used).collect();
     for (number, one) in plan.moves.iter().enumerate() {
-        match question.check(one, &mut moved) {
+        match question.check(one, rest, &mut moved) {
             Ok(bytes) => {
                 let at = |node: u32| node as usize;
                 used[at(one.from)] = used[at(one.from)].saturating_sub(bytes);
@@ -178,6 +189,19 @@ mod tests {
             assert_eq!(wrong.reason, "bad_moves");
             assert!(wrong.text.contains(text), "{wrong}");
         }
+    }
+
+    #[test]
+    fn partition_may_stay_beside_a_balanced_rest() {
+        let vet = |partitions: &[u64]| {
+            let stay = |&partition| ScheduledMove { partition, ..ScheduledMove::default() };
+            let moves = partitions.iter().map(stay).collect();
+            let plan = Schedule { index: 9, moves, ..Schedule::default() };
+            vet_plan(&question(), &plan.write_with(Rest::Balanced))
+        };
+        assert_eq!(vet(&[1, 3]).unwrap().moves.len(), 2, "also a pinned one");
+        assert!(vet(&[3, 3]).unwrap_err().text.contains("twice"));
+        assert!(vet(&[2]).unwrap_err().text.contains("owned by node 1"));
     }
 
     #[test]

@@ -3,6 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 use zepto_core::PartitionId;
+use zepto_core::topology::jobs::PlannedMove;
 
 /// A plan: what moves, or which nodes leave.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -160,4 +161,27 @@ pub struct SymbolLoad {
     pub symbol: String,
     /// Ticks that arrive per second.
     pub ticks_per_s: u64,
+}
+
+/// What the running jobs will still do, and what keeps the strategy from being asked.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Outlook {
+    /// The moves that are not done, if a strategy or an operator has chosen them. `None` if the
+    /// built-in policy decides.
+    pub moves: Option<Vec<PlannedMove>>,
+    /// The jobs with moves that wait for their time.
+    pub waiting: Vec<Waiting>,
+    /// Why the strategy is not asked and what to do, or empty.
+    pub suspended: String,
+}
+
+/// The moves of a job that wait for their time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Waiting {
+    /// The job.
+    pub job: u64,
+    /// How many.
+    pub moves: u64,
+    /// When the first of them may begin: milliseconds since 1970, UTC.
+    pub until_ms: u64,
 }

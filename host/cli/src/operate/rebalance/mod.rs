@@ -47,7 +47,7 @@ Example:
 Copies that are being made for a move are dropped, and made again after `resume`. A new node stays
 empty.")]
     Pause(ClusterArgs),
-    /// Continue the moves, and try failed ones again
+    /// Continue the moves, and try failed ones and a suspended strategy again
     #[command(after_help = "Example:\n  zepto-host rebalance resume --at localhost:9000")]
     Resume(ClusterArgs),
     /// Cancel a job

@@ -35,7 +35,11 @@ impl Topology {
         if plan.moves.is_empty() {
             return Ok(events);
         }
-        let (changed, trigger) = (jobs.changed, jobs.trigger);
+        // Members of earlier versions let a job keep the reasons of its earlier plans.
+        let renews_reason = self.version >= Version::PLUGINS && plan.purpose == Purpose::Balance;
+        let is_again = renews_reason && plan.asked_by != Requester::Cluster && !jobs.is_due();
+        let (changed, trigger) =
+            (jobs.changed, if is_again { Trigger::Again } else { jobs.trigger });
         let running = jobs.list.iter_mut().find(|job| job.is_balancing());
         let job = match running.filter(|_| plan.purpose == Purpose::Balance) {
             Some(job) => job,
@@ -47,9 +51,12 @@ impl Topology {
                 &mut jobs.list[last]
             }
         };
-        (job.changed, job.trigger) = (changed, trigger);
+        let goes_on = job.changed == changed && plan.asked_by == Requester::Cluster;
+        if !(renews_reason && goes_on) {
+            (job.changed, job.trigger) = (changed, trigger);
+        }
         job.begun_ms = if job.begun_ms == 0 { plan.at_ms } else { job.begun_ms };
-        if plan.asked_by != Requester::Cluster {
+        if plan.asked_by != Requester::Cluster || (renews_reason && !goes_on) {
             (job.asked_by, job.why) = (plan.asked_by.clone(), plan.why.clone());
         }
         job.parallel = plan.parallel;

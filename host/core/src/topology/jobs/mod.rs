@@ -62,6 +62,9 @@ pub enum Trigger {
     Gone(NodeId),
     /// An operator changed weights, zones or pins.
     Rules,
+    /// Nothing has changed, and the strategy was asked again. Since
+    /// [`Version::PLUGINS`](crate::version::Version::PLUGINS).
+    Again,
 }
 
 /// What a move gives to its member.
@@ -96,6 +99,11 @@ impl PlannedMove {
     /// A move that may begin at once.
     pub fn new(partition: PartitionId, from: NodeId, to: NodeId, role: Role) -> Self {
         Self { partition, from, to, role, priority: 0, group: 0, not_before_ms: 0 }
+    }
+
+    /// Whether it only says that the partition stays where it is.
+    pub fn stays(&self) -> bool {
+        self.from == self.to
     }
 
     /// The change that begins it, if it can begin.
@@ -371,7 +379,7 @@ impl Jobs {
                     usize::from(most).saturating_sub(pending.iter().filter(|o| begun(o)).count())
                 }
             };
-            pending.retain(|one| !begun(one) && one.planned.not_before_ms <= now_ms);
+            pending.retain(|one| !begun(one) && !one.waits(now_ms));
             pending.sort_by_key(|one| core::cmp::Reverse(one.planned.priority));
             for one in pending {
                 let is_awaited = one.planned.group != 0 && groups.contains(&one.planned.group);
@@ -471,6 +479,11 @@ impl Move {
     /// Whether an attempt is in progress.
     pub fn has_begun(&self) -> bool {
         self.session != Epoch(0)
+    }
+
+    /// Whether its time has not come yet.
+    pub fn waits(&self, now_ms: u64) -> bool {
+        !self.has_begun() && self.planned.not_before_ms > now_ms
     }
 }
 

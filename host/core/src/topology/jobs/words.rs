@@ -42,6 +42,7 @@ impl Trigger {
             Self::Leaving(node) => format!("{} is leaving", name(placement, node)),
             Self::Gone(node) => format!("{} is gone", name(placement, node)),
             Self::Rules => "weights, zones or pins have changed".into(),
+            Self::Again => "the strategy was asked again".into(),
         }
     }
 }
@@ -52,6 +53,7 @@ impl Job {
         let trigger = || self.trigger.describe(placement);
         match (self.why.is_empty(), self.purpose) {
             (_, Purpose::Plan | Purpose::Undo(_)) => self.why.clone(),
+            (false, _) if self.trigger == Trigger::Again => self.why.clone(),
             (false, _) => format!("{}: {}", trigger(), self.why),
             (true, _) => trigger(),
         }

@@ -1,0 +1,134 @@
+//! Describes the cluster to a migration strategy.
+
+use std::collections::BTreeMap;
+use zepto_abi::plugin::{
+    COPY_FILLING, NODE_ACTIVE, NODE_DEAD, NODE_JOINING, NODE_LEAVING, PARTITION_COPYING,
+    PARTITION_PINNED, REASON_ASKED, REASON_JOINED, REASON_LEAVING, REASON_LOAD, ROLE_COPY,
+    ROLE_OWNER,
+};
+use zepto_core::balance::is_moving;
+use zepto_core::controllers::strategy::Reason;
+use zepto_core::limits::MOVES_MAX;
+use zepto_core::topology::jobs::{Jobs, Move, Role, Trigger};
+use zepto_core::topology::{Assignment, MemberState, Placement};
+use zepto_core::{NodeId, PartitionId};
+use zepto_message as abi;
+use zepto_protocol::message::{NodeLoad, PartitionLoad};
+
+/// How long the load is measured for a plan, in milliseconds.
+pub(super) const WINDOW_MS: u32 = 3_000;
+
+/// Who asks the plugin.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Occasion {
+    Leader(Reason),
+    /// An operator wants to see a plan.
+    Operator,
+}
+
+impl Occasion {
+    fn code(self) -> u32 {
+        match self {
+            Self::Operator | Self::Leader(Reason::Renewed) => REASON_ASKED,
+            Self::Leader(Reason::Again) => REASON_LOAD,
+            Self::Leader(Reason::Changed(trigger)) => match trigger {
+                Trigger::Joined(_) => REASON_JOINED,
+                Trigger::Leaving(_) | Trigger::Gone(_) => REASON_LEAVING,
+                Trigger::Asked | Trigger::Rules => REASON_ASKED,
+                Trigger::Again => REASON_LOAD,
+            },
+        }
+    }
+}
+
+/// The request for a plan. `with_waiting` adds the moves that have a time and have not begun to
+/// those that have.
+pub(super) fn question<'a>(
+    placement: &'a Placement,
+    placed: u64,
+    jobs: &Jobs,
+    loads: &'a BTreeMap<NodeId, NodeLoad>,
+    (occasion, with_waiting): (Occasion, bool),
+) -> (abi::PlanRequest<'a>, abi::Details<'a>) {
+    let index = |node: NodeId| placement.position(node).map_or(u32::MAX, |at| at as u32);
+    let nodes = placement.members.iter().map(|member| {
+        let load = loads.get(&member.id);
+        abi::NodeLoad {
+            id: &member.name,
+            zone: &member.zone,
+            used_bytes: load.map_or(0, |load| load.used_bytes),
+            capacity_bytes: load.map_or(0, |load| load.capacity_bytes),
+            cpu_micro: 0,
+            state: match member.state {
+                MemberState::Joining => NODE_JOINING,
+                MemberState::Active => NODE_ACTIVE,
+                MemberState::Leaving => NODE_LEAVING,
+                MemberState::Dead => NODE_DEAD,
+            },
+            weight: member.weight.into(),
+        }
+    });
+    let measured: BTreeMap<PartitionId, &PartitionLoad> = loads
+        .values()
+        .flat_map(|load| &load.partitions)
+        .map(|load| (load.partition, load))
+        .collect();
+    let all = || (0u32..).map(PartitionId).zip(&placement.assignments);
+    let partition = |(id, assignment): (PartitionId, &Assignment)| {
+        let load = measured.get(&id);
+        let pinned = if placement.pins.contains_key(&id) { PARTITION_PINNED } else { 0 };
+        let copying = if is_moving(placement, assignment) { PARTITION_COPYING } else { 0 };
+        abi::Partition {
+            id: id.0.into(),
+            bytes: load.map_or(0, |load| load.bytes),
+            ticks_per_s: load.map_or(0, |load| load.ticks_per_s),
+            owner: assignment.owner().map_or(u32::MAX, index),
+            flags: pinned | copying,
+        }
+    };
+    let more = |(id, assignment): (PartitionId, &Assignment)| {
+        let in_sync = assignment.in_sync().map(|node| (node, 0));
+        let copies = in_sync.chain(assignment.filling().map(|node| (node, COPY_FILLING)));
+        let symbols = measured.get(&id).into_iter().flat_map(|load| &load.symbols);
+        abi::PartitionDetails {
+            copies: copies.map(|(node, flags)| abi::Copy { node: index(node), flags }).collect(),
+            symbols: symbols
+                .map(|load| abi::SymbolLoad {
+                    name: &load.symbol,
+                    ticks_per_s: load.ticks_per_s,
+                    table: load.table.into(),
+                })
+                .collect(),
+            pinned_to: placement.pins.get(&id).map(|node| index(*node)),
+        }
+    };
+    let moving = |one: &Move| abi::ScheduledMove {
+        partition: one.planned.partition.0.into(),
+        from: index(one.planned.from),
+        to: index(one.planned.to),
+        priority: one.planned.priority,
+        role: if one.planned.role == Role::Copy { ROLE_COPY } else { ROLE_OWNER },
+        group: one.planned.group,
+        not_before_ns: one.planned.not_before_ms.saturating_mul(1_000_000),
+    };
+    let is_told = |one: &Move| one.has_begun() || (with_waiting && one.planned.not_before_ms > 0);
+    let told = jobs.open().filter(|(_, one)| is_told(one));
+    let request = abi::PlanRequest {
+        index: placed,
+        reason: occasion.code(),
+        max_moves: (MOVES_MAX * 64) as u32,
+        nodes: nodes.collect(),
+        partitions: all().map(partition).collect(),
+    };
+    let details = abi::Details {
+        addresses: placement.members.iter().map(|member| member.address.as_str()).collect(),
+        partitions: all().map(more).collect(),
+        partition_bits: placement.bits.into(),
+        copies: placement.copies.into(),
+        asked_by: if occasion == Occasion::Operator { "operator" } else { "" },
+        moving: told.map(|(_, one)| moving(one)).collect(),
+        bytes_per_s: jobs.bytes_per_s,
+        window_ms: WINDOW_MS,
+    };
+    (request, details)
+}
