@@ -38,18 +38,16 @@ uint16_t port_of(zp_text digits) {
 // A node gives every plugin name its own copy of this variable.
 class list {
  public:
-  void open(zp_ctx ctx, zp_text json) {
+  int32_t open(zp_ctx ctx, zp_text json) {
     ctx_ = ctx;
-    length_ = 0;
-    // Strips the quotes of the JSON string, which must not contain escapes.
-    for (uint32_t i = 1; i + 1 < json.n && length_ < sizeof list_; i++)
-      list_[length_++] = json.p[i];
+    if (json.n == 0 || zp_json_text(json, list_, sizeof list_, nullptr) == ZP_OK) return ZP_OK;
+    return zp_fail(ctx, ZP_E_INVALID, "the configuration is a string of at most 1,023 bytes");
   }
 
   int32_t report() {
     zp_nodes_writer writer;
     zp_nodes_begin(&writer, buffer_, sizeof buffer_, ++revision_, 16);
-    for (text rest(list_, length_); !rest.empty();) {
+    for (text rest(list_, zp_text_of(list_).n); !rest.empty();) {
       const zp_text entry = rest.cut(' ');
       text parts(entry.p, entry.n);
       const zp_text id = parts.cut('='), host = parts.cut(':'), port = parts.cut(' ');
@@ -64,7 +62,6 @@ class list {
   zp_ctx ctx_ = 0;
   uint64_t revision_ = 0, buffer_[512] = {};
   char list_[1024] = {};
-  uint32_t length_ = 0;
 };
 
 list instance;
@@ -74,8 +71,8 @@ list instance;
 int64_t zp_plugin_open_v1(zp_ctx ctx, const void *message, uint32_t len) ZP_NOEXCEPT {
   const zp_open *open = zp_open_of(message, len);
   if (!open) return ZP_E_INVALID;
-  instance.open(ctx, zp_span_of(&open->h, open->config));
-  return 1;
+  const int32_t status = instance.open(ctx, zp_span_of(&open->h, open->config));
+  return status == ZP_OK ? 1 : status;
 }
 
 int32_t zp_plugin_event_v1(int64_t, const void *message, uint32_t len) ZP_NOEXCEPT {

@@ -33,9 +33,7 @@ static void put_number(uint64_t number) {
 static int32_t show(const char *what, const zp_snap *snap) {
   const zp_snap_file *file;
   if (!snap) return ZP_E_INVALID;
-  for (uint32_t i = 0;; i++) {
-    file = (const zp_snap_file *)zp_list_at(&snap->h, snap->files, i, sizeof *file);
-    if (!file) break;
+  for (uint32_t i = 0; (file = zp_snap_file_at(snap, i)) != NULL; i++) {
     used = 0;
     put(zp_text_of(what));
     put(zp_text_of(": "));
@@ -55,19 +53,12 @@ static int32_t show(const char *what, const zp_snap *snap) {
 
 int64_t zp_plugin_open_v1(zp_ctx c, const void *message, uint32_t len) ZP_NOEXCEPT {
   const zp_open *open = zp_open_of(message, len);
-  zp_text config;
+  int64_t seconds = 0;
   if (!open) return ZP_E_INVALID;
   ctx = c;
-  wait_s = 0;
-  config = zp_span_of(&open->h, open->config);
-  for (uint32_t i = 0; i < config.n; i++) {
-    if (config.p[i] < '0' || config.p[i] > '9' || i == 5) {
-      zp_text why = zp_text_of("the configuration is a number of seconds below 100,000");
-      zp_set_error(c, ZP_E_INVALID, why.p, why.n);
-      return ZP_E_INVALID;
-    }
-    wait_s = wait_s * 10 + (uint64_t)(config.p[i] - '0');
-  }
+  if (zp_json_int(zp_span_of(&open->h, open->config), 0, 99999, &seconds) == ZP_E_INVALID)
+    return zp_fail(c, ZP_E_INVALID, "the configuration is a number of seconds below 100,000");
+  wait_s = (uint64_t)seconds;
   return 1;
 }
 

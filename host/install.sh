@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Builds zepto as it is shipped and puts it under a prefix: the program, and libzepto with its
-# headers; the debug symbols lie beside them.
+# headers, and the manual; the debug symbols lie beside the program and the library.
 #   host/install.sh [--prefix DIR] [--from TARGET_DIR]
 # The default prefix is /usr/local. With --from, it installs what was built there, such as
 # target/release. With DESTDIR in the environment, all files lie under $DESTDIR, as packages need it.
@@ -23,3 +23,4 @@ program=${DESTDIR:-}$prefix/bin/zepto-host
 install -D -m 755 "$from/zepto-host" "$program"
 host/symbols.sh "$program"
 host/capi/install.sh --prefix "$prefix" --from "$from"
+install -D -m 644 -t "${DESTDIR:-}$prefix/share/doc/zepto" docs/*.md

@@ -76,7 +76,8 @@ fn every_documented_command_works() {
     fs::create_dir_all(&programs).expect("a directory");
     STAND_INS.iter().for_each(|name| program(&programs, name, "#!/bin/sh\n"));
     program(&programs, "zepto-host", ZEPTO_HOST);
-    for name in ["mine.wasm", "two-nodes.wasm", "web-nodes.wasm"] {
+    program(&programs, "make", "#!/bin/sh\ncp ../mine.wasm my-nodes.wasm\necho {} >config.json\n");
+    for name in ["mine.wasm", "two-nodes.wasm"] {
         fs::copy(top().join("plugins/static/static.wasm"), place.join(name)).expect("a plugin");
     }
     fs::write(place.join("plan.json"), EVENT).expect("a file");

@@ -7,7 +7,7 @@ use zepto_sdk::{
     About, Details, Error, Host, Open, PlanRequest, Plugin, Rest, Schedule, ScheduledMove,
 };
 
-const TABLE: u32 = 0;
+const TABLE: u16 = 0;
 const FIXED: u32 = PARTITION_PINNED | PARTITION_COPYING;
 const SECOND: u64 = 1_000_000_000;
 
@@ -28,9 +28,9 @@ impl Plugin for Strategy {
             serde_json::from_str(open.config).map_err(|error| Error::invalid(error.to_string()))?;
         let node = serde_json::from_value(config["node"].clone())
             .map_err(|_| Error::invalid("node must be the id of a node"))?;
-        let symbols = serde_json::from_value(config["symbols"].clone())
+        let symbols: Option<_> = serde_json::from_value(config["symbols"].clone())
             .map_err(|_| Error::invalid("symbols must be a list of names"))?;
-        Ok(Self { node, symbols })
+        Ok(Self { node, symbols: symbols.unwrap_or_default() })
     }
 
     fn start(&mut self, _: &Host) -> Result<(), Error> {
