@@ -4,8 +4,8 @@
 #
 # Besides Rust, it needs C compilers (gcc; clang and lld for wasm32), Rust for wasm32, and iproute2
 # and iptables for the tests with network namespaces. As root on a machine with apt, it installs
-# missing packages; elsewhere it lists them in one line. The check of dependencies needs cargo-deny,
-# or micromamba to install it.
+# missing packages; elsewhere it lists them in one line. Some checks need cargo-deny, SeaweedFS or Go,
+# or micromamba to install them.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -87,14 +87,19 @@ join() {
     done
 }
 
+# Installs a missing command from conda-forge, below the target directory: borrow COMMAND PACKAGE
+borrow() {
+    local tools
+    tools=$(realpath -m "${CARGO_TARGET_DIR:-target}/tools/$1")
+    PATH=$PATH:$tools/bin
+    if ! command -v "$1" >/dev/null && command -v micromamba >/dev/null; then
+        echo "installing $2"
+        timeout 240 micromamba create -q -y -p "$tools" -c conda-forge "$2" || rm -rf "$tools"
+    fi
+}
+
 # Checks the dependencies against deny.toml. It never compiles cargo-deny, which takes minutes.
 dependencies() {
-    local tools
-    tools=$(realpath -m "${CARGO_TARGET_DIR:-target}/cargo-deny")
-    local PATH=$PATH:$tools/bin
-    if ! command -v cargo-deny >/dev/null && command -v micromamba >/dev/null; then
-        timeout 120 micromamba create -q -y -p "$tools" -c conda-forge cargo-deny=0.19 || rm -rf "$tools"
-    fi
     if ! command -v cargo-deny >/dev/null; then
         echo 'SKIPPED dependencies: there is no cargo-deny (install: cargo install --locked cargo-deny)'
         return
@@ -127,7 +132,11 @@ failures() {
 
 provide "cc=gcc libc6-dev" "c++=g++" "ip=iproute2" "iptables=iptables" "unshare=util-linux" "clang=clang" "wasm-ld=lld" \
     "nm=binutils" "cmake=cmake make" "pkg-config=pkg-config" "valgrind=valgrind libc6-dbg" \
-    "abidiff=abigail-tools" "ucx_info=ucx-utils" "dpkg-shlibdeps=dpkg-dev" "dnsmasq=dnsmasq-base"
+    "abidiff=abigail-tools" "ucx_info=ucx-utils" "dpkg-shlibdeps=dpkg-dev" "dnsmasq=dnsmasq-base" \
+    "curl=curl"
+borrow cargo-deny cargo-deny=0.19
+borrow weed seaweedfs=4
+borrow go go-nocgo
 # Plugins are built for wasm32, with the target of rustup if it is installed, else with the compiler
 # of Debian.
 if [ ! -d "$(rustc --print target-libdir --target wasm32-unknown-unknown 2>/dev/null)" ]; then

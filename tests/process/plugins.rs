@@ -1,5 +1,12 @@
 //! Plugins: discovery that forms a cluster, plugins that fail, new versions, and refusals.
 
+mod deploy;
+mod dns;
+mod s3;
+mod starter;
+mod strategies;
+mod toolchains;
+
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use std::fs;
@@ -419,10 +426,10 @@ fn check_command_needs_no_node() {
     let shown = run(["plugin", "check", &own.to_string_lossy()], SOON).code(0);
     assert!(shown.stdout.contains("would be loaded"), "{}", shown.stdout);
     assert!(!shown.stdout.contains("comes with zepto"), "{}", shown.stdout);
-    let wasi = r#"(module (import "wasi_snapshot_preview1" "fd_write" (func)))"#;
-    let wasi = write(&directory.path().join("wasi.wasm"), &wat::parse_str(wasi).expect("a module"));
-    let refused = run(["plugin", "check", &wasi.to_string_lossy(), "--json"], SOON).code(1);
-    assert!(refused.stdout.contains("not for WASI"), "{}", refused.stdout);
+    let other = r#"(module (import "env" "abort" (func)))"#;
+    let other = write(&directory.path().join("other.wasm"), &wat::parse_str(other).expect("a module"));
+    let refused = run(["plugin", "check", &other.to_string_lossy(), "--json"], SOON).code(1);
+    assert!(refused.stdout.contains("it imports env::abort"), "{}", refused.stdout);
     // The check applies the limits of a node, and prints no control characters of the file.
     let variant = |from: &str, to: &str| {
         assert!(ENDLESS.contains(from), "{from}");

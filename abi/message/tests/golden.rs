@@ -6,9 +6,10 @@
 use std::path::Path;
 use zepto_abi::plugin as abi;
 use zepto_message::{
-    Copy, Datagram, Details, Event, Info, Mode, Move, Node, NodeLoad, Nodes, Open, Partition,
-    PartitionDetails, Plan, PlanRequest, Request, Response, Schedule, Snap, SnapDetails, SnapFile,
-    SnapFiles, SymbolLoad, VetoAnswer, write_nodes,
+    Copy, Datagram, Details, Event, FileRange, Info, Mode, Move, Node, NodeLoad, Nodes, Open,
+    Partition, PartitionDetails, Plan, PlanRequest, Record, Records, Request, Response, Rest,
+    Schedule, Snap, SnapDetails, SnapFile, SnapFiles, SnapKept, SymbolLoad, VetoAnswer,
+    write_nodes,
 };
 
 /// A message of an earlier version that has changed since.
@@ -31,8 +32,9 @@ fn golden(name: &str, bytes: &[u8]) -> Vec<u8> {
 #[test]
 fn descriptors() {
     let bytes = Info::bytes((1, 2, 12), (3, 2), ("static", "0.1.0", "zepto"));
-    let earlier = ["info-64.bin", "info-64-1.1.bin", "info-64-1.2.bin"].map(first);
-    let all = earlier.into_iter().chain([golden("info-64-1.3.bin", &bytes)]);
+    let earlier = ["info-64.bin", "info-64-1.1.bin", "info-64-1.2.bin", "info-64-1.3.bin"];
+    let earlier = earlier.map(first);
+    let all = earlier.into_iter().chain([golden("info-64-1.4.bin", &bytes)]);
     for (minor, bytes) in (0..).zip(all) {
         let info = Info::read(&bytes).unwrap();
         assert_eq!((info.abi_minor, info.min_host_minor), (minor, 0));
@@ -86,6 +88,10 @@ fn host_messages_match_golden_files() {
     };
     assert_eq!(Response::read(&golden("http-response.bin", &response.write())), Ok(response));
 
+    let record = Record { host: "zepto-0.zepto", ttl_s: 30, port: 9000, priority: 1, weight: 2 };
+    let records = Records { records: vec![record], why: "" };
+    assert_eq!(Records::read(&golden("records.bin", &records.write()), 10), Ok(records));
+
     let node = |id| NodeLoad {
         id,
         zone: "rack-1",
@@ -137,7 +143,14 @@ fn host_messages_match_golden_files() {
         files: vec![SnapFile { path, checksum: "00c0ffee00c0ffee", bytes: 38_000_000 }],
         count: 2,
     };
-    let bytes = golden("snap-1.3.bin", &snap.write_all(&details, &files));
+    let kept = SnapKept { name: "20261220T081500Z", folder: "00c0ffee", manifest_bytes: 900 };
+    let bytes = golden("snap-1.4.bin", &snap.write_kept(&details, &files, &kept));
+    assert_eq!(
+        (SnapKept::read(&bytes), SnapFiles::read(&bytes, 10)),
+        (Ok(kept), Ok(files.clone()))
+    );
+    let bytes = first("snap-1.3.bin");
+    assert_eq!(SnapKept::read(&bytes), Ok(SnapKept::default()));
     assert_eq!((Snap::read(&bytes), SnapDetails::read(&bytes)), (Ok(snap), Ok(details)));
     assert_eq!(SnapFiles::read(&bytes, 10), Ok(files));
     let bytes = first("snap-1.2.bin");
@@ -177,14 +190,21 @@ fn plugin_messages_match_golden_files() {
         max_body: 1 << 20,
         is_stream: true,
     };
-    assert_eq!(Request::read(&golden("http-request.bin", &request.write())), Ok(request));
+    let bytes = first("http-request.bin");
+    assert_eq!((Request::read(&bytes), FileRange::read(&bytes)), (Ok(request.clone()), Ok(None)));
+    let range = FileRange { path: "/snapshots/3/manifest.json", offset: 1 << 33, bytes: 900 };
+    let bytes = golden("http-request-1.4.bin", &request.write_with(Some(&range)));
+    assert_eq!((Request::read(&bytes), FileRange::read(&bytes)), (Ok(request), Ok(Some(range))));
 
     let veto = VetoAnswer { again_ns: 1_700_000_000_000_000_000 };
     assert_eq!(VetoAnswer::read(&golden("veto.bin", &veto.write())), Ok(veto));
 
     let one = Move { partition: 7, from: 1, to: 0, priority: 2 };
     let plan = Plan { index: 99, moves: vec![one] };
-    for bytes in [first("plan.bin"), golden("plan-1.1.bin", &plan.write())] {
+    let newest = golden("plan-1.4.bin", &Schedule::from(plan.clone()).write_with(Rest::Balanced));
+    let earlier = ["plan.bin", "plan-1.1.bin"].map(|name| (first(name), Rest::Stays));
+    for (bytes, rest) in earlier.into_iter().chain([(newest, Rest::Balanced)]) {
+        assert_eq!(Rest::read(&bytes), Ok(rest));
         assert_eq!(Plan::read(&bytes, 10), Ok(plan.clone()));
         assert_eq!(Schedule::read(&bytes, 10), Ok(Schedule::from(plan.clone())));
     }

@@ -38,5 +38,6 @@ pub use cores::CoreSet;
 pub use membership::leave::{Abandoned, Cause};
 pub use node::{Node, StopReport};
 pub use shards::Round;
+pub use snapshots::kept_message;
 pub use start_error::StartError;
 pub use zepto_control::raft::QUIET_TARGETS;

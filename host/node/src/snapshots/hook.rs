@@ -6,14 +6,15 @@ use super::veto;
 use crate::refusal::refused;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use zepto_abi::plugin::{
     EV_SNAP_ABORT, EV_SNAP_BEGIN, EV_SNAP_COMMIT, EV_SNAP_DELETE, EV_SNAP_PREPARED,
     EV_SNAP_RESTORE, KIND_SNAPSHOT, PluginStatus,
 };
 use zepto_core::Refusal;
 use zepto_core::topology::snapshots::{Snapshot, Stage};
-use zepto_message::{Snap, SnapDetails, SnapFile, SnapFiles, VetoAnswer};
-use zepto_plugin::manager::NoReply;
+use zepto_message::{Snap, SnapDetails, SnapFile, SnapFiles, SnapKept, VetoAnswer};
+use zepto_plugin::manager::{Handle, NoReply};
 use zepto_plugin::plugins::Plugins;
 use zepto_plugin::runner::Delivery;
 use zepto_rpc::HandlerError;
@@ -55,24 +56,84 @@ fn with_files(snapshot: &Snapshot, base: &Path, directory: &Path, files: &[FileE
     if files.is_empty() {
         return snap.write_with(&details);
     }
-    let listed = files.iter().take(FILES_MAX).map(|file| SnapFile {
+    snap.write_all(&details, &listed(&directory, files.iter(), FILES_MAX))
+}
+
+/// The first files of a directory, and the number of all.
+fn listed<'a>(
+    directory: &'a str,
+    files: impl Iterator<Item = &'a FileEntry> + Clone,
+    most: usize,
+) -> SnapFiles<'a> {
+    let count = files.clone().count() as u32;
+    let files = files.take(most).map(|file| SnapFile {
         path: &file.path,
         checksum: &file.checksum,
         bytes: file.bytes,
     });
-    let files = SnapFiles {
-        directory: &directory,
-        manifest: manifest::FILE,
-        files: listed.collect(),
-        count: files.len() as u32,
+    SnapFiles { directory, manifest: manifest::FILE, files: files.collect(), count }
+}
+
+/// A snapshot as its manifest describes it. The log may not know it.
+fn of_manifest<'a>(manifest: &'a Manifest, uri: &'a str) -> (Snap<'a>, SnapDetails<'a>) {
+    let snap = Snap {
+        snapshot_id: 0,
+        index: manifest.index,
+        ticks: manifest.ticks,
+        bytes: manifest.bytes(),
+        uri,
+        label: label_of(&manifest.name),
     };
-    snap.write_all(&details, &files)
+    (snap, SnapDetails { cut_ns: manifest.cut_ms * 1_000_000, ..SnapDetails::default() })
+}
+
+/// The body of `EV_SNAP_KEPT` for the snapshot in a directory, with the files of `node` first, and
+/// with as many of them as fit into `most_bytes`.
+///
+/// # Errors
+/// The file of the manifest cannot be found.
+pub fn kept_message(
+    manifest: &Manifest,
+    directory: &Path,
+    node: &str,
+    most_bytes: u64,
+) -> std::io::Result<Vec<u8>> {
+    let manifest_bytes = directory.join(manifest::FILE).metadata()?.len();
+    let kept = SnapKept { name: &manifest.name, folder: &manifest.folder, manifest_bytes };
+    let directory = directory.display().to_string();
+    let uri = format!("file://{directory}");
+    let (snap, details) = of_manifest(manifest, &uri);
+    let (own, others): (Vec<_>, Vec<_>) = manifest.here().partition(|part| part.node == node);
+    // Another node that shares the folder begins with the first of its files.
+    let others = others.iter().flat_map(|part| part.files.iter().rev());
+    let files = own.iter().flat_map(|part| &part.files).chain(others);
+    let mut most = files.clone().count();
+    loop {
+        let message = snap.write_kept(&details, &listed(&directory, files.clone(), most), &kept);
+        if message.len() as u64 <= most_bytes || most == 0 {
+            return Ok(message);
+        }
+        most = most * 3 / 4;
+    }
 }
 
 /// The plugins of the node, of which one may be a snapshot hook.
-pub(super) struct Hook(pub Option<Arc<Plugins>>);
+pub(super) struct Hook {
+    plugins: Option<Arc<Plugins>>,
+    has_told_stop: AtomicBool,
+}
 
 impl Hook {
+    pub(super) fn new(plugins: Option<Arc<Plugins>>) -> Self {
+        Self { plugins, has_told_stop: AtomicBool::new(false) }
+    }
+
+    /// The plugins, and the name and the handle of the hook, if there is one.
+    pub(super) fn plugin(&self) -> Option<(&Plugins, &str, &Handle)> {
+        let plugins = self.plugins.as_deref()?;
+        plugins.of_kind(KIND_SNAPSHOT).map(|(name, handle)| (plugins, name, handle))
+    }
+
     /// Asks whether a snapshot may begin. Returns the veto.
     pub(super) async fn may_begin(&self, snapshot: &Snapshot, base: &Path) -> Option<String> {
         let uri = uri_of(base, &snapshot.name);
@@ -101,24 +162,15 @@ impl Hook {
     /// Asks whether an old snapshot may be deleted. Returns the veto.
     pub(super) async fn may_delete(&self, manifest: &Manifest, base: &Path) -> Option<String> {
         let uri = uri_of(base, &manifest.name);
-        let snap = Snap {
-            index: manifest.index,
-            ticks: manifest.ticks,
-            bytes: manifest.bytes(),
-            uri: &uri,
-            label: label_of(&manifest.name),
-            ..Snap::default()
-        };
-        let details = SnapDetails { cut_ns: manifest.cut_ms * 1_000_000, ..SnapDetails::default() };
+        let (snap, details) = of_manifest(manifest, &uri);
         self.veto(EV_SNAP_DELETE, snap.write_with(&details)).await
     }
 
     async fn veto(&self, event: u32, snap: Vec<u8>) -> Option<String> {
-        let plugins = self.0.as_ref()?;
-        let (name, _) = plugins.of_kind(KIND_SNAPSHOT)?;
+        let (plugins, name, _) = self.plugin()?;
         match plugins.ask(KIND_SNAPSHOT, Delivery::question(event, snap)).await {
             Ok(_) | Err(NoReply::Unsupported(_)) => None,
-            Err(NoReply::Refused { why, bytes }) => {
+            Err(NoReply::Refused { why, bytes, .. }) => {
                 let answer = if bytes.is_empty() {
                     VetoAnswer::default()
                 } else {
@@ -154,8 +206,26 @@ impl Hook {
         self.tell(event, status, with_files(snapshot, &work.base, &visible, &files)).await;
     }
 
+    /// Tells that this node has written the snapshot of its stop, and whether it is visible.
+    pub(super) async fn tell_stop(&self, manifest: &Manifest, base: &Path, is_visible: bool) {
+        let (event, directory) = match is_visible {
+            true => (EV_SNAP_COMMIT, base.join(&manifest.name)),
+            false => (EV_SNAP_PREPARED, directory::partial(base, &manifest.name)),
+        };
+        let (uri, directory) = (uri_of(base, &manifest.name), directory.display().to_string());
+        let (snap, details) = of_manifest(manifest, &uri);
+        let files = listed(&directory, manifest.parts.iter().flat_map(|p| &p.files), FILES_MAX);
+        self.has_told_stop.store(true, Ordering::Release);
+        self.tell(event, PluginStatus::Ok, snap.write_all(&details, &files)).await;
+    }
+
+    /// Whether the hook has heard of the snapshot of a stop.
+    pub(super) fn has_told_stop(&self) -> bool {
+        self.has_told_stop.load(Ordering::Acquire)
+    }
+
     async fn tell(&self, event: u32, status: PluginStatus, snap: Vec<u8>) {
-        if let Some(plugins) = &self.0 {
+        if let Some(plugins) = &self.plugins {
             plugins.notify(KIND_SNAPSHOT, Delivery::notice(event, 0, status.code(), snap)).await;
         }
     }

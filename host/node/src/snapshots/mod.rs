@@ -8,6 +8,7 @@
 //! * [`folder`]: what is in this node's folder, and what should be.
 //! * [`tidy`]: deletes snapshots whose ticks are in newer ones.
 //! * [`hook`]: asks the plugin with the snapshot hooks.
+//! * [`kept`]: which snapshots it still needs.
 //! * [`veto`]: its veto as a text, with the time to begin again.
 //! * [`last`]: what a node writes when it is stopped as one of the last.
 //! * [`auto_restore`]: brings that back when the nodes start again.
@@ -19,6 +20,7 @@ mod auto_restore;
 mod folder;
 mod follow;
 mod hook;
+mod kept;
 mod last;
 mod leader;
 mod losses;
@@ -28,6 +30,7 @@ mod report;
 mod tidy;
 mod veto;
 
+pub use hook::kept_message;
 pub use last::Saved;
 
 use crate::config::Config;
@@ -84,6 +87,7 @@ pub(crate) struct Snapshots {
     started_ms: u64,
     emptied: Arc<EmptiedPartitions>,
     hook: Hook,
+    kept: kept::Kept,
     /// The base directory, unless a snapshot names another one.
     base: PathBuf,
     /// The other ones that a snapshot may name.
@@ -135,7 +139,8 @@ impl Snapshots {
             env: Arc::clone(&local.env),
             started_ms: local.started_wall_ns / 1_000_000,
             emptied,
-            hook: Hook(local.plugins.get().cloned()),
+            hook: Hook::new(local.plugins.get().cloned()),
+            kept: kept::Kept::default(),
             base: config.snapshot_dir(),
             allowed: allowed::Allowed::new(config),
             every: settings.every_minutes.map(minutes),
@@ -164,6 +169,7 @@ impl Snapshots {
         tasks.spawn(losses::log(Arc::clone(self)));
         tasks.spawn(leader::run(Arc::clone(self)));
         tasks.spawn(follow::run(Arc::clone(self)));
+        tasks.spawn(kept::run(Arc::clone(self)));
         tasks.spawn(auto_restore::lead::run(Arc::clone(self)));
         tasks.spawn(auto_restore::send::run(Arc::clone(self)));
     }

@@ -12,7 +12,8 @@ use zepto_core::controllers::files::{Saved, replaced, rotated};
 use zepto_core::lock::Lock;
 use zepto_protocol::message::SnapshotAnswer;
 use zepto_rpc::HandlerError;
-use zepto_snapshot::directory;
+use zepto_snapshot::manifest::Manifest;
+use zepto_snapshot::{SnapshotError, directory};
 
 /// Removes a snapshot from a folder. Returns whether it was there.
 async fn remove(snapshots: &Snapshots, base: PathBuf, name: &str) -> Result<bool, String> {
@@ -22,7 +23,9 @@ async fn remove(snapshots: &Snapshots, base: PathBuf, name: &str) -> Result<bool
     if is_noted {
         notes.change(|kept| kept.receipts.remove(name)).await;
     }
-    Ok(blocking(move || directory::remove(&base, &owned)).await? || is_noted)
+    let existed = blocking(move || directory::remove(&base, &owned)).await?;
+    snapshots.kept.look_again();
+    Ok(existed || is_noted)
 }
 
 /// Removes a snapshot that an operator has named from this node's folders.
@@ -58,36 +61,66 @@ pub(super) async fn after_return(snapshots: &Snapshots) {
     }
 }
 
-/// Notes a snapshot that has just become complete, and removes the oldest ones that the cluster has
-/// made by itself, beyond the number to keep.
+/// Notes a snapshot that has just become complete, and removes old ones.
 pub(super) async fn after_snapshot(snapshots: &Snapshots, name: &str) {
-    let base = snapshots.base.clone();
-    let manifests = match blocking(move || directory::list(&base)).await {
-        Ok(listed) => listed,
-        Err(error) => return tracing::error!(error, "old snapshots were not removed"),
-    };
-    let found: Vec<Saved> = manifests.iter().map(|one| saved(snapshots.node, one)).collect();
+    let found = complete(snapshots).await;
     if let Some(new) = found.iter().find(|one| one.offer.snapshot == name) {
         snapshots.notes.change(|kept| kept.receipts.add(new.clone())).await;
     }
-    let (Some(keep), view) = (snapshots.keep, snapshots.log.state().view()) else { return };
-    let old = rotated(view.placement(), &found, keep);
-    for manifest in &manifests {
-        if !old.iter().any(|old| old.offer.snapshot == manifest.name) {
-            continue;
-        }
-        match snapshots.hook.may_delete(manifest, &snapshots.base).await {
-            Some(veto) => {
-                tracing::info!(snapshot = manifest.name, veto, "an old snapshot stays for now");
-            }
-            None => remove_old(snapshots, &manifest.name).await,
-        }
+    rotate(snapshots, &found).await;
+}
+
+/// Removes the old snapshots that have stayed only for the hook.
+pub(super) async fn after_release(snapshots: &Snapshots) {
+    rotate(snapshots, &complete(snapshots).await).await;
+    if !snapshots.log.state().view().placement().returns.is_running() {
+        after_return(snapshots).await;
     }
 }
 
+/// The complete snapshots in the node's own folder.
+async fn complete(snapshots: &Snapshots) -> Vec<Saved> {
+    let base = snapshots.base.clone();
+    let manifests = blocking(move || directory::list(&base)).await.unwrap_or_else(|error| {
+        tracing::error!(error, "old snapshots were not removed");
+        Vec::new()
+    });
+    manifests.iter().map(|one| saved(snapshots.node, one)).collect()
+}
+
+/// Removes the oldest snapshots that the cluster has made by itself, beyond the number to keep.
+async fn rotate(snapshots: &Snapshots, found: &[Saved]) {
+    let (Some(keep), view) = (snapshots.keep, snapshots.log.state().view()) else { return };
+    for old in rotated(view.placement(), found, keep) {
+        remove_old(snapshots, &old.offer.snapshot).await;
+    }
+}
+
+/// Why the hook keeps an old snapshot, if it does.
+async fn veto(snapshots: &Snapshots, name: &str) -> Option<String> {
+    let (_, plugin, hook) = snapshots.hook.plugin()?;
+    let directory = snapshots.base.join(name);
+    let from = directory.clone();
+    let manifest = match blocking(move || Ok(Manifest::read(&from))).await {
+        Ok(Ok(manifest)) => manifest,
+        // It is gone, or of no use to a hook.
+        Ok(Err(SnapshotError::NoSnapshot { .. } | SnapshotError::Damaged { .. })) => return None,
+        Ok(Err(error)) => return Some(error.to_string()),
+        Err(error) => return Some(error),
+    };
+    if snapshots.kept.is_needed(hook, &directory) {
+        return Some(format!("plugin {plugin} has not finished with it"));
+    }
+    snapshots.hook.may_delete(&manifest, &snapshots.base).await
+}
+
 async fn remove_old(snapshots: &Snapshots, name: &str) {
+    if let Some(veto) = veto(snapshots, name).await {
+        return tracing::info!(snapshot = name, veto, "an old snapshot stays for now");
+    }
     match remove(snapshots, snapshots.base.clone(), name).await {
-        Ok(_) => tracing::info!("snapshot {name} was deleted: its ticks are in a newer one"),
+        Ok(true) => tracing::info!("snapshot {name} was deleted: its ticks are in a newer one"),
+        Ok(false) => {}
         Err(error) => tracing::error!(error, "an old snapshot was not removed"),
     }
 }

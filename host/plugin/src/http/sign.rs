@@ -109,3 +109,44 @@ fn canonical_query(path_and_query: &str) -> String {
 fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The expected signatures are those that botocore computes for the same requests.
+    #[test]
+    fn signatures_are_those_of_the_reference_client() {
+        let signature = |service, (method, url): (Method, &str), note, body: &str, token| {
+            let grant = format!("eu-west-1/{service}=env@https://a").parse().unwrap();
+            let token = Option::map(token, str::to_owned);
+            let key = Credentials { id: "id".into(), secret: "secret".into(), token };
+            let mut headers = HeaderMap::new();
+            if let Some(note) = note {
+                headers.insert("x-note", HeaderValue::from_static(note));
+            }
+            let (target, time) = (url.parse().unwrap(), "2026-12-20T08:15:00Z".parse().unwrap());
+            let body = digest(&SHA256, body.as_bytes());
+            let request = Signed { method: &method, target: &target, body, time };
+            sign(&mut headers, &request, &grant, &key).unwrap();
+            headers[AUTHORIZATION].to_str().unwrap().to_owned()
+        };
+        let url = "https://b.example/p/date%3D1/a%20b?uploadId=a%2Bb%2F&partNumber=2";
+        assert_eq!(
+            signature("s3", (Method::PUT, url), Some("a   b"), "abc", None),
+            "AWS4-HMAC-SHA256 Credential=id/20261220/eu-west-1/s3/aws4_request, \
+             SignedHeaders=host;x-amz-content-sha256;x-amz-date;x-note, \
+             Signature=c943f15f3c80cfd0b198e5ba198be8c21f092ba58dee6164efbaff168c84db2f"
+        );
+        let request = (Method::POST, "http://10.0.0.9:8333/b/k?uploads");
+        let signed = signature("s3", request, None, "", Some("token"));
+        assert!(
+            signed.ends_with("6160c96b6a876ff1ce6a3c03e33cbfc419472bd1a41dd2dbc665bdbc5d90e648")
+        );
+        let request = (Method::GET, "https://b.example/a%20b/?b=2&a=1&a=0");
+        let signed = signature("ec2", request, None, "", None);
+        assert!(
+            signed.ends_with("b745242c96771a16264cdc7512cc445c56e1bbb140ea2531d25b9635e0c764bc")
+        );
+    }
+}

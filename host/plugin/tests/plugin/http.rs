@@ -82,7 +82,7 @@ impl Ask {
             ..Request::default()
         };
         let prepared =
-            prepare(&request, url.parse().unwrap(), &Grants::of(&grants), self.message_max)
+            prepare(&request, None, url.parse().unwrap(), &Grants::of(&grants), self.message_max)
                 .unwrap();
         let (sender, mut receiver) = mpsc::channel(1);
         let performing = tokio::spawn(async move { perform(&prepared, 7, &sender).await });
@@ -144,7 +144,7 @@ async fn names_of_this_machine_are_refused() {
         let grant: Grant = format!("http=GET {url}").parse().unwrap();
         let request = Request { method: "GET", url: &url, ..Request::default() };
         let grants = Grants::of(&[grant]);
-        let prepared = prepare(&request, url.parse().unwrap(), &grants, 1 << 20).unwrap();
+        let prepared = prepare(&request, None, url.parse().unwrap(), &grants, 1 << 20).unwrap();
         let (sender, mut receiver) = mpsc::channel(1);
         perform(&prepared, 7, &sender).await;
         let (_, part) = receiver.recv().await.unwrap();

@@ -54,6 +54,26 @@ pub unsafe fn message<'a>(at: *const u8, len: u32) -> &'a [u8] {
     unsafe { core::slice::from_raw_parts(at, len as usize) }
 }
 
+/// Runs the constructors of the module, unless they have run. Without this reference to them, the
+/// linker would run them again before every event.
+#[cfg(target_family = "wasm")]
+pub fn construct() {
+    use core::sync::atomic::{AtomicBool, Ordering};
+    static HAVE_RUN: AtomicBool = AtomicBool::new(false);
+    extern "C" fn mark() {
+        HAVE_RUN.store(true, Ordering::Relaxed);
+    }
+    #[used]
+    #[unsafe(link_section = ".init_array")]
+    static MARK: extern "C" fn() = mark;
+    unsafe extern "C" {
+        safe fn __wasm_call_ctors();
+    }
+    if !HAVE_RUN.load(Ordering::Relaxed) {
+        __wasm_call_ctors();
+    }
+}
+
 /// Allocates memory for a message from the host.
 #[cfg(target_family = "wasm")]
 pub fn alloc(len: u32) -> *mut u8 {
@@ -118,6 +138,7 @@ macro_rules! export {
             #[cfg(target_family = "wasm")]
             #[unsafe(no_mangle)]
             extern "C" fn zp_alloc_v1(len: u32) -> *mut u8 {
+                $crate::glue::construct();
                 $crate::glue::alloc(len)
             }
 

@@ -2,9 +2,11 @@
 
 use super::{Place, grant, invalid, object};
 use crate::config::ConfigError;
+use core::time::Duration;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use zepto_plugin::config::PluginConfig;
+use zepto_core::size::Size;
+use zepto_plugin::config::{Limits, PluginConfig};
 use zepto_plugin::grant::{SigningGrant, Target};
 
 /// The region of servers that have none.
@@ -41,6 +43,10 @@ pub(super) fn apply(plugin: &mut PluginConfig, place: &Place<'_>) -> Result<(), 
     let (url, region) = bucket.url(&var).map_err(wrong)?;
     let origin = url.parse::<Target>().map_err(wrong)?.origin;
     plugin.config = json!({"url": url, "part_mib": bucket.part_mib});
+    if plugin.limits == Limits::default() {
+        // For the longest list of files that fits into a message.
+        (plugin.limits.memory, plugin.limits.event) = (Size(64 << 20), Duration::from_secs(1));
+    }
     if !plugin.grants.is_empty() {
         return Ok(());
     }

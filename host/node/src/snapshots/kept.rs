@@ -1,0 +1,190 @@
+//! Asks the snapshot hook about each complete snapshot of this node, until it does not need the
+//! files any more. So a hook that uploads has to remember nothing: whatever was interrupted, the
+//! question comes again.
+
+use super::hook::kept_message;
+use super::part::blocking;
+use super::{Snapshots, tidy};
+use core::time::Duration;
+use std::collections::{BTreeSet, VecDeque};
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+use tokio::sync::Notify;
+use tokio::time::sleep;
+use zepto_abi::plugin::{EV_SNAP_KEPT, FLAG_STAY_ON_FAILURE, KIND_SNAPSHOT, PluginStatus};
+use zepto_core::lock::Lock;
+use zepto_plugin::manager::{Handle, NoReply, State};
+use zepto_plugin::plugins::Plugins;
+use zepto_plugin::runner::Delivery;
+use zepto_snapshot::directory;
+
+/// Time between two rounds of questions, and the same while the node stops.
+const ASK_EVERY: Duration = Duration::from_secs(1);
+const ASK_AT_STOP_EVERY: Duration = Duration::from_millis(100);
+/// The minor version of the interface since which hooks are asked.
+const SINCE_MINOR: u16 = 4;
+
+/// Which snapshots the hook needs.
+#[derive(Default)]
+pub(super) struct Kept {
+    /// The directories that it does not need any more.
+    released: Mutex<BTreeSet<PathBuf>>,
+    /// The others, the newest first, each with its question. Locked for a round.
+    waiting: tokio::sync::Mutex<VecDeque<(PathBuf, Vec<u8>)>>,
+    /// Whether `waiting` has every snapshot in the folders that is not released.
+    is_listed: AtomicBool,
+    changed: Notify,
+}
+
+/// The result of a round.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Round {
+    /// The hook needs nothing.
+    Done,
+    /// It works on a snapshot.
+    Busy,
+    /// It fails for now, whether or not it works on an older snapshot.
+    Failing,
+}
+
+impl Kept {
+    /// There is another complete snapshot.
+    pub fn look_again(&self) {
+        self.is_listed.store(false, Ordering::Release);
+        self.changed.notify_one();
+    }
+
+    /// Whether the hook may still need the files in a directory.
+    pub fn is_needed(&self, hook: &Handle, directory: &Path) -> bool {
+        let report = hook.report.borrow();
+        let is_heard = matches!(report.state, State::Running | State::Probation)
+            || report.flags & FLAG_STAY_ON_FAILURE != 0;
+        report.minor >= SINCE_MINOR && is_heard && !self.released.locked().contains(directory)
+    }
+}
+
+/// Runs until the node ends.
+pub(super) async fn run(snapshots: Arc<Snapshots>) {
+    let Some((plugins, _, hook)) = snapshots.hook.plugin() else { return };
+    let (kept, mut report) = (&snapshots.kept, hook.report.clone());
+    let mut version = report.borrow().sha256.clone();
+    loop {
+        let (round, has_released) = ask(&snapshots, plugins, hook).await;
+        if has_released {
+            tidy::after_release(&snapshots).await;
+        }
+        let other = tokio::select! {
+            () = kept.changed.notified() => continue,
+            () = sleep(ASK_EVERY), if round != Round::Done => continue,
+            other = report.wait_for(|now| now.sha256 != version) => {
+                other.map(|report| report.sha256.clone())
+            }
+        };
+        // Another version may need what this one did not.
+        let Ok(other) = other else { return };
+        version = other;
+        kept.released.locked().clear();
+        kept.look_again();
+    }
+}
+
+/// Asks about the snapshots that wait, up to the one at which the hook is busy. Also returns
+/// whether it has released any.
+async fn ask(snapshots: &Snapshots, plugins: &Plugins, hook: &Handle) -> (Round, bool) {
+    let kept = &snapshots.kept;
+    if hook.report.borrow().minor < SINCE_MINOR {
+        return (Round::Done, false);
+    }
+    let mut waiting = kept.waiting.lock().await;
+    if !kept.is_listed.swap(true, Ordering::AcqRel) {
+        *waiting = list(snapshots, hook.message_bytes_max).await;
+    }
+    let (mut round, mut has_released, mut at) = (Round::Done, false, 0);
+    while let Some((directory, question)) = waiting.get(at) {
+        let question = Delivery::question(EV_SNAP_KEPT, question.clone());
+        match plugins.ask(KIND_SNAPSHOT, question).await {
+            Ok(_) | Err(NoReply::Unsupported(_)) => {
+                has_released |= kept.released.locked().insert(directory.clone());
+                waiting.remove(at);
+            }
+            Err(NoReply::Refused { status, .. }) if status == PluginStatus::Busy.code() => {
+                return (round.max(Round::Busy), has_released);
+            }
+            Err(_) => (round, at) = (Round::Failing, at + 1),
+        }
+    }
+    (round, has_released)
+}
+
+/// The snapshots in the folders that the hook has not released, the newest first.
+async fn list(snapshots: &Snapshots, most_bytes: u64) -> VecDeque<(PathBuf, Vec<u8>)> {
+    let (mut all, mut present) = (Vec::new(), BTreeSet::new());
+    let released = snapshots.kept.released.locked().clone();
+    for base in snapshots.accepted_bases() {
+        let (node, released) = (snapshots.name.clone(), released.clone());
+        // A directory that an operator has named may be that of other clusters, too.
+        let cluster = (base != snapshots.base).then(|| format!("{:032x}", snapshots.cluster));
+        let found = blocking(move || {
+            let (mut found, mut present) = (Vec::new(), Vec::new());
+            for manifest in directory::list(&base)? {
+                let directory = base.join(&manifest.name);
+                let is_foreign = cluster.as_ref().is_some_and(|own| *own != manifest.cluster);
+                if is_foreign || released.contains(&directory) {
+                    present.push(directory);
+                    continue;
+                }
+                match kept_message(&manifest, &directory, &node, most_bytes) {
+                    Ok(question) => found.push((manifest.cut_ms, directory, question)),
+                    Err(error) => {
+                        let directory = directory.display();
+                        tracing::warn!(%directory, %error, "the hook does not get this snapshot");
+                    }
+                }
+            }
+            Ok((found, present))
+        });
+        match found.await {
+            Ok((found, known)) => {
+                all.extend(found);
+                present.extend(known);
+            }
+            Err(error) => tracing::error!(error, "the hook does not get these snapshots for now"),
+        }
+    }
+    snapshots.kept.released.locked().retain(|directory| present.contains(directory));
+    all.sort_by_key(|(cut_ms, ..)| core::cmp::Reverse(*cut_ms));
+    all.into_iter().map(|(_, directory, question)| (directory, question)).collect()
+}
+
+impl Snapshots {
+    /// Waits while the hook works on snapshots, when the node stops: up to `within`, or until
+    /// `interrupt` completes. Hooks that cannot tell are waited for while they make requests.
+    pub(crate) async fn wait_for_hook(
+        &self,
+        within: Duration,
+        interrupt: impl Future<Output = ()>,
+    ) {
+        let Some((plugins, plugin, hook)) = self.hook.plugin() else { return };
+        let wait = async {
+            let mut is_logged = false;
+            while ask(self, plugins, hook).await.0 == Round::Busy
+                || (self.hook.has_told_stop() && plugins.is_requesting(KIND_SNAPSHOT).await)
+            {
+                if !core::mem::replace(&mut is_logged, true) {
+                    tracing::info!(plugin, "waiting for the hook; a second signal ends the wait");
+                }
+                sleep(ASK_AT_STOP_EVERY).await;
+            }
+        };
+        let has_ended = tokio::select! {
+            waited = tokio::time::timeout(within, wait) => waited.is_ok(),
+            () = interrupt => false,
+        };
+        // The other task may be in a round.
+        let is_needed = self.kept.waiting.try_lock().map(|waiting| !waiting.is_empty());
+        if !has_ended || is_needed.unwrap_or(false) {
+            tracing::warn!(plugin, "the hook has not finished with all snapshots; keep the folder");
+        }
+    }
+}

@@ -1,0 +1,116 @@
+//! The upload of one directory of a snapshot: its files side by side, and then its manifest.
+
+use crate::multiparts::Multiparts;
+use crate::transfer::{Answer, Next, Transfer};
+use std::collections::{BTreeMap, VecDeque};
+use zepto_sdk::{Host, SnapFiles, SnapKept, Token};
+
+/// Requests at a time.
+const PARALLEL: usize = 4;
+
+/// How a job has ended.
+#[derive(Debug)]
+pub enum End {
+    /// The bucket had the manifest already.
+    WasThere,
+    Uploaded,
+    Failed(String),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Stage {
+    /// Is the manifest in the bucket?
+    Asking,
+    Files,
+    Manifest,
+}
+
+/// The upload of a directory.
+#[derive(Debug)]
+pub struct Job {
+    pub directory: String,
+    /// Where it goes.
+    pub url: String,
+    stage: Stage,
+    manifest: Transfer,
+    /// Transfers without a request in flight, those that have begun first.
+    ready: VecDeque<Transfer>,
+    running: BTreeMap<Token, Transfer>,
+    /// Whether a request has failed, and the job waits before it makes more.
+    waits: bool,
+    end: Option<End>,
+}
+
+impl Job {
+    pub fn new(prefix: &str, part_bytes: u64, kept: &SnapKept<'_>, files: &SnapFiles<'_>) -> Self {
+        let directory = files.directory;
+        let url = format!("{prefix}/{}/{}/", escaped(kept.name), escaped(kept.folder));
+        let transfer = |path: &str, bytes| {
+            let (from, to) = (format!("{directory}/{path}"), format!("{url}{}", escaped(path)));
+            Transfer::new(from, to, bytes, part_bytes)
+        };
+        let manifest = transfer(files.manifest, kept.manifest_bytes);
+        let all = files.files.iter().map(|file| transfer(file.path, file.bytes));
+        let end = (files.files.len() < files.count as usize).then(|| {
+            let limit = "raise the plugin's limits, such as --limit s3:msg=32MiB,mem=256MiB";
+            End::Failed(format!("{} files do not fit into a message: {limit}", files.count))
+        });
+        let ready = [manifest.clone()].into_iter().chain(all).collect();
+        let (directory, running) = (directory.to_owned(), BTreeMap::new());
+        Self { directory, url, stage: Stage::Asking, manifest, ready, running, waits: false, end }
+    }
+
+    pub fn waits(&self) -> bool {
+        self.waits
+    }
+
+    pub fn resume(&mut self) {
+        self.waits = false;
+    }
+
+    /// Takes the answer to a request.
+    pub fn hear(&mut self, host: &Host, token: Token, answer: &Answer<'_>, open: &mut Multiparts) {
+        let Some(mut transfer) = self.running.remove(&token) else { return };
+        let sent = transfer.bytes_of_request(open);
+        let next = transfer.hear(answer, open, host.moment().wall_ns);
+        if answer.is_success() {
+            host.count("bytes_uploaded", sent as i64);
+        }
+        match (next, self.stage) {
+            (Next::Done, Stage::Asking) => self.end = Some(End::WasThere),
+            (Next::Done, Stage::Files) => {}
+            (Next::Done, Stage::Manifest) => self.end = Some(End::Uploaded),
+            (Next::Step, Stage::Asking) => self.stage = Stage::Files,
+            (Next::Step, _) => self.ready.push_front(transfer),
+            (Next::Retry, _) => {
+                self.ready.push_front(transfer);
+                self.waits = true;
+            }
+            (Next::Failed(why), _) => self.end = Some(End::Failed(why)),
+        }
+    }
+
+    /// Makes the requests that are due. Returns the end of the job, once it has come.
+    pub fn advance(&mut self, host: &Host, open: &Multiparts) -> Option<End> {
+        if self.stage == Stage::Files && self.ready.is_empty() && self.running.is_empty() {
+            self.stage = Stage::Manifest;
+            self.ready.push_back(self.manifest.clone());
+        }
+        let parallel = if self.stage == Stage::Files { PARALLEL } else { 1 };
+        while self.end.is_none() && !self.waits && self.running.len() < parallel {
+            let Some(transfer) = self.ready.pop_front() else { break };
+            match transfer.send(host, open) {
+                Ok(token) => drop(self.running.insert(token, transfer)),
+                Err(error) => self.end = Some(End::Failed(error.to_string())),
+            }
+        }
+        let end = self.end.take()?;
+        self.running.keys().for_each(|token| host.cancel(*token));
+        Some(end)
+    }
+}
+
+/// A path as a URL has it.
+fn escaped(path: &str) -> String {
+    path.split('/').map(crate::transfer::escaped).collect::<Vec<_>>().join("/")
+}

@@ -1,0 +1,221 @@
+//! The upload of one file, a request at a time. Before each part it asks whether the bucket has the
+//! file, because a node that shares the folder may have been faster.
+
+use crate::multiparts::{Multipart, Multiparts};
+use crate::xml;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use zepto_sdk::{Error, FileRange, Host, Request, Response, Status, Token};
+
+/// Failed requests, without any progress between them, that end a transfer.
+const FAILURES_MAX: u32 = 3;
+/// The most parts that S3 joins.
+const PARTS_MAX: u64 = 10_000;
+/// Time for a request, besides that for its body; and for the one that joins the parts.
+const WITHIN_MS: u64 = 30_000;
+const JOIN_WITHIN_MS: u64 = 600_000;
+/// The slowest upload that is not given up, in bytes per millisecond.
+const SLOWEST: u64 = 64;
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+
+/// A segment of a path, or a value of a query, as a URL has it.
+pub fn escaped(text: &str) -> String {
+    utf8_percent_encode(text, ESCAPED).to_string()
+}
+
+/// The result of a request.
+pub struct Answer<'a> {
+    pub status: Status,
+    pub response: &'a Response<'a>,
+}
+
+impl Answer<'_> {
+    pub fn is_success(&self) -> bool {
+        self.status == Status::Ok && (200..300).contains(&self.response.code)
+    }
+
+    fn header(&self, name: &str) -> Option<&str> {
+        self.response.headers.iter().find(|(key, _)| *key == name).map(|(_, value)| *value)
+    }
+
+    fn element(&self, name: &str) -> Option<String> {
+        xml::text_of(self.response.body, name)
+    }
+
+    /// What went wrong, in the words of the host or the server.
+    fn why(&self) -> String {
+        if self.status != Status::Ok {
+            return String::from_utf8_lossy(self.response.body).into_owned();
+        }
+        let said = ["Code", "Message"].into_iter().filter_map(|name| self.element(name));
+        let region = self.header("x-amz-bucket-region").map(|name| format!("region {name}"));
+        let code = format!("the server answers {}", self.response.code);
+        [code].into_iter().chain(said).chain(region).collect::<Vec<_>>().join(", ")
+    }
+}
+
+/// What follows an answer.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Next {
+    /// Nothing: the file is in the bucket.
+    Done,
+    /// Another request.
+    Step,
+    /// Another request, after a pause.
+    Retry,
+    Failed(String),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Step {
+    /// Does the bucket have the file?
+    Check,
+    /// Send all of it.
+    Whole,
+    /// Begin an upload in parts.
+    Begin,
+    /// Send the next part.
+    Part,
+    /// Join the parts.
+    Join,
+    /// Give the parts up; with the reason, unless the bucket has the file.
+    Abort(Option<String>),
+}
+
+/// The upload of a file.
+#[derive(Clone, Debug)]
+pub struct Transfer {
+    path: String,
+    url: String,
+    bytes: u64,
+    part_bytes: u64,
+    step: Step,
+    failures: u32,
+}
+
+impl Transfer {
+    pub fn new(path: String, url: String, bytes: u64, part_bytes: u64) -> Self {
+        let part_bytes = part_bytes.max(bytes.div_ceil(PARTS_MAX));
+        Self { path, url, bytes, part_bytes, step: Step::Check, failures: 0 }
+    }
+
+    /// The bytes of the file that the next request sends.
+    fn range(&self, open: &Multiparts) -> Option<FileRange<'_>> {
+        let (offset, most) = match (&self.step, open.0.get(&self.url)) {
+            (Step::Whole, _) => (0, self.bytes),
+            (Step::Part, Some(one)) => (one.sent_bytes(), one.part_bytes),
+            _ => return None,
+        };
+        let bytes = most.min(self.bytes.saturating_sub(offset));
+        Some(FileRange { path: &self.path, offset, bytes })
+    }
+
+    /// How many they are.
+    pub fn bytes_of_request(&self, open: &Multiparts) -> u64 {
+        self.range(open).map_or(0, |range| range.bytes)
+    }
+
+    /// The method, the query and the body of the next request.
+    fn request(&self, open: &Multiparts) -> (&'static str, String, String) {
+        let multipart = open.0.get(&self.url);
+        let (id, tags) = multipart.map_or(("", &[][..]), |one| (&one.id, &one.tags));
+        let (id, number) = (escaped(id), tags.len() + 1);
+        match self.step {
+            Step::Check => ("HEAD", String::new(), String::new()),
+            Step::Whole => ("PUT", String::new(), String::new()),
+            Step::Begin => ("POST", "?uploads=".into(), String::new()),
+            Step::Part => ("PUT", format!("?partNumber={number}&uploadId={id}"), String::new()),
+            Step::Join => ("POST", format!("?uploadId={id}"), xml::completion(tags)),
+            Step::Abort(_) => ("DELETE", format!("?uploadId={id}"), String::new()),
+        }
+    }
+
+    /// Makes the next request.
+    pub fn send(&self, host: &Host, open: &Multiparts) -> Result<Token, Error> {
+        let (method, query, body) = self.request(open);
+        let within_ms = match self.step {
+            Step::Join => JOIN_WITHIN_MS,
+            _ => WITHIN_MS + self.bytes_of_request(open) / SLOWEST,
+        };
+        let request = Request {
+            method,
+            url: &format!("{}{query}", self.url),
+            body: body.as_bytes(),
+            timeout_ms: within_ms.try_into().unwrap_or(u32::MAX),
+            max_body: 64 << 10,
+            ..Request::default()
+        };
+        match self.range(open) {
+            Some(range) => host.http_file(&request, &range),
+            None => host.http(&request),
+        }
+    }
+
+    /// Takes the answer to the last request.
+    pub fn hear(&mut self, answer: &Answer<'_>, open: &mut Multiparts, now_ns: u64) -> Next {
+        let (is_success, code) = (answer.is_success(), answer.response.code);
+        let size = answer.header("content-length").and_then(|text| text.parse().ok());
+        self.step = match (&self.step, open.0.get_mut(&self.url)) {
+            (Step::Abort(why), _) => {
+                open.0.remove(&self.url);
+                return why.clone().map_or(Next::Done, Next::Failed);
+            }
+            (Step::Check, multipart) if is_success && size == Some(self.bytes) => match multipart {
+                Some(_) => Step::Abort(None),
+                None => return Next::Done,
+            },
+            // Without the right to list the bucket, a missing file is forbidden. The answer has no
+            // body, so the next request has to show what else may be wrong.
+            (Step::Check, multipart) if (200..500).contains(&code) => match multipart {
+                None if self.bytes <= self.part_bytes => Step::Whole,
+                None => Step::Begin,
+                Some(one) if one.sent_bytes() < self.bytes => Step::Part,
+                Some(_) => Step::Join,
+            },
+            (Step::Whole, _) if is_success => return Next::Done,
+            (Step::Begin, _) if is_success && let Some(id) = answer.element("UploadId") => {
+                let (part_bytes, tags) = (self.part_bytes, Vec::new());
+                let multipart = Multipart { id, begun_ns: now_ns, part_bytes, tags };
+                open.0.insert(self.url.clone(), multipart);
+                Step::Part
+            }
+            (Step::Part, Some(one)) if is_success && let Some(tag) = answer.header("etag") => {
+                one.tags.push(tag.to_owned());
+                self.failures = 0;
+                Step::Check
+            }
+            // This answer can have an error in spite of its code.
+            (Step::Join, _)
+                if is_success && answer.element("CompleteMultipartUploadResult").is_some() =>
+            {
+                open.0.remove(&self.url);
+                return Next::Done;
+            }
+            _ => return self.fail(answer, open),
+        };
+        Next::Step
+    }
+
+    fn fail(&mut self, answer: &Answer<'_>, open: &mut Multiparts) -> Next {
+        let why = format!("{} {}: {}", self.request(open).0, self.url, answer.why());
+        let is_open = open.0.contains_key(&self.url);
+        // The file is gone, or the server will never join these parts.
+        let is_hopeless = answer.status == Status::NotFound
+            || answer.element("Code").is_some_and(|code| {
+                ["InvalidPart", "InvalidPartOrder", "EntityTooSmall"].contains(&code.as_str())
+            });
+        if is_hopeless && is_open {
+            self.step = Step::Abort(Some(why));
+            return Next::Step;
+        }
+        if answer.response.code == 404 {
+            // The server has dropped the parts, or has joined them.
+            open.0.remove(&self.url);
+        }
+        // The request may have had its effect.
+        (self.step, self.failures) = (Step::Check, self.failures + 1);
+        if is_hopeless || self.failures >= FAILURES_MAX { Next::Failed(why) } else { Next::Retry }
+    }
+}
+
+#[cfg(test)]
+mod tests;
