@@ -2,10 +2,13 @@
 //! says, and run in a cluster. And how a fault of a plugin reaches operators.
 
 use super::{ENDLESS, plugin, write};
+use core::time::Duration;
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use zepto_tests::harness::{Host, LONG, SOON, Watchdog, cluster, eventually, run, skipped, system};
+use zepto_tests::harness::{
+    Host, LONG, SOON, Watchdog, cluster, eventually, pause, run, skipped, system,
+};
 
 /// What each example prints when an instance begins.
 const GREETING: &str = "no labels yet";
@@ -55,13 +58,18 @@ fn serve(module: &Path, fault: &str) {
     let directory = tempfile::tempdir().expect("a directory");
     let named = format!("labels={}", module.display());
     // Only the time for an event is longer, for a busy machine.
-    let more = ["--plugin", &named, "--limit", "labels:event=5s", "--profile", "fast"];
-    let process = Host::spawn("a", &directory.path().join("a"), &[], &more);
+    let own = ["--plugin", &named, "--limit", "labels:event=5s"];
+    let common = ["--profile", "fast", "--partition-bits", "4"];
+    let process = Host::spawn("a", &directory.path().join("a"), &[], &[own, common].concat());
     process.wait_for(GREETING, LONG);
     let node = Host::serving("a", process);
-    let other = Host::start("b", &directory.path().join("b"), &[&node.address], &more[4..]);
+    let other = Host::start("b", &directory.path().join("b"), &[&node.address], &common);
     cluster::wait_balanced(&other, 2);
-    let snapshot = |label| other.run(&["snapshot", "create", "--label", label]);
+    let snapshot = |label| {
+        // Within the same second, the cluster would change the label, to get another name.
+        pause(Duration::from_secs(1));
+        other.run(&["snapshot", "create", "--label", label])
+    };
     let count = |words: &str| node.process.stderr().matches(words).count();
 
     for instance in 1..=2 {

@@ -58,7 +58,7 @@ impl Scan {
     pub fn warning(&self) -> Option<&'static str> {
         self.repeats_constructors.then_some(
             "its constructors run again at every event, which resets its globals; build it with \
-             zepto_plugin.h 1.4 or newer, and with a libc also with -mexec-model=reactor",
+             the header or SDK 1.4 or newer, and C with a libc also with -mexec-model=reactor",
         )
     }
 }

@@ -156,13 +156,12 @@ fn incompatible_abi_version_is_refused() {
 
 #[test]
 fn unknown_host_function_returns_unsupported() {
-    let text = GOOD
-        .replace(r#""log" (func $log"#, r#""later" (func $log"#)
-        .replace(
-            "(param i64 i32 i32) (result i64) (i64.const 1)",
-            "(param i64 i32 i32) (result i64)
-              (i64.extend_i32_s (call $log (i64.const 1) (i32.const 0) (i32.const 0) (i32.const 0)))",
-        );
+    let text = GOOD.replace(r#""log" (func $log"#, r#""later" (func $log"#).replace(
+        "(param i64 i32 i32) (result i64) (i64.const 1)",
+        "(param i64 i32 i32) (result i64)
+              (i64.extend_i32_s
+                (call $log (i64.const 1) (i32.const 0) (i32.const 0) (i32.const 0)))",
+    );
     assert_contains(&refusal(&module(&text)), "unsupported");
 }
 

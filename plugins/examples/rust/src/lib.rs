@@ -3,6 +3,15 @@
 use std::collections::HashMap;
 use zepto_sdk::{About, Error, Host, Open, Plugin, Snap, Status};
 
+/// A constructor, as some crates have them. It runs once for each instance, before `open`.
+#[used]
+#[unsafe(link_section = ".init_array")]
+static GREET: extern "C" fn() = greet;
+
+extern "C" fn greet() {
+    println!("no labels yet");
+}
+
 struct Labels {
     /// How often each label was asked for.
     asked: HashMap<String, u32>,
@@ -12,7 +21,6 @@ impl Plugin for Labels {
     const ABOUT: About = About::snapshot("labels", "1.0", "zepto");
 
     fn open(_: &Host, _: &Open<'_>) -> Result<Self, Error> {
-        println!("no labels yet");
         Ok(Self { asked: HashMap::new() })
     }
 
