@@ -208,8 +208,8 @@ impl Planner {
         }
     }
 
-    /// Whether an answer is carried out. It is not if the shares have changed meanwhile. And what an
-    /// operator has decided holds, unless the strategy has a timer or is another edition.
+    /// Whether an answer is carried out. It is not if the shares have changed meanwhile. And what
+    /// an operator has decided holds, unless the strategy has a timer or is another edition.
     fn counts(&self, answer: &Answer, input: &Inputs<'_>) -> bool {
         let last = input.jobs.iter().rfind(|job| job.has_moves());
         let holds = last.is_some_and(|job| is_of_operator(job) && job.changed == self.changed);

@@ -35,11 +35,7 @@ pub(super) async fn status(cluster: &ClusterArgs) -> Result<(), Failure> {
     let (balancing, placement) =
         cluster.explain("rebalance", cluster.client()?.balancing().await)?;
     let report = jobs(cluster, false).await?;
-    let Outlook {
-        moves,
-        waiting,
-        suspended,
-    } = outlook(cluster).await?;
+    let Outlook { moves, waiting, suspended } = outlook(cluster).await?;
     let forecast = match moves.filter(|_| !report.jobs.is_empty()) {
         Some(moves) => Forecast::of_moves(placement, &moves),
         None => Forecast::of(placement),
@@ -58,9 +54,7 @@ pub(super) async fn status(cluster: &ClusterArgs) -> Result<(), Failure> {
     let left = forecast.owners().count() + forecast.copies().count();
     let only_waits = |job: &JobReport| {
         let open = job.total - job.done - job.failed;
-        waiting
-            .iter()
-            .any(|waiting| waiting.job == job.id && waiting.moves >= open)
+        waiting.iter().any(|waiting| waiting.job == job.id && waiting.moves >= open)
     };
     let state = match (is_paused, report.jobs.is_empty(), left) {
         (_, true, 0) => "every node has its share\n",
@@ -69,41 +63,22 @@ pub(super) async fn status(cluster: &ClusterArgs) -> Result<(), Failure> {
         (false, ..) if report.jobs.iter().all(only_waits) => "moves wait for their time\n",
         (false, ..) => "partitions are moving\n",
     };
-    let table = if left > 0 && !report.jobs.is_empty() {
-        transfers(&forecast)
-    } else {
-        String::new()
-    };
-    let suspended = if suspended.is_empty() {
-        suspended
-    } else {
-        suspended + "\n"
-    };
-    let (jobs, waits) = (
-        table_of(&report.jobs, false),
-        String::from_iter(waiting.iter().map(wait)),
-    );
-    format::print(&format!(
-        "{state}{suspended}{jobs}{waits}{}{table}",
-        speeds(&report)
-    ))
+    let table =
+        if left > 0 && !report.jobs.is_empty() { transfers(&forecast) } else { String::new() };
+    let suspended = if suspended.is_empty() { suspended } else { suspended + "\n" };
+    let (jobs, waits) =
+        (table_of(&report.jobs, false), String::from_iter(waiting.iter().map(wait)));
+    format::print(&format!("{state}{suspended}{jobs}{waits}{}{table}", speeds(&report)))
 }
 
 /// A line about the moves of a job that wait.
-fn wait(
-    &Waiting {
-        job,
-        moves,
-        until_ms,
-    }: &Waiting,
-) -> String {
+fn wait(&Waiting { job, moves, until_ms }: &Waiting) -> String {
     let until = time(Some(until_ms));
     match moves {
         1 => format!("job {job}: 1 move waits until {until}\n"),
-        _ => format!(
-            "job {job}: {} wait, the first until {until}\n",
-            format::counted(moves, "move")
-        ),
+        _ => {
+            format!("job {job}: {} wait, the first until {until}\n", format::counted(moves, "move"))
+        }
     }
 }
 
@@ -121,24 +96,13 @@ pub(super) async fn history(cluster: &ClusterArgs) -> Result<(), Failure> {
 /// How fast nodes send, and how fast they may.
 fn speeds(report: &JobsReport) -> String {
     let sends = |sender: &zepto_client::message::SenderReport| {
-        format!(
-            "{} sends {}/s",
-            sender.node,
-            format::bytes(sender.bytes_per_s)
-        )
+        format!("{} sends {}/s", sender.node, format::bytes(sender.bytes_per_s))
     };
     let mut parts: Vec<String> = report.senders.iter().map(sends).collect();
     if let Some(limit) = report.limit_bytes_per_s {
-        parts.push(format!(
-            "the limit is {}/s for each node",
-            format::bytes(limit)
-        ));
+        parts.push(format!("the limit is {}/s for each node", format::bytes(limit)));
     }
-    if parts.is_empty() {
-        String::new()
-    } else {
-        format!("{}\n", parts.join(", "))
-    }
+    if parts.is_empty() { String::new() } else { format!("{}\n", parts.join(", ")) }
 }
 
 /// A row for each job, and then why moves failed.
@@ -160,9 +124,7 @@ fn table_of(jobs: &[JobReport], is_history: bool) -> String {
         false => table.right("LEFT", |job| or_dash(job.left_s.map(left))),
     };
     let table = table.left("ASKED BY", |job| or_dash(Some(&job.asked_by)));
-    let mut text = table
-        .left("REASON", |job| or_dash(Some(&job.reason)))
-        .text();
+    let mut text = table.left("REASON", |job| or_dash(Some(&job.reason))).text();
     for job in jobs.iter().filter(|job| !job.error.is_empty()) {
         text += &format!("job {}: {}\n", job.id, job.error);
     }
