@@ -1,8 +1,8 @@
 //! Three nodes in three network namespaces, like three machines.
 //!
 //! They share no memory: ticks go over TCP or UCX, and heartbeats over a network device. The tests
-//! need root and iproute2, and one of them iptables; otherwise they are skipped. They remove their
-//! namespaces, and also those of killed runs, which they know by the process id in the name.
+//! need root and iproute2, and some iptables or dnsmasq; otherwise they are skipped. They remove
+//! their namespaces, and those of killed runs, which they know by the process id in the name.
 
 use rustix::process::Signal;
 use serde_json::json;
@@ -14,7 +14,7 @@ use std::time::Duration;
 use tempfile::TempDir;
 use zepto_tests::harness::process::zepto_host;
 use zepto_tests::harness::{
-    Ended, Host, LONG, Process, SOON, Watchdog, data, eventually, skipped, system,
+    Ended, Host, LONG, Process, SOON, Watchdog, data, dns, eventually, skipped, system,
 };
 
 /// The names of all namespaces begin with this prefix.
@@ -181,13 +181,17 @@ impl World {
             nodes.push(net.node(name, &directory, seed));
         }
         let world = Self { nodes, directory, net };
+        world.wait_active();
+        world
+    }
+
+    fn wait_active(&self) {
         for name in NODES {
             eventually(&format!("{name} sees three active members"), SOON, || {
-                (world.states(name).iter().filter(|(_, state)| state == "ACTIVE").count() == 3)
+                (self.states(name).iter().filter(|(_, state)| state == "ACTIVE").count() == 3)
                     .then_some(())
             });
         }
-        world
     }
 
     fn host(&self, name: &str) -> &Host {
@@ -377,4 +381,84 @@ fn short_outage_causes_no_failover() {
         return;
     }
     world.wait_exact("b", &made.expected, SOON);
+}
+
+/// Gives a process the resolver files in the directory `$1` and the host name `$2`, and runs the
+/// other arguments. The cache daemon of this machine would know other names.
+const OWN_RESOLVER: &str = "set -e; for file in resolv.conf hosts nsswitch.conf; do \
+    mount --bind \"$1/$file\" /etc/$file; done; \
+    if [ -d /run/nscd ]; then mount -t tmpfs none /run/nscd; fi; \
+    hostname \"$2\"; shift 2; exec \"$@\"";
+
+/// Three nodes, started like containers, find each other with this configuration of `dns.wasm`.
+/// Each has two addresses. The name server is on the first machine.
+fn found_by_dns(listen: &str, config: &serde_json::Value) {
+    let _watchdog = Watchdog::new(LONG);
+    let Some(net) = dns::is_installed().then(|| Net::new(false)).flatten() else { return };
+    let has_ipv6 = Path::new("/proc/net/if_inet6").exists();
+    if listen.starts_with('[') && !has_ipv6 {
+        skipped("names with addresses of two families: this machine has no IPv6");
+        return;
+    }
+    let (mut records, mut hosts) = (Vec::new(), String::new());
+    for (number, name) in NODES.iter().enumerate() {
+        let (v4, v6) = (address(number), format!("fd00:211::{}", number + 1));
+        if has_ipv6 {
+            ip(&format!("-n {} addr add {v6}/64 dev eth0 nodad", net.namespace(name)));
+        }
+        records.push(format!("host-record=zepto.svc.test,{v4},{v6}"));
+        records.push(format!("host-record={name}.pod.test,{v4},{v6}"));
+        records.push(format!("srv-host=_rpc._tcp.zepto.svc.test,{name}.pod.test,9000"));
+        hosts += &format!("{v4} {name}\n");
+    }
+    let directory = tempfile::tempdir().expect("a directory");
+    // No server is at the first address.
+    let servers = format!("nameserver 127.0.0.1\nnameserver {}\n", address(0));
+    let resolver = format!("{servers}search empty.test svc.test\noptions ndots:5\n");
+    let files =
+        [("resolv.conf", &*resolver), ("hosts", &*hosts), ("nsswitch.conf", "hosts: files dns\n")];
+    for (file, text) in files {
+        std::fs::write(directory.path().join(file), text).expect("a file");
+    }
+    let config = format!("dns={config}");
+    let start = |name: &str| {
+        let mut host = zepto_host(["run", "--listen", listen, "--insecure-bind", "--expect", "3"]);
+        host.args(["--plugin", "dns.wasm", "--plugin-config", &config]);
+        host.args(["--partition-bits", "4", "--announce", "--exit-with-stdin", "--data-dir"]);
+        host.arg(directory.path().join(name));
+        let mut command = Command::new("ip");
+        command.args([
+            "netns",
+            "exec",
+            &net.namespace(name),
+            "unshare",
+            "--ipc",
+            "--mount",
+            "--uts",
+        ]);
+        command.args(["sh", "-c", OWN_RESOLVER, "sh"]).arg(directory.path()).arg(name);
+        command.arg(host.get_program()).args(host.get_args());
+        Process::spawn(command)
+    };
+    // The nodes start before the name server.
+    let starting = NODES.map(start);
+    starting[0].wait_for("cannot look up", SOON);
+    let _server =
+        dns::serve(&["ip", "netns", "exec", &net.namespace("a")], (&address(0), 53), &records);
+    let nodes = starting.into_iter().enumerate().map(|(number, process)| Host {
+        address: format!("{}:9000", address(number)),
+        ..Host::serving(NODES[number], process)
+    });
+    let world = World { nodes: nodes.collect(), directory, net };
+    world.wait_active();
+}
+
+#[test]
+fn addresses_in_dns_found_one_cluster() {
+    found_by_dns("[::]:9000", &json!({"name": "zepto", "port": 9000}));
+}
+
+#[test]
+fn srv_records_in_dns_found_one_cluster() {
+    found_by_dns("0.0.0.0:9000", &json!({"name": "_rpc._tcp.zepto"}));
 }

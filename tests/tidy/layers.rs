@@ -11,6 +11,8 @@ const ORDER: &[&str] = &[
     "zepto-message",
     "zepto-sdk",
     "zepto-static",
+    "zepto-dns",
+    "zepto-s3",
     "zepto-k8s",
     "zepto-gossip",
     "zepto-balancer",

@@ -71,7 +71,7 @@ pub(crate) async fn join(
     let (SearchTime::Limited(time) | SearchTime::Unlimited(time)) = time_limit;
     let mut until = Instant::now() + time;
     loop {
-        settings.update();
+        settings.update().await;
         let mut round = Round::new(log, peers, seeds, (request, &*settings));
         let last = match round.run().await {
             Ok(membership) => return Ok(membership),
@@ -98,7 +98,9 @@ pub(crate) async fn join(
 struct Round<'a> {
     log: &'a Log,
     peers: &'a Peers,
-    seeds: Vec<String>,
+    seeds: &'a Seeds,
+    /// The addresses of the seeds when the round began.
+    seeded: Vec<String>,
     /// The request, without weight and zone.
     request: &'a JoinRequest,
     settings: &'a OwnSettings,
@@ -112,12 +114,13 @@ impl<'a> Round<'a> {
     fn new(
         log: &'a Log,
         peers: &'a Peers,
-        seeds: &Seeds,
+        seeds: &'a Seeds,
         (request, settings): (&'a JoinRequest, &'a OwnSettings),
     ) -> Self {
-        let (seeds, nodes) = (seeds.addresses(), Vec::new());
-        let mut round = Self { log, peers, seeds, request, settings, nodes, asked: 0 };
-        round.seeds.clone().into_iter().chain(log.places()).for_each(|address| round.add(address));
+        let (seeded, nodes) = (seeds.addresses(), Vec::new());
+        let all = seeded.clone().into_iter().chain(log.places()).chain(seeds.under_own_id());
+        let mut round = Self { log, peers, seeds, seeded, request, settings, nodes, asked: 0 };
+        all.for_each(|address| round.add(address));
         round
     }
 
@@ -166,6 +169,7 @@ impl<'a> Round<'a> {
                 return Err(JoinFailure::Transient(last));
             };
             let answer = match reached {
+                Ok(connection) if self.seeds.is_this_node(&connection) => continue,
                 Ok(connection) => self.ask_node(&address, &connection).await,
                 Err(error) => Err(self.connect_failure(&address, &error)),
             };
@@ -240,7 +244,7 @@ impl<'a> Round<'a> {
     /// log may belong to another cluster by now: there, only a refused incarnation is final.
     fn connect_failure(&self, address: &str, error: &ConnectError) -> JoinFailure {
         let is_final = |reason: HelloRefusal| {
-            let is_seed = self.seeds.iter().any(|seed| seed == address);
+            let is_seed = self.seeded.iter().any(|seed| seed == address);
             !reason.is_transient() && (is_seed || reason == HelloRefusal::Incarnation)
         };
         match error {

@@ -3,8 +3,8 @@
 
 use crate::config::Config;
 use crate::log::{Log, propose_fixed};
+use crate::plugins::FoundZone;
 use core::time::Duration;
-use tokio::sync::watch;
 use tokio::time::sleep;
 use zepto_control::datadir::{DataDir, MemberFile};
 use zepto_control::{Command, ControlLog, Outcome};
@@ -20,16 +20,12 @@ const RETRY_AFTER: Duration = Duration::from_secs(1);
 pub(crate) struct OwnSettings {
     sources: Sources,
     /// The zone that discovery has found, if there is discovery.
-    found: Option<watch::Receiver<Option<String>>>,
+    found: Option<FoundZone>,
     file: MemberFile,
 }
 
 impl OwnSettings {
-    pub fn new(
-        config: &Config,
-        data_dir: &DataDir,
-        found: Option<watch::Receiver<Option<String>>>,
-    ) -> Self {
+    pub fn new(config: &Config, data_dir: &DataDir, found: Option<FoundZone>) -> Self {
         let file = data_dir.member_file();
         // Earlier releases have no file, and gave a node the default unless it was configured.
         let earlier = || data_dir.cluster().map(|_| MemberSettings::default());
@@ -40,10 +36,11 @@ impl OwnSettings {
     }
 
     /// Takes the zone that discovery has found by now. Until it finds one, the last zone stays.
-    pub fn update(&mut self) {
+    pub async fn update(&mut self) {
         let Some(found) = &mut self.found else { return };
+        let found = found.get().await;
         let last = || self.sources.last.as_ref().map(|last| last.zone.clone());
-        let zone = found.borrow_and_update().clone().or_else(last);
+        let zone = found.or_else(last);
         self.sources.found_zone = zone.filter(|zone| !zone.is_empty());
     }
 
@@ -75,13 +72,13 @@ impl OwnSettings {
             return;
         }
         loop {
-            self.update();
+            self.update().await;
             while !self.propose_zone(me, &log).await {
                 sleep(RETRY_AFTER).await;
             }
             self.applied();
             let Some(found) = &mut self.found else { return };
-            if found.changed().await.is_err() {
+            if !found.changed().await {
                 return;
             }
         }

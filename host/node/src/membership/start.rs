@@ -10,11 +10,12 @@ use crate::membership::settings::OwnSettings;
 use crate::observe::events::log_events;
 use crate::observe::{Observer, disk};
 use crate::plugins::promise::Founding;
-use crate::plugins::{Seeds, may_found};
+use crate::plugins::{FoundZone, Seeds, may_found};
 use crate::start_error::StartError;
 use crate::tasks::Tasks;
 use core::time::Duration;
 use std::sync::{Arc, OnceLock};
+use tokio::time::{Instant, sleep};
 use zepto_control::datadir::DataDir;
 use zepto_control::raft::Raft;
 use zepto_control::{Command, ControlLog, Outcome, Reason};
@@ -30,6 +31,10 @@ use zepto_rpc::Peers;
 const PROPOSE_WITHIN: Duration = Duration::from_millis(PROPOSE_MS);
 /// Time to apply the entries that the log already has.
 const CATCH_UP_WITHIN: Duration = Duration::from_secs(30);
+/// Time for nodes with older programs to join a cluster that this node has founded.
+const OLDER_JOIN_WITHIN: Duration = Duration::from_secs(10);
+/// Time between two checks whether they have.
+const CHECK_EVERY: Duration = Duration::from_millis(50);
 
 /// What other nodes may ask for before this one is a member.
 #[derive(Default)]
@@ -57,9 +62,7 @@ pub(crate) async fn enter(
     consensus: Peers,
     tasks: &mut Tasks,
 ) -> Result<(Entered, OwnSettings, Starting), StartError> {
-    let discovered = local.plugins.get().and_then(|all| all.nodes());
-    let own = [local.address.clone(), config.listen.clone()];
-    let seeds = Seeds::new(config.seeds.clone(), discovered, own);
+    let seeds = Seeds::new(config, local);
     let known = data_dir.cluster();
     let path = data_dir.log_path();
     let (name, address) = (local.name.clone(), local.address.clone());
@@ -94,7 +97,11 @@ pub(crate) async fn enter(
     // A node that has a log, or has belonged to a cluster, must not found another one.
     let is_new = fresh && known.is_none();
     let may_found = may_found(local, &joining.founding, &observer.condition, &seeds, config.expect);
-    let founds = is_new && (is_alone || (seeds.is_discovering() && may_found.await));
+    let older = match is_new && seeds.is_discovering() {
+        true => may_found.await,
+        false => (is_new && is_alone).then(Vec::new),
+    };
+    let founds = older.is_some();
     if founds {
         let cluster = random_128();
         starting.check_cluster(journal, cluster)?;
@@ -102,8 +109,7 @@ pub(crate) async fn enter(
     }
     joining.founding.set_clustered();
     let request = request(config, local, known, log.id());
-    let found_zone = local.plugins.get().and_then(|all| all.own_zone());
-    let mut settings = OwnSettings::new(config, data_dir, found_zone);
+    let mut settings = OwnSettings::new(config, data_dir, FoundZone::new(local));
     let time = Duration::from_millis(config.join_timeout_ms);
     // A restarted node may be the one that the others need for a majority, and discovery may find
     // nodes later: both wait without a limit. A program that embeds a node needs an answer.
@@ -122,7 +128,23 @@ pub(crate) async fn enter(
     data_dir.set_cluster(cluster)?;
     let caught_up = log.state().wait_for(index, CATCH_UP_WITHIN).await;
     caught_up.map_err(|error| StartError::Log(error.to_string()))?;
+    wait_for_members(&log, &older.unwrap_or_default()).await;
     Ok((Entered { node, cluster, log, is_new: founds }, settings, starting))
+}
+
+/// Lets the nodes with older programs join a new cluster. Once its founder runs, it raises the
+/// version as far as the members allow, and older programs are refused.
+async fn wait_for_members(log: &Log, names: &[String]) {
+    let until = Instant::now() + OLDER_JOIN_WITHIN;
+    for name in names {
+        while log.state().view().placement().member_named(name).is_none() {
+            if Instant::now() >= until {
+                tracing::warn!(node = name, "has not joined; it may need a newer program to do so");
+                break;
+            }
+            sleep(CHECK_EVERY).await;
+        }
+    }
 }
 
 /// Activates this node if no member is running yet: then no other node can hear and propose it. The

@@ -2,16 +2,27 @@
 //! the node with the lowest id, once the expected number of nodes is there and all others have
 //! promised to wait for it. A node gives this promise to one other node only, so two nodes that
 //! know each other never found two clusters.
+//!
+//! The ids that count are those that the nodes tell, not those of discovery. Earlier releases
+//! compare their own id with those of discovery. Where these differ, such a node may ask for
+//! promises although its id is not the lowest, or not ask although it is. So a node gives way to
+//! one that has a promise, and takes the turn of one that does not ask.
 
 use super::Seeds;
+use super::identify::{Who, name_of};
 use super::promise::Founding;
 use crate::context::Local;
 use crate::observe::condition::Condition;
 use core::time::Duration;
+use futures_util::StreamExt;
+use futures_util::future::join_all;
+use std::collections::BTreeMap;
 use tokio::time::{Instant, sleep};
+use zepto_core::version::Version;
 use zepto_plugin::plugins::Plugins;
-use zepto_protocol::ask;
-use zepto_protocol::message::{FoundingState, Request, Response};
+use zepto_plugin::vet::Discovered;
+use zepto_protocol::message::{self, FoundingState, Request, Response};
+use zepto_rpc::Connection;
 
 /// Time for one node to answer.
 const ASK_WITHIN: Duration = Duration::from_secs(1);
@@ -19,44 +30,60 @@ const ASK_WITHIN: Duration = Duration::from_secs(1);
 const ROUND_PAUSE: Duration = Duration::from_millis(200);
 /// How long discovery's answer must not change if the number of nodes is not configured.
 const STABLE_AFTER: Duration = Duration::from_secs(3);
+/// Time for a node of an earlier release to ask for promises, if discovery has other ids.
+const TURN: Duration = Duration::from_secs(5);
 /// Time between two log lines about what the node waits for.
 const LOG_EVERY: Duration = Duration::from_secs(10);
 
-/// The result of a round.
-enum Round {
+/// Why this node does not found a cluster in this round.
+enum Stop {
     /// A cluster exists: join it.
     Join,
-    /// No cluster exists, and all other nodes wait for this one to found it.
-    Found,
     /// Not decided yet. The text names what the node waits for.
     Wait(String),
 }
 
+/// A node without a cluster, over all its rounds.
+struct Candidate<'a> {
+    local: &'a Local,
+    founding: &'a Founding,
+    seeds: &'a Seeds,
+    expect: Option<u16>,
+    /// Whether discovery has listed a node under another id than its own.
+    has_other_ids: bool,
+    /// Since when nothing is missing but a founder.
+    ready_since: Option<Instant>,
+}
+
 /// Whether this node, which belongs to no cluster, must found one; otherwise it must join one.
-/// Waits until that is decided.
+/// Waits until that is decided. A founder gets the ids of the nodes with older programs.
 pub(crate) async fn may_found(
     local: &Local,
     founding: &Founding,
     condition: &Condition,
     seeds: &Seeds,
     expect: Option<u16>,
-) -> bool {
+) -> Option<Vec<String>> {
     founding.set_free();
+    let mut candidate =
+        Candidate { local, founding, seeds, expect, has_other_ids: false, ready_since: None };
     let (mut logged, mut seen): (Option<Instant>, Option<(Vec<_>, Instant)>) = (None, None);
     loop {
-        let others = seeds.discovered();
-        let now = Instant::now();
+        // In this order, since the list is published before the report is.
+        let has_answer = local.plugins.get().is_some_and(|all| has_answered(all));
+        let (listed, now) = (seeds.listed(), Instant::now());
+        let addresses: Vec<String> = listed.iter().map(Discovered::address).collect();
         let since = match &seen {
-            Some((before, since)) if *before == others => *since,
+            Some((before, since)) if *before == addresses => *since,
             _ => now,
         };
-        seen = Some((others.clone(), since));
+        seen = Some((addresses, since));
         let is_stable = expect.is_some() || now >= since + STABLE_AFTER;
-        let why = match round(local, founding, seeds, &others, expect).await {
-            Round::Join => return false,
-            Round::Found if is_stable => return true,
-            Round::Found => "discovery to settle".to_owned(),
-            Round::Wait(why) => why,
+        let why = match candidate.round(has_answer.then_some(&listed)).await {
+            Ok(older) if is_stable => return Some(older),
+            Ok(_) => "discovery to settle".to_owned(),
+            Err(Stop::Join) => return None,
+            Err(Stop::Wait(why)) => why,
         };
         condition.wait_for(&why);
         if logged.is_none_or(|at| now >= at + LOG_EVERY) {
@@ -67,58 +94,130 @@ pub(crate) async fn may_found(
     }
 }
 
-async fn round(
-    local: &Local,
-    founding: &Founding,
-    seeds: &Seeds,
-    others: &[(String, String)],
-    expect: Option<u16>,
-) -> Round {
-    let configured = seeds.configured();
-    let mut missing = None;
-    for address in &configured {
-        match founding_state(local, address, false).await {
-            Some(FoundingState::Belongs) => return Round::Join,
-            Some(_) => {}
-            None => missing = Some(format!("the seed {address}")),
+impl Candidate<'_> {
+    /// Succeeds if no cluster exists, and all other nodes wait for this one to found it. Returns
+    /// those with older programs.
+    async fn round(&mut self, listed: Option<&[Discovered]>) -> Result<Vec<String>, Stop> {
+        let (local, ready_since) = (self.local, self.ready_since.take());
+        let silent_seed = self.ask_seeds().await?;
+        let listed = listed.ok_or_else(|| Stop::Wait("the first answer of discovery".into()))?;
+        let others = self.survey(listed).await?;
+        if let Some(seed) = silent_seed {
+            return Err(Stop::Wait(format!("the seed {seed}")));
+        }
+        waits("this node", Some(self.founding.answer(&local.name, false)))?;
+        let since = *self.ready_since.insert(ready_since.unwrap_or_else(Instant::now));
+        let is_late = self.has_other_ids && since.elapsed() >= TURN;
+        let will_ask = |other: &Connection| !is_late || other.version() >= Version::PLUGINS;
+        let lower = others.iter().find(|(name, other)| **name < local.name && will_ask(other));
+        if let Some((lowest, _)) = lower {
+            return Err(Stop::Wait(format!("{lowest} to found a cluster: its id is the lowest")));
+        }
+        let states = join_all(others.values().map(|other| state_of(local, other, true))).await;
+        others.keys().zip(states).try_for_each(|(name, state)| waits(name, state))?;
+        waits("this node", Some(self.founding.answer(&local.name, true)))?;
+        let older = others.into_iter().filter(|(_, other)| other.version() < Version::NEWEST);
+        Ok(older.map(|(name, _)| name).collect())
+    }
+
+    /// Asks the configured seeds for a cluster. Returns one that does not answer.
+    async fn ask_seeds(&self) -> Result<Option<String>, Stop> {
+        let (local, configured, mut silent) = (self.local, self.seeds.configured(), None);
+        for address in &configured {
+            let state = match self.seeds.this.who_is_at(&local.peers, address).await {
+                Who::This => continue,
+                Who::Other(seed) => state_of(local, &seed, false).await,
+                Who::Unknown(_) => None,
+            };
+            match state {
+                Some(FoundingState::Belongs) => return Err(Stop::Join),
+                Some(_) => {}
+                None => silent = Some(address.clone()),
+            }
+        }
+        // Seeds mean that a cluster exists, unless the number of nodes for a new one is configured.
+        if !configured.is_empty() && self.expect.is_none() {
+            return Err(Stop::Wait(format!("a cluster at {}", configured.join(", "))));
+        }
+        Ok(silent)
+    }
+
+    /// The other nodes by their ids, if there are enough, and all answer and are free to promise.
+    async fn survey(
+        &mut self,
+        listed: &[Discovered],
+    ) -> Result<BTreeMap<String, Connection>, Stop> {
+        let (local, seeds) = (self.local, self.seeds);
+        let (mut others, mut silent) = (BTreeMap::<String, Connection>::new(), Vec::new());
+        let (mut is_listed, mut obstacle) = (false, Ok(()));
+        let mut answers = seeds.this.identify(&local.peers, listed);
+        while let Some((entry, who)) = answers.next().await {
+            match who {
+                Who::This => {
+                    is_listed = true;
+                    self.compare_ids(entry, &local.name);
+                }
+                Who::Unknown(why) => silent.push((entry, why)),
+                Who::Other(other) => {
+                    let name = name_of(&other).to_owned();
+                    self.compare_ids(entry, &name);
+                    match waits(&name, state_of(local, &other, false).await) {
+                        Err(Stop::Join) => return Err(Stop::Join),
+                        state => obstacle = obstacle.and(state),
+                    }
+                    let incarnation = |node: &Connection| node.peer().identity.incarnation;
+                    let is_another = |known| incarnation(known) != incarnation(&other);
+                    // A promise is given to an id, so two nodes with one id would both get it.
+                    if name == local.name || others.get(&name).is_some_and(is_another) {
+                        let at = entry.address();
+                        obstacle = Err(Stop::Wait(format!(
+                            "another --node-id for the node at {at}: two nodes have the id {name}"
+                        )));
+                    }
+                    others.insert(name, other);
+                }
+            }
+        }
+        // This node may not reach itself at the address that others use.
+        silent.retain(|(entry, _)| is_listed || entry.id != local.name);
+        obstacle?;
+        let (known, wanted) = (others.len() + silent.len() + 1, self.expect.unwrap_or(1));
+        if known < usize::from(wanted) {
+            return Err(Stop::Wait(format!("{wanted} nodes (--expect), {known} are known")));
+        }
+        match silent.iter().min_by_key(|(entry, _)| &entry.id) {
+            Some((entry, why)) => Err(Stop::Wait(format!("the node {} ({why})", entry.id))),
+            None => Ok(others),
         }
     }
-    // Seeds mean that a cluster exists, unless the number of nodes for a new one is configured.
-    if !configured.is_empty() && expect.is_none() {
-        return Round::Wait(format!("a cluster at {}", configured.join(", ")));
-    }
-    if !local.plugins.get().is_some_and(|all| has_answered(all)) {
-        return Round::Wait("the first answer of discovery".into());
-    }
-    let (known, wanted) = (others.len() + 1, usize::from(expect.unwrap_or(1)));
-    let lower = others.iter().map(|(id, _)| id).filter(|id| **id < local.name).min();
-    // Only the future founder asks for promises; the others check whether a cluster exists.
-    let claims = known >= wanted && lower.is_none();
-    let mut promised = None;
-    for (id, address) in others {
-        match founding_state(local, address, claims).await {
-            Some(FoundingState::Belongs) => return Round::Join,
-            Some(FoundingState::Waits) => {}
-            Some(FoundingState::Promised { to }) => promised = Some(format!("{to}, like {id}")),
-            Some(FoundingState::Unknown) | None => missing = Some(format!("{id} at {address}")),
+
+    fn compare_ids(&mut self, entry: &Discovered, name: &str) {
+        if entry.id != name && !core::mem::replace(&mut self.has_other_ids, true) {
+            tracing::info!(
+                "discovery lists the node {name} as {}, so nodes are matched by address",
+                entry.id
+            );
         }
     }
-    if known < wanted {
-        return Round::Wait(format!("{wanted} nodes (--expect), {known} are known"));
-    }
-    if let Some(lower) = lower {
-        return Round::Wait(format!("{lower} to found a cluster: its id is the lowest"));
-    }
-    if let Some(node) = promised.or(missing) {
-        return Round::Wait(node);
-    }
-    if founding.claim(&local.name) { Round::Found } else { Round::Wait("another founder".into()) }
 }
 
-/// The founding state of another node; `None` if it does not answer.
-async fn founding_state(local: &Local, address: &str, claims: bool) -> Option<FoundingState> {
-    let request = Request::Bootstrap { name: local.name.clone(), claims };
-    match ask(&local.peers, address, &request, ASK_WITHIN).await {
+/// Succeeds if the state of a node lets this one found a cluster.
+fn waits(name: &str, state: Option<FoundingState>) -> Result<(), Stop> {
+    match state {
+        Some(FoundingState::Waits) => Ok(()),
+        Some(FoundingState::Belongs) => Err(Stop::Join),
+        Some(FoundingState::Promised { to }) => {
+            Err(Stop::Wait(format!("{to} to found a cluster: {name} waits for it")))
+        }
+        Some(FoundingState::Unknown) | None => Err(Stop::Wait(format!("an answer of {name}"))),
+    }
+}
+
+/// The founding state of another node; `None` if it does not answer. With `claims`, this node asks
+/// for its promise.
+async fn state_of(local: &Local, other: &Connection, claims: bool) -> Option<FoundingState> {
+    let request = message::encode(&Request::Bootstrap { name: local.name.clone(), claims });
+    match message::decode(&other.call(request, ASK_WITHIN).await.ok()?) {
         Ok(Response::FoundingState(state)) => Some(state),
         _ => None,
     }

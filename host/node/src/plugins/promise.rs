@@ -39,8 +39,8 @@ impl Founding {
         self.with(|state| *state = State::Clustered);
     }
 
-    /// Answers another node. If that node claims to be the founder, this one promises to wait for
-    /// it, unless a third node has this promise.
+    /// Answers a node, which may be this one. If it claims to be the founder, this node promises to
+    /// wait for it, unless another node has this promise.
     pub fn answer(&self, name: &str, claims: bool) -> FoundingState {
         self.with(|state| match state {
             State::Unknown => FoundingState::Unknown,
@@ -61,12 +61,6 @@ impl Founding {
             }
         })
     }
-
-    /// Whether this node may found a cluster: it has promised no other node to wait. From then on
-    /// it gives no other node this promise.
-    pub fn claim(&self, own: &str) -> bool {
-        matches!(self.answer(own, true), FoundingState::Waits)
-    }
 }
 
 #[cfg(test)]
@@ -82,7 +76,6 @@ mod tests {
         assert_eq!(founding.answer("a", true), FoundingState::Waits);
         assert_eq!(founding.answer("b", true), FoundingState::Promised { to: "a".into() });
         assert_eq!(founding.answer("a", true), FoundingState::Waits, "renewed");
-        assert!(!founding.claim("c"), "it has promised to wait for a");
         founding.set_clustered();
         assert_eq!(founding.answer("a", true), FoundingState::Belongs);
     }
@@ -93,9 +86,9 @@ mod tests {
         founding.set_free();
         assert_eq!(founding.answer("a", true), FoundingState::Waits);
         tokio::time::advance(PROMISE - Duration::from_millis(1)).await;
-        assert!(!founding.claim("b"));
+        assert_eq!(founding.answer("b", true), FoundingState::Promised { to: "a".into() });
         tokio::time::advance(Duration::from_millis(1)).await;
-        assert!(founding.claim("b"));
+        assert_eq!(founding.answer("b", true), FoundingState::Waits);
         assert_eq!(founding.answer("a", true), FoundingState::Promised { to: "b".into() });
     }
 }

@@ -73,25 +73,18 @@ impl Manager {
     fn publish(&self) {
         let Some(roster) = &self.roster else { return };
         let held = roster.held().map(|held| (held.removes.0, held.removes.1, held.wants_operator));
-        let others: Vec<Discovered> = roster.others().cloned().collect();
-        self.own_zone.send_if_modified(|known| {
-            let zone = roster.own().and_then(Discovered::zone);
-            // An answer without this node says nothing about its zone.
-            let is_other = zone.is_some() && *known != zone;
-            if is_other {
-                *known = zone;
-            }
-            is_other
-        });
-        let discovery = DiscoveryReport { nodes: others.len(), answered: roster.answered(), held };
-        self.report.send_modify(|report| report.discovery = Some(discovery));
+        let all: Vec<Discovered> = roster.all().cloned().collect();
+        // The list comes first: a node that reads of an answer must not find an older list.
         self.nodes.send_if_modified(|known| {
-            let is_other = **known != others;
+            let is_other = **known != all;
             if is_other {
-                *known = Arc::new(others);
+                *known = Arc::new(all);
             }
             is_other
         });
+        let nodes = roster.others().count();
+        let discovery = DiscoveryReport { nodes, answered: roster.answered(), held };
+        self.report.send_modify(|report| report.discovery = Some(discovery));
     }
 
     /// Applies the held answer, which an operator has confirmed.

@@ -10,6 +10,9 @@ use zepto_core::limits::{PLUGIN_HOLD_MS, PLUGIN_REMOVE_PERCENT_MAX};
 use zepto_core::time::Nanos;
 use zepto_message::Mode;
 
+/// Nodes by their ids.
+type Entries = BTreeMap<String, Discovered>;
+
 /// The changes by an answer.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Change {
@@ -47,8 +50,10 @@ pub struct Held {
 #[derive(Clone, Debug)]
 pub struct Roster {
     own: String,
-    nodes: BTreeMap<String, Discovered>,
-    held: Option<(Held, BTreeMap<String, Discovered>)>,
+    /// The address at which other nodes reach this one.
+    address: String,
+    nodes: Entries,
+    held: Option<(Held, Entries)>,
     answered: Option<Nanos>,
     /// Whether the instance in service has given a full answer.
     has_base: bool,
@@ -59,11 +64,18 @@ impl Roster {
     pub fn new(own: &str) -> Self {
         Self {
             own: own.to_owned(),
+            address: String::new(),
             nodes: BTreeMap::new(),
             held: None,
             answered: None,
             has_base: false,
         }
+    }
+
+    /// Recognises this node by its address, too: discovery may list it under another id.
+    #[must_use]
+    pub fn at(self, address: &str) -> Self {
+        Self { address: address.to_owned(), ..self }
     }
 
     /// Prepares for another instance: its first answer must be a full one, and the answer that is
@@ -75,12 +87,24 @@ impl Roster {
 
     /// The known nodes, without this node.
     pub fn others(&self) -> impl Iterator<Item = &Discovered> {
-        self.nodes.values().filter(|node| node.id != self.own)
+        self.others_in(&self.nodes)
     }
 
-    /// This node, if the answer in use has it.
-    pub fn own(&self) -> Option<&Discovered> {
-        self.nodes.get(&self.own)
+    /// The known nodes, with this node if it was listed.
+    pub fn all(&self) -> impl Iterator<Item = &Discovered> {
+        self.nodes.values()
+    }
+
+    fn others_in<'a>(&self, nodes: &'a Entries) -> impl Iterator<Item = &'a Discovered> + use<'a> {
+        let own = self.own_in(nodes).map(|own| &own.id);
+        nodes.values().filter(move |node| Some(&node.id) != own)
+    }
+
+    /// The entry of this node. Its address says more than its id.
+    fn own_in<'a>(&self, nodes: &'a Entries) -> Option<&'a Discovered> {
+        let is_here = |node: &&Discovered| node.address() == self.address;
+        let named = nodes.get(&self.own);
+        named.filter(is_here).or_else(|| nodes.values().find(is_here)).or(named)
     }
 
     /// When the answer in use came.
@@ -98,7 +122,7 @@ impl Roster {
         let Some(next) = self.next(answer) else { return Offer::NoBase };
         self.has_base = true;
         let known = self.others().count();
-        let removed = |next: &BTreeMap<String, Discovered>| -> BTreeSet<String> {
+        let removed = |next: &Entries| -> BTreeSet<String> {
             let gone = self.others().filter(|node| !next.contains_key(&node.id));
             gone.map(|node| node.id.clone()).collect()
         };
@@ -106,7 +130,7 @@ impl Roster {
         if removes.len() * 100 <= known * PLUGIN_REMOVE_PERCENT_MAX {
             return Offer::Applied(self.apply(next, now));
         }
-        let wants_operator = removes.len() == known && next.keys().all(|id| *id == self.own);
+        let wants_operator = removes.len() == known && self.others_in(&next).next().is_none();
         // The hold began with the first answer that removes all these nodes.
         let before = self.held.as_ref();
         let before = before.filter(|(_, held)| removes.is_subset(&removed(held)));
@@ -126,7 +150,7 @@ impl Roster {
     }
 
     /// The nodes after an answer; `None` for a change before any full answer.
-    fn next(&self, answer: &Answer) -> Option<BTreeMap<String, Discovered>> {
+    fn next(&self, answer: &Answer) -> Option<Entries> {
         let read = answer.read()?;
         let mut next = match read.mode {
             Mode::Full => BTreeMap::new(),
@@ -148,8 +172,8 @@ impl Roster {
         Some(next)
     }
 
-    fn apply(&mut self, mut next: BTreeMap<String, Discovered>, now: Nanos) -> Change {
-        if let Some(own) = self.nodes.get(&self.own) {
+    fn apply(&mut self, mut next: Entries, now: Nanos) -> Change {
+        if let Some(own) = self.own_in(&self.nodes).filter(|_| self.own_in(&next).is_none()) {
             next.entry(own.id.clone()).or_insert_with(|| own.clone());
         }
         let mut change = Change::default();
@@ -211,7 +235,7 @@ mod tests {
     fn node(id: &str) -> Node<'_> {
         let (id, incarnation) = id.split_once('@').unwrap_or((id, "0"));
         let incarnation = incarnation.parse().unwrap();
-        Node { id, host: "10.0.0.1", port: 9000, incarnation, ..Node::default() }
+        Node { id, host: id, port: 9000, incarnation, ..Node::default() }
     }
 
     #[test]
@@ -235,6 +259,15 @@ mod tests {
         let mut case = Case::knowing("a b c d e");
         assert!(matches!(case.full("b c d e", 1), Offer::Applied(_)));
         assert_eq!(case.known(), "a b c d e");
+    }
+
+    #[test]
+    fn this_node_is_recognised_by_its_address() {
+        let mut case = Case { roster: Roster::new("a").at("x:9000"), revision: 0 };
+        case.full("a x y", 1);
+        assert!(case.roster.others().map(|node| &node.id).eq(["a", "y"]));
+        let Offer::Held(held) = case.full("x", 2) else { panic!("applied") };
+        assert!(held.wants_operator, "only this node is left");
     }
 
     #[test]

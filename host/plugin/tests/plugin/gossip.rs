@@ -26,7 +26,7 @@ async fn nodes_find_each_other_through_a_seed() {
     // The addresses are those of the nodes, not those of the gossip sockets.
     let known = nodes[2].handle.nodes.borrow().clone();
     let addresses: Vec<String> = known.iter().map(|node| node.address()).collect();
-    assert_eq!(addresses, ["127.0.0.1:9000", "127.0.0.1:9001"]);
+    assert_eq!(addresses, ["127.0.0.1:9000", "127.0.0.1:9001", "127.0.0.1:9002"]);
     for node in nodes {
         node.stop().await;
     }
@@ -100,7 +100,7 @@ async fn new_version_keeps_all_members() {
     println!("reloaded: {}", answer.await.unwrap().unwrap());
     // The reloaded plugin still knows all members and takes part in the cluster: a new node joins
     // through it, and it notices that a node leaves.
-    assert_eq!(nodes[2].handle.nodes.borrow().len(), 4);
+    assert_eq!(nodes[2].handle.nodes.borrow().len(), 5);
     nodes.push(Node::open(5, 1, places[5], &places[2..3]).await);
     for node in &mut nodes {
         node.knows(&["n0@1", "n1@1", "n2@1", "n3@1", "n4@1", "n5@1"]).await;

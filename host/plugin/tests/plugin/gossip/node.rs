@@ -89,6 +89,7 @@ impl Node {
             limits: config.limits,
             env: RealEnv::new(),
             waker: Arc::new(|| {}),
+            partitions: Default::default(),
         };
         let opening = Opening {
             incarnation,
@@ -116,7 +117,8 @@ impl Node {
         let wanted: Vec<&str> =
             wanted.iter().copied().filter(|node| !node.starts_with(&own)).collect();
         let is_so = |nodes: &Arc<Vec<Discovered>>| {
-            nodes.iter().map(shown).eq(wanted.iter().map(|node| (*node).to_owned()))
+            let others = nodes.iter().filter(|node| node.id != self.id);
+            others.map(shown).eq(wanted.iter().map(|node| (*node).to_owned()))
         };
         if timeout(DEADLINE, self.handle.nodes.wait_for(is_so)).await.is_err() {
             let known: Vec<String> = self.handle.nodes.borrow().iter().map(shown).collect();

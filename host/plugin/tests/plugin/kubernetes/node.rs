@@ -82,6 +82,7 @@ impl Node {
             limits: Limits { event: core::time::Duration::from_secs(2), ..Limits::default() },
             env: RealEnv::new(),
             waker: Arc::new(|| {}),
+            partitions: Default::default(),
         };
         let parts = Parts {
             config: PluginConfig::of("k8s".into(), PathBuf::from("k8s.wasm")),
@@ -103,14 +104,14 @@ impl Node {
 
     /// The ids of the other nodes.
     pub fn others(&self) -> Vec<String> {
-        self.handle.nodes.borrow().iter().map(|node| node.id.clone()).collect()
+        without_own(&self.handle.nodes.borrow()).map(|node| node.id.clone()).collect()
     }
 
     /// Waits until `count` other nodes are known.
     pub async fn wait_count(&mut self, count: usize) -> Arc<Vec<Discovered>> {
-        let waited = self.handle.nodes.wait_for(|nodes| nodes.len() == count);
+        let waited = self.handle.nodes.wait_for(|nodes| without_own(nodes).count() == count);
         if let Ok(nodes) = tokio::time::timeout(DEADLINE, waited).await {
-            return Arc::clone(&nodes.unwrap());
+            return Arc::new(without_own(&nodes.unwrap()).cloned().collect());
         }
         panic!("{count} nodes: {:?} {:?}", self.others(), self.report());
     }
@@ -118,11 +119,11 @@ impl Node {
     /// Waits until exactly these other nodes are known.
     pub async fn wait_others(&mut self, want: &[&str]) -> Arc<Vec<Discovered>> {
         let waited = self.handle.nodes.wait_for(|nodes| {
-            let ids = nodes.iter().map(|node| node.id.as_str());
+            let ids = without_own(nodes).map(|node| node.id.as_str());
             ids.eq(want.iter().copied())
         });
         if let Ok(nodes) = tokio::time::timeout(DEADLINE, waited).await {
-            return Arc::clone(&nodes.unwrap());
+            return Arc::new(without_own(&nodes.unwrap()).cloned().collect());
         }
         panic!("{want:?}: {:?} {:?}", self.others(), self.report());
     }
@@ -175,4 +176,8 @@ impl Node {
         assert!(report.refusals().values().all(|count| *count == 0), "{report:?}");
         report
     }
+}
+
+fn without_own(nodes: &[Discovered]) -> impl Iterator<Item = &Discovered> {
+    nodes.iter().filter(|node| node.id != "zepto-0")
 }
