@@ -186,6 +186,9 @@ fn upgraded_cluster_gets_a_journal_by_command() {
     site.program = binary::path();
     for node in site.all() {
         site.run(node, &["journal", "on"]).code(1);
+        site.run(node, &["plugin", "list"]).code(0);
+        let deploy = site.run(node, &["plugin", "deploy", "static.wasm"]);
+        deploy.code(1).reports(&["until the last node runs a newer program"]);
         assert!(site.end([node], Signal::TERM));
         site.start([node]);
         site.wait_calm();

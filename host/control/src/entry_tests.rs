@@ -5,11 +5,13 @@ use crate::testing::feed_position;
 use proptest::prelude::*;
 use zepto_core::partitions::Partitions;
 use zepto_core::topology::deletions::{Deletion, Selector};
+use zepto_core::topology::deploys::{Answer, DeployChange, DeployStep, Module};
 use zepto_core::topology::jobs::{JobId, Obstacle, Plan, PlannedMove, Purpose, Role};
 use zepto_core::topology::journals::{Condition, JournalStep, Life, Offer, OfferedCopy};
 use zepto_core::topology::restores::{RestoreEnd, RestorePart, RestoreStep};
 use zepto_core::topology::returns::{FeedNumbers, Outcome, ReturnStep, Source};
 use zepto_core::topology::snapshots::SnapshotStep;
+use zepto_core::topology::strategy::{Call, Change, Choice};
 use zepto_core::topology::{AssignmentChange, Balancing, ChangeKind};
 use zepto_core::{Epoch, Incarnation, NodeId, PartitionId, ProducerId};
 
@@ -109,6 +111,39 @@ fn every_command() -> Vec<(Command, &'static str)> {
         (Command::Return(Box::new(ReturnStep::Wait("w".into()))), "0b 18 01 01 77"),
         (Command::Journal(Box::new(JournalStep::On)), "0c 19 01"),
         (Command::Delete(Box::new(deletion())), "0c 1a 01 01 02 03 ac02 04 05 01 06 07 08 09"),
+        (
+            deploy(DeployChange::Begin { module: None, asked_by: "o".into() }),
+            "0d 1b 0170 00 00 016f",
+        ),
+        (Command::Strategy(Change::Resume), "0d 1c 02"),
+    ]
+}
+
+fn deploy(what: DeployChange) -> Command {
+    Command::Deploy(Box::new(DeployStep { plugin: "p".into(), what }))
+}
+
+/// The other entries about plugins.
+fn of_plugins() -> Vec<(Command, &'static str)> {
+    let (node, module) = (NodeId(7), Some(Module { sha256: [0xab; 32] }));
+    let answer = |answer| deploy(DeployChange::Answer { id: 300, node, answer, why: "w".into() });
+    let call = Call { node, incarnation: Incarnation(300), sha256: "s".into() };
+    let choice = Choice { changed: 9, named: [(PartitionId(3), Role::Copy)].into() };
+    vec![
+        (
+            deploy(DeployChange::Begin { module, asked_by: "o".into() }),
+            "0d 1b 0170 00 01 abababababababababababababababab \
+             abababababababababababababababab 016f",
+        ),
+        (answer(Answer::Runs), "0d 1b 0170 01 ac02 07 00 0177"),
+        (answer(Answer::NotAllowed), "0d 1b 0170 01 ac02 07 01 0177"),
+        (answer(Answer::NoPlugin), "0d 1b 0170 01 ac02 07 02 0177"),
+        (answer(Answer::Refused), "0d 1b 0170 01 ac02 07 03 0177"),
+        (answer(Answer::Returned), "0d 1b 0170 01 ac02 07 04 0177"),
+        (answer(Answer::Stuck), "0d 1b 0170 01 ac02 07 05 0177"),
+        (Command::Strategy(Change::Call(call.clone())), "0d 1c 00 07 ac02 0173"),
+        (Command::Strategy(Change::Returned(call)), "0d 1c 01 07 ac02 0173"),
+        (Command::Strategy(Change::Decided(choice)), "0d 1c 03 09 01 03 01"),
     ]
 }
 
@@ -253,12 +288,12 @@ fn bytes_of_every_command_are_stable() {
         assert_eq!(hex(&bytes), pinned.replace(' ', ""), "{command:?}");
         assert_eq!(decode(&bytes).as_ref(), Ok(command));
     }
-    assert_eq!(commands.len(), 27);
+    assert_eq!(commands.len(), 29);
     let snapshots = snapshot_steps().into_iter();
     let snapshots = snapshots.map(|(step, pinned)| (Command::Snapshot(Box::new(step)), pinned));
     let returns = return_steps().into_iter();
     let returns = returns.map(|(step, pinned)| (Command::Return(Box::new(step)), pinned));
-    for (command, pinned) in snapshots.chain(returns).chain(of_journals()) {
+    for (command, pinned) in snapshots.chain(returns).chain(of_journals()).chain(of_plugins()) {
         let bytes = encode(&command).unwrap();
         assert_eq!(hex(&bytes), pinned.replace(' ', ""), "{command:?}");
         assert_eq!(decode(&bytes), Ok(command));

@@ -30,7 +30,7 @@ pub struct PluginConfig {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sha256: Option<Sha256>,
     /// Whether `zepto-host plugin deploy` may replace it.
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub deploy: bool,
     /// What it may do.
     #[serde(default)]

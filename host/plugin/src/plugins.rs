@@ -52,6 +52,9 @@ pub struct StartPluginError {
     pub error: LoadError,
 }
 
+/// Receives the version in service after a replacement, or why there was none.
+type Replaced = oneshot::Sender<Result<String, String>>;
+
 /// The plugins of a node.
 pub struct Plugins {
     handles: BTreeMap<String, Handle>,
@@ -59,6 +62,7 @@ pub struct Plugins {
     files: Mutex<BTreeMap<String, PathBuf>>,
     /// The plugins that run a deployed version in place of that file.
     deployed: Mutex<BTreeSet<String>>,
+    loader: Arc<Loader>,
     partitions: Partitions,
 }
 
@@ -128,6 +132,7 @@ pub async fn start_deployed(
     }
     Ok((
         Plugins {
+            loader: Arc::clone(loader),
             deployed: Mutex::new(running),
             handles,
             files: Mutex::new(files),
@@ -223,18 +228,32 @@ impl Plugins {
                  end that with `zepto-host plugin deploy --undo {name}`"
             ));
         }
-        let reloaded = self.deploy(name, file).await?;
+        let reloaded = self.replace(name, Command::Reload, file).await?;
         self.files.locked().insert(name.to_owned(), path.to_owned());
         Ok(reloaded)
     }
 
-    /// Like [`Self::reload`], for a file that later reloads do not read.
+    /// Like [`Self::reload`], for a module that later reloads do not read.
     ///
     /// # Errors
     /// As for [`Self::reload`].
     pub async fn deploy(&self, name: &str, file: PluginFile) -> Result<String, String> {
+        // A large module takes many seconds to compile, and the version in service gets no events
+        // while its manager loads one. This way, the manager finds it in the cache.
+        let (loader, module) = (Arc::clone(&self.loader), file.clone());
+        let compiled = tokio::task::spawn_blocking(move || loader.engines().load(&module)).await;
+        compiled.map_err(|error| error.to_string())?.map_err(|error| error.to_string())?;
+        self.replace(name, Command::Reload, file).await
+    }
+
+    async fn replace(
+        &self,
+        name: &str,
+        command: impl FnOnce(Box<PluginFile>, Replaced) -> Command,
+        file: PluginFile,
+    ) -> Result<String, String> {
         let (reply, answer) = oneshot::channel();
-        send(&self.handle(name)?.commands, Command::Reload(Box::new(file), reply)).await?;
+        send(&self.handle(name)?.commands, command(Box::new(file), reply)).await?;
         answer.await.unwrap_or_else(|_| Err("the plugin is stopping".into()))
     }
 
@@ -244,15 +263,12 @@ impl Plugins {
     /// # Errors
     /// As for [`Self::reload`].
     pub async fn go_back(&self, name: &str, file: Option<PluginFile>) -> Result<String, String> {
-        let handle = self.handle(name)?;
         let path = self.files.locked().get(name).cloned().unwrap_or_default();
         let file = match file {
             Some(file) => file,
             None => read(&path).await.map_err(|error| error.to_string())?,
         };
-        let (reply, answer) = oneshot::channel();
-        send(&handle.commands, Command::GoBack(Box::new(file), reply)).await?;
-        answer.await.unwrap_or_else(|_| Err("the plugin is stopping".into()))
+        self.replace(name, Command::GoBack, file).await
     }
 
     /// Whether a plugin runs a deployed version, which no reload replaces.

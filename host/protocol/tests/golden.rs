@@ -9,16 +9,20 @@ use zepto_core::controllers::restore::Offer;
 use zepto_core::copying::{Contents, ContentsOf, CopyProgress, CopyStage};
 use zepto_core::partitions::Partitions;
 use zepto_core::topology::deletions::Selector;
-use zepto_core::topology::{Balancing, Command, FeedPosition, Topology};
+use zepto_core::topology::deploys::{self, Module, Stage};
+use zepto_core::topology::jobs::{PlannedMove, Role};
+use zepto_core::topology::{Balancing, Command, FeedPosition, MemberState, Topology};
 use zepto_core::version::Version;
 use zepto_core::{Epoch, Incarnation, NodeId, PartitionId, ProducerId};
 use zepto_protocol::message::{
-    Access, Answer, AnswerBody, CutRequest, DeleteRequest, Deleted, Emptied, FoundingState, Gaps,
-    JobReport, JobsReport, JoinRequest, JournalCounters, JournalState, JournalStatus, LaneOffer,
-    LanePurpose, LaneRequest, MoveReport, NamedMove, NamedPlan, NodeLoad, Operation, PartialResult,
-    PartitionCut, PartitionLoad, PluginRequest, Query, QueryKind, Request, Response, RestoreReport,
-    Retention, SenderReport, SeriesQuery, SnapshotAnswer, SnapshotList, SnapshotReport,
-    SnapshotRequest, StoredSnapshot, SubQuery, SymbolLoad, decode, encode,
+    Access, Answer, AnswerBody, CutRequest, DeleteRequest, Deleted, DeployAnswer, DeployNode,
+    DeployReport, DeployRequest, Emptied, FoundingState, Gaps, JobReport, JobsReport, JoinRequest,
+    JournalCounters, JournalState, JournalStatus, LaneOffer, LanePurpose, LaneRequest,
+    ListedPlugin, ModulePart, MoveReport, NamedMove, NamedPlan, NodeLoad, Operation, Outlook,
+    PartialResult, PartitionCut, PartitionLoad, PluginList, PluginRequest, PluginStatus, Query,
+    QueryKind, Request, Response, RestoreReport, Retention, SenderReport, SeriesQuery,
+    SnapshotAnswer, SnapshotList, SnapshotReport, SnapshotRequest, StoredSnapshot, SubQuery,
+    SymbolLoad, Waiting, decode, encode,
 };
 use zepto_store::query::{KindSet, TimeRange};
 
@@ -435,6 +439,47 @@ where
     }
 }
 
+fn of_plugins() -> (Vec<Request>, Vec<Response>) {
+    let (plugin, module) = (|| "p".to_owned(), Module { sha256: [0xab; 32] });
+    let part = ModulePart { offset: 300, bytes: vec![1, 2], is_last: true };
+    let deploys = [
+        DeployRequest::Upload { plugin: plugin(), module, part: part.clone() },
+        DeployRequest::Begin { plugin: plugin(), module: Some(module), asked_by: "o".into() },
+        DeployRequest::Report { plugin: plugin(), after: 300, wait_ms: 301 },
+        DeployRequest::Fetch { module, offset: 300 },
+    ];
+    let outlook = Outlook {
+        moves: Some(vec![PlannedMove::new(PartitionId(3), NODE, NodeId(2), Role::Owner)]),
+        waiting: vec![Waiting { job: 4, moves: 5, until_ms: 6 }],
+        suspended: "s".into(),
+    };
+    let listed = ListedPlugin {
+        status: PluginStatus { name: plugin(), ..PluginStatus::default() },
+        allows_deploy: true,
+        is_deployed: false,
+        deploy_error: Some("e".into()),
+    };
+    let (state, answer) = (MemberState::Active, Some(deploys::Answer::Refused));
+    let report = DeployReport {
+        id: 300,
+        index: 301,
+        module: Some(module),
+        previous: None,
+        asked_by: "o".into(),
+        stage: Stage::RolledBack { node: "a".into(), why: "w".into() },
+        nodes: vec![DeployNode { name: "a".into(), state, has_turn: false, answer }],
+    };
+    let responses = vec![
+        Response::Outlook(Box::new(outlook)),
+        Response::Plugins(PluginList { node: "a".into(), plugins: vec![listed] }),
+        Response::Deploy(DeployAnswer::Uploaded),
+        Response::Deploy(DeployAnswer::Report(Box::new(report))),
+        Response::Deploy(DeployAnswer::Part(part)),
+    ];
+    let requests = [Request::Outlook, Request::Plugins].into_iter();
+    (requests.chain(deploys.map(Request::Deploy)).collect(), responses)
+}
+
 /// The examples, in the order of `golden.txt`.
 fn examples() -> Vec<(Vec<Request>, Vec<Response>)> {
     let emptied = Emptied { at_ms: 300, node: "a".into(), partitions: 301, ticks: Some(302) };
@@ -457,7 +502,7 @@ fn examples() -> Vec<(Vec<Request>, Vec<Response>)> {
     [(requests(), responses())]
         .into_iter()
         .chain(later)
-        .chain([of_returns(), of_journals()])
+        .chain([of_returns(), of_journals(), of_plugins()])
         .collect()
 }
 
@@ -477,6 +522,7 @@ fn requests_keep_their_access() {
     let name = |request: &Request| {
         let (prefix, text) = match request {
             Request::Snapshot(inner) => ("Snapshot", format!("{inner:?}")),
+            Request::Deploy(inner) => ("Deploy", format!("{inner:?}")),
             Request::OpenLane(lane) => ("Lane", format!("{:?}", lane.purpose)),
             other => ("", format!("{other:?}")),
         };
@@ -495,8 +541,8 @@ fn requests_keep_their_access() {
     };
     assert_eq!(
         group(Access::Read),
-        "Balance Emptied FeedPositions Gaps Jobs Journal Leader Loads Ping Placement PlacementNews \
-         Query Retention SnapshotList Status Version"
+        "Balance DeployReport Emptied FeedPositions Gaps Jobs Journal Leader Loads Outlook Ping \
+         Placement PlacementNews Plugins Query Retention SnapshotList Status Version"
     );
     assert_eq!(
         group(Access::Write),
@@ -504,7 +550,7 @@ fn requests_keep_their_access() {
     );
     assert_eq!(
         group(Access::Operate),
-        "DecideAlone Delete MakePlan Operate Plugin SnapshotCancelReturn SnapshotDelete \
-         SnapshotMayRestore"
+        "DecideAlone Delete DeployBegin DeployUpload MakePlan Operate Plugin SnapshotCancelReturn \
+         SnapshotDelete SnapshotMayRestore"
     );
 }

@@ -6,6 +6,7 @@
 use zepto_control::entry;
 use zepto_core::partitions::Partitions;
 use zepto_core::topology::deletions::{Deletion, Selector};
+use zepto_core::topology::deploys::{Answer, DeployChange, DeployStep, Module};
 use zepto_core::topology::journals::{Condition, JournalStep, Life, Offer, OfferedCopy};
 use zepto_core::topology::returns::{FeedNumbers, Outcome, ReturnStep, Source};
 use zepto_core::topology::{
@@ -111,6 +112,15 @@ fn journal_steps() -> Vec<Command> {
     ]
 }
 
+/// Entries that begin a deploy, and answer it.
+fn deploy_steps() -> [Command; 2] {
+    let begin =
+        DeployChange::Begin { module: Some(Module { sha256: [7; 32] }), asked_by: "o".into() };
+    let answer =
+        DeployChange::Answer { id: 6, node: NodeId(1), answer: Answer::Refused, why: "w".into() };
+    [begin, answer].map(|what| Command::Deploy(Box::new(DeployStep { plugin: "p".into(), what })))
+}
+
 fn assign(seen: u64, partitions: &str) -> Command {
     let source = Source {
         node: NodeId(1),
@@ -190,5 +200,6 @@ fn seeds() -> Vec<Vec<u8>> {
     ]);
     commands.extend(return_steps());
     commands.extend(journal_steps());
+    commands.extend(deploy_steps());
     commands.iter().map(|command| entry::encode(command).expect("a small command")).collect()
 }

@@ -5,13 +5,14 @@
 use core::fmt::Debug;
 
 use zepto_client::message::{
-    Answer, AnswerBody, CutRequest, DeleteRequest, Deleted, JoinRequest, JournalState,
-    JournalStatus, LaneOffer, LanePurpose, LaneRequest, Missing, Operation, PartialResult,
-    PartitionCut, Query, QueryKind, Request, Response, SeriesQuery, SubQuery, decode, encode,
-    partition_of,
+    Answer, AnswerBody, CutRequest, DeleteRequest, Deleted, DeployRequest, JoinRequest,
+    JournalState, JournalStatus, LaneOffer, LanePurpose, LaneRequest, Missing, ModulePart,
+    Operation, PartialResult, PartitionCut, Query, QueryKind, Request, Response, SeriesQuery,
+    SubQuery, decode, encode, partition_of,
 };
 use zepto_core::partitions::Partitions;
 use zepto_core::topology::Topology;
+use zepto_core::topology::deploys::Module;
 use zepto_core::view::View;
 use zepto_core::{Epoch, Incarnation, NodeId, PartitionId};
 use zepto_store::query::{Aggregate, Edge, KindSet, Position, Summary, TimeRange};
@@ -135,6 +136,12 @@ fn requests() -> Vec<Request> {
             purpose: LanePurpose::SyncedProducer,
         }),
         Request::DecideAlone { lost: vec!["a".into(), "b".into()] },
+        Request::Plugins,
+        Request::Deploy(DeployRequest::Upload {
+            plugin: "p".into(),
+            module: Module { sha256: [7; 32] },
+            part: ModulePart { offset: 300, bytes: vec![1, 2], is_last: true },
+        }),
         Request::Join(JoinRequest {
             name: "c".into(),
             incarnation,

@@ -1,1 +1,291 @@
-//! `plugin deploy`.
+//! `plugin deploy`: replacing a plugin on all nodes, also while they refuse it, fail and restart.
+
+use super::{free_ports, static_module, write};
+use rustix::fs::{CWD, FileType, Mode, mknodat};
+use rustix::process::Signal;
+use serde_json::{Value, json};
+use std::fs;
+use std::path::PathBuf;
+use std::process::Command;
+use zepto_tests::harness::process::Ended;
+use zepto_tests::harness::{Host, LONG, Process, SOON, Site, eventually, run};
+
+/// Snapshot hooks that only say that they are healthy. They need the capabilities CAPS, and trap
+/// at the event TRAP.
+const HOOKS: &str = r#"(module
+  (import "zepto_host_v1" "reply" (func $reply (param i64 i64 i32 i32 i32) (result i32)))
+  (global $ctx (mut i64) (i64.const 0))
+  (memory (export "memory") 2)
+  (data (i32.const 1024) "ZEPTOPLG\00\01\00\00\01\00\00\00\00\00\20\00\04\00\00\00\00\00\00\00")
+  (data (i32.const 1056) "CAPS")
+  (func (export "zp_plugin_info_v1") (result i32) (i32.const 1024))
+  (func (export "zp_plugin_open_v1") (param i64 i32 i32) (result i64)
+    (global.set $ctx (local.get 0)) (i64.const 1))
+  (func (export "zp_plugin_event_v1") (param i64 i32 i32) (result i32)
+    (if (i32.eq (i32.load offset=8 (local.get 1)) (i32.const TRAP)) (then unreachable))
+    (if (i32.eq (i32.load offset=8 (local.get 1)) (i32.const 0x105))
+      (then (return (call $reply (global.get $ctx) (i64.load offset=24 (local.get 1))
+                                 (i32.const 0) (i32.const 0) (i32.const 0)))))
+    (i32.const -2))
+  (func (export "zp_plugin_close_v1") (param i64) (result i32) (i32.const 0))
+  (func (export "zp_alloc_v1") (param i32) (result i32) (i32.const 65536))
+  (func (export "zp_free_v1") (param i32 i32))
+  (@custom "note" "NOTE")
+)"#;
+
+/// A version of the plugin `own`.
+struct Version {
+    path: String,
+    sha256: String,
+}
+
+impl Version {
+    fn of(site: &Site, bytes: &[u8]) -> Self {
+        let new = write(&site.path().join("new.wasm"), bytes);
+        let sum = Command::new("sha256sum").arg(&new).output().expect("sha256sum").stdout;
+        let sha256 = String::from_utf8_lossy(&sum[..64]).into_owned();
+        let directory = site.path().join(&sha256);
+        fs::create_dir(&directory).expect("a directory");
+        Self { path: write(&directory.join("own.wasm"), bytes).display().to_string(), sha256 }
+    }
+
+    /// [`HOOKS`] with a word replaced.
+    fn with(site: &Site, word: &str, by: &str) -> Self {
+        let text = HOOKS.replace(word, by).replace("CAPS", r"\00").replace("TRAP", "-1");
+        Self::of(site, &wat::parse_str(text).expect("a module"))
+    }
+
+    fn new(site: &Site, note: &str) -> Self {
+        Self::with(site, "NOTE", note)
+    }
+
+    /// Where a node has this version.
+    fn kept(&self, site: &Site, node: usize, extension: &str) -> PathBuf {
+        let directory = site.path().join(&site.nodes[node].name).join("plugins/deployed");
+        fs::create_dir_all(&directory).expect("a directory");
+        directory.join(format!("{}.{extension}", self.sha256))
+    }
+}
+
+/// Nodes that allow deploys, and their configured version. None runs yet.
+fn prepare(nodes: usize) -> (Site, Version) {
+    let mut site = Site::new(nodes, false);
+    let configured = Version::new(&site, "configured");
+    for node in &mut site.nodes {
+        let more = ["--partition-bits", "4", "--plugin", &configured.path, "--allow-deploy", "own"];
+        node.more = more.map(Into::into).into();
+    }
+    (site, configured)
+}
+
+fn found(site: &mut Site) {
+    site.found();
+    site.wait_calm();
+}
+
+fn deploy(site: &Site, version: &Version) -> Ended {
+    site.run(0, &["plugin", "deploy", &version.path, "--json"])
+}
+
+fn states(ended: &Ended) -> Value {
+    let nodes = ended.json()["nodes"].as_array().expect("nodes").clone();
+    nodes.iter().map(|node| node["state"].clone()).collect()
+}
+
+fn listed(site: &Site, node: usize) -> Value {
+    let list = site.run(node, &["plugin", "list", "--json"]);
+    if list.status.success() { list.json()[0].clone() } else { Value::Null }
+}
+
+/// The hashes of the versions that the nodes run.
+fn running(site: &Site) -> Vec<Value> {
+    site.running().into_iter().map(|node| listed(site, node)["sha256"].clone()).collect()
+}
+
+#[track_caller]
+fn wait_all_run(site: &mut Site, version: &Version) {
+    site.until("all nodes run the version", |site| {
+        running(site).iter().all(|sha256| *sha256 == version.sha256).then_some(())
+    });
+}
+
+#[test]
+fn deploy_lasts_and_reaches_late_nodes() {
+    let (mut site, configured) = prepare(3);
+    let late = site.nodes.pop().expect("a node");
+    found(&mut site);
+    // As large as a module of Go.
+    let first = Version::new(&site, &"x".repeat(10 << 20));
+    let done = site.run(0, &["plugin", "deploy", &first.path]).code(0);
+    assert!(done.stdout.contains("in service on 2 of 2 nodes"), "{}", done.stdout);
+    done.reports(&["node a runs it", "node b runs it"]);
+    let list = site.run(1, &["plugin", "list"]).code(0).stdout;
+    assert!(list.contains(&format!("own: deployed, sha256 {}", first.sha256)), "{list}");
+    site.nodes.push(late);
+    site.start([2]);
+    wait_all_run(&mut site, &first);
+    site.wait_calm();
+
+    let second = Version::new(&site, "second");
+    let done = deploy(&site, &second).code(0).json();
+    assert_eq!(done["previous"], first.sha256);
+    assert_eq!(deploy(&site, &second).code(0).json(), done, "an unchanged file begins nothing");
+    let reload = site.run(0, &["plugin", "reload", "own", &configured.path]);
+    reload.code(1).reports(&["deployed version", "--undo own"]);
+    site.signal(0, Signal::HUP);
+
+    // A node without a majority has no log. Another one finds its module damaged.
+    assert!(site.end([1, 2], Signal::TERM));
+    assert_eq!(running(&site), [json!(second.sha256)]);
+    site.end([0], Signal::KILL);
+    fs::write(second.kept(&site, 1, "wasm"), b"\0asm\x01\0\0\0").expect("a file");
+    site.start([2]);
+    let alone = site.until("a list", |site| Some(listed(site, 2)).filter(Value::is_object));
+    assert_eq!((&alone["sha256"], &alone["deployed"]), (&json!(second.sha256), &json!(true)));
+    site.start([0, 1]);
+    wait_all_run(&mut site, &second);
+    assert!(site.nodes[1].log().contains("is damaged"));
+    site.wait_calm();
+
+    site.run(1, &["plugin", "deploy", "--undo", "own"]).code(0);
+    assert_eq!(running(&site), vec![json!(configured.sha256); 3]);
+    assert_eq!(listed(&site, 0)["deployed"], false);
+    site.until("the first version is removed", |site| {
+        site.all().all(|node| !first.kept(site, node, "wasm").exists()).then_some(())
+    });
+    site.run(0, &["plugin", "reload", "own", &second.path]).code(0);
+}
+
+#[test]
+fn one_refusal_rolls_all_back() {
+    let (mut site, configured) = prepare(3);
+    for node in &mut site.nodes[..2] {
+        node.more.extend(["--grant", "own:random"].map(Into::into));
+    }
+    found(&mut site);
+    let refused = |site: &Site, version: &Version, before: &Version, why: &str| {
+        let ended = deploy(site, version).code(1).reports(&["node c refuses", why]);
+        assert_eq!(states(&ended), json!(["returned", "returned", "refused"]));
+        assert_eq!(running(site), vec![json!(before.sha256); 3]);
+    };
+    let needy = Version::with(&site, "CAPS", r"\01");
+    refused(&site, &needy, &configured, "ZP-LOAD-005");
+
+    // The third node gets no upload, and must fetch the module onto a full disk.
+    let good = Version::new(&site, "good");
+    std::os::unix::fs::symlink("/dev/full", good.kept(&site, 2, "upload")).expect("a link");
+    refused(&site, &good, &configured, "No space left");
+    deploy(&site, &good).code(0);
+    refused(&site, &needy, &good, "ZP-LOAD-005");
+
+    // This version fails on probation, when a snapshot begins.
+    let weak = Version::with(&site, "TRAP", "0x140");
+    deploy(&site, &weak).code(0);
+    site.run(0, &["snapshot", "create"]).code(0);
+    wait_all_run(&mut site, &good);
+    site.until("the log has the failure", |site| {
+        site.nodes[0].log().contains("it failed on probation").then_some(())
+    });
+    deploy(&site, &weak).code(1).reports(&["quarantine"]);
+    assert_eq!(running(&site), vec![json!(good.sha256); 3]);
+
+    // A node that was down does not roll the others back.
+    assert!(site.end([2], Signal::TERM));
+    assert_eq!(states(&deploy(&site, &needy).code(0)), json!(["runs", "runs", "later"]));
+    site.start([2]);
+    site.until("the late node says why it is behind", |site| {
+        listed(site, 2)["deploy_error"].as_str()?.contains("ZP-LOAD-005").then_some(())
+    });
+    assert_eq!(running(&site), [&needy, &needy, &good].map(|version| json!(version.sha256)));
+    deploy(&site, &needy).code(1).reports(&["deployed already, but node c does not run it"]);
+}
+
+/// Begins a deploy that hangs in the turn of the third node, until that is killed.
+fn hang(site: &Site, version: &Version) -> (Process, PathBuf) {
+    let pipe = version.kept(site, 2, "upload");
+    mknodat(CWD, &pipe, FileType::Fifo, Mode::RUSR | Mode::WUSR, 0).expect("a pipe");
+    let command = site.spawn(&["plugin", "deploy", &version.path, "--at", &site.nodes[0].address]);
+    command.wait_for("node c loads it", LONG);
+    (command, pipe)
+}
+
+#[test]
+fn deploy_outlives_its_command_and_all_nodes() {
+    let (mut site, _) = prepare(3);
+    found(&mut site);
+    let [first, second] = ["first", "second"].map(|note| Version::new(&site, note));
+    let (command, pipe) = hang(&site, &first);
+    deploy(&site, &second).code(1).reports(&["is deploying another version of own"]);
+    site.end(site.all(), Signal::KILL);
+    fs::remove_file(pipe).expect("no pipe");
+    // The command finds another node in place of its own.
+    site.start([1, 2]);
+    command.wait(LONG).code(0);
+    site.start([0]);
+    wait_all_run(&mut site, &first);
+    site.wait_calm();
+
+    let (command, pipe) = hang(&site, &second);
+    command.signal(Signal::KILL);
+    site.end([2], Signal::KILL);
+    fs::remove_file(pipe).expect("no pipe");
+    assert_eq!(states(&deploy(&site, &second).code(0)), json!(["runs", "runs", "later"]));
+    site.start([2]);
+    wait_all_run(&mut site, &second);
+}
+
+#[test]
+fn configuration_of_each_node_rules() {
+    let (mut site, configured) = prepare(3);
+    let [pinned, other] = ["pinned", "other"].map(|note| Version::new(&site, note));
+    site.nodes[0].more.truncate(4);
+    site.nodes[1].more.truncate(2);
+    found(&mut site);
+    assert_eq!(states(&deploy(&site, &other).code(0)), json!(["not_allowed", "no_plugin", "runs"]));
+    assert_eq!(running(&site), [json!(configured.sha256), Value::Null, json!(other.sha256)]);
+    let native = Version::of(&site, b"\x7fELF\x02\x01\x01\0");
+    deploy(&site, &native).code(1).reports(&["native code is never deployed"]);
+    site.run(0, &["plugin", "deploy", "--undo", "none"]).code(1).reports(&["no version of"]);
+
+    let mut restart = |more: &[&str]| {
+        assert!(site.end([2], Signal::TERM));
+        site.nodes[2].more = more.iter().map(|&argument| argument.into()).collect();
+        site.start([2]);
+        site.wait_calm();
+        (listed(&site, 2)["sha256"].clone(), deploy(&site, &configured).code(1))
+    };
+    let pin = format!("own={}", pinned.sha256);
+    let (sha256, ended) =
+        restart(&["--plugin", &pinned.path, "--allow-deploy", "own", "--plugin-sha256", &pin]);
+    assert_eq!(sha256, pinned.sha256);
+    ended.reports(&["node c refuses", "ZP-LOAD-001"]);
+    let (sha256, ended) = restart(&["--plugin", &configured.path]);
+    assert_eq!(sha256, configured.sha256);
+    ended.reports(&["a does not allow it, b has no such plugin, c does not", "--allow-deploy own"]);
+}
+
+#[test]
+fn foreign_module_gets_no_grants_of_a_stock_one() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let [port] = free_ports();
+    let listen = format!("127.0.0.1:{port}");
+    let more = ["--listen", &listen, "--plugin", "gossip.wasm", "--allow-deploy", "gossip"];
+    let node = Host::start("a", &directory.path().join("a"), &[], &more);
+    let file = write(&directory.path().join("mine.wasm"), &static_module(1));
+    let ended = node.run(&["plugin", "deploy", &file.to_string_lossy(), "--name", "gossip"]);
+    ended.code(1).reports(&["node a refuses", "for no other module", "--grant gossip:"]);
+}
+
+#[test]
+fn plugins_are_listed_before_the_node_has_joined() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let [port] = free_ports();
+    let listen = format!("127.0.0.1:{port}");
+    let more = ["--listen", &listen, "--plugin", "static.wasm", "--expect", "3"];
+    let _node = Host::spawn("a", &directory.path().join("a"), &[], &more);
+    let list = eventually("the node lists its plugins", LONG, || {
+        Some(run(["plugin", "list", "--at", &listen], SOON)).filter(|list| list.status.success())
+    });
+    assert!(list.stdout.contains("discovery"), "{}", list.stdout);
+    run(["status", "--at", &listen], SOON).code(1);
+}

@@ -11,7 +11,7 @@ use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 use zepto_client::message::{ListedPlugin, PluginList, PluginStatus};
 
-use crate::cluster::{ClusterArgs, DECIDE_WITHIN};
+use crate::cluster::ClusterArgs;
 use zepto_console::failure::Failure;
 use zepto_console::format;
 use zepto_console::table::{Table, or_dash};
@@ -19,6 +19,9 @@ use zepto_console::table::{Table, or_dash};
 pub use check::{CheckArgs, check};
 pub use flags::PluginFlags;
 pub use trial::{TrialArgs, try_plugin};
+
+/// Time for a node to compile a large module and put it into service.
+const RELOAD_WITHIN: core::time::Duration = core::time::Duration::from_secs(120);
 
 /// Check, try, list and replace plugins
 #[derive(Args, Clone, Debug)]
@@ -86,7 +89,7 @@ pub async fn plugin(args: PluginArgs) -> Result<(), Failure> {
         PluginCommand::Deploy(args) => deploy::deploy(args).await,
         PluginCommand::List(cluster) => list(&cluster).await,
         PluginCommand::Reload(ReloadArgs { name, file, cluster }) => {
-            let client = cluster.client()?.within(DECIDE_WITHIN);
+            let client = cluster.client()?.within(RELOAD_WITHIN);
             let text =
                 cluster.explain("plugin reload", client.reload_plugin(&name, &file).await)?;
             cluster.print(&json!({"plugin": name, "version": text}), &format!("{name}: {text}"))

@@ -5,8 +5,10 @@ use crate::entry;
 use crate::testing::{activate, bootstrap, feed_position, intern};
 use proptest::prelude::*;
 use zepto_core::topology::deletions::{Deletion, Selector};
+use zepto_core::topology::deploys::{Answer, DeployChange, DeployStep, Module};
 use zepto_core::topology::jobs::{Plan, PlannedMove, Purpose, Role};
 use zepto_core::topology::journals::{Condition, JournalStep, Life, Offer, OfferedCopy};
+use zepto_core::topology::strategy::{Call, Change, Choice};
 use zepto_core::topology::{Applied, Command};
 use zepto_core::{Epoch, Incarnation, NodeId, PartitionId};
 
@@ -96,6 +98,42 @@ fn bytes_of_journals_and_deletions_are_stable() {
     assert_eq!(hex(&bytes), pinned.replace(' ', ""));
 }
 
+/// A deploy in each stage, and a strategy that has decided and is being called.
+fn with_plugins() -> Topology {
+    let mut topology = after(topology(), [Command::Upgrade { version: Version::PLUGINS }]);
+    let (node, module) = (NodeId(1), Some(Module { sha256: [0xab; 32] }));
+    let answers = [None, Some(Answer::Runs), Some(Answer::Refused), Some(Answer::NotAllowed)];
+    for (plugin, answer) in ["a", "b", "c", "d"].into_iter().zip(answers) {
+        let id = topology.placement.index + 1;
+        let answer =
+            answer.map(|answer| DeployChange::Answer { id, node, answer, why: "w".into() });
+        let steps =
+            [DeployChange::Begin { module, asked_by: "o".into() }].into_iter().chain(answer);
+        let step = |what| Command::Deploy(Box::new(DeployStep { plugin: plugin.into(), what }));
+        topology = after(topology, steps.map(step));
+    }
+    let call = Call { node, incarnation: Incarnation(1), sha256: "s".into() };
+    let choice = Choice { changed: 3, named: [(PartitionId(1), Role::Copy)].into() };
+    after(topology, [Change::Call(call), Change::Decided(choice)].map(Command::Strategy))
+}
+
+#[test]
+fn bytes_of_deploys_and_strategy_are_stable() {
+    let module = "ab".repeat(32);
+    let deploy = |head: &str, rest: &str| format!("{head} 01 {module} 00 016f {rest}");
+    let pinned = [
+        "04".to_owned(),
+        deploy("0161 08", "00 01 01 00"),
+        deploy("0162 09", "01 01 01 00"),
+        deploy("0163 0b", "02 0161 0177 01 01 03"),
+        deploy("0164 0d", "03 01 01 01"),
+        "01 01 01 0173 03 01 01 01".to_owned(),
+        "02 0178 0179".to_owned(),
+    ];
+    let bytes = hex(&encode(&with_plugins()).unwrap());
+    assert!(bytes.ends_with(&pinned.concat().replace(' ', "")), "{bytes}");
+}
+
 #[test]
 fn new_cluster_keeps_its_open_copies_and_first_id() {
     let found = Command::CreateCluster { cluster: 0xC1, bits: 4, copies: 0 };
@@ -118,6 +156,7 @@ fn decoding_returns_encoded_topology() {
         (2, with_job(upgraded(topology()))),
         (2, with_return(topology())),
         (2, with_journal()),
+        (2, with_plugins()),
     ];
     for (format, topology) in topologies {
         let bytes = encode(&topology).unwrap();
@@ -127,6 +166,7 @@ fn decoding_returns_encoded_topology() {
         assert_eq!(back.placement, topology.placement);
         assert_eq!((&back.feeds, back.balancing), (&topology.feeds, topology.balancing));
         assert_eq!((&back.jobs, back.placed), (&topology.jobs, topology.placed));
+        assert_eq!((&back.deploys, &back.strategy), (&topology.deploys, &topology.strategy));
         assert_eq!(back.symbols.len(), topology.symbols.len());
         assert!(
             (0..back.symbols.len()).all(|id| back.symbols.name(id) == topology.symbols.name(id))

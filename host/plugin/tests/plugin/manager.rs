@@ -329,6 +329,30 @@ async fn crash_on_probation_is_rolled_back() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn way_back_has_neither_quarantine_nor_probation() {
+    let Some(target) = sandboxed() else { return };
+    let case = Case::new(target, QUICK).await;
+    let go_back = async |defines: &[&str]| {
+        let ((reply, answer), file) = (oneshot::channel(), variant(target, defines));
+        let sha256 = file.sha256.to_string();
+        case.handle.commands.send(Command::GoBack(Box::new(file), reply)).await.ok().unwrap();
+        timeout(DEADLINE, answer).await.unwrap().unwrap().unwrap();
+        assert_eq!((case.report().sha256, case.report().state), (sha256, State::Running));
+    };
+    case.reload(&["NODES=3"]).await.unwrap();
+    go_back(&[]).await;
+    // The version that was left is not in quarantine until it fails.
+    case.reload(&["NODES=3"]).await.unwrap();
+    case.send_event(0xA01).await;
+    case.wait_report(|report| report.rollbacks == 2).await;
+    go_back(&["NODES=3"]).await;
+    case.send_event(0xA01).await;
+    let report = case.wait_report(|report| report.restarts == 1).await;
+    assert_eq!(report.rollbacks, 2);
+    case.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn rolled_back_version_can_bind_again() {
     let Some(target) = sandboxed() else { return };
     let grants = ["udp=bind 127.0.0.1:0 peers 127.0.0.1/32"];

@@ -507,8 +507,11 @@ impl Response {
     }
 
     /// Like [`decode`], but compiled in this crate.
+    ///
+    /// # Errors
+    /// As for [`decode`].
     #[inline(never)]
-    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, MessageError> {
+    pub fn decode(bytes: &[u8]) -> Result<Self, MessageError> {
         decode(bytes)
     }
 }
