@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Builds zepto as it is shipped and puts it under a prefix: the program, and libzepto with its
+# Builds zepto as it is shipped and puts it under a prefix: the program, libzepto with its
 # headers, and the manual; the debug symbols lie beside the program and the library.
 #   host/install.sh [--prefix DIR] [--from TARGET_DIR]
 # The default prefix is /usr/local. With --from, it installs what was built there, such as
@@ -23,4 +23,8 @@ program=${DESTDIR:-}$prefix/bin/zepto-host
 install -D -m 755 "$from/zepto-host" "$program"
 host/symbols.sh "$program"
 host/capi/install.sh --prefix "$prefix" --from "$from"
-install -D -m 644 -t "${DESTDIR:-}$prefix/share/doc/zepto" docs/*.md
+# The pages keep their folders, so that the links between them work.
+for page in README.md docs/*.md plugins/*/README.md; do
+    case $page in plugins/templates/* | plugins/examples/*) continue ;; esac
+    install -D -m 644 "$page" "${DESTDIR:-}$prefix/share/doc/zepto/$page"
+done

@@ -10,10 +10,6 @@ use std::process::Command;
 #[track_caller]
 fn succeeds(command: &mut Command) -> String {
     let output = command.output().expect("a program");
-    assert!(
-        output.status.success(),
-        "{command:?}: {}",
-        String::from_utf8_lossy(&output.stderr)
-    );
+    assert!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&output.stderr));
     String::from_utf8(output.stdout).expect("a text")
 }

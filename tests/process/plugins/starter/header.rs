@@ -60,9 +60,7 @@ fn top() -> PathBuf {
 
 fn compiler(program: &str) -> Command {
     let mut command = Command::new(program);
-    command
-        .args(["-Wall", "-Wextra", "-Wpedantic", "-Werror", "-I"])
-        .arg(top().join("include"));
+    command.args(["-Wall", "-Wextra", "-Wpedantic", "-Werror", "-I"]).arg(top().join("include"));
     command
 }
 
@@ -70,16 +68,12 @@ fn compiler(program: &str) -> Command {
 fn helpers_compile_for_every_version() {
     let _watchdog = Watchdog::new(LONG);
     let header = fs::read_to_string(top().join("include/zepto_plugin.h")).expect("the header");
-    let newest = header
-        .lines()
-        .find_map(|line| line.strip_prefix("#define ZP_ABI_MINOR "));
+    let newest = header.lines().find_map(|line| line.strip_prefix("#define ZP_ABI_MINOR "));
     for minor in 0..=newest.expect("a version").parse::<u32>().expect("a number") {
         for (program, language, standard) in [("cc", "c", "-std=c11"), ("c++", "c++", "-std=c++17")]
         {
             let mut command = compiler(program);
-            command
-                .arg(format!("-DZP_TARGET_MINOR={minor}"))
-                .args([standard, "-x", language]);
+            command.arg(format!("-DZP_TARGET_MINOR={minor}")).args([standard, "-x", language]);
             succeeds(command.args(["-fsyntax-only", "-include", "zepto_plugin.h", "/dev/null"]));
         }
     }
@@ -91,12 +85,7 @@ fn random_value(rng: &mut Rng, depth: u64) -> (String, Vec<String>) {
     let (mut parts, mut path) = (Vec::new(), Vec::new());
     let text = match rng.below(if depth == 0 { 2 } else { 5 }) {
         0 => (*rng.pick(&SCALARS)).to_owned(),
-        1 => format!(
-            "\"{}\"",
-            (0..rng.below(4))
-                .map(|_| *rng.pick(&PIECES))
-                .collect::<String>()
-        ),
+        1 => format!("\"{}\"", (0..rng.below(4)).map(|_| *rng.pick(&PIECES)).collect::<String>()),
         kind => {
             for index in 0..rng.below(4) {
                 let ((inner, below), (key, spelled)) =
@@ -114,11 +103,7 @@ fn random_value(rng: &mut Rng, depth: u64) -> (String, Vec<String>) {
                 parts.push(part);
             }
             let inner = parts.join(",") + space(rng);
-            if kind == 2 {
-                format!("[{inner}]")
-            } else {
-                format!("{{{inner}}}")
-            }
+            if kind == 2 { format!("[{inner}]") } else { format!("{{{inner}}}") }
         }
     };
     (format!("{}{text}{}", space(rng), space(rng)), path)
@@ -172,31 +157,17 @@ fn unhex(text: &str) -> Vec<u8> {
 fn check(line: &str, expected: &Result<Value, &str>, case: &str) {
     let fields: Vec<&str> = line.split(' ').collect();
     let read = |at: usize| {
-        if fields[at] == "0" {
-            Ok(fields[at + 1])
-        } else {
-            Err(fields[at])
-        }
+        if fields[at] == "0" { Ok(fields[at + 1]) } else { Err(fields[at]) }
     };
     let parse = |hex: &&str| serde_json::from_slice::<Value>(&unhex(hex)).ok();
-    let (value, other) = (
-        expected.as_ref().ok(),
-        *expected.as_ref().err().unwrap_or(&INVALID),
-    );
-    let text = value
-        .and_then(Value::as_str)
-        .map(|text| text.as_bytes().to_vec());
+    let (value, other) = (expected.as_ref().ok(), *expected.as_ref().err().unwrap_or(&INVALID));
+    let text = value.and_then(Value::as_str).map(|text| text.as_bytes().to_vec());
     assert_eq!(read(0).map(unhex), text.ok_or(other), "{case}");
     // For serde_json, -0 is a fraction.
     let zero = (value.is_some() && unhex(fields[6]).trim_ascii() == b"-0").then_some(0);
-    let number = value
-        .and_then(Value::as_i64)
-        .or(zero)
-        .map(|number| number.to_string());
+    let number = value.and_then(Value::as_i64).or(zero).map(|number| number.to_string());
     assert_eq!(read(2), number.as_deref().ok_or(other), "{case}");
-    let flag = value
-        .and_then(Value::as_bool)
-        .map(|flag| if flag { "1" } else { "0" });
+    let flag = value.and_then(Value::as_bool).map(|flag| if flag { "1" } else { "0" });
     assert_eq!(read(4), flag.ok_or(other), "{case}");
     assert_eq!(parse(&fields[6]).as_ref(), value, "{case}");
     let elements = match expected {
@@ -204,28 +175,17 @@ fn check(line: &str, expected: &Result<Value, &str>, case: &str) {
         Err(NOT_FOUND) => Vec::new(),
         _ => vec![None],
     };
-    assert_eq!(
-        fields[7..].iter().map(parse).collect::<Vec<_>>(),
-        elements,
-        "{case}"
-    );
+    assert_eq!(fields[7..].iter().map(parse).collect::<Vec<_>>(), elements, "{case}");
 }
 
 #[test]
 fn json_helpers_agree_with_serde_json() {
     let _watchdog = Watchdog::new(LONG);
     let directory = tempfile::tempdir().expect("a directory");
-    let (program, input) = (
-        directory.path().join("json"),
-        directory.path().join("cases"),
-    );
+    let (program, input) = (directory.path().join("json"), directory.path().join("cases"));
     let build = |flags: &[&str]| {
         let mut command = compiler("cc");
-        command
-            .args(["-std=c11", "-g"])
-            .args(flags)
-            .arg("-o")
-            .arg(&program);
+        command.args(["-std=c11", "-g"]).args(flags).arg("-o").arg(&program);
         command.arg(top().join("tests/process/plugins/starter/json.c"));
         command
     };
@@ -235,9 +195,7 @@ fn json_helpers_agree_with_serde_json() {
         skipped("the JSON helpers of the plugin header with sanitizers: cc has none");
     }
     let cases: Vec<_> = (0..CASES).map(case).collect();
-    let pieces = cases
-        .iter()
-        .flat_map(|(path, document)| [path.as_bytes(), document]);
+    let pieces = cases.iter().flat_map(|(path, document)| [path.as_bytes(), document]);
     let framed = pieces.flat_map(|piece| [&(piece.len() as u32).to_le_bytes(), piece].concat());
     fs::write(&input, framed.collect::<Vec<u8>>()).expect("a file");
     let lines = succeeds(Command::new(&program).stdin(File::open(&input).expect("a file")));
@@ -254,16 +212,9 @@ fn json_helpers_agree_with_serde_json() {
             continue;
         }
         let expected = expected(path, document);
-        check(
-            line,
-            &expected,
-            &format!("seed {seed}: {path:?} in {text:?}"),
-        );
+        check(line, &expected, &format!("seed {seed}: {path:?} in {text:?}"));
         found += u64::from(expected.is_ok());
         refused += u64::from(expected == Err(INVALID));
     }
-    assert!(
-        found > CASES / 4 && refused > CASES / 4,
-        "{found} found, {refused} refused"
-    );
+    assert!(found > CASES / 4 && refused > CASES / 4, "{found} found, {refused} refused");
 }

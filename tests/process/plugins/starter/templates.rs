@@ -26,14 +26,7 @@ fn new(directory: &Path, kind: &str, language: &str) -> Ended {
 
 /// Starts a trial of a plugin.
 fn start(file: &Path, config: &str, more: &[&str]) -> Process {
-    let mut command = zepto_host([
-        "plugin",
-        "try",
-        "--allow-native",
-        "--json",
-        "--config",
-        config,
-    ]);
+    let mut command = zepto_host(["plugin", "try", "--allow-native", "--json", "--config", config]);
     command.args(["--limit", "event=10s"]).args(more).arg(file);
     Process::spawn(command)
 }
@@ -51,43 +44,26 @@ fn with_server(file: &Path, method: &str, status: u16, answer: &str) -> (Ended, 
         server.accept().ok()
     });
     let mut reader = BufReader::new(&stream);
-    let lines = reader
-        .by_ref()
-        .lines()
-        .map(|line| line.expect("a line").to_lowercase());
+    let lines = reader.by_ref().lines().map(|line| line.expect("a line").to_lowercase());
     let head: Vec<String> = lines.take_while(|line| !line.is_empty()).collect();
     assert_eq!(head[0], format!("{} /x http/1.1", method.to_lowercase()));
-    let length = head
-        .iter()
-        .find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
+    let length = head.iter().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
     let mut body = String::new();
-    reader
-        .take(length.unwrap_or(0))
-        .read_to_string(&mut body)
-        .expect("a body");
+    reader.take(length.unwrap_or(0)).read_to_string(&mut body).expect("a body");
     let length = answer.len();
-    write!(
-        &stream,
-        "HTTP/1.1 {status} X\r\ncontent-length: {length}\r\n\r\n{answer}"
-    )
-    .expect("an answer");
+    write!(&stream, "HTTP/1.1 {status} X\r\ncontent-length: {length}\r\n\r\n{answer}")
+        .expect("an answer");
     (trial.wait(LONG), body)
 }
 
 /// The values of a key in a list of objects.
 fn column(rows: &Value, key: &str) -> Value {
-    rows.as_array()
-        .expect("a list")
-        .iter()
-        .map(|row| row[key].clone())
-        .collect()
+    rows.as_array().expect("a list").iter().map(|row| row[key].clone()).collect()
 }
 
 /// Checks a plugin with its own configuration.
 fn works(kind: &str, folder: &Path, file: &Path) {
-    let checked = run(["plugin", "check", "--json", &file.to_string_lossy()], LONG)
-        .code(0)
-        .json();
+    let checked = run(["plugin", "check", "--json", &file.to_string_lossy()], LONG).code(0).json();
     assert_eq!(checked["name"], FOLDER.1);
     let config = format!("@{}", folder.join("config.json").display());
     let found = start(file, &config, &[]).wait(LONG).code(0).json();
@@ -101,10 +77,7 @@ fn works(kind: &str, folder: &Path, file: &Path) {
         "strategy" => {
             assert_eq!(column(&found["moves"], "partition"), json!([0, 1]));
             assert_eq!(column(&found["moves"], "to"), json!(["b", "b"]));
-            assert_eq!(
-                (&found["rest"], &found["ask_again_s"]),
-                (&json!("balanced"), &json!(60))
-            );
+            assert_eq!((&found["rest"], &found["ask_again_s"]), (&json!("balanced"), &json!(60)));
         }
         // Whether it is a busy hour depends on the time of the test.
         _ => assert_eq!(found["events"][0]["event"], "begin"),
@@ -119,47 +92,25 @@ fn follows_configuration(kind: &str, file: &Path) {
             let list = json!({"nodes": [{"id": "c", "host": "fd00::3", "port": 9}]}).to_string();
             let found = with_server(file, "GET", 200, &list).0.code(0).json();
             assert_eq!(column(&found["nodes"], "address"), json!(["[fd00::3]:9"]));
-            tried(json!({"nodes": [{"id": "a"}]}))
-                .code(1)
-                .reports(&["id, host and port"]);
+            tried(json!({"nodes": [{"id": "a"}]})).code(1).reports(&["id, host and port"]);
         }
         "strategy" => {
-            let found = tried(json!({"node": "a", "symbols": ["NQ", "new", "NQ"]}))
-                .code(0)
-                .json();
-            assert_eq!(
-                (&found["moves"], &found["stays"]),
-                (&json!([]), &json!([1]))
-            );
-            tried(json!({"node": "a", "symbols": "ES"}))
-                .code(1)
-                .reports(&["a list of names"]);
+            let found = tried(json!({"node": "a", "symbols": ["NQ", "new", "NQ"]})).code(0).json();
+            assert_eq!((&found["moves"], &found["stays"]), (&json!([]), &json!([1])));
+            tried(json!({"node": "a", "symbols": "ES"})).code(1).reports(&["a list of names"]);
         }
         _ => {
-            let found = tried(json!({"busy": {"from_hour": 0, "until_hour": 24}}))
-                .code(0)
-                .json();
+            let found = tried(json!({"busy": {"from_hour": 0, "until_hour": 24}})).code(0).json();
             assert_eq!(
                 column(&found["events"], "event"),
                 json!(["begin", "abort", "delete", "restore"])
             );
             let again_ns = found["events"][0]["again_ns"].as_u64().expect("a time");
-            assert!(
-                again_ns > 0 && again_ns.is_multiple_of(86_400_000_000_000),
-                "{found}"
-            );
+            assert!(again_ns > 0 && again_ns.is_multiple_of(86_400_000_000_000), "{found}");
             let (ended, body) = with_server(file, "POST", 200, "");
-            assert!(
-                body.starts_with("file:///") && body.ends_with("-made-up"),
-                "{body}"
-            );
-            ended
-                .code(0)
-                .reports(&[&body, "the server has the message"]);
-            with_server(file, "POST", 500, "")
-                .0
-                .code(1)
-                .reports(&["commit: the server did not"]);
+            assert!(body.starts_with("file:///") && body.ends_with("-made-up"), "{body}");
+            ended.code(0).reports(&[&body, "the server has the message"]);
+            with_server(file, "POST", 500, "").0.code(1).reports(&["commit: the server did not"]);
         }
     }
 }
@@ -168,29 +119,16 @@ fn builds_with_make(language: &str, has_wasm: bool) {
     let _watchdog = Watchdog::new(3 * LONG);
     let directory = tempfile::tempdir().expect("a directory");
     if !has_wasm {
-        skipped(&format!(
-            "new plugins in {language} for Wasm: its toolchain is not installed"
-        ));
+        skipped(&format!("new plugins in {language} for Wasm: its toolchain is not installed"));
     }
     for kind in KINDS {
         let folder = directory.path().join(kind).join(FOLDER.0);
         new(&folder, kind, language).code(0);
-        for ending in if has_wasm {
-            &["so", "wasm"][..]
-        } else {
-            &["so"]
-        } {
+        for ending in if has_wasm { &["so", "wasm"][..] } else { &["so"] } {
             let file = format!("{}.{ending}", FOLDER.1);
-            let output = Command::new("make")
-                .arg(&file)
-                .current_dir(&folder)
-                .output()
-                .expect("make");
-            assert_eq!(
-                String::from_utf8_lossy(&output.stderr),
-                "",
-                "{kind}: {file}"
-            );
+            let output =
+                Command::new("make").arg(&file).current_dir(&folder).output().expect("make");
+            assert_eq!(String::from_utf8_lossy(&output.stderr), "", "{kind}: {file}");
             works(kind, &folder, &folder.join(file));
         }
         follows_configuration(kind, &folder.join(format!("{}.so", FOLDER.1)));
@@ -205,19 +143,8 @@ fn new_plugins_in_c_work() {
 
 #[test]
 fn new_plugins_in_cpp_work() {
-    let empty = [
-        "-x",
-        "c++",
-        "/dev/null",
-        "-o",
-        "/dev/null",
-        "-mexec-model=reactor",
-    ];
-    let arguments = [
-        &["--target=wasm32-wasi", "-include", "stdlib.h"][..],
-        &empty,
-    ]
-    .concat();
+    let empty = ["-x", "c++", "/dev/null", "-o", "/dev/null", "-mexec-model=reactor"];
+    let arguments = [&["--target=wasm32-wasi", "-include", "stdlib.h"][..], &empty].concat();
     builds_with_make("cpp", system::works("clang++", &arguments));
 }
 
@@ -231,16 +158,10 @@ fn wasm_environment(sysroot: &Path) -> Option<Vec<(&'static str, String)>> {
         return Some(Vec::new());
     }
     let built = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("../wasm/{WASM}/wasm/deps"));
-    let mut libraries: Vec<PathBuf> = fs::read_dir(built)
-        .ok()?
-        .map(|entry| entry.expect("an entry").path())
-        .collect();
+    let mut libraries: Vec<PathBuf> =
+        fs::read_dir(built).ok()?.map(|entry| entry.expect("an entry").path()).collect();
     libraries.retain(|path| path.extension().is_some_and(|ending| ending == "rlib"));
-    libraries.sort_by_key(|path| {
-        path.metadata()
-            .and_then(|file| file.modified())
-            .expect("a time")
-    });
+    libraries.sort_by_key(|path| path.metadata().and_then(|file| file.modified()).expect("a time"));
     let folder = sysroot.join(format!("lib/rustlib/{WASM}/lib"));
     fs::create_dir_all(&folder).expect("a directory");
     // The compiler finds these by their names, so those of earlier builds must stay out.
@@ -248,9 +169,7 @@ fn wasm_environment(sysroot: &Path) -> Option<Vec<(&'static str, String)>> {
         .map(|name| (format!("lib{name}-"), false));
     for library in libraries.iter().rev() {
         let name = library.file_name().expect("a name").to_string_lossy();
-        let named = by_name
-            .iter_mut()
-            .find(|(start, _)| name.starts_with(start));
+        let named = by_name.iter_mut().find(|(start, _)| name.starts_with(start));
         if named.is_some_and(|(_, is_there)| std::mem::replace(is_there, true)) {
             continue;
         }
@@ -263,14 +182,8 @@ fn wasm_environment(sysroot: &Path) -> Option<Vec<(&'static str, String)>> {
     by_name.iter().all(|(_, is_there)| *is_there).then(|| {
         vec![
             ("RUSTC", "/usr/bin/rustc".into()),
-            (
-                "CARGO_ENCODED_RUSTFLAGS",
-                format!("--sysroot={}", sysroot.display()),
-            ),
-            (
-                "CARGO_TARGET_WASM32_UNKNOWN_UNKNOWN_LINKER",
-                linker.display().to_string(),
-            ),
+            ("CARGO_ENCODED_RUSTFLAGS", format!("--sysroot={}", sysroot.display())),
+            ("CARGO_TARGET_WASM32_UNKNOWN_UNKNOWN_LINKER", linker.display().to_string()),
         ]
     })
 }
@@ -289,16 +202,9 @@ fn new_plugins_in_rust_work() {
     new(&folder, KINDS[0], "rust").code(0);
     let build = |arguments: &[&str], environment: &[(&str, String)]| {
         let mut command = Command::new(env!("CARGO"));
-        command
-            .args(["build", "--offline", "--quiet", "--target-dir", "target"])
-            .args(arguments);
-        command
-            .env("CARGO_PROFILE_DEV_DEBUG", "false")
-            .env("CARGO_INCREMENTAL", "0");
-        let output = command
-            .envs(environment.iter().cloned())
-            .current_dir(&folder)
-            .output();
+        command.args(["build", "--offline", "--quiet", "--target-dir", "target"]).args(arguments);
+        command.env("CARGO_PROFILE_DEV_DEBUG", "false").env("CARGO_INCREMENTAL", "0");
+        let output = command.envs(environment.iter().cloned()).current_dir(&folder).output();
         assert_eq!(String::from_utf8_lossy(&output.expect("cargo").stderr), "");
     };
     for kind in KINDS {
@@ -316,11 +222,7 @@ fn new_plugins_in_rust_work() {
             continue;
         };
         build(&["--release", "--target", WASM], environment);
-        works(
-            kind,
-            &own,
-            &folder.join(format!("target/{WASM}/release/{library}.wasm")),
-        );
+        works(kind, &own, &folder.join(format!("target/{WASM}/release/{library}.wasm")));
     }
 }
 
@@ -329,27 +231,16 @@ fn new_plugin_needs_an_empty_folder() {
     let directory = tempfile::tempdir().expect("a directory");
     let mine = directory.path().join(".mine");
     fs::write(&mine, "kept").expect("a file");
-    new(directory.path(), "hook", "c")
-        .code(1)
-        .reports(&["is not empty"]);
-    new(&mine, "hook", "c")
-        .code(1)
-        .reports(&["plugin new", ".mine"]);
-    new(&directory.path().join("x"), "sink", "c")
-        .code(2)
-        .reports(&["discovery, strategy, hook"]);
+    new(directory.path(), "hook", "c").code(1).reports(&["is not empty"]);
+    new(&mine, "hook", "c").code(1).reports(&["plugin new", ".mine"]);
+    new(&directory.path().join("x"), "sink", "c").code(2).reports(&["discovery, strategy, hook"]);
     assert_eq!(system::entries(directory.path()), [".mine"]);
 
-    let folder = directory
-        .path()
-        .join(std::ffi::OsStr::from_bytes(b"Empty\xff\nFolder"));
+    let folder = directory.path().join(std::ffi::OsStr::from_bytes(b"Empty\xff\nFolder"));
     fs::create_dir(&folder).expect("a directory");
     let mut here = zepto_host(["plugin", "new", ".", "--kind", "hook", "--lang", "c++"]);
     here.current_dir(&folder);
     Process::spawn(here).wait(SOON).code(0);
     let readme = fs::read_to_string(folder.join("README.md")).expect("a README");
-    assert!(
-        readme.contains("plugin try empty-folder.wasm --config @config.json"),
-        "{readme}"
-    );
+    assert!(readme.contains("plugin try empty-folder.wasm --config @config.json"), "{readme}");
 }

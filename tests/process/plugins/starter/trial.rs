@@ -29,27 +29,17 @@ fn strategy_is_asked_about_an_example_or_a_file() {
     );
     let cluster = json!({"nodes": [{"id": "x", "used_bytes": 20}, {"id": "y"}],
         "partitions": [{"id": 7, "owner": "x", "bytes": 10}, {"id": 8, "owner": "x", "bytes": 10}]});
-    let event = write(
-        &directory.path().join("plan.json"),
-        cluster.to_string().as_bytes(),
-    );
-    let plan = tried(&[&strategy[..], &["--event", text(&event), "--json"]].concat())
-        .code(0)
-        .json();
+    let event = write(&directory.path().join("plan.json"), cluster.to_string().as_bytes());
+    let plan =
+        tried(&[&strategy[..], &["--event", text(&event), "--json"]].concat()).code(0).json();
     assert_eq!(plan["moves"][0]["to"], "y", "{plan}");
     for key in ["why", "parallel", "ask_again_s", "micros", "rest", "stays"] {
         assert!(!plan[key].is_null(), "{key}: {plan}");
     }
-    tried(&["static.wasm", "--event", text(&event)])
-        .code(1)
-        .reports(&["not a migration strategy"]);
+    tried(&["static.wasm", "--event", text(&event)]).code(1).reports(&["not a migration strategy"]);
     write(&event, b"{\"nodes\": 1}");
-    tried(&["static.wasm", "--event", text(&event)])
-        .code(1)
-        .reports(&["has an example"]);
-    tried(&["static.wasm", "--config", "{"])
-        .code(1)
-        .reports(&["--config is not JSON"]);
+    tried(&["static.wasm", "--event", text(&event)]).code(1).reports(&["has an example"]);
+    tried(&["static.wasm", "--config", "{"]).code(1).reports(&["--config is not JSON"]);
     tried(&["static.wasm", "--snapshot", text(directory.path())])
         .code(1)
         .reports(&["manifest.json"]);
@@ -62,29 +52,16 @@ fn hook_is_told_about_a_real_snapshot() {
     let node = Host::start("a", &directory.path().join("a"), &[], &["--copies", "1"]);
     let made = data::make(directory.path(), 100);
     run(["feed", text(&made.file), "--to", &node.address], SOON).code(0);
-    node.run(&["snapshot", "create", "--label", "quarantine"])
-        .code(0);
+    node.run(&["snapshot", "create", "--label", "quarantine"]).code(0);
     let base = directory.path().join("a/snapshots");
     let names = system::entries(&base);
-    let snapshot = base.join(
-        names
-            .iter()
-            .find(|name| name.ends_with("quarantine"))
-            .expect("a snapshot"),
-    );
+    let snapshot =
+        base.join(names.iter().find(|name| name.ends_with("quarantine")).expect("a snapshot"));
     node.kill();
-    let arguments = [
-        "snapshot-veto.wasm",
-        "--limit",
-        "event=10s",
-        "--snapshot",
-        text(&snapshot),
-    ];
+    let arguments = ["snapshot-veto.wasm", "--limit", "event=10s", "--snapshot", text(&snapshot)];
     let shown = tried(&arguments).code(0).stdout;
-    let rows: Vec<Vec<&str>> = shown
-        .lines()
-        .map(|line| line.split_whitespace().take(2).collect())
-        .collect();
+    let rows: Vec<Vec<&str>> =
+        shown.lines().map(|line| line.split_whitespace().take(2).collect()).collect();
     let expected = [
         ["begin", "ok"],
         ["prepared", "ok"],
@@ -103,9 +80,7 @@ fn fault_ends_the_trial() {
     let directory = tempfile::tempdir().expect("a directory");
     let module = wat::parse_str(ENDLESS).expect("a module");
     let file = write(&directory.path().join("endless.wasm"), &module);
-    tried(&[text(&file), "--wait", "1h"])
-        .code(1)
-        .reports(&["it has failed"]);
+    tried(&[text(&file), "--wait", "1h"]).code(1).reports(&["it has failed"]);
 }
 
 #[test]
@@ -113,14 +88,10 @@ fn interrupted_trial_leaves_nothing() {
     let _watchdog = Watchdog::new(LONG);
     let directory = tempfile::tempdir().expect("a directory");
     let mut command = zepto_host(["plugin", "try", "static.wasm", "--wait", "1h"]);
-    command
-        .args(["--limit", "event=10s", "--log", "info"])
-        .env("TMPDIR", directory.path());
+    command.args(["--limit", "event=10s", "--log", "info"]).env("TMPDIR", directory.path());
     let trial = Process::spawn(command);
     trial.wait_for("opened", LONG);
-    eventually("its directory", SOON, || {
-        system::entries(directory.path()).pop()
-    });
+    eventually("its directory", SOON, || system::entries(directory.path()).pop());
     trial.signal(Signal::INT);
     trial.wait(SOON).code(130);
     assert_eq!(system::entries(directory.path()), [""; 0]);

@@ -114,10 +114,7 @@ impl Cluster {
         let text = std::fs::read_to_string(path);
         let text = text.map_err(|error| format!("{}: {error}", path.display()))?;
         serde_json::from_str(&text).map_err(|error| {
-            format!(
-                "{}: {error}; `plugin try --help` has an example",
-                path.display()
-            )
+            format!("{}: {error}; `plugin try --help` has an example", path.display())
         })
     }
 
@@ -138,8 +135,7 @@ impl Cluster {
     pub fn request(&self) -> Result<(PlanRequest<'_>, Details<'_>), String> {
         let index = |name: &String| {
             let at = self.nodes.iter().position(|node| node.id == *name);
-            at.map(|at| at as u32)
-                .ok_or_else(|| format!("there is no node {name:?} in the event"))
+            at.map(|at| at as u32).ok_or_else(|| format!("there is no node {name:?} in the event"))
         };
         let (mut partitions, mut more) = (Vec::new(), Vec::new());
         for part in &self.partitions {
@@ -153,12 +149,7 @@ impl Cluster {
                 owner,
                 flags: pinned | moving,
             });
-            let copies = part.copies.iter().map(|name| {
-                Ok(Copy {
-                    node: index(name)?,
-                    flags: 0,
-                })
-            });
+            let copies = part.copies.iter().map(|name| Ok(Copy { node: index(name)?, flags: 0 }));
             let symbols = part.symbols.iter();
             more.push(PartitionDetails {
                 copies: copies.collect::<Result<_, String>>()?,
@@ -185,14 +176,7 @@ impl Cluster {
             nodes: nodes.map(load_of).collect(),
             partitions,
         };
-        Ok((
-            request,
-            Details {
-                partitions: more,
-                window_ms: 1000,
-                ..Details::default()
-            },
-        ))
+        Ok((request, Details { partitions: more, window_ms: 1000, ..Details::default() }))
     }
 }
 

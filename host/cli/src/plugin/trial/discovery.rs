@@ -15,17 +15,12 @@ use zepto_console::table::{Table, or_dash};
 const ANSWER_WITHIN: Duration = Duration::from_secs(10);
 
 fn has_answered(report: &Report) -> bool {
-    report
-        .discovery
-        .as_ref()
-        .is_some_and(|found| found.answered.is_some() || found.held.is_some())
+    report.discovery.as_ref().is_some_and(|found| found.answered.is_some() || found.held.is_some())
 }
 
 pub(super) async fn run(running: &Running, wait: Option<Duration>) -> Result<Shown, String> {
     let time = wait.unwrap_or(ANSWER_WITHIN);
-    running
-        .within(time, |report| wait.is_none() && has_answered(report))
-        .await?;
+    running.within(time, |report| wait.is_none() && has_answered(report)).await?;
     running.settled().await?;
     let report = running.report();
     if !has_answered(&report) {
@@ -33,29 +28,19 @@ pub(super) async fn run(running: &Running, wait: Option<Duration>) -> Result<Sho
             "" => "--wait gives it more time".to_owned(),
             error => format!("its last error: {error}"),
         };
-        return Err(format!(
-            "it has not answered within {}; {why}",
-            format::seconds(time)
-        ));
+        return Err(format!("it has not answered within {}; {why}", format::seconds(time)));
     }
     let nodes = running.handle.nodes.borrow().clone();
     let table = Table::of(nodes.iter())
         .left("ID", |node| node.id.clone())
         .left("ADDRESS", |node| node.address())
         .left("ZONE", |node| or_dash(node.zone()));
-    let mut text = if nodes.is_empty() {
-        String::new()
-    } else {
-        table.text()
-    };
+    let mut text = if nodes.is_empty() { String::new() } else { table.text() };
     text += &format!(
         "{}; a node would accept the answer\n",
         format::counted(nodes.len() as u64, "node")
     );
-    let held = report
-        .discovery
-        .and_then(|found| found.held)
-        .map(|(removes, ..)| removes);
+    let held = report.discovery.and_then(|found| found.held).map(|(removes, ..)| removes);
     if let Some(removes) = held {
         text += &format!("it would hold back a later answer, which removes {removes} of them\n");
     }
@@ -64,7 +49,8 @@ pub(super) async fn run(running: &Running, wait: Option<Duration>) -> Result<Sho
     }
     let row = |node: &Discovered| {
         let meta = serde_json::from_str::<Value>(&node.meta).ok();
-        json!({"id": node.id, "address": node.address(), "incarnation": node.incarnation, "meta": meta})
+        let Discovered { id, incarnation, .. } = node;
+        json!({"id": id, "address": node.address(), "incarnation": incarnation, "meta": meta})
     };
     let nodes: Vec<Value> = nodes.iter().map(row).collect();
     let last_error = (report.errors > 0).then_some(report.last_error);

@@ -8,7 +8,7 @@ use serde_json::json;
 use tokio::time::{sleep, timeout};
 use zepto_abi::plugin::{
     EV_SNAP_ABORT, EV_SNAP_BEGIN, EV_SNAP_COMMIT, EV_SNAP_DELETE, EV_SNAP_KEPT, EV_SNAP_PREPARED,
-    EV_SNAP_RESTORE, KIND_SNAPSHOT, PluginStatus,
+    EV_SNAP_RESTORE, PluginStatus,
 };
 use zepto_message::{Malformed, Snap, SnapDetails, SnapFiles, VetoAnswer};
 use zepto_plugin::manager::NoReply;
@@ -39,15 +39,8 @@ impl Messages {
     fn of(kept: &[u8]) -> Result<Self, Malformed> {
         let (snap, details) = (Snap::read(kept)?, SnapDetails::read(kept)?);
         let files = SnapFiles::read(kept, u32::MAX)?;
-        let complete = Snap {
-            snapshot_id: snap.index,
-            ..snap
-        };
-        let begun = Snap {
-            ticks: 0,
-            bytes: 0,
-            ..complete
-        };
+        let complete = Snap { snapshot_id: snap.index, ..snap };
+        let begun = Snap { ticks: 0, bytes: 0, ..complete };
         Ok(Self {
             begun: begun.write_with(&details),
             prepared: begun.write_all(&details, &files),
@@ -73,20 +66,11 @@ struct Step {
 
 impl Step {
     fn plain(event: &'static str, answer: &'static str) -> Self {
-        Self {
-            event,
-            answer,
-            why: String::new(),
-            again_ns: 0,
-            status: 0,
-        }
+        Self { event, answer, why: String::new(), again_ns: 0, status: 0 }
     }
 
     fn text(&self) -> String {
-        match (
-            self.answer,
-            Timestamp::from_nanosecond(self.again_ns.into()),
-        ) {
+        match (self.answer, Timestamp::from_nanosecond(self.again_ns.into())) {
             ("veto", Ok(again)) if self.again_ns != 0 => {
                 format!("veto until {again}: {}", self.why)
             }
@@ -102,31 +86,16 @@ async fn ask(
     kind: u32,
     body: &[u8],
 ) -> Result<Step, String> {
-    let answer = running
-        .plugins
-        .ask(KIND_SNAPSHOT, Delivery::question(kind, body.into()))
-        .await;
-    running
-        .settled()
-        .await
-        .map_err(|error| format!("{event}: {error}"))?;
+    let answer = running.handle.ask(Delivery::question(kind, body.into())).await;
+    running.settled().await.map_err(|error| format!("{event}: {error}"))?;
     match answer {
         Ok(_) => Ok(Step::plain(event, "ok")),
         Err(NoReply::Unsupported(_)) => Ok(Step::plain(event, "ignored")),
         Err(NoReply::Refused { status, why, bytes }) => {
-            let time = if bytes.is_empty() {
-                Ok(VetoAnswer::default())
-            } else {
-                VetoAnswer::read(&bytes)
-            };
+            let time =
+                if bytes.is_empty() { Ok(VetoAnswer::default()) } else { VetoAnswer::read(&bytes) };
             let time = time.map_err(|error| format!("{event}: its veto is malformed: {error}"))?;
-            Ok(Step {
-                event,
-                answer: "veto",
-                why,
-                again_ns: time.again_ns,
-                status,
-            })
+            Ok(Step { event, answer: "veto", why, again_ns: time.again_ns, status })
         }
         Err(error) => Err(format!("{event}: {error}")),
     }
@@ -139,26 +108,13 @@ async fn tell(
     kind: u32,
     body: &[u8],
 ) -> Result<Step, String> {
-    let status = if kind == EV_SNAP_ABORT {
-        PluginStatus::Canceled
-    } else {
-        PluginStatus::Ok
-    };
+    let status = if kind == EV_SNAP_ABORT { PluginStatus::Canceled } else { PluginStatus::Ok };
     let errors = running.report().errors;
-    running
-        .plugins
-        .notify(
-            KIND_SNAPSHOT,
-            Delivery::notice(kind, 0, status.code(), body.into()),
-        )
-        .await;
-    while running.plugins.is_requesting(KIND_SNAPSHOT).await {
+    running.handle.notify(Delivery::notice(kind, 0, status.code(), body.into())).await;
+    while running.handle.is_requesting().await {
         sleep(PAUSE).await;
     }
-    running
-        .settled()
-        .await
-        .map_err(|error| format!("{event}: {error}"))?;
+    running.settled().await.map_err(|error| format!("{event}: {error}"))?;
     match running.report() {
         report if report.errors > errors => Err(format!("{event}: {}", report.last_error)),
         _ => Ok(Step::plain(event, "ok")),
@@ -195,30 +151,18 @@ pub(super) async fn run(
     snapshot: &Snapshot,
     args: &TrialArgs,
 ) -> Result<Shown, String> {
-    let Snapshot {
-        manifest,
-        directory,
-    } = snapshot;
+    let Snapshot { manifest, directory } = snapshot;
     let kept = zepto_node::kept_message(manifest, directory, &args.node_id, args.limit.message.0);
     let kept = kept.map_err(|error| format!("{}: {error}", directory.display()))?;
     let messages = Messages::of(&kept).map_err(|error| error.to_string())?;
     let mut steps = vec![ask(running, "begin", EV_SNAP_BEGIN, &messages.begun).await?];
     let time = args.wait.unwrap_or(WORK_WITHIN);
-    timeout(time, finish(running, &messages, &mut steps))
-        .await
-        .map_err(|_| {
-            format!(
-                "it still works after {}; --wait gives it more time",
-                format::seconds(time)
-            )
-        })??;
+    timeout(time, finish(running, &messages, &mut steps)).await.map_err(|_| {
+        format!("it still works after {}; --wait gives it more time", format::seconds(time))
+    })??;
     steps.push(ask(running, "delete", EV_SNAP_DELETE, &messages.without_files).await?);
     steps.push(ask(running, "restore", EV_SNAP_RESTORE, &messages.without_files).await?);
-    let table = Table::of(&steps)
-        .left("EVENT", |step| step.event)
-        .left("ANSWER", |step| step.text());
-    Ok(Shown {
-        text: table.text(),
-        json: json!({"snapshot": manifest.name, "events": steps}),
-    })
+    let table =
+        Table::of(&steps).left("EVENT", |step| step.event).left("ANSWER", |step| step.text());
+    Ok(Shown { text: table.text(), json: json!({"snapshot": manifest.name, "events": steps}) })
 }

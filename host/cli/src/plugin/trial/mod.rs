@@ -33,7 +33,8 @@ use zepto_console::signal::Signals;
   zepto-host plugin try snapshot-veto.wasm --snapshot snapshots/20261220T081500Z
 
 The plugin runs as on a node: its timers fire, and what is granted is really carried out. Its log
-lines go to standard error. Exit code 1 means that it failed, or that a node would refuse its answer.
+lines go to standard error. Exit code 1 means that it failed, or that a node would refuse its
+answer.
 
 Discovery runs until its first answer, for at most 10 s, and the nodes are shown.
 
@@ -60,23 +61,13 @@ pub struct TrialArgs {
     #[arg(long, value_name = "LENGTH", value_parser = parse_wait)]
     pub wait: Option<Duration>,
     /// Configuration of the plugin, in JSON
-    #[arg(
-        long,
-        value_name = "JSON|@FILE",
-        default_value = "",
-        hide_default_value = true
-    )]
+    #[arg(long, value_name = "JSON|@FILE", default_value = "", hide_default_value = true)]
     pub config: String,
     /// What the plugin may do, as for a node; may be repeated
     #[arg(long, value_name = "GRANT")]
     pub grant: Vec<Grant>,
     /// Limits of the plugin [default: mem=8MiB,event=50ms,msg=4MiB,nodes=10000]
-    #[arg(
-        long,
-        value_name = "LIMITS",
-        default_value_t,
-        hide_default_value = true
-    )]
+    #[arg(long, value_name = "LIMITS", default_value_t, hide_default_value = true)]
     pub limit: Limits,
     /// The id that the plugin is told for its node
     #[arg(long, value_name = "ID", default_value = "try")]
@@ -108,15 +99,8 @@ struct Shown {
 pub async fn try_plugin(args: TrialArgs) -> Result<(), Failure> {
     let failed = |error| Failure::failed(&format!("plugin try {}", args.file.display()), error);
     let mut signals = Signals::listen()?;
-    let shown = signals
-        .unless_interrupted(run(&args))
-        .await?
-        .map_err(failed)?;
-    format::print(&if args.json {
-        format!("{}\n", shown.json)
-    } else {
-        shown.text
-    })
+    let shown = signals.unless_interrupted(run(&args)).await?.map_err(failed)?;
+    format::print(&if args.json { format!("{}\n", shown.json) } else { shown.text })
 }
 
 async fn run(args: &TrialArgs) -> Result<Shown, String> {
@@ -142,24 +126,12 @@ async fn run(args: &TrialArgs) -> Result<Shown, String> {
 /// The kind that the arguments ask for, or else the first that the plugin has.
 fn kind_of(args: &TrialArgs, running: &Running) -> Result<Kind, String> {
     let all = [
-        (
-            Kind::Strategy,
-            KIND_MIGRATION,
-            args.event.is_some(),
-            "a migration strategy",
-        ),
-        (
-            Kind::Hook,
-            KIND_SNAPSHOT,
-            args.snapshot.is_some(),
-            "a plugin with snapshot hooks",
-        ),
+        (Kind::Strategy, KIND_MIGRATION, args.event.is_some(), "a migration strategy"),
+        (Kind::Hook, KIND_SNAPSHOT, args.snapshot.is_some(), "a plugin with snapshot hooks"),
         (Kind::Discovery, KIND_DISCOVERY, false, "a discovery plugin"),
     ];
     let has = |bit: u32| running.handle.kinds & (1 << bit) != 0;
-    let asked = all
-        .iter()
-        .find(|(kind, _, has_input, _)| *has_input || args.kind == Some(*kind));
+    let asked = all.iter().find(|(kind, _, has_input, _)| *has_input || args.kind == Some(*kind));
     match asked.or_else(|| all.iter().find(|(_, bit, ..)| has(*bit))) {
         Some((kind, bit, ..)) if has(*bit) => Ok(*kind),
         Some((.., what)) => Err(format!("it is not {what}; `plugin check` shows its kinds")),

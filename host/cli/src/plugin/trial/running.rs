@@ -47,9 +47,8 @@ fn configs(args: &TrialArgs, snapshot: &Path) -> Result<Vec<PluginConfig>, Strin
             .map_err(|error| format!("--config is not JSON: {error}"))?;
     }
     (plugin.grants, plugin.limits) = (args.grant.clone(), args.limit);
-    let mut node = Config::default();
-    (node.node_id, node.listen) = (args.node_id.clone(), args.address.clone());
-    (node.seeds, node.plugins) = (args.seed.clone(), vec![plugin]);
+    let (node_id, listen, seeds) = (args.node_id.clone(), args.address.clone(), args.seed.clone());
+    let mut node = Config { node_id, listen, seeds, plugins: vec![plugin], ..Config::default() };
     node.snapshots.dir = snapshot.parent().map(Path::to_owned);
     let var = |name: &str| std::env::var(name).ok();
     preset::apply(&mut node, &Place::of_process(&var)).map_err(|error| error.to_string())?;
@@ -81,17 +80,9 @@ impl Workplace {
         };
         let loader = plugins::loader(&around).map_err(|error| error.to_string())?;
         let stop_ticker = Arc::new(AtomicBool::new(false));
-        let (ticker, stop) = (
-            Arc::clone(loader.engines().ticker()),
-            Arc::clone(&stop_ticker),
-        );
+        let (ticker, stop) = (Arc::clone(loader.engines().ticker()), Arc::clone(&stop_ticker));
         drop(tokio::task::spawn_blocking(move || ticker.run(&stop)));
-        Ok(Self {
-            configs,
-            around,
-            loader,
-            stop_ticker,
-        })
+        Ok(Self { configs, around, loader, stop_ticker })
     }
 
     /// Opens and starts the plugin.
@@ -101,14 +92,9 @@ impl Workplace {
         self.around.partitions.set(partition_of);
         let started = plugins::start(&self.configs, &self.around, &self.loader).await;
         let (plugins, managers) = started.map_err(|failure| failure.error.to_string())?;
-        managers
-            .into_iter()
-            .for_each(|manager| drop(tokio::spawn(manager.run())));
+        managers.into_iter().for_each(|manager| drop(tokio::spawn(manager.run())));
         let handle = (0..u32::BITS).find_map(|kind| plugins.of_kind(kind));
-        let handle = handle
-            .ok_or("it is of no kind that can be tried")?
-            .1
-            .clone();
+        let handle = handle.ok_or("it is of no kind that can be tried")?.1.clone();
         let running = Running { plugins, handle };
         running.until(|report| report.events > 0).await?;
         Ok(running)
@@ -131,9 +117,7 @@ impl Running {
     /// Waits until the report says so. A trap or an overrun deadline is an error.
     pub async fn until(&self, is_done: impl Fn(&Report) -> bool) -> Result<(), String> {
         let mut reports = self.handle.report.clone();
-        let report = reports
-            .wait_for(|report| is_done(report) || !report.faults.is_empty())
-            .await;
+        let report = reports.wait_for(|report| is_done(report) || !report.faults.is_empty()).await;
         match report {
             Ok(report) if report.faults.is_empty() => Ok(()),
             Ok(report) => Err(format!("it has failed: {}", report.last_error)),
@@ -144,9 +128,7 @@ impl Running {
     /// Waits until the manager has handled all that came before. A fault until then is an error.
     pub async fn settled(&self) -> Result<(), String> {
         // Commands are carried out in order, and this one never reaches the plugin.
-        self.plugins
-            .is_requesting(self.handle.kinds.trailing_zeros())
-            .await;
+        self.handle.is_requesting().await;
         self.until(|_| true).await
     }
 
@@ -156,8 +138,6 @@ impl Running {
         time: Duration,
         is_done: impl Fn(&Report) -> bool,
     ) -> Result<(), String> {
-        tokio::time::timeout(time, self.until(is_done))
-            .await
-            .unwrap_or(Ok(()))
+        tokio::time::timeout(time, self.until(is_done)).await.unwrap_or(Ok(()))
     }
 }

@@ -21,19 +21,13 @@ impl Snapshot {
         let manifest = Manifest::read(directory).map_err(|error| error.to_string())?;
         let absolute = directory.canonicalize();
         let directory = absolute.map_err(|error| format!("{}: {error}", directory.display()))?;
-        Ok(Self {
-            manifest,
-            directory,
-        })
+        Ok(Self { manifest, directory })
     }
 
     /// Writes a manifest and one file, which has no ticks, into a directory below `base`.
     pub fn make_up(base: &Path, node: &str) -> io::Result<Self> {
         let cut_ms = Real::new().wall_ms();
-        let (name, content) = (
-            name_of(cut_ms, "made-up"),
-            b"made up by zepto-host plugin try\n",
-        );
+        let (name, content) = (name_of(cut_ms, "made-up"), b"made up by zepto-host plugin try\n");
         let file = FileEntry {
             path: "ticks/made-up.txt".into(),
             bytes: content.len() as u64,
@@ -59,13 +53,7 @@ impl Snapshot {
             parts: vec![part],
             ..Manifest::default()
         };
-        fs::write(
-            directory.join(manifest::FILE),
-            serde_json::to_vec(&manifest)?,
-        )?;
-        Ok(Self {
-            manifest,
-            directory,
-        })
+        fs::write(directory.join(manifest::FILE), serde_json::to_vec(&manifest)?)?;
+        Ok(Self { manifest, directory })
     }
 }

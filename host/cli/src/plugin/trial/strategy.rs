@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 use serde_json::json;
-use zepto_abi::plugin::{EV_MIG_PLAN, KIND_MIGRATION};
+use zepto_abi::plugin::EV_MIG_PLAN;
 use zepto_message::{Rest, ScheduledMove};
 use zepto_plugin::manager::NoReply;
 use zepto_plugin::runner::Delivery;
@@ -49,7 +49,7 @@ pub(super) async fn run(
     running.within(wait.unwrap_or_default(), |_| false).await?;
     let before_ns = running.report().event_ns;
     let event = Delivery::question(EV_MIG_PLAN, request.write_with(&details));
-    let answer = running.plugins.ask(KIND_MIGRATION, event).await;
+    let answer = running.handle.ask(event).await;
     running.settled().await?;
     let answer = answer.map_err(|error| match error {
         NoReply::Refused { .. } => format!("it refuses to plan: {error}"),
@@ -60,10 +60,7 @@ pub(super) async fn run(
     let (rest, of_rest) = match Rest::read(&answer).map_err(|error| refused(&error))? {
         Rest::Stays => ("stays", ""),
         Rest::Copies => ("copies", "the built-in policy evens out the copies\n"),
-        Rest::Balanced => (
-            "balanced",
-            "the built-in policy places all other partitions\n",
-        ),
+        Rest::Balanced => ("balanced", "the built-in policy places all other partitions\n"),
     };
     let name = |node: u32| request.nodes[node as usize].id.to_owned();
     let row = |one: &ScheduledMove| MoveRow {
@@ -86,10 +83,7 @@ pub(super) async fn run(
         ask_again_s: schedule.ask_again_ns / 1_000_000_000,
         micros: (running.report().event_ns - before_ns) / 1000,
     };
-    Ok(Shown {
-        text: text(&wanted, of_rest),
-        json: json!(wanted),
-    })
+    Ok(Shown { text: text(&wanted, of_rest), json: json!(wanted) })
 }
 
 fn text(wanted: &Wanted, of_rest: &str) -> String {
@@ -98,25 +92,11 @@ fn text(wanted: &Wanted, of_rest: &str) -> String {
         .left("FROM", |one| &*one.from)
         .left("TO", |one| &*one.to)
         .right("PRIORITY", |one| one.priority)
-        .left("GETS", |one| {
-            if one.role == 0 {
-                "the partition"
-            } else {
-                "a copy"
-            }
-        })
+        .left("GETS", |one| if one.role == 0 { "the partition" } else { "a copy" })
         .right("GROUP", |one| one.group);
     let moves = format::counted(wanted.moves.len() as u64, "move");
-    let why = if wanted.why.is_empty() {
-        String::new()
-    } else {
-        format!(": {}", wanted.why)
-    };
-    let table = if wanted.moves.is_empty() {
-        String::new()
-    } else {
-        table.text()
-    };
+    let why = if wanted.why.is_empty() { String::new() } else { format!(": {}", wanted.why) };
+    let table = if wanted.moves.is_empty() { String::new() } else { table.text() };
     let stays: Vec<String> = wanted.stays.iter().map(u64::to_string).collect();
     let stays = if stays.is_empty() {
         String::new()
