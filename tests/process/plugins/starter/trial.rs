@@ -28,7 +28,8 @@ fn strategy_is_asked_about_an_example_or_a_file() {
         "{shown}"
     );
     let cluster = json!({"nodes": [{"id": "x", "used_bytes": 20}, {"id": "y"}],
-        "partitions": [{"id": 7, "owner": "x", "bytes": 10}, {"id": 8, "owner": "x", "bytes": 10}]});
+        "partitions": [{"id": 7, "owner": "x", "bytes": 10},
+                       {"id": 8, "owner": "x", "bytes": 10}]});
     let event = write(&directory.path().join("plan.json"), cluster.to_string().as_bytes());
     let plan =
         tried(&[&strategy[..], &["--event", text(&event), "--json"]].concat()).code(0).json();
