@@ -390,24 +390,26 @@ const OWN_RESOLVER: &str = "set -e; for file in resolv.conf hosts nsswitch.conf;
     if [ -d /run/nscd ]; then mount -t tmpfs none /run/nscd; fi; \
     hostname \"$2\"; shift 2; exec \"$@\"";
 
-/// Three nodes, started like containers, find each other with this configuration of `dns.wasm`.
-/// Each has two addresses. The name server is on the first machine.
-fn found_by_dns(listen: &str, config: &serde_json::Value) {
+/// The nodes are started like containers. Two have both families and look up addresses; the third
+/// has only IPv4 and looks up SRV records. The name server is beside the first.
+#[test]
+fn system_resolver_finds_one_cluster() {
     let _watchdog = Watchdog::new(LONG);
     let Some(net) = dns::is_installed().then(|| Net::new(false)).flatten() else { return };
-    let has_ipv6 = Path::new("/proc/net/if_inet6").exists();
-    if listen.starts_with('[') && !has_ipv6 {
+    if !Path::new("/proc/net/if_inet6").exists() {
         skipped("names with addresses of two families: this machine has no IPv6");
         return;
     }
     let (mut records, mut hosts) = (Vec::new(), String::new());
     for (number, name) in NODES.iter().enumerate() {
         let (v4, v6) = (address(number), format!("fd00:211::{}", number + 1));
-        if has_ipv6 {
+        let mut all = v4.clone();
+        if *name != "c" {
+            all += &format!(",{v6}");
             ip(&format!("-n {} addr add {v6}/64 dev eth0 nodad", net.namespace(name)));
         }
-        records.push(format!("host-record=zepto.svc.test,{v4},{v6}"));
-        records.push(format!("host-record={name}.pod.test,{v4},{v6}"));
+        records.push(format!("host-record=zepto.svc.test,{all}"));
+        records.push(format!("host-record={name}.pod.test,{all}"));
         records.push(format!("srv-host=_rpc._tcp.zepto.svc.test,{name}.pod.test,9000"));
         hosts += &format!("{v4} {name}\n");
     }
@@ -420,10 +422,13 @@ fn found_by_dns(listen: &str, config: &serde_json::Value) {
     for (file, text) in files {
         std::fs::write(directory.path().join(file), text).expect("a file");
     }
-    let config = format!("dns={config}");
     let start = |name: &str| {
+        let (listen, config) = match name {
+            "c" => ("0.0.0.0:9000", r#"dns={"name": "_rpc._tcp.zepto"}"#),
+            _ => ("[::]:9000", r#"dns={"name": "zepto", "port": 9000}"#),
+        };
         let mut host = zepto_host(["run", "--listen", listen, "--insecure-bind", "--expect", "3"]);
-        host.args(["--plugin", "dns.wasm", "--plugin-config", &config]);
+        host.args(["--plugin", "dns.wasm", "--plugin-config", config]);
         host.args(["--partition-bits", "4", "--announce", "--exit-with-stdin", "--data-dir"]);
         host.arg(directory.path().join(name));
         let mut command = Command::new("ip");
@@ -451,14 +456,4 @@ fn found_by_dns(listen: &str, config: &serde_json::Value) {
     });
     let world = World { nodes: nodes.collect(), directory, net };
     world.wait_active();
-}
-
-#[test]
-fn addresses_in_dns_found_one_cluster() {
-    found_by_dns("[::]:9000", &json!({"name": "zepto", "port": 9000}));
-}
-
-#[test]
-fn srv_records_in_dns_found_one_cluster() {
-    found_by_dns("0.0.0.0:9000", &json!({"name": "_rpc._tcp.zepto"}));
 }

@@ -217,7 +217,7 @@ fn waits(name: &str, state: Option<FoundingState>) -> Result<(), Stop> {
 /// for its promise.
 async fn state_of(local: &Local, other: &Connection, claims: bool) -> Option<FoundingState> {
     let request = message::encode(&Request::Bootstrap { name: local.name.clone(), claims });
-    match message::decode(&other.call(request, ASK_WITHIN).await.ok()?) {
+    match Response::decode(&other.call(request, ASK_WITHIN).await.ok()?) {
         Ok(Response::FoundingState(state)) => Some(state),
         _ => None,
     }
