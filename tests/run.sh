@@ -15,11 +15,11 @@ log=$(mktemp)
 trap 'rm -f "$log"' EXIT
 broken=() besides=()
 
-# Installs the packages whose commands are missing: provide COMMAND=PACKAGES...
+# Installs the packages whose commands or files are missing: provide COMMAND=PACKAGES...
 provide() {
     local missing=() commands=() need
     for need in "$@"; do
-        command -v "${need%%=*}" >/dev/null && continue
+        if command -v "${need%%=*}" >/dev/null || [[ $need == /* && -e ${need%%=*} ]]; then continue; fi
         commands+=("${need%%=*}")
         # shellcheck disable=SC2206  # one word per package is meant
         missing+=(${need#*=})
@@ -133,7 +133,10 @@ failures() {
 provide "cc=gcc libc6-dev" "c++=g++" "ip=iproute2" "iptables=iptables" "unshare=util-linux" "clang=clang" "wasm-ld=lld" \
     "nm=binutils" "cmake=cmake make" "pkg-config=pkg-config" "valgrind=valgrind libc6-dbg" \
     "abidiff=abigail-tools" "ucx_info=ucx-utils" "dpkg-shlibdeps=dpkg-dev" "dnsmasq=dnsmasq-base" \
-    "curl=curl"
+    "curl=curl" "make=make" "hostname=hostname"
+# The C and C++ libraries for WASI.
+provide "/usr/lib/wasm32-wasi/libc.a=wasi-libc libclang-rt-14-dev-wasm32" \
+    "/usr/lib/wasm32-wasi/libc++.a=libc++-14-dev-wasm32 libc++abi-14-dev-wasm32"
 borrow cargo-deny cargo-deny=0.19
 borrow weed seaweedfs=4
 borrow go go-nocgo

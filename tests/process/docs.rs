@@ -17,6 +17,8 @@ const REFUSED: &[(&str, &str)] = &[
     ("member remove c", "c is not dead"),
     ("recover --without", "leads the control log, so there is a majority"),
     ("plugin reload k8s", "this node has no plugins"),
+    ("plugin deploy --undo", "is deployed"),
+    ("plugin deploy", "--allow-deploy"),
     ("--plugin k8s.wasm", "outside a pod"),
     (" 812 ", "there is no job 812"),
     ("--strategy migrate-load", "has no migration strategy"),

@@ -427,7 +427,8 @@ fn check_command_needs_no_node() {
     assert!(shown.stdout.contains("would be loaded"), "{}", shown.stdout);
     assert!(!shown.stdout.contains("comes with zepto"), "{}", shown.stdout);
     let other = r#"(module (import "env" "abort" (func)))"#;
-    let other = write(&directory.path().join("other.wasm"), &wat::parse_str(other).expect("a module"));
+    let other =
+        write(&directory.path().join("other.wasm"), &wat::parse_str(other).expect("a module"));
     let refused = run(["plugin", "check", &other.to_string_lossy(), "--json"], SOON).code(1);
     assert!(refused.stdout.contains("it imports env::abort"), "{}", refused.stdout);
     // The check applies the limits of a node, and prints no control characters of the file.

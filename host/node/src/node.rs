@@ -367,7 +367,7 @@ impl Node {
             }
             // The server must still run, to receive the log's decision.
             left = leaver.end().await;
-            snapshots.wait_for_hook(within.min(patience), interrupt).await;
+            snapshots.wait_for_hooks(within.min(patience), interrupt).await;
         }
         if let Some(plugins) = service.local.plugins.get() {
             plugins.stop().await;

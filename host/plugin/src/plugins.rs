@@ -6,8 +6,8 @@ use crate::error::LoadError;
 use crate::file::PluginFile;
 use crate::grant::Grants;
 use crate::loader::Loader;
-use crate::manager::{Command, Handle, Manager, NoReply, Parts, Report, Spawn};
-use crate::runner::{Delivery, Opening};
+use crate::manager::{Command, Handle, Manager, Parts, Report, Spawn};
+use crate::runner::Opening;
 use crate::stock;
 use crate::vet::Discovered;
 use core::time::Duration;
@@ -199,9 +199,13 @@ impl Plugins {
 
     /// The first plugin of a kind, with its name.
     pub fn of_kind(&self, kind: u32) -> Option<(&str, &Handle)> {
-        let mut handles = self.handles.iter();
-        let found = handles.find(|(_, handle)| handle.kinds & (1 << kind) != 0);
-        found.map(|(name, handle)| (name.as_str(), handle))
+        self.all_of_kind(kind).next()
+    }
+
+    /// All plugins of a kind, in the order of their names.
+    pub fn all_of_kind(&self, kind: u32) -> impl Iterator<Item = (&str, &Handle)> {
+        let all = self.handles.iter().filter(move |(_, handle)| handle.kinds & (1 << kind) != 0);
+        all.map(|(name, handle)| (name.as_str(), handle))
     }
 
     fn handle(&self, name: &str) -> Result<&Handle, String> {
@@ -323,38 +327,6 @@ impl Plugins {
         let (reply, answer) = oneshot::channel();
         send(&handle.commands, Command::Confirm(reply)).await?;
         answer.await.map_err(|_| "the plugin is stopping".into())
-    }
-
-    /// Asks the plugin of this kind a question.
-    ///
-    /// # Errors
-    /// The reason why there is no reply; [`NoReply::Down`] also if there is no such plugin.
-    pub async fn ask(&self, kind: u32, delivery: Delivery) -> Result<Vec<u8>, NoReply> {
-        let (_, handle) = self.of_kind(kind).ok_or(NoReply::Down)?;
-        let (reply, answer) = oneshot::channel();
-        let sent = handle.commands.send(Command::Ask(delivery, reply)).await;
-        sent.map_err(|_| NoReply::Down)?;
-        answer.await.unwrap_or(Err(NoReply::Down))
-    }
-
-    /// Gives the plugin of this kind, if there is one, an event that needs no reply. Returns when
-    /// it was handled.
-    pub async fn notify(&self, kind: u32, event: Delivery) {
-        if let Some((name, handle)) = self.of_kind(kind)
-            && handle.commands.send(Command::Deliver(event)).await.is_err()
-        {
-            tracing::debug!(plugin = name, "the plugin has stopped");
-        }
-        // Commands are carried out in order.
-        self.is_requesting(kind).await;
-    }
-
-    /// Whether the plugin of this kind waits for the answer to a request.
-    pub async fn is_requesting(&self, kind: u32) -> bool {
-        let Some((_, handle)) = self.of_kind(kind) else { return false };
-        let (reply, answer) = oneshot::channel();
-        send(&handle.commands, Command::IsRequesting(reply)).await.is_ok()
-            && answer.await.unwrap_or(false)
     }
 
     /// Stops all plugins at the same time and waits until they have stopped.

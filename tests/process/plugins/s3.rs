@@ -175,14 +175,15 @@ fn before_it_is_deleted(desk: &Desk<'_>) {
     assert!(desk.verified().iter().all(|(_, ticks)| *ticks == 1_000));
 }
 
-/// The hook is one of header 1.3.
+/// The hook is one for hosts from 1.3 on, and not the first one of its node.
 #[test]
 fn hook_hears_of_the_snapshot_of_a_stop() {
     let _watchdog = Watchdog::new(LONG);
     let top = tempfile::tempdir().expect("a directory");
     let Some(hook) = built(top.path(), "clang", "snapshot_hook.c", &WASM) else { return };
-    let (hook, config) = (format!("hook={hook}"), saving_in(top.path(), "saved"));
+    let (hook, config) = (format!("upload={hook}"), saving_in(top.path(), "saved"));
     let more = ["--profile", "fast", "--copies", "1", "--config", &config, "--plugin", &hook];
+    let more = [&more[..], &["--plugin", "snapshot-veto.wasm"]].concat();
     let node = Host::start("a", &top.path().join("a"), &[], &more);
     feed(&node, &data::make(top.path(), 100).file);
     node.process.signal(Signal::TERM);

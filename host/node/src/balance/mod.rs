@@ -58,7 +58,7 @@ impl Balancer {
             store_limit_bytes: joined.store_limit_bytes,
             peers: local.peers.clone(),
             env: Arc::clone(&local.env),
-            strategy: local.plugins.get().and_then(Strategy::among),
+            strategy: local.plugins.get().and_then(|all| Strategy::among(all)),
             calls: guard::Calls::default(),
             counted: loads::Counted::default(),
         });

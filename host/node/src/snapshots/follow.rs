@@ -70,7 +70,7 @@ async fn clean_up(snapshots: &Snapshots, known: &Known, is_first: bool) -> bool 
         let is_stopping = snapshot.is_none() && is_of_other;
         if known.has_ended(&name, is_current) && !is_stopping {
             is_done &= end(snapshots.cluster, &base, &name, snapshot).await;
-            snapshots.kept.look_again();
+            snapshots.hooks.look_again();
         }
     }
     is_done
@@ -119,9 +119,9 @@ async fn end_work(snapshots: &Snapshots, known: &Known) -> bool {
     let has_ended = end(snapshots.cluster, &work.base, &work.name, snapshot).await;
     drop(snapshots.parts.take());
     if let Some(snapshot) = snapshot {
-        snapshots.hook.tell_end(snapshot, &work, &snapshots.name).await;
+        snapshots.hooks.tell_end(snapshot, &work, &snapshots.name).await;
     }
-    snapshots.kept.look_again();
+    snapshots.hooks.look_again();
     tidy::after_snapshot(snapshots, &work.name).await;
     has_ended
 }

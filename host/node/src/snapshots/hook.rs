@@ -1,9 +1,11 @@
-//! Asks the snapshot hook, a plugin, whether a snapshot may begin or return, and tells it which
-//! files this node has written, and the end.
+//! Asks the plugins with snapshot hooks whether a snapshot may begin or return, and tells them
+//! which files this node has written, and the end.
 
+use super::kept::Kept;
 use super::part::Work;
 use super::veto;
 use crate::refusal::refused;
+use futures_util::future::join_all;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -117,21 +119,57 @@ pub fn kept_message(
     }
 }
 
-/// The plugins of the node, of which one may be a snapshot hook.
+/// A plugin with snapshot hooks.
 pub(super) struct Hook {
-    plugins: Option<Arc<Plugins>>,
-    has_told_stop: AtomicBool,
+    pub name: String,
+    pub handle: Handle,
+    pub kept: Kept,
 }
 
 impl Hook {
-    pub(super) fn new(plugins: Option<Arc<Plugins>>) -> Self {
-        Self { plugins, has_told_stop: AtomicBool::new(false) }
+    /// Asks a question. Returns the veto.
+    async fn veto(&self, question: Delivery) -> Option<String> {
+        let name = &self.name;
+        match self.handle.ask(question).await {
+            Ok(_) | Err(NoReply::Unsupported(_)) => None,
+            Err(NoReply::Refused { why, bytes, .. }) => {
+                let answer = if bytes.is_empty() {
+                    VetoAnswer::default()
+                } else {
+                    VetoAnswer::read(&bytes).unwrap_or_else(|error| {
+                        tracing::warn!(plugin = name, %error, "the veto has no valid time");
+                        VetoAnswer::default()
+                    })
+                };
+                Some(veto::text(name, answer.again_ns, &why))
+            }
+            Err(other) => {
+                // A plugin that does not work must not prevent snapshots.
+                tracing::warn!(plugin = name, error = %other, "the snapshot hook did not answer");
+                None
+            }
+        }
+    }
+}
+
+/// All such plugins of the node.
+pub(super) struct Hooks {
+    pub all: Vec<Arc<Hook>>,
+    has_told_stop: AtomicBool,
+}
+
+impl Hooks {
+    pub(super) fn among(plugins: Option<&Arc<Plugins>>) -> Self {
+        let all = plugins.into_iter().flat_map(|plugins| plugins.all_of_kind(KIND_SNAPSHOT));
+        let all = all.map(|(name, handle)| {
+            Arc::new(Hook { name: name.to_owned(), handle: handle.clone(), kept: Kept::default() })
+        });
+        Self { all: all.collect(), has_told_stop: AtomicBool::new(false) }
     }
 
-    /// The plugins, and the name and the handle of the hook, if there is one.
-    pub(super) fn plugin(&self) -> Option<(&Plugins, &str, &Handle)> {
-        let plugins = self.plugins.as_deref()?;
-        plugins.of_kind(KIND_SNAPSHOT).map(|(name, handle)| (plugins, name, handle))
+    /// The complete snapshots in the folders have changed.
+    pub(super) fn look_again(&self) {
+        self.all.iter().for_each(|hook| hook.kept.look_again());
     }
 
     /// Asks whether a snapshot may begin. Returns the veto.
@@ -166,27 +204,10 @@ impl Hook {
         self.veto(EV_SNAP_DELETE, snap.write_with(&details)).await
     }
 
+    /// Asks all hooks at once. Returns the first veto.
     async fn veto(&self, event: u32, snap: Vec<u8>) -> Option<String> {
-        let (plugins, name, _) = self.plugin()?;
-        match plugins.ask(KIND_SNAPSHOT, Delivery::question(event, snap)).await {
-            Ok(_) | Err(NoReply::Unsupported(_)) => None,
-            Err(NoReply::Refused { why, bytes, .. }) => {
-                let answer = if bytes.is_empty() {
-                    VetoAnswer::default()
-                } else {
-                    VetoAnswer::read(&bytes).unwrap_or_else(|error| {
-                        tracing::warn!(plugin = name, %error, "the veto has no valid time");
-                        VetoAnswer::default()
-                    })
-                };
-                Some(veto::text(name, answer.again_ns, &why))
-            }
-            Err(other) => {
-                // A plugin that does not work must not prevent snapshots.
-                tracing::warn!(plugin = name, error = %other, "the snapshot hook did not answer");
-                None
-            }
-        }
+        let asked = self.all.iter().map(|hook| hook.veto(Delivery::question(event, snap.clone())));
+        join_all(asked).await.into_iter().flatten().next()
     }
 
     /// Tells that this node has written its part, which is still hidden.
@@ -219,14 +240,13 @@ impl Hook {
         self.tell(event, PluginStatus::Ok, snap.write_all(&details, &files)).await;
     }
 
-    /// Whether the hook has heard of the snapshot of a stop.
+    /// Whether the hooks have heard of the snapshot of a stop.
     pub(super) fn has_told_stop(&self) -> bool {
         self.has_told_stop.load(Ordering::Acquire)
     }
 
     async fn tell(&self, event: u32, status: PluginStatus, snap: Vec<u8>) {
-        if let Some(plugins) = &self.plugins {
-            plugins.notify(KIND_SNAPSHOT, Delivery::notice(event, 0, status.code(), snap)).await;
-        }
+        let event = Delivery::notice(event, 0, status.code(), snap);
+        join_all(self.all.iter().map(|hook| hook.handle.notify(event.clone()))).await;
     }
 }

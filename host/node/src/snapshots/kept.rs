@@ -1,21 +1,21 @@
-//! Asks the snapshot hook about each complete snapshot of this node, until it does not need the
+//! Asks a snapshot hook about each complete snapshot of this node, until it does not need the
 //! files any more. So a hook that uploads has to remember nothing: whatever was interrupted, the
 //! question comes again.
 
-use super::hook::kept_message;
+use super::hook::{Hook, kept_message};
 use super::part::blocking;
 use super::{Snapshots, tidy};
 use core::time::Duration;
+use futures_util::future::join_all;
 use std::collections::{BTreeSet, VecDeque};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use tokio::sync::Notify;
 use tokio::time::sleep;
-use zepto_abi::plugin::{EV_SNAP_KEPT, FLAG_STAY_ON_FAILURE, KIND_SNAPSHOT, PluginStatus};
+use zepto_abi::plugin::{EV_SNAP_KEPT, FLAG_STAY_ON_FAILURE, PluginStatus};
 use zepto_core::lock::Lock;
-use zepto_plugin::manager::{Handle, NoReply, State};
-use zepto_plugin::plugins::Plugins;
+use zepto_plugin::manager::{NoReply, State};
 use zepto_plugin::runner::Delivery;
 use zepto_snapshot::directory;
 
@@ -25,7 +25,7 @@ const ASK_AT_STOP_EVERY: Duration = Duration::from_millis(100);
 /// The minor version of the interface since which hooks are asked.
 const SINCE_MINOR: u16 = 4;
 
-/// Which snapshots the hook needs.
+/// Which snapshots a hook needs.
 #[derive(Default)]
 pub(super) struct Kept {
     /// The directories that it does not need any more.
@@ -49,28 +49,29 @@ enum Round {
 }
 
 impl Kept {
-    /// There is another complete snapshot.
+    /// The complete snapshots in the folders have changed.
     pub fn look_again(&self) {
         self.is_listed.store(false, Ordering::Release);
         self.changed.notify_one();
     }
+}
 
-    /// Whether the hook may still need the files in a directory.
-    pub fn is_needed(&self, hook: &Handle, directory: &Path) -> bool {
-        let report = hook.report.borrow();
+impl Hook {
+    /// Whether it may still need the files in a directory.
+    pub fn may_need(&self, directory: &Path) -> bool {
+        let report = self.handle.report.borrow();
         let is_heard = matches!(report.state, State::Running | State::Probation)
             || report.flags & FLAG_STAY_ON_FAILURE != 0;
-        report.minor >= SINCE_MINOR && is_heard && !self.released.locked().contains(directory)
+        report.minor >= SINCE_MINOR && is_heard && !self.kept.released.locked().contains(directory)
     }
 }
 
 /// Runs until the node ends.
-pub(super) async fn run(snapshots: Arc<Snapshots>) {
-    let Some((plugins, _, hook)) = snapshots.hook.plugin() else { return };
-    let (kept, mut report) = (&snapshots.kept, hook.report.clone());
+pub(super) async fn run(snapshots: Arc<Snapshots>, hook: Arc<Hook>) {
+    let (kept, mut report) = (&hook.kept, hook.handle.report.clone());
     let mut version = report.borrow().sha256.clone();
     loop {
-        let (round, has_released) = ask(&snapshots, plugins, hook).await;
+        let (round, has_released) = ask(&snapshots, &hook).await;
         if has_released {
             tidy::after_release(&snapshots).await;
         }
@@ -91,19 +92,19 @@ pub(super) async fn run(snapshots: Arc<Snapshots>) {
 
 /// Asks about the snapshots that wait, up to the one at which the hook is busy. Also returns
 /// whether it has released any.
-async fn ask(snapshots: &Snapshots, plugins: &Plugins, hook: &Handle) -> (Round, bool) {
-    let kept = &snapshots.kept;
-    if hook.report.borrow().minor < SINCE_MINOR {
+async fn ask(snapshots: &Snapshots, hook: &Hook) -> (Round, bool) {
+    let Hook { handle, kept, .. } = hook;
+    if handle.report.borrow().minor < SINCE_MINOR {
         return (Round::Done, false);
     }
     let mut waiting = kept.waiting.lock().await;
     if !kept.is_listed.swap(true, Ordering::AcqRel) {
-        *waiting = list(snapshots, hook.message_bytes_max).await;
+        *waiting = list(snapshots, hook).await;
     }
     let (mut round, mut has_released, mut at) = (Round::Done, false, 0);
     while let Some((directory, question)) = waiting.get(at) {
         let question = Delivery::question(EV_SNAP_KEPT, question.clone());
-        match plugins.ask(KIND_SNAPSHOT, question).await {
+        match handle.ask(question).await {
             Ok(_) | Err(NoReply::Unsupported(_)) => {
                 has_released |= kept.released.locked().insert(directory.clone());
                 waiting.remove(at);
@@ -118,9 +119,10 @@ async fn ask(snapshots: &Snapshots, plugins: &Plugins, hook: &Handle) -> (Round,
 }
 
 /// The snapshots in the folders that the hook has not released, the newest first.
-async fn list(snapshots: &Snapshots, most_bytes: u64) -> VecDeque<(PathBuf, Vec<u8>)> {
+async fn list(snapshots: &Snapshots, hook: &Hook) -> VecDeque<(PathBuf, Vec<u8>)> {
     let (mut all, mut present) = (Vec::new(), BTreeSet::new());
-    let released = snapshots.kept.released.locked().clone();
+    let (released, most_bytes) =
+        (hook.kept.released.locked().clone(), hook.handle.message_bytes_max);
     for base in snapshots.accepted_bases() {
         let (node, released) = (snapshots.name.clone(), released.clone());
         // A directory that an operator has named may be that of other clusters, too.
@@ -152,39 +154,47 @@ async fn list(snapshots: &Snapshots, most_bytes: u64) -> VecDeque<(PathBuf, Vec<
             Err(error) => tracing::error!(error, "the hook does not get these snapshots for now"),
         }
     }
-    snapshots.kept.released.locked().retain(|directory| present.contains(directory));
+    hook.kept.released.locked().retain(|directory| present.contains(directory));
     all.sort_by_key(|(cut_ms, ..)| core::cmp::Reverse(*cut_ms));
     all.into_iter().map(|(_, directory, question)| (directory, question)).collect()
 }
 
 impl Snapshots {
-    /// Waits while the hook works on snapshots, when the node stops: up to `within`, or until
-    /// `interrupt` completes. Hooks that cannot tell are waited for while they make requests.
-    pub(crate) async fn wait_for_hook(
+    /// Waits while hooks work on snapshots, when the node stops: up to `within`, or until
+    /// `interrupt` completes.
+    pub(crate) async fn wait_for_hooks(
         &self,
         within: Duration,
         interrupt: impl Future<Output = ()>,
     ) {
-        let Some((plugins, plugin, hook)) = self.hook.plugin() else { return };
-        let wait = async {
-            let mut is_logged = false;
-            while ask(self, plugins, hook).await.0 == Round::Busy
-                || (self.hook.has_told_stop() && plugins.is_requesting(KIND_SNAPSHOT).await)
-            {
-                if !core::mem::replace(&mut is_logged, true) {
-                    tracing::info!(plugin, "waiting for the hook; a second signal ends the wait");
-                }
-                sleep(ASK_AT_STOP_EVERY).await;
-            }
-        };
+        let all = join_all(self.hooks.all.iter().map(|hook| self.wait_for(hook)));
         let has_ended = tokio::select! {
-            waited = tokio::time::timeout(within, wait) => waited.is_ok(),
+            biased;
+            waited = tokio::time::timeout(within, all) => waited.is_ok(),
             () = interrupt => false,
         };
-        // The other task may be in a round.
-        let is_needed = self.kept.waiting.try_lock().map(|waiting| !waiting.is_empty());
-        if !has_ended || is_needed.unwrap_or(false) {
-            tracing::warn!(plugin, "the hook has not finished with all snapshots; keep the folder");
+        if !has_ended {
+            tracing::warn!("a hook has not finished with all snapshots; keep their folder");
+        }
+    }
+
+    /// A hook that cannot tell whether it works is waited for while it makes requests.
+    async fn wait_for(&self, hook: &Hook) {
+        let (plugin, mut is_logged) = (&hook.name, false);
+        loop {
+            let (round, _) = ask(self, hook).await;
+            if round == Round::Failing {
+                let text = "the hook has not finished with all snapshots; keep their folder";
+                return tracing::warn!(plugin, "{text}");
+            }
+            let is_requesting = self.hooks.has_told_stop() && hook.handle.is_requesting().await;
+            if round == Round::Done && !is_requesting {
+                return;
+            }
+            if !core::mem::replace(&mut is_logged, true) {
+                tracing::info!(plugin, "waiting for the hook; a second signal ends the wait");
+            }
+            sleep(ASK_AT_STOP_EVERY).await;
         }
     }
 }

@@ -89,13 +89,13 @@ impl Snapshots {
         let manifest = self.write_last(&view, plan, interrupt).await?;
         notes.change(|kept| kept.receipts.add(saved(self.node, &manifest))).await;
         let (ticks, path) = (manifest.ticks, base.join(&manifest.name));
-        self.hook.tell_stop(&manifest, &self.base, false).await;
+        self.hooks.tell_stop(&manifest, &self.base, false).await;
         let name = manifest.name.clone();
         // It is complete. If it stays hidden, the next start makes it visible.
         match blocking(move || directory::publish(&base, &name)).await {
             Ok(true) => {
-                self.hook.tell_stop(&manifest, &self.base, true).await;
-                self.kept.look_again();
+                self.hooks.tell_stop(&manifest, &self.base, true).await;
+                self.hooks.look_again();
             }
             Ok(false) => return Err(format!("{} has vanished", path.display())),
             Err(error) => tracing::warn!(error, "the snapshot stays hidden until the next start"),

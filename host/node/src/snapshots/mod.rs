@@ -7,9 +7,9 @@
 //! * [`follow`]: makes snapshots visible or removes them, as the log has decided.
 //! * [`folder`]: what is in this node's folder, and what should be.
 //! * [`tidy`]: deletes snapshots whose ticks are in newer ones.
-//! * [`hook`]: asks the plugin with the snapshot hooks.
-//! * [`kept`]: which snapshots it still needs.
-//! * [`veto`]: its veto as a text, with the time to begin again.
+//! * [`hook`]: asks the plugins with snapshot hooks.
+//! * [`kept`]: which snapshots they still need.
+//! * [`veto`]: their veto as a text, with the time to begin again.
 //! * [`last`]: what a node writes when it is stopped as one of the last.
 //! * [`auto_restore`]: brings that back when the nodes start again.
 //! * [`losses`]: which ticks of emptied partitions are returning, and which are lost.
@@ -44,7 +44,7 @@ use crate::tasks::Tasks;
 use core::time::Duration;
 use folder::Notes;
 use futures_util::future::{BoxFuture, join_all};
-use hook::Hook;
+use hook::Hooks;
 use part::Parts;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -86,8 +86,7 @@ pub(crate) struct Snapshots {
     /// When the node started: milliseconds since 1970, UTC.
     started_ms: u64,
     emptied: Arc<EmptiedPartitions>,
-    hook: Hook,
-    kept: kept::Kept,
+    hooks: Hooks,
     /// The base directory, unless a snapshot names another one.
     base: PathBuf,
     /// The other ones that a snapshot may name.
@@ -139,8 +138,7 @@ impl Snapshots {
             env: Arc::clone(&local.env),
             started_ms: local.started_wall_ns / 1_000_000,
             emptied,
-            hook: Hook::new(local.plugins.get().cloned()),
-            kept: kept::Kept::default(),
+            hooks: Hooks::among(local.plugins.get()),
             base: config.snapshot_dir(),
             allowed: allowed::Allowed::new(config),
             every: settings.every_minutes.map(minutes),
@@ -169,7 +167,9 @@ impl Snapshots {
         tasks.spawn(losses::log(Arc::clone(self)));
         tasks.spawn(leader::run(Arc::clone(self)));
         tasks.spawn(follow::run(Arc::clone(self)));
-        tasks.spawn(kept::run(Arc::clone(self)));
+        for hook in &self.hooks.all {
+            tasks.spawn(kept::run(Arc::clone(self), Arc::clone(hook)));
+        }
         tasks.spawn(auto_restore::lead::run(Arc::clone(self)));
         tasks.spawn(auto_restore::send::run(Arc::clone(self)));
     }
@@ -264,7 +264,7 @@ impl Snapshots {
                     if let Some(snapshot) = self.known().get(JobId(id))
                         && matches!(report.stage, PartStage::Sealed(_))
                     {
-                        self.hook.tell_prepared(snapshot, &work, &self.name).await;
+                        self.hooks.tell_prepared(snapshot, &work, &self.name).await;
                     }
                     SnapshotAnswer::Part(Some(report))
                 }
@@ -279,7 +279,7 @@ impl Snapshots {
                 }
                 SnapshotRequest::CancelReturn { asked_by } => self.cancel_return(&asked_by).await?,
                 SnapshotRequest::MayRestore { name, path, ticks, bytes } => {
-                    self.hook.may_restore(&name, &path, (ticks, bytes)).await?;
+                    self.hooks.may_restore(&name, &path, (ticks, bytes)).await?;
                     SnapshotAnswer::MayRestore
                 }
                 SnapshotRequest::Stored => SnapshotAnswer::Stored(self.stored().await),

@@ -333,7 +333,7 @@ impl Snapshots {
                 Err(why) => (String::new(), PartStage::Failed(why)),
             }
         };
-        if let Some(veto) = self.hook.may_begin(&snapshot, &base).await {
+        if let Some(veto) = self.hooks.may_begin(&snapshot, &base).await {
             stage = PartStage::Failed(veto);
         }
         let work = Work::new(id, (base, name, folder), snapshot.deadline_ms);

@@ -24,7 +24,7 @@ async fn remove(snapshots: &Snapshots, base: PathBuf, name: &str) -> Result<bool
         notes.change(|kept| kept.receipts.remove(name)).await;
     }
     let existed = blocking(move || directory::remove(&base, &owned)).await?;
-    snapshots.kept.look_again();
+    snapshots.hooks.look_again();
     Ok(existed || is_noted)
 }
 
@@ -70,7 +70,7 @@ pub(super) async fn after_snapshot(snapshots: &Snapshots, name: &str) {
     rotate(snapshots, &found).await;
 }
 
-/// Removes the old snapshots that have stayed only for the hook.
+/// Removes the old snapshots that have stayed only for a hook.
 pub(super) async fn after_release(snapshots: &Snapshots) {
     rotate(snapshots, &complete(snapshots).await).await;
     if !snapshots.log.state().view().placement().returns.is_running() {
@@ -96,9 +96,11 @@ async fn rotate(snapshots: &Snapshots, found: &[Saved]) {
     }
 }
 
-/// Why the hook keeps an old snapshot, if it does.
+/// Why a hook keeps an old snapshot, if one does.
 async fn veto(snapshots: &Snapshots, name: &str) -> Option<String> {
-    let (_, plugin, hook) = snapshots.hook.plugin()?;
+    if snapshots.hooks.all.is_empty() {
+        return None;
+    }
     let directory = snapshots.base.join(name);
     let from = directory.clone();
     let manifest = match blocking(move || Ok(Manifest::read(&from))).await {
@@ -108,10 +110,10 @@ async fn veto(snapshots: &Snapshots, name: &str) -> Option<String> {
         Ok(Err(error)) => return Some(error.to_string()),
         Err(error) => return Some(error),
     };
-    if snapshots.kept.is_needed(hook, &directory) {
-        return Some(format!("plugin {plugin} has not finished with it"));
+    if let Some(hook) = snapshots.hooks.all.iter().find(|hook| hook.may_need(&directory)) {
+        return Some(format!("plugin {} has not finished with it", hook.name));
     }
-    snapshots.hook.may_delete(&manifest, &snapshots.base).await
+    snapshots.hooks.may_delete(&manifest, &snapshots.base).await
 }
 
 async fn remove_old(snapshots: &Snapshots, name: &str) {

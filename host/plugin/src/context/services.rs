@@ -1,5 +1,5 @@
-//! Calls that use a service of the host: clocks, random numbers, timers, requests, lookups, sockets,
-//! values, partitions.
+//! Calls that use a service of the host: clocks, random numbers, timers, requests, lookups,
+//! sockets, values, partitions.
 
 use super::Context;
 use super::effect::Effect;

@@ -5,6 +5,7 @@
 mod ask;
 mod discovery;
 mod failure;
+mod handle;
 mod live;
 mod quarantine;
 mod reload;
@@ -14,6 +15,7 @@ mod timers;
 mod worker;
 
 pub use ask::NoReply;
+pub use handle::Handle;
 pub use report::{DiscoveryReport, Report, State};
 pub use worker::Spawn;
 
@@ -117,21 +119,6 @@ pub struct Manager {
     commands: mpsc::Receiver<Command>,
     report: watch::Sender<Report>,
     nodes: watch::Sender<Arc<Vec<Discovered>>>,
-}
-
-/// Access to a plugin.
-#[derive(Clone)]
-pub struct Handle {
-    /// Commands to its manager.
-    pub commands: mpsc::Sender<Command>,
-    /// Its latest report.
-    pub report: watch::Receiver<Report>,
-    /// The nodes that it has found, which may include this one; empty unless it is for discovery.
-    pub nodes: watch::Receiver<Arc<Vec<Discovered>>>,
-    /// `1 << KIND_*`.
-    pub kinds: u32,
-    /// Bytes of the largest message that it takes.
-    pub message_bytes_max: u64,
 }
 
 /// Commands that may wait for one manager.

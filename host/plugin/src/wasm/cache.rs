@@ -9,9 +9,12 @@ use std::io;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use wasmtime::{Engine, Module};
+use zepto_core::limits::PLUGINS_MAX;
 
 /// Permission bits of users other than the owner.
 const OTHERS: u32 = 0o077;
+/// Files that are kept: enough for two versions of each plugin.
+const FILES_MAX: usize = 2 * PLUGINS_MAX;
 
 /// A directory of compiled modules.
 #[derive(Debug)]
@@ -69,11 +72,23 @@ impl Cache {
         let written = module.serialize().map_err(io::Error::other).and_then(|mut code| {
             let hash = Sha256::of(&code);
             code.extend(hash.0);
+            self.make_room()?;
             replace(&path, &code)
         });
         if let Err(error) = written {
             tracing::warn!(%error, path = %path.display(), "cannot store a compiled module");
         }
+    }
+
+    /// Removes the oldest files, so that one more fits. Their modules can be compiled again.
+    fn make_room(&self) -> io::Result<()> {
+        let aged = |file: io::Result<fs::DirEntry>| {
+            let file = file?;
+            Ok((file.metadata()?.modified()?, file.path()))
+        };
+        let mut files = fs::read_dir(&self.directory)?.map(aged).collect::<io::Result<Vec<_>>>()?;
+        files.sort();
+        files.iter().rev().skip(FILES_MAX - 1).try_for_each(|(_, path)| fs::remove_file(path))
     }
 }
 
@@ -108,6 +123,19 @@ impl Hasher for Bytes {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn many_versions_do_not_fill_the_disk() {
+        let (scratch, engine) = (tempfile::tempdir().unwrap(), Engine::default());
+        let module = Module::new(&engine, b"\0asm\x01\0\0\0").unwrap();
+        let cache = Cache::open(scratch.path(), &engine).unwrap();
+        for version in 0..FILES_MAX + 2 {
+            let sha256 = Sha256::of(&version.to_le_bytes());
+            cache.put(sha256, &module);
+            assert!(cache.get(&engine, sha256).is_some());
+        }
+        assert_eq!(fs::read_dir(scratch.path()).unwrap().count(), FILES_MAX);
+    }
 
     #[test]
     fn directory_is_taken_back_from_the_group() {

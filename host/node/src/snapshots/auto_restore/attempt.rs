@@ -74,7 +74,7 @@ impl Attempt<'_> {
             return Err(Obstacle::Failed(self.partitions.clone(), why));
         }
         let size = (checked.manifest.ticks, checked.manifest.bytes());
-        match snapshots.hook.may_restore(self.snapshot, &path, size).await {
+        match snapshots.hooks.may_restore(self.snapshot, &path, size).await {
             Err(HandlerError::Refused(_, why)) => {
                 Err(Obstacle::Failed(self.partitions.clone(), why))
             }
