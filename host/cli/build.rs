@@ -36,8 +36,5 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         let path = format!(r#"concat!(env!("CARGO_MANIFEST_DIR"), "/{TOP}/{file}")"#);
         writeln!(list, r#"    ("{file}", include_str!({path})),"#)?;
     }
-    Ok(std::fs::write(
-        Path::new(&std::env::var("OUT_DIR")?).join("sdk.rs"),
-        list + "]\n",
-    )?)
+    Ok(std::fs::write(Path::new(&std::env::var("OUT_DIR")?).join("sdk.rs"), list + "]\n")?)
 }

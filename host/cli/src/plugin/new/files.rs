@@ -42,10 +42,9 @@ pub(super) fn of(name: &str, kind: Kind, language: Language) -> Vec<(String, Str
     };
     let with_make = |makefile, source| vec![("Makefile", makefile), source];
     let (build, mut own) = match language {
-        Language::C => (
-            template!("c/build.md"),
-            with_make(template!("c/Makefile"), ("plugin.c", of_kind.c)),
-        ),
+        Language::C => {
+            (template!("c/build.md"), with_make(template!("c/Makefile"), ("plugin.c", of_kind.c)))
+        }
         Language::Cpp => (
             template!("cpp/build.md"),
             with_make(template!("cpp/Makefile"), ("plugin.cpp", of_kind.cpp)),
@@ -59,10 +58,7 @@ pub(super) fn of(name: &str, kind: Kind, language: Language) -> Vec<(String, Str
             ],
         ),
     };
-    own.extend([
-        ("README.md", template!("README.md.in")),
-        ("config.json", of_kind.config),
-    ]);
+    own.extend([("README.md", template!("README.md.in")), ("config.json", of_kind.config)]);
     let library = name.replace('-', "_");
     let (wasm, native, carried) = match language {
         Language::C | Language::Cpp => (
@@ -73,9 +69,7 @@ pub(super) fn of(name: &str, kind: Kind, language: Language) -> Vec<(String, Str
         Language::Rust => (
             format!("target/wasm32-unknown-unknown/release/{library}.wasm"),
             format!("target/release/lib{library}.so"),
-            SDK.iter()
-                .map(|(path, text)| (format!("zepto/{path}"), (*text).to_owned()))
-                .collect(),
+            SDK.iter().map(|(path, text)| (format!("zepto/{path}"), (*text).to_owned())).collect(),
         ),
     };
     // The first two have some of the later words in them.
@@ -88,13 +82,6 @@ pub(super) fn of(name: &str, kind: Kind, language: Language) -> Vec<(String, Str
         ("@VERSION@", env!("CARGO_PKG_VERSION")),
         ("@RUST_VERSION@", env!("CARGO_PKG_RUST_VERSION")),
     ];
-    let fill = |text: &str| {
-        words
-            .iter()
-            .fold(text.to_owned(), |text, (a, b)| text.replace(a, b))
-    };
-    own.into_iter()
-        .map(|(path, text)| (path.to_owned(), fill(text)))
-        .chain(carried)
-        .collect()
+    let fill = |text: &str| words.iter().fold(text.to_owned(), |text, (a, b)| text.replace(a, b));
+    own.into_iter().map(|(path, text)| (path.to_owned(), fill(text))).chain(carried).collect()
 }

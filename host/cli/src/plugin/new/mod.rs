@@ -63,9 +63,7 @@ pub(super) fn write(args: &NewArgs) -> Result<(), Failure> {
     let failed = |error| Failure::failed(&format!("plugin new {}", directory.display()), error);
     fs::create_dir_all(directory).map_err(failed)?;
     if fs::read_dir(directory).map_err(failed)?.next().is_some() {
-        return Err(failed(io::Error::other(
-            "the folder is not empty; name a new one",
-        )));
+        return Err(failed(io::Error::other("the folder is not empty; name a new one")));
     }
     // `.` and `..` stand for a folder with a name.
     let named = match directory.file_name() {
@@ -75,10 +73,7 @@ pub(super) fn write(args: &NewArgs) -> Result<(), Failure> {
     let name = name_of(&named.file_name().unwrap_or_default().to_string_lossy());
     write_all(directory, &files::of(&name, args.kind, args.lang)).map_err(failed)?;
     let readme = directory.join("README.md");
-    format::print(&format!(
-        "wrote {name}; {} says how to build and run it\n",
-        readme.display()
-    ))
+    format::print(&format!("wrote {name}; {} says how to build and run it\n", readme.display()))
 }
 
 /// Writes the files. After an error it removes them, so that the command can be repeated.
@@ -91,15 +86,9 @@ fn write_all(directory: &Path, files: &[(String, String)]) -> io::Result<()> {
     let Err(error) = written else { return Ok(()) };
     let tops = files.iter().filter_map(|(file, _)| file.split('/').next());
     for top in tops.map(|top| directory.join(top)).collect::<BTreeSet<_>>() {
-        let removed = if top.is_dir() {
-            fs::remove_dir_all(top)
-        } else {
-            fs::remove_file(top)
-        };
+        let removed = if top.is_dir() { fs::remove_dir_all(top) } else { fs::remove_file(top) };
         if removed.is_err_and(|error| error.kind() != ErrorKind::NotFound) {
-            return Err(io::Error::other(format!(
-                "{error}; empty the folder, and try again"
-            )));
+            return Err(io::Error::other(format!("{error}; empty the folder, and try again")));
         }
     }
     Err(error)
@@ -122,16 +111,12 @@ const TAKEN: [&str; 11] = [
 
 /// A name that suits a node, make and cargo, and that no stock plugin has.
 fn name_of(folder: &str) -> String {
-    let words = folder
-        .split(|c: char| !c.is_ascii_alphanumeric())
-        .filter(|word| !word.is_empty());
+    let words = folder.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| !word.is_empty());
     let mut name = words.collect::<Vec<_>>().join("-").to_ascii_lowercase();
     if name.is_empty() {
         name.push_str("plugin");
     }
-    let is_taken = TAKEN
-        .iter()
-        .any(|taken| name.split('-').next() == Some(taken))
+    let is_taken = TAKEN.iter().any(|taken| name.split('-').next() == Some(taken))
         || STOCK.iter().any(|stock| stock.name == name);
     if is_taken || name.starts_with(|c: char| c.is_ascii_digit()) {
         name.insert_str(0, "my-");
