@@ -6,6 +6,7 @@ mod s3;
 mod starter;
 mod strategies;
 mod toolchains;
+pub mod versions;
 
 use rustix::process::Signal;
 use serde_json::{Value, json};

@@ -5,12 +5,14 @@
 //! `docs/testing.md` has the environment variables that choose seeds and operations.
 
 mod account;
+mod deploys;
 mod folders;
 mod journals;
 mod nights;
 mod operations;
 mod operator;
 
+use deploys::Deploys;
 use operator::Operator;
 use std::io::Write;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -28,8 +30,8 @@ struct Settings {
     seeds: Vec<u64>,
     at_once: usize,
     program: Option<PathBuf>,
-    /// Names of operations that are left out, "reports" for the checks of status and logs, and
-    /// "journal" for the journals of the even seeds.
+    /// Names of operations that are left out, "reports" for the checks of status and logs,
+    /// "journal" for the journals of the even seeds, and "deploys".
     without: Vec<String>,
 }
 
@@ -43,7 +45,10 @@ impl Settings {
         };
         let without = variable("WITHOUT").unwrap_or_default();
         let without: Vec<String> = without.split_terminator(',').map(Into::into).collect();
-        for name in without.iter().filter(|name| *name != "reports" && *name != "journal") {
+        for name in without
+            .iter()
+            .filter(|name| !["reports", "journal", "deploys"].contains(&name.as_str()))
+        {
             let mut all = operations::ALL.iter().chain(journals::ALL);
             assert!(all.any(|known| known.name == name), "no operation {name}");
         }
@@ -65,7 +70,8 @@ impl Settings {
     }
 }
 
-fn operate(o: &mut Operator) {
+fn operate(o: &mut Operator, seed: u64) {
+    let mut deploys = o.settings.has("deploys").then(|| Deploys::new(o, seed));
     o.found();
     // Its own numbers, so that a change within an operation leaves the choice of the others.
     let mut choice = o.rng.split();
@@ -79,9 +85,11 @@ fn operate(o: &mut Operator) {
         let mut drawn = std::iter::repeat_with(|| *choice.pick(&lots)).take(1_000);
         let operation = drawn.find(|one| (one.is_possible)(o)).expect("a possible operation");
         o.note(format!("== {}", operation.name));
+        deploys.iter_mut().for_each(|deploys| deploys.begin(o));
         (operation.run)(o);
         o.settle();
         o.complete();
+        deploys.iter_mut().for_each(|deploys| deploys.check(o));
     }
     o.check_logs();
 }
@@ -89,7 +97,7 @@ fn operate(o: &mut Operator) {
 /// Runs a seed, and tells at once how it has ended. Returns whether it has passed.
 fn passes(settings: &Settings, seed: u64) -> bool {
     let mut operator = Operator::new(settings, seed);
-    let ended = catch_unwind(AssertUnwindSafe(|| operate(&mut operator)));
+    let ended = catch_unwind(AssertUnwindSafe(|| operate(&mut operator, seed)));
     let text = match &ended {
         Ok(()) => format!("seed {seed} passed\n"),
         Err(panic) => {

@@ -295,7 +295,8 @@ impl<'a> Operator<'a> {
                 } else if line.contains("TICKS MAY BE MISSING") {
                     self.may_report_loss
                 } else {
-                    self.may_log_errors || !line.contains(" ERROR ")
+                    let is_refused_deploy = line.contains("which is not granted");
+                    self.may_log_errors || is_refused_deploy || !line.contains(" ERROR ")
                 };
                 assert!(is_allowed, "{} has logged without a cause: {line}", node.name);
             }

@@ -26,13 +26,11 @@ pub(super) fn apply(config: &mut Config, plugin: &mut PluginConfig) -> Result<()
     };
     let needed: DnsGrant = text.parse().map_err(invalid)?;
     let granted = Grants::of(&plugin.grants).dns;
+    let has_server = |grant: &DnsGrant| needed.server.is_none() || grant.server == needed.server;
+    let is_allowed = granted.iter().find(|grant| grant.allows(name)).is_some_and(has_server);
     if granted.is_empty() {
         grant(plugin, &[Grant::Dns(needed).to_string()])?;
-    } else if !granted
-        .iter()
-        .find(|grant| grant.allows(name))
-        .is_some_and(|grant| needed.server.is_none_or(|server| grant.server == Some(server)))
-    {
+    } else if !is_allowed {
         return Err(invalid(format!(
             "{called}: its grants do not allow what is configured; give --grant \
              '{called}:dns={needed}', or no grant for DNS"
