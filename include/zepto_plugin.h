@@ -125,7 +125,8 @@ enum { ZP_PARTITION_PINNED = 1, ZP_PARTITION_COPYING = 2 };
 enum { ZP_COPY_FILLING = 1 };                  /* zp_copy.flags */
 enum { ZP_ROLE_OWNER = 0, ZP_ROLE_COPY = 1 };  /* zp_move.role */
 enum { ZP_REASON_ASKED = 1, ZP_REASON_JOINED = 2, ZP_REASON_LEAVING = 3, ZP_REASON_LOAD = 4 };
-enum { ZP_REST_STAYS = 0, ZP_REST_BALANCED = 1, ZP_REST_COPIES = 2 }; /* 1.4: zp_plan.rest */
+/* 1.4: zp_plan.rest */
+enum { ZP_REST_UNSPECIFIED = 0, ZP_REST_BALANCED = 1, ZP_REST_COPIES = 2, ZP_REST_STAYS = 3 };
 enum { ZP_DNS_A = 1, ZP_DNS_AAAA = 28, ZP_DNS_SRV = 33 }; /* 1.4: types of zp_resolve */
 /* items of zp_info */
 enum { ZP_INFO_FEATURES = 1, ZP_INFO_NODE_ID = 2, ZP_INFO_LAST_ERROR = 3 };
@@ -254,7 +255,8 @@ typedef struct zp_partition {
 typedef struct zp_plan_req {
   zp_msg h;
   uint64_t index;           /* of the topology this describes; the plan repeats it */
-  uint32_t reason;          /* ZP_REASON_* */
+  uint32_t reason;          /* ZP_REASON_*: ASKED is an operator, other rules, or another version
+                               or configuration; LOAD a timer, a restart or a new leader */
   uint32_t max_moves;
   zp_list nodes;            /* zp_node_load[] */
   zp_list partitions;       /* zp_partition[] */
@@ -286,12 +288,14 @@ typedef struct zp_move {
  * belongs on every node.  Any node asks for `zepto-host rebalance plan --strategy NAME`, which
  * changes nothing.
  *
- * Only what the plan says moves, so an empty one moves nothing, not even copies.  Leaving nodes give
- * their partitions away in any case, missing copies are made, and pins are followed.  With `rest`,
- * the built-in policy also evens out the copies (ZP_REST_COPIES), or the copies and the owners of
- * all other partitions (ZP_REST_BALANCED).  It leaves alone what any plan has named since nodes,
- * weights, zones or pins last changed.  With such a `rest`, a move with from == to says that the
- * partition stays: name in every plan each partition that you care about.
+ * An empty plan moves nothing, not even copies.  Leaving nodes give their partitions away in any
+ * case, missing copies are made, pins are followed, and a node that returns takes the copies in its
+ * journal back.  `rest` says what the built-in policy does beside the plan: nothing (ZP_REST_STAYS),
+ * even out the copies (ZP_REST_COPIES), or the copies and the owners of all other partitions
+ * (ZP_REST_BALANCED).  Without `rest`, it evens out the copies only after a plan with moves that all
+ * begin at once.  It leaves alone what any plan has named since nodes, weights, zones or pins last
+ * changed.  With a `rest`, a move with from == to says that the partition stays: name in every plan
+ * each partition that you care about.
  *
  * A plan with moves replaces the moves that have not begun.  A plan without any leaves them, unless
  * nodes, weights, zones or pins have changed.
@@ -485,7 +489,7 @@ ZP_STATIC_ASSERT(offsetof(zp_plugin_info, caps) == 32 && offsetof(zp_plugin_info
  * zp_log(c, level, p, n): writes a line of text to the host's log, under the plugin's name.  A
  *   level other than ZP_LOG_* is ZP_E_INVALID.  Only the first 4,096 bytes are used; control
  *   characters are escaped.  After 100 lines in a second the call returns ZP_E_BUSY, and the host
- *   logs how many lines it dropped.
+ *   logs how many lines it dropped before the next one that it takes.
  *
  * zp_set_error(c, code, p, n): reports why the plugin fails, to the operator and to the requester.
  *   Call it before a handler returns or replies with a negative status.  code is that zp_status,
@@ -858,6 +862,25 @@ static inline zp_text zp_http_header(const zp_http_resp *r, const char *name) {
   }
 }
 
+/* Reports why the plugin fails, and returns the status: return zp_fail(c, ZP_E_INVALID, "..."). */
+static inline int32_t zp_fail(zp_ctx c, int32_t status, const char *why) {
+  zp_set_error(c, status, why, zp_text_of(why).n);
+  return status;
+}
+/* For a ZP_EV_HTTP: ZP_OK if the server has answered with a code from 200 to 299.  Otherwise it
+ * reports what went wrong, like zp_fail. */
+static inline int32_t zp_http_check(zp_ctx c, const zp_http_resp *r) {
+  char text[] = "the server answers 000";
+  zp_text why = { text, sizeof text - 1 };
+  if (!r) return ZP_E_INVALID;
+  if (r->code / 100 == 2) return ZP_OK;
+  for (uint32_t i = 1, code = r->code; i <= 3; i++, code /= 10)
+    text[why.n - i] = (char)('0' + code % 10);
+  if (r->code == 0) why = zp_span_of(&r->h, r->body);
+  zp_set_error(c, ZP_E_IO, why.p, why.n);
+  return ZP_E_IO;
+}
+
 /* Appends a text to a message that is being written. */
 static inline zp_span zp_append_(unsigned char *buf, uint32_t cap, uint32_t *used, int32_t *status,
                                  zp_text t) {
@@ -926,7 +949,8 @@ static inline int32_t zp_http_send(zp_http_writer *w, zp_ctx c, uint64_t *out_to
   uint32_t at = 0;
   w->req.h.total_size = w->used;
   zp_append_(w->buf, w->cap, &at, &w->status, head);
-  return w->status != ZP_OK ? w->status : zp_http(c, w->buf, w->used, out_token);
+  if (w->status != ZP_OK) return zp_fail(c, w->status, "the request does not fit into its buffer");
+  return zp_http(c, w->buf, w->used, out_token);
 }
 /* Sends a GET request without headers.  A URL above 1,024 bytes is ZP_E_TOO_BIG.  The response is
  * one ZP_EV_HTTP with *out_token; timeout_ms 0 is the host's default. */
@@ -939,11 +963,6 @@ static inline int32_t zp_http_get(zp_ctx c, const char *url, uint32_t url_len, u
   zp_http_begin(&w, buf, sizeof buf, "GET", text, 0);
   w.req.timeout_ms = timeout_ms;
   return zp_http_send(&w, c, out_token);
-}
-/* Reports why the plugin fails, and returns the status: return zp_fail(c, ZP_E_INVALID, "..."). */
-static inline int32_t zp_fail(zp_ctx c, int32_t status, const char *why) {
-  zp_set_error(c, status, why, zp_text_of(why).n);
-  return status;
 }
 static inline int32_t zp_log_text(zp_ctx c, uint32_t level, const char *text) {
   return zp_log(c, level, text, zp_text_of(text).n);
@@ -995,7 +1014,7 @@ static inline zp_node *zp_nodes_add(zp_nodes_writer *w, zp_text id, zp_text host
   return n;
 }
 static inline int32_t zp_nodes_emit(zp_nodes_writer *w, zp_ctx c) {
-  if (w->status != ZP_OK) return w->status;
+  if (w->status != ZP_OK) return zp_fail(c, w->status, "the nodes do not fit into their buffer");
   ((zp_nodes *)(void *)w->buf)->h.total_size = w->used;
   return zp_emit(c, w->buf, w->used);
 }

@@ -46,8 +46,11 @@ pub struct Schedule {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[repr(u32)]
 pub enum Rest {
-    /// They stay where they are.
+    /// As [`Self::Copies`] for a plan whose moves all begin at once. As [`Self::Stays`] for a plan
+    /// without moves, or with one that waits.
     #[default]
+    Unspecified = abi::REST_UNSPECIFIED,
+    /// They stay where they are.
     Stays = abi::REST_STAYS,
     /// The built-in policy places them.
     Balanced = abi::REST_BALANCED,
@@ -62,10 +65,22 @@ impl Rest {
     /// The bytes are not a plan, or the value is unknown.
     pub fn read(bytes: &[u8]) -> Result<Self, Malformed> {
         match Message::expect(bytes, MSG_PLAN)?.u32(offset_of!(abi::Plan, rest)) {
+            abi::REST_UNSPECIFIED => Ok(Self::Unspecified),
             abi::REST_STAYS => Ok(Self::Stays),
             abi::REST_BALANCED => Ok(Self::Balanced),
             abi::REST_COPIES => Ok(Self::Copies),
             other => Err(Malformed::Flags(other)),
+        }
+    }
+
+    /// What it means for a plan with these moves; never [`Self::Unspecified`].
+    #[must_use]
+    pub fn beside(self, moves: &[ScheduledMove]) -> Self {
+        let moves_now = !moves.is_empty() && moves.iter().all(|one| one.not_before_ns == 0);
+        match self {
+            Self::Unspecified if moves_now => Self::Copies,
+            Self::Unspecified => Self::Stays,
+            said => said,
         }
     }
 }
@@ -137,7 +152,7 @@ impl Schedule {
 
     /// Writes the plan.
     pub fn write(&self) -> Vec<u8> {
-        self.write_with(Rest::Stays)
+        self.write_with(Rest::Unspecified)
     }
 
     /// Writes the plan, and what happens to the other partitions.
@@ -175,9 +190,19 @@ mod tests {
             parallel: 4,
             why: "hot".into(),
         };
-        assert_eq!(Rest::read(&schedule.write()), Ok(Rest::Stays));
+        assert_eq!(Rest::read(&schedule.write()), Ok(Rest::Unspecified));
         assert_eq!(Rest::read(&schedule.write_with(Rest::Balanced)), Ok(Rest::Balanced));
         assert_eq!(Schedule::read(&schedule.write(), 2), Ok(schedule));
+    }
+
+    #[test]
+    fn copies_follow_only_a_plan_that_moves_now() {
+        let now = ScheduledMove::default();
+        let later = ScheduledMove { not_before_ns: 1, ..now };
+        assert_eq!(Rest::Unspecified.beside(&[now]), Rest::Copies);
+        assert_eq!(Rest::Unspecified.beside(&[]), Rest::Stays);
+        assert_eq!(Rest::Unspecified.beside(&[now, later]), Rest::Stays);
+        assert_eq!(Rest::Stays.beside(&[now]), Rest::Stays);
     }
 
     /// Plugins that were built for version 1.0 send shorter plans.

@@ -202,7 +202,7 @@ fn plugin_messages_match_golden_files() {
     let one = Move { partition: 7, from: 1, to: 0, priority: 2 };
     let plan = Plan { index: 99, moves: vec![one] };
     let newest = golden("plan-1.4.bin", &Schedule::from(plan.clone()).write_with(Rest::Balanced));
-    let earlier = ["plan.bin", "plan-1.1.bin"].map(|name| (first(name), Rest::Stays));
+    let earlier = ["plan.bin", "plan-1.1.bin"].map(|name| (first(name), Rest::Unspecified));
     for (bytes, rest) in earlier.into_iter().chain([(newest, Rest::Balanced)]) {
         assert_eq!(Rest::read(&bytes), Ok(rest));
         assert_eq!(Plan::read(&bytes, 10), Ok(plan.clone()));

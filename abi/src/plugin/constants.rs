@@ -103,8 +103,10 @@ constants! {
     REASON_LEAVING: u32 = 3, "ZP_REASON_LEAVING";
     /// The load is uneven.
     REASON_LOAD: u32 = 4, "ZP_REASON_LOAD";
+    /// As `REST_COPIES` for a plan whose moves all begin at once, else as `REST_STAYS`. Since 1.4.
+    REST_UNSPECIFIED: u32 = 0, "ZP_REST_UNSPECIFIED";
     /// The partitions that no move names stay where they are. Since 1.4.
-    REST_STAYS: u32 = 0, "ZP_REST_STAYS";
+    REST_STAYS: u32 = 3, "ZP_REST_STAYS";
     /// The built-in policy places the partitions that no move names. Since 1.4.
     REST_BALANCED: u32 = 1, "ZP_REST_BALANCED";
     /// No other owner changes, and the built-in policy evens out the copies. Since 1.4.

@@ -289,7 +289,11 @@ impl Replication {
                 Decision::NotTaken
             }
             Outcome::Refused { why, .. } => {
-                tracing::info!(count, %why, "the log refused changes of copies or owners");
+                // A node that has left may run for minutes, while its hooks upload.
+                if !matches!(why, Reason::Topology(zepto_core::topology::Refused::Outdated { .. }))
+                {
+                    tracing::info!(count, %why, "the log refused changes of copies or owners");
+                }
                 match why {
                     Reason::Topology(_) => Decision::Refused,
                     _ => Decision::NotTaken,

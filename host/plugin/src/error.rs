@@ -47,7 +47,7 @@ pub enum LoadError {
     #[error("ZP-LOAD-008 the plugin did not open: {0}")]
     Open(String),
     /// The same file failed before.
-    #[error("ZP-LOAD-009 this file failed before and is in quarantine: {0}")]
+    #[error("ZP-LOAD-009 this file failed before and is in quarantine for ten minutes: {0}")]
     Quarantined(String),
     /// An error of the operating system.
     #[error("ZP-LOAD-010 {0}")]

@@ -366,8 +366,12 @@ impl Runner {
 
     /// Closes the instance, unless it has already ended.
     pub fn close(mut self, within: Duration) {
-        if let Err(fault) = self.instance.close(within) {
-            tracing::debug!(%fault, "a plugin did not close");
+        // An instance that has ended is broken, and its fault is known.
+        if let Err(fault) = self.instance.close(within)
+            && fault.kind != FaultKind::Broken
+        {
+            let plugin = &self.instance.context().setting().name;
+            tracing::warn!(plugin, %fault, "the plugin did not close");
         }
     }
 }

@@ -98,7 +98,8 @@ fn judge_kinds(info: &Info) -> Result<(), LoadError> {
     if info.kinds != 0 && info.kinds & !known == 0 {
         return Ok(());
     }
-    let text = "this host knows discovery, migration_strategy and snapshot_hooks";
+    let text = "this host knows discovery, migration_strategy and snapshot_hooks; in C, write \
+                1u << ZP_KIND_...";
     Err(LoadError::Kind(format!("kinds {:#x}: {text}", info.kinds)))
 }
 

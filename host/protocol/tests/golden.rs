@@ -452,6 +452,7 @@ fn of_plugins() -> (Vec<Request>, Vec<Response>) {
         moves: Some(vec![PlannedMove::new(PartitionId(3), NODE, NodeId(2), Role::Owner)]),
         waiting: vec![Waiting { job: 4, moves: 5, until_ms: 6 }],
         suspended: "s".into(),
+        undecided: "u".into(),
     };
     let listed = ListedPlugin {
         status: PluginStatus { name: plugin(), ..PluginStatus::default() },

@@ -23,7 +23,7 @@ const SECOND_NS: u64 = 1_000_000_000;
 /// The timer after which a job begins, or repeats failed requests.
 const GO_ON: u64 = 1;
 /// The first and the longest pause after a snapshot has failed, in seconds.
-const PAUSE_S: (u64, u64) = (2, 300);
+const PAUSE_S: (u64, u64) = (2, 30);
 /// Sizes of a part that S3 takes, and the default, in MiB.
 const PART_MIB: core::ops::RangeInclusive<u64> = 5..=5120;
 const PART_MIB_DEFAULT: u64 = 8;
@@ -55,6 +55,10 @@ pub struct Uploader {
     multiparts: Multiparts,
 }
 
+fn note_time(host: &Host) {
+    host.gauge("last_upload_seconds", (host.moment().wall_ns / SECOND_NS) as i64);
+}
+
 impl Uploader {
     /// Makes the requests that are due, and notes the end of the job.
     fn advance(&mut self, host: &Host) -> Result<(), Error> {
@@ -66,9 +70,11 @@ impl Uploader {
         match end {
             End::WasThere => {}
             End::Uploaded => {
+                // The server works, so the others need not wait; a node that stops would not.
+                self.attempts.retain(|_, attempt| matches!(attempt, Attempt::Uploaded));
                 host.log(Level::Info, &format!("uploaded {directory} to {url}"));
                 host.count("snapshots_uploaded", 1);
-                host.gauge("last_upload_seconds", (host.moment().wall_ns / SECOND_NS) as i64);
+                note_time(host);
             }
             End::Failed(why) => {
                 let pause_s = match before {
@@ -76,7 +82,8 @@ impl Uploader {
                     _ => PAUSE_S.0,
                 };
                 let until_ns = host.moment().mono_ns + pause_s * SECOND_NS;
-                let text = format!("{why}; {directory} stays, and is tried again in {pause_s} s");
+                let text =
+                    format!("{why}; unless deleted, {directory} is tried again in {pause_s} s");
                 self.attempts.insert(directory, Attempt::Failed { why, pause_s, until_ns });
                 host.count("uploads_failed", 1);
                 return Err(Error::new(Status::Io, text));
@@ -117,6 +124,11 @@ impl Plugin for Uploader {
         // A stop has ended its requests.
         self.job = None;
         self.multiparts = Multiparts::read(host)?;
+        // Alerts need the metrics before the first upload.
+        for name in ["snapshots_uploaded", "bytes_uploaded", "uploads_failed"] {
+            host.count(name, 0);
+        }
+        note_time(host);
         Ok(())
     }
 

@@ -48,7 +48,10 @@ impl Answer<'_> {
         }
         let said = ["Code", "Message"].into_iter().filter_map(|name| self.element(name));
         let region = self.header("x-amz-bucket-region").map(|name| format!("region {name}"));
-        let code = format!("the server answers {}", self.response.code);
+        let code = match self.response.code {
+            200 => "the server answers 200, but does not confirm it".to_owned(),
+            code => format!("the server answers {code}"),
+        };
         [code].into_iter().chain(said).chain(region).collect::<Vec<_>>().join(", ")
     }
 }
@@ -153,13 +156,15 @@ impl Transfer {
     /// Takes the answer to the last request.
     pub fn hear(&mut self, answer: &Answer<'_>, open: &mut Multiparts, now_ns: u64) -> Next {
         let (is_success, code) = (answer.is_success(), answer.response.code);
+        // Any web server may answer with 200, but S3 has a tag for what it stores.
+        let is_stored = is_success && answer.header("etag").is_some();
         let size = answer.header("content-length").and_then(|text| text.parse().ok());
         self.step = match (&self.step, open.0.get_mut(&self.url)) {
             (Step::Abort(why), _) => {
                 open.0.remove(&self.url);
                 return why.clone().map_or(Next::Done, Next::Failed);
             }
-            (Step::Check, multipart) if is_success && size == Some(self.bytes) => match multipart {
+            (Step::Check, multipart) if is_stored && size == Some(self.bytes) => match multipart {
                 Some(_) => Step::Abort(None),
                 None => return Next::Done,
             },
@@ -171,7 +176,7 @@ impl Transfer {
                 Some(one) if one.sent_bytes() < self.bytes => Step::Part,
                 Some(_) => Step::Join,
             },
-            (Step::Whole, _) if is_success => return Next::Done,
+            (Step::Whole, _) if is_stored => return Next::Done,
             (Step::Begin, _) if is_success && let Some(id) = answer.element("UploadId") => {
                 let (part_bytes, tags) = (self.part_bytes, Vec::new());
                 let multipart = Multipart { id, begun_ns: now_ns, part_bytes, tags };

@@ -2,6 +2,7 @@
 
 use core::fmt;
 use zepto_abi::plugin::PluginStatus;
+use zepto_message::Response;
 
 /// A status code and a text.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,6 +42,18 @@ impl fmt::Display for Error {
 }
 
 impl core::error::Error for Error {}
+
+/// Checks that a server has answered with a code from 200 to 299.
+///
+/// # Errors
+/// The other code, or why there is no answer.
+pub fn check_response(response: &Response<'_>) -> Result<(), Error> {
+    match response.code {
+        200..300 => Ok(()),
+        0 => Err(Error::new(PluginStatus::Io, String::from_utf8_lossy(response.body))),
+        code => Err(Error::new(PluginStatus::Io, format!("the server answers {code}"))),
+    }
+}
 
 /// Why a snapshot may not begin now, and when it may.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -38,7 +38,7 @@ mod plugin;
 #[doc(hidden)]
 pub mod glue;
 
-pub use error::{Error, Veto};
+pub use error::{Error, Veto, check_response};
 pub use host::{Host, Level, Moment, Question, Token};
 pub use plugin::{About, Plugin, capability};
 pub use zepto_abi::plugin as abi;

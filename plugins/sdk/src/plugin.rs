@@ -252,7 +252,7 @@ pub trait Plugin: Send + Sized + 'static {
 
     /// What happens to the partitions that the last plan has not named.
     fn rest(&self) -> Rest {
-        Rest::Stays
+        Rest::Unspecified
     }
 
     /// The host has refused the last plan, for this reason.

@@ -61,7 +61,8 @@ impl Plugin for Discovery {
     }
 
     fn http(&mut self, host: &Host, _: Token, _: Status, answer: &Response) -> Result<(), Error> {
-        let body = serde_json::from_slice::<Value>(answer.body).ok().filter(|_| answer.code == 200);
+        zepto_sdk::check_response(answer)?;
+        let body = serde_json::from_slice::<Value>(answer.body).ok();
         let body = body.ok_or_else(|| Error::new(Status::Io, "the server gives no list"))?;
         self.nodes = read_nodes(&body["nodes"])?;
         self.resync(host)

@@ -57,7 +57,7 @@ static int32_t ask(void) {
 }
 
 static int32_t answered(const zp_http_resp *answer) {
-  if (!answer || answer->code != 200) return zp_fail(ctx, ZP_E_IO, "the server gives no list");
+  if (zp_http_check(ctx, answer) != ZP_OK) return ZP_E_IO;
   zp_text nodes = zp_json_get(zp_span_of(&answer->h, answer->body), "nodes");
   if (nodes.n == 0) return zp_fail(ctx, ZP_E_IO, "the server gives no list");
   int32_t status = read_nodes(nodes);

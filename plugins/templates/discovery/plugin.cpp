@@ -86,9 +86,8 @@ class discovery {
   }
 
   int32_t answered(const zp_http_resp *answer) {
-    zp_text list{};
-    if (answer && answer->code == 200)
-      list = zp_json_get(zp_span_of(&answer->h, answer->body), "nodes");
+    if (zp_http_check(ctx_, answer) != ZP_OK) return ZP_E_IO;
+    const zp_text list = zp_json_get(zp_span_of(&answer->h, answer->body), "nodes");
     if (list.n == 0) return zp_fail(ctx_, ZP_E_IO, "the server gives no list");
     const int32_t status = read_nodes(list);
     return status == ZP_OK ? report() : status;

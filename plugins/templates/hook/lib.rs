@@ -58,9 +58,7 @@ impl Plugin for Hook {
     }
 
     fn http(&mut self, host: &Host, _: Token, _: Status, answer: &Response) -> Result<(), Error> {
-        if answer.code / 100 != 2 {
-            return Err(Error::new(Status::Io, "the server did not take the message"));
-        }
+        zepto_sdk::check_response(answer)?;
         host.log(Level::Info, "the server has the message");
         Ok(())
     }

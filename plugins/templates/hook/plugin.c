@@ -35,8 +35,7 @@ static int32_t complete(const zp_snap *snapshot) {
 }
 
 static int32_t answered(const zp_http_resp *answer) {
-  if (!answer || answer->code / 100 != 2)
-    return zp_fail(ctx, ZP_E_IO, "the server did not take the message");
+  if (zp_http_check(ctx, answer) != ZP_OK) return ZP_E_IO;
   return zp_log_text(ctx, ZP_LOG_INFO, "the server has the message");
 }
 

@@ -73,8 +73,7 @@ class hook {
   }
 
   int32_t answered(const zp_http_resp *answer) {
-    if (!answer || answer->code / 100 != 2)
-      return zp_fail(ctx_, ZP_E_IO, "the server did not take the message");
+    if (zp_http_check(ctx_, answer) != ZP_OK) return ZP_E_IO;
     return zp_log_text(ctx_, ZP_LOG_INFO, "the server has the message");
   }
 

@@ -15,15 +15,21 @@ use zepto_tests::harness::{
 struct Script(TempDir);
 
 impl Script {
-    /// A cluster with the strategy, in which every node has its share.
-    fn cluster(names: &[&str]) -> Option<(Self, Cluster)> {
+    /// The strategy, which says this word.
+    fn new(word: &str) -> Option<Self> {
         if !system::works("cc", &["--version"]) {
             skipped("strategies in C: cc is not installed");
             return None;
         }
         let script = Self(tempfile::tempdir().expect("a directory"));
         script.build("1");
-        script.configure("word", "balanced");
+        script.configure("word", word);
+        Some(script)
+    }
+
+    /// A cluster with the strategy, in which every node has its share.
+    fn cluster(names: &[&str]) -> Option<(Self, Cluster)> {
+        let script = Self::new("balanced")?;
         let more = ["--profile", "fast", "--partition-bits", "6", "--allow-native", "--config"];
         let cluster = Cluster::of(names, &[&more[..], &[&script.path("zepto.toml")]].concat());
         wait_for_end_of_jobs(cluster.get("a"));
@@ -119,6 +125,8 @@ fn only_what_the_strategy_says_moves() {
     }
 
     let a = cluster.get("a");
+    a.process.wait_for("d is active", SOON);
+    assert_eq!(status(a)["undecided"], true);
     script.say("later");
     wait_for(&cluster, "says later, with 2 moving");
     let (text, seen) = (a.run(&["rebalance", "status"]).code(0).stdout, status(a));
@@ -142,6 +150,17 @@ fn only_what_the_strategy_says_moves() {
     let is_named = |of: &&Value| of["partition"] == plan["plan"]["moves"][0]["partition"];
     let named = hot.as_array().expect("partitions").iter().find(is_named).expect("a partition");
     assert_eq!((&named["node"], &named["ticks"]), (&"d".into(), &ticks.into()), "{hot}");
+}
+
+#[test]
+fn native_strategy_ends_a_new_node_only_once() {
+    let _watchdog = Watchdog::new(LONG);
+    let Some(script) = Script::new("crash") else { return };
+    let (data_dir, config) = (script.0.path().join("a"), script.path("zepto.toml"));
+    let more = ["--profile", "fast", "--allow-native", "--config", &config];
+    Host::spawn("a", &data_dir, &[], &more).wait(SOON).killed_by(Signal::KILL);
+    let again = Host::start("a", &data_dir, &[], &more);
+    again.process.wait_for("it is suspended, because a ended", SOON);
 }
 
 #[test]

@@ -46,7 +46,8 @@ fn wasi_library(name: &str) -> Option<PathBuf> {
 
 fn by_clang(example: &str, compiler: &str, flags: &[&str]) -> PathBuf {
     let (module, mut command) = (built(&format!("{example}.wasm")), Command::new(compiler));
-    command.args(["--target=wasm32-wasi", "-mexec-model=reactor", "-O2", "-I../../../include"]);
+    command.args(["--target=wasm32-wasi", "-mexec-model=reactor", "-Wl,--stack-first"]);
+    command.args(["-O2", "-I../../../include"]);
     command.args(["-Wall", "-Wextra", "-Werror"]).args(flags).arg(format!("labels.{example}"));
     build(example, command.arg("-o").arg(&module));
     module

@@ -11,9 +11,9 @@ use zepto_console::failure::Failure;
 /// The plugins of a node, their configuration and their grants.
 #[derive(Args, Clone, Debug, Default)]
 pub struct PluginFlags {
-    /// Policy plugin, .wasm or .so; may be repeated. k8s.wasm, gossip.wasm, static.wasm,
-    /// migrate-load.wasm, migrate-family.wasm, migrate-steady.wasm and snapshot-veto.wasm come with
-    /// zepto and need no file
+    /// Policy plugin, .wasm or .so; may be repeated. k8s.wasm, dns.wasm, gossip.wasm, static.wasm,
+    /// migrate-load.wasm, migrate-family.wasm, migrate-steady.wasm, s3.wasm and snapshot-veto.wasm
+    /// come with zepto and need no file
     #[arg(long = "plugin", value_name = "[NAME=]FILE")]
     plugins: Vec<String>,
     /// Configuration of a plugin, in JSON
@@ -23,7 +23,8 @@ pub struct PluginFlags {
     #[arg(long = "plugin-sha256", value_name = "NAME=HEX")]
     hashes: Vec<String>,
     /// What a plugin may do: random, metric, kv[=SIZE], 'http=GET https://HOST:443/PATH*;ca=FILE',
-    /// secret=NAME=file:PATH@https://HOST:443, 'udp=bind ADDR peers NETWORKS'
+    /// secret=NAME=file:PATH@https://HOST:443, sigv4=REGION/SERVICE=file:PATH@https://HOST:443,
+    /// files, dns=NAMES, 'udp=bind ADDR peers NETWORKS'
     #[arg(long = "grant", value_name = "NAME:GRANT")]
     grants: Vec<String>,
     /// Limits of a plugin [default: mem=8MiB,event=50ms,msg=4MiB,nodes=10000]

@@ -240,7 +240,7 @@ pub(crate) fn is_settled(placement: &Placement) -> bool {
 }
 
 /// How many partitions a member still has to receive: backfills and moves that are in progress, or
-/// else those that will begin next.
+/// else those that will begin next. Moves that wait for their time do not count.
 pub fn awaited(placement: &Placement, node: NodeId, guide: &Guide<'_>) -> usize {
     let comes = |a: &&Assignment| a.is_filling(node) || a.target == node;
     let coming = placement.assignments.iter().filter(comes).count();
@@ -248,8 +248,10 @@ pub fn awaited(placement: &Placement, node: NodeId, guide: &Guide<'_>) -> usize 
         return coming;
     }
     if let (Some(jobs), Balancing::Running) = (guide.jobs, guide.balancing) {
-        let to_node = jobs.open().filter(|(_, one)| one.planned.to == node).count();
-        if to_node > 0 || !jobs.is_due() {
+        let due = jobs.open().filter(|(_, one)| !one.waits(guide.now_ms));
+        let to_node = due.filter(|(_, one)| one.planned.to == node).count();
+        let waits = jobs.open().any(|(_, one)| one.waits(guide.now_ms));
+        if to_node > 0 || waits || !jobs.is_due() {
             return to_node;
         }
         return wave(placement, Scope::All).iter().filter(|one| one.to == node).count();

@@ -249,7 +249,8 @@ impl Event {
             }
             Self::Shortened { node, partitions } => format!(
                 "TICKS MAY BE MISSING: {} has {} back from a journal that lost power or is \
-                 damaged, and no node has a whole one; feed the last ticks again",
+                 damaged, and no node has a whole one; after a power cut, repeat the running \
+                 feeds; after damage, delete the last ticks and feed them with --again",
                 name(*node),
                 count(*partitions)
             ),

@@ -3,6 +3,7 @@
 
 use super::Balancer;
 use crate::log::{Log, propose_fixed, wait};
+use crate::membership::upgrade::known_by;
 use crate::refusal::committed;
 use core::sync::atomic::{AtomicBool, Ordering};
 use core::time::Duration;
@@ -50,6 +51,7 @@ impl Balancer {
         let Some(call) = self.native_call() else { return Ok(events.await) };
         if self.log.state().version() < Version::PLUGINS {
             self.check_all_are_there().await?;
+            self.check_no_upgrade_is_due().await?;
             return Ok(events.await);
         }
         let _running = self.calls.running.lock().await;
@@ -137,6 +139,17 @@ impl Balancer {
             member.state == MemberState::Dead || is_silent
         });
         missing.map_or(Ok(()), |member| Err(Withheld::Missing(member.name.clone())))
+    }
+
+    /// A cluster of new programs can have notes in a moment, also one that was just founded.
+    async fn check_no_upgrade_is_due(&self) -> Result<(), Withheld> {
+        let view = self.log.state().view();
+        for member in view.placement().members.iter().filter(|member| member.id != self.node) {
+            if known_by(&self.peers, member).await.is_some_and(|known| known < Version::PLUGINS) {
+                return Ok(());
+            }
+        }
+        Err(Withheld::Postponed("the cluster is raising its version".into()))
     }
 }
 

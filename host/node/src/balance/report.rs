@@ -10,6 +10,7 @@ use zepto_core::copying::{CopyProgress, CopyStage};
 use zepto_core::slot::SLOT_BYTES;
 use zepto_core::topology::jobs::{Ending, Job, Move, Obstacle, Purpose, Requester};
 use zepto_core::topology::{Balancing, Placement};
+use zepto_core::version::Version;
 use zepto_core::{NodeId, PartitionId};
 use zepto_protocol::ask;
 use zepto_protocol::message::{
@@ -109,7 +110,19 @@ impl Balancer {
         let is_chosen =
             has_decided || stays || jobs.running().any(|job| job.asked_by != Requester::Cluster);
         let suspended = self.strategy.as_ref().zip(self.check_not_suspended().err());
+        let state = self.log.state();
+        let is_asked = state.version() >= Version::PLUGINS
+            && state.balancing() == Balancing::Running
+            && suspended.is_none();
+        let undecided = self.strategy.as_ref().filter(|_| is_asked && !has_decided);
+        let leader = self.log.leader().map_or("the leader".into(), |leader| leader.name);
         Outlook {
+            undecided: undecided.map_or_else(String::new, |Strategy { name, .. }| {
+                format!(
+                    "the migration strategy {name} has made no plan since the last change; if that \
+                     lasts, the log of {leader} says why"
+                )
+            }),
             moves: is_chosen.then(|| jobs.open().map(|(_, one)| one.planned).collect()),
             waiting: jobs.running().filter_map(waiting).collect(),
             suspended: suspended.map_or_else(String::new, |(Strategy { name, .. }, why)| {

@@ -27,20 +27,6 @@ const SYMBOLS: u16 = 8;
 /// The first minor version of the interface whose plugins expect waiting moves among those that
 /// move. An older one would leave them out of its next plan, and so cancel them.
 const WAITING_SINCE: u16 = 4;
-/// The first minor version whose plugins say what happens to the rest.
-const REST_SINCE: u16 = 4;
-
-/// What the built-in policy does beside a plan of a plugin of this minor version. An older plugin
-/// that moves owners at once relies on the host to even out the copies.
-fn rest_of(said: abi::Rest, minor: u16, moves: &[abi::ScheduledMove]) -> Rest {
-    let moves_now = !moves.is_empty() && moves.iter().all(|one| one.not_before_ns == 0);
-    match said {
-        abi::Rest::Stays if minor < REST_SINCE && moves_now => Rest::Copies,
-        abi::Rest::Stays => Rest::Stays,
-        abi::Rest::Copies => Rest::Copies,
-        abi::Rest::Balanced => Rest::Balanced,
-    }
-}
 
 /// The migration strategy of this node.
 pub(super) struct Strategy {
@@ -156,11 +142,14 @@ impl Strategy {
                 if one.role == ROLE_COPY { Role::Copy } else { Role::Owner },
             )
         };
-        let minor = self.handle.report.borrow().minor;
         Ok(Answer {
             by: self.name.clone(),
             moves: schedule.moves.iter().map(planned).collect(),
-            rest: rest_of(abi::Rest::read(bytes)?, minor, &schedule.moves),
+            rest: match abi::Rest::read(bytes)?.beside(&schedule.moves) {
+                abi::Rest::Stays | abi::Rest::Unspecified => Rest::Stays,
+                abi::Rest::Copies => Rest::Copies,
+                abi::Rest::Balanced => Rest::Balanced,
+            },
             why: schedule.why.chars().filter(|c| !c.is_control()).take(64).collect(),
             parallel: u16::try_from(schedule.parallel).unwrap_or(u16::MAX),
             ask_again_ns: schedule.ask_again_ns,
@@ -184,21 +173,6 @@ impl Strategy {
             let (token, body) = (partition.0.into(), why.into_bytes());
             let event = Delivery::notice(EV_MIG_RESULT, token, status.code(), body);
             self.handle.notify(event).await;
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn copies_follow_an_older_strategy_only_while_it_moves() {
-        let now = abi::ScheduledMove::default();
-        let later = abi::ScheduledMove { not_before_ns: 1, ..now };
-        assert_eq!(rest_of(abi::Rest::Stays, 3, &[now]), Rest::Copies);
-        for (minor, moves) in [(3, &[][..]), (3, &[now, later]), (4, &[now])] {
-            assert_eq!(rest_of(abi::Rest::Stays, minor, moves), Rest::Stays);
         }
     }
 }

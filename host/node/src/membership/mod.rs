@@ -13,5 +13,5 @@ mod join;
 pub(crate) mod leave;
 pub(crate) mod settings;
 pub(crate) mod start;
-mod upgrade;
+pub(crate) mod upgrade;
 pub(crate) mod watch;

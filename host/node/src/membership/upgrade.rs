@@ -66,7 +66,7 @@ async fn raise(me: NodeId, log: &Log, peers: &Peers, logged: &mut Vec<NodeId>) -
 }
 
 /// The newest version that a member's program knows, if this incarnation of the member answers.
-async fn known_by(peers: &Peers, member: &Member) -> Option<Version> {
+pub(crate) async fn known_by(peers: &Peers, member: &Member) -> Option<Version> {
     let connection = peers.get(&member.address, ASK_WITHIN).await.ok()?;
     let identity = &connection.peer().identity;
     let is_it = identity.name.as_deref() == Some(&member.name);

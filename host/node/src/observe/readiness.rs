@@ -69,7 +69,7 @@ impl Observer {
         // An operator who restarts all nodes continues with the next one when this one is ready.
         let state = joined.log.state();
         let (balancing, jobs) = (state.balancing(), state.jobs());
-        let guide = Guide { balancing, jobs: jobs.as_deref(), now_ms: 0 };
+        let guide = Guide { balancing, jobs: jobs.as_deref(), now_ms: self.local.env.wall_ms() };
         let awaited = || balance::awaited(view.placement(), joined.node, &guide);
         match self.condition.awaited(awaited) {
             0 => None,

@@ -19,6 +19,7 @@ use futures_util::future::join_all;
 use std::collections::BTreeMap;
 use tokio::time::{Instant, sleep};
 use zepto_core::version::Version;
+use zepto_plugin::manager::DiscoveryReport;
 use zepto_plugin::plugins::Plugins;
 use zepto_plugin::vet::Discovered;
 use zepto_protocol::message::{self, FoundingState, Request, Response};
@@ -70,7 +71,8 @@ pub(crate) async fn may_found(
     let (mut logged, mut seen): (Option<Instant>, Option<(Vec<_>, Instant)>) = (None, None);
     loop {
         // In this order, since the list is published before the report is.
-        let has_answer = local.plugins.get().is_some_and(|all| has_answered(all));
+        let report = local.plugins.get().and_then(|all| report_of(all));
+        let has_answer = report.as_ref().is_some_and(|report| report.answered.is_some());
         let (listed, now) = (seeds.listed(), Instant::now());
         let addresses: Vec<String> = listed.iter().map(Discovered::address).collect();
         let since = match &seen {
@@ -83,6 +85,9 @@ pub(crate) async fn may_found(
             Ok(older) if is_stable => return Some(older),
             Ok(_) => "discovery to settle".to_owned(),
             Err(Stop::Join) => return None,
+            Err(Stop::Wait(why)) if report.is_some_and(|report| report.held.is_some()) => {
+                format!("{why}; an answer of discovery that removes nodes is held")
+            }
             Err(Stop::Wait(why)) => why,
         };
         condition.wait_for(&why);
@@ -223,8 +228,7 @@ async fn state_of(local: &Local, other: &Connection, claims: bool) -> Option<Fou
     }
 }
 
-/// Whether discovery has answered yet.
-fn has_answered(plugins: &Plugins) -> bool {
-    let mut reports = plugins.reports().into_iter();
-    reports.any(|report| report.discovery.is_some_and(|discovery| discovery.answered.is_some()))
+/// The report about the answers of discovery.
+fn report_of(plugins: &Plugins) -> Option<DiscoveryReport> {
+    plugins.reports().into_iter().find_map(|report| report.discovery)
 }

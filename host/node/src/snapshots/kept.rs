@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use tokio::sync::Notify;
-use tokio::time::sleep;
+use tokio::time::{MissedTickBehavior, interval, sleep};
 use zepto_abi::plugin::{EV_SNAP_KEPT, FLAG_STAY_ON_FAILURE, PluginStatus};
 use zepto_core::lock::Lock;
 use zepto_plugin::manager::{NoReply, State};
@@ -22,6 +22,8 @@ use zepto_snapshot::directory;
 /// Time between two rounds of questions, and the same while the node stops.
 const ASK_EVERY: Duration = Duration::from_secs(1);
 const ASK_AT_STOP_EVERY: Duration = Duration::from_millis(100);
+/// Time after which the folders are listed again: one may have been mounted meanwhile.
+const LIST_EVERY: Duration = Duration::from_secs(60);
 /// The minor version of the interface since which hooks are asked.
 const SINCE_MINOR: u16 = 4;
 
@@ -69,6 +71,8 @@ impl Hook {
 /// Runs until the node ends.
 pub(super) async fn run(snapshots: Arc<Snapshots>, hook: Arc<Hook>) {
     let (kept, mut report) = (&hook.kept, hook.handle.report.clone());
+    let mut listing = interval(LIST_EVERY);
+    listing.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut version = report.borrow().sha256.clone();
     loop {
         let (round, has_released) = ask(&snapshots, &hook).await;
@@ -77,6 +81,10 @@ pub(super) async fn run(snapshots: Arc<Snapshots>, hook: Arc<Hook>) {
         }
         let other = tokio::select! {
             () = kept.changed.notified() => continue,
+            _ = listing.tick() => {
+                kept.look_again();
+                continue;
+            }
             () = sleep(ASK_EVERY), if round != Round::Done => continue,
             other = report.wait_for(|now| now.sha256 != version) => {
                 other.map(|report| report.sha256.clone())
@@ -174,7 +182,10 @@ impl Snapshots {
             () = interrupt => false,
         };
         if !has_ended {
-            tracing::warn!("a hook has not finished with all snapshots; keep their folder");
+            tracing::warn!(
+                "a hook has not finished with all snapshots; keep {}",
+                self.base.display()
+            );
         }
     }
 
@@ -184,8 +195,11 @@ impl Snapshots {
         loop {
             let (round, _) = ask(self, hook).await;
             if round == Round::Failing {
-                let text = "the hook has not finished with all snapshots; keep their folder";
-                return tracing::warn!(plugin, "{text}");
+                let waiting = hook.kept.waiting.lock().await;
+                for directory in waiting.iter().map(|(directory, _)| directory.display()) {
+                    tracing::warn!(plugin, "the hook has not finished with {directory}; keep it");
+                }
+                return;
             }
             let is_requesting = self.hooks.has_told_stop() && hook.handle.is_requesting().await;
             if round == Round::Done && !is_requesting {

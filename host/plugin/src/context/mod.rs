@@ -17,12 +17,13 @@ pub use partitions::Partitions;
 use crate::config::Limits;
 use crate::grant::{Grants, UdpGrant};
 use crate::kv::Kv;
+use crate::verdict::capability_names;
 use budget::PerSecond;
 use directories::Directories;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use warnings::Warnings;
-use zepto_abi::plugin::{PluginStatus, TOKEN_BIT};
+use zepto_abi::plugin::{CAP_DNS, CAP_HTTP, CAP_UDP, PluginStatus, TOKEN_BIT};
 use zepto_core::env::Env;
 use zepto_core::limits::{
     PLUGIN_EFFECTS_MAX, PLUGIN_LOG_LINES_PER_S, PLUGIN_QUESTIONS_MAX, PLUGIN_UDP_PER_S_MAX,
@@ -272,7 +273,10 @@ impl Context {
         if self.setting.grants.caps() & capability == capability {
             return Ok(());
         }
-        Err(self.refuse("not_granted", PluginStatus::Denied, "the capability is not granted"))
+        let (plugin, name) = (&self.setting.name, capability_names(capability).concat());
+        let more = if capability & (CAP_HTTP | CAP_UDP | CAP_DNS) == 0 { "" } else { "=..." };
+        let text = format!("{name} is not granted; add --grant {plugin}:{name}{more}");
+        Err(self.refuse("not_granted", PluginStatus::Denied, &text))
     }
 
     fn refuse(&mut self, reason: &'static str, status: PluginStatus, text: &str) -> PluginStatus {

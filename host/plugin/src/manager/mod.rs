@@ -44,6 +44,8 @@ use zepto_core::time::Nanos;
 
 /// Time between two reads of an instance's counters.
 const TALLY_EVERY_NS: u64 = 1_000_000_000;
+/// Begins the last error of a plugin that has faulted at its `STOP`.
+pub const AT_STOP: &str = "at its stop: ";
 const MS: u64 = 1_000_000;
 
 /// Refusals because of limits and grants. Other refusals show that a plugin violates the interface.
@@ -344,8 +346,16 @@ impl Manager {
         // Outcomes of other events no longer matter.
         let mut outcomes = Vec::new();
         let stopped = ask_and_wait(live, &self.env, Delivery::stop(), until, &mut outcomes).await;
-        if let Err(why) = stopped {
-            tracing::debug!(plugin = self.parts.setting.name, %why, "no reply to STOP");
+        let plugin = &self.parts.setting.name;
+        match stopped {
+            Err(NoReply::Refused { status, why: fault, .. })
+                if status == PluginStatus::Panic.code() =>
+            {
+                tracing::error!(plugin, "{AT_STOP}{fault}");
+                self.report.send_modify(|report| report.last_error = format!("{AT_STOP}{fault}"));
+            }
+            Err(why) => tracing::debug!(plugin, %why, "no reply to STOP"),
+            Ok(_) => {}
         }
         live.release().await;
     }

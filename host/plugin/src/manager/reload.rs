@@ -3,6 +3,7 @@
 
 use super::ask::ask_and_wait;
 use super::live::Live;
+use super::quarantine::Quarantine;
 use super::{MS, Manager, NoReply, State};
 use crate::error::LoadError;
 use crate::file::PluginFile;
@@ -82,7 +83,12 @@ impl Manager {
                 self.handle_outcome(outcome).await;
             }
         }
-        taken.map_err(|why| why.to_string())?;
+        taken.map_err(|why| match why {
+            NoReply::Unsupported(_) => "it does not handle ZP_EV_CONFIG; restart the node".into(),
+            why => why.to_string(),
+        })?;
+        // A file may have failed only because of the old configuration.
+        self.quarantine = Quarantine::default();
         tracing::info!(plugin = self.parts.setting.name, "new configuration");
         self.report.send_modify(|report| report.configurations += 1);
         // Later instances open with it.
@@ -174,6 +180,7 @@ impl Manager {
             report.set_loaded(loaded);
             report.end_tally();
             report.reloads += 1;
+            report.last_error.clear();
         });
         // Boxed, since a fault at the first event causes a rollback, which begins again.
         Box::pin(self.begin()).await;

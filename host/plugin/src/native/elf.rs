@@ -35,8 +35,9 @@ pub fn descriptor(bytes: &[u8]) -> Result<Info, LoadError> {
     for name in EXPORTS {
         let mut symbols = file.dynamic_symbols();
         if !symbols.any(|symbol| symbol.is_definition() && symbol.name_bytes() == Ok(name)) {
+            let hint = if name == EXPORTS[0] { ": use ZP_PLUGIN(...) once" } else { "" };
             let name = String::from_utf8_lossy(name);
-            return Err(not(format!("a shared library that does not export {name}")));
+            return Err(not(format!("a shared library that does not export {name}{hint}")));
         }
     }
     let section = file.section_by_name(SECTION);

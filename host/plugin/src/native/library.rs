@@ -68,7 +68,7 @@ impl Library {
         // SAFETY: opening runs the library's constructors. The operator allowed native plugins and
         // named this file, and it has the descriptor of a plugin.
         let library = unsafe { Open::open(Some(&path), RTLD_NOW | RTLD_LOCAL) };
-        let library = library.map_err(|error| LoadError::Link(error.to_string()))?;
+        let library = library.map_err(|error| LoadError::Link(with_cause(&error)))?;
         let library = ManuallyDrop::new(library);
         // SAFETY: the functions have the types in the header of the descriptor's version, and the
         // library is never closed, so the symbols stay valid.
@@ -91,6 +91,12 @@ impl Library {
 
 fn system(path: &Path, error: &io::Error) -> LoadError {
     LoadError::System(format!("{}: {error}", path.display()))
+}
+
+/// The error with the words of the dynamic linker, such as the name of an undefined symbol.
+fn with_cause(error: &libloading::Error) -> String {
+    let cause = core::error::Error::source(error);
+    cause.map_or_else(|| error.to_string(), |cause| format!("{error}: {cause}"))
 }
 
 fn missing(error: libloading::Error) -> LoadError {

@@ -68,8 +68,10 @@ impl Question {
         }
         if one.to == one.from {
             return match rest {
-                Rest::Stays => Err(format!("partition {id} stays where it is; leave it out")),
-                Rest::Copies | Rest::Balanced => Ok(0),
+                Rest::Unspecified => {
+                    Err(format!("partition {id} stays where it is; leave it out, or set `rest`"))
+                }
+                Rest::Stays | Rest::Copies | Rest::Balanced => Ok(0),
             };
         }
         if !self.is_active[one.to as usize] {

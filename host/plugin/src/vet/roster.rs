@@ -90,9 +90,11 @@ impl Roster {
         self.others_in(&self.nodes)
     }
 
-    /// The known nodes, with this node if it was listed.
+    /// The known nodes, with this node if it was listed, and those that a held answer adds: to try
+    /// an address does no harm, and all nodes may have moved.
     pub fn all(&self) -> impl Iterator<Item = &Discovered> {
-        self.nodes.values()
+        let held = self.held.iter().flat_map(|(_, next)| next.values());
+        self.nodes.values().chain(held.filter(|node| !self.nodes.contains_key(&node.id)))
     }
 
     fn others_in<'a>(&self, nodes: &'a Entries) -> impl Iterator<Item = &'a Discovered> + use<'a> {
@@ -292,6 +294,14 @@ mod tests {
         assert!(matches!(case.full("a b c d e f g", 5 + HOLD), Offer::Applied(_)));
         assert_eq!(case.known(), "a b c d e f g");
         assert!(case.roster.held().is_none());
+    }
+
+    #[test]
+    fn new_addresses_of_a_held_answer_are_tried() {
+        let mut case = Case::knowing("a b c");
+        assert!(matches!(case.full("a x y", 1), Offer::Held(_)));
+        assert!(case.roster.all().map(|node| &node.id).eq(["a", "b", "c", "x", "y"]));
+        assert_eq!(case.roster.others().count(), 2);
     }
 
     #[test]

@@ -277,7 +277,8 @@ impl Sections {
     /// The index of an exported function that must have this type.
     fn export(&self, name: &str, takes: &[Value], returns: &[Value]) -> Result<usize, LoadError> {
         let Some(&(ExternalKind::Func, index)) = self.exports.get(name) else {
-            return Err(not(format!("it does not export the function {name}")));
+            let hint = if name == "zp_plugin_info_v1" { ": use ZP_PLUGIN(...) once" } else { "" };
+            return Err(not(format!("it does not export the function {name}{hint}")));
         };
         let signature = self.functions.get(index as usize);
         match signature.and_then(|index| self.types.get(*index as usize)) {

@@ -173,6 +173,8 @@ pub struct Outlook {
     pub waiting: Vec<Waiting>,
     /// Why the strategy is not asked and what to do, or empty.
     pub suspended: String,
+    /// That the strategy has not decided about the last change and where to look, or empty.
+    pub undecided: String,
 }
 
 /// The moves of a job that wait for their time.

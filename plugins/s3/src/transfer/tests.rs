@@ -14,8 +14,8 @@ struct Server {
     received_bytes: u64,
 }
 
-/// The code, a header and the body of an answer.
-type Reply = (u32, Option<(&'static str, String)>, String);
+/// The code, the headers and the body of an answer.
+type Reply = (u32, Vec<(&'static str, String)>, String);
 
 impl Server {
     fn answer(&mut self, transfer: &Transfer, open: &Multiparts) -> Reply {
@@ -23,17 +23,18 @@ impl Server {
         let range = transfer.range(open).map(|range| (range.offset, range.bytes));
         self.received_bytes += range.map_or(0, |(_, bytes)| bytes);
         let value = |key: &str| query.split(['?', '&']).find_map(|pair| pair.strip_prefix(key));
-        let plain = |code, body: &str| (code, None, body.to_owned());
+        let tag = |number: u64| ("etag", format!("\"{number}\""));
+        let plain = |code, body: &str| (code, vec![], body.to_owned());
         let Some(id) = value("uploadId=") else {
             return match (method, &self.object) {
                 ("HEAD", None) => plain(404, ""),
                 ("HEAD", Some(ranges)) => {
                     let size: u64 = ranges.iter().map(|(_, bytes)| bytes).sum();
-                    (200, Some(("content-length", size.to_string())), String::new())
+                    (200, vec![("content-length", size.to_string()), tag(0)], String::new())
                 }
                 ("PUT", _) => {
                     self.object = Some(vec![range.unwrap()]);
-                    plain(200, "")
+                    (200, vec![tag(0)], String::new())
                 }
                 _ => {
                     self.begun += 1;
@@ -47,7 +48,7 @@ impl Server {
         };
         if let Some(number) = value("partNumber=") {
             parts.insert(number.parse().unwrap(), range.unwrap());
-            return (200, Some(("etag", format!("\"{number}\""))), String::new());
+            return (200, vec![tag(number.parse().unwrap())], String::new());
         }
         if method == "POST" {
             let tags: Vec<String> = parts.keys().map(|number| format!("\"{number}\"")).collect();
@@ -92,7 +93,7 @@ fn file_is_whole_when_the_transfer_says_so_whatever_was_lost() {
         let size = below(5 * PART + 2);
         let (mut transfer, mut open) = (new(size), Multiparts::default());
         let mut server = Server::default();
-        let lost = (0, None, "timeout".to_owned());
+        let lost = (0, vec![], "timeout".to_owned());
         let is_done = (0..2000).any(|_| {
             let fault = below(24);
             if fault == 0 {
@@ -101,7 +102,7 @@ fn file_is_whole_when_the_transfer_says_so_whatever_was_lost() {
             let reply = if fault == 1 { lost.clone() } else { server.answer(&transfer, &open) };
             let next = match fault {
                 1 | 2 => hear(&mut transfer, &mut open, Status::Timeout, &lost),
-                3 => hear(&mut transfer, &mut open, Status::Ok, &(503, None, String::new())),
+                3 => hear(&mut transfer, &mut open, Status::Ok, &(503, vec![], String::new())),
                 // The node restarts before the answer.
                 4 => Next::Failed(String::new()),
                 _ => hear(&mut transfer, &mut open, Status::Ok, &reply),
@@ -146,7 +147,7 @@ fn parts_are_given_up_if_another_node_was_faster_or_the_file_is_gone() {
 
     let (mut transfer, mut open, mut server) = begun();
     step(&mut transfer, &mut open, &mut server);
-    hear(&mut transfer, &mut open, Status::NotFound, &(0, None, "/f: gone".into()));
+    hear(&mut transfer, &mut open, Status::NotFound, &(0, vec![], "/f: gone".into()));
     let failed = step(&mut transfer, &mut open, &mut server);
     assert_eq!(failed, Next::Failed("PUT http://h/f: /f: gone".into()));
     assert!(server.uploads.is_empty() && open.0.is_empty());
@@ -158,13 +159,23 @@ fn error_in_a_successful_answer_is_a_failure() {
     let error = "<Error><Code>InternalError</Code><Message>a &amp; b</Message></Error>";
     let failed = loop {
         let next = match transfer.step {
-            Step::Join => hear(&mut transfer, &mut open, Status::Ok, &(200, None, error.into())),
+            Step::Join => hear(&mut transfer, &mut open, Status::Ok, &(200, vec![], error.into())),
             _ => step(&mut transfer, &mut open, &mut server),
         };
         if !matches!(next, Next::Step | Next::Retry) {
             break next;
         }
     };
-    let why = "POST http://h/f: the server answers 200, InternalError, a & b";
+    let why =
+        "POST http://h/f: the server answers 200, but does not confirm it, InternalError, a & b";
     assert_eq!(failed, Next::Failed(why.into()));
+}
+
+#[test]
+fn page_of_another_server_is_no_upload() {
+    let (mut transfer, mut open) = (new(5), Multiparts::default());
+    let page = (200, vec![("content-length", "5".to_owned())], "hello".to_owned());
+    let all: Vec<Next> =
+        (0..6).map(|_| hear(&mut transfer, &mut open, Status::Ok, &page)).collect();
+    assert!(!all.contains(&Next::Done) && matches!(all[5], Next::Failed(_)), "{all:?}");
 }

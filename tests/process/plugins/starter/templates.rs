@@ -110,7 +110,10 @@ fn follows_configuration(kind: &str, file: &Path) {
             let (ended, body) = with_server(file, "POST", 200, "");
             assert!(body.starts_with("file:///") && body.ends_with("-made-up"), "{body}");
             ended.code(0).reports(&[&body, "the server has the message"]);
-            with_server(file, "POST", 500, "").0.code(1).reports(&["commit: the server did not"]);
+            with_server(file, "POST", 500, "")
+                .0
+                .code(1)
+                .reports(&["commit: the server answers 500"]);
         }
     }
 }

@@ -1,12 +1,13 @@
 //! `plugin try` with stock plugins, a real snapshot, plugins that fail, and wrong arguments.
 
+use crate::plugins::versions::Version;
 use crate::plugins::{ENDLESS, write};
 use rustix::process::Signal;
 use serde_json::json;
 use std::path::Path;
 use zepto_tests::harness::process::zepto_host;
 use zepto_tests::harness::{
-    Ended, Host, LONG, Process, SOON, Watchdog, data, eventually, run, system,
+    Ended, Host, LONG, Process, SOON, Site, Watchdog, data, eventually, run, system,
 };
 
 fn tried(arguments: &[&str]) -> Ended {
@@ -21,7 +22,7 @@ fn text(path: &Path) -> &str {
 fn strategy_is_asked_about_an_example_or_a_file() {
     let _watchdog = Watchdog::new(LONG);
     let directory = tempfile::tempdir().expect("a directory");
-    let strategy = ["migrate-steady.wasm", "--limit", "event=10s"];
+    let strategy = ["migrate-steady.wasm", "--limit", "migrate-steady:event=10s"];
     let shown = tried(&strategy).code(0).stdout;
     assert!(
         shown.contains("PARTITION") && shown.ends_with("a node would accept the plan\n"),
@@ -96,4 +97,11 @@ fn interrupted_trial_leaves_nothing() {
     trial.signal(Signal::INT);
     trial.wait(SOON).code(130);
     assert_eq!(system::entries(directory.path()), [""; 0]);
+}
+
+#[test]
+fn trap_at_the_stop_is_a_failure() {
+    let site = Site::new(1, false);
+    let path = Version::with(&site, "TRAP", "0x101").path;
+    tried(&[&path]).code(1).reports(&["failed at its stop: trap"]);
 }

@@ -35,7 +35,7 @@ pub(super) async fn status(cluster: &ClusterArgs) -> Result<(), Failure> {
     let (balancing, placement) =
         cluster.explain("rebalance", cluster.client()?.balancing().await)?;
     let report = jobs(cluster, false).await?;
-    let Outlook { moves, waiting, suspended } = outlook(cluster).await?;
+    let Outlook { moves, waiting, suspended, undecided } = outlook(cluster).await?;
     let forecast = match moves.filter(|_| !report.jobs.is_empty()) {
         Some(moves) => Forecast::of_moves(placement, &moves),
         None => Forecast::of(placement),
@@ -46,6 +46,7 @@ pub(super) async fn status(cluster: &ClusterArgs) -> Result<(), Failure> {
         object["paused"] = json!(is_paused);
         object["waiting"] = json!(waiting);
         object["suspended"] = json!(Some(suspended).filter(|why| !why.is_empty()));
+        object["undecided"] = json!(!undecided.is_empty());
         for (key, value) in json!(report).as_object().into_iter().flatten() {
             object[key] = value.clone();
         }
@@ -59,16 +60,18 @@ pub(super) async fn status(cluster: &ClusterArgs) -> Result<(), Failure> {
     let state = match (is_paused, report.jobs.is_empty(), left) {
         (_, true, 0) => "every node has its share\n",
         (true, ..) => "paused; `zepto-host rebalance resume` continues\n",
+        (false, true, _) if !undecided.is_empty() || !suspended.is_empty() => "nothing moves\n",
         (false, true, _) => "nothing moves: a plan holds until nodes, weights or pins change\n",
         (false, ..) if report.jobs.iter().all(only_waits) => "moves wait for their time\n",
         (false, ..) => "partitions are moving\n",
     };
     let table =
         if left > 0 && !report.jobs.is_empty() { transfers(&forecast) } else { String::new() };
-    let suspended = if suspended.is_empty() { suspended } else { suspended + "\n" };
+    let strategy = [suspended, undecided].into_iter().filter(|text| !text.is_empty());
+    let strategy: String = strategy.map(|text| text + "\n").collect();
     let (jobs, waits) =
         (table_of(&report.jobs, false), String::from_iter(waiting.iter().map(wait)));
-    format::print(&format!("{state}{suspended}{jobs}{waits}{}{table}", speeds(&report)))
+    format::print(&format!("{state}{strategy}{jobs}{waits}{}{table}", speeds(&report)))
 }
 
 /// A line about the moves of a job that wait.

@@ -131,7 +131,8 @@ fn warn(choice: &Choice) {
     if !choice.missing.is_empty() {
         eprintln!(
             "zepto-host: {} of {} partitions are in none of these directories, so their ticks are \
-             not restored; name what the other nodes wrote at the same stop, too",
+             not restored; to get all, name what the other nodes wrote at the same stop, too, and \
+             restore into an empty cluster",
             format::count(choice.missing.len() as u64),
             format::count(choice.manifest.partitions.into()),
         );

@@ -28,7 +28,10 @@ pub(super) async fn run(running: &Running, wait: Option<Duration>) -> Result<Sho
             "" => "--wait gives it more time".to_owned(),
             error => format!("its last error: {error}"),
         };
-        return Err(format!("it has not answered within {}; {why}", format::seconds(time)));
+        return Err(format!(
+            "as discovery, it has not answered within {}; {why}",
+            format::seconds(time)
+        ));
     }
     let nodes = running.handle.nodes.borrow().clone();
     let table = Table::of(nodes.iter())

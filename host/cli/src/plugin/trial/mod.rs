@@ -9,6 +9,7 @@ mod snapshot;
 mod strategy;
 
 use std::path::PathBuf;
+use std::str::FromStr;
 use std::time::Duration;
 
 use clap::Args;
@@ -16,6 +17,7 @@ use serde_json::Value;
 use zepto_abi::plugin::{KIND_DISCOVERY, KIND_MIGRATION, KIND_SNAPSHOT};
 use zepto_plugin::config::Limits;
 use zepto_plugin::grant::Grant;
+use zepto_plugin::manager::AT_STOP;
 
 use super::new::Kind;
 use running::{Running, Workplace};
@@ -64,10 +66,11 @@ pub struct TrialArgs {
     #[arg(long, value_name = "JSON|@FILE", default_value = "", hide_default_value = true)]
     pub config: String,
     /// What the plugin may do, as for a node; may be repeated
-    #[arg(long, value_name = "GRANT")]
+    #[arg(long, value_name = "GRANT", value_parser = unnamed::<Grant>)]
     pub grant: Vec<Grant>,
     /// Limits of the plugin [default: mem=8MiB,event=50ms,msg=4MiB,nodes=10000]
-    #[arg(long, value_name = "LIMITS", default_value_t, hide_default_value = true)]
+    #[arg(long, value_name = "LIMITS", value_parser = unnamed::<Limits>)]
+    #[arg(default_value_t, hide_default_value = true)]
     pub limit: Limits,
     /// The id that the plugin is told for its node
     #[arg(long, value_name = "ID", default_value = "try")]
@@ -84,6 +87,12 @@ pub struct TrialArgs {
     /// Print one JSON object
     #[arg(long)]
     pub json: bool,
+}
+
+/// Reads a value, which may have the plugin's name and a colon before it, as for a node.
+fn unnamed<T: FromStr<Err = String>>(text: &str) -> Result<T, String> {
+    let named = text.split_once(':').filter(|(name, _)| !name.contains('='));
+    named.map_or(text, |(_, value)| value).parse()
 }
 
 /// What a trial has found, for people and for programs.
@@ -120,7 +129,10 @@ async fn run(args: &TrialArgs) -> Result<Shown, String> {
         Kind::Hook => hook::run(&running, &snapshot, args).await,
     };
     running.plugins.stop().await;
-    shown
+    match running.report().last_error {
+        fault if fault.starts_with(AT_STOP) => shown.and(Err(format!("it has failed {fault}"))),
+        _ => shown,
+    }
 }
 
 /// The kind that the arguments ask for, or else the first that the plugin has.

@@ -44,7 +44,7 @@ fn configs(args: &TrialArgs, snapshot: &Path) -> Result<Vec<PluginConfig>, Strin
     };
     if !json.is_empty() {
         plugin.config = serde_json::from_str(&json)
-            .map_err(|error| format!("--config is not JSON: {error}"))?;
+            .map_err(|error| format!("--config is not JSON: {error}; a file is named as @FILE"))?;
     }
     (plugin.grants, plugin.limits) = (args.grant.clone(), args.limit);
     let (node_id, listen, seeds) = (args.node_id.clone(), args.address.clone(), args.seed.clone());

@@ -57,8 +57,9 @@ pub(super) async fn run(
     })?;
     let refused = |error: &dyn std::fmt::Display| format!("a node would refuse the plan: {error}");
     let schedule = vet_plan(&Question::of(&request), &answer).map_err(|error| refused(&error))?;
-    let (rest, of_rest) = match Rest::read(&answer).map_err(|error| refused(&error))? {
-        Rest::Stays => ("stays", ""),
+    let rest = Rest::read(&answer).map_err(|error| refused(&error))?;
+    let (rest, of_rest) = match rest.beside(&schedule.moves) {
+        Rest::Stays | Rest::Unspecified => ("stays", ""),
         Rest::Copies => ("copies", "the built-in policy evens out the copies\n"),
         Rest::Balanced => ("balanced", "the built-in policy places all other partitions\n"),
     };
@@ -94,6 +95,12 @@ fn text(wanted: &Wanted, of_rest: &str) -> String {
         .right("PRIORITY", |one| one.priority)
         .left("GETS", |one| if one.role == 0 { "the partition" } else { "a copy" })
         .right("GROUP", |one| one.group);
+    let table = match wanted.moves.iter().any(|one| one.not_before_ns > 0) {
+        true => table.left("NOT BEFORE", |one| {
+            crate::operate::time(Some(one.not_before_ns / 1_000_000).filter(|ms| *ms > 0))
+        }),
+        false => table,
+    };
     let moves = format::counted(wanted.moves.len() as u64, "move");
     let why = if wanted.why.is_empty() { String::new() } else { format!(": {}", wanted.why) };
     let table = if wanted.moves.is_empty() { String::new() } else { table.text() };

@@ -229,6 +229,8 @@ fn waiting_moves_stay_until_a_plan_replaces_them() {
     led.new_leader().settle(&repeats(Rest::Stays, &moves));
     let job = led.log.0.jobs.balance().unwrap();
     assert_eq!(job.reason(&led.log.0.placement), "the strategy was asked again");
+    let left = |now_ms| awaited(&led.log.0.placement, A, &Guide { now_ms, ..led.log.guide() });
+    assert_eq!([left(999), left(1000)], [0, moves.len()], "a is ready while they wait");
     let index = led.log.0.placement.index;
     led.after(5).settle(&repeats(Rest::Stays, &moves));
     led.after(5).settle(&repeats(Rest::Stays, &[]));
