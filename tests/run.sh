@@ -137,9 +137,6 @@ provide "cc=gcc libc6-dev" "c++=g++" "ip=iproute2" "iptables=iptables" "unshare=
 # The C and C++ libraries for WASI.
 provide "/usr/lib/wasm32-wasi/libc.a=wasi-libc libclang-rt-14-dev-wasm32" \
     "/usr/lib/wasm32-wasi/libc++.a=libc++-14-dev-wasm32 libc++abi-14-dev-wasm32"
-borrow cargo-deny cargo-deny=0.19
-borrow weed seaweedfs=4
-borrow go go-nocgo
 # Plugins are built for wasm32, with the target of rustup if it is installed, else with the compiler
 # of Debian.
 if [ ! -d "$(rustc --print target-libdir --target wasm32-unknown-unknown 2>/dev/null)" ]; then
@@ -157,6 +154,10 @@ step format cargo fmt --all --check
 # targets would change the features of shared crates. Tests run the programs and native plugins.
 targets=(--lib --bins --tests)
 step build cargo build --profile ci --workspace "${targets[@]}" --locked
+# After the build: cargo marks the target directory as a cache only if it creates it.
+borrow cargo-deny cargo-deny=0.19
+borrow weed seaweedfs=4
+borrow go go-nocgo
 step dependencies dependencies
 step packages packaging/test.sh
 # The committed .wasm files of the stock plugins match their sources.
