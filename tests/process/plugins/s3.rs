@@ -98,7 +98,7 @@ fn every_snapshot_reaches_the_bucket() {
     let Some(s3) = S3::start(top.path()) else { return };
     of_a_cluster_and_of_its_stop(&Desk::new(&s3, top.path(), "apart"), ["one", "two"]);
     of_a_cluster_and_of_its_stop(&Desk::new(&s3, top.path(), "shared"), ["all", "all"]);
-    in_parts_across_a_crash(&Desk::new(&s3, top.path(), "large"));
+    in_parts_across_two_crashes(&Desk::new(&s3, top.path(), "large"));
     before_it_is_deleted(&Desk::new(&s3, top.path(), "refused"));
 }
 
@@ -125,7 +125,7 @@ fn of_a_cluster_and_of_its_stop(desk: &Desk<'_>, folders: [&str; 2]) {
     }
 }
 
-fn in_parts_across_a_crash(desk: &Desk<'_>) {
+fn in_parts_across_two_crashes(desk: &Desk<'_>) {
     // Random digits do not compress: the file has more than 5 MiB.
     const ROWS: u64 = 300_000;
     let file = desk.home.join("noise.csv");
@@ -143,6 +143,14 @@ fn in_parts_across_a_crash(desk: &Desk<'_>) {
     node.run(&["snapshot", "create"]).code(0);
     node.process.wait_for("is tried again", LONG);
     assert!(node.run(&["plugin", "list"]).code(0).stdout.contains("is tried again"));
+    assert!(!desk.s3.keys(desk.prefix).iter().any(|key| key.ends_with(".json")));
+    node.kill();
+
+    // The second crash comes when the server has all parts, and has not joined them.
+    desk.s3.drop_requests(|line| line.starts_with("POST") && line.contains("?uploadId="));
+    let node = desk.start("a", "one", &[], "1");
+    node.process.wait_for("is tried again", LONG);
+    assert!(desk.writes().iter().any(|line| line.contains("partNumber=2&")));
     assert!(!desk.s3.keys(desk.prefix).iter().any(|key| key.ends_with(".json")));
     node.kill();
 
