@@ -73,8 +73,7 @@ impl PluginConfig {
 
     /// Checks that the plugin may run a file with this hash.
     pub(crate) fn check_hash(&self, found: Sha256) -> Result<(), LoadError> {
-        let Some(wanted) = self.sha256.filter(|wanted| *wanted != found) else { return Ok(()) };
-        Err(LoadError::Hash { found: found.to_string(), wanted: wanted.to_string() })
+        self.sha256.map_or(Ok(()), |pinned| pinned.check(found))
     }
 
     /// Checks all values.

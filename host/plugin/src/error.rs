@@ -63,3 +63,9 @@ impl LoadError {
         )
     }
 }
+
+/// An error with its cause. Those of hyper and of the dynamic linker name only the step that has
+/// failed.
+pub(crate) fn with_cause(error: &dyn core::error::Error) -> String {
+    error.source().map_or_else(|| error.to_string(), |cause| format!("{error}: {cause}"))
+}

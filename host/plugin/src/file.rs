@@ -22,6 +22,17 @@ const ELF_OS_WASMTIME: u8 = 200;
 pub struct Sha256(pub [u8; 32]);
 
 impl Sha256 {
+    /// Checks that a file has this hash.
+    ///
+    /// # Errors
+    /// It has another one.
+    pub fn check(self, found: Self) -> Result<(), LoadError> {
+        if found == self {
+            return Ok(());
+        }
+        Err(LoadError::Hash { found: found.to_string(), wanted: self.to_string() })
+    }
+
     /// The hash of these bytes.
     pub fn of(bytes: &[u8]) -> Self {
         Self(Hasher::digest(bytes).into())

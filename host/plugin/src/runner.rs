@@ -33,7 +33,7 @@ pub struct Opening {
 }
 
 /// The minor version of the plugin interface in which an event first appeared.
-fn since(event: u32) -> u16 {
+pub const fn since(event: u32) -> u16 {
     match event {
         EV_MIG_REFUSED => 1,
         EV_SNAP_PREPARED | EV_SNAP_DELETE => 2,

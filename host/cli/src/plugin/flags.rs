@@ -65,10 +65,7 @@ impl PluginFlags {
             find(plugins, name).map_err(usage)?.deploy = true;
         }
         apply_each(plugins, "--plugin-config", '=', &self.configs, |plugin, text| {
-            let json = match text.strip_prefix('@') {
-                Some(path) => read(path.as_ref())?,
-                None => text.to_owned(),
-            };
+            let json = text_or_file(text)?;
             plugin.config = serde_json::from_str(&json).map_err(|error| error.to_string())?;
             Ok(())
         })?;
@@ -117,7 +114,12 @@ fn find<'a>(plugins: &'a mut [PluginConfig], name: &str) -> Result<&'a mut Plugi
     })
 }
 
-pub(super) fn read(path: &Path) -> Result<String, String> {
+/// The argument itself, or the text of the file that it names as `@FILE`.
+pub(super) fn text_or_file(argument: &str) -> Result<String, String> {
+    argument.strip_prefix('@').map_or_else(|| Ok(argument.to_owned()), |path| read(path.as_ref()))
+}
+
+fn read(path: &Path) -> Result<String, String> {
     let failed = |text: String| format!("{}: {text}", path.display());
     let bytes = std::fs::metadata(path).map_err(|error| failed(error.to_string()))?.len();
     if bytes > PLUGIN_CONFIG_BYTES_MAX as u64 {

@@ -294,8 +294,7 @@ impl Stage {
 
 /// As much of a reason as the log keeps.
 pub fn shorten(why: &str) -> &str {
-    let is_end = |end: &usize| why.is_char_boundary(*end);
-    &why[..(0..=why.len().min(DEPLOY_WHY_BYTES_MAX)).rfind(is_end).unwrap_or(0)]
+    &why[..why.floor_char_boundary(DEPLOY_WHY_BYTES_MAX)]
 }
 
 fn is_name(plugin: &str) -> bool {

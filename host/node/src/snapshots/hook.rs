@@ -19,6 +19,7 @@ use zepto_message::{Snap, SnapDetails, SnapFile, SnapFiles, SnapKept, VetoAnswer
 use zepto_plugin::manager::{Handle, NoReply};
 use zepto_plugin::plugins::Plugins;
 use zepto_plugin::runner::Delivery;
+use zepto_plugin::vet::vet_veto;
 use zepto_rpc::HandlerError;
 use zepto_snapshot::directory::{self, label_of};
 use zepto_snapshot::manifest::{self, FileEntry, Manifest};
@@ -133,14 +134,10 @@ impl Hook {
         match self.handle.ask(question).await {
             Ok(_) | Err(NoReply::Unsupported(_)) => None,
             Err(NoReply::Refused { why, bytes, .. }) => {
-                let answer = if bytes.is_empty() {
+                let answer = vet_veto(&bytes).unwrap_or_else(|error| {
+                    tracing::warn!(plugin = name, %error, "the veto has no valid time");
                     VetoAnswer::default()
-                } else {
-                    VetoAnswer::read(&bytes).unwrap_or_else(|error| {
-                        tracing::warn!(plugin = name, %error, "the veto has no valid time");
-                        VetoAnswer::default()
-                    })
-                };
+                });
                 Some(veto::text(name, answer.again_ns, &why))
             }
             Err(other) => {

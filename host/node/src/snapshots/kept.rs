@@ -16,7 +16,7 @@ use tokio::time::{MissedTickBehavior, interval, sleep};
 use zepto_abi::plugin::{EV_SNAP_KEPT, FLAG_STAY_ON_FAILURE, PluginStatus};
 use zepto_core::lock::Lock;
 use zepto_plugin::manager::{NoReply, State};
-use zepto_plugin::runner::Delivery;
+use zepto_plugin::runner::{Delivery, since};
 use zepto_snapshot::directory;
 
 /// Time between two rounds of questions, and the same while the node stops.
@@ -25,7 +25,7 @@ const ASK_AT_STOP_EVERY: Duration = Duration::from_millis(100);
 /// Time after which the folders are listed again: one may have been mounted meanwhile.
 const LIST_EVERY: Duration = Duration::from_secs(60);
 /// The minor version of the interface since which hooks are asked.
-const SINCE_MINOR: u16 = 4;
+const SINCE_MINOR: u16 = since(EV_SNAP_KEPT);
 
 /// Which snapshots a hook needs.
 #[derive(Default)]

@@ -4,6 +4,7 @@
 use super::body::{Body, Stream};
 use super::prepare::Prepared;
 use super::sign::{Signed, sign};
+use crate::error::with_cause;
 use core::time::Duration;
 use http_body_util::BodyExt;
 use hyper::body::{Bytes, Incoming};
@@ -120,7 +121,7 @@ async fn exchange(
     } else {
         handshake(stream).await?
     };
-    let answer = sender.send_request(message).await.map_err(with_cause)?;
+    let answer = sender.send_request(message).await.map_err(|error| io(with_cause(&error)))?;
     let head = answer.headers().iter().map(|(name, value)| {
         (name.as_str().to_owned(), String::from_utf8_lossy(value.as_bytes()).into_owned())
     });
@@ -169,14 +170,6 @@ async fn message(request: &Prepared) -> Result<hyper::Request<Stream>, HttpError
     let mut message = message.body(body.into_stream()).map_err(io)?;
     *message.headers_mut() = headers;
     Ok(message)
-}
-
-/// The errors of hyper name only the step that has failed.
-fn with_cause(error: hyper::Error) -> HttpError {
-    match core::error::Error::source(&error) {
-        Some(cause) => io(format!("{error}: {cause}")),
-        None => io(error),
-    }
 }
 
 /// Bytes that a message has for the body, next to the headers.

@@ -2,7 +2,7 @@
 //! its code may have left threads and pointers behind.
 
 use super::table::{HOST_API, HostApi};
-use crate::error::LoadError;
+use crate::error::{LoadError, with_cause};
 use crate::file::{PluginFile, Sha256};
 use crate::kv::replace;
 use core::ffi::c_void;
@@ -91,12 +91,6 @@ impl Library {
 
 fn system(path: &Path, error: &io::Error) -> LoadError {
     LoadError::System(format!("{}: {error}", path.display()))
-}
-
-/// The error with the words of the dynamic linker, such as the name of an undefined symbol.
-fn with_cause(error: &libloading::Error) -> String {
-    let cause = core::error::Error::source(error);
-    cause.map_or_else(|| error.to_string(), |cause| format!("{error}: {cause}"))
 }
 
 fn missing(error: libloading::Error) -> LoadError {

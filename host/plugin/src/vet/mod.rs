@@ -9,7 +9,15 @@ pub use plan::{Question, vet_plan};
 pub use roster::{Change, Held, Offer, Roster};
 
 use zepto_abi::plugin::PluginStatus;
-use zepto_message::Malformed;
+use zepto_message::{Malformed, VetoAnswer};
+
+/// Reads what a plugin has sent with its veto, which may be nothing.
+///
+/// # Errors
+/// The bytes are not such a message.
+pub fn vet_veto(bytes: &[u8]) -> Result<VetoAnswer, Malformed> {
+    if bytes.is_empty() { Ok(VetoAnswer::default()) } else { VetoAnswer::read(bytes) }
+}
 
 /// The reason why an answer is refused.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -10,9 +10,10 @@ use zepto_abi::plugin::{
     EV_SNAP_ABORT, EV_SNAP_BEGIN, EV_SNAP_COMMIT, EV_SNAP_DELETE, EV_SNAP_KEPT, EV_SNAP_PREPARED,
     EV_SNAP_RESTORE, PluginStatus,
 };
-use zepto_message::{Malformed, Snap, SnapDetails, SnapFiles, VetoAnswer};
+use zepto_message::{Malformed, Snap, SnapDetails, SnapFiles};
 use zepto_plugin::manager::NoReply;
 use zepto_plugin::runner::Delivery;
+use zepto_plugin::vet::vet_veto;
 
 use super::running::Running;
 use super::snapshot::Snapshot;
@@ -92,8 +93,7 @@ async fn ask(
         Ok(_) => Ok(Step::plain(event, "ok")),
         Err(NoReply::Unsupported(_)) => Ok(Step::plain(event, "ignored")),
         Err(NoReply::Refused { status, why, bytes }) => {
-            let time =
-                if bytes.is_empty() { Ok(VetoAnswer::default()) } else { VetoAnswer::read(&bytes) };
+            let time = vet_veto(&bytes);
             let time = time.map_err(|error| format!("{event}: its veto is malformed: {error}"))?;
             Ok(Step { event, answer: "veto", why, again_ns: time.again_ns, status })
         }

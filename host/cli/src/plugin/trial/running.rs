@@ -38,10 +38,7 @@ pub(super) struct Running {
 /// The plugin, with what a node adds to the configuration and the grants of a stock module.
 fn configs(args: &TrialArgs, snapshot: &Path) -> Result<Vec<PluginConfig>, String> {
     let mut plugin = PluginConfig::of(String::new(), args.file.clone());
-    let json = match args.config.strip_prefix('@') {
-        Some(path) => flags::read(path.as_ref())?,
-        None => args.config.clone(),
-    };
+    let json = flags::text_or_file(&args.config)?;
     if !json.is_empty() {
         plugin.config = serde_json::from_str(&json)
             .map_err(|error| format!("--config is not JSON: {error}; a file is named as @FILE"))?;

@@ -18,8 +18,7 @@ use zepto_core::lock::Lock;
 use zepto_core::time::Nanos;
 use zepto_core::topology::MemberState;
 use zepto_core::topology::deploys::{Answer, Deploy, DeployChange, DeployStep, Deploys, Module};
-use zepto_plugin::error::LoadError;
-use zepto_plugin::file::PluginFile;
+use zepto_plugin::file::{PluginFile, Sha256};
 use zepto_plugin::manager::{Report, State};
 use zepto_plugin::plugins::Plugins;
 use zepto_plugin::stock;
@@ -217,9 +216,8 @@ impl Node {
 
     fn check_pin(&self, plugin: &str, module: Module) -> Result<(), String> {
         let pinned = self.deployer.allowed.locked().get(plugin).and_then(|one| one.pinned);
-        let Some(pinned) = pinned.filter(|pinned| pinned.0 != module.sha256) else { return Ok(()) };
-        let error = LoadError::Hash { found: module.to_string(), wanted: pinned.to_string() };
-        Err(match stock::which(pinned) {
+        let Some(pinned) = pinned else { return Ok(()) };
+        pinned.check(Sha256(module.sha256)).map_err(|error| match stock::which(pinned) {
             Some(name) => format!(
                 "{error}; the grants that the stock {name}.wasm gets by itself are for no other \
                  module, so start the node with --grant {plugin}:..."
