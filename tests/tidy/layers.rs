@@ -33,6 +33,7 @@ const ORDER: &[&str] = &[
     "zepto-shard",
     "zepto-protocol",
     "zepto-client",
+    "zepto-arrow",
     "zepto-load",
     "zepto-node",
     "zepto-console",

@@ -116,6 +116,14 @@ pub enum Defect {
     PositionBeforeSync,
     /// A new copy counts as in sync before it is on its disk.
     AdmittedBeforeSynced,
+    /// A subscriber continues at a new owner behind the tick that is due.
+    CursorLostInFailover,
+    /// A shard sends ticks from its queue of new ones that it has already sent from the store.
+    PastAndLiveOverlap,
+    /// A promoted replica sends subscribers ticks that other copies lack.
+    DeliversUnconfirmed,
+    /// A scan reads ticks that came after its cut.
+    ScansBeyondCut,
 }
 
 impl Defect {
@@ -176,6 +184,10 @@ impl Defect {
         Self::UnsettledTailKept,
         Self::PositionBeforeSync,
         Self::AdmittedBeforeSynced,
+        Self::CursorLostInFailover,
+        Self::PastAndLiveOverlap,
+        Self::DeliversUnconfirmed,
+        Self::ScansBeyondCut,
     ];
 
     /// Whether this defect is switched on in this thread.

@@ -276,6 +276,12 @@ pub const AGENT_STUCK_MS: u64 = 5_000;
 pub const RANGE_ROWS_MAX: usize = 1 << 16;
 /// Bars in one answer.
 pub const BARS_MAX: usize = 1 << 16;
+/// Most ticks in a block of a scan.
+pub const BLOCK_ROWS_MAX: usize = 1 << 16;
+/// Most symbols in one request or answer of a scan, and in one page of a list of symbols.
+pub const SCAN_SYMBOLS_MAX: usize = 1 << 14;
+/// Most subscribers of one shard.
+pub const SUBSCRIBERS_PER_SHARD_MAX: usize = 1024;
 /// Queries that run at the same time in one node. As many more may ask for the newest ticks.
 pub const QUERIES_MAX: usize = 64;
 

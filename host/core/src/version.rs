@@ -41,8 +41,10 @@ impl Version {
     pub const JOURNAL: Self = Self(11);
     /// Since this version, the log keeps deploys of plugins, and the state of the strategy.
     pub const PLUGINS: Self = Self(12);
+    /// Since this version, nodes answer scans, list symbols, and push ticks to subscribers.
+    pub const SCANS: Self = Self(13);
     /// The newest version that this program knows.
-    pub const NEWEST: Self = Self::PLUGINS;
+    pub const NEWEST: Self = Self::SCANS;
 
     /// The version after this one.
     #[must_use]

@@ -1,0 +1,2 @@
+//! Ticks as Arrow batches.
+#![forbid(unsafe_code)]
