@@ -26,7 +26,8 @@
 //!
 //! * [`Client`] connects, and has all calls.
 //! * [`TickProducer`] writes ticks, and [`Durability`] says how safe an acknowledged one is.
-//! * [`query`] reads them, and a [`Subscription`] delivers new ones.
+//! * [`query`] answers questions about them, [`scan`] reads them in bulk, and a [`Subscriber`] gets
+//!   them as they come.
 //! * [`admin`] has what operators do.
 //!
 //! Architecture invariant: owns no partition, starts no thread.
@@ -43,8 +44,11 @@ pub mod message;
 mod placement;
 pub mod producer;
 pub mod query;
+pub mod scan;
 pub mod sending;
 mod subscribe;
+pub mod subscriber;
+mod symbols;
 mod ticks;
 mod waiting;
 
@@ -52,6 +56,7 @@ pub use client::{Client, ClientOptions};
 pub use connect::Connector;
 pub use durability::Durability;
 pub use subscribe::Subscription;
+pub use subscriber::{Subscriber, SubscriberOptions};
 pub use ticks::{ProducerOptions, TickProducer};
 pub use zepto_core::topology::FeedPosition;
 pub use zepto_core::{Kind, Refusal, Tick};

@@ -15,6 +15,11 @@ use zepto_transport::waiting::{Agent, IdlePolicy, Poller, Waiter};
 /// takes less than a sleep does.
 const YIELD_FOR: Duration = Duration::from_micros(50);
 
+/// How a thread of the program waits for its lanes.
+pub(crate) fn waiter() -> Waiter {
+    Waiter::new(IdlePolicy { yielding: YIELD_FOR, park: Duration::MAX, ..IdlePolicy::default() })
+}
+
 /// The state of a producer's thread between its calls.
 pub(crate) struct Waiting {
     pub env: Real,
@@ -26,12 +31,7 @@ pub(crate) struct Waiting {
 
 impl Waiting {
     pub fn new(env: Real) -> Self {
-        let waiter = Waiter::new(IdlePolicy {
-            yielding: YIELD_FOR,
-            park: Duration::MAX,
-            ..IdlePolicy::default()
-        });
-        Self { env, waiter, handed_out: None, has_alarm: false }
+        Self { env, waiter: waiter(), handed_out: None, has_alarm: false }
     }
 
     /// Publishes and reads answers, without waiting.

@@ -22,6 +22,7 @@ mod operate;
 mod placement;
 pub mod plugins;
 mod query;
+mod reading;
 mod refusal;
 mod replication;
 mod service;

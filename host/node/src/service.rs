@@ -19,7 +19,7 @@ use crate::shards::retention;
 use crate::snapshots::Snapshots;
 use crate::symbols::intern;
 use crate::transport::IncomingLanes;
-use crate::{delete, feeds, plugins};
+use crate::{delete, feeds, plugins, reading};
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 use tokio::sync::Notify;
@@ -28,6 +28,7 @@ use zepto_control::ControlLog;
 use zepto_core::limits::CHANGES_MAX;
 use zepto_core::version::Version;
 use zepto_core::{NodeId, Refusal};
+use zepto_protocol::lane::subscriber_nonce;
 use zepto_protocol::message::{self, MessageError, PluginList, Request, Response};
 use zepto_rpc::{
     Handler, HandlerError, Hello, HelloRefusal, Identity, LaneSink, OfferedLane, PeerInfo, Welcome,
@@ -105,6 +106,13 @@ impl Service {
                 return Ok(self.placements.news(log()?.state(), after));
             }
             Request::Query(query) => return self.parts()?.queries.answer(query, deadline).await,
+            Request::Read(request) => {
+                return reading::answer(self.parts()?, request, deadline).await;
+            }
+            Request::ReadAt(node, request) => {
+                let here = (self.parts()?, &local.peers);
+                return reading::forward(here, (node, request), deadline).await;
+            }
             Request::Gaps { series } => Response::Gaps(self.parts()?.snapshots.gaps(series)),
             Request::Emptied => Response::Emptied(self.observer.emptied.last()),
             Request::Retention => Response::Retention(retention(&joined()?.shards)),
@@ -247,6 +255,9 @@ impl Handler for Service {
     }
 
     fn take_lane(&self, lane: OfferedLane) {
+        if let (Some(nonce), Some(parts)) = (subscriber_nonce(&lane), self.parts.get()) {
+            return parts.lanes.take_subscriber(nonce, lane);
+        }
         let request = message::decode(lane.request()).map_err(malformed);
         match self.parts().and_then(|parts| Ok((parts, request?))) {
             Ok((parts, request)) => parts.lanes.take(&request, lane),

@@ -1,13 +1,17 @@
-//! Ids for symbol names: from the topology, or new ones from the control log.
+//! Symbols: their ids and names from the topology, and new ids from the control log.
 
 use crate::refusal::{committed, refused};
 use core::time::Duration;
 use zepto_control::{Command, ControlLog};
 use zepto_core::Refusal;
-use zepto_core::limits::INTERN_BATCH_MAX;
+use zepto_core::limits::{INTERN_BATCH_MAX, SCAN_SYMBOLS_MAX};
 use zepto_core::symbols::SymbolError;
 use zepto_core::topology::Refused;
+use zepto_protocol::message::ReadAnswer;
 use zepto_rpc::HandlerError;
+
+/// Names that a page of a list looks at. The log waits meanwhile.
+const LOOKED_AT_MAX: u32 = 1 << 17;
 
 /// The ids of names, in their order. Only new names need an entry in the log.
 pub(crate) async fn intern(
@@ -45,6 +49,72 @@ fn find(log: &impl ControlLog, names: &[String]) -> Result<Vec<Option<u32>>, Han
             })
         };
         names.iter().map(id).collect()
+    })
+}
+
+/// The ids of names, as far as they have any. Nothing is issued.
+pub(crate) async fn ids(
+    log: &impl ControlLog,
+    names: &[String],
+    within: Duration,
+) -> Result<Vec<Option<u32>>, HandlerError> {
+    let find = || -> Vec<_> {
+        log.state().with_topology(|all| names.iter().map(|name| all.symbols.id(name)).collect())
+    };
+    let found = find();
+    if found.iter().all(Option::is_some) {
+        return Ok(found);
+    }
+    catch_up(log, within).await.map(|()| find())
+}
+
+/// The names of ids, as far as they are issued.
+pub(crate) async fn names(
+    log: &impl ControlLog,
+    ids: &[u32],
+    within: Duration,
+) -> Result<Vec<Option<String>>, HandlerError> {
+    if ids.len() > SCAN_SYMBOLS_MAX {
+        let text = format!("{} ids in one request; the limit is {SCAN_SYMBOLS_MAX}", ids.len());
+        return Err(refused(Refusal::LimitReached, &text));
+    }
+    if ids.iter().any(|id| *id >= log.state().symbols_len()) {
+        catch_up(log, within).await?;
+    }
+    Ok(log.state().with_topology(|all| {
+        ids.iter().map(|id| all.symbols.name(*id).map(str::to_owned)).collect()
+    }))
+}
+
+/// A page of the symbols with a prefix, from an id on.
+pub(crate) async fn list(
+    log: &impl ControlLog,
+    prefix: &str,
+    (from, issued): (u32, Option<u32>),
+    within: Duration,
+) -> Result<ReadAnswer, HandlerError> {
+    match issued {
+        Some(issued) if issued > log.state().symbols_len() => catch_up(log, within).await?,
+        Some(_) => {}
+        // Without a leader no name is issued, so this node's list is as good as any.
+        None => drop(catch_up(log, within / 2).await),
+    }
+    Ok(log.state().with_topology(|topology| {
+        let (all, mut symbols) = (&topology.symbols, Vec::new());
+        let (mut next, end) = (from, all.len().min(from.saturating_add(LOOKED_AT_MAX)));
+        while next < end && symbols.len() < SCAN_SYMBOLS_MAX {
+            let name = all.name(next).filter(|name| name.starts_with(prefix));
+            symbols.extend(name.map(|name| (next, name.to_owned())));
+            next += 1;
+        }
+        ReadAnswer::List { symbols, next, issued: all.len() }
+    }))
+}
+
+/// Waits until this node knows all symbols that were issued before.
+async fn catch_up(log: &impl ControlLog, within: Duration) -> Result<(), HandlerError> {
+    log.read_barrier(within).await.map(drop).map_err(|error| {
+        refused(Refusal::NoLeader, &format!("a symbol is not known to this node, and {error}"))
     })
 }
 

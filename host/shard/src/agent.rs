@@ -57,6 +57,10 @@ impl Agent {
         self.0.view_index()
     }
 
+    pub fn subscribers(&self) -> usize {
+        self.0.subscribers()
+    }
+
     pub fn needs_polling(&self) -> bool {
         self.0.needs_polling()
     }

@@ -13,8 +13,9 @@ use zepto_core::copying::ContentsOf;
 use zepto_core::limits::LANES_PER_SHARD_MAX;
 use zepto_core::{Epoch, PartitionId, ProducerId};
 use zepto_journal::Recorder;
+use zepto_store::subscription::Terms;
 use zepto_transport::Transport;
-use zepto_transport::mailbox::{LaneReceiver, Link, Opened};
+use zepto_transport::mailbox::{LaneReceiver, LaneSender, Link, Opened};
 
 /// Takes an answer on the thread of the shard, so it must not wait.
 pub type Reply<A> = Box<dyn FnOnce(A) + Send>;
@@ -27,6 +28,8 @@ pub enum ShardCommand<T: Transport, P: Transport = T> {
     OwnerLane(LaneReceiver<T>, OwnerLaneTerms),
     /// Sends ticks to a replica that [`Shard::requests`] named.
     ReplicaLane(Opened<T>),
+    /// Sends settled ticks to a subscriber.
+    Subscriber(LaneSender<P>, Terms),
     /// Takes no more ticks for these partitions. Once their replicas have confirmed everything,
     /// answers with those that took none since. If that takes over a second, thaws them instead.
     Freeze(Vec<PartitionId>, Reply<Vec<PartitionId>>),
@@ -63,6 +66,7 @@ impl<T: Transport, P: Transport> ShardCommand<T, P> {
             Self::ProducerLane(lane, _) => Some(lane.link()),
             Self::OwnerLane(lane, _) => Some(lane.link()),
             Self::ReplicaLane(opened) => Some(opened.sender.link()),
+            Self::Subscriber(lane, _) => Some(lane.link()),
             _ => None,
         }
     }
@@ -111,6 +115,10 @@ impl<T: Transport, P: Transport> Shard<T, P> {
                 self.owner_lanes.push(lane);
             }
             ShardCommand::ReplicaLane(opened) => self.replica_lanes.attach(opened, &self.ledger),
+            ShardCommand::Subscriber(sender, terms) => {
+                let partitions = self.view.load().partitions();
+                self.subscribers.add(sender, terms, &mut self.ledger, partitions);
+            }
             ShardCommand::Freeze(partitions, answer) => {
                 self.barriers.begin(Barrier::Freeze(partitions, answer), &mut self.ledger);
             }

@@ -1,14 +1,16 @@
-//! What a node reads from its shards for a snapshot: how far the partitions are that it owns, and
-//! the ticks below the cut.
+//! What a node reads from its shards for a snapshot or a scan: how far the partitions are that it
+//! owns, and the ticks below the cut.
 //!
 //! Every function gets the reader of the shard that has a partition.
 
 use crate::Watermark;
 use std::collections::BTreeMap;
 use zepto_core::defect::Defect;
+use zepto_core::topology::deletions::Deletion;
 use zepto_core::topology::{Assignment, Placement};
 use zepto_core::view::View;
 use zepto_core::{NodeId, PartitionId};
+use zepto_store::reading::{self, End, Page, Part, Question, Step, StepError};
 use zepto_store::{HeldSeries, StoreReader};
 
 /// How far the partitions are that this node owns: all ticks that were acknowledged when the view
@@ -62,4 +64,52 @@ pub fn hold<'a>(
         Some((partition, reader.hold(partition, end)?))
     };
     ends.iter().filter_map(hold).collect()
+}
+
+/// The ends of a view as a scan keeps them.
+pub fn with_lives(view: &View, ends: &[(PartitionId, u64)]) -> Vec<End> {
+    let end = |&(partition, sequence): &(PartitionId, u64)| {
+        Some(End { partition, life: view.placement().assignment(partition)?.base_epoch, sequence })
+    };
+    ends.iter().filter_map(end).collect()
+}
+
+/// Reads a page of a scan from the partitions that this node owns. It needs no confirmation: every
+/// owner has the same ticks below a cut.
+///
+/// # Errors
+/// The first part has another owner, or the scan cannot be completed.
+pub fn read<'a>(
+    view: &View,
+    me: NodeId,
+    step: &Step,
+    reader_of: impl Fn(PartitionId) -> &'a StoreReader,
+) -> Result<Page, StepError> {
+    let placement = view.placement();
+    reading::read(step, |part| {
+        let End { partition, life, .. } = part.end;
+        let moved = StepError::Moved(partition);
+        let Some(assignment) = placement.assignment(partition) else { return Err(moved) };
+        let mut deletions = placement.deletions.after(step.index);
+        if assignment.base_epoch > life {
+            Err(StepError::BeganAnew(partition))
+        } else if assignment.base_epoch < life || assignment.owner() != Some(me) {
+            Err(moved)
+        } else if deletions.any(|(_, deletion)| deletes_from(deletion, &step.question, part)) {
+            Err(StepError::Deleted)
+        } else {
+            Ok((reader_of(partition), assignment.epoch))
+        }
+    })
+}
+
+/// Whether a deletion may have removed ticks that a part of a scan has.
+fn deletes_from(deletion: &Deletion, question: &Question, part: &Part) -> bool {
+    let (selector, times) = (&deletion.selector, question.times);
+    let is_selected = |symbol: &u32| selector.has_series(selector.table, *symbol);
+    deletion.below(part.end.partition).is_some()
+        && question.table.is_none_or(|table| table == selector.table)
+        && times.from_ns <= selector.last_ns
+        && times.last_ns().is_some_and(|last_ns| selector.first_ns <= last_ns)
+        && part.symbols.as_ref().is_none_or(|symbols| symbols.iter().any(is_selected))
 }

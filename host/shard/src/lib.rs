@@ -14,7 +14,8 @@
 //! * [`barriers`]: questions that are answered once all replicas have confirmed everything.
 //! * [`syncs`]: questions that are answered once the journal has synced everything.
 //! * [`contents`]: count and checksum of a partition, to compare its copies.
-//! * [`cut`]: what snapshots read.
+//! * [`cut`]: what snapshots and scans read.
+//! * [`subscribers`], [`recent`]: sends settled ticks to subscribers.
 //! * [`pace`]: how fast copies may be sent that only balance the nodes.
 //!
 //! What happens when...
@@ -39,11 +40,13 @@ mod ledger;
 mod owner_lane;
 mod pace;
 mod producer_lane;
+mod recent;
 mod replica_lane;
 mod replica_lanes;
 mod role;
 mod room;
 mod route;
+mod subscribers;
 mod syncs;
 mod terms;
 mod watermarks;
@@ -65,6 +68,7 @@ use replica_lanes::ReplicaLanes;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::mpsc::Receiver as Commands;
+use subscribers::Subscribers;
 use syncs::Syncs;
 use zepto_core::copying::CopyProgress;
 use zepto_core::counters::ShardCounters;
@@ -125,6 +129,7 @@ pub struct Shard<T: Transport, P: Transport = T> {
     owner_lanes: Vec<OwnerLane<T>>,
     /// Lanes to this shard so far. A lane keeps its number, so the numbers give their order.
     lanes_seen: u32,
+    subscribers: Subscribers<P>,
     barriers: Barriers,
     syncs: Syncs,
     contents: ContentsQuestions,
@@ -158,6 +163,7 @@ impl<T: Transport, P: Transport> Shard<T, P> {
             replica_lanes: ReplicaLanes::new(identity),
             owner_lanes: Vec::new(),
             lanes_seen: 0,
+            subscribers: Subscribers::new(),
             barriers: Barriers::default(),
             syncs: Syncs::default(),
             contents: ContentsQuestions::default(),
@@ -194,6 +200,7 @@ impl<T: Transport, P: Transport> Shard<T, P> {
         work += usize::from(self.replica_lanes.poll(&mut self.ledger, now));
         self.handed_over += work as u64;
         work += filled + self.settle(now);
+        work += self.subscribers.deliver(&mut self.ledger, &self.replica_lanes);
         work += self.barriers.advance(&mut self.ledger, &mut self.replica_lanes, now);
         work += self.contents.advance(&self.ledger);
         work += usize::from(self.ledger.delete_next()) + self.syncs.advance(&mut self.ledger);
@@ -242,6 +249,12 @@ impl<T: Transport, P: Transport> Shard<T, P> {
         self.producer_lanes.iter_mut().for_each(|lane| lane.set_parked(parked));
         self.owner_lanes.iter_mut().for_each(|lane| lane.set_parked(parked));
         self.replica_lanes.lanes.iter_mut().for_each(|lane| lane.set_parked(parked));
+        self.subscribers.set_parked(parked);
+    }
+
+    /// The number of lanes to subscribers.
+    pub fn subscribers(&self) -> usize {
+        self.subscribers.count()
     }
 
     /// Whether work may arrive that nobody wakes the shard for: over UCX, or from an earlier
@@ -256,7 +269,10 @@ impl<T: Transport, P: Transport> Shard<T, P> {
     pub fn sleep_max(&self) -> Duration {
         if self.needs_polling() {
             POLL_EVERY
-        } else if self.ledger.store.has_retention() || !self.barriers.is_empty() {
+        } else if self.ledger.store.has_retention()
+            || !self.barriers.is_empty()
+            || self.subscribers.holds_ticks()
+        {
             EXPIRE_EVERY
         } else {
             Duration::MAX
@@ -335,6 +351,7 @@ impl<T: Transport, P: Transport> Shard<T, P> {
         self.replica_lanes.install(&view, &self.ledger);
         self.recheck();
         self.owner_lanes.iter_mut().for_each(|lane| lane.install(&view));
+        self.subscribers.install(&mut self.ledger);
         self.ledger.view = Some(view);
         1
     }
@@ -354,6 +371,7 @@ impl<T: Transport, P: Transport> Shard<T, P> {
                 .ledger
                 .drop_commit_watermarks(|partition| lanes.is_fully_replicated(partition));
             self.replica_lanes.queue_watermarks(&dropped);
+            self.subscribers.recheck(&mut self.ledger);
             work += dropped.len();
         }
         let (ledger, replica_lanes) = (&mut self.ledger, &self.replica_lanes);

@@ -53,7 +53,7 @@ impl Store {
         let (first_sequence, shared) = (next_sequence, Some(partition.clone()));
         let (series, emptied, kept_from) = (0, 0, next_sequence);
         self.partitions[id.0 as usize] =
-            Local { shared, first_sequence, series, emptied, kept_from };
+            Local { shared, first_sequence, series, emptied, kept_from, forgotten_below: 0 };
         self.next[id.0 as usize] = Next::untouched(next_sequence);
         self.shared.open(partition, next_sequence);
         self.shared.counters.partitions.add(1);
@@ -122,6 +122,8 @@ impl Store {
         }
         let local = &mut self.partitions[id.0 as usize];
         (local.series, local.emptied) = (kept, 0);
+        let expired = empty.iter().map(|series| series.expired_below());
+        local.forgotten_below = expired.fold(local.forgotten_below, u64::max);
         self.shared.counters.series.sub(empty.len() as u64);
         for series in empty {
             self.remove_series(&series);

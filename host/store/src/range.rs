@@ -1,15 +1,12 @@
 //! Ticks in order of (event time, sequence): pages of a range, and the last tick.
-//!
-//! A page has the smallest keys after a position. In a series that is in order of time, these are
-//! the next rows, found by bisection, so the cost depends only on the page. In other series, a
-//! later segment may have an earlier tick. Then the time bounds of all segments are checked, but
-//! only the rows of segments that can still contribute.
+
+use core::ops::ControlFlow::{Break, Continue};
 
 use zepto_abi::{Kind, Tick};
-use zepto_core::limits::{RANGE_ROWS_MAX, SEGMENT_ROWS_MAX};
+use zepto_core::limits::RANGE_ROWS_MAX;
 
+use crate::merge::{self, Piece};
 use crate::query::{KindSet, Position, RangePage, TimeRange};
-use crate::rows::Rows;
 use crate::scan::each_run_of;
 use crate::series::ReadView;
 
@@ -23,35 +20,21 @@ pub(crate) fn page(
     after: Option<Position>,
     limit: usize,
 ) -> RangePage {
-    let Some(last_ns) = range.last_ns() else { return RangePage::default() };
-    let from_ns = after.map_or(range.from_ns, |after| range.from_ns.max(after.time_ns));
-    let limit = limit.clamp(1, RANGE_ROWS_MAX);
+    let (limit, mut ticks) = (limit.clamp(1, RANGE_ROWS_MAX), Vec::new());
     // One tick more, to know whether another page follows.
-    let mut smallest = SmallestTicks { wanted: limit + 1, ticks: Vec::new(), bound: None };
-    for rows in view.segments(from_ns, last_ns) {
-        if view.ordered && smallest.ticks.len() == smallest.wanted {
-            break;
-        }
-        if smallest.is_beyond(rows.time_bounds().0) {
-            continue;
-        }
-        each_run_of(rows, from_ns, last_ns, |run| {
-            let skipped = after.map_or(0, |after| rows_until(run, after));
-            let room = smallest.wanted - smallest.ticks.len().min(smallest.wanted);
-            let len = if view.ordered { room } else { run.len() };
-            let behind = |row: &usize| after.is_none_or(|after| after < run.position(*row));
-            for row in (skipped..run.len()).filter(behind).take(len) {
-                smallest.add(run.tick(row, view.table, view.symbol));
+    let read = merge::in_order(view, range, after, |piece| {
+        match piece {
+            Piece::Staged(tick) => ticks.push(*tick),
+            Piece::Rows(rows) => {
+                let these = 0..rows.len().min(limit + 1 - ticks.len());
+                ticks.extend(these.map(|row| rows.tick(row, view.table, view.symbol)));
             }
-        });
-        smallest.prune();
-    }
-    let inside = |tick: &&Tick| {
-        (from_ns..=last_ns).contains(&tick.event_time_ns)
-            && after.is_none_or(|after| after < Position::of(tick))
-    };
-    view.staged().iter().filter(inside).for_each(|tick| smallest.add(*tick));
-    smallest.into_page(limit)
+        }
+        if ticks.len() > limit { Break(()) } else { Continue(()) }
+    });
+    ticks.truncate(limit);
+    let next = ticks.last().filter(|_| read.is_break()).map(Position::of);
+    RangePage { ticks, next }
 }
 
 /// The last tick of the given kinds in a range.
@@ -113,58 +96,4 @@ fn last_within(
         }
     }
     Some(best)
-}
-
-/// Number of leading rows at or before the position; zero if the rows are not in order of time.
-fn rows_until(run: Rows<'_>, after: Position) -> usize {
-    if !run.ordered {
-        return 0;
-    }
-    let from = run.times.partition_point(|time| *time < after.time_ns);
-    let equal = run.times[from..].partition_point(|time| *time == after.time_ns);
-    let (mut low, mut high) = (from, from + equal);
-    while low < high {
-        let middle = low.midpoint(high);
-        if run.sequence(middle) <= after.sequence { low = middle + 1 } else { high = middle }
-    }
-    low
-}
-
-/// Collects the smallest ticks.
-struct SmallestTicks {
-    wanted: usize,
-    ticks: Vec<Tick>,
-    /// Set once there are enough ticks: ticks from this position on are not among the smallest.
-    bound: Option<Position>,
-}
-
-impl SmallestTicks {
-    fn is_beyond(&self, time_ns: u64) -> bool {
-        self.bound.is_some_and(|bound| bound.time_ns < time_ns)
-    }
-
-    fn add(&mut self, tick: Tick) {
-        if self.bound.is_none_or(|bound| Position::of(&tick) < bound) {
-            self.ticks.push(tick);
-        }
-    }
-
-    /// Drops surplus ticks, rarely enough that each tick is compared only a few times.
-    fn prune(&mut self) {
-        if self.ticks.len() >= 2 * self.wanted + SEGMENT_ROWS_MAX {
-            self.ticks.select_nth_unstable_by_key(self.wanted - 1, Position::of);
-            self.ticks.truncate(self.wanted);
-            self.bound = self.ticks.last().map(Position::of);
-        }
-    }
-
-    fn into_page(mut self, limit: usize) -> RangePage {
-        if !self.ticks.is_sorted_by_key(Position::of) {
-            self.ticks.sort_unstable_by_key(Position::of);
-        }
-        let more = self.ticks.len() > limit;
-        self.ticks.truncate(limit);
-        let next = self.ticks.last().filter(|_| more).map(Position::of);
-        RangePage { ticks: self.ticks, next }
-    }
 }

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use zepto_abi::{Epoch, PartitionId, Tick};
 use zepto_core::hash::partition_of;
 
+use crate::partition::Partition;
 use crate::pause::pause;
 use crate::query::{Aggregate, Bars, KindSet, NewTicks, Position, RangePage, Summary, TimeRange};
 use crate::series::ReadView;
@@ -49,12 +50,7 @@ impl StoreReader {
     /// every partition was open at its epoch when the call began. Partitions that are closed during
     /// the call are still read.
     pub fn summary(&self, of: &[(PartitionId, Epoch)]) -> Option<Vec<(u16, u32, Summary)>> {
-        let opened = of.iter().map(|(id, epoch)| {
-            // Check the epoch before loading the watermark: a promotion raises the watermark first.
-            self.epoch(*id).filter(|held| held == epoch)?;
-            pause();
-            self.0.partition(*id).filter(|(partition, _)| partition.epoch() == *epoch)
-        });
+        let opened = of.iter().map(|(id, epoch)| self.partition_at(*id, *epoch));
         let opened: Vec<_> = opened.collect::<Option<_>>()?;
         let mut summaries = Vec::new();
         for (partition, watermark) in opened {
@@ -179,6 +175,18 @@ impl StoreReader {
     /// The counters of the store.
     pub fn counters(&self) -> StoreCounters {
         self.0.counters.read(self.0.budget.used())
+    }
+
+    /// A partition and its watermark, if it is open at this epoch.
+    pub(crate) fn partition_at(
+        &self,
+        id: PartitionId,
+        epoch: Epoch,
+    ) -> Option<(Arc<Partition>, u64)> {
+        // Check the epoch before loading the watermark: a promotion raises the watermark first.
+        self.epoch(id).filter(|held| *held == epoch)?;
+        pause();
+        self.0.partition(id).filter(|(partition, _)| partition.epoch() == epoch)
     }
 
     fn view(&self, table: u16, symbol: u32) -> Option<ReadView> {

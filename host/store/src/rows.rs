@@ -64,6 +64,19 @@ impl Rows<'_> {
         Position { time_ns: self.times[row], sequence: self.sequence(row) }
     }
 
+    /// Number of leading rows whose position `is_before`. The rows must be in order.
+    pub(crate) fn count_while(&self, is_before: impl Fn(Position) -> bool) -> usize {
+        let (mut low, mut high) = (0, self.len());
+        if high > 0 && is_before(self.position(high - 1)) {
+            return high;
+        }
+        while low < high {
+            let middle = low.midpoint(high);
+            if is_before(self.position(middle)) { low = middle + 1 } else { high = middle }
+        }
+        low
+    }
+
     pub(crate) fn edge(&self, row: usize) -> Edge {
         Edge { time_ns: self.times[row], sequence: self.sequence(row), price: self.prices[row] }
     }

@@ -175,6 +175,12 @@ impl ReadView {
         segments.map(|segment| segment.rows(self.below, self.ordered))
     }
 
+    /// The event time of the oldest row.
+    pub(crate) fn first_time(&self) -> Option<u64> {
+        let moved = self.segments_since(0).next().and_then(|rows| rows.times.first().copied());
+        moved.or_else(|| self.staged().first().map(|tick| tick.event_time_ns))
+    }
+
     /// The view in the form that takes the least memory.
     pub(crate) fn keep(self) -> KeptView {
         let staged = self.staged().into();

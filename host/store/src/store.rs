@@ -103,6 +103,8 @@ pub(crate) struct Local {
     pub(crate) emptied: u32,
     /// Retention has dropped rows below this sequence.
     pub(crate) kept_from: u64,
+    /// The same for the series that were removed when they had lost all their rows.
+    pub(crate) forgotten_below: u64,
 }
 
 /// Creates a store without partitions, and its first reader.

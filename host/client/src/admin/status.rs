@@ -129,7 +129,7 @@ impl Client {
     }
 
     /// The placement, once its index is above `after` or `wait` has passed.
-    pub(super) async fn placement(
+    pub(crate) async fn placement(
         &self,
         after: u64,
         wait: Duration,

@@ -189,8 +189,8 @@ impl Client {
         if let PartialResult::Summary(summary) = part { Ok(summary) } else { Err(mismatch()) }
     }
 
-    /// The summary of every symbol in every table.
-    pub async fn summaries(&self) -> Result<Summaries, ClientError> {
+    /// The summaries of all symbols in one answer.
+    pub(crate) async fn summaries_at_once(&self) -> Result<Summaries, ClientError> {
         let query = Query { ask: QueryKind::Summary, partial: self.is_partial };
         match self.query(query, self.timeout).await? {
             Answer { body: AnswerBody::Summaries(rows), missing } => {

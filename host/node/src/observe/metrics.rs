@@ -278,6 +278,9 @@ impl Numbers {
         let help =
             "Times that a shard slept although it had been given work; it should stay near 0";
         page.counter("zepto_shard_missed_wakeups", help, missed)?;
+        let lanes =
+            ports.iter().enumerate().map(|(at, port)| (label(at), port.subscribers() as f64));
+        page.gauge("zepto_shard_subscribers", "Subscribers that a shard sends ticks to", lanes)?;
         let refused = shards.iter().enumerate().flat_map(|(shard, counters)| {
             counters.refused_by.iter().map(move |(reason, count)| {
                 (vec![("shard", shard.to_string()), ("reason", snake(&reason))], count)

@@ -9,5 +9,6 @@ mod admission;
 mod coordinator;
 mod gather;
 mod owner;
+mod scan;
 
 pub(crate) use admission::Queries;

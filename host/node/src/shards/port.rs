@@ -2,7 +2,7 @@
 
 use arc_swap::ArcSwap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::mpsc::SyncSender;
 use tokio::sync::watch;
 use zepto_core::PartitionId;
@@ -25,6 +25,7 @@ pub struct ShardPort {
     pub(super) rounds: Arc<AtomicU64>,
     pub(super) view_index: Arc<AtomicU64>,
     pub(super) missed_wakeups: Arc<AtomicU64>,
+    pub(super) subscribers: Arc<AtomicUsize>,
     pub(super) counters: Arc<ArcSwap<ShardCounters>>,
     pub(super) takes_ticks: Arc<AtomicBool>,
     pub(super) is_behind: Arc<AtomicBool>,
@@ -61,6 +62,11 @@ impl ShardPort {
     /// How often the shard found work after a sleep that nobody had ended.
     pub fn missed_wakeups(&self) -> u64 {
         self.missed_wakeups.load(Ordering::Relaxed)
+    }
+
+    /// The lanes to subscribers in the last round.
+    pub fn subscribers(&self) -> usize {
+        self.subscribers.load(Ordering::Relaxed)
     }
 
     /// What the shard has counted, at most 50 ms old.

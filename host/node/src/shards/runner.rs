@@ -65,6 +65,7 @@ impl Runner {
             poller,
             view_index: Arc::default(),
             missed_wakeups: Arc::default(),
+            subscribers: Arc::default(),
             reader,
             rounds: Arc::default(),
             counters: Arc::new(ArcSwap::from_pointee(ShardCounters::default())),
@@ -140,6 +141,7 @@ impl waiting::Agent for Runner {
         let work = port.transport.progress() + agent.do_work(now, env.wall_ns());
         port.rounds.store(port.rounds.load(Ordering::Relaxed) + 1, Ordering::Relaxed);
         port.view_index.store(agent.view_index(), Ordering::Relaxed);
+        port.subscribers.store(agent.subscribers(), Ordering::Relaxed);
         if let Some(requests) = agent.requests() {
             announce.send_replace(Arc::new(requests));
         }

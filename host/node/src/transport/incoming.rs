@@ -1,6 +1,8 @@
-//! Accepts the lanes of producers and owners: over shared memory, over RPC, or as an offer.
+//! Accepts the lanes of producers, owners and subscribers: over shared memory, over RPC, or as an
+//! offer.
 
 use super::listener::ExpectedLanes;
+use super::subscribers::ExpectedSubscribers;
 use super::{accept_offer, check_owner, lane_command};
 use crate::context::{Joined, Local};
 use crate::log::Log;
@@ -13,7 +15,7 @@ use tokio::sync::Notify;
 use zepto_control::ControlLog;
 use zepto_core::{Incarnation, NodeId, Refusal};
 use zepto_protocol::lane::{accept_lane, accept_shared_lane};
-use zepto_protocol::message::{LaneOffer, LanePurpose, LaneRequest, Response};
+use zepto_protocol::message::{LaneOffer, LanePurpose, LaneRequest, Response, SubscribeRequest};
 use zepto_rpc::{HandlerError, LaneSink, OfferedLane};
 
 const TOO_MANY: &str = "too many lanes are being opened";
@@ -25,6 +27,7 @@ pub(crate) struct IncomingLanes {
     log: Log,
     shards: Vec<ShardPort>,
     expected: Arc<ExpectedLanes>,
+    subscribers: ExpectedSubscribers,
 }
 
 impl IncomingLanes {
@@ -32,7 +35,8 @@ impl IncomingLanes {
     pub fn start(local: &Local, joined: &Joined, tasks: &mut Tasks) -> Result<Self, StartError> {
         let Joined { node, log, shards, .. } = joined.clone();
         let expected = ExpectedLanes::start(shards.clone(), Arc::clone(&local.env), tasks)?;
-        Ok(Self { node, incarnation: local.incarnation, log, shards, expected })
+        let (incarnation, subscribers) = (local.incarnation, ExpectedSubscribers::default());
+        Ok(Self { node, incarnation, log, shards, expected, subscribers })
     }
 
     /// Tells a process on this machine where to open a lane over shared memory.
@@ -81,24 +85,45 @@ impl IncomingLanes {
         Ok(sink)
     }
 
-    /// The shard that a requested lane leads to, if it is one of this incarnation.
+    /// Opens a lane to a subscriber, or expects it.
+    pub async fn subscribe(&self, request: SubscribeRequest) -> Result<(), HandlerError> {
+        let port = self.shard((request.node, request.incarnation), request.shard)?;
+        self.subscribers.subscribe(port, request, self.log.state().view().partitions()).await
+    }
+
+    /// Gives a shard the lane of a subscriber with its connection, or refuses it.
+    pub fn take_subscriber(&self, nonce: u128, offered: OfferedLane) {
+        self.subscribers.take(nonce, offered);
+    }
+
+    /// The shard that a requested lane leads to, if it can take the lane.
     fn port(&self, request: &LaneRequest) -> Result<&ShardPort, (Refusal, String)> {
-        let Self { node, incarnation, shards, .. } = self;
-        if request.node != *node || request.incarnation != *incarnation {
-            let text = format!(
-                "this is node {node} incarnation {incarnation}, the lane is for node {} \
-                 incarnation {}",
-                request.node, request.incarnation
-            );
-            return Err((Refusal::NotOwner, text));
-        }
+        let port = self.shard((request.node, request.incarnation), request.shard)?;
         if request.purpose == LanePurpose::SyncedProducer
             && !self.log.state().view().placement().journals.is_on()
         {
             let text = "the cluster keeps no journals; run `zepto-host journal on`";
             return Err((Refusal::NotReady, text.into()));
         }
+        Ok(port)
+    }
+
+    /// A shard, if it is one of this incarnation.
+    fn shard(
+        &self,
+        of: (NodeId, Incarnation),
+        shard: u16,
+    ) -> Result<&ShardPort, (Refusal, String)> {
+        let Self { node, incarnation, shards, .. } = self;
+        if of != (*node, *incarnation) {
+            let text = format!(
+                "this is node {node} incarnation {incarnation}, the lane is for node {} \
+                 incarnation {}",
+                of.0, of.1
+            );
+            return Err((Refusal::NotOwner, text));
+        }
         let none = || (Refusal::LimitReached, format!("there are {} shards here", shards.len()));
-        shards.get(usize::from(request.shard)).ok_or_else(none)
+        shards.get(usize::from(shard)).ok_or_else(none)
     }
 }

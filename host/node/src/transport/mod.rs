@@ -8,6 +8,7 @@
 
 mod incoming;
 mod listener;
+mod subscribers;
 #[cfg(feature = "ucx")]
 mod ucx;
 

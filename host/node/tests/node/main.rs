@@ -3,5 +3,6 @@
 mod admin;
 mod cluster;
 mod feeds;
+mod reading;
 mod secret;
 mod typed;

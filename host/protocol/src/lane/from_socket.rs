@@ -1,5 +1,5 @@
 //! The receiver's end of a lane over TCP: a ring that is filled from the socket, and that a shard
-//! reads.
+//! or a subscriber reads.
 
 use std::io;
 use std::sync::Arc;
@@ -9,23 +9,32 @@ use zepto_core::Refusal;
 use zepto_rpc::{IncomingLane, LaneEnd, LaneFailure, LaneSink, OfferedLane, RefusedRange};
 use zepto_transport::mailbox::{LaneReceiver, LaneSender, Link, Silent};
 use zepto_transport::waiting::{Carries, Poller, Watched};
-use zepto_transport::{LaneError, Line, Shm};
+use zepto_transport::{LaneError, Line, Receiver, Shm};
 
 /// What a connection fills, and what a shard reads.
 type SharedEnds = (Box<dyn LaneSink>, LaneReceiver<Shm>);
 
 /// Accepts a lane that has a connection of its own. `None` if it had to be refused.
 pub fn accept_lane(offered: OfferedLane, slots: u32) -> Option<LaneReceiver<Shm>> {
-    let (ring, receiver) = match super::ring(slots).map_err(refusal) {
+    let (sink, ring) = match sink(slots).map_err(refusal) {
         Ok(ends) => ends,
         Err((reason, text)) => {
             offered.refuse(reason, &text);
             return None;
         }
     };
-    let lane = offered.accept(Box::new(RingSink(LaneSender::new(ring, Silent::default()))))?;
-    let lane = Watched::new(lane, Carries::Data);
-    Some(LaneReceiver::new(receiver, FromSocket { lane, is_left: false }))
+    Some(receiver(offered.accept(sink)?, ring))
+}
+
+/// What a socket fills, and the ring in which that arrives.
+pub(super) fn sink(slots: u32) -> Result<(Box<dyn LaneSink>, Receiver<Shm>), LaneError> {
+    let (sender, ring) = super::ring(slots)?;
+    Ok((Box::new(RingSink(LaneSender::new(sender, Silent::default()))), ring))
+}
+
+/// The receiving end of an open lane, with the ring of its [`sink`].
+pub(super) fn receiver(lane: IncomingLane, ring: Receiver<Shm>) -> LaneReceiver<Shm> {
+    LaneReceiver::new(ring, FromSocket { lane: Watched::new(lane, Carries::Data), is_left: false })
 }
 
 /// Accepts a lane that shares its connection. Tasks fill the sink, and wait for `credit`; the

@@ -6,11 +6,15 @@
 
 mod from_socket;
 mod open;
+mod subscriber;
 mod to_socket;
 mod watch;
 
 pub use from_socket::{accept_lane, accept_shared_lane};
 pub use open::{open_lane, open_rpc_lane};
+pub use subscriber::{
+    accept_subscriber_lane, connect_to_subscriber, open_subscriber_lane, subscriber_nonce,
+};
 pub use watch::watch_peer;
 
 use crate::real::random_128;

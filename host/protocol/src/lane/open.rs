@@ -13,7 +13,7 @@ use zepto_transport::Shm;
 use zepto_transport::mailbox::{LaneSender, LaneSpec, Opened};
 
 /// Time for one lane to open.
-const OPEN_WITHIN: Duration = Duration::from_millis(LANE_OPEN_TIMEOUT_MS);
+pub(super) const OPEN_WITHIN: Duration = Duration::from_millis(LANE_OPEN_TIMEOUT_MS);
 
 /// Opens a lane to a shard of the node at an address: over shared memory where this process, which
 /// is on `host`, can have it, over RPC elsewhere.

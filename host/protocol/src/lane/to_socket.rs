@@ -6,13 +6,18 @@ use zepto_rpc::lane::{FRAME_SLOTS, Sending};
 use zepto_rpc::{LaneEnd, OutgoingLane};
 use zepto_transport::mailbox::{LaneSender, Link};
 use zepto_transport::waiting::{Carries, Poller, Watched};
-use zepto_transport::{LaneError, Receiver, Shm};
+use zepto_transport::{LaneError, Receiver, Sender, Shm};
 
 /// The sending end of an open lane.
 pub(super) fn sender(mut lane: OutgoingLane) -> Result<LaneSender<Shm>, LaneError> {
-    let (sender, ring) = super::ring(u32::try_from(lane.sending().window()).unwrap_or(0))?;
+    let ring = super::ring(u32::try_from(lane.sending().window()).unwrap_or(0))?;
+    Ok(join(lane, ring))
+}
+
+/// The same with a ring of the size of its window.
+pub(super) fn join(lane: OutgoingLane, ring: (Sender<Shm>, Receiver<Shm>)) -> LaneSender<Shm> {
     let lane = Watched::new(lane, Carries::Data);
-    Ok(LaneSender::new(sender, ToSocket { lane, ring, is_left: false }))
+    LaneSender::new(ring.0, ToSocket { lane, ring: ring.1, is_left: false })
 }
 
 struct ToSocket {
@@ -98,7 +103,6 @@ impl Link for ToSocket {
 mod tests {
     use super::*;
     use zepto_core::limits::LANE_REFUSALS;
-    use zepto_transport::Sender;
 
     /// If there are more refusals than the ring holds, the others follow once the producer has read
     /// the first ones.

@@ -29,6 +29,8 @@ impl Request {
             | Self::Placement { .. }
             | Self::PlacementNews { .. }
             | Self::Query(_)
+            | Self::Read(_)
+            | Self::ReadAt(..)
             | Self::Gaps { .. }
             | Self::Emptied
             | Self::Retention

@@ -7,15 +7,18 @@
 //! and its receiver checks every limit again.
 
 mod access;
+mod encoding;
 mod jobs;
 mod journal;
 mod operation;
 mod plugins;
 mod query;
+mod reading;
 mod snapshots;
 mod status;
 
 pub use access::Access;
+pub use encoding::{MessageError, VERSION, decode, encode};
 pub use jobs::{
     JobReport, JobsReport, MoveReport, NamedMove, NamedPlan, NodeLoad, Outlook, PartitionLoad,
     SenderReport, SymbolLoad, Waiting,
@@ -30,6 +33,7 @@ pub use plugins::{
 pub use query::{
     Answer, AnswerBody, Missing, PartialResult, Query, QueryKind, SeriesQuery, SubQuery,
 };
+pub use reading::{ReadAnswer, ReadRequest, SubscribeRequest};
 pub use snapshots::{
     RestoreReport, SnapshotAnswer, SnapshotList, SnapshotReport, SnapshotRequest, StoredSnapshot,
 };
@@ -39,17 +43,12 @@ pub use status::{
 };
 pub use zepto_store::Retention;
 
-use core::fmt;
-use serde::de::{DeserializeOwned, Error as _, SeqAccess, Visitor};
-use serde::{Deserialize, Deserializer, Serialize};
+use encoding::bounded_names;
+use serde::{Deserialize, Serialize};
 use zepto_core::copying::{Contents, ContentsOf, CopyProgress};
-use zepto_core::limits::INTERN_BATCH_MAX;
 use zepto_core::topology::{Balancing, FeedPosition, Placement};
 use zepto_core::version::Version;
 use zepto_core::{Incarnation, NodeId, PartitionId};
-
-/// Version of the encoding: the first byte of every message.
-pub const VERSION: u8 = 4;
 
 /// A request from a client or another node.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -177,6 +176,10 @@ pub enum Request {
     Plugins,
     /// About the deploy of a plugin.
     Deploy(DeployRequest),
+    /// A request of a reader to this node.
+    Read(ReadRequest),
+    /// The same, which this node passes on to another one.
+    ReadAt(NodeId, ReadRequest),
 }
 
 impl Request {
@@ -197,6 +200,7 @@ impl Request {
             Self::PlacementNews { .. } => Version::PLACEMENT_NEWS,
             Self::Retention => Version::RETURNS,
             Self::Outlook | Self::Plugins | Self::Deploy(_) => Version::PLUGINS,
+            Self::Read(_) | Self::ReadAt(..) => Version::SCANS,
             Self::Journal | Self::Sync | Self::SyncNode { .. } | Self::Delete(_) | Self::Cut(_) => {
                 Version::JOURNAL
             }
@@ -361,6 +365,8 @@ pub enum Response {
     Plugins(PluginList),
     /// To [`Request::Deploy`].
     Deploy(DeployAnswer),
+    /// To [`Request::Read`] and [`Request::ReadAt`].
+    Read(ReadAnswer),
 }
 
 /// A command of an operator about plugins.
@@ -459,148 +465,12 @@ pub struct JoinRequest {
     pub voter: u64,
 }
 
-/// Why bytes are not a message of this version.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum MessageError {
-    /// There are no bytes.
-    #[error("empty message")]
-    Empty,
-    /// The message has another version.
-    #[error("the message has version {0}, this program reads version {VERSION}")]
-    Version(u8),
-    /// The message cannot be decoded.
-    #[error("malformed message: {0}")]
-    Malformed(String),
-}
-
-/// Encodes a message.
-pub fn encode<M: Serialize>(message: &M) -> Vec<u8> {
-    let bytes = vec![VERSION];
-    // Writing to a growing vector cannot fail for these types. If it did, the message would be
-    // empty, which the receiver reports.
-    postcard::to_extend(message, bytes).unwrap_or_default()
-}
-
-/// Decodes a message.
-///
-/// # Errors
-/// The bytes have another version, are cut short or too long, or are not a message.
-pub fn decode<M: DeserializeOwned>(bytes: &[u8]) -> Result<M, MessageError> {
-    match bytes.split_first() {
-        None => Err(MessageError::Empty),
-        Some((&VERSION, body)) => match postcard::take_from_bytes(body) {
-            Ok((message, [])) => Ok(message),
-            Ok(_) => Err(MessageError::Malformed("extra bytes at its end".into())),
-            Err(error) => Err(MessageError::Malformed(error.to_string())),
-        },
-        Some((&version, _)) => Err(MessageError::Version(version)),
-    }
-}
-
-// Generic code is compiled with its caller, and the crate of the node is hardly optimised. There,
-// a placement or a summary would take several times as long.
-impl Response {
-    /// Like [`encode`], but compiled in this crate.
-    #[inline(never)]
-    pub fn encode(&self) -> Vec<u8> {
-        encode(self)
-    }
-
-    /// Like [`decode`], but compiled in this crate.
-    ///
-    /// # Errors
-    /// As for [`decode`].
-    #[inline(never)]
-    pub fn decode(bytes: &[u8]) -> Result<Self, MessageError> {
-        decode(bytes)
-    }
-}
-
 /// The partition of an owner's part of a query; `None` for a summary.
 pub fn partition_of(query: &SubQuery, bits: u8) -> Option<PartitionId> {
     match query {
         SubQuery::Summary { .. } => None,
         SubQuery::Series { table, symbol, .. } => {
             Some(zepto_core::hash::partition_of(*table, *symbol, bits))
-        }
-    }
-}
-
-/// Checks the limit while names are read: a name costs its sender one byte, and the receiver a
-/// hundred times as much.
-fn bounded_names<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<String>, D::Error> {
-    struct Names;
-    impl<'de> Visitor<'de> for Names {
-        type Value = Vec<String>;
-
-        fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-            write!(f, "at most {INTERN_BATCH_MAX} names")
-        }
-
-        fn visit_seq<A: SeqAccess<'de>>(self, mut from: A) -> Result<Vec<String>, A::Error> {
-            let mut names = Vec::new();
-            while let Some(name) = from.next_element()? {
-                if names.len() == INTERN_BATCH_MAX {
-                    return Err(A::Error::invalid_length(names.len() + 1, &self));
-                }
-                names.push(name);
-            }
-            Ok(names)
-        }
-    }
-    from.deserialize_seq(Names)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use proptest::prelude::*;
-    use zepto_store::query::{KindSet, TimeRange};
-
-    #[test]
-    fn excess_names_are_refused_early() {
-        let request = |count| Request::Intern { names: vec![String::new(); count] };
-        let most = request(INTERN_BATCH_MAX);
-        assert_eq!(decode::<Request>(&encode(&most)), Ok(most));
-        let more = decode::<Request>(&encode(&request(INTERN_BATCH_MAX + 1)));
-        assert!(matches!(more, Err(MessageError::Malformed(_))));
-    }
-
-    #[test]
-    fn truncated_messages_are_refused() {
-        let request = Request::Query(Query {
-            ask: QueryKind::Series {
-                table: 3,
-                symbol: "spot:BTCUSDT".into(),
-                range: TimeRange { from_ns: 5, to_ns: 9 },
-                of: SeriesQuery::Bars { interval_ns: 60, kinds: KindSet::TRADES, limit: 10 },
-            },
-            partial: true,
-        });
-        let bytes = encode(&request);
-        assert_eq!(decode::<Request>(&bytes), Ok(request));
-        for end in 0..bytes.len() {
-            assert!(decode::<Request>(&bytes[..end]).is_err(), "cut at {end}");
-        }
-        let longer = [&bytes[..], &[0]].concat();
-        assert!(matches!(decode::<Request>(&longer), Err(MessageError::Malformed(_))));
-    }
-
-    #[test]
-    fn error_has_message_version() {
-        assert_eq!(decode::<Request>(&[9, 0]), Err(MessageError::Version(9)));
-        assert_eq!(decode::<Request>(&[]), Err(MessageError::Empty));
-    }
-
-    proptest! {
-        #[test]
-        fn arbitrary_message_decodes_or_fails(
-            bytes in proptest::collection::vec(any::<u8>(), 0..200),
-        ) {
-            let mut bytes = bytes;
-            if let Some(first) = bytes.first_mut() { *first = VERSION; }
-            let _request = decode::<Request>(&bytes);
-            let _response = decode::<Response>(&bytes);
         }
     }
 }

@@ -2,17 +2,21 @@
 
 use std::os::fd::{AsFd, BorrowedFd};
 use std::sync::Arc;
+use std::time::Duration;
 
 use tokio::time::timeout;
 use zepto_abi::Refusal;
 
+use super::connect::{connect, failed};
 use super::receiving::{Receiving, encode_credit};
 use super::socket::LaneSocket;
-use super::{LaneEnd, LaneSink};
+use super::{LaneEnd, LaneSink, OutgoingLane, Sending};
+use crate::call::CallError;
 use crate::config::Config;
 use crate::counters::Traffic;
 use crate::frame::{Body, FrameReader, Kind, encode_reason};
 use crate::handshake::HandshakeError;
+use crate::hello::Hello;
 use crate::wire::Wire;
 
 /// A peer's request for a lane, with its connection. No method waits. Dropping it closes the
@@ -49,6 +53,16 @@ impl OfferedLane {
         self.socket.close(&encode_reason(reason.code(), text));
     }
 
+    /// Accepts the lane as a return lane, whose client takes this many slots. `None` if that is no
+    /// valid window, or if the connection has failed.
+    pub fn turn(mut self, window: u64) -> Option<OutgoingLane> {
+        let opened = window.to_le_bytes();
+        let sending = Sending::new(&opened).ok()?;
+        self.socket.queue(Kind::LaneOpened, |payload| payload.extend(opened));
+        // At once: the client reads a record with this frame alone.
+        (self.socket.flush() == Ok(true)).then(|| OutgoingLane::new(self.socket, sending))
+    }
+
     /// Accepts the lane. The peer learns of it with the first [`IncomingLane::answer`]. `None` if
     /// the capacity of the sink is no valid window; then the lane is refused.
     pub fn accept(mut self, sink: Box<dyn LaneSink>) -> Option<IncomingLane> {
@@ -72,6 +86,22 @@ pub struct IncomingLane {
 }
 
 impl IncomingLane {
+    /// Connects, and asks the server to open the return lane that `open` describes.
+    pub(crate) async fn open(
+        address: &str,
+        hello: Hello,
+        (config, traffic): (&Config, Arc<Traffic>),
+        (open, sink): (&[u8], Box<dyn LaneSink>),
+        deadline: Duration,
+    ) -> Result<IncomingLane, CallError> {
+        let receiving = Receiving::new(sink).map_err(failed)?;
+        let (socket, opened) = connect(address, hello, (config, traffic), open, deadline).await?;
+        if opened != receiving.opened() {
+            return Err(failed("the server has opened the lane with another window".to_owned()));
+        }
+        Ok(IncomingLane { socket, receiving })
+    }
+
     /// Reads what the peer has sent, and passes its slots to the sink.
     ///
     /// # Errors

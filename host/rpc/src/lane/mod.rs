@@ -5,6 +5,9 @@
 //! also takes lanes on connections for requests, from earlier releases. The frames are the same, so
 //! their servers take the lanes of this one, too.
 //!
+//! In a *return lane* the server sends the slots. It announces the window that the client has asked
+//! for.
+//!
 //! Slots of a lane are numbered from zero. The receiver announces a window when the lane opens, and
 //! the sender never has more unsettled slots, so the [`LaneSink`] always has room. A frame that
 //! exceeds the window, or does not continue at the next slot, ends the lane. A refusal is sent
@@ -21,6 +24,7 @@ use thiserror::Error;
 use crate::close::CloseReason;
 use crate::frame::{Kind, decode_reason, encode_reason};
 
+mod connect;
 mod incoming;
 mod outgoing;
 mod receiving;

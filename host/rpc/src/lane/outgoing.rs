@@ -7,17 +7,16 @@ use std::os::fd::{AsFd, BorrowedFd};
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::time::{Instant, timeout_at};
 use zepto_core::limits::LANE_FRAME_SLOTS_MAX;
 
+use super::LaneEnd;
+use super::connect::{connect, failed};
 use super::sending::Sending;
 use super::socket::LaneSocket;
-use super::{LaneEnd, ONLY_LANE, OWN_CONNECTION};
-use crate::call::{CallError, NotSent, Unknown};
-use crate::client::greet;
+use crate::call::CallError;
 use crate::config::Config;
 use crate::counters::Traffic;
-use crate::frame::{Body, Kind, SLOT_BYTES, decode_reason, encode_frame};
+use crate::frame::{Kind, SLOT_BYTES};
 use crate::hello::Hello;
 
 /// Slots of a full frame. It fits into one encrypted record.
@@ -26,7 +25,7 @@ pub const FRAME_SLOTS: u64 = LANE_FRAME_SLOTS_MAX as u64 - 1;
 /// alone would otherwise spend all its time on packets.
 const FRAMES_PER_TRIP_MAX: u32 = 8;
 
-/// An open lane to a server. No method waits. Dropping it ends the lane.
+/// An open lane to a peer. No method waits. Dropping it ends the lane.
 pub struct OutgoingLane {
     socket: LaneSocket,
     sending: Sending,
@@ -46,43 +45,13 @@ impl OutgoingLane {
         open: &[u8],
         deadline: Duration,
     ) -> Result<OutgoingLane, CallError> {
-        let bytes_max = Kind::LaneOpen.payload_bytes_max() as usize;
-        if open.len() > bytes_max {
-            return Err(CallError::NotSent(NotSent::TooLong { bytes: open.len(), bytes_max }));
-        }
-        let until = Instant::now() + deadline;
-        let hello = Hello { extra: OWN_CONNECTION.to_vec(), ..hello };
-        let mut greeted = greet(address, &hello, config, until).await?;
-        let failed = |text: String| CallError::Unknown(Unknown::Peer(text));
-        let deadline_ms = u32::try_from(deadline.as_millis() + 1).unwrap_or(u32::MAX);
-        let asked = timeout_at(until, async {
-            let request = encode_frame(Kind::LaneOpen, ONLY_LANE, deadline_ms, open);
-            greeted.wire.write_all(&request).await?;
-            greeted.wire.read_frame(&mut greeted.reader).await
-        });
-        let answer = asked.await.map_err(|_| CallError::Unknown(Unknown::Deadline))?;
-        let answer = answer.map_err(|error| failed(error.to_string()))?;
-        let sending = match (answer.header.kind, answer.body) {
-            (Kind::LaneOpened, Body::Whole(payload)) => Sending::new(&payload),
-            (Kind::LaneClose | Kind::GoAway, Body::Whole(payload)) => {
-                let (code, text) = decode_reason(&payload).unwrap_or_default();
-                return Err(match zepto_abi::Refusal::from_code(code) {
-                    Some(reason) => CallError::Refused { reason, text },
-                    None => failed(text),
-                });
-            }
-            (kind, _) => Err(LaneEnd::unexpected(kind)),
-        };
-        let sending = sending.map_err(|end| failed(end.to_string()))?;
-        let socket = LaneSocket::new(greeted.wire, greeted.reader, config, traffic);
-        let socket = socket.map_err(|error| failed(error.to_string()))?;
-        Ok(OutgoingLane {
-            socket,
-            sending,
-            is_going_away: false,
-            trip: (0, 0),
-            is_collecting: false,
-        })
+        let (socket, opened) = connect(address, hello, (config, traffic), open, deadline).await?;
+        let sending = Sending::new(&opened).map_err(|end| failed(end.to_string()))?;
+        Ok(OutgoingLane::new(socket, sending))
+    }
+
+    pub(super) fn new(socket: LaneSocket, sending: Sending) -> OutgoingLane {
+        OutgoingLane { socket, sending, is_going_away: false, trip: (0, 0), is_collecting: false }
     }
 
     /// What was sent, and what the server has answered.

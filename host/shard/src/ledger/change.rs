@@ -29,6 +29,12 @@ impl Ledger {
         self.commit_watermarks.get(&partition).copied()
     }
 
+    /// Whether the readable ticks of an owned partition outlive this process, as far as journals
+    /// go: this one has them, and no other one may take its place.
+    pub fn keeps_all(&self, partition: PartitionId) -> bool {
+        self.is_written(self.installed_block) && !self.is_unreleased(partition)
+    }
+
     /// Notes the commit watermark that the owner of a copy has sent.
     pub fn note_commit_watermark(&mut self, partition: PartitionId, from: u64) {
         if let Some(end) = self.store.next_sequence(partition).filter(|end| from >= *end) {
@@ -204,6 +210,7 @@ impl Ledger {
 
     /// Shows readers the ticks of a partition below a sequence. A closed partition has no readers.
     pub fn raise(&mut self, partition: PartitionId, to: u64) {
+        self.recent.note_change(partition);
         if let Err(error) = self.store.raise_watermark(partition, to) {
             tracing::debug!(%partition, %error, "cannot raise the watermark of a partition");
         }

@@ -12,6 +12,7 @@ mod journal;
 mod returns;
 
 use super::incoming::{IncomingCopies, LapStarts};
+use super::recent::Recent;
 use super::role::PartitionRole;
 use super::terms::LaneEnd;
 use super::terms::LaneOrigin;
@@ -56,6 +57,7 @@ pub(super) struct Ledger {
     pub counters: ShardCounters,
     pub lap_starts: LapStarts,
     pub journal: Option<Recorder>,
+    pub recent: Recent,
     /// Whether a producer has asked for a release since this was last cleared.
     pub has_new_demand: bool,
     roles: Vec<PartitionRole>,
@@ -111,6 +113,7 @@ impl Ledger {
             counters: ShardCounters::default(),
             lap_starts: LapStarts::default(),
             journal: None,
+            recent: Recent::default(),
             has_new_demand: false,
             roles: Vec::new(),
             epochs: Vec::new(),
@@ -143,6 +146,11 @@ impl Ledger {
     /// The epoch of a partition in the installed view.
     pub fn epoch(&self, partition: PartitionId) -> Epoch {
         self.epochs.get(partition.0 as usize).copied().unwrap_or(Epoch(0))
+    }
+
+    /// The base epoch of a partition in the installed view.
+    pub fn life(&self, partition: PartitionId) -> Epoch {
+        self.base_epochs.get(partition.0 as usize).copied().unwrap_or(Epoch(0))
     }
 
     /// Whether ticks of a partition may settle here.
@@ -241,6 +249,7 @@ impl Ledger {
         if let Some(journal) = &mut self.journal {
             journal.tick(slot, bound.index, sequences.producer());
         }
+        self.recent.push(partition, sequence, slot);
         self.counters.appended += 1;
         Ok(if role == PartitionRole::SoleOwner {
             Taken::Stored

@@ -15,7 +15,7 @@ use crate::context::Joined;
 use crate::log::Log;
 use crate::shards::ShardPort;
 use queue::Queue;
-use scans::Scans;
+use scans::{Scans, sending_bytes, sending_part};
 use std::sync::Arc;
 use summaries::Summaries;
 use tokio::sync::Semaphore;
@@ -24,8 +24,12 @@ use tokio::time::{Instant, timeout_at};
 use zepto_control::ControlLog;
 use zepto_core::Refusal;
 use zepto_core::limits::QUERIES_MAX;
-use zepto_protocol::message::{PartialResult, Query, QueryKind, Response, SeriesQuery, SubQuery};
+use zepto_core::partitions::Partitions;
+use zepto_protocol::message::{
+    PartialResult, Query, QueryKind, ReadAnswer, Response, SeriesQuery, SubQuery,
+};
 use zepto_rpc::{HandlerError, Peers};
+use zepto_store::reading::{Step, Wanted};
 
 /// The key of shared answers, which are all about the partitions of all owners.
 const WHOLE_CLUSTER: u64 = 0;
@@ -101,6 +105,22 @@ impl Queries {
         Ok(Response::Answer(self.coordinator.answer(query, deadline, local).await?).encode())
     }
 
+    /// Answers this node's part of a cut.
+    pub async fn ends(&self, partitions: &Partitions) -> Result<ReadAnswer, HandlerError> {
+        self.owner.ends(partitions).await
+    }
+
+    /// The encoded page of a scan.
+    pub async fn page(&self, step: Step, deadline: Instant) -> Result<Vec<u8>, HandlerError> {
+        let (owner, is_short) = (Arc::clone(&self.owner), step.question.wanted == Wanted::Last);
+        let page = move || Ok(Response::Read(owner.page(&step)?).encode());
+        if is_short {
+            let _permit = self.newest.enter(halfway(deadline)).await?;
+            return block(move || Ok(page())).await?;
+        }
+        self.scans.run(halfway(deadline), page, sending_bytes).await
+    }
+
     /// Answers this node's part of a query.
     pub async fn answer_part(
         &self,
@@ -124,7 +144,9 @@ impl Queries {
                 match block(move || scan.run_if_short()).await? {
                     Checked::Answer(part) => Ok(part),
                     Checked::Long(scan) => {
-                        self.scans.run(halfway(deadline), move || Ok(scan.run()?)).await
+                        self.scans
+                            .run(halfway(deadline), move || Ok(scan.run()?), sending_part)
+                            .await
                     }
                 }
             }

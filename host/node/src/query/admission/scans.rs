@@ -34,17 +34,19 @@ impl Scans {
         Arc::new(Self { queue: Queue::new(cores), is_behind: Box::new(is_behind) })
     }
 
-    /// Runs a scan on a thread that may block, if its turn comes before `latest`.
-    pub async fn run(
+    /// Runs a scan on a thread that may block, if its turn comes before `latest`. `sending` is the
+    /// time that its answer takes to send.
+    pub async fn run<T: Send + 'static>(
         self: &Arc<Self>,
         latest: Instant,
-        scan: impl FnOnce() -> Result<PartialResult, HandlerError> + Send + 'static,
-    ) -> Result<PartialResult, HandlerError> {
+        scan: impl FnOnce() -> Result<T, HandlerError> + Send + 'static,
+        sending: fn(&T) -> Duration,
+    ) -> Result<T, HandlerError> {
         let (permit, scans) = (self.queue.enter(latest).await?, Arc::clone(self));
         let scanned = spawn_blocking(move || {
             let begun = Instant::now();
             let part = scan();
-            let work = begun.elapsed() + SEND_ROW * part.as_ref().map_or(0, rows);
+            let work = begun.elapsed() + part.as_ref().map_or(Duration::ZERO, sending);
             // The answer leaves at once. Only the next scan waits.
             tokio::spawn(async move {
                 scans.rest(work).await;
@@ -64,12 +66,18 @@ impl Scans {
     }
 }
 
-fn rows(part: &PartialResult) -> u32 {
+/// The time to send a part of a query.
+pub fn sending_part(part: &PartialResult) -> Duration {
     match part {
-        PartialResult::Range { ticks, .. } => ticks.len() as u32,
-        PartialResult::Bars { bars, .. } => bars.len() as u32,
-        _ => 0,
+        PartialResult::Range { ticks, .. } => SEND_ROW * ticks.len() as u32,
+        PartialResult::Bars { bars, .. } => SEND_ROW * bars.len() as u32,
+        _ => Duration::ZERO,
     }
+}
+
+/// The time to send an encoded answer: a nanosecond for each byte.
+pub fn sending_bytes(answer: &impl AsRef<[u8]>) -> Duration {
+    Duration::from_nanos(answer.as_ref().len() as u64)
 }
 
 #[cfg(test)]
@@ -82,7 +90,8 @@ mod tests {
         let (scans, begun) = (Scans::new(1, move || is_behind), Instant::now());
         let page = || Ok(PartialResult::Range { ticks: vec![[0; 8]; 10_000], next: None });
         let latest = begun + Duration::from_secs(60);
-        let pages = join_all((0..scans_at_once).map(|_| scans.run(latest, page))).await;
+        let pages =
+            join_all((0..scans_at_once).map(|_| scans.run(latest, page, sending_part))).await;
         assert!(pages.iter().all(Result::is_ok));
         begun.elapsed()
     }

@@ -1,0 +1,105 @@
+//! Cuts: how far partitions were when their owners were asked.
+
+use super::owners::{Failed, Owners, running_owner};
+use crate::message::{Missing, ReadAnswer, ReadRequest};
+use crate::query::mismatch;
+use crate::{Client, ClientError};
+use futures_util::future::join_all;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use tokio::time::Instant;
+use zepto_core::partitions::Partitions;
+use zepto_core::topology::Member;
+use zepto_core::{NodeId, PartitionId};
+use zepto_store::reading::End;
+
+/// How far each partition was at one moment. All copies have the ticks below it, and every tick
+/// that was acknowledged before it was taken is among them.
+///
+/// A cut holds nothing in the cluster. It can be stored, or sent to another process.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Cut {
+    /// The cluster.
+    pub cluster: u128,
+    /// The lowest index of the owners' views. A later deletion may have removed ticks of the cut.
+    pub index: u64,
+    /// The ends, in order of partition.
+    pub ends: Vec<End>,
+}
+
+impl Client {
+    /// Takes a cut of the whole cluster, for [`Client::scan_at`].
+    ///
+    /// # Errors
+    /// An owner has failed; the error names it.
+    pub async fn cut(&self) -> Result<Cut, ClientError> {
+        let mut owners = Owners::of(&Self { is_partial: false, ..self.clone() }).await?;
+        let all = Partitions::all(owners.view.partitions() as u32);
+        Ok(owners.cut(all).await?.0)
+    }
+}
+
+impl Owners {
+    /// Takes a cut of some partitions. For a partial client, it lacks those whose owners have
+    /// failed, and these are named.
+    pub async fn cut(&mut self, mut left: Partitions) -> Result<(Cut, Vec<Missing>), ClientError> {
+        let until = Instant::now() + self.client.timeout;
+        let (mut ends, mut index, mut rounds) = (BTreeMap::new(), u64::MAX, 0);
+        let failures = loop {
+            let mut failures: BTreeMap<String, Failed> = BTreeMap::new();
+            let mut running: BTreeMap<NodeId, &Member> = BTreeMap::new();
+            for partition in left.iter() {
+                match running_owner(&self.view, partition) {
+                    Ok(owner) => drop(running.insert(owner.id, owner)),
+                    Err(failed) => drop(failures.insert(failed.node.clone(), failed)),
+                }
+            }
+            // The view may be a moment old, as that of a client that has just connected.
+            let is_offline = !failures.is_empty() && rounds >= OFFLINE_ROUNDS;
+            let ask = |owner| self.ask(owner, ReadRequest::Ends(left.clone()));
+            let asked: Vec<_> = running.into_values().map(ask).collect();
+            for answer in join_all(asked).await {
+                match answer {
+                    Ok(ReadAnswer::Ends { index: theirs, ends: told }) => {
+                        index = index.min(theirs);
+                        let asked = told.into_iter().filter(|end| left.contains(end.partition));
+                        ends.extend(asked.map(|end| (end.partition, end)));
+                    }
+                    Ok(_) => return Err(mismatch()),
+                    Err(failed) if !failed.may_pass() => return Err(failed.into_error()),
+                    Err(failed) => drop(failures.insert(failed.node.clone(), failed)),
+                }
+            }
+            left = left.iter().filter(|partition| !ends.contains_key(partition)).collect();
+            let has_failed = |partition: PartitionId| {
+                let owner = self.view.owner(partition);
+                owner.is_none_or(|owner| failures.get(&owner.name).is_some_and(Failed::is_silent))
+            };
+            let is_final = match self.client.is_partial {
+                true => left.iter().all(has_failed),
+                false => left.is_empty() || is_offline,
+            };
+            if is_final || Instant::now() >= until {
+                for owner in left.iter().filter_map(|partition| self.view.owner(partition)) {
+                    let moving = || Failed::moving(owner, "its partitions kept moving".into());
+                    failures.entry(owner.name.clone()).or_insert_with(moving);
+                }
+                break failures.into_values().filter(|_| !left.is_empty());
+            }
+            self.pause(rounds, until).await;
+            rounds += 1;
+        };
+        let mut missing = Vec::new();
+        for failed in failures {
+            if !self.client.is_partial {
+                return Err(failed.into_error());
+            }
+            missing.push(failed.missing());
+        }
+        let cluster = self.view.placement().cluster;
+        Ok((Cut { cluster, index, ends: ends.into_values().collect() }, missing))
+    }
+}
+
+/// Rounds after which a partition without a running owner ends the attempt: about a second.
+const OFFLINE_ROUNDS: u32 = 9;

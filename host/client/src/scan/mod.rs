@@ -1,0 +1,192 @@
+//! Scans: the ticks of many symbols as blocks of columns, straight from their owners.
+//!
+//! ```no_run
+//! use zepto_client::scan::{Selection, Symbols};
+//!
+//! # async fn example(client: zepto_client::Client) -> Result<(), zepto_client::ClientError> {
+//! let mut scan = client.scan(Selection::of(Symbols::Prefix("spot:".into()))).await?;
+//! while let Some(block) = scan.next_block().await? {
+//!     println!("{} ticks, the highest price is {:?}", block.len(), block.prices.iter().max());
+//! }
+//! # Ok(()) }
+//! ```
+//!
+//! A scan reads one [`Cut`]. It has every tick that was acknowledged before it began, and none that
+//! came after the cut, however long it takes and wherever partitions move meanwhile. Nodes keep
+//! nothing for it, so retention goes on: symbols that it has not reached may lose their oldest
+//! ticks. The crate `zepto-arrow` makes Arrow batches of the blocks.
+
+mod cut;
+mod overview;
+mod owners;
+mod pages;
+mod progress;
+
+pub use crate::symbols::Symbols;
+pub use cut::Cut;
+pub use overview::Totals;
+pub(crate) use owners::Owners;
+pub use progress::Progress;
+pub(crate) use progress::by_partition;
+pub use zepto_store::query::{KindSet, TimeRange};
+pub use zepto_store::reading::{Block, BlockSeries, ColumnSet, Count};
+
+use crate::query::{check_table, time_range};
+use crate::{Client, ClientError};
+use core::ops::RangeBounds;
+use pages::Pages;
+use tokio::sync::mpsc;
+use tokio::task::JoinHandle;
+use zepto_core::Tick;
+use zepto_store::reading::{Question, Wanted};
+
+/// Which ticks a scan reads, and which of their columns.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Selection {
+    /// The table, 0 to 255.
+    pub table: u16,
+    /// The symbols. An unknown name is refused.
+    pub symbols: Symbols,
+    /// Event times.
+    pub times: TimeRange,
+    /// Kinds.
+    pub kinds: KindSet,
+    /// Columns.
+    pub columns: ColumnSet,
+}
+
+impl Selection {
+    /// All that some symbols have in table 0.
+    pub fn of(symbols: impl Into<Symbols>) -> Self {
+        let (times, kinds, columns) = (TimeRange::ALL, KindSet::ALL, ColumnSet::ALL);
+        Self { table: 0, symbols: symbols.into(), times, kinds, columns }
+    }
+
+    /// The same in a range of event times: `from..to`, `from..` or `..to`.
+    #[must_use]
+    pub fn during(self, range: impl RangeBounds<u64>) -> Self {
+        Self { times: time_range(range), ..self }
+    }
+}
+
+/// A scan in progress. It reads a block ahead on the runtime of its client.
+#[derive(Debug)]
+pub struct Scan {
+    selection: Selection,
+    /// The scan at its beginning.
+    start: Pages,
+    reading: Option<Reading>,
+    is_over: bool,
+}
+
+/// The task that reads ahead. It sends `None` after the last block.
+#[derive(Debug)]
+struct Reading {
+    blocks: mpsc::Receiver<Result<Option<Block>, ClientError>>,
+    task: JoinHandle<()>,
+}
+
+impl Drop for Reading {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
+}
+
+/// These calls fail with [`ClientError::Refused`] for an unknown name, and if an owner has failed;
+/// with [`ClientError::Unsupported`] while an owner runs a program without scans.
+impl Client {
+    /// Takes a cut, and begins to read it.
+    pub async fn scan(&self, selection: Selection) -> Result<Scan, ClientError> {
+        let start = self.begin(None, &selection, Wanted::Ticks(selection.columns)).await?;
+        Ok(Scan { selection, start, reading: None, is_over: false })
+    }
+
+    /// Begins to read a cut that was taken before. Scans of the same cut agree with each other.
+    pub async fn scan_at(&self, cut: &Cut, selection: Selection) -> Result<Scan, ClientError> {
+        let start = self.begin(Some(cut), &selection, Wanted::Ticks(selection.columns)).await?;
+        Ok(Scan { selection, start, reading: None, is_over: false })
+    }
+
+    /// The last selected tick of each symbol that has one, sorted by name. As for
+    /// [`Client::last`], a trade of size 0 is none. The ticks have all their columns.
+    pub async fn last_ticks(
+        &self,
+        selection: Selection,
+    ) -> Result<Vec<(String, Tick)>, ClientError> {
+        let (mut pages, mut all) = (self.begin(None, &selection, Wanted::Last).await?, Vec::new());
+        while let Some(page) = pages.next().await? {
+            all.extend(page.block.ticks().map(|(name, tick)| (name.to_owned(), tick)));
+        }
+        all.sort_unstable_by(|a, b| a.0.cmp(&b.0));
+        Ok(all)
+    }
+
+    async fn begin(
+        &self,
+        cut: Option<&Cut>,
+        &Selection { table, ref symbols, times, kinds, .. }: &Selection,
+        wanted: Wanted,
+    ) -> Result<Pages, ClientError> {
+        check_table(table)?;
+        let ids = match symbols {
+            Symbols::All => None,
+            Symbols::Named(names) => Some(self.known_ids(names).await?),
+            Symbols::Prefix(prefix) => {
+                let mut ids = Vec::new();
+                self.each_symbol(prefix, (0, None), |id, _| ids.push(id)).await?;
+                Some(ids)
+            }
+        };
+        // Nothing could tell the caller what a partial answer lacks.
+        let owners = Owners::of(&Self { is_partial: false, ..self.clone() }).await?;
+        let question = Question { table: Some(table), times, kinds, wanted };
+        Pages::begin(owners, cut, question, ids.as_deref()).await
+    }
+}
+
+impl Scan {
+    /// The next block, which is not empty; `None` after the last one. The ticks of a symbol are
+    /// together, also across blocks. Symbols come in no particular order. Dropping the future loses
+    /// no block.
+    ///
+    /// # Errors
+    /// An owner has failed, and no other node has taken its place within three times the timeout of
+    /// the client. [`ClientError::Failed`] if ticks of the cut are gone: they were lost or deleted,
+    /// or retention has overtaken the scan within a symbol. Later calls fail, too.
+    pub async fn next_block(&mut self) -> Result<Option<Block>, ClientError> {
+        if self.is_over {
+            return Ok(None);
+        }
+        let reading = self.reading.get_or_insert_with(|| read_ahead(self.start.clone()));
+        let failed = || Err(ClientError::Failed("the scan has failed; read again".into()));
+        let block = reading.blocks.recv().await.unwrap_or_else(failed)?;
+        self.is_over = block.is_none();
+        Ok(block)
+    }
+
+    /// The number of ticks in the whole scan. The owners count them.
+    pub async fn count(&self) -> Result<u64, ClientError> {
+        let counts = self.start.clone().counts().await?.tables;
+        Ok(counts.values().map(|count| count.ticks).sum())
+    }
+
+    /// What the scan reads.
+    pub fn selection(&self) -> &Selection {
+        &self.selection
+    }
+}
+
+fn read_ahead(mut pages: Pages) -> Reading {
+    let (sender, blocks) = mpsc::channel(1);
+    let task = pages.runtime().spawn(async move {
+        loop {
+            let block = pages.next().await.map(|page| page.map(|page| page.block));
+            let is_last = !matches!(block, Ok(Some(_)));
+            let is_empty = matches!(&block, Ok(Some(block)) if block.is_empty());
+            if !is_empty && sender.send(block).await.is_err() || is_last {
+                return;
+            }
+        }
+    });
+    Reading { blocks, task }
+}

@@ -1,0 +1,73 @@
+//! Counts and summaries of all symbols. While these are few, one member collects them in one
+//! answer, which all who ask at the same time share. With more, a scan reads them page by page.
+
+use super::owners::Owners;
+use super::pages::Pages;
+use super::{Count, KindSet, TimeRange};
+use crate::ask::{answer, if_supported};
+use crate::message::{Missing, ReadAnswer, ReadRequest, Request, Response};
+use crate::query::Summaries;
+use crate::{Client, ClientError};
+use std::collections::BTreeMap;
+use zepto_core::limits::SCAN_SYMBOLS_MAX;
+use zepto_store::reading::{Question, Wanted};
+
+/// How much each table has.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Totals {
+    /// The tables that have symbols.
+    pub tables: BTreeMap<u16, Count>,
+    /// The owners whose symbols are missing; empty unless the client is [`Client::partial`].
+    pub missing: Vec<Missing>,
+}
+
+impl Client {
+    /// The numbers of symbols and ticks in each table.
+    pub async fn totals(&self) -> Result<Totals, ClientError> {
+        let counted = async { self.pages_of_all(Wanted::Count).await?.counts().await };
+        if self.has_many_symbols().await?
+            && let Some(totals) = if_supported(counted.await)?
+        {
+            return Ok(totals);
+        }
+        let Summaries { rows, missing } = self.summaries_at_once().await?;
+        let mut tables = BTreeMap::<u16, Count>::new();
+        for (table, _, summary) in rows {
+            tables.entry(table).or_default().add(Count { symbols: 1, ticks: summary.ticks });
+        }
+        Ok(Totals { tables, missing })
+    }
+
+    /// The summary of every symbol in every table.
+    pub async fn summaries(&self) -> Result<Summaries, ClientError> {
+        if self.has_many_symbols().await?
+            && let Some(summaries) = if_supported(self.summaries_in_pages().await)?
+        {
+            return Ok(summaries);
+        }
+        self.summaries_at_once().await
+    }
+
+    async fn summaries_in_pages(&self) -> Result<Summaries, ClientError> {
+        let (mut pages, mut rows) = (self.pages_of_all(Wanted::Summaries).await?, Vec::new());
+        while let Some(page) = pages.next().await? {
+            rows.extend(page.summaries.into_iter().map(|(table, _, name, of)| (table, name, of)));
+        }
+        rows.sort_unstable_by(|a, b| (a.0, &a.1).cmp(&(b.0, &b.1)));
+        Ok(Summaries { rows, missing: pages.missing })
+    }
+
+    async fn pages_of_all(&self, wanted: Wanted) -> Result<Pages, ClientError> {
+        let question = Question { table: None, times: TimeRange::ALL, kinds: KindSet::ALL, wanted };
+        Pages::begin(Owners::of(self).await?, None, question, None).await
+    }
+
+    async fn has_many_symbols(&self) -> Result<bool, ClientError> {
+        let request = ReadRequest::List { prefix: String::new(), from: u32::MAX, issued: Some(0) };
+        let Some(response) = if_supported(self.ask(Request::Read(request)).await)? else {
+            return Ok(false);
+        };
+        let issued = answer!(response, Response::Read(ReadAnswer::List { issued, .. }) => issued)?;
+        Ok(issued as usize > SCAN_SYMBOLS_MAX)
+    }
+}

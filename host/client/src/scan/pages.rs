@@ -1,0 +1,123 @@
+//! Asks owners for the pages of a scan, and goes on with other owners after moves and failures.
+
+use super::owners::{Failed, Owners, running_owner};
+use super::{Cut, Progress, Totals};
+use crate::ClientError;
+use crate::ask::impossible;
+use crate::message::{Missing, ReadAnswer, ReadRequest};
+use crate::query::mismatch;
+use std::collections::BTreeSet;
+use tokio::runtime::Handle;
+use tokio::time::Instant;
+use zepto_core::partitions::Partitions;
+use zepto_core::symbols::for_programs;
+use zepto_store::reading::{Page, Question, Step, StepError, Wanted};
+
+/// A page may take this many timeouts of the client. With the defaults, a failover takes one.
+const TIMEOUTS: u32 = 3;
+
+/// The pages of a scan that are left.
+#[derive(Clone, Debug)]
+pub(super) struct Pages {
+    owners: Owners,
+    progress: Progress,
+    /// The owners that a partial client has given up.
+    pub missing: Vec<Missing>,
+}
+
+impl Pages {
+    /// Begins at a cut, or takes one. The ids are those of the cluster; `None` means all.
+    pub async fn begin(
+        mut owners: Owners,
+        cut: Option<&Cut>,
+        question: Question,
+        ids: Option<&[u32]>,
+    ) -> Result<Self, ClientError> {
+        let (view, table) = (owners.view.clone(), question.table.unwrap_or(0));
+        let is_whole = |cut: &Cut| {
+            let partitions = cut.ends.iter().map(|end| end.partition.0 as usize);
+            cut.cluster == view.placement().cluster && partitions.eq(0..view.partitions())
+        };
+        let (taken, missing) = match (cut, ids) {
+            (Some(cut), _) if is_whole(cut) => (cut.clone(), Vec::new()),
+            (Some(_), _) => return Err(impossible("the cut is not one of this cluster".into())),
+            (None, None) => owners.cut(Partitions::all(view.partitions() as u32)).await?,
+            (None, Some(ids)) => {
+                let all: BTreeSet<_> = ids.iter().map(|id| view.partition(table, *id)).collect();
+                owners.cut(all.into_iter().collect()).await?
+            }
+        };
+        Ok(Self { progress: Progress::new(question, &taken, &view, ids), owners, missing })
+    }
+
+    pub fn runtime(&self) -> Handle {
+        self.owners.client.inner.runtime.clone()
+    }
+
+    /// The next page, with the ids that programs use; `None` after the last one.
+    pub async fn next(&mut self) -> Result<Option<Page>, ClientError> {
+        let (until, mut failures) = (Instant::now() + self.owners.client.timeout * TIMEOUTS, 0);
+        while let Some(step) = self.progress.step(&self.owners.view) {
+            let failed = match self.ask(step).await? {
+                Ok(page) if self.progress.advance(&page) => return Ok(Some(page)),
+                Ok(_) => return Err(mismatch()),
+                Err(failed) => failed,
+            };
+            if self.owners.client.is_partial && failed.is_silent() {
+                self.missing.push(failed.missing());
+                self.progress.skip_owner(&self.owners.view);
+            } else if failed.may_pass() && Instant::now() < until {
+                tracing::debug!(node = failed.node, error = %failed.error, "a scan asks again");
+                self.owners.pause(failures, until).await;
+                failures += 1;
+            } else {
+                return Err(failed.into_error());
+            }
+        }
+        Ok(None)
+    }
+
+    /// The outer error ends the scan; the inner one is about the owner.
+    async fn ask(&self, step: Step) -> Result<Result<Page, Failed>, ClientError> {
+        let owner = match running_owner(&self.owners.view, step.parts[0].end.partition) {
+            Ok(owner) => owner,
+            Err(failed) => return Ok(Err(failed)),
+        };
+        let mut page = match self.owners.ask(owner, ReadRequest::Step(step)).await {
+            Ok(ReadAnswer::Step(Ok(page))) => *page,
+            Ok(ReadAnswer::Step(Err(moved @ StepError::Moved(_)))) => {
+                return Ok(Err(Failed::moving(owner, moved.to_string())));
+            }
+            Ok(ReadAnswer::Step(Err(StepError::WrongUnit(text)))) => return Err(impossible(text)),
+            Ok(ReadAnswer::Step(Err(gone))) => return Err(ClientError::Failed(gone.to_string())),
+            Ok(_) => return Err(mismatch()),
+            Err(failed) => return Ok(Err(failed)),
+        };
+        let of_block = page.block.series.iter_mut().map(|it| (&mut it.symbol, &mut it.name));
+        let of_summaries = page.summaries.iter_mut().map(|(_, symbol, name, _)| (symbol, name));
+        let mut unnamed = Vec::new();
+        for (symbol, name) in of_block.chain(of_summaries) {
+            *symbol = for_programs(*symbol);
+            unnamed.extend(name.is_empty().then_some((*symbol, name)));
+        }
+        // The owner had ticks of these symbols before their names.
+        let ids: Vec<u32> = unnamed.iter().map(|(symbol, _)| *symbol).collect();
+        let names = self.owners.client.symbol_names(&ids).await?;
+        for ((symbol, name), found) in unnamed.into_iter().zip(names) {
+            *name = found.unwrap_or_else(|| format!("#{symbol}"));
+        }
+        Ok(Ok(page))
+    }
+
+    /// Counts what is left instead of reading it.
+    pub async fn counts(mut self) -> Result<Totals, ClientError> {
+        self.progress.question.wanted = Wanted::Count;
+        let mut totals = Totals::default();
+        while let Some(page) = self.next().await? {
+            for (table, count) in page.counts {
+                totals.tables.entry(table).or_default().add(count);
+            }
+        }
+        Ok(Totals { missing: self.missing, ..totals })
+    }
+}

@@ -1,0 +1,61 @@
+//! What a subscriber is told.
+
+use core::fmt;
+
+/// What a [`Subscriber`](super::Subscriber) has next.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Event {
+    /// Ticks, which are in [`Subscriber::ticks`](super::Subscriber::ticks) until the next call.
+    Ticks,
+    /// All ticks that were stored when the subscriber began have been delivered. It comes once, and
+    /// only to a subscriber that has asked for the past.
+    CaughtUp,
+    /// Ticks are missing.
+    Gap(Gap),
+    /// Some symbols get no ticks for now, for this reason. The subscriber keeps trying, and skips
+    /// none.
+    Interrupted(String),
+    /// The interruption is over.
+    Resumed,
+}
+
+/// Ticks that a subscriber does not get. It comes before the later ticks of the symbol.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Gap {
+    /// Why not.
+    pub reason: GapReason,
+    /// The partition of the symbol.
+    pub partition: u32,
+    /// The symbol; `None` if it may be any of the partition.
+    pub symbol: Option<u32>,
+}
+
+/// Why a subscriber does not get some ticks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum GapReason {
+    /// Retention has dropped them. They may have been of other kinds or times than the subscriber
+    /// wants.
+    Dropped,
+    /// The partition has begun anew, because its copies were lost or stopped together. What it has
+    /// now is delivered from its first tick on, so ticks that it has got back come a second time.
+    Lost,
+}
+
+impl fmt::Display for GapReason {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Dropped => "retention has dropped ticks before they were delivered",
+            Self::Lost => "the partition has begun anew; ticks may be lost, or come a second time",
+        })
+    }
+}
+
+impl fmt::Display for Gap {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.symbol {
+            Some(symbol) => write!(f, "symbol {symbol}: {}", self.reason),
+            None => write!(f, "partition {}: {}", self.partition, self.reason),
+        }
+    }
+}

@@ -1,0 +1,258 @@
+//! Subscribers: owners push the ticks of any number of symbols, first stored ones, then new ones.
+//!
+//! ```no_run
+//! use zepto_client::SubscriberOptions;
+//! use zepto_client::subscriber::Event;
+//!
+//! # async fn example(client: zepto_client::Client) -> Result<(), zepto_client::ClientError> {
+//! let mut subscriber = client.subscriber(SubscriberOptions::of(["ES", "NQ"])).await?;
+//! loop {
+//!     match subscriber.next().await {
+//!         Event::Ticks => subscriber.ticks().iter().for_each(|tick| println!("{}", tick.price)),
+//!         other => eprintln!("{other:?}"),
+//!     }
+//! }
+//! # }
+//! ```
+
+mod event;
+mod opener;
+mod prefix;
+mod receiver;
+mod start;
+mod waker;
+
+pub use event::{Event, Gap, GapReason};
+pub use receiver::{Lanes, Receiver, WantedLane};
+pub use start::SubscriberOptions;
+pub use waker::Waker;
+
+use crate::real::Real;
+use crate::waiting::waiter;
+use crate::{Client, ClientError};
+use arc_swap::{ArcSwap, Cache};
+use core::cell::Cell;
+use core::fmt;
+use core::time::Duration;
+use opener::Opener;
+use prefix::Prefix;
+use std::os::fd::{AsFd, BorrowedFd};
+use std::sync::Arc;
+use tokio::io::Interest;
+use tokio::io::unix::AsyncFd;
+use zepto_core::env::Env;
+use zepto_core::symbols::for_cluster;
+use zepto_core::time::Nanos;
+use zepto_core::view::View;
+use zepto_core::{Epoch, Tick};
+use zepto_transport::waiting::{Agent, Poller, Waiter};
+
+/// Pause between two looks while the system cannot wait for the descriptor.
+const WITHOUT_DESCRIPTOR: Duration = Duration::from_millis(1);
+
+/// Delivers ticks once the declared number of copies have them: those of each symbol in the order
+/// in which its owner took them, and each once, across moves and failovers. What it cannot deliver
+/// is an [`Event::Gap`].
+///
+/// A slow subscriber delays nobody else: it gets its ticks from the store, as long as retention
+/// keeps them. One thread at a time uses it, and no thread of the client is in between.
+pub struct Subscriber {
+    receiver: Receiver<Opener>,
+    views: Cache<Arc<ArcSwap<View>>, Arc<View>>,
+    poller: Arc<Poller>,
+    waker: Waker,
+    env: Real,
+    /// `None` during a wait.
+    waiter: Option<Waiter>,
+    /// Set once the program has the descriptor: a poll without an event then prepares for a sleep.
+    is_handed_out: Cell<bool>,
+    is_parked: bool,
+    ticks: Vec<Tick>,
+    ticks_max: usize,
+    prefix: Option<Prefix>,
+    /// An event that waits for the names of new symbols.
+    held: Option<Event>,
+}
+
+impl Subscriber {
+    fn new(
+        client: &Client,
+        receiver: Receiver<Opener>,
+        poller: Arc<Poller>,
+        prefix: Option<Prefix>,
+        ticks_max: usize,
+    ) -> Self {
+        Self {
+            receiver,
+            views: Cache::new(Arc::clone(&client.inner.views)),
+            waker: Waker::new(Some(Arc::clone(&poller))),
+            poller,
+            env: Real::new(),
+            waiter: None,
+            is_handed_out: Cell::new(false),
+            is_parked: false,
+            ticks: Vec::new(),
+            ticks_max,
+            prefix,
+            held: None,
+        }
+    }
+
+    /// The next event, if there is one. It never waits.
+    pub fn poll(&mut self) -> Option<Event> {
+        report(self.poller.check(self.env.now()));
+        let event = self.take();
+        if event.is_some() || !self.is_handed_out.get() { event } else { self.take_or_park() }
+    }
+
+    /// Waits for the next event. `None` after the time, or after [`Waker::wake`].
+    pub fn wait(&mut self, within: Duration) -> Option<Event> {
+        let mut waiter = self.waiter.take().unwrap_or_else(waiter);
+        let (poller, until) = (Arc::clone(&self.poller), self.env.now().after(within));
+        let mut call = Call { subscriber: self, until, event: None, is_over: false };
+        waiter.restart();
+        while !call.is_over {
+            if waiter.step(&mut call, &poller).is_err() {
+                call.work(call.now());
+                Real::pause(u32::MAX);
+            }
+        }
+        let event = call.event;
+        self.waiter = Some(waiter);
+        if self.is_handed_out.get() {
+            poller.wake();
+        }
+        event
+    }
+
+    /// Waits for the next event in a Tokio task. Dropping the future loses none.
+    pub async fn next(&mut self) -> Event {
+        tokio::task::coop::consume_budget().await;
+        loop {
+            if let Some(event) = self.poll().or_else(|| self.take_or_park()) {
+                return event;
+            }
+            #[expect(deprecated, reason = "its successor is unsafe; the borrow keeps the fd open")]
+            let watched = AsyncFd::with_interest(self.poller.as_fd(), Interest::READABLE);
+            match watched {
+                Ok(watched) => report(watched.readable().await.map(drop)),
+                Err(_) => tokio::time::sleep(WITHOUT_DESCRIPTOR).await,
+            }
+        }
+    }
+
+    /// The ticks of the last [`Event::Ticks`]. Their `sequence` is that of their partition.
+    pub fn ticks(&self) -> &[Tick] {
+        if self.held.is_some() { &[] } else { &self.ticks }
+    }
+
+    /// A descriptor for the program's event loop. When it is readable, call [`Self::poll`] until
+    /// that returns `None`.
+    pub fn descriptor(&self) -> BorrowedFd<'_> {
+        // Nothing is prepared for a sleep until the next poll.
+        if !self.is_handed_out.replace(true) {
+            self.poller.wake();
+        }
+        self.poller.as_fd()
+    }
+
+    /// What ends a [`Self::wait`] from another thread.
+    pub fn waker(&self) -> Waker {
+        self.waker.clone()
+    }
+
+    pub(crate) fn limit(&mut self, ticks_max: usize) {
+        self.ticks_max = ticks_max.max(1);
+    }
+
+    /// Life and cursor of the first partition, if its owner runs a program without subscribers.
+    pub(crate) fn unsupported_at(&mut self) -> Option<(Epoch, u64)> {
+        let refusal = self.receiver.lanes().refusal.take();
+        refusal.filter(|refusal| matches!(refusal, ClientError::Unsupported(_)))?;
+        self.receiver.places().next().map(|place| (place.life, place.next))
+    }
+
+    /// Looks once more after the shards know that they must wake this subscriber.
+    fn take_or_park(&mut self) -> Option<Event> {
+        report(self.poller.wait(Duration::ZERO).map(drop));
+        self.set_parked(true);
+        self.take()
+    }
+
+    fn set_parked(&mut self, is_parked: bool) {
+        if core::mem::replace(&mut self.is_parked, is_parked) || is_parked {
+            self.receiver.set_parked(is_parked);
+        }
+    }
+
+    fn take(&mut self) -> Option<Event> {
+        let Self { receiver, views, ticks, ticks_max, prefix, held, poller, .. } = self;
+        let view = views.load();
+        let Some(prefix) = prefix else { return receiver.poll(view, ticks, *ticks_max) };
+        loop {
+            let event = held.take().or_else(|| receiver.poll(view, ticks, *ticks_max))?;
+            let highest = match &event {
+                Event::Ticks => ticks.iter().map(|tick| for_cluster(tick.symbol)).max(),
+                Event::Gap(gap) => gap.symbol.map(for_cluster),
+                _ => None,
+            };
+            if highest.is_some_and(|highest| !prefix.learn(highest, (receiver, view), poller)) {
+                *held = Some(event);
+                return None;
+            }
+            ticks.retain(|tick| prefix.wants(tick.symbol));
+            if prefix.take_waste() {
+                receiver.reopen();
+            }
+            match event {
+                Event::Ticks if ticks.is_empty() => {}
+                Event::Gap(Gap { symbol: Some(symbol), .. }) if !prefix.wants(symbol) => {}
+                event => return Some(event),
+            }
+        }
+    }
+}
+
+impl fmt::Debug for Subscriber {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let partitions = self.receiver.places().count();
+        f.debug_struct("Subscriber").field("partitions", &partitions).finish_non_exhaustive()
+    }
+}
+
+fn report(result: std::io::Result<()>) {
+    if let Err(error) = result {
+        tracing::debug!(%error, "cannot watch the lanes of a subscriber");
+    }
+}
+
+/// A call that waits.
+struct Call<'a> {
+    subscriber: &'a mut Subscriber,
+    until: Nanos,
+    event: Option<Event>,
+    is_over: bool,
+}
+
+impl Agent for Call<'_> {
+    fn now(&self) -> Nanos {
+        self.subscriber.env.now()
+    }
+
+    fn work(&mut self, now: Nanos) -> usize {
+        if !self.is_over {
+            self.event = self.subscriber.take();
+            self.is_over =
+                self.event.is_some() || self.subscriber.waker.take() || now >= self.until;
+        }
+        usize::from(self.is_over)
+    }
+
+    fn set_parked(&mut self, is_parked: bool) {
+        self.subscriber.set_parked(is_parked);
+    }
+
+    fn sleep_max(&self, now: Nanos) -> Duration {
+        self.until.since(now)
+    }
+}

@@ -1,0 +1,107 @@
+//! Opens the lanes of a subscriber. Tasks do the waiting, and wake the subscriber.
+
+use super::receiver::{Lanes, WantedLane};
+use crate::ClientError;
+use crate::client::Inner;
+use crate::message::SubscribeRequest;
+use crate::real::random_128;
+use core::time::Duration;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::mpsc::{Receiver, Sender, channel};
+use tokio::sync::Notify;
+use tokio::task::JoinHandle;
+use zepto_core::view::{Destination, View};
+use zepto_protocol::lane::open_subscriber_lane;
+use zepto_transport::Shm;
+use zepto_transport::mailbox::LaneReceiver;
+use zepto_transport::waiting::Poller;
+
+/// Pause before a lane that has failed is requested again.
+const RETRY_AFTER: Duration = Duration::from_millis(100);
+
+type Answer = (u64, String, Result<LaneReceiver<Shm>, ClientError>);
+
+/// A task that ends with its handle.
+pub(super) struct Task(pub JoinHandle<()>);
+
+impl Drop for Task {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
+}
+
+pub(super) struct Opener {
+    client: Arc<Inner>,
+    poller: Arc<Poller>,
+    slots: u32,
+    /// Each task sends at most one answer.
+    answers: (Sender<Answer>, Receiver<Answer>),
+    /// The last request to each shard.
+    opening: BTreeMap<Destination, Task>,
+    /// Wakes the subscriber for new views.
+    _views: Task,
+    /// Notified with the poller, for a subscriber that has not begun.
+    pub answered: Arc<Notify>,
+    /// The last failure that another attempt would not help with.
+    pub refusal: Option<ClientError>,
+}
+
+impl Opener {
+    pub fn new(client: Arc<Inner>, poller: Arc<Poller>, slots: u32) -> Self {
+        let (woken, mut index) = (Arc::clone(&poller), client.index.subscribe());
+        let answered = Arc::<Notify>::default();
+        let notified = Arc::clone(&answered);
+        let views = Task(client.runtime.spawn(async move {
+            while index.changed().await.is_ok() {
+                woken.wake();
+                notified.notify_one();
+            }
+        }));
+        let (answers, opening) = (channel(), BTreeMap::new());
+        Self { client, poller, slots, answers, opening, _views: views, answered, refusal: None }
+    }
+}
+
+impl Lanes for Opener {
+    type Transport = Shm;
+
+    fn request(&mut self, lane: WantedLane, view: &View) {
+        let WantedLane { number, from, incarnation, terms, follows_failure } = lane;
+        let Some(member) = view.placement().member(from.node) else { return };
+        let (name, address) = (member.name.clone(), member.address.clone());
+        let (Destination { node, shard }, slots, nonce) = (from, self.slots, random_128());
+        let request =
+            SubscribeRequest { node, incarnation, shard, slots, nonce, is_shared: true, terms };
+        let (client, poller) = (Arc::clone(&self.client), Arc::clone(&self.poller));
+        let (answer, answered) = (self.answers.0.clone(), Arc::clone(&self.answered));
+        let task = self.client.runtime.spawn(async move {
+            if follows_failure {
+                tokio::time::sleep(RETRY_AFTER).await;
+            }
+            let here = (&client.peers, client.host.as_slice());
+            let opened = open_subscriber_lane(here, &address, request, &poller).await;
+            // If the subscriber is gone, the lane closes with the message.
+            drop(answer.send((number, name, opened)));
+            poller.wake();
+            answered.notify_one();
+        });
+        self.opening.insert(from, Task(task));
+    }
+
+    fn poll(&mut self) -> Option<(u64, Result<LaneReceiver<Shm>, String>)> {
+        use ClientError::{Denied, Refused, Unsupported};
+        use zepto_core::Refusal::{LimitReached, Malformed};
+        let (number, name, opened) = self.answers.1.try_recv().ok()?;
+        let opened = opened.map_err(|error| {
+            let why = format!("cannot subscribe at node {name:?}: {error}");
+            if let Denied(_) | Unsupported(_) | Refused { reason: LimitReached | Malformed, .. } =
+                error
+            {
+                self.refusal = Some(error);
+            }
+            why
+        });
+        Some((number, opened))
+    }
+}

@@ -1,0 +1,85 @@
+//! A subscription to a prefix. Shards know no names, so they send the symbols that had the prefix
+//! when their lanes opened, and all that were issued later. Those are sorted out here.
+
+use super::opener::Task;
+use super::receiver::{Lanes, Receiver};
+use crate::Client;
+use crate::ask::TRY_PAUSES;
+use std::sync::Arc;
+use std::sync::mpsc::{self, sync_channel};
+use zepto_core::symbols::for_cluster;
+use zepto_core::view::View;
+use zepto_transport::waiting::Poller;
+
+/// Ticks of other symbols after which the lanes are replaced by narrower ones.
+const UNWANTED_MAX: u64 = 1 << 16;
+
+pub(super) struct Prefix {
+    client: Client,
+    text: String,
+    /// The names of the ids below this one were looked at.
+    known: u32,
+    /// The ids that have the prefix, in order, without those that the first lanes have named.
+    later: Vec<u32>,
+    first_known: u32,
+    unwanted: u64,
+    /// A look-up of further names: the ids with the prefix, and the new `known`.
+    asked: Option<(Task, mpsc::Receiver<(Vec<u32>, u32)>)>,
+}
+
+impl Prefix {
+    pub fn new(client: Client, text: String, known: u32) -> Self {
+        let (later, first_known) = (Vec::new(), known);
+        Self { client, text, known, later, first_known, unwanted: 0, asked: None }
+    }
+
+    /// Makes sure that the names up to that of a symbol are known; returns whether they are. If
+    /// not, the poller is woken when they have arrived.
+    pub fn learn<L: Lanes>(
+        &mut self,
+        highest: u32,
+        (receiver, view): (&mut Receiver<L>, &View),
+        poller: &Arc<Poller>,
+    ) -> bool {
+        if let Some((_, answer)) = &self.asked {
+            let Ok((ids, known)) = answer.try_recv() else { return false };
+            receiver.narrow(view, &ids, known);
+            self.later.extend(ids);
+            (self.known, self.asked) = (known, None);
+            // An id that is still unknown was never issued.
+            return true;
+        }
+        if highest < self.known {
+            return true;
+        }
+        let (client, text, from) = (self.client.clone(), self.text.clone(), self.known);
+        let ((sender, answer), poller) = (sync_channel(1), Arc::clone(poller));
+        let task = self.client.inner.runtime.spawn(async move {
+            let found = loop {
+                let (mut ids, range) = (Vec::new(), (from, Some(highest.saturating_add(1))));
+                match client.each_symbol(&text, range, |id, _| ids.push(id)).await {
+                    Ok(known) => break (ids, known),
+                    Err(error) => tracing::warn!(%error, "a subscriber waits for new names"),
+                }
+                tokio::time::sleep(TRY_PAUSES.longest).await;
+            };
+            drop(sender.try_send(found));
+            poller.wake();
+        });
+        self.asked = Some((Task(task), answer));
+        false
+    }
+
+    /// Whether a symbol that a lane has brought has the prefix.
+    pub fn wants(&mut self, symbol: u32) -> bool {
+        let id = for_cluster(symbol);
+        let is_wanted = id < self.first_known || self.later.binary_search(&id).is_ok();
+        self.unwanted += u64::from(!is_wanted);
+        is_wanted
+    }
+
+    /// Whether new lanes would be worth their while. It is true only once each time.
+    pub fn take_waste(&mut self) -> bool {
+        self.unwanted >= UNWANTED_MAX && core::mem::take(&mut self.unwanted) > 0
+    }
+}

@@ -1,0 +1,367 @@
+//! The cursors of a subscriber, and its lanes. No I/O and no clock: the simulator runs it, too.
+//!
+//! One lane at a time serves a partition, and it begins at the cursor. When a shard gets a
+//! partition, its lane is replaced by a new one. What the old one still has about that partition is
+//! ignored, and so no tick is missed or delivered twice.
+
+use super::{Event, Gap, GapReason};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use zepto_core::defect::Defect;
+use zepto_core::slot::{self, Slot};
+use zepto_core::symbols::for_programs;
+use zepto_core::view::{Destination, View};
+use zepto_core::{Incarnation, PartitionId, Tick};
+use zepto_store::subscription::{Interest, Note, Place, Terms};
+use zepto_transport::Transport;
+use zepto_transport::mailbox::LaneReceiver;
+
+/// Opens the lanes of a [`Receiver`].
+pub trait Lanes {
+    /// What the lanes are made of.
+    type Transport: Transport;
+
+    /// Begins to open a lane. Each request gets one answer.
+    fn request(&mut self, lane: WantedLane, view: &View);
+
+    /// The next answer: the number of a lane, and the lane or why it could not be opened.
+    fn poll(&mut self) -> Option<(u64, Result<LaneReceiver<Self::Transport>, String>)>;
+}
+
+/// A lane that a [`Receiver`] needs.
+#[derive(Clone, Debug)]
+pub struct WantedLane {
+    /// Its number, which no other lane of the receiver has.
+    pub number: u64,
+    /// The shard that is to send.
+    pub from: Destination,
+    /// The incarnation of its node.
+    pub incarnation: Incarnation,
+    /// What it is to send.
+    pub terms: Terms,
+    /// Whether the last lane from there has failed, so that the request should pause first.
+    pub follows_failure: bool,
+}
+
+/// The lane from one shard.
+struct Route<T: Transport> {
+    number: u64,
+    incarnation: Incarnation,
+    /// `None` while it opens.
+    lane: Option<LaneReceiver<T>>,
+    /// Why the last one has ended, until this one is open.
+    failure: Option<String>,
+    /// The lane has ended, and the next one is not requested yet.
+    has_ended: bool,
+}
+
+/// Takes the ticks of a subscriber from its lanes.
+pub struct Receiver<L: Lanes> {
+    lanes: L,
+    cursors: Cursors,
+    routes: BTreeMap<Destination, Route<L::Transport>>,
+    /// Lanes that were requested so far.
+    requested: u64,
+    /// The index of the view that the routes follow.
+    followed: Option<u64>,
+    /// Why a partition has no owner that runs.
+    offline: Option<String>,
+    is_interrupted: bool,
+    /// The route that last had ticks.
+    turn: Option<Destination>,
+}
+
+/// What the slots of lanes change.
+struct Cursors {
+    interest: Interest,
+    /// By partition: the place, and the number of the lane that serves it.
+    places: Vec<Option<Box<(Place, u64)>>>,
+    /// Places that have not passed the end of their past.
+    in_past: usize,
+    events: VecDeque<Event>,
+}
+
+impl<L: Lanes> Receiver<L> {
+    /// A receiver that begins at these places. With `reports_past`, it tells when it has passed
+    /// their [`Place::past_end`].
+    pub fn new(Terms { interest, places }: Terms, reports_past: bool, lanes: L) -> Self {
+        let in_past = places.iter().filter(|place| place.past_end.is_some()).count();
+        let events = (reports_past && in_past == 0).then_some(Event::CaughtUp).into_iter();
+        let mut all = Vec::new();
+        for place in places {
+            let at = place.partition.0 as usize;
+            all.resize(all.len().max(at + 1), None);
+            all[at] = Some(Box::new((place, 0)));
+        }
+        let cursors = Cursors { interest, places: all, in_past, events: events.collect() };
+        let (routes, followed, offline, turn) = Default::default();
+        Self {
+            lanes,
+            cursors,
+            routes,
+            requested: 0,
+            followed,
+            offline,
+            is_interrupted: false,
+            turn,
+        }
+    }
+
+    /// What opens the lanes.
+    pub fn lanes(&mut self) -> &mut L {
+        &mut self.lanes
+    }
+
+    /// How far the receiver is in each of its partitions.
+    pub fn places(&self) -> impl Iterator<Item = &Place> {
+        self.cursors.places.iter().flatten().map(|served| &served.0)
+    }
+
+    /// Returns the next event, without waiting. For [`Event::Ticks`], `ticks` has at least one and
+    /// at most `most`.
+    pub fn poll(&mut self, view: &View, ticks: &mut Vec<Tick>, most: usize) -> Option<Event> {
+        ticks.clear();
+        self.connect(view);
+        while self.cursors.events.is_empty() && ticks.is_empty() && self.take(view, ticks, most) {}
+        if !ticks.is_empty() {
+            return Some(Event::Ticks);
+        }
+        self.connect(view);
+        self.cursors.events.pop_front().or_else(|| self.change_of_state())
+    }
+
+    /// Follows the view, replaces lanes that have ended, and takes those that have opened. Returns
+    /// whether all partitions have their lanes.
+    pub fn connect(&mut self, view: &View) -> bool {
+        while let Some((number, opened)) = self.lanes.poll() {
+            if let Some(route) = self.routes.values_mut().find(|route| route.number == number) {
+                match opened {
+                    Ok(lane) => (route.lane, route.failure) = (Some(lane), None),
+                    Err(why) => route.end(why),
+                }
+            }
+        }
+        if self.followed != Some(view.index()) || self.routes.values().any(|it| it.has_ended) {
+            self.follow(view);
+        }
+        self.offline.is_none() && self.routes.values().all(|route| route.lane.is_some())
+    }
+
+    /// Why some partitions get no ticks.
+    pub fn failure(&self) -> Option<&String> {
+        self.offline.as_ref().or_else(|| self.routes.values().find_map(|it| it.failure.as_ref()))
+    }
+
+    /// Shows the shards whether the receiver sleeps.
+    pub fn set_parked(&mut self, is_parked: bool) {
+        let lanes = self.routes.values_mut().filter_map(|route| route.lane.as_mut());
+        lanes.for_each(|lane| lane.set_parked(is_parked));
+    }
+
+    /// Names some more symbols, and wants all others only from a higher id on. Lanes that open
+    /// later have these terms.
+    pub fn narrow(&mut self, view: &View, symbols: &[u32], symbols_from: u32) {
+        for &symbol in symbols {
+            let partition = view.partition(self.cursors.interest.table, symbol);
+            if let Some(Some(served)) = self.cursors.places.get_mut(partition.0 as usize) {
+                served.0.symbols.push(symbol);
+            }
+        }
+        self.cursors.interest.symbols_from = Some(symbols_from);
+    }
+
+    /// Replaces all lanes.
+    pub fn reopen(&mut self) {
+        self.followed = None;
+        self.routes.retain(|_, route| route.lane.is_none());
+    }
+
+    fn change_of_state(&mut self) -> Option<Event> {
+        let event = match (self.is_interrupted, self.failure()) {
+            (false, Some(why)) => Event::Interrupted(why.clone()),
+            (true, None) if self.routes.values().all(|it| it.lane.is_some()) => Event::Resumed,
+            _ => return None,
+        };
+        self.is_interrupted = !self.is_interrupted;
+        Some(event)
+    }
+
+    /// Requests a lane from each owner that has a partition which its lane does not serve.
+    fn follow(&mut self, view: &View) {
+        (self.followed, self.offline) = (Some(view.index()), None);
+        let mut owned: BTreeMap<Destination, Vec<&mut (Place, u64)>> = BTreeMap::new();
+        // The lane of an owner that is gone may still have ticks, which no other node has.
+        let mut draining = BTreeSet::new();
+        for served in self.cursors.places.iter_mut().flatten() {
+            let partition = served.0.partition;
+            match view.destinations().get(usize::from(view.destination(partition))) {
+                Some(from) => owned.entry(*from).or_default().push(served),
+                None => {
+                    draining.insert(served.1);
+                    self.offline.get_or_insert_with(|| offline(view, partition));
+                }
+            }
+        }
+        self.routes.retain(|from, route| {
+            owned.contains_key(from) || route.lane.is_some() && draining.contains(&route.number)
+        });
+        for (from, mut places) in owned {
+            let Some(incarnation) = view.placement().member(from.node).map(|it| it.incarnation)
+            else {
+                continue;
+            };
+            let old = self.routes.get(&from).filter(|route| route.incarnation == incarnation);
+            if old.is_some_and(|old| !old.has_ended && places.iter().all(|it| it.1 == old.number)) {
+                continue;
+            }
+            let failure = old.and_then(|old| old.failure.clone());
+            let follows_failure = old.is_some_and(|old| old.has_ended);
+            self.requested += 1;
+            let number = self.requested;
+            let places = places.iter_mut().map(|(place, lane)| {
+                let is_moved = core::mem::replace(lane, number) != 0;
+                place.next += u64::from(is_moved && Defect::CursorLostInFailover.planted());
+                place.clone()
+            });
+            let terms = Terms { interest: self.cursors.interest, places: places.collect() };
+            let route = Route { number, incarnation, lane: None, failure, has_ended: false };
+            self.routes.insert(from, route);
+            self.lanes
+                .request(WantedLane { number, from, incarnation, terms, follows_failure }, view);
+        }
+    }
+
+    /// Reads from the next lane that has slots; returns whether one had.
+    fn take(&mut self, view: &View, ticks: &mut Vec<Tick>, most: usize) -> bool {
+        for is_after_turn in [true, false] {
+            for (from, route) in &mut self.routes {
+                if (Some(*from) > self.turn) == is_after_turn
+                    && route.take((*from, view), &mut self.cursors, ticks, most)
+                {
+                    self.turn = Some(*from);
+                    return true;
+                }
+            }
+        }
+        false
+    }
+}
+
+fn offline(view: &View, partition: PartitionId) -> String {
+    match view.owner(partition) {
+        Some(owner) => format!("the partitions of node {:?} are offline", owner.name),
+        None => "some partitions have no owner yet".into(),
+    }
+}
+
+impl<T: Transport> Route<T> {
+    fn end(&mut self, why: String) {
+        (self.lane, self.failure, self.has_ended) = (None, Some(why), true);
+    }
+
+    /// Takes slots until there are `most` ticks or an event; returns whether there were any.
+    fn take(
+        &mut self,
+        (from, view): (Destination, &View),
+        cursors: &mut Cursors,
+        ticks: &mut Vec<Tick>,
+        most: usize,
+    ) -> bool {
+        let Some(lane) = &mut self.lane else { return false };
+        let ended = |why: &dyn core::fmt::Display| {
+            let name = view.placement().member(from.node).map(|member| member.name.as_str());
+            format!("the lane from node {:?} has ended: {why}", name.unwrap_or_default())
+        };
+        // All that a sender has published can be read once it is known to be gone.
+        let polled = match lane.poll() {
+            Ok(0) if !lane.is_left() => return false,
+            Ok(0) => lane.poll(),
+            polled => polled,
+        };
+        let end = match polled {
+            Ok(0) => Err(ended(&"the node has closed it")),
+            Ok(available) => Ok(lane.consumed() + available),
+            Err(error) => Err(ended(&error)),
+        };
+        let taken = end.and_then(|end| {
+            while lane.consumed() < end && ticks.len() < most && cursors.events.is_empty() {
+                let slot = lane.slot(lane.consumed());
+                cursors.take(self.number, &slot, view, ticks).map_err(|why| ended(&why))?;
+                lane.consume(1);
+            }
+            Ok(())
+        });
+        // Over TCP, each report is a system call on both sides.
+        if lane.consumed() - lane.settled() >= lane.capacity().div_ceil(4) {
+            let consumed = lane.consumed();
+            lane.settle(consumed);
+            lane.publish();
+        }
+        taken.map_err(|why| self.end(why)).is_ok()
+    }
+}
+
+impl Cursors {
+    /// Takes a slot of a lane.
+    #[inline]
+    fn take(
+        &mut self,
+        lane: u64,
+        slot: &Slot,
+        view: &View,
+        ticks: &mut Vec<Tick>,
+    ) -> Result<(), &'static str> {
+        if slot::is_control(slot) {
+            let (partition, note) = Note::of(slot).ok_or("it has an unknown record")?;
+            self.note(lane, partition, note);
+            return Ok(());
+        }
+        let tick = slot::tick_of(slot);
+        if let Some(place) = served(&mut self.places, view.partition(tick.table, tick.symbol), lane)
+        {
+            place.next = tick.sequence.saturating_add(1);
+            ticks.push(Tick { symbol: for_programs(tick.symbol), ..tick });
+        }
+        Ok(())
+    }
+
+    #[cold]
+    fn note(&mut self, lane: u64, partition: PartitionId, note: Note) {
+        let Some(place) = served(&mut self.places, partition, lane) else { return };
+        let gap = |reason, symbol: Option<u32>| {
+            Event::Gap(Gap { reason, partition: partition.0, symbol: symbol.map(for_programs) })
+        };
+        let past_end = place.past_end;
+        match note {
+            Note::Dropped { symbol, sequence } => {
+                place.next = sequence.saturating_add(1);
+                self.events.push_back(gap(GapReason::Dropped, symbol));
+            }
+            Note::Began(life) => {
+                (place.life, place.next, place.past_end) = (life, 1, None);
+                match self.interest.symbols_from {
+                    Some(_) => self.events.push_back(gap(GapReason::Lost, None)),
+                    None => {
+                        let each = place.symbols.iter();
+                        self.events.extend(each.map(|symbol| gap(GapReason::Lost, Some(*symbol))));
+                    }
+                }
+            }
+            Note::Passed(next) => (place.next, place.past_end) = (next, None),
+        }
+        if past_end != place.past_end {
+            self.in_past -= 1;
+            self.events.extend((self.in_past == 0).then_some(Event::CaughtUp));
+        }
+    }
+}
+
+/// The place of a partition, if this lane serves it.
+#[inline]
+fn served(
+    places: &mut [Option<Box<(Place, u64)>>],
+    partition: PartitionId,
+    lane: u64,
+) -> Option<&mut Place> {
+    let (place, serving) = &mut **places.get_mut(partition.0 as usize)?.as_mut()?;
+    (*serving == lane).then_some(place)
+}

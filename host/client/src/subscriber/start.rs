@@ -1,0 +1,134 @@
+//! Begins a subscriber: finds its symbols, takes a cut, and opens its lanes.
+
+use super::opener::Opener;
+use super::prefix::Prefix;
+use super::{Receiver, Subscriber};
+use crate::ask::impossible;
+use crate::query::{KindSet, check_table};
+use crate::scan::{Owners, Symbols, by_partition};
+use crate::{Client, ClientError};
+use std::sync::Arc;
+use tokio::time::{Instant, timeout_at};
+use zepto_core::limits::RPC_LANE_SLOTS;
+use zepto_core::partitions::Partitions;
+use zepto_core::symbols::for_cluster;
+use zepto_store::subscription::{Interest, Place, Terms};
+use zepto_transport::waiting::Poller;
+
+/// Slots of a lane for one symbol. A program may have hundreds of such subscribers.
+const ONE_SYMBOL_SLOTS: u32 = 2048;
+const TICKS_MAX_DEFAULT: usize = 1024;
+
+/// What a [`Subscriber`] delivers.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SubscriberOptions {
+    /// The table, 0 to 255.
+    pub table: u16,
+    /// The symbols. A prefix and "all" also cover symbols that are issued later.
+    pub symbols: Symbols,
+    /// The kinds.
+    pub kinds: KindSet,
+    /// With an event time, the stored ticks from that time on come first, and no tick with an
+    /// earlier time comes. Without one, the subscriber begins with the ticks that arrive from now
+    /// on.
+    pub from_ns: Option<u64>,
+    /// Whether a new name gets an id, for good. Otherwise it is refused.
+    pub issues_symbols: bool,
+    /// Most ticks of one event; at least one.
+    pub ticks_max: usize,
+}
+
+impl SubscriberOptions {
+    /// All new ticks of some symbols in table 0.
+    pub fn of(symbols: impl Into<Symbols>) -> Self {
+        let (symbols, kinds, ticks_max) = (symbols.into(), KindSet::ALL, TICKS_MAX_DEFAULT);
+        Self { table: 0, symbols, kinds, from_ns: None, issues_symbols: false, ticks_max }
+    }
+}
+
+impl Client {
+    /// Subscribes. Every selected tick that is acknowledged after the call has returned is
+    /// delivered.
+    ///
+    /// # Errors
+    /// A name is unknown; an owner has failed, cannot be reached from here, runs a program without
+    /// subscribers, or has too many; or the client was not made by [`Client::connect`].
+    pub async fn subscriber(&self, options: SubscriberOptions) -> Result<Subscriber, ClientError> {
+        let SubscriberOptions { table, symbols, kinds, from_ns, issues_symbols, ticks_max } =
+            options;
+        check_table(table)?;
+        if self.view().index() == 0 {
+            return Err(impossible("a subscriber needs a client that follows the cluster".into()));
+        }
+        let client = Self { given: None, is_partial: false, ..self.clone() };
+        let (ids, symbols_from) = client.subscribed_ids(&symbols, issues_symbols).await?;
+        let mut owners = Owners::of(&client).await?;
+        let mut named = by_partition(&owners.view, table, &ids);
+        let partitions = match symbols_from {
+            Some(_) => Partitions::all(owners.view.partitions() as u32),
+            None => named.keys().copied().collect(),
+        };
+        let places = owners.cut(partitions).await?.0.ends.into_iter().map(|end| {
+            let past_end = Some(end.sequence).filter(|end| from_ns.is_some() && *end > 1);
+            let next = if from_ns.is_some() { 1 } else { end.sequence };
+            let symbols = named.remove(&end.partition).unwrap_or_default();
+            Place { partition: end.partition, life: end.life, next, past_end, symbols }
+        });
+        let interest = Interest { table, kinds, from_ns: from_ns.unwrap_or(0), symbols_from };
+        let terms = Terms { interest, places: places.collect() };
+        let is_one = ids.len() == 1 && symbols_from.is_none();
+        let slots = if is_one { ONE_SYMBOL_SLOTS } else { RPC_LANE_SLOTS as u32 };
+        let poller = Poller::new().map_err(|error| ClientError::Failed(error.to_string()))?;
+        let opener = Opener::new(Arc::clone(&self.inner), Arc::clone(&poller), slots);
+        let prefix = match (symbols, symbols_from) {
+            (Symbols::Prefix(text), Some(known)) => Some(Prefix::new(client.clone(), text, known)),
+            _ => None,
+        };
+        let receiver = Receiver::new(terms, from_ns.is_some(), opener);
+        let mut subscriber = Subscriber::new(&client, receiver, poller, prefix, ticks_max.max(1));
+        subscriber.open(Instant::now() + self.timeout).await?;
+        Ok(subscriber)
+    }
+
+    /// The cluster's ids of the symbols, and the id from which on all symbols may be among them.
+    async fn subscribed_ids(
+        &self,
+        symbols: &Symbols,
+        issues: bool,
+    ) -> Result<(Vec<u32>, Option<u32>), ClientError> {
+        Ok(match symbols {
+            Symbols::All => (Vec::new(), Some(0)),
+            Symbols::Named(names) if names.is_empty() => {
+                return Err(impossible("a subscriber needs at least one symbol".into()));
+            }
+            Symbols::Named(names) if issues => {
+                let ids = self.intern(names, self.timeout).await?;
+                (ids.into_iter().map(for_cluster).collect(), None)
+            }
+            Symbols::Named(names) => (self.known_ids(names).await?, None),
+            Symbols::Prefix(prefix) => {
+                let mut ids = Vec::new();
+                let known = self.each_symbol(prefix, (0, None), |id, _| ids.push(id)).await?;
+                (ids, Some(known))
+            }
+        })
+    }
+}
+
+impl Subscriber {
+    /// Waits until all lanes are open.
+    async fn open(&mut self, until: Instant) -> Result<(), ClientError> {
+        while !self.receiver.connect(self.views.load()) {
+            if let Some(refusal) = self.receiver.lanes().refusal.take() {
+                return Err(refusal);
+            }
+            // Sockets of open lanes may be ready, and nothing reads them yet.
+            let answered = Arc::clone(&self.receiver.lanes().answered);
+            if timeout_at(until, answered.notified()).await.is_err() {
+                let why = self.receiver.failure().map_or("no owner has answered", String::as_str);
+                return Err(ClientError::NotReady(why.into()));
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,49 @@
+//! The owner's part of a scan: the ends for its cut, and its pages.
+
+use super::owner::Owner;
+use crate::refusal::refused;
+use crate::shards::{confirm, port_of};
+use zepto_core::Refusal;
+use zepto_core::limits::SCAN_SYMBOLS_MAX;
+use zepto_core::partitions::Partitions;
+use zepto_protocol::message::ReadAnswer;
+use zepto_rpc::HandlerError;
+use zepto_shard::cut;
+use zepto_store::reading::{Page, Step};
+
+impl Owner {
+    /// The ends of the partitions that this node owns among those that are asked for.
+    pub async fn ends(&self, partitions: &Partitions) -> Result<ReadAnswer, HandlerError> {
+        let view = self.state.view();
+        let mut ends = cut::ends(&view, self.me, |id| port_of(&self.shards, id).reader());
+        ends.retain(|(partition, _)| partitions.contains(*partition));
+        confirm(&self.shards, &view, &cut::to_confirm(&ends)).await?;
+        Ok(ReadAnswer::Ends { index: view.index(), ends: cut::with_lives(&view, &ends) })
+    }
+
+    /// A page of a scan, with the names of its symbols.
+    pub fn page(&self, step: &Step) -> Result<ReadAnswer, HandlerError> {
+        let view = self.state.view();
+        let symbols = step.parts.iter().map(|part| part.symbols.as_ref().map_or(1, Vec::len));
+        if step.parts.len().max(symbols.sum()) > SCAN_SYMBOLS_MAX {
+            let text = format!("a step of a scan names at most {SCAN_SYMBOLS_MAX} symbols");
+            return Err(refused(Refusal::LimitReached, &text));
+        }
+        let mut page = cut::read(&view, self.me, step, |id| port_of(&self.shards, id).reader());
+        if let Ok(page) = &mut page {
+            self.name(page);
+        }
+        Ok(ReadAnswer::Step(page.map(Box::new)))
+    }
+
+    /// Leaves out the names that this node has not applied yet.
+    fn name(&self, Page { block, summaries, .. }: &mut Page) {
+        let of_block = block.series.iter_mut().map(|series| (series.symbol, &mut series.name));
+        let of_summaries = summaries.iter_mut().map(|(_, symbol, name, _)| (*symbol, name));
+        self.state.with_topology(|topology| {
+            for (symbol, name) in of_block.chain(of_summaries) {
+                name.push_str(topology.symbols.name(symbol).unwrap_or_default());
+            }
+        });
+    }
+}

@@ -1,0 +1,90 @@
+//! Opens the lanes from this node's shards to subscribers.
+
+use crate::refusal::refused;
+use crate::shards::ShardPort;
+use core::time::Duration;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use zepto_core::Refusal;
+use zepto_core::limits::{
+    LANE_OPEN_TIMEOUT_MS, RPC_LANE_SLOTS, SUBSCRIBERS_PER_SHARD_MAX, SYMBOLS_MAX,
+};
+use zepto_core::lock::Lock;
+use zepto_protocol::lane::{accept_subscriber_lane, connect_to_subscriber};
+use zepto_protocol::message::SubscribeRequest;
+use zepto_rpc::{HandlerError, OfferedLane};
+use zepto_shard::ShardCommand;
+use zepto_transport::LaneSpec;
+
+const TOO_MANY: &str = "too many subscribers are connecting; try again";
+/// What a place of a subscriber takes in memory, counted in symbols.
+const SYMBOLS_PER_PLACE: usize = 16;
+
+/// The requests of subscribers that have not connected over TCP yet, by nonce.
+#[derive(Default)]
+pub(super) struct ExpectedSubscribers(Arc<Mutex<BTreeMap<u128, Expected>>>);
+
+struct Expected {
+    port: ShardPort,
+    request: SubscribeRequest,
+    symbols: usize,
+}
+
+impl ExpectedSubscribers {
+    /// Gives a shard a lane in shared memory, or expects one over TCP, in a cluster with this many
+    /// partitions.
+    pub async fn subscribe(
+        &self,
+        port: &ShardPort,
+        request: SubscribeRequest,
+        partitions: usize,
+    ) -> Result<(), HandlerError> {
+        if !request.terms.are_valid(partitions) || request.slots as usize > RPC_LANE_SLOTS {
+            return Err(refused(Refusal::Malformed, "the subscription does not fit the cluster"));
+        }
+        if port.subscribers() >= SUBSCRIBERS_PER_SHARD_MAX {
+            let text = format!(
+                "a shard has {SUBSCRIBERS_PER_SHARD_MAX} subscribers, the maximum; let one \
+                 subscriber take many symbols"
+            );
+            return Err(refused(Refusal::LimitReached, &text));
+        }
+        if !request.is_shared {
+            return self.expect(port.clone(), request);
+        }
+        let spec = LaneSpec { nonce: request.nonce, slots: request.slots };
+        let failed = |error: &dyn ToString| HandlerError::Unknown(error.to_string());
+        let connected = tokio::task::spawn_blocking(move || connect_to_subscriber(spec)).await;
+        let sender = connected.map_err(|error| failed(&error))?.map_err(|error| failed(&error))?;
+        let is_sent = port.send(ShardCommand::Subscriber(sender, request.terms));
+        if is_sent { Ok(()) } else { Err(refused(Refusal::Overloaded, TOO_MANY)) }
+    }
+
+    fn expect(&self, port: ShardPort, request: SubscribeRequest) -> Result<(), HandlerError> {
+        let places = request.terms.places.iter();
+        let symbols = places.map(|place| SYMBOLS_PER_PLACE + place.symbols.len()).sum();
+        let (nonce, mut all) = (request.nonce, self.0.locked());
+        let held: usize = all.values().map(|expected| expected.symbols).sum();
+        if all.len() >= SUBSCRIBERS_PER_SHARD_MAX || held > SYMBOLS_MAX as usize {
+            return Err(refused(Refusal::Overloaded, TOO_MANY));
+        }
+        all.insert(nonce, Expected { port, request, symbols });
+        let all = Arc::downgrade(&self.0);
+        tokio::spawn(async move {
+            tokio::time::sleep(Duration::from_millis(LANE_OPEN_TIMEOUT_MS)).await;
+            all.upgrade().map(|all| all.locked().remove(&nonce))
+        });
+        Ok(())
+    }
+
+    /// Gives a shard the lane of a subscriber that has connected, or refuses it.
+    pub fn take(&self, nonce: u128, offered: OfferedLane) {
+        let Some(Expected { port, request, .. }) = self.0.locked().remove(&nonce) else {
+            return offered.refuse(Refusal::NotReady, "no such lane is expected");
+        };
+        // If the shard does not take the lane, the subscriber sees its connection close.
+        if let Some(sender) = accept_subscriber_lane(offered, request.slots) {
+            port.send(ShardCommand::Subscriber(sender, request.terms));
+        }
+    }
+}

@@ -1,0 +1,195 @@
+//! The lane to one subscriber, and its cursors.
+
+use super::Ends;
+use std::collections::VecDeque;
+use zepto_core::defect::Defect;
+use zepto_core::slot::{self, Slot};
+use zepto_core::{Epoch, PartitionId};
+use zepto_store::subscription::{Note, Terms};
+use zepto_transport::Transport;
+use zepto_transport::mailbox::LaneSender;
+
+/// Stored ticks that a round reads: they take about as long as a batch of a producer.
+const PAST_ROWS: usize = 256;
+
+/// What a lane waits for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Wait {
+    /// New ticks, or room.
+    Others,
+    /// Its turn at the store.
+    Store,
+    /// The subscriber is gone, or has broken the rules of the lane.
+    Ended,
+}
+
+pub(super) struct SubscriberLane<X: Transport> {
+    sender: LaneSender<X>,
+    terms: Terms,
+    /// The places in which the subscriber is behind, in turn, and by place whether it is.
+    behind: VecDeque<u32>,
+    is_behind: Vec<bool>,
+    /// The head of the lane when the subscriber was last told.
+    told: u64,
+    is_parked: bool,
+    is_broken: bool,
+}
+
+impl<X: Transport> SubscriberLane<X> {
+    pub fn new(sender: LaneSender<X>, terms: Terms) -> Self {
+        let places = terms.places.len();
+        let (behind, is_behind) = ((0..places as u32).collect(), vec![true; places]);
+        Self { sender, terms, behind, is_behind, told: 0, is_parked: false, is_broken: false }
+    }
+
+    pub fn partitions(&self) -> impl Iterator<Item = PartitionId> {
+        self.terms.places.iter().map(|place| place.partition)
+    }
+
+    pub fn fall_behind(&mut self, at: usize) {
+        if !core::mem::replace(&mut self.is_behind[at], true) {
+            self.behind.push_back(at as u32);
+        }
+    }
+
+    pub fn fall_behind_everywhere(&mut self) {
+        (0..self.is_behind.len()).for_each(|at| self.fall_behind(at));
+    }
+
+    /// Notes that the ticks of a place are readable below a sequence.
+    pub fn note_watermark(&mut self, at: usize, watermark: u64) {
+        if self.terms.places[at].next < watermark {
+            self.fall_behind(at);
+        }
+    }
+
+    /// Sends a tick that has just settled, if it is wanted and due.
+    #[inline]
+    pub fn send_live(&mut self, at: usize, life: Epoch, slot: &Slot) {
+        let (place, sequence) = (&self.terms.places[at], slot[0]);
+        let was_sent = sequence < place.next && !Defect::PastAndLiveOverlap.planted();
+        if self.is_behind[at] || place.life != life || was_sent {
+            return;
+        }
+        let is_wanted = self.terms.interest.wants(place, &slot::tick_of(slot));
+        if sequence > place.next || is_wanted && !self.push(slot) {
+            return self.fall_behind(at);
+        }
+        self.terms.places[at].next = sequence + 1;
+    }
+
+    #[inline]
+    fn push(&mut self, slot: &Slot) -> bool {
+        self.sender.push(slot).is_ok() || self.reclaim() > 0 && self.sender.push(slot).is_ok()
+    }
+
+    /// Frees the slots that the subscriber has read; returns the room.
+    fn reclaim(&mut self) -> u64 {
+        match (self.sender.poll(), self.sender.next_refusal()) {
+            (Ok(cursors), Ok(None)) => self.sender.release(cursors.settled),
+            _ => self.is_broken = true,
+        }
+        self.sender.room()
+    }
+
+    /// Whether there is enough room for a turn at the store. A subscriber reports what it has read
+    /// after each quarter of the lane.
+    fn has_room(&mut self) -> bool {
+        let enough = self.sender.capacity() / 2;
+        self.sender.room() >= enough || self.reclaim() >= enough
+    }
+
+    /// Takes in what has arrived from the subscriber.
+    pub fn look(&mut self) -> Wait {
+        self.sender.link().receive();
+        if self.is_broken || self.sender.is_left() {
+            Wait::Ended
+        } else if !self.behind.is_empty() && self.has_room() {
+            Wait::Store
+        } else {
+            Wait::Others
+        }
+    }
+
+    /// Sends some stored ticks. Adds to `held` the partitions whose last ticks are not final yet.
+    pub fn send_past<T: Transport>(
+        &mut self,
+        ends: &Ends<'_, T>,
+        slots: &mut Vec<Slot>,
+        held: &mut Vec<PartitionId>,
+    ) -> Wait {
+        let mut work = 0;
+        while work < PAST_ROWS
+            && self.sender.room() > 0
+            && let Some(at) = self.behind.pop_front()
+        {
+            let (done, is_live) = self.catch_up(at as usize, ends, slots, held);
+            work += done;
+            match is_live {
+                true => self.is_behind[at as usize] = false,
+                false => self.behind.push_back(at),
+            }
+        }
+        if self.is_broken { Wait::Ended } else { Wait::Others }
+    }
+
+    /// Advances a place; returns the work, and whether the store has no more for it now.
+    fn catch_up<T: Transport>(
+        &mut self,
+        at: usize,
+        ends: &Ends<'_, T>,
+        slots: &mut Vec<Slot>,
+        held: &mut Vec<PartitionId>,
+    ) -> (usize, bool) {
+        let Self { sender, terms: Terms { interest, places }, .. } = self;
+        let place = &mut places[at];
+        let (partition, life) = (place.partition, ends.ledger.life(place.partition));
+        // Otherwise the view of the shard or that of the subscriber is about to change.
+        let Some((end, watermark)) = ends.of(partition).filter(|_| life >= place.life) else {
+            return (1, true);
+        };
+        if life > place.life {
+            if sender.push(&Note::Began(life).slot(partition)).is_ok() {
+                (place.life, place.next, place.past_end) = (life, 1, None);
+            }
+            return (1, false);
+        }
+        // All copies had the ticks of a cut.
+        let end = end.max(place.past_end.unwrap_or(0).min(watermark));
+        let mut work = 1;
+        if place.next < end {
+            let room = sender.room() as usize;
+            let rows = (PAST_ROWS.min(room), room);
+            let past = ends.ledger.store.read_past((interest, place), end, rows, slots);
+            let left_over = slots.iter().find(|slot| sender.push(slot).is_err());
+            (place.next, work) = (left_over.map_or(past.next, |slot| slot[0]), past.work);
+        }
+        if place.past_end.is_some_and(|past_end| past_end <= place.next) {
+            if sender.push(&Note::Passed(place.next).slot(partition)).is_err() {
+                return (work, false);
+            }
+            place.past_end = None;
+        }
+        if place.next >= end && place.next < watermark {
+            held.push(partition);
+        }
+        (work, place.next >= end)
+    }
+
+    /// Tells the subscriber of new slots.
+    #[inline]
+    pub fn publish(&mut self) {
+        if self.sender.head() != self.told {
+            self.told = self.sender.head();
+            self.sender.publish();
+        }
+    }
+
+    /// Only a lane that waits for room needs to be woken for.
+    pub fn set_parked(&mut self, is_parked: bool) {
+        let is_parked = is_parked && !self.behind.is_empty();
+        if core::mem::replace(&mut self.is_parked, is_parked) || is_parked {
+            self.sender.set_parked(is_parked);
+        }
+    }
+}

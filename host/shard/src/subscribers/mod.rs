@@ -1,0 +1,179 @@
+//! Sends settled ticks to subscribers.
+//!
+//! A subscriber has a cursor in each of its partitions, and a tick is sent only at its cursor. So
+//! no tick is skipped or sent twice, wherever it comes from. Usually it comes from the queue of
+//! [`recent`](crate::recent) ticks, in the round in which it settles. Otherwise the subscriber is
+//! *behind* in this partition, and gets its ticks from the store, a few in each round, until it is
+//! *live* again. That is how it gets the past, and all that a full lane leads to.
+
+mod lane;
+
+use super::ledger::Ledger;
+use super::replica_lanes::ReplicaLanes;
+use lane::{SubscriberLane, Wait};
+use zepto_core::PartitionId;
+use zepto_core::defect::Defect;
+use zepto_core::limits::SUBSCRIBERS_PER_SHARD_MAX;
+use zepto_core::slot::Slot;
+use zepto_store::subscription::Terms;
+use zepto_transport::Transport;
+use zepto_transport::mailbox::LaneSender;
+
+/// The subscribers of a shard.
+pub(super) struct Subscribers<X: Transport> {
+    /// A lane keeps its place.
+    lanes: Vec<Option<SubscriberLane<X>>>,
+    count: usize,
+    /// By partition: the lanes that want it, each with the index of its place there.
+    watchers: Vec<Vec<(u32, u32)>>,
+    /// The lane that last got ticks from the store.
+    turn: usize,
+    /// Partitions with readable ticks that are not final yet.
+    held: Vec<PartitionId>,
+    slots: Vec<Slot>,
+}
+
+/// How far the partitions of a shard may be sent.
+#[derive(Clone, Copy)]
+struct Ends<'a, T: Transport> {
+    ledger: &'a Ledger,
+    replica_lanes: &'a ReplicaLanes<T>,
+}
+
+impl<T: Transport> Ends<'_, T> {
+    /// The end of the ticks that every later owner will have, and that of the readable ones, if the
+    /// shard owns the partition. They differ while a promoted copy brings the others up to date.
+    fn of(&self, partition: PartitionId) -> Option<(u64, u64)> {
+        let Self { ledger, replica_lanes } = self;
+        let watermark = ledger.store.watermark(partition).filter(|_| ledger.owns(partition))?;
+        let is_final = || {
+            Defect::DeliversUnconfirmed.planted()
+                || replica_lanes.is_confirmed(partition) && ledger.keeps_all(partition)
+        };
+        let unsettled = ledger.commit_watermark(partition).filter(|_| !is_final());
+        Some((unsettled.map_or(watermark, |from| from.min(watermark)), watermark))
+    }
+}
+
+impl<X: Transport> Subscribers<X> {
+    pub fn new() -> Self {
+        let (lanes, watchers, held, slots) = Default::default();
+        Self { lanes, count: 0, watchers, turn: 0, held, slots }
+    }
+
+    pub fn count(&self) -> usize {
+        self.count
+    }
+
+    /// Takes a lane. One beyond the limit or with invalid terms is dropped, which its subscriber
+    /// notices.
+    pub fn add(&mut self, sender: LaneSender<X>, terms: Terms, ledger: &mut Ledger, of: usize) {
+        if self.count == SUBSCRIBERS_PER_SHARD_MAX || !terms.are_valid(of) {
+            ledger.counters.refused_lanes += 1;
+            return;
+        }
+        let index = self.lanes.iter().position(Option::is_none).unwrap_or(self.lanes.len());
+        self.lanes.resize_with(self.lanes.len().max(index + 1), || None);
+        self.watchers.resize_with(self.watchers.len().max(of), Vec::new);
+        for (place, at) in terms.places.iter().zip(0..) {
+            self.watchers[place.partition.0 as usize].push((index as u32, at));
+            ledger.recent.watch(place.partition, true);
+        }
+        self.lanes[index] = Some(SubscriberLane::new(sender, terms));
+        self.count += 1;
+    }
+
+    fn remove(&mut self, index: usize, ledger: &mut Ledger) {
+        let Some(lane) = self.lanes[index].take() else { return };
+        for partition in lane.partitions() {
+            let watchers = &mut self.watchers[partition.0 as usize];
+            watchers.retain(|(lane, _)| *lane as usize != index);
+            ledger.recent.watch(partition, !watchers.is_empty());
+        }
+        self.count -= 1;
+        if self.count == 0 {
+            (*self, ledger.recent) = (Self::new(), Default::default());
+        }
+    }
+
+    /// Follows a new view, in which a sequence may come to mean another tick.
+    pub fn install(&mut self, ledger: &mut Ledger) {
+        ledger.recent.ticks.clear();
+        self.lanes.iter_mut().flatten().for_each(SubscriberLane::fall_behind_everywhere);
+    }
+
+    /// Shows the subscribers whose lanes are full whether the shard sleeps.
+    pub fn set_parked(&mut self, is_parked: bool) {
+        self.lanes.iter_mut().flatten().for_each(|lane| lane.set_parked(is_parked));
+    }
+
+    /// Whether ticks wait for something that does not wake the shard.
+    pub fn holds_ticks(&self) -> bool {
+        !self.held.is_empty()
+    }
+
+    /// Looks again at the partitions with ticks that were not final.
+    pub fn recheck(&mut self, ledger: &mut Ledger) {
+        self.held.drain(..).for_each(|partition| ledger.recent.note_change(partition));
+    }
+
+    /// Sends what has settled, and some stored ticks to one subscriber that is behind.
+    #[inline]
+    pub fn deliver<T: Transport>(&mut self, ledger: &mut Ledger, lanes: &ReplicaLanes<T>) -> usize {
+        if self.count == 0 { 0 } else { self.deliver_to_some(ledger, lanes) }
+    }
+
+    fn deliver_to_some<T: Transport>(
+        &mut self,
+        ledger: &mut Ledger,
+        replica_lanes: &ReplicaLanes<T>,
+    ) -> usize {
+        let mut recent = core::mem::take(&mut ledger.recent);
+        let (ends, mut work) = (Ends { ledger, replica_lanes }, 0);
+        while let Some((partition, slot)) = recent.ticks.front() {
+            match ends.of(*partition) {
+                Some((_, watermark)) if slot[0] >= watermark => break,
+                Some((end, _)) if slot[0] < end => {
+                    let life = ends.ledger.life(*partition);
+                    self.each_watcher(*partition, |lane, at| lane.send_live(at, life, slot));
+                }
+                _ => self.each_watcher(*partition, SubscriberLane::fall_behind),
+            }
+            recent.ticks.pop_front();
+            work = 1;
+        }
+        while let Some(partition) = recent.next_changed() {
+            if let Some((_, watermark)) = ends.of(partition) {
+                self.each_watcher(partition, |lane, at| lane.note_watermark(at, watermark));
+            }
+        }
+        let (len, mut has_read, mut ended) = (self.lanes.len(), false, Vec::new());
+        for index in (self.turn + 1..=self.turn + len).map(|index| index % len) {
+            let Some(lane) = &mut self.lanes[index] else { continue };
+            let mut wait = lane.look();
+            if wait == Wait::Store && !has_read {
+                (has_read, self.turn) = (true, index);
+                wait = lane.send_past(&ends, &mut self.slots, &mut self.held);
+                work += 1;
+            }
+            lane.publish();
+            ended.extend((wait == Wait::Ended).then_some(index));
+        }
+        ledger.recent = recent;
+        ended.iter().for_each(|index| self.remove(*index, ledger));
+        work + ended.len()
+    }
+
+    #[inline]
+    fn each_watcher(
+        &mut self,
+        partition: PartitionId,
+        mut act: impl FnMut(&mut SubscriberLane<X>, usize),
+    ) {
+        for (lane, at) in &self.watchers[partition.0 as usize] {
+            if let Some(lane) = &mut self.lanes[*lane as usize] {
+                act(lane, *at as usize);
+            }
+        }
+    }
+}

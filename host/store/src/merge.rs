@@ -1,0 +1,130 @@
+//! The ticks of a series in order of (event time, sequence), in pieces that are as long as the
+//! store has them.
+//!
+//! A series that is in order of time is read segment by segment. In other series, only segments
+//! whose times overlap are merged, and a segment is sorted only when its turn comes. So a late tick
+//! costs the time of one segment.
+
+use core::cmp::Reverse;
+use core::ops::{ControlFlow, Range};
+use std::collections::BinaryHeap;
+
+use zepto_abi::Tick;
+
+use crate::query::{Position, TimeRange};
+use crate::rows::Rows;
+use crate::series::ReadView;
+
+/// Consecutive ticks, in order.
+#[derive(Clone, Copy)]
+pub(crate) enum Piece<'a> {
+    /// At least one row.
+    Rows(Rows<'a>),
+    Staged(&'a Tick),
+}
+
+/// Gives the ticks of a range that follow a position, until `give` breaks.
+pub(crate) fn in_order(
+    view: &ReadView,
+    range: TimeRange,
+    after: Option<Position>,
+    mut give: impl FnMut(Piece<'_>) -> ControlFlow<()>,
+) -> ControlFlow<()> {
+    let Some(last_ns) = range.last_ns() else { return ControlFlow::Continue(()) };
+    let start = Position { time_ns: range.from_ns, sequence: 0 };
+    let window = Window { after: after.map_or(start, |after| after.max(start)), last_ns };
+    let mut staged: Vec<&Tick> =
+        view.staged().iter().filter(|tick| window.has(Position::of(tick))).collect();
+    staged.sort_unstable_by_key(|tick| Reverse(Position::of(tick)));
+    let mut give_rows = |mut rows: Rows<'_>| {
+        let last = rows.position(rows.len() - 1);
+        while let Some(tick) = staged.pop_if(|tick| Position::of(tick) < last) {
+            let earlier = rows.count_while(|position| position < Position::of(tick));
+            if earlier > 0 {
+                give(Piece::Rows(rows.slice(0, earlier)))?;
+            }
+            give(Piece::Staged(tick))?;
+            rows = rows.slice(earlier, rows.len());
+        }
+        give(Piece::Rows(rows))
+    };
+    let segments = view.segments(window.after.time_ns, last_ns).filter(|rows| rows.len() > 0);
+    if view.ordered {
+        for rows in segments {
+            let inside = window.of_ordered(rows);
+            if !inside.is_empty() {
+                give_rows(rows.slice(inside.start, inside.end))?;
+            }
+        }
+    } else {
+        merge(segments.collect(), window, give_rows)?;
+    }
+    staged.into_iter().rev().try_for_each(|tick| give(Piece::Staged(tick)))
+}
+
+/// The positions that are asked for. No tick has the sequence zero.
+#[derive(Clone, Copy)]
+struct Window {
+    after: Position,
+    last_ns: u64,
+}
+
+impl Window {
+    fn has(self, position: Position) -> bool {
+        self.after < position && position.time_ns <= self.last_ns
+    }
+
+    fn of_ordered(self, rows: Rows<'_>) -> Range<usize> {
+        rows.count_while(|position| position <= self.after)
+            ..rows.times.partition_point(|time_ns| *time_ns <= self.last_ns)
+    }
+
+    /// The rows of a segment in order, as stretches of neighbours. The first stretch is last.
+    fn stretches(self, rows: Rows<'_>) -> Vec<Range<usize>> {
+        if rows.ordered {
+            return Some(self.of_ordered(rows)).into_iter().filter(|it| !it.is_empty()).collect();
+        }
+        let inside = (0..rows.len()).filter(|row| self.has(rows.position(*row)));
+        let mut order: Vec<usize> = inside.collect();
+        order.sort_by_key(|row| rows.times[*row]);
+        let neighbours = order.chunk_by(|before, row| before + 1 == *row);
+        neighbours.rev().map(|stretch| stretch[0]..stretch[0] + stretch.len()).collect()
+    }
+}
+
+/// Merges segments. The heap has each one under a position that none of its remaining rows is
+/// before.
+fn merge<'a>(
+    segments: Vec<Rows<'a>>,
+    window: Window,
+    mut give: impl FnMut(Rows<'a>) -> ControlFlow<()>,
+) -> ControlFlow<()> {
+    let bound = |rows: &Rows<'_>| Position {
+        time_ns: rows.segment.time_bounds().0,
+        sequence: rows.segment.first_sequence,
+    };
+    let mut heap: BinaryHeap<_> = segments.iter().map(bound).zip(0..).map(Reverse).collect();
+    let mut sorted: Vec<Option<Vec<Range<usize>>>> = vec![None; segments.len()];
+    while let Some(Reverse((_, index))) = heap.pop() {
+        let rows: Rows<'a> = segments[index];
+        let stretches = sorted[index].get_or_insert_with(|| window.stretches(rows));
+        let limit = heap.peek().map(|Reverse((position, _))| *position);
+        while let Some(stretch) = stretches.last_mut() {
+            let these = rows.slice(stretch.start, stretch.end);
+            let due = these.count_while(|position| limit.is_none_or(|limit| position <= limit));
+            if due > 0 {
+                give(these.slice(0, due))?;
+            }
+            if due < these.len() {
+                stretch.start += due;
+                heap.push(Reverse((these.position(due), index)));
+                break;
+            }
+            stretches.pop();
+        }
+        if stretches.is_empty() {
+            *stretches = Vec::new();
+        }
+    }
+    ControlFlow::Continue(())
+}

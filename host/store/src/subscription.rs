@@ -1,0 +1,219 @@
+//! What a subscriber asks a shard for, what the shard sends besides ticks, and the stored ticks
+//! that a subscriber has not had yet.
+//!
+//! A subscriber's cursor in a partition is a sequence, so ticks go out in order of sequence, across
+//! the symbols of the partition.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use zepto_abi::{Epoch, Kind, PartitionId, Tick};
+use zepto_core::slot::{self, Slot};
+
+use crate::Store;
+use crate::query::KindSet;
+use crate::series::{ReadView, Series};
+use crate::since::first_from;
+
+/// Segments from before a subscriber's first time that one call passes, in each series.
+const PASSED_SEGMENTS_MAX: usize = 256;
+
+/// The ticks that a subscriber wants, apart from the symbols that it names.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Interest {
+    /// The table.
+    pub table: u16,
+    /// The kinds.
+    pub kinds: KindSet,
+    /// The first event time.
+    pub from_ns: u64,
+    /// If set, all symbols from this id on are wanted, too.
+    pub symbols_from: Option<u32>,
+}
+
+/// How far a subscriber is in a partition.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Place {
+    /// The partition.
+    pub partition: PartitionId,
+    /// Its base epoch. Sequences count from there.
+    pub life: Epoch,
+    /// The subscriber has had all its ticks below this sequence.
+    pub next: u64,
+    /// The end of a cut, until the subscriber has been told that it has [`Note::Passed`] it.
+    pub past_end: Option<u64>,
+    /// The named symbols, in order.
+    pub symbols: Vec<u32>,
+}
+
+/// What a subscriber asks one shard for.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Terms {
+    /// Which ticks.
+    pub interest: Interest,
+    /// Of which partitions, in order.
+    pub places: Vec<Place>,
+}
+
+impl Interest {
+    /// Whether a tick of a place is wanted.
+    #[inline]
+    pub fn wants(&self, place: &Place, tick: &Tick) -> bool {
+        self.kinds.contains(tick.kind)
+            && tick.event_time_ns >= self.from_ns
+            && self.has_series(place, tick.table, tick.symbol)
+    }
+
+    #[inline]
+    fn has_series(&self, place: &Place, table: u16, symbol: u32) -> bool {
+        table == self.table
+            && (self.symbols_from.is_some_and(|from| symbol >= from)
+                || place.symbols.binary_search(&symbol).is_ok())
+    }
+}
+
+impl Terms {
+    /// Whether places and symbols are in order, in a cluster with this many partitions.
+    pub fn are_valid(&self, partitions: usize) -> bool {
+        self.places.is_sorted_by(|a, b| a.partition < b.partition)
+            && self.places.iter().all(|place| {
+                (place.partition.0 as usize) < partitions
+                    && place.symbols.is_sorted_by(|a, b| a < b)
+            })
+    }
+}
+
+/// A record about a partition, between the ticks of a subscriber's lane.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Note {
+    /// Retention has dropped ticks that were not sent.
+    Dropped {
+        /// Their symbol, if it is still known.
+        symbol: Option<u32>,
+        /// The sequence of the last of them.
+        sequence: u64,
+    },
+    /// The partition has begun anew, with this base epoch. Its ticks follow from the first one on.
+    Began(Epoch),
+    /// All ticks below this sequence were sent, which is at least [`Place::past_end`].
+    Passed(u64),
+}
+
+impl Note {
+    /// The note as a slot. Like that of a tick, its first word is its sequence.
+    pub fn slot(self, partition: PartitionId) -> Slot {
+        let (flags, sequence, symbol) = match self {
+            Self::Dropped { symbol: Some(symbol), sequence } => (1, sequence, symbol),
+            Self::Dropped { symbol: None, sequence } => (2, sequence, 0),
+            Self::Began(life) => (3, life.0, 0),
+            Self::Passed(next) => (4, next, 0),
+        };
+        let (kind, user) = (Kind::CONTROL, [partition.0.into(), 0]);
+        slot::slot_of(&Tick { sequence, symbol, kind, flags, user, ..Tick::default() })
+    }
+
+    /// The note in a control slot; `None` if this version does not know it.
+    pub fn of(slot: &Slot) -> Option<(PartitionId, Self)> {
+        let Tick { sequence, symbol, flags, user, .. } = slot::tick_of(slot);
+        let note = match flags {
+            1 | 2 => Self::Dropped { symbol: (flags == 1).then_some(symbol), sequence },
+            3 => Self::Began(Epoch(sequence)),
+            4 => Self::Passed(sequence),
+            _ => return None,
+        };
+        Some((PartitionId(user[0].try_into().ok()?), note))
+    }
+}
+
+/// The result of [`Store::read_past`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Past {
+    /// The slots have all that is wanted below this sequence.
+    pub next: u64,
+    /// Series and rows that were looked at.
+    pub work: usize,
+}
+
+impl Store {
+    /// Puts into `slots` what a subscriber wants from its place on and below `end`, in order of
+    /// sequence: ticks, and notes of dropped ones. It reads about `rows` sequences. Where the
+    /// partition has more series than that, it reads up to `rows_max`, to make up for them.
+    pub fn read_past(
+        &self,
+        (interest, place): (&Interest, &Place),
+        end: u64,
+        (rows, rows_max): (usize, usize),
+        slots: &mut Vec<Slot>,
+    ) -> Past {
+        slots.clear();
+        let local = self.partitions.get(place.partition.0 as usize);
+        let Some((local, partition)) = local.and_then(|it| Some((it, it.shared.as_ref()?))) else {
+            return Past { next: end, work: 1 };
+        };
+        let mut all = match interest.symbols_from {
+            Some(_) => partition.all_series(),
+            None => {
+                let find = |symbol: &u32| partition.find(interest.table, *symbol);
+                place.symbols.iter().filter_map(find).collect()
+            }
+        };
+        let (from, mut work) = (place.next, all.len() + 1);
+        let is_older = |series: &Arc<Series>| series.view(from).first_time().is_some();
+        let forgotten = local.forgotten_below.checked_sub(1).filter(|last| {
+            // The series of the subscriber were not among the removed ones if they are all older.
+            let is_known = || all.len() == place.symbols.len() && all.iter().all(is_older);
+            *last >= from && (interest.symbols_from.is_some() || !is_known())
+        });
+        all.retain(|series| {
+            interest.has_series(place, series.table, series.symbol)
+                && series.end(self.cursors[series.index as usize].staged) > from
+        });
+        let dropped = |series: &Series, view: &ReadView| {
+            // The dropped ticks came before one that is too early.
+            let is_early = || view.first_time().is_some_and(|first| first < interest.from_ns);
+            series.expired_below().checked_sub(1).filter(|last| *last >= from && !is_early())
+        };
+        let firsts = all.iter().flat_map(|series| {
+            let view = series.view(end);
+            [dropped(series, &view), first_candidate(&view, from, interest.from_ns)]
+        });
+        let first = firsts.flatten().chain(forgotten).min().unwrap_or(end);
+        let window = first..end.min(first.saturating_add(rows.max(work).min(rows_max) as u64));
+        let note = |symbol, last: Option<u64>| {
+            let sequence = last.filter(|last| window.contains(last))?;
+            Some(Note::Dropped { symbol, sequence }.slot(place.partition))
+        };
+        slots.extend(note(None, forgotten));
+        for series in all.iter().filter(|_| !window.is_empty()) {
+            slots.extend(note(Some(series.symbol), dropped(series, &series.view(end))));
+            let view = series.view(window.end);
+            let moved = view.segments_since(first).take_while(|rows| rows.len() > 0);
+            let moved = moved.flat_map(|rows| {
+                let these = first_from(rows, first)..rows.len();
+                these.map(move |row| rows.tick(row, series.table, series.symbol))
+            });
+            let staged = view.staged().iter().filter(|tick| tick.sequence >= first).copied();
+            moved.chain(staged).for_each(|tick| {
+                work += 1;
+                if interest.kinds.contains(tick.kind) && tick.event_time_ns >= interest.from_ns {
+                    slots.push(slot::slot_of(&tick));
+                }
+            });
+        }
+        slots.sort_by_key(|slot| slot[0]);
+        Past { next: window.end, work }
+    }
+}
+
+/// A sequence from `from` on that no tick of a view from `from_ns` on is below, if it may have one.
+fn first_candidate(view: &ReadView, from: u64, from_ns: u64) -> Option<u64> {
+    let segments = view.segments_since(from).take_while(|rows| rows.len() > 0);
+    let mut segments = segments.enumerate();
+    let found = segments
+        .find(|(passed, rows)| *passed == PASSED_SEGMENTS_MAX || rows.time_bounds().1 >= from_ns);
+    let moved = found.and_then(|(_, rows)| {
+        let row = first_from(rows, from);
+        (row < rows.len()).then(|| rows.sequence(row))
+    });
+    moved.or_else(|| view.staged().iter().map(|tick| tick.sequence).find(|it| *it >= from))
+}
