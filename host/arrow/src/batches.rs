@@ -1,0 +1,43 @@
+//! A scan as a stream of batches.
+
+use crate::{batch, schema};
+use arrow_array::{RecordBatch, RecordBatchIterator, RecordBatchReader};
+use arrow_schema::{ArrowError, SchemaRef};
+use tokio::runtime::Handle;
+use zepto_client::scan::Scan;
+
+/// The blocks of a scan, each as one batch.
+pub struct Batches {
+    scan: Scan,
+}
+
+impl Batches {
+    /// The batches have the columns that the scan has selected.
+    pub fn new(scan: Scan) -> Self {
+        Self { scan }
+    }
+
+    /// The schema of every batch.
+    pub fn schema(&self) -> SchemaRef {
+        schema(self.scan.selection().columns)
+    }
+
+    /// The next batch, which is never empty, or `None` at the end.
+    ///
+    /// # Errors
+    /// [`ArrowError::ExternalError`] with the [`ClientError`](zepto_client::ClientError) of the
+    /// scan, or an error of [`batch`].
+    pub async fn next_batch(&mut self) -> Result<Option<RecordBatch>, ArrowError> {
+        let block = self.scan.next_block().await;
+        let block = block.map_err(|error| ArrowError::ExternalError(error.into()))?;
+        block.map(|block| batch(block, self.scan.selection().columns)).transpose()
+    }
+
+    /// A reader for a thread outside of Tokio; reading in a task panics. `runtime` is that of the
+    /// client, and has worker threads.
+    pub fn blocking(mut self, runtime: Handle) -> impl RecordBatchReader + Send {
+        let schema = self.schema();
+        let batches = core::iter::from_fn(move || runtime.block_on(self.next_batch()).transpose());
+        RecordBatchIterator::new(batches, schema)
+    }
+}
