@@ -20,25 +20,6 @@ std::string_view field(std::string_view &line) {
   return head;
 }
 
-// Converts a decimal number to units of 1e-9 without rounding.
-int64_t units(std::string_view text) {
-  const bool negative = !text.empty() && text.front() == '-';
-  if (negative) text.remove_prefix(1);
-  const size_t point = std::min(text.find('.'), text.size());
-  const std::string_view behind = text.substr(std::min(point + 1, text.size()));
-  if (text.empty() || behind.size() > 9)
-    throw std::runtime_error("not a number with at most 9 decimals");
-  int64_t value = 0;
-  const auto digit = [&](char c) {
-    if (c < '0' || c > '9') throw std::runtime_error("not a number");
-    if (__builtin_mul_overflow(value, 10, &value) || __builtin_add_overflow(value, c - '0', &value))
-      throw std::runtime_error("the number is too large");
-  };
-  for (const char c : text.substr(0, point)) digit(c);
-  for (size_t i = 0; i < 9; i++) digit(i < behind.size() ? behind[i] : '0');
-  return negative ? -value : value;
-}
-
 // Refuses times before 1973: they are seconds, milliseconds or microseconds by mistake.
 uint64_t nanoseconds(std::string_view text) {
   const uint64_t time = std::stoull(std::string(text));
@@ -62,8 +43,8 @@ class handler {
     tick.event_time_ns = nanoseconds(field(text));
     tick.symbol = symbol(field(text));
     tick.kind = kind_of(field(text));
-    tick.price = units(field(text));
-    tick.size = static_cast<uint64_t>(units(field(text)));
+    tick.price = zepto::to_price(field(text));
+    tick.size = static_cast<uint64_t>(zepto::to_price(field(text)));
     tick.user[0] = rows_++;
     // ingest never blocks. If the window is full, wait until the cluster catches up.
     zepto_status status = producer_.ingest(tick);

@@ -1,5 +1,7 @@
 /* Prints the members of a cluster, and again after every change, for about SECONDS seconds.
+ * It also prints each node that joins or is gone, and the warnings of the library.
  *   watch HOST:PORT [SECONDS] */
+#define _POSIX_C_SOURCE 200809L
 #include "zepto.h"
 
 #include <stdio.h>
@@ -30,6 +32,7 @@ static const char *state_text(uint32_t state) {
 }
 
 static void show(const zepto_members *members) {
+  flockfile(stdout); /* the callback prints, too */
   printf("index %llu:", (unsigned long long)zepto_members_index(members));
   for (size_t i = 0; i < zepto_members_count(members); i++) {
     zepto_member member = { .struct_size = sizeof member };
@@ -40,6 +43,21 @@ static void show(const zepto_members *members) {
   }
   printf("\n");
   fflush(stdout);
+  funlockfile(stdout);
+}
+
+static void node_changed(void *user, uint32_t change, const zepto_member *member) {
+  const char *what = change == ZEPTO_NODE_JOINED ? "has joined"
+                     : change == ZEPTO_NODE_LOST ? "is lost"
+                                                 : "has left";
+  (void)user;
+  printf("node %.*s %s\n", (int)member->name.len, member->name.ptr, what);
+  fflush(stdout);
+}
+
+static void log_line(void *user, uint32_t level, zepto_str target, zepto_str text) {
+  (void)user, (void)level, (void)target;
+  fprintf(stderr, "watch: %.*s\n", (int)text.len, text.ptr);
 }
 
 int main(int argc, char **argv) {
@@ -49,13 +67,17 @@ int main(int argc, char **argv) {
   zepto_client_options options = { .struct_size = sizeof options,
                                    .abi_version = ZEPTO_ABI_VERSION };
   zepto_client *client = NULL;
+  zepto_watch *watch = NULL;
   zepto_error *error = NULL;
   zepto_status status;
   uint64_t index = 0;
 
   options.seeds = seeds;
   options.seeds_len = 1;
-  status = zepto_client_open(&options, &client, &error);
+  status = zepto_log(ZEPTO_LOG_WARN, log_line, NULL, NULL, &error);
+  if (status == ZEPTO_OK) status = zepto_client_open(&options, &client, &error);
+  if (status == ZEPTO_OK)
+    status = zepto_watch_nodes(client, node_changed, NULL, NULL, &watch, &error);
   if (status != ZEPTO_OK) return fail(status, error, "open");
   for (long left = seconds; left >= 0;) {
     zepto_members *members = NULL;
@@ -71,6 +93,7 @@ int main(int argc, char **argv) {
       return fail(status, error, "wait");
     }
   }
+  zepto_watch_free(watch);
   zepto_client_free(client);
   return 0;
 }

@@ -20,11 +20,17 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define ZEPTO_ABI_VERSION ((uint32_t)((ZEPTO_ABI_MAJOR << 16) | ZEPTO_ABI_MINOR))
+#define ZEPTO_ABI_VERSION (ZEPTO_ABI_MAJOR * 65536u + ZEPTO_ABI_MINOR)
 #if defined(__GNUC__)
 #define ZEPTO_API __attribute__((visibility("default")))
 #else
 #define ZEPTO_API
+#endif
+// Define ZEPTO_STRICT, and the compiler warns where a program ignores whether a tick was taken.
+#if defined(ZEPTO_STRICT) && defined(__GNUC__)
+#define ZEPTO_MUST_USE __attribute__((warn_unused_result))
+#else
+#define ZEPTO_MUST_USE
 #endif
 
 
@@ -32,7 +38,7 @@
 #define ZEPTO_ABI_MAJOR 1
 
 // Minor version of the interface: adds functions and fields.
-#define ZEPTO_ABI_MINOR 7
+#define ZEPTO_ABI_MINOR 8
 
 // Success.
 #define ZEPTO_OK 0
@@ -106,6 +112,9 @@
 // First kind for applications, up to 254. Kinds 6 to 127 are reserved.
 #define ZEPTO_KIND_USER_FIRST 128
 
+// Bytes that hold the text of any price, with its NUL.
+#define ZEPTO_PRICE_TEXT_BYTES 22
+
 // Do not use shared memory, even with nodes on this machine.
 #define ZEPTO_CLIENT_NO_SHARED_MEMORY 1
 
@@ -123,6 +132,9 @@
 // Keep the outcomes of the last million ticks, for `zepto_outcome`.
 #define ZEPTO_PRODUCER_TICKETS 1
 
+// Keep refused ticks, for `zepto_refused_next`. Since 1.8.
+#define ZEPTO_PRODUCER_KEEP_REFUSED 2
+
 // Length of `refused_by`. Reasons of later versions are counted in the last element.
 #define ZEPTO_REFUSALS 24
 
@@ -137,6 +149,15 @@
 
 // Has left, or was declared dead.
 #define ZEPTO_MEMBER_DEAD 4
+
+// A node takes part: for the first time, or again. Since 1.8.
+#define ZEPTO_NODE_JOINED 1
+
+// A node was seen leaving, and is gone. Since 1.8.
+#define ZEPTO_NODE_LEFT 2
+
+// An active node is gone: it was declared dead, or has stopped or started again. Since 1.8.
+#define ZEPTO_NODE_LOST 3
 
 // Nothing is wrong.
 #define ZEPTO_PROBLEM_NONE 0
@@ -369,6 +390,11 @@ typedef void (*zepto_change_fn)(void *user, uint64_t index);
 // Called once, after the last use of `user`.
 typedef void (*zepto_drop_fn)(void *user);
 
+// Called with a `ZEPTO_NODE_*` and its member; one that is gone is described as it was before. The
+// member is valid only during the call. The function must not throw. Functions that are not
+// [callback-safe] fail in it.
+typedef void (*zepto_node_fn)(void *user, uint32_t change, const struct zepto_member *member);
+
 // A query. Zero the struct and set the fields you need.
 typedef struct zepto_query {
   // `sizeof` of this struct.
@@ -536,6 +562,10 @@ ZEPTO_API uint32_t zepto_abi_version(void);
 // Returns the version of zepto as a static, NUL-terminated text. [any thread] [callback-safe]
 ZEPTO_API const char *zepto_version_string(void);
 
+// Describes a status in a static text: "unknown status" for those of later versions. Since 1.8.
+// [any thread] [callback-safe]
+ZEPTO_API struct zepto_str zepto_status_text(zepto_status status);
+
 // Returns the content, which is valid until `text` is freed; empty for NULL.
 // [any thread] [callback-safe]
 //
@@ -567,6 +597,30 @@ ZEPTO_API zepto_status zepto_error_code(const struct zepto_error *error);
 // Requirements:
 // `error` must be NULL or a valid handle, and must not be used afterwards.
 ZEPTO_API void zepto_error_free(struct zepto_error *error);
+
+// Reads a decimal number, such as "6800.25" or "5e-05", as an exact price or size in units of
+// 1e-9. Returns `ZEPTO_E_INVALID` if it is no number with at most nine decimals, and
+// `ZEPTO_E_TOO_BIG` beyond about 9.2 billion. Since 1.8. [any thread] [callback-safe]
+//
+// Requirements:
+// `text` must be readable, `out` writable.
+ZEPTO_API zepto_status zepto_price_parse(struct zepto_str text, int64_t *out);
+
+// Like `zepto_price_parse` for the shortest decimal that stands for `value`, rounded to nine
+// decimals. A multiplication by 1e9 would be inexact for large prices. Since 1.8.
+// [any thread] [callback-safe]
+//
+// Requirements:
+// `out` must be writable.
+ZEPTO_API zepto_status zepto_price_of_double(double value, int64_t *out);
+
+// Writes a price as the shortest exact decimal, with a NUL. Returns its length without the NUL, or
+// 0 if `size` is too small; `ZEPTO_PRICE_TEXT_BYTES` is always enough. Since 1.8.
+// [any thread] [callback-safe]
+//
+// Requirements:
+// `out` must be writable for `size` bytes.
+ZEPTO_API size_t zepto_price_text(int64_t price, char *out, size_t size);
 
 // Opens a client: connects to a member and follows the topology from then on. Blocks for at most
 // `connect_timeout_ns`. [any thread] [not callback-safe]
@@ -666,22 +720,29 @@ zepto_status zepto_symbols(struct zepto_producer *producer,
 
 // Takes a tick and returns at once. Any status but `ZEPTO_OK` means that the tick was not taken:
 // `ZEPTO_E_BUSY` if the window is full, `ZEPTO_E_REFUSED` if its partition is offline,
-// `ZEPTO_E_NOT_FOUND` if the symbol id is 0 or was never issued, `ZEPTO_E_INVALID` if the kind is
-// 255. The first tick is also invalid if its event time and its receive time are one moment in
-// different units, such as microseconds and nanoseconds. Ticks may stay in this process until the
-// next `zepto_poll`, so call it often, and always while there are no ticks to send.
+// `ZEPTO_E_NOT_FOUND` if the symbol id is 0 or above all possible ones, `ZEPTO_E_INVALID` if the
+// kind is 255. The first tick is also invalid if its event time and its receive time are one
+// moment in different units, such as microseconds and nanoseconds. An id that this client has not
+// heard of may have been given to another one: its tick is taken, and is refused later if the
+// cluster never issued it. Ticks may stay in this process until the next `zepto_poll`, so call it
+// often, and always while there are no ticks to send.
 // [owner's thread] [callback-safe]
 //
 // Requirements:
 // `producer` must be a valid handle, `tick` readable.
-ZEPTO_API zepto_status zepto_ingest(struct zepto_producer *producer, const struct zepto_tick *tick);
+ZEPTO_API
+ZEPTO_MUST_USE
+zepto_status zepto_ingest(struct zepto_producer *producer,
+                          const struct zepto_tick *tick);
 
-// Takes a tick, and waits up to `timeout_ns` while the window is full; then `ZEPTO_E_BUSY`.
-// [owner's thread] [not callback-safe]
+// Takes a tick, and waits up to `timeout_ns` while the window is full; then `ZEPTO_E_BUSY`. For
+// an id that this client has not heard of, it asks the cluster, and may return
+// `ZEPTO_E_NOT_FOUND`. [owner's thread] [not callback-safe]
 //
 // Requirements:
 // Same as `zepto_ingest`.
 ZEPTO_API
+ZEPTO_MUST_USE
 zepto_status zepto_ingest_wait(struct zepto_producer *producer,
                                const struct zepto_tick *tick,
                                uint64_t timeout_ns);
@@ -693,6 +754,7 @@ zepto_status zepto_ingest_wait(struct zepto_producer *producer,
 // Requirements:
 // `producer` must be a valid handle, `ticks` readable for `count` ticks, `taken` NULL or writable.
 ZEPTO_API
+ZEPTO_MUST_USE
 zepto_status zepto_ingest_batch(struct zepto_producer *producer,
                                 const struct zepto_tick *ticks,
                                 size_t count,
@@ -786,6 +848,19 @@ zepto_status zepto_outcome(struct zepto_producer *producer,
                            uint64_t ticket,
                            uint32_t *reason);
 
+// Removes and returns the tick that was refused first, as of the last call that read
+// acknowledgements; `ZEPTO_E_NOT_FOUND` if there is none. Its `sequence` is its ticket if tickets
+// are kept. `reason`, which may be NULL, is for `zepto_refusal_text`. While 1,048,576 ticks wait
+// to be fetched, further ones are only counted in the account. Returns `ZEPTO_E_UNSUPPORTED`
+// without `ZEPTO_PRODUCER_KEEP_REFUSED`. Since 1.8. [owner's thread] [callback-safe]
+//
+// Requirements:
+// `producer` must be a valid handle, `tick` writable, `reason` NULL or writable.
+ZEPTO_API
+zepto_status zepto_refused_next(struct zepto_producer *producer,
+                                struct zepto_tick *tick,
+                                uint32_t *reason);
+
 // Describes a refusal reason in a static text: "unknown" for reasons of later versions.
 // [any thread] [callback-safe]
 ZEPTO_API struct zepto_str zepto_refusal_text(uint32_t reason);
@@ -850,7 +925,7 @@ zepto_status zepto_members_route(const struct zepto_members *members,
 ZEPTO_API void zepto_members_free(struct zepto_members *members);
 
 // Calls `changed` after every change of the topology, and once soon after this call. The calls
-// come from one of the library's threads, one at a time. `user_drop`, which may be NULL, is called
+// come from one thread, which the watch has for itself. `user_drop`, which may be NULL, is called
 // after the last call. On failure `user_drop` is not called. [any thread] [not callback-safe]
 //
 // Requirements:
@@ -863,6 +938,19 @@ zepto_status zepto_watch_open(const struct zepto_client *client,
                               zepto_drop_fn user_drop,
                               struct zepto_watch **out,
                               struct zepto_error **error);
+
+// Like `zepto_watch_open`, but calls `changed` for each node that joins, leaves or is lost from
+// now on. Since 1.8. [any thread] [not callback-safe]
+//
+// Requirements:
+// Same as `zepto_watch_open`.
+ZEPTO_API
+zepto_status zepto_watch_nodes(const struct zepto_client *client,
+                               zepto_node_fn changed,
+                               void *user,
+                               zepto_drop_fn user_drop,
+                               struct zepto_watch **out,
+                               struct zepto_error **error);
 
 // Ends and frees a watch. When the call returns, no callback runs and `user_drop` has been called.
 // In a callback the call is refused and frees nothing. [any thread] [not callback-safe]
@@ -1026,8 +1114,8 @@ ZEPTO_API int32_t zepto_ticks_more(const struct zepto_ticks *ticks);
 // `ticks` must be NULL or a valid handle, and must not be used afterwards.
 ZEPTO_API void zepto_ticks_free(struct zepto_ticks *ticks);
 
-// Calls `take` with every new tick of a series, of every kind. The calls come from one of the
-// library's threads, one at a time. `query` supplies symbol, table, limit (maximum ticks in a
+// Calls `take` with every new tick of a series, of every kind. The calls come from one thread,
+// which the subscription has for itself. `query` supplies symbol, table, limit (maximum ticks in a
 // call) and timeout; other fields are ignored. A new symbol gets an id. A slow callback delays
 // later ticks, and misses ticks that retention drops meanwhile. If all copies of the partition are
 // lost, the subscription continues with the ticks that come afterwards. `user_drop`, which may be

@@ -2,11 +2,25 @@
 //
 // Functions throw zepto::error on failure; those that are called for every tick return a status.
 // Objects can be moved, but not copied.  The comments of zepto.h state which threads may use them.
-// Destroying an object in a callback of the library terminates the program.
+// An object that is default-constructed or moved from is empty: it converts to false, and its calls
+// fail with ZEPTO_E_INVALID.  Destroying an object in a callback that must not block, or a watch or
+// a subscription in any callback, terminates the program.
 #ifndef ZEPTO_HPP
 #define ZEPTO_HPP
 
 #include "zepto.h"
+
+#if !defined(__cpp_exceptions)
+#error "zepto.hpp needs exceptions; without them, use zepto.h"
+#else
+
+// Results that older programs may ignore are [[nodiscard]] only with ZEPTO_STRICT, so that these
+// programs still build with -Werror.
+#if defined(ZEPTO_STRICT)
+#define ZEPTO_NODISCARD [[nodiscard]]
+#else
+#define ZEPTO_NODISCARD
+#endif
 
 #include <chrono>
 #include <cstdint>
@@ -24,6 +38,7 @@
 namespace zepto {
 
 using nanoseconds = std::chrono::nanoseconds;
+using time_point = std::chrono::time_point<std::chrono::system_clock, nanoseconds>;
 using status = zepto_status;
 using tick = zepto_tick;
 
@@ -70,7 +85,7 @@ inline void check(zepto_status code, zepto_error *why) {
   } own{why};
   if (code >= 0) return;
   if (why) throw error(code, std::string(view(zepto_error_message(why))));
-  throw error(code, "zepto: status " + std::to_string(code));
+  throw error(code, "zepto: " + std::string(view(zepto_status_text(code))));
 }
 
 template <auto F>
@@ -89,7 +104,60 @@ struct freer {
 template <class T, auto F>
 using owned = std::unique_ptr<T, freer<F>>;
 
+// Takes over a text of the library.
+inline std::string take(zepto_text *handle) {
+  const owned<zepto_text, zepto_text_free> text(handle);
+  return std::string(view(zepto_text_str(text.get())));
+}
+
+// Calls a C function whose last argument receives an error.
+template <class Function, class... Arguments>
+void call(Function function, Arguments... arguments) {
+  zepto_error *why = nullptr;
+  const zepto_status code = function(arguments..., &why);
+  check(code, why);
+}
+
+template <class Function>
+void drop(void *user) noexcept {
+  delete static_cast<Function *>(user);
+}
+
 }  // namespace detail
+
+inline std::string_view status_text(status code) noexcept {
+  return detail::view(zepto_status_text(code));
+}
+// The version of zepto; zepto_abi_version() is that of the interface.
+inline std::string_view version() noexcept { return zepto_version_string(); }
+
+// A point in time as ticks and queries have it, and back.  A time before 1970 becomes 0.
+inline uint64_t to_unix_ns(time_point time) noexcept { return detail::ns(time.time_since_epoch()); }
+inline time_point to_time(uint64_t ns) noexcept {
+  return ns > INT64_MAX ? time_point::max() : time_point(nanoseconds(static_cast<int64_t>(ns)));
+}
+
+// A price or a size in units of 1e-9: exactly that of a text such as "6800.25".
+inline int64_t to_price(std::string_view text) {
+  int64_t units = 0;
+  if (const status code = zepto_price_parse(detail::str(text), &units))
+    throw error(code, "\"" + std::string(text.substr(0, 80)) +
+                          "\" is no number below 9.2 billion with at most 9 decimals");
+  return units;
+}
+// The same for a double, rounded to 9 decimals.
+inline int64_t to_price(double value) {
+  int64_t units = 0;
+  if (const status code = zepto_price_of_double(value, &units))
+    throw error(code, std::to_string(value) + " is no number below 9.2 billion");
+  return units;
+}
+// The shortest exact decimal of a price.
+inline std::string price_text(int64_t units) {
+  char text[ZEPTO_PRICE_TEXT_BYTES];
+  return std::string(text, zepto_price_text(units, text, sizeof text));
+}
+inline double price_double(int64_t units) noexcept { return static_cast<double>(units) / 1e9; }
 
 struct client_options {
   std::vector<std::string> seeds;  // host:port; one reachable member is enough
@@ -103,6 +171,7 @@ struct producer_options {
   zepto::durability durability = replicated;
   bool tickets = false;  // keep outcomes for outcome()
   uint32_t window = 0;   // maximum ticks in flight to each shard, a power of two; 0 is the default
+  bool keep_refused = false;  // keep refused ticks for next_refused()
 };
 
 // The outcome of all ticks of a producer.
@@ -122,16 +191,27 @@ struct outcome {
   }
 };
 
+// A tick that is not stored.
+struct refused_tick {
+  zepto_tick tick;  // its sequence is its ticket, if tickets are kept
+  uint32_t refusal;
+  std::string_view why() const noexcept { return detail::view(zepto_refusal_text(refusal)); }
+};
+
 // A producer.  One thread at a time owns it.
 class producer {
  public:
+  producer() = default;
+  explicit operator bool() const noexcept { return handle_ != nullptr; }
   // Never blocks.  Returns ok, or why the tick was not taken.
-  zepto_status ingest(const tick &t) noexcept { return zepto_ingest(handle_.get(), &t); }
-  zepto_status ingest_wait(const tick &t, nanoseconds within) noexcept {
+  ZEPTO_NODISCARD zepto_status ingest(const tick &t) noexcept {
+    return zepto_ingest(handle_.get(), &t);
+  }
+  ZEPTO_NODISCARD zepto_status ingest_wait(const tick &t, nanoseconds within) noexcept {
     return zepto_ingest_wait(handle_.get(), &t, detail::ns(within));
   }
   // Takes as many ticks as there is room for, and returns their number.
-  std::pair<zepto_status, size_t> ingest(const tick *ticks, size_t count) noexcept {
+  ZEPTO_NODISCARD std::pair<zepto_status, size_t> ingest(const tick *ticks, size_t count) noexcept {
     size_t taken = 0;
     const zepto_status code = zepto_ingest_batch(handle_.get(), ticks, count, &taken);
     return {code, taken};
@@ -145,13 +225,11 @@ class producer {
   // For epoll: readable when poll has something to do.  Call poll then, and before each sleep.
   int descriptor() {
     int32_t fd = -1;
-    zepto_error *why = nullptr;
-    const zepto_status code = zepto_producer_descriptor(handle_.get(), &fd, &why);
-    detail::check(code, why);
+    detail::call(zepto_producer_descriptor, handle_.get(), &fd);
     return fd;
   }
   // Waits until every tick is acknowledged or refused.  After a timeout the account is not final.
-  zepto::account flush(nanoseconds within) {
+  ZEPTO_NODISCARD zepto::account flush(nanoseconds within) {
     zepto::account a;
     const zepto_status code = zepto_flush(handle_.get(), detail::ns(within), &a);
     if (code != ZEPTO_E_TIMEOUT) detail::check(code, nullptr);
@@ -164,10 +242,7 @@ class producer {
   }
   uint32_t symbol(std::string_view name, nanoseconds within = std::chrono::seconds(10)) {
     uint32_t id = 0;
-    zepto_error *why = nullptr;
-    const zepto_status code =
-        zepto_symbol(handle_.get(), detail::str(name), detail::ns(within), &id, &why);
-    detail::check(code, why);
+    detail::call(zepto_symbol, handle_.get(), detail::str(name), detail::ns(within), &id);
     return id;
   }
   // The ids of many names, much faster than one by one.
@@ -176,10 +251,8 @@ class producer {
     std::vector<zepto_str> list;
     for (const std::string_view name : names) list.push_back(detail::str(name));
     std::vector<uint32_t> ids(names.size());
-    zepto_error *why = nullptr;
-    const zepto_status code = zepto_symbols(handle_.get(), list.data(), list.size(),
-                                            detail::ns(within), ids.data(), &why);
-    detail::check(code, why);
+    detail::call(zepto_symbols, handle_.get(), list.data(), list.size(), detail::ns(within),
+                 ids.data());
     return ids;
   }
   uint64_t last_ticket() noexcept { return zepto_last_ticket(handle_.get()); }
@@ -188,6 +261,17 @@ class producer {
     o.status = zepto_outcome(handle_.get(), ticket, &o.refusal);
     return o;
   }
+  // Removes and returns the tick that was refused first.  It needs the option keep_refused.
+  [[nodiscard]] std::optional<refused_tick> next_refused() {
+    refused_tick r{};
+    const zepto_status code = zepto_refused_next(handle_.get(), &r.tick, &r.refusal);
+    if (code == ZEPTO_E_NOT_FOUND) return std::nullopt;
+    if (code == ZEPTO_E_UNSUPPORTED) throw error(code, "open the producer with keep_refused");
+    detail::check(code, nullptr);
+    return r;
+  }
+  // Ends the producer without blocking, as a callback may.  Flush first.
+  void close() { detail::check(zepto_producer_close(handle_.get()), nullptr); }
   // Gives up ownership: the next thread that uses the producer owns it.
   void detach() { detail::check(zepto_producer_detach(handle_.get()), nullptr); }
   zepto_producer *raw() const noexcept { return handle_.get(); }
@@ -205,6 +289,13 @@ struct member {
   uint32_t state, node, weight, partitions;
 };
 
+namespace detail {
+inline member member_of(const zepto_member &m) noexcept {
+  return {view(m.name), view(m.address), view(m.zone), m.incarnation,
+          m.state,      m.node,          m.weight,     m.partitions};
+}
+}  // namespace detail
+
 // The members at one index of the control log.  For any thread.
 class members {
  public:
@@ -215,8 +306,7 @@ class members {
     zepto_member m{};
     m.struct_size = sizeof m;
     detail::check(zepto_members_at(handle_.get(), place, &m), nullptr);
-    return {detail::view(m.name), detail::view(m.address), detail::view(m.zone), m.incarnation,
-            m.state,              m.node,                  m.weight,             m.partitions};
+    return detail::member_of(m);
   }
   zepto_route route(uint16_t table, uint32_t symbol) const {
     zepto_route r{};
@@ -274,6 +364,10 @@ struct problem {
 
 // Reports changes of the topology until it is destroyed.
 class watch {
+ public:
+  watch() = default;
+  explicit operator bool() const noexcept { return handle_ != nullptr; }
+
  private:
   friend class client;
   explicit watch(zepto_watch *handle) : handle_(handle) {}
@@ -282,6 +376,10 @@ class watch {
 
 // Delivers new ticks of a symbol until it is destroyed.
 class subscription {
+ public:
+  subscription() = default;
+  explicit operator bool() const noexcept { return handle_ != nullptr; }
+
  private:
   friend class client;
   explicit subscription(zepto_subscription *handle) : handle_(handle) {}
@@ -291,6 +389,9 @@ class subscription {
 // A connection to the cluster.  For any thread.
 class client {
  public:
+  client() = default;
+  explicit operator bool() const noexcept { return handle_ != nullptr; }
+
   static client open(const client_options &options) {
     if (zepto_abi_version() >> 16 != ZEPTO_ABI_MAJOR || zepto_abi_version() < ZEPTO_ABI_VERSION)
       throw error(ZEPTO_E_VERSION,
@@ -307,18 +408,14 @@ class client {
     o.secret_file = detail::str(options.secret_file);
     o.connect_timeout_ns = detail::ns_or_default(options.connect_timeout);
     zepto_client *handle = nullptr;
-    zepto_error *why = nullptr;
-    const zepto_status code = zepto_client_open(&o, &handle, &why);
-    detail::check(code, why);
+    detail::call(zepto_client_open, &o, &handle);
     return client(handle);
   }
 
   // Takes a TOML configuration: seeds = ["host:port"], ...
   static client open_toml(std::string_view toml) {
     zepto_client *handle = nullptr;
-    zepto_error *why = nullptr;
-    const zepto_status code = zepto_client_open_toml(detail::str(toml), &handle, &why);
-    detail::check(code, why);
+    detail::call(zepto_client_open_toml, detail::str(toml), &handle);
     return client(handle);
   }
 
@@ -326,20 +423,17 @@ class client {
     zepto_producer_options o{};
     o.struct_size = sizeof o;
     o.durability = options.durability;
-    o.flags = options.tickets ? ZEPTO_PRODUCER_TICKETS : 0u;
+    o.flags = (options.tickets ? ZEPTO_PRODUCER_TICKETS : 0u) |
+              (options.keep_refused ? ZEPTO_PRODUCER_KEEP_REFUSED : 0u);
     o.window = options.window;
     zepto_producer *handle = nullptr;
-    zepto_error *why = nullptr;
-    const zepto_status code = zepto_producer_open(handle_.get(), &o, &handle, &why);
-    detail::check(code, why);
+    detail::call(zepto_producer_open, handle_.get(), &o, &handle);
     return zepto::producer(handle);
   }
 
   zepto::members members() const {
     zepto_members *handle = nullptr;
-    zepto_error *why = nullptr;
-    const zepto_status code = zepto_members_get(handle_.get(), &handle, &why);
-    detail::check(code, why);
+    detail::call(zepto_members_get, handle_.get(), &handle);
     return zepto::members(handle);
   }
   // Waits until the log index is above after_index.  Returns nothing after a timeout.
@@ -356,7 +450,7 @@ class client {
     return zepto::members(handle);
   }
   // `changed` must not throw: an exception terminates the program.
-  zepto::watch watch(std::function<void(uint64_t)> changed) const {
+  ZEPTO_NODISCARD zepto::watch watch(std::function<void(uint64_t)> changed) const {
     auto user = std::make_unique<std::function<void(uint64_t)>>(std::move(changed));
     zepto_watch *handle = nullptr;
     zepto_error *why = nullptr;
@@ -372,11 +466,24 @@ class client {
     user.release();
     return zepto::watch(handle);
   }
+  // Calls `changed` with a ZEPTO_NODE_* for each node that joins, leaves or is lost.
+  [[nodiscard]] zepto::watch watch_nodes(
+      std::function<void(uint32_t, const member &)> changed) const {
+    using function = decltype(changed);
+    auto user = std::make_unique<function>(std::move(changed));
+    const zepto_node_fn forward = [](void *u, uint32_t change, const zepto_member *m) noexcept {
+      (*static_cast<function *>(u))(change, detail::member_of(*m));
+    };
+    zepto_watch *handle = nullptr;
+    detail::call(zepto_watch_nodes, raw(), forward, user.get(), detail::drop<function>, &handle);
+    user.release();
+    return zepto::watch(handle);
+  }
 
-  // Calls `take` with new ticks of a symbol, from one of the library's threads, one call at a time.
-  // `take` must not throw.
-  zepto::subscription subscribe(const query &question,
-                                std::function<void(const tick *, size_t)> take) const {
+  // Calls `take` with new ticks of a symbol, always on one thread of its own.  It ignores the kinds
+  // and times of the query, and a new name gets an id.  `take` must not throw.
+  ZEPTO_NODISCARD zepto::subscription subscribe(
+      const query &question, std::function<void(const tick *, size_t)> take) const {
     using function = std::function<void(const tick *, size_t)>;
     auto user = std::make_unique<function>(std::move(take));
     const zepto_query q = question.raw();
@@ -387,7 +494,7 @@ class client {
         [](void *u, const zepto_tick *ticks, size_t count) noexcept {
           (*static_cast<function *>(u))(ticks, count);
         },
-        user.get(), [](void *u) noexcept { delete static_cast<function *>(u); }, &handle, &why);
+        user.get(), detail::drop<function>, &handle, &why);
     detail::check(code, why);
     user.release();
     return zepto::subscription(handle);
@@ -405,9 +512,7 @@ class client {
   uint64_t count(const query &question) const {
     const zepto_query q = question.raw();
     uint64_t count = 0;
-    zepto_error *why = nullptr;
-    const zepto_status code = zepto_count(handle_.get(), &q, &count, &why);
-    detail::check(code, why);
+    detail::call(zepto_count, handle_.get(), &q, &count);
     return count;
   }
   // Whether ticks of the series were lost or are still returning; of all series without a symbol.
@@ -449,24 +554,18 @@ class client {
     do {
       const zepto_query q = question.raw();
       zepto_ticks *handle = nullptr;
-      zepto_error *why = nullptr;
-      const zepto_status code = zepto_range(handle_.get(), &q, before.get(), &handle, &why);
-      detail::check(code, why);
+      detail::call(zepto_range, handle_.get(), &q, before.get(), &handle);
       before.reset(handle);
       page(zepto_ticks_data(before.get()), zepto_ticks_count(before.get()));
     } while (zepto_ticks_more(before.get()));
   }
   // Waits until all acknowledged ticks are on the disks.  Throws if the cluster has no journal.
   void sync(nanoseconds within = std::chrono::minutes(1)) const {
-    zepto_error *why = nullptr;
-    const zepto_status code = zepto_sync(handle_.get(), detail::ns(within), &why);
-    detail::check(code, why);
+    detail::call(zepto_sync, handle_.get(), detail::ns(within));
   }
   // Makes all nodes keep a journal, for good, and waits until they have written their ticks.
   void journal_on(nanoseconds within = std::chrono::minutes(10)) const {
-    zepto_error *why = nullptr;
-    const zepto_status code = zepto_journal_on(handle_.get(), detail::ns(within), &why);
-    detail::check(code, why);
+    detail::call(zepto_journal_on, handle_.get(), detail::ns(within));
   }
   // The number of ticks that delete_ticks would delete now.
   uint64_t count_to_delete(const deletion &which) const {
@@ -478,12 +577,9 @@ class client {
   std::string status(std::string_view address = {},
                      nanoseconds within = std::chrono::seconds(5)) const {
     zepto_text *handle = nullptr;
-    zepto_error *why = nullptr;
-    const zepto_status code = zepto_status_json(handle_.get(), detail::str(address),
-                                                detail::ns(within), &handle, &why);
-    detail::check(code, why);
-    const detail::owned<zepto_text, zepto_text_free> text(handle);
-    return std::string(detail::view(zepto_text_str(text.get())));
+    detail::call(zepto_status_json, handle_.get(), detail::str(address), detail::ns(within),
+                 &handle);
+    return detail::take(handle);
   }
   // The worst problem that a member sees; nothing if all is well.  An empty address selects any
   // member.
@@ -491,23 +587,25 @@ class client {
                                   nanoseconds within = std::chrono::seconds(5)) const {
     uint32_t kind = ZEPTO_PROBLEM_NONE;
     zepto_text *handle = nullptr;
-    zepto_error *why = nullptr;
-    const zepto_status code = zepto_diagnose(handle_.get(), detail::str(address),
-                                             detail::ns(within), &kind, &handle, &why);
-    detail::check(code, why);
-    const detail::owned<zepto_text, zepto_text_free> text(handle);
+    detail::call(zepto_diagnose, handle_.get(), detail::str(address), detail::ns(within), &kind,
+                 &handle);
+    std::string text = detail::take(handle);
     if (kind == ZEPTO_PROBLEM_NONE) return std::nullopt;
-    return problem{kind, std::string(detail::view(zepto_text_str(text.get())))};
+    return problem{kind, std::move(text)};
   }
   // Returns JSON like `zepto-host rebalance status --json`: what moves between nodes.
   std::string jobs(bool history = false, nanoseconds within = std::chrono::seconds(5)) const {
     zepto_text *handle = nullptr;
-    zepto_error *why = nullptr;
-    const zepto_status code =
-        zepto_jobs_json(handle_.get(), history ? 1 : 0, detail::ns(within), &handle, &why);
-    detail::check(code, why);
-    const detail::owned<zepto_text, zepto_text_free> text(handle);
-    return std::string(detail::view(zepto_text_str(text.get())));
+    detail::call(zepto_jobs_json, handle_.get(), history ? 1u : 0u, detail::ns(within), &handle);
+    return detail::take(handle);
+  }
+  // Replaces a plugin of the node at `address` by a file on that node's machine.
+  std::string load_plugin(std::string_view address, std::string_view name, std::string_view path,
+                          nanoseconds within = std::chrono::seconds(30)) const {
+    zepto_text *text = nullptr;
+    detail::call(zepto_plugin_load, raw(), detail::str(address), detail::str(name),
+                 detail::str(path), detail::ns(within), &text);
+    return detail::take(text);
   }
   zepto_client *raw() const noexcept { return handle_.get(); }
 
@@ -519,9 +617,7 @@ class client {
     const zepto_query q = question.raw();
     Answer answer{};
     answer.struct_size = sizeof answer;
-    zepto_error *why = nullptr;
-    const zepto_status code = function(handle_.get(), &q, &answer, &why);
-    detail::check(code, why);
+    detail::call(function, handle_.get(), &q, &answer);
     return answer;
   }
   uint64_t ticks_of(decltype(&zepto_delete) function, const deletion &which) const {
@@ -537,9 +633,7 @@ class client {
     d.to_ns = which.to_ns;
     d.timeout_ns = detail::ns_or_default(which.timeout);
     uint64_t ticks = 0;
-    zepto_error *why = nullptr;
-    const zepto_status code = function(handle_.get(), &d, &ticks, &why);
-    detail::check(code, why);
+    detail::call(function, handle_.get(), &d, &ticks);
     return ticks;
   }
   template <class Fetch>
@@ -548,9 +642,7 @@ class client {
     for (;;) {
       const zepto_query q = question.raw();
       zepto_bars *handle = nullptr;
-      zepto_error *why = nullptr;
-      const zepto_status code = fetch(&q, &handle, &why);
-      detail::check(code, why);
+      detail::call(fetch, &q, &handle);
       const detail::owned<zepto_bars, zepto_bars_free> bars(handle);
       for (size_t i = 0; i < zepto_bars_count(bars.get()); i++) {
         zepto_aggregate a{};
@@ -574,10 +666,10 @@ inline void log(uint32_t level,
   zepto_error *why = nullptr;
   const zepto_status code = zepto_log(
       level,
-      [](void *u, uint32_t level, zepto_str target, zepto_str text) noexcept {
-        (*static_cast<function *>(u))(level, detail::view(target), detail::view(text));
+      [](void *u, uint32_t severity, zepto_str target, zepto_str text) noexcept {
+        (*static_cast<function *>(u))(severity, detail::view(target), detail::view(text));
       },
-      user.get(), [](void *u) noexcept { delete static_cast<function *>(u); }, &why);
+      user.get(), detail::drop<function>, &why);
   detail::check(code, why);
   user.release();
 }
@@ -591,6 +683,8 @@ inline void log_to_nobody() {
 // A node in this process.  Destroying it stops it.
 class node {
  public:
+  node() = default;
+  explicit operator bool() const noexcept { return handle_ != nullptr; }
   // Takes a TOML configuration, like `zepto-host --config`.
   static node open(std::string_view toml) { return opened(zepto_node_open, toml); }
   // Like `open`, but the program calls `poll` in a loop.
@@ -598,9 +692,7 @@ class node {
   // Runs one step of a polled node, and returns the amount of work done.
   uint64_t poll() {
     uint64_t work = 0;
-    zepto_error *why = nullptr;
-    const zepto_status code = zepto_node_poll(handle_.get(), &work, &why);
-    detail::check(code, why);
+    detail::call(zepto_node_poll, handle_.get(), &work);
     return work;
   }
   std::string_view address() const && = delete;
@@ -609,9 +701,7 @@ class node {
   }
   zepto::client client() const {
     zepto_client *handle = nullptr;
-    zepto_error *why = nullptr;
-    const zepto_status code = zepto_node_client(handle_.get(), &handle, &why);
-    detail::check(code, why);
+    detail::call(zepto_node_client, handle_.get(), &handle);
     return zepto::client(handle);
   }
   // Returns why the node stopped unexpectedly, if it did.
@@ -620,21 +710,16 @@ class node {
     const zepto_status code = zepto_node_failed(handle_.get(), &handle);
     if (code == ZEPTO_E_NOT_FOUND) return std::nullopt;
     detail::check(code, nullptr);
-    const detail::owned<zepto_text, zepto_text_free> text(handle);
-    return std::string(detail::view(zepto_text_str(text.get())));
+    return detail::take(handle);
   }
   void stop() {
-    zepto_error *why = nullptr;
-    const zepto_status code = zepto_node_stop(handle_.get(), &why);
-    detail::check(code, why);
+    detail::call(zepto_node_stop, handle_.get());
   }
 
  private:
   static node opened(decltype(&zepto_node_open) how, std::string_view toml) {
     zepto_node *handle = nullptr;
-    zepto_error *why = nullptr;
-    const zepto_status code = how(detail::str(toml), &handle, &why);
-    detail::check(code, why);
+    detail::call(how, detail::str(toml), &handle);
     return node(handle);
   }
   explicit node(zepto_node *handle) : handle_(handle) {}
@@ -643,4 +728,5 @@ class node {
 
 }  // namespace zepto
 
+#endif  // __cpp_exceptions
 #endif

@@ -1,19 +1,24 @@
 #!/usr/bin/env bash
 # Installs libzepto under a prefix: libraries, headers, pkg-config file and CMake package.
-#   host/capi/install.sh [--prefix DIR] [--from TARGET_DIR]
+#   host/capi/install.sh [--prefix DIR] [--libdir DIR] [--from TARGET_DIR]
 # Without --from it builds the release version first. The default prefix is /usr/local. With DESTDIR
-# in the environment, all files lie under $DESTDIR.
+# in the environment, all files lie under $DESTDIR. --libdir is below the prefix; default lib.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
-prefix=/usr/local from=
+prefix=/usr/local libdir=lib from=
 while [ $# -gt 0 ]; do
     case $1 in
         --prefix) prefix=$2; shift 2 ;;
+        --libdir) libdir=$2; shift 2 ;;
         --from) from=$2; shift 2 ;;
         *) sed -n '2,5p' "$0" >&2; exit 2 ;;
     esac
 done
+if [[ ! $libdir =~ ^[[:alnum:]_-]+(/[[:alnum:]_-]+)*$ ]]; then
+    echo "--libdir $libdir is no path below the prefix, such as lib64" >&2
+    exit 2
+fi
 if [ -z "$from" ]; then
     cargo build --profile shipped --locked -p zepto-capi
     from=${CARGO_TARGET_DIR:-target}/shipped
@@ -28,21 +33,26 @@ if [ -z "${DESTDIR:-}" ]; then
     prefix=$(cd "$prefix" && pwd)
 fi
 into=${DESTDIR:-}$prefix
+lib=$into/$libdir
 # The version of the interface, because programs are compiled for it.
 number() { sed -n "s/^#define ZEPTO_ABI_$1 //p" include/zepto.h; }
 version=$(number MAJOR).$(number MINOR).0
 
-install -d "$into/lib/pkgconfig" "$into/lib/cmake/zepto" "$into/include"
-install -m 755 "$from/libzepto.so" "$into/lib/libzepto.so.$version"
-ln -sf "libzepto.so.$version" "$into/lib/libzepto.so.1"
-ln -sf libzepto.so.1 "$into/lib/libzepto.so"
-host/symbols.sh "$into/lib/libzepto.so.$version"
-install -m 644 "$from/libzepto.a" "$into/lib/"
-objcopy --strip-debug "$into/lib/libzepto.a"
+install -d "$lib/pkgconfig" "$lib/cmake/zepto" "$into/include"
+install -m 755 "$from/libzepto.so" "$lib/libzepto.so.$version"
+ln -sf "libzepto.so.$version" "$lib/libzepto.so.1"
+ln -sf libzepto.so.1 "$lib/libzepto.so"
+host/symbols.sh "$lib/libzepto.so.$version"
+install -m 644 "$from/libzepto.a" "$lib/"
+objcopy --strip-debug "$lib/libzepto.a"
 install -m 644 include/zepto.h include/zepto.hpp include/zepto_plugin.h "$into/include/"
-install -m 644 host/capi/install/zeptoConfig.cmake "$into/lib/cmake/zepto/"
-fill() { sed -e "s|@PREFIX@|$prefix|g" -e "s|@VERSION@|$version|g" "$1"; }
-fill host/capi/install/zepto.pc.in >"$into/lib/pkgconfig/zepto.pc"
-fill host/capi/install/zeptoConfigVersion.cmake.in \
-    >"$into/lib/cmake/zepto/zeptoConfigVersion.cmake"
+fill() {
+    sed -e "s|@PREFIX@|$prefix|g" -e "s|@LIBDIR@|$libdir|g" -e "s|@VERSION@|$version|g" \
+        -e "s|@MAJOR@|$(number MAJOR)|g" -e "s|@UP@|$(sed -E 's|[^/]+|..|g' <<<"$libdir")|g" \
+        "host/capi/install/$(basename "$1").in" >"$lib/$1"
+}
+fill pkgconfig/zepto.pc
+fill pkgconfig/zepto-static.pc
+fill cmake/zepto/zeptoConfig.cmake
+fill cmake/zepto/zeptoConfigVersion.cmake
 echo "installed libzepto $version in $prefix"

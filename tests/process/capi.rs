@@ -240,6 +240,28 @@ fn cmake_package_builds_examples() {
     }
 }
 
+#[test]
+fn cmake_accepts_only_its_own_major_version() {
+    if !system::works("cmake", &["--version"]) {
+        skipped("the version of the CMake package: cmake is not installed");
+        return;
+    }
+    let directory = tempfile::tempdir().expect("a directory");
+    let script = directory.path().join("version.cmake");
+    let file = prefix().join("lib/cmake/zepto/zeptoConfigVersion.cmake");
+    for (wanted, is_accepted) in [("", true), ("1.7", true), ("0.5", false), ("1.999", false)] {
+        let (major, count) = wanted.split_once('.').map_or(("0", 0), |(major, _)| (major, 2));
+        let text = format!(
+            "set(PACKAGE_FIND_VERSION \"{wanted}\")\nset(PACKAGE_FIND_VERSION_MAJOR {major})\n\
+             set(PACKAGE_FIND_VERSION_COUNT {count})\ninclude({file:?})\n\
+             message(${{PACKAGE_VERSION_COMPATIBLE}})\n"
+        );
+        fs::write(&script, text).expect("a file");
+        let output = Command::new("cmake").arg("-P").arg(&script).output().expect("cmake");
+        assert_eq!(output.stderr.starts_with(b"TRUE"), is_accepted, "{wanted}: {output:?}");
+    }
+}
+
 /// The flags that pkg-config prints, if it is installed.
 fn pkg_config(arguments: &[&str]) -> Option<Vec<String>> {
     if !system::works("pkg-config", &["--version"]) {
@@ -248,7 +270,7 @@ fn pkg_config(arguments: &[&str]) -> Option<Vec<String>> {
     }
     let mut command = Command::new("pkg-config");
     command.env("PKG_CONFIG_PATH", prefix().join("lib/pkgconfig")).args(arguments);
-    let output = command.arg("zepto >= 1.0").output().expect("pkg-config");
+    let output = command.output().expect("pkg-config");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let text = String::from_utf8(output.stdout).expect("text");
     Some(text.split_whitespace().map(str::to_owned).collect())
@@ -258,18 +280,14 @@ fn pkg_config(arguments: &[&str]) -> Option<Vec<String>> {
 fn pkg_config_links_shared_and_static() {
     let _watchdog = Watchdog::new(LONG);
     for is_static in [false, true] {
-        let more: &[&str] = if is_static { &["--static"] } else { &[] };
-        let Some(flags) = pkg_config(&[&["--cflags", "--libs"], more].concat()) else { return };
+        let package = if is_static { "zepto-static >= 1.0" } else { "zepto >= 1.0" };
+        let Some(flags) = pkg_config(&["--cflags", "--libs", package]) else { return };
         let directory = tempfile::tempdir().expect("a directory");
         let program = directory.path().join("abi");
         let mut command = Command::new("cc");
         command.args(["-std=c11", "-pthread", "-o"]).arg(&program);
         command.arg(top().join("host/capi/tests/c/abi.c"));
-        // The linker prefers the shared library if it finds both.
-        let chosen = |flag: String| {
-            if is_static && flag == "-lzepto" { "-l:libzepto.a".into() } else { flag }
-        };
-        command.args(flags.into_iter().map(chosen));
+        command.args(flags);
         let output = command.output().expect("cc");
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
         let mut command = Command::new(&program);
@@ -299,10 +317,14 @@ fn watch_shows_dead_and_new_members() {
     let old_address = old.address.clone();
     old.kill();
     shows(&format!(" c DEAD at {old_address}"));
+    shows("node c is lost\n");
+    let warning = format!("a node is lost node=\"c\" address={old_address:?}");
+    eventually("a warning", SOON, || watching.stderr().contains(&warning).then_some(()));
     let new = cluster.node("c");
     let address = new.address.clone();
     cluster.nodes.push(new);
     shows(&format!(" c ACTIVE at {address}"));
+    shows("node c has joined\n");
     cluster.take("c").stop(SOON).code(0);
     shows(&format!(" c DEAD at {address}"));
     // Each change is shown once, and in order.

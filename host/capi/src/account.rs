@@ -5,6 +5,7 @@ use crate::producer::{with_producer, zepto_producer};
 use crate::sized::{self, extensible};
 use crate::status::*;
 use crate::text::zepto_str;
+use crate::tick::zepto_tick;
 use ::zepto_client::TickProducer;
 use ::zepto_client::producer::{Account, Outcome};
 use zepto_abi::Refusal;
@@ -116,6 +117,39 @@ pub unsafe extern "C" fn zepto_outcome(
         unsafe { reason.write(why) };
     }
     status
+}
+
+/// Removes and returns the tick that was refused first, as of the last call that read
+/// acknowledgements; `ZEPTO_E_NOT_FOUND` if there is none. Its `sequence` is its ticket if tickets
+/// are kept. `reason`, which may be NULL, is for `zepto_refusal_text`. While 1,048,576 ticks wait
+/// to be fetched, further ones are only counted in the account. Returns `ZEPTO_E_UNSUPPORTED`
+/// without `ZEPTO_PRODUCER_KEEP_REFUSED`. Since 1.8. [owner's thread] [callback-safe]
+///
+/// # Safety
+/// `producer` must be a valid handle, `tick` writable, `reason` NULL or writable.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn zepto_refused_next(
+    producer: *mut zepto_producer,
+    tick: *mut zepto_tick,
+    reason: *mut u32,
+) -> zepto_status {
+    // A program may call it after every poll, so it makes no texts for errors.
+    // SAFETY: guaranteed by the caller.
+    let Some(producer) = (unsafe { producer.as_ref() }) else { return ZEPTO_E_INVALID };
+    let next = match producer.acquire() {
+        Err(status) => return status,
+        Ok(_) if tick.is_null() => return ZEPTO_E_INVALID,
+        Ok(producer) if !producer.keeps_refused() => return ZEPTO_E_UNSUPPORTED,
+        Ok(producer) => producer.next_refused(),
+    };
+    let Some(refused) = next else { return ZEPTO_E_NOT_FOUND };
+    // SAFETY: guaranteed by the caller.
+    unsafe { tick.write(zepto_tick::of(&refused.tick)) };
+    if !reason.is_null() {
+        // SAFETY: guaranteed by the caller.
+        unsafe { reason.write(refused.reason.code().into()) };
+    }
+    ZEPTO_OK
 }
 
 /// Describes a refusal reason in a static text: "unknown" for reasons of later versions.

@@ -13,7 +13,7 @@ use core::time::Duration;
 use serde::Deserialize;
 use std::path::PathBuf;
 use std::sync::Arc;
-use tokio::runtime::{Builder, Runtime};
+use tokio::runtime::{Builder, Handle, Runtime};
 use zepto_core::limits::SEEDS_MAX;
 
 /// Do not use shared memory, even with nodes on this machine.
@@ -60,6 +60,7 @@ pub struct zepto_client {
 /// Shared by a client, its producers and its watches. Dropping the last reference ends the threads.
 pub(crate) struct Shared {
     pub client: Client,
+    pub handle: Handle,
     runtime: Option<Runtime>,
 }
 
@@ -67,22 +68,12 @@ impl Shared {
     /// Blocks until a future is done. Fails in a callback.
     pub fn block_on<R>(&self, future: impl Future<Output = R>) -> Result<R, Failure> {
         not_in_callback()?;
-        let runtime = self.runtime.as_ref();
-        let runtime =
-            runtime.ok_or_else(|| Failure::new(ZEPTO_E_INTERNAL, "the client has no threads"))?;
-        Ok(runtime.block_on(future))
+        Ok(self.handle.block_on(future))
     }
 
     /// The client of the member at this address, or of any member for an empty one.
     pub fn member(&self, address: &str) -> Client {
         if address.is_empty() { self.client.clone() } else { self.client.at(address) }
-    }
-
-    /// Runs a task on the library's threads.
-    pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        if let Some(runtime) = &self.runtime {
-            runtime.spawn(task);
-        }
     }
 }
 
@@ -123,9 +114,6 @@ impl Connect {
         if count > SEEDS_MAX {
             return Err(Failure::invalid(format!("{count} seeds, must be 1 to {SEEDS_MAX}")));
         }
-        if options.seeds.is_null() {
-            return Err(Failure::null("seeds"));
-        }
         // SAFETY: the caller guarantees `seeds_len` elements.
         let seeds = unsafe { zepto_str::read_all(options.seeds, count, "seeds") }?;
         // SAFETY: guaranteed by the caller.
@@ -151,7 +139,10 @@ impl Connect {
         secret_file: &str,
         within: Duration,
     ) -> Result<Self, Failure> {
-        if seeds.is_empty() || seeds.len() > SEEDS_MAX {
+        if seeds.is_empty() {
+            return Err(Failure::invalid("no seeds; name at least one member as host:port"));
+        }
+        if seeds.len() > SEEDS_MAX {
             return Err(Failure::invalid(format!(
                 "{} seeds, must be 1 to {SEEDS_MAX}",
                 seeds.len()
@@ -183,7 +174,7 @@ impl Connect {
                 return Err(error.into());
             }
         };
-        let shared = Shared { client, runtime: Some(runtime) };
+        let shared = Shared { client, handle: runtime.handle().clone(), runtime: Some(runtime) };
         Ok(zepto_client { state: HandleState::new(), shared: Arc::new(shared) })
     }
 }

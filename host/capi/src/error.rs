@@ -48,6 +48,12 @@ impl Failure {
     }
 }
 
+/// Fails if `flags` has a bit that is not `known`.
+pub(crate) fn check_flags(flags: u32, known: u32) -> Result<(), Failure> {
+    let text = "flags that this version of the library does not know";
+    if flags & !known == 0 { Ok(()) } else { Err(Failure::new(ZEPTO_E_UNSUPPORTED, text)) }
+}
+
 impl From<ClientError> for Failure {
     fn from(error: ClientError) -> Self {
         let status = match &error {

@@ -21,6 +21,7 @@ mod listener;
 pub mod log;
 pub mod members;
 pub mod node;
+pub mod price;
 pub mod problem;
 pub mod producer;
 pub mod query;

@@ -1,87 +1,106 @@
-//! Callbacks of the program: called from the library's threads until their handle is freed.
+//! Callbacks of the program. Each watch and each subscription has one thread, which calls its
+//! callback until the handle is freed.
 
 use crate::client::{Shared, release};
+use crate::error::Failure;
 use crate::handle::{HandleState, catch_panic, not_in_callback, run_callback};
+use crate::sigpipe;
 use crate::status::*;
 use crate::watch::zepto_drop_fn;
+use core::cell::Cell;
 use core::ffi::c_void;
-use std::sync::{Arc, Mutex};
-use zepto_core::lock::Lock;
+use core::sync::atomic::{AtomicBool, Ordering};
+use std::sync::Arc;
+use std::thread::{Builder, JoinHandle};
 
-/// A function pointer of the program, with its argument.
-pub(crate) struct Callback<F> {
-    pub function: F,
-    pub user: *mut c_void,
-    pub dropped: zepto_drop_fn,
+/// The argument that the program gets back in its callback.
+#[derive(Clone, Copy)]
+pub(crate) struct User(*mut c_void);
+
+// SAFETY: the caller guarantees that the library's threads may use `user`.
+unsafe impl Send for User {}
+
+impl User {
+    pub fn get(self) -> *mut c_void {
+        self.0
+    }
 }
 
-// SAFETY: the caller guarantees that the library's threads may use `user`, one at a time. A
-// function pointer may be called from any thread.
-unsafe impl<F> Send for Callback<F> {}
+/// Owns the argument of a callback, and tells the program when it is no longer used.
+pub(crate) struct OwnedUser {
+    pub user: User,
+    dropped: zepto_drop_fn,
+}
 
-impl<F> Drop for Callback<F> {
+impl OwnedUser {
+    pub fn new(user: *mut c_void, dropped: zepto_drop_fn) -> Self {
+        Self { user: User(user), dropped }
+    }
+}
+
+impl Drop for OwnedUser {
     fn drop(&mut self) {
         if let Some(dropped) = self.dropped {
             // SAFETY: the caller guarantees that `user` fits the function; this is its last use.
-            run_callback(|| unsafe { dropped(self.user) });
+            run_callback(|| unsafe { dropped(self.user.0) });
         }
     }
 }
 
-/// A callback that a task and a handle share. Empty once the handle is freed.
-pub(crate) struct SharedCallback<F>(Arc<Mutex<Option<Callback<F>>>>);
-
-impl<F> Clone for SharedCallback<F> {
-    fn clone(&self) -> Self {
-        Self(Arc::clone(&self.0))
-    }
-}
-
-impl<F> SharedCallback<F> {
-    /// Passes the callback to `act`, or returns `None` once the handle is freed.
-    pub fn with<R>(&self, act: impl FnOnce(&Callback<F>) -> R) -> Option<R> {
-        self.0.locked().as_ref().map(act)
-    }
-}
-
-impl<F> Callback<F> {
-    /// Calls the function from a task. It may block: tokio moves this thread's other tasks to other
-    /// threads.
-    pub fn call(&self, call: impl FnOnce(&F, *mut c_void)) {
-        tokio::task::block_in_place(|| run_callback(|| call(&self.function, self.user)));
-    }
+thread_local! {
+    static IS_LISTENER: Cell<bool> = const { Cell::new(false) };
 }
 
 /// The inside of a watch or a subscription.
-pub(crate) struct Listener<F> {
+pub(crate) struct Listener {
     state: HandleState,
     shared: Arc<Shared>,
-    callback: SharedCallback<F>,
+    is_ended: Arc<AtomicBool>,
+    wake: Box<dyn Fn()>,
+    thread: JoinHandle<()>,
+    user: OwnedUser,
 }
 
-impl<F> Listener<F> {
-    pub fn new(shared: Arc<Shared>, callback: Callback<F>) -> Self {
-        let callback = SharedCallback(Arc::new(Mutex::new(Some(callback))));
-        Self { state: HandleState::new(), shared, callback }
+impl Listener {
+    /// Starts the thread. `run` returns once its second argument says that the handle is being
+    /// freed; `wake` makes it look. After a failure `user_drop` is not called.
+    pub fn start(
+        shared: &Arc<Shared>,
+        (user, user_drop): (*mut c_void, zepto_drop_fn),
+        wake: impl Fn() + 'static,
+        run: impl FnOnce(User, &dyn Fn() -> bool) + Send + 'static,
+    ) -> Result<Self, Failure> {
+        let is_ended = Arc::new(AtomicBool::new(false));
+        let (flag, lent) = (Arc::clone(&is_ended), User(user));
+        let thread = Builder::new().name("zepto-callback".into()).spawn(move || {
+            sigpipe::block_in_this_thread();
+            IS_LISTENER.set(true);
+            run(lent, &|| flag.load(Ordering::Acquire));
+        });
+        let thread = thread.map_err(|error| {
+            Failure::new(ZEPTO_E_IO, format!("cannot start a thread for the callback: {error}"))
+        })?;
+        let (state, user) = (HandleState::new(), OwnedUser::new(user, user_drop));
+        Ok(Self { state, shared: Arc::clone(shared), is_ended, wake: Box::new(wake), thread, user })
     }
 
-    pub fn callback(&self) -> SharedCallback<F> {
-        self.callback.clone()
-    }
-
-    /// Waits for a running call, and drops the callback.
+    /// Waits for the thread, and drops the argument of the callback.
     fn close(self) -> zepto_status {
-        let Self { state, shared, callback } = self;
-        if !state.is_same_process() {
-            // A thread that the child does not have may hold the lock forever.
-            core::mem::forget((shared, callback));
+        if !self.state.is_same_process() {
+            // The child does not have the thread.
+            core::mem::forget(self);
             return ZEPTO_OK;
         }
+        let Self { state, shared, is_ended, wake, thread, user } = self;
         let freed = catch_panic(None, || {
-            drop(callback.0.locked().take());
+            is_ended.store(true, Ordering::Release);
+            wake();
+            let joined = thread.join();
+            drop((wake, user));
             release(&state, shared);
+            joined
         });
-        freed.map_or(ZEPTO_E_PANIC, |()| ZEPTO_OK)
+        if matches!(freed, Ok(Ok(()))) { ZEPTO_OK } else { ZEPTO_E_PANIC }
     }
 }
 
@@ -89,12 +108,13 @@ impl<F> Listener<F> {
 ///
 /// # Safety
 /// `handle` must be NULL or a valid handle, and must not be used afterwards.
-pub(crate) unsafe fn free<H, F>(handle: *mut H, listener_of: fn(H) -> Listener<F>) -> zepto_status {
+pub(crate) unsafe fn free<H>(handle: *mut H, listener_of: fn(H) -> Listener) -> zepto_status {
     if handle.is_null() {
         return ZEPTO_OK;
     }
-    if let Err(failure) = not_in_callback() {
-        return failure.status;
+    // A thread must not wait for itself, nor two for each other.
+    if not_in_callback().is_err() || IS_LISTENER.get() {
+        return ZEPTO_E_REENTRANT;
     }
     // SAFETY: guaranteed by the caller; the pointer comes from `Box::into_raw`.
     listener_of(*unsafe { Box::from_raw(handle) }).close()

@@ -6,7 +6,7 @@
 
 use crate::error::{Failure, zepto_error};
 use crate::handle::{call, not_in_callback, run_callback};
-use crate::listener::Callback;
+use crate::listener::OwnedUser;
 use crate::status::*;
 use crate::text::zepto_str;
 use crate::watch::zepto_drop_fn;
@@ -41,7 +41,8 @@ type Line = unsafe extern "C" fn(*mut c_void, u32, zepto_str, zepto_str);
 /// The callback with its level.
 struct Sink {
     level: u32,
-    callback: Callback<Line>,
+    function: Line,
+    user: OwnedUser,
 }
 
 // SAFETY: the caller guarantees that several threads may call the function with `user` at once.
@@ -77,7 +78,7 @@ pub unsafe extern "C" fn zepto_log(
         }
         install()?;
         let sink = log.map(|function| {
-            Arc::new(Sink { level, callback: Callback { function, user, dropped: user_drop } })
+            Arc::new(Sink { level, function, user: OwnedUser::new(user, user_drop) })
         });
         SINK.store(sink);
         tracing::callsite::rebuild_interest_cache();
@@ -124,10 +125,10 @@ impl Subscriber for LogSubscriber {
         event.record(&mut text);
         let (target, text) = (event.metadata().target(), text.message + &text.fields);
         let level = level_number(*event.metadata().level());
-        let Callback { function, user, .. } = &sink.callback;
+        let (function, user) = (sink.function, sink.user.user);
         let (target, text) = (zepto_str::of(target), zepto_str::of(&text));
         // SAFETY: guaranteed by the caller; the texts live until the function returns.
-        run_callback(|| unsafe { function(*user, level, target, text) });
+        run_callback(|| unsafe { function(user.get(), level, target, text) });
         IN_LOG_CALLBACK.set(false);
     }
 

@@ -9,7 +9,7 @@ use crate::text::zepto_str;
 use core::time::Duration;
 use std::sync::Arc;
 use zepto_core::symbols;
-use zepto_core::topology::MemberState;
+use zepto_core::topology::{Member, MemberState, Placement};
 use zepto_core::view::{OFFLINE, View};
 
 /// In the control log, but not active yet.
@@ -50,6 +50,24 @@ pub struct zepto_member {
     pub reserved: u32,
 }
 extensible!(zepto_member = 80);
+
+impl zepto_member {
+    /// Borrows the texts of `member`.
+    pub(crate) fn of(member: &Member, placement: &Placement) -> Self {
+        Self {
+            struct_size: size_of::<Self>() as u32,
+            state: state_of(member.state),
+            node: member.id.0,
+            weight: member.weight.into(),
+            incarnation: member.incarnation.0,
+            name: zepto_str::of(&member.name),
+            address: zepto_str::of(&member.address),
+            zone: zepto_str::of(&member.zone),
+            partitions: placement.owned_by(member.id).count() as u32,
+            reserved: 0,
+        }
+    }
+}
 
 /// Where the ticks of a series are sent.
 #[derive(Clone, Copy)]
@@ -155,20 +173,8 @@ pub unsafe extern "C" fn zepto_members_at(
         let member = member.ok_or_else(|| {
             Failure::new(ZEPTO_E_NOT_FOUND, format!("no member at index {place}"))
         })?;
-        let filled = zepto_member {
-            struct_size: size_of::<zepto_member>() as u32,
-            state: state_of(member.state),
-            node: member.id.0,
-            weight: member.weight.into(),
-            incarnation: member.incarnation.0,
-            name: zepto_str::of(&member.name),
-            address: zepto_str::of(&member.address),
-            zone: zepto_str::of(&member.zone),
-            partitions: placement.owned_by(member.id).count() as u32,
-            reserved: 0,
-        };
         // SAFETY: guaranteed by the caller.
-        unsafe { sized::write(out, &filled) }
+        unsafe { sized::write(out, &zepto_member::of(member, placement)) }
     };
     // SAFETY: `error` may be NULL.
     unsafe { crate::handle::call(None, core::ptr::null_mut(), body) }

@@ -3,7 +3,7 @@
 
 use crate::account::{account_of, zepto_account};
 use crate::client::{self, Shared, release, zepto_client};
-use crate::error::{Failure, zepto_error};
+use crate::error::{Failure, check_flags, zepto_error};
 use crate::handle::{HandleState, Out, call, catch_panic, get, not_in_callback};
 use crate::sized::{self, extensible};
 use crate::status::*;
@@ -27,6 +27,8 @@ pub const ZEPTO_DURABILITY_MEMORY: u32 = 1;
 pub const ZEPTO_DURABILITY_SYNCED: u32 = 2;
 /// Keep the outcomes of the last million ticks, for `zepto_outcome`.
 pub const ZEPTO_PRODUCER_TICKETS: u32 = 1;
+/// Keep refused ticks, for `zepto_refused_next`. Since 1.8.
+pub const ZEPTO_PRODUCER_KEEP_REFUSED: u32 = 2;
 
 /// Options of a producer. Zero the struct and set the fields you need.
 #[derive(Clone, Copy)]
@@ -154,13 +156,13 @@ pub unsafe extern "C" fn zepto_producer_open(
         // SAFETY: guaranteed by the caller.
         let out = unsafe { Out::clear(out, "out") }?;
         not_in_callback()?;
-        let mut parsed = Default::default();
-        if !options.is_null() {
-            // SAFETY: guaranteed by the caller.
-            parsed = read_options(unsafe { sized::read(options) }?)?;
+        // SAFETY: guaranteed by the caller.
+        let given = unsafe { sized::read_or_zero(options) }?;
+        let (shared, (durability, options)) = (&client.shared, read_options(given)?);
+        let mut producer = shared.block_on(shared.client.producer_for(durability, options))??;
+        if given.flags & ZEPTO_PRODUCER_KEEP_REFUSED != 0 {
+            producer.keep_refused();
         }
-        let (shared, (durability, options)) = (&client.shared, parsed);
-        let producer = shared.block_on(shared.client.producer_for(durability, options))??;
         let opened = zepto_producer {
             state: HandleState::new(),
             owner: AtomicU64::new(0),
@@ -181,12 +183,7 @@ fn read_options(options: zepto_producer_options) -> Result<(Durability, Producer
         ZEPTO_DURABILITY_SYNCED => Durability::Synced,
         other => return Err(Failure::invalid(format!("durability {other} is unknown"))),
     };
-    if options.flags & !ZEPTO_PRODUCER_TICKETS != 0 {
-        return Err(Failure::new(
-            ZEPTO_E_UNSUPPORTED,
-            "flags that this version of the library does not know",
-        ));
-    }
+    check_flags(options.flags, ZEPTO_PRODUCER_TICKETS | ZEPTO_PRODUCER_KEEP_REFUSED)?;
     let lane_slots = match options.window {
         0 => default.lane_slots,
         window if window.is_power_of_two() && (64..=default.lane_slots).contains(&window) => window,
@@ -196,7 +193,8 @@ fn read_options(options: zepto_producer_options) -> Result<(Durability, Producer
             return Err(Failure::invalid(text));
         }
     };
-    Ok((durability, ProducerOptions { lane_slots, tickets: options.flags != 0, ..default }))
+    let tickets = options.flags & ZEPTO_PRODUCER_TICKETS != 0;
+    Ok((durability, ProducerOptions { lane_slots, tickets, ..default }))
 }
 
 /// Returns the id of a symbol name, and issues one if the name is new. Ticks that were taken are
@@ -265,14 +263,17 @@ pub unsafe extern "C" fn zepto_symbols(
 
 /// Takes a tick and returns at once. Any status but `ZEPTO_OK` means that the tick was not taken:
 /// `ZEPTO_E_BUSY` if the window is full, `ZEPTO_E_REFUSED` if its partition is offline,
-/// `ZEPTO_E_NOT_FOUND` if the symbol id is 0 or was never issued, `ZEPTO_E_INVALID` if the kind is
-/// 255. The first tick is also invalid if its event time and its receive time are one moment in
-/// different units, such as microseconds and nanoseconds. Ticks may stay in this process until the
-/// next `zepto_poll`, so call it often, and always while there are no ticks to send.
+/// `ZEPTO_E_NOT_FOUND` if the symbol id is 0 or above all possible ones, `ZEPTO_E_INVALID` if the
+/// kind is 255. The first tick is also invalid if its event time and its receive time are one
+/// moment in different units, such as microseconds and nanoseconds. An id that this client has not
+/// heard of may have been given to another one: its tick is taken, and is refused later if the
+/// cluster never issued it. Ticks may stay in this process until the next `zepto_poll`, so call it
+/// often, and always while there are no ticks to send.
 /// [owner's thread] [callback-safe]
 ///
 /// # Safety
 /// `producer` must be a valid handle, `tick` readable.
+#[must_use]
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zepto_ingest(
     producer: *mut zepto_producer,
@@ -300,11 +301,13 @@ fn ingest_slow(producer: &zepto_producer, tick: &zepto_tick) -> zepto_status {
     taken.map_or(ZEPTO_E_PANIC, |taken| taken.map_or_else(|status| status, |()| ZEPTO_OK))
 }
 
-/// Takes a tick, and waits up to `timeout_ns` while the window is full; then `ZEPTO_E_BUSY`.
-/// [owner's thread] [not callback-safe]
+/// Takes a tick, and waits up to `timeout_ns` while the window is full; then `ZEPTO_E_BUSY`. For
+/// an id that this client has not heard of, it asks the cluster, and may return
+/// `ZEPTO_E_NOT_FOUND`. [owner's thread] [not callback-safe]
 ///
 /// # Safety
 /// Same as `zepto_ingest`.
+#[must_use]
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zepto_ingest_wait(
     producer: *mut zepto_producer,
@@ -333,6 +336,7 @@ pub unsafe extern "C" fn zepto_ingest_wait(
 ///
 /// # Safety
 /// `producer` must be a valid handle, `ticks` readable for `count` ticks, `taken` NULL or writable.
+#[must_use]
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn zepto_ingest_batch(
     producer: *mut zepto_producer,

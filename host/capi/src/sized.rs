@@ -46,6 +46,19 @@ pub(crate) unsafe fn read<T: Extensible>(from: *const T) -> Result<T, Failure> {
     Ok(unsafe { value.assume_init() })
 }
 
+/// Like [`read`], but NULL stands for a struct of zeros.
+///
+/// # Safety
+/// Same as [`read`].
+pub(crate) unsafe fn read_or_zero<T: Extensible>(from: *const T) -> Result<T, Failure> {
+    if from.is_null() {
+        // SAFETY: any bits are a valid value.
+        return Ok(unsafe { core::mem::zeroed() });
+    }
+    // SAFETY: guaranteed by the caller.
+    unsafe { read(from) }
+}
+
 /// Fills a struct of the caller as far as it has room, and sets its size to the part that was
 /// filled.
 ///

@@ -1,5 +1,6 @@
 //! Status codes, with the numbers of `zepto_abi::Status`.
 
+use crate::text::zepto_str;
 use zepto_abi::Status;
 
 /// Result of a call: `ZEPTO_OK`, or a negative `ZEPTO_E_*`.
@@ -39,6 +40,16 @@ pub const ZEPTO_E_INTERNAL: i32 = -14;
 pub const ZEPTO_E_PANIC: i32 = -15;
 /// The versions are not compatible.
 pub const ZEPTO_E_VERSION: i32 = -16;
+
+/// Describes a status in a static text: "unknown status" for those of later versions. Since 1.8.
+/// [any thread] [callback-safe]
+#[unsafe(no_mangle)]
+pub extern "C" fn zepto_status_text(status: zepto_status) -> zepto_str {
+    zepto_str::of(match status {
+        ZEPTO_E_BAD_STATE => "the handle is closed, or belongs to another thread or process",
+        _ => Status::from_code(status).map_or("unknown status", Status::text),
+    })
+}
 
 const _: () = {
     let all = [

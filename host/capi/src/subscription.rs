@@ -2,13 +2,12 @@
 
 use crate::client::{Shared, zepto_client};
 use crate::error::{Failure, zepto_error};
-use crate::handle::Out;
-use crate::listener::{Callback, Listener, SharedCallback, free};
+use crate::handle::{Out, run_callback};
+use crate::listener::{Listener, User, free};
 use crate::query::{ParsedQuery, with_query, zepto_query};
 use crate::status::*;
 use crate::tick::zepto_tick;
 use crate::watch::zepto_drop_fn;
-use ::zepto_client::Subscription;
 use ::zepto_client::query::Series;
 use core::ffi::c_void;
 use std::sync::Arc;
@@ -20,12 +19,10 @@ pub type zepto_ticks_fn =
     Option<unsafe extern "C" fn(user: *mut c_void, ticks: *const zepto_tick, count: usize)>;
 
 /// A subscription. Free it with `zepto_subscription_free`.
-pub struct zepto_subscription(Listener<TicksFn>);
+pub struct zepto_subscription(Listener);
 
-type TicksFn = unsafe extern "C" fn(*mut c_void, *const zepto_tick, usize);
-
-/// Calls `take` with every new tick of a series, of every kind. The calls come from one of the
-/// library's threads, one at a time. `query` supplies symbol, table, limit (maximum ticks in a
+/// Calls `take` with every new tick of a series, of every kind. The calls come from one thread,
+/// which the subscription has for itself. `query` supplies symbol, table, limit (maximum ticks in a
 /// call) and timeout; other fields are ignored. A new symbol gets an id. A slow callback delays
 /// later ticks, and misses ticks that retention drops meanwhile. If all copies of the partition are
 /// lost, the subscription continues with the ticks that come afterwards. `user_drop`, which may be
@@ -51,36 +48,26 @@ pub unsafe extern "C" fn zepto_subscribe(
         let take = take.ok_or_else(|| Failure::null("take"))?;
         let symbol = series.symbol.clone();
         let ticks = shared.block_on(client.subscribe(Series { kinds: None, ..series }))??;
-        let callback = Callback { function: take, user, dropped: user_drop };
-        let listener = Listener::new(Arc::clone(shared), callback);
-        shared.spawn(deliver(symbol, ticks.limit(limit), listener.callback()));
-        out.put(zepto_subscription(listener))
+        let (mut ticks, handle) = (ticks.limit(limit), shared.handle.clone());
+        let run = move |user: User, is_ended: &dyn Fn() -> bool| {
+            let mut has_failed = false;
+            while !is_ended() {
+                let polled = handle.block_on(ticks.poll());
+                if let (Err(error), false) = (&polled, has_failed) {
+                    tracing::warn!(%error, symbol, "a subscription gets no ticks for now");
+                }
+                has_failed = polled.is_err();
+                if let Ok(new @ [_, ..]) = polled.as_deref().map(zepto_tick::all) {
+                    // SAFETY: the caller guarantees that `user` fits the function until it is
+                    // dropped; the ticks are readable during the call.
+                    run_callback(|| unsafe { take(user.get(), new.as_ptr(), new.len()) });
+                }
+            }
+        };
+        out.put(zepto_subscription(Listener::start(shared, (user, user_drop), || (), run)?))
     };
     // SAFETY: guaranteed by the caller.
     unsafe { with_query(client, query, error, body) }
-}
-
-/// Passes new ticks to the callback until the subscription is freed.
-async fn deliver(symbol: String, mut ticks: Subscription, callback: SharedCallback<TicksFn>) {
-    let mut has_failed = false;
-    loop {
-        let polled = ticks.poll().await;
-        if let (Err(error), false) = (&polled, has_failed) {
-            tracing::warn!(%error, symbol, "a subscription gets no ticks, and keeps trying");
-        }
-        has_failed = polled.is_err();
-        let new: Vec<zepto_tick> = polled.iter().flatten().map(zepto_tick::of).collect();
-        let is_open = callback.with(|callback| {
-            if !new.is_empty() {
-                // SAFETY: the caller guarantees that `user` fits the function until it is dropped;
-                // the ticks are readable during the call.
-                callback.call(|take, user| unsafe { take(user, new.as_ptr(), new.len()) });
-            }
-        });
-        if is_open.is_none() {
-            return;
-        }
-    }
 }
 
 /// Ends and frees a subscription. When the call returns, no callback runs and `user_drop` has been

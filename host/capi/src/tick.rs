@@ -51,6 +51,7 @@ pub struct zepto_tick {
 const _: () = {
     use core::mem::offset_of;
     assert!(size_of::<zepto_tick>() == size_of::<Tick>());
+    assert!(align_of::<zepto_tick>() <= align_of::<Tick>());
     assert!(size_of::<zepto_tick>() == size_of::<Slot>());
     assert!(align_of::<zepto_tick>() == align_of::<Slot>());
     assert!(offset_of!(zepto_tick, sequence) == offset_of!(Tick, sequence));
@@ -81,6 +82,12 @@ impl zepto_tick {
     pub(crate) fn has_mixed_units(&self) -> bool {
         let (event, receive) = (self.event_time_ns, self.receive_time_ns);
         unit_beside(event, receive).or(unit_beside(receive, event)).is_some()
+    }
+
+    /// Views ticks in this layout, without a copy.
+    pub(crate) fn all(ticks: &[Tick]) -> &[Self] {
+        // SAFETY: both types have the same fields at the same offsets, as asserted above.
+        unsafe { core::slice::from_raw_parts(ticks.as_ptr().cast(), ticks.len()) }
     }
 
     pub(crate) fn of(tick: &Tick) -> Self {

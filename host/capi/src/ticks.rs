@@ -11,7 +11,8 @@ use std::sync::Arc;
 
 /// Ticks in order of event time and sequence. Free them with `zepto_ticks_free`.
 pub struct zepto_ticks {
-    symbol: String,
+    /// The name of all ticks, or one for each tick.
+    names: Vec<String>,
     ticks: Vec<zepto_tick>,
     next: Option<Position>,
 }
@@ -21,9 +22,13 @@ impl zepto_ticks {
         &self.ticks
     }
 
-    /// The name of the symbol that all ticks have.
-    pub(crate) fn symbol(&self) -> &str {
-        &self.symbol
+    pub(crate) fn names(&self) -> &[String] {
+        &self.names
+    }
+
+    /// The index of a row's name among [`Self::names`].
+    pub(crate) fn name_place(&self, row: usize) -> usize {
+        if self.names.len() == 1 { 0 } else { row }
     }
 }
 
@@ -50,7 +55,7 @@ pub unsafe extern "C" fn zepto_range(
         let (symbol, pages) = (series.symbol.clone(), client.ticks(series, range));
         let TickPage { ticks, next } = shared.block_on(pages.page_after(after, limit))??;
         let ticks = ticks.iter().map(zepto_tick::of).collect();
-        out.put(zepto_ticks { symbol, ticks, next })
+        out.put(zepto_ticks { names: vec![symbol], ticks, next })
     };
     // SAFETY: guaranteed by the caller.
     unsafe { with_query(client, query, error, body) }

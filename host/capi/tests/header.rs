@@ -1,17 +1,18 @@
-//! Compares `include/zepto.h` with the output of cbindgen, and compiles the headers as C11 and
-//! C++17. `ZEPTO_HEADER=write cargo test -p zepto-capi --test header` writes the header.
+//! Compares `include/zepto.h` with the output of cbindgen, and compiles the headers as C and
+//! C++. `ZEPTO_HEADER=write cargo test -p zepto-capi --test header` writes the header.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// The sources, in the order of the header.
-const SOURCES: [&str; 23] = [
+const SOURCES: &[&str] = &[
     "version",
     "status",
     "text",
     "error",
     "tick",
+    "price",
     "client",
     "producer",
     "account",
@@ -31,6 +32,18 @@ const SOURCES: [&str; 23] = [
     "log",
     "node",
 ];
+
+/// Warnings that programs may be built with.
+const STRICT: &str = "-Wall -Wextra -Wpedantic -Wconversion -Wsign-conversion -Wshadow -Wundef \
+                      -Wcast-qual -Wcast-align -Wdouble-promotion -Werror";
+const STRICT_CPP: &str = "-Wold-style-cast -Wzero-as-null-pointer-constant -Wnon-virtual-dtor \
+                          -Woverloaded-virtual -Wextra-semi";
+/// The inline functions of the header of plugins are C, also in C++.
+const PLUGIN_IS_C: &str = r#"#pragma GCC diagnostic ignored "-Wzero-as-null-pointer-constant"
+#ifdef __clang__
+#pragma GCC diagnostic ignored "-Wold-style-cast"
+#endif
+"#;
 
 fn top() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
@@ -82,14 +95,13 @@ fn header_matches_the_sources() {
 }
 
 #[test]
-fn headers_compile_as_c_and_cpp() {
+fn headers_compile_under_strict_warnings() {
     let directory = tempfile::tempdir().expect("a directory");
     for (compiler, language, standard, header) in [
         ("cc", "c", "c11", "zepto.h"),
-        ("c++", "c++", "c++17", "zepto.h"),
         ("c++", "c++", "c++17", "zepto.hpp"),
         ("clang", "c", "c11", "zepto.h"),
-        ("clang++", "c++", "c++17", "zepto.hpp"),
+        ("clang++", "c++", "c++20", "zepto.hpp"),
     ] {
         if Command::new(compiler).arg("--version").output().is_err() {
             println!("SKIPPED: {header} with {compiler}, which is not installed");
@@ -97,13 +109,43 @@ fn headers_compile_as_c_and_cpp() {
         }
         let source = directory.path().join("all.x");
         // Twice, to test the include guard.
-        fs::write(&source, format!("#include \"{header}\"\n#include \"{header}\"\n"))
-            .expect("a file");
+        let plugin = if language == "c" { "" } else { PLUGIN_IS_C };
+        let includes = format!("#include \"{header}\"\n{plugin}#include \"zepto_plugin.h\"\n");
+        fs::write(&source, includes.repeat(2)).expect("a file");
         let mut command = Command::new(compiler);
-        command.args(["-fsyntax-only", "-Wall", "-Wextra", "-Wpedantic", "-Werror"]);
+        command.arg("-fsyntax-only").args(STRICT.split(' '));
+        if language == "c++" {
+            command.args(STRICT_CPP.split(' '));
+        }
         command.arg(format!("-std={standard}")).arg("-I").arg(top().join("include"));
         let output = command.args(["-x", language]).arg(&source).output().expect("a compiler");
         let errors = String::from_utf8_lossy(&output.stderr);
         assert!(output.status.success(), "{command:?}: {errors}");
     }
+}
+
+/// What the C++ compiler says about a line of a program.
+fn complaints(line: &str, flags: &[&str]) -> String {
+    let directory = tempfile::tempdir().expect("a directory");
+    let source = directory.path().join("line.cpp");
+    let program = format!("#include <zepto.hpp>\nvoid f(zepto::producer &p) {{ {line} }}\n");
+    fs::write(&source, program).expect("a file");
+    let mut command = Command::new("c++");
+    command.args(["-std=c++17", "-fsyntax-only", "-Wall", "-I"]).arg(top().join("include"));
+    let output = command.args(flags).arg(&source).output().expect("a compiler");
+    String::from_utf8_lossy(&output.stderr).into_owned()
+}
+
+#[test]
+fn ignored_status_is_a_warning_only_on_request() {
+    let line = "p.ingest(zepto::tick{});";
+    assert_eq!(complaints(line, &[]), "");
+    assert!(complaints(line, &["-DZEPTO_STRICT"]).contains("unused-result"));
+}
+
+#[test]
+fn program_without_exceptions_is_told_to_use_the_c_header() {
+    let said = complaints("", &["-fno-exceptions"]);
+    assert!(said.contains("zepto.hpp needs exceptions; without them, use zepto.h"), "{said}");
+    assert!(!said.contains("exception handling disabled"), "{said}");
 }

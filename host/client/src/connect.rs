@@ -11,6 +11,7 @@ use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
+use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use zepto_core::Incarnation;
 use zepto_core::limits::{MEMBERS_MAX, SHARDS_MAX};
@@ -32,16 +33,21 @@ pub struct Connector {
     lane_slots: u32,
     durability: Durability,
     pending: BTreeSet<Destination>,
+    /// Destinations whose last lane could not be opened.
+    failed: BTreeSet<Destination>,
     answers: (SyncSender<Answer>, Receiver<Answer>),
     /// What the producer sleeps on, and the task that wakes it for new views.
     poller: Option<(Arc<Poller>, JoinHandle<()>)>,
+    /// The number of issued symbol ids, and the task that asks for it.
+    symbols: Option<(oneshot::Receiver<u32>, JoinHandle<()>)>,
 }
 
 impl Connector {
     pub(crate) fn new(client: Arc<Inner>, lane_slots: u32, durability: Durability) -> Self {
         // Each destination has at most one pending answer.
         let answers = sync_channel(MEMBERS_MAX * SHARDS_MAX as usize);
-        Self { client, lane_slots, durability, pending: BTreeSet::new(), answers, poller: None }
+        let (pending, failed, poller, symbols) = Default::default();
+        Self { client, lane_slots, durability, pending, failed, answers, poller, symbols }
     }
 
     /// What the producer sleeps on. It is made when it is first needed, which fails while the
@@ -64,6 +70,7 @@ impl Connector {
 impl Drop for Connector {
     fn drop(&mut self) {
         self.poller.iter().for_each(|(_, task)| task.abort());
+        self.symbols.iter().for_each(|(_, task)| task.abort());
     }
 }
 
@@ -85,6 +92,7 @@ impl Lanes for Connector {
             purpose: self.durability.purpose(),
         };
         let (client, address) = (Arc::clone(&self.client), member.address.clone());
+        let (node, has_failed) = (member.name.clone(), self.failed.contains(&to));
         let answer = self.answers.0.clone();
         let task = async move {
             let opened = open_lane(&client.peers, &client.host, &address, request).await;
@@ -92,9 +100,18 @@ impl Lanes for Connector {
                 .map_err(io::Error::other)
                 .and_then(|mut opened| opened.sender.link().watch(&poller).map(|()| opened));
             let opened = match watched {
-                Ok(opened) => Ok(opened),
+                Ok(opened) => {
+                    if has_failed {
+                        tracing::info!(node, address, "the node takes ticks again");
+                    }
+                    Ok(opened)
+                }
                 Err(error) => {
-                    tracing::debug!(address, %error, "cannot open a lane");
+                    if has_failed {
+                        tracing::debug!(address, %error, "cannot open a lane");
+                    } else {
+                        tracing::warn!(node, address, %error, "ticks wait for a node");
+                    }
                     tokio::time::sleep(RETRY_AFTER).await;
                     Err(to)
                 }
@@ -113,6 +130,27 @@ impl Lanes for Connector {
             Err(to) => *to,
         };
         self.pending.remove(&to);
+        match answer {
+            Ok(_) => self.failed.remove(&to),
+            Err(_) => self.failed.insert(to),
+        };
         Some(answer)
+    }
+
+    fn count_symbols(&mut self, wanted: u32) {
+        let (client, poller) = (Arc::clone(&self.client), self.poller().ok().cloned());
+        let (answer, answered) = oneshot::channel();
+        let task = self.client.runtime.spawn(async move {
+            if answer.send(client.count_symbols(wanted).await).is_ok() {
+                poller.iter().for_each(|poller| poller.wake());
+            }
+        });
+        self.symbols = Some((answered, task));
+    }
+
+    fn poll_symbols(&mut self) -> Option<u32> {
+        let issued = self.symbols.as_mut()?.0.try_recv().ok()?;
+        self.symbols = None;
+        Some(issued)
     }
 }

@@ -55,6 +55,7 @@ mod waiting;
 pub use client::{Client, ClientOptions};
 pub use connect::Connector;
 pub use durability::Durability;
+pub use placement::NodeChange;
 pub use subscribe::Subscription;
 pub use subscriber::{Subscriber, SubscriberOptions};
 pub use ticks::{ProducerOptions, TickProducer};

@@ -1,20 +1,87 @@
 //! Fetches the placement from a member, and makes it the view of a client if it is newer.
 
 use crate::ClientError;
+use crate::ask::TRY_PAUSES;
 use crate::client::Inner;
 use crate::message::{Request, Response};
+use crate::real::random;
 use core::time::Duration;
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use zepto_core::topology::Placement;
+use zepto_core::topology::{Member, MemberState, Placement};
 use zepto_core::view::View;
 use zepto_protocol::{ask, unexpected};
 
 /// Time for a member to answer with something that it knows, after the wait that was asked for.
 pub(crate) const ANSWER_WITHIN: Duration = Duration::from_secs(5);
 
+/// What happened to a node between two placements.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NodeChange {
+    /// It takes part: for the first time, or again.
+    Joined,
+    /// It was seen leaving, and is gone.
+    Left,
+    /// It was active, and is gone: it was declared dead, or has stopped or started again.
+    Lost,
+}
+
+impl NodeChange {
+    /// The changes from one placement to a later one: first the nodes that are gone, as they were.
+    pub fn between<'a>(
+        old: &'a Placement,
+        new: &'a Placement,
+    ) -> impl Iterator<Item = (Self, &'a Member)> {
+        let only_in = |one: &'a Placement, other: &'a Placement| {
+            one.members.iter().filter(move |member| {
+                let is_same = |it: &Member| it.incarnation == member.incarnation && it.takes_part();
+                member.takes_part() && !other.member(member.id).is_some_and(is_same)
+            })
+        };
+        let gone = only_in(old, new).map(|member| match member.state {
+            MemberState::Leaving => (Self::Left, member),
+            _ => (Self::Lost, member),
+        });
+        gone.chain(only_in(new, old).map(|member| (Self::Joined, member)))
+    }
+
+    fn log(self, member: &Member) {
+        let (node, address) = (&member.name, &member.address);
+        match self {
+            Self::Joined => tracing::info!(node, address, "a node has joined"),
+            Self::Left => tracing::info!(node, address, "a node has left"),
+            Self::Lost => tracing::warn!(node, address, "a node is lost"),
+        }
+    }
+}
+
 impl Inner {
+    /// The number of issued symbol ids. Only the member that has issued an id is sure to know it
+    /// already, so all are asked, until one knows `wanted`. It waits until at least one answers.
+    pub(crate) async fn count_symbols(&self, wanted: u32) -> u32 {
+        let mut failures = 0;
+        loop {
+            let (view, mut is_answered) = (self.views.load_full(), false);
+            let members = view.placement().members.iter().filter(|member| member.takes_part());
+            let mut polls: FuturesUnordered<_> =
+                members.map(|member| self.poll_at(&member.address, Duration::ZERO)).collect();
+            let issued = || self.symbols.load(Ordering::Acquire);
+            while issued() <= wanted
+                && let Some(polled) = polls.next().await
+            {
+                is_answered |= polled.is_ok();
+            }
+            if is_answered || issued() > wanted || view.index() == 0 {
+                return issued();
+            }
+            tokio::time::sleep(TRY_PAUSES.pause(failures, random())).await;
+            failures = failures.saturating_add(1);
+        }
+    }
+
     /// Gets the placement from one member, once it is newer or `wait` has passed.
     pub(crate) async fn poll_at(&self, address: &str, wait: Duration) -> Result<(), ClientError> {
         let (after, wait_ms) = (*self.index.borrow(), wait.as_millis() as u32);
@@ -68,14 +135,19 @@ impl Inner {
         self.forget_gone(&placement);
         let (index, view) = (placement.index, Arc::new(View::compile(placement)));
         // Two tasks install placements, and the view must not go back.
+        let mut replaced = None;
         self.index.send_if_modified(|newest| {
             let is_newer = index > *newest;
             if is_newer {
-                self.views.store(view);
+                replaced = Some(self.views.swap(Arc::clone(&view)));
                 *newest = index;
             }
             is_newer
         });
+        if let Some(old) = replaced.filter(|old| old.index() > 0) {
+            let changes = NodeChange::between(old.placement(), view.placement());
+            changes.for_each(|(change, member)| change.log(member));
+        }
         Ok(())
     }
 }

@@ -3,7 +3,7 @@
 use crate::ClientError;
 use crate::client::Client;
 use crate::connect::Connector;
-use crate::producer::{Account, IngestError, Observer, Outcome, Producer};
+use crate::producer::{Account, IngestError, Observer, Outcome, Producer, Refused};
 use crate::real::Real;
 use crate::waiting::Waiting;
 use core::time::Duration;
@@ -11,6 +11,7 @@ use std::io;
 use std::os::fd::BorrowedFd;
 use std::sync::Arc;
 use std::sync::mpsc::{TryRecvError, sync_channel};
+use tokio::time::timeout;
 use zepto_core::ProducerId;
 use zepto_core::env::Env;
 use zepto_core::limits::LANE_SLOTS;
@@ -159,7 +160,8 @@ impl TickProducer {
         done.map_err(|error| unknown(&error))?.map_err(|error| unknown(&error))?
     }
 
-    /// Takes a tick and returns at once.
+    /// Takes a tick and returns at once. A symbol id that this client has not heard of may have
+    /// been given to another one. Its tick is taken, and is refused later if no member knows it.
     ///
     /// # Errors
     /// Why the tick was not taken.
@@ -180,7 +182,15 @@ impl TickProducer {
     #[inline(never)]
     fn ingest_slowly<T: AsSlot>(&mut self, tick: &T) -> Result<(), IngestError> {
         let slot = for_cluster(tick)?;
-        let taken = self.producer.ingest(&slot);
+        match self.offer(&slot) {
+            Err(IngestError::UnknownSymbol) => self.producer.ingest_unconfirmed(&slot),
+            other => other,
+        }
+    }
+
+    /// Takes a tick whose symbol id this client knows.
+    fn offer(&mut self, slot: &Slot) -> Result<(), IngestError> {
+        let taken = self.producer.ingest(slot);
         match taken {
             Err(IngestError::Busy) => {
                 self.poll();
@@ -188,34 +198,41 @@ impl TickProducer {
             }
             Err(IngestError::UnknownSymbol) => {
                 self.producer.know_symbols(self.client.symbols());
-                self.producer.ingest(&slot)
+                self.producer.ingest(slot)
             }
             other => other,
         }
     }
 
-    /// Takes a tick, and waits for room if necessary.
+    /// Takes a tick, and waits if necessary: for room, and for the cluster to tell whether it has
+    /// issued a symbol id that this client has not heard of.
     ///
     /// # Errors
-    /// `Busy` if there was no room within the deadline; other errors at once.
+    /// `Busy` after the deadline; other errors at once.
     #[inline]
     pub fn ingest_wait<T: AsSlot>(
         &mut self,
         tick: &T,
         within: Duration,
     ) -> Result<(), IngestError> {
-        match self.ingest(tick) {
-            Err(IngestError::Busy) => self.wait_for_room(tick, within),
-            done => done,
-        }
+        if self.ingest_now(tick) { Ok(()) } else { self.ingest_late(&for_cluster(tick)?, within) }
     }
 
     #[cold]
-    fn wait_for_room<T: AsSlot>(&mut self, tick: &T, within: Duration) -> Result<(), IngestError> {
-        let slot = for_cluster(tick)?;
-        let mut taken = Err(IngestError::Busy);
+    fn ingest_late(&mut self, slot: &Slot, mut within: Duration) -> Result<(), IngestError> {
+        let (mut taken, symbol) = (self.offer(slot), slot::series_of(slot).1);
+        if taken == Err(IngestError::UnknownSymbol) && self.producer.may_be_issued(symbol) {
+            let (inner, begun) = (Arc::clone(&self.client.inner), self.now());
+            let count = async move { Ok(timeout(within, inner.count_symbols(symbol)).await) };
+            let Ok(Ok(_)) = self.wait_for(count) else { return Err(IngestError::Busy) };
+            within = within.saturating_sub(self.now().since(begun));
+            taken = self.offer(slot);
+        }
+        if taken != Err(IngestError::Busy) {
+            return taken;
+        }
         self.waiting.until(&mut self.producer, within, |producer| {
-            taken = producer.ingest(&slot);
+            taken = producer.ingest(slot);
             taken != Err(IngestError::Busy)
         });
         taken
@@ -266,6 +283,22 @@ impl TickProducer {
     /// The outcome of a tick, as of the last call that read acknowledgements.
     pub fn outcome(&self, ticket: u64) -> Outcome {
         self.producer.outcome(ticket)
+    }
+
+    /// As [`Producer::keep_refused`].
+    pub fn keep_refused(&mut self) {
+        self.producer.keep_refused();
+    }
+
+    /// As [`Producer::keeps_refused`].
+    pub fn keeps_refused(&self) -> bool {
+        self.producer.keeps_refused()
+    }
+
+    /// Removes and returns the tick that was refused first, with its reason, as of the last call
+    /// that read acknowledgements. There is none without [`Self::keep_refused`].
+    pub fn next_refused(&mut self) -> Option<Refused> {
+        self.producer.next_refused()
     }
 
     /// Waits for some time, in which ticks that were taken are sent.

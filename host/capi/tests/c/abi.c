@@ -110,7 +110,7 @@ static void test_polled_node(const char *directory) {
   zepto_tick tick = { .event_time_ns = 1, .kind = ZEPTO_KIND_TRADE, .price = 5, .size = 7 };
   zepto_producer_options memory = { .struct_size = sizeof memory,
                                     .durability = ZEPTO_DURABILITY_MEMORY,
-                                    .flags = ZEPTO_PRODUCER_TICKETS };
+                                    .flags = ZEPTO_PRODUCER_TICKETS | ZEPTO_PRODUCER_KEEP_REFUSED };
   zepto_status status;
   uint64_t work = 0, rounds = 0;
   uint32_t reason = 0;
@@ -149,6 +149,15 @@ static void test_polled_node(const char *directory) {
   }
   EXPECT(zepto_outcome(producer, account.acknowledged + 1, &reason) == ZEPTO_E_REFUSED);
   EXPECT(account.refused_by[reason] > 0 && zepto_refusal_text(reason).len > 0);
+  /* Each refused tick comes back, in order, with its ticket and its reason. */
+  for (uint64_t i = 1; i <= account.refused; i++) {
+    zepto_tick back;
+    uint32_t why = 0;
+    EXPECT(zepto_refused_next(producer, &back, &why) == ZEPTO_OK && why == reason);
+    tick.sequence = account.acknowledged + i;
+    EXPECT(memcmp(&back, &tick, sizeof tick) == 0);
+  }
+  EXPECT(zepto_refused_next(producer, &tick, NULL) == ZEPTO_E_NOT_FOUND);
   EXPECT(pthread_create(&other, NULL, poll_until_refused, polled) == 0);
   while (pthread_tryjoin_np(other, NULL) != 0) {
     status = zepto_node_poll(polled, NULL, NULL);
@@ -211,6 +220,7 @@ static void test_invalid_arguments(void) {
   options.abi_version = 2u << 16;
   GIVES(ZEPTO_E_VERSION, zepto_client_open(&options, &other, &error));
   options = options_of(&seed);
+  options.seeds = NULL;
   options.seeds_len = 0;
   GIVES(ZEPTO_E_INVALID, zepto_client_open(&options, &other, &error));
   options = options_of(&seed);
@@ -564,6 +574,70 @@ static void test_ingest_and_queries(void) {
   EXPECT(zepto_producer_free(producer) == ZEPTO_OK);
 }
 
+/* An id that another client was given works at once.  One that nobody was given comes back. */
+static void test_ids_of_other_clients(void) {
+  zepto_producer *producer = producer_of(ZEPTO_PRODUCER_KEEP_REFUSED), *issuer = NULL;
+  zepto_query query = { .struct_size = sizeof query, .symbol = str("abi:LISTED") };
+  zepto_account account = { .struct_size = sizeof account };
+  zepto_client *other = NULL;
+  zepto_ticks *page = NULL;
+  zepto_tick tick, back;
+  uint32_t symbol = 0, reason = 0;
+  GIVES(ZEPTO_OK, zepto_node_client(node, &other, &error));
+  GIVES(ZEPTO_OK, zepto_producer_open(other, NULL, &issuer, &error));
+  GIVES(ZEPTO_OK, zepto_symbol(issuer, str("abi:WAITED"), 10 * SECOND, &symbol, &error));
+  tick = tick_of(symbol, 0);
+  EXPECT(zepto_ingest_wait(producer, &tick, 10 * SECOND) == ZEPTO_OK);
+  EXPECT(zepto_flush(producer, 10 * SECOND, NULL) == ZEPTO_OK);
+  tick.symbol += 1000;
+  EXPECT(zepto_ingest_wait(producer, &tick, 10 * SECOND) == ZEPTO_E_NOT_FOUND);
+
+  GIVES(ZEPTO_OK, zepto_symbol(issuer, query.symbol, 10 * SECOND, &symbol, &error));
+  for (uint64_t i = 0; i < 1000; i++) {
+    const zepto_tick valid = tick_of(symbol, i), wrong = tick_of(symbol + 1 + (uint32_t)i, i);
+    EXPECT(zepto_ingest(producer, &valid) == ZEPTO_OK && zepto_ingest(producer, &wrong) == ZEPTO_OK);
+    EXPECT(zepto_poll(producer) == ZEPTO_OK);
+  }
+  EXPECT(zepto_flush(producer, 10 * SECOND, &account) == ZEPTO_OK);
+  EXPECT(account.acknowledged == 1001 && account.refused == 1000);
+  for (int i = 0; i < 1000; i++) {
+    EXPECT(zepto_refused_next(producer, &back, &reason) == ZEPTO_OK);
+    tick = tick_of(symbol + 1 + (uint32_t)back.user[0], back.user[0]);
+    EXPECT(memcmp(&back, &tick, sizeof tick) == 0);
+    EXPECT(contains(zepto_refusal_text(reason), "unknown symbol"));
+  }
+  GIVES(ZEPTO_OK, zepto_range(client, &query, NULL, &page, &error));
+  EXPECT(zepto_ticks_count(page) == 1000);
+  for (size_t i = 1; i < 1000; i++)
+    EXPECT(zepto_ticks_data(page)[i].sequence > zepto_ticks_data(page)[i - 1].sequence);
+  zepto_ticks_free(page);
+  EXPECT(zepto_refused_next(issuer, &back, NULL) == ZEPTO_E_UNSUPPORTED);
+  EXPECT(zepto_refused_next(producer, NULL, NULL) == ZEPTO_E_INVALID);
+  EXPECT(zepto_producer_free(producer) == ZEPTO_OK && zepto_producer_free(issuer) == ZEPTO_OK);
+  EXPECT(zepto_client_free(other) == ZEPTO_OK);
+}
+
+static void test_prices_and_texts(void) {
+  char text[ZEPTO_PRICE_TEXT_BYTES];
+  int64_t price = 0;
+  EXPECT(zepto_price_parse(str("-6800.25"), &price) == ZEPTO_OK && price == -6800250000000);
+  EXPECT(zepto_price_text(price, text, sizeof text) == 8 && strcmp(text, "-6800.25") == 0);
+  EXPECT(zepto_price_text(price, text, 8) == 0 && zepto_price_text(price, NULL, 99) == 0);
+  EXPECT(zepto_price_text(INT64_MIN, text, sizeof text) == sizeof text - 1);
+  EXPECT(zepto_price_parse(str(text), &price) == ZEPTO_OK && price == INT64_MIN);
+  EXPECT(zepto_price_parse(str("1.0000000001"), &price) == ZEPTO_E_INVALID);
+  EXPECT(zepto_price_parse(str(""), &price) == ZEPTO_E_INVALID);
+  EXPECT(zepto_price_parse(str("1"), NULL) == ZEPTO_E_INVALID);
+  EXPECT(zepto_price_parse(str("1e10"), &price) == ZEPTO_E_TOO_BIG);
+  EXPECT(zepto_price_of_double(987654321.123, &price) == ZEPTO_OK && price == 987654321123000000);
+  EXPECT(zepto_price_of_double(0.1 + 0.2, &price) == ZEPTO_OK && price == 300000000);
+  EXPECT(zepto_price_of_double(1e-300, &price) == ZEPTO_OK && price == 0);
+  EXPECT(zepto_price_of_double(1e300, &price) == ZEPTO_E_TOO_BIG);
+  EXPECT(zepto_price_of_double(strtod("nan", NULL), &price) == ZEPTO_E_INVALID);
+  EXPECT(contains(zepto_status_text(ZEPTO_E_BAD_STATE), "another thread"));
+  EXPECT(contains(zepto_status_text(-999), "unknown"));
+}
+
 static void test_members_and_routes(void) {
   zepto_members *members = NULL;
   zepto_member member = { .struct_size = sizeof member };
@@ -673,17 +747,21 @@ static void test_blocking_calls_in_callback(void) {
   EXPECT(zepto_watch_free(watch) == ZEPTO_OK && watched.drops == 1);
 }
 
-/* A subscription delivers each new tick of its symbol once and in order, and no other ticks. */
+/* A subscription delivers each new tick of its symbol once and in order, and no other ticks,
+ * always on the same thread. */
 
 static struct {
   pthread_mutex_t lock;
   uint64_t seen;
+  pthread_t thread;
   int drops;
 } received = { .lock = PTHREAD_MUTEX_INITIALIZER };
 
 static void take(void *user, const zepto_tick *ticks, size_t count) {
   EXPECT(user == &received && count > 0);
   pthread_mutex_lock(&received.lock);
+  if (received.seen == 0) received.thread = pthread_self();
+  EXPECT(pthread_equal(received.thread, pthread_self()));
   for (size_t i = 0; i < count; i++) EXPECT(ticks[i].user[0] == 1000 + received.seen++);
   pthread_mutex_unlock(&received.lock);
 }
@@ -888,6 +966,8 @@ int main(int argc, char **argv) {
     test_invalid_arguments();
     test_null_handles();
     test_ingest_and_queries();
+    test_ids_of_other_clients();
+    test_prices_and_texts();
     test_members_and_routes();
     test_producer_ownership();
     test_blocking_calls_in_callback();

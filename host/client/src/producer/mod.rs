@@ -17,6 +17,7 @@
 //! * *numbering cannot continue*, because an owner lost ticks that it had acknowledged from memory,
 //!   or a lane broke before it had settled numbers that would be used again: the partition
 //!   continues under a new producer id, from one. So no number ever means two ticks.
+//! * *a symbol id is newer than all that the producer knows*: see `unconfirmed`.
 //! * *the ticks are the rows of a feed*: see `feed`.
 //!
 //! One thread owns the producer. It never blocks and never reads a clock; the client adds
@@ -28,9 +29,11 @@ mod parked;
 mod refused;
 mod resend;
 mod tickets;
+mod unconfirmed;
 mod window;
 
 pub use account::Account;
+pub use refused::Refused;
 pub use tickets::Outcome;
 pub use window::Observer;
 
@@ -38,7 +41,7 @@ use arc_swap::{ArcSwap, Cache};
 use core::time::Duration;
 use feed::Feed;
 use parked::{Parked, Waiting};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use tickets::Tickets;
 use window::Window;
@@ -61,6 +64,14 @@ pub trait Lanes {
 
     /// Returns a lane that was opened, or the destination of one that could not be opened.
     fn poll(&mut self) -> Option<Result<Opened<Self::Transport>, Destination>>;
+
+    /// Asks the cluster how many symbol ids it has issued, because a tick has the id `wanted`.
+    fn count_symbols(&mut self, _wanted: u32) {}
+
+    /// Returns the answer to [`Lanes::count_symbols`], once.
+    fn poll_symbols(&mut self) -> Option<u32> {
+        None
+    }
 }
 
 /// Why a tick was not taken. The producer did not change.
@@ -73,7 +84,7 @@ pub enum IngestError {
     /// No running member owns the partition.
     #[error("the partition is offline")]
     Offline,
-    /// The symbol id was not requested with `symbols`.
+    /// The cluster has not issued the symbol id.
     #[error("unknown symbol id")]
     UnknownSymbol,
     /// Kind 255 is reserved for control records.
@@ -146,11 +157,15 @@ pub struct Producer<L: Lanes> {
     symbols: u32,
     /// Symbol ids below this may be ingested without further checks.
     fast_symbols: u32,
+    /// While the cluster is asked for its symbols: the last ticket before the question.
+    counted_for: Option<u64>,
     feed: Option<Feed>,
     now: Nanos,
     account: Account,
     observer: Option<Observer>,
     tickets: Option<Tickets>,
+    /// Refused ticks that the program has not fetched, if it wants them.
+    refused: Option<VecDeque<Refused>>,
 }
 
 impl<L: Lanes> Producer<L> {
@@ -172,11 +187,13 @@ impl<L: Lanes> Producer<L> {
             postponed: BTreeMap::new(),
             symbols: 0,
             fast_symbols: 0,
+            counted_for: None,
             feed: None,
             now: Nanos(0),
             account: Account::default(),
             observer: None,
             tickets: None,
+            refused: None,
         }
     }
 
@@ -298,6 +315,11 @@ impl<L: Lanes> Producer<L> {
         if let Some(pushed) = self.push(tick, partition) {
             return pushed;
         }
+        self.park(partition, tick.as_slot())
+    }
+
+    /// Takes a tick that cannot be sent yet.
+    fn park(&mut self, partition: PartitionId, slot: Slot) -> Result<(), IngestError> {
         if self.installed.destination(partition) == OFFLINE {
             return Err(IngestError::Offline);
         }
@@ -311,7 +333,7 @@ impl<L: Lanes> Producer<L> {
         if let Some(tickets) = &mut self.tickets {
             tickets.issue(ticket);
         }
-        let waiting = Waiting { slot: tick.as_slot(), ticket };
+        let waiting = Waiting { slot, ticket };
         self.parked.entry(partition).or_default().fresh.push_back(waiting);
         Ok(())
     }
@@ -327,6 +349,7 @@ impl<L: Lanes> Producer<L> {
         self.now = now;
         let mut work = self.install();
         work += self.take_lanes();
+        work += self.confirm_symbols();
         for index in 0..self.windows.len() {
             work += self.poll_lane(index);
         }

@@ -85,14 +85,19 @@ impl Parked {
         sent
     }
 
-    /// Numbers and sends new ticks, as far as the lane has room; returns how many.
+    /// Numbers and sends new ticks, as far as the lane has room and their ids are below `symbols`;
+    /// returns how many.
     pub fn send_fresh<T: Transport>(
         &mut self,
         window: &mut Window<T>,
         stream: &mut Stream,
+        symbols: u32,
     ) -> usize {
         let mut sent = 0;
         while let Some(tick) = self.fresh.front() {
+            if slot::series_of(&tick.slot).1 >= symbols {
+                break;
+            }
             let mut tick = *tick;
             tick.slot[0] = slot::producer_word(stream.producer, (stream.sequence + 1) as u32);
             if window.push_waiting(&tick).is_err() {

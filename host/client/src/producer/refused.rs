@@ -6,13 +6,52 @@ use super::{Lanes, NO_LANE, Producer};
 use core::time::Duration;
 use std::collections::BTreeMap;
 use zepto_core::defect::Defect;
-use zepto_core::slot;
-use zepto_core::{PartitionId, Refusal};
+use zepto_core::limits::TICKETS_KEPT;
+use zepto_core::{PartitionId, Refusal, Tick, slot, symbols};
 
 /// Time until a refused tick is sent again without a newer view: the owner may get its view late.
 const RETRY_AFTER: Duration = Duration::from_millis(1);
 
+/// A tick that is not stored.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Refused {
+    /// The tick as it was taken. Its `sequence` is its ticket if tickets are kept, and otherwise 0.
+    pub tick: Tick,
+    /// Why it was refused.
+    pub reason: Refusal,
+}
+
 impl<L: Lanes> Producer<L> {
+    /// Keeps refused ticks from now on, for [`Self::next_refused`]. While 1,048,576 of them wait to
+    /// be fetched, further ones are only counted.
+    pub fn keep_refused(&mut self) {
+        self.refused.get_or_insert_default();
+    }
+
+    /// Whether [`Self::keep_refused`] was called.
+    pub fn keeps_refused(&self) -> bool {
+        self.refused.is_some()
+    }
+
+    /// Removes and returns the tick that was refused first, as of the last poll.
+    pub fn next_refused(&mut self) -> Option<Refused> {
+        self.refused.as_mut()?.pop_front()
+    }
+
+    /// Notes that a tick is refused for good.
+    pub(super) fn refuse(&mut self, refused: &Waiting, reason: Refusal) {
+        *self.account.refused.entry(reason).or_default() += 1;
+        if let Some(tickets) = &mut self.tickets {
+            tickets.refuse(refused.ticket, reason);
+        }
+        if let Some(kept) = self.refused.as_mut().filter(|kept| kept.len() < TICKETS_KEPT) {
+            let tick = slot::tick_of(&refused.slot);
+            let sequence = if self.tickets.is_some() { refused.ticket } else { 0 };
+            let tick = Tick { sequence, symbol: symbols::for_programs(tick.symbol), ..tick };
+            kept.push_back(Refused { tick, reason });
+        }
+    }
+
     /// Reads the acknowledgements and refusals of one lane, and handles each tick.
     pub(super) fn poll_lane(&mut self, index: usize) -> u64 {
         let Some(mut window) = self.windows[index].take() else { return 0 };
@@ -65,10 +104,6 @@ impl<L: Lanes> Producer<L> {
             _ => reason,
         };
         parked.cause = Some(cause);
-        *self.account.refused.entry(cause).or_default() += 1;
-        if let Some(tickets) = &mut self.tickets {
-            tickets.refuse(tick.ticket, cause);
-        }
         // The ticks after it are refused as a gap. After that, its number can be used again.
         let number = self.streams[partition.0 as usize].number(&tick.slot);
         // An owner that does not know this producer expects the first number to be one.
@@ -78,6 +113,7 @@ impl<L: Lanes> Producer<L> {
         parked.new_id |= reason == Refusal::OutOfOrder && parked.rewind.is_none();
         parked.rewind = Some(parked.rewind.map_or(rewind, |earlier| earlier.min(rewind)));
         parked.until = Some((lane, window.head()));
+        self.refuse(&tick, cause);
         if let Some(feed) = &mut self.feed {
             feed.end(cause);
             self.update_fast_path();

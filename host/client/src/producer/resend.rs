@@ -71,7 +71,7 @@ impl<L: Lanes> Producer<L> {
         if parked.rewind.is_some() {
             parked.until = Some((lane, window.head()));
         } else if parked.sent.is_empty() {
-            sent += parked.send_fresh(window, &mut self.streams[slot]);
+            sent += parked.send_fresh(window, &mut self.streams[slot], self.symbols);
         }
         self.parked_count -= sent;
         parked.begun = if sent > 0 { Some(lane) } else { parked.begun };
@@ -93,13 +93,9 @@ impl<L: Lanes> Producer<L> {
             ticks.extend(parked.fresh.drain(..));
         }
         let (dropped, cause) = (ticks.len(), parked.cause.unwrap_or(Refusal::OutOfOrder));
-        if dropped > 0 {
-            *self.account.refused.entry(cause).or_default() += dropped as u64;
-            self.parked_count -= dropped;
-        }
-        if let Some(tickets) = &mut self.tickets {
-            ticks.iter().for_each(|tick| tickets.refuse(tick.ticket, cause));
-        }
+        self.parked_count -= dropped;
+        ticks.iter().for_each(|tick| self.refuse(tick, cause));
+        let Some(parked) = self.parked.get_mut(&partition) else { return dropped };
         if self.feed.is_some() {
             // The feed is over. The number of its refused row is never given to another one.
             (parked.rewind, parked.new_id, parked.cause) = (None, false, None);
