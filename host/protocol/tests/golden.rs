@@ -20,11 +20,16 @@ use zepto_protocol::message::{
     JournalCounters, JournalState, JournalStatus, LaneOffer, LanePurpose, LaneRequest,
     ListedPlugin, ModulePart, MoveReport, NamedMove, NamedPlan, NodeLoad, Operation, Outlook,
     PartialResult, PartitionCut, PartitionLoad, PluginList, PluginRequest, PluginStatus, Query,
-    QueryKind, Request, Response, RestoreReport, Retention, SenderReport, SeriesQuery,
-    SnapshotAnswer, SnapshotList, SnapshotReport, SnapshotRequest, StoredSnapshot, SubQuery,
-    SymbolLoad, Waiting, decode, encode,
+    QueryKind, ReadAnswer, ReadRequest, Request, Response, RestoreReport, Retention, SenderReport,
+    SeriesQuery, SnapshotAnswer, SnapshotList, SnapshotReport, SnapshotRequest, StoredSnapshot,
+    SubQuery, SubscribeRequest, SymbolLoad, Waiting, decode, encode,
 };
-use zepto_store::query::{KindSet, TimeRange};
+use zepto_store::query::{KindSet, Position, Summary, TimeRange};
+use zepto_store::reading::{
+    Block, BlockSeries, ColumnSet, Count, Cursor, End, Page, Part, Question, Step, StepError,
+    Wanted,
+};
+use zepto_store::subscription::{Interest, Place, Terms};
 
 const NODE: NodeId = NodeId(300);
 const INCARNATION: Incarnation = Incarnation(1_797_559_474_164);
@@ -481,6 +486,72 @@ fn of_plugins() -> (Vec<Request>, Vec<Response>) {
     (requests.chain(deploys.map(Request::Deploy)).collect(), responses)
 }
 
+fn of_scans() -> (Vec<Request>, Vec<Response>) {
+    let (times, kinds) = (TimeRange { from_ns: 300, to_ns: 301 }, KindSet::TRADES);
+    let end = End { partition: PARTITION, life: Epoch(302), sequence: 303 };
+    let within = Some((Position { time_ns: 304, sequence: 305 }, 306));
+    let cursor = Some(Cursor { series: (2, 307), within });
+    let step = |wanted| {
+        let question = Question { table: Some(2), times, kinds, wanted };
+        let parts = vec![Part { end, symbols: Some(vec![308]) }];
+        ReadRequest::Step(Step { question, index: 309, parts, cursor, rows_max: 310 })
+    };
+    let interest = Interest { table: 2, kinds, from_ns: 300, symbols_from: Some(301) };
+    let (life, past_end, symbols) = (end.life, Some(304), vec![305]);
+    let places = vec![Place { partition: PARTITION, life, next: 303, past_end, symbols }];
+    let (node, incarnation, terms) = (NodeId(1), Incarnation(2), Terms { interest, places });
+    let subscribe = SubscribeRequest {
+        node,
+        incarnation,
+        shard: 3,
+        slots: 64,
+        nonce: 5,
+        is_shared: true,
+        terms,
+    };
+    let wanted = [Wanted::Ticks(ColumnSet::PRICE), Wanted::Last, Wanted::Summaries, Wanted::Count];
+    let requests = wanted.map(step).into_iter().chain([
+        ReadRequest::Ends([PARTITION].into_iter().collect()),
+        ReadRequest::Subscribe(subscribe),
+        ReadRequest::Find(vec!["A".into()]),
+        ReadRequest::List { prefix: "A".into(), from: 300, issued: Some(301) },
+    ]);
+    let block = Block {
+        series: vec![BlockSeries { symbol: 300, name: "A".into(), rows: 1 }],
+        table: 2,
+        sequences: vec![1],
+        event_times_ns: vec![2],
+        kinds: vec![3],
+        prices: vec![-4],
+        sizes: vec![5],
+        flags: vec![6],
+        receive_times_ns: vec![7],
+        user: [vec![8], Vec::new()],
+    };
+    let summaries = vec![(2, 300, "A".into(), Summary::default())];
+    let counts = [(2, Count { symbols: 300, ticks: 301 })].into();
+    let errors = [
+        StepError::Moved(PARTITION),
+        StepError::BeganAgain(PARTITION),
+        StepError::Deleted,
+        StepError::Overtaken,
+        StepError::WrongUnit("u".into()),
+    ];
+    let answers = errors.map(|error| ReadAnswer::Step(Err(error))).into_iter().chain([
+        ReadAnswer::Step(Ok(Box::new(Page { block, summaries, counts, done: 302, cursor }))),
+        ReadAnswer::Ends { index: 300, ends: vec![end] },
+        ReadAnswer::Subscribe,
+        ReadAnswer::Find(vec![Some(300), None]),
+        ReadAnswer::Names(vec![Some("A".into()), None]),
+        ReadAnswer::List { symbols: vec![(300, "A".into())], next: 301, issued: 302 },
+    ]);
+    let forwarded = Request::ReadAt(node, ReadRequest::Names(vec![300]));
+    (
+        requests.map(Request::Read).chain([forwarded]).collect(),
+        answers.map(Response::Read).collect(),
+    )
+}
+
 /// The examples, in the order of `golden.txt`.
 fn examples() -> Vec<(Vec<Request>, Vec<Response>)> {
     let emptied = Emptied { at_ms: 300, node: "a".into(), partitions: 301, ticks: Some(302) };
@@ -503,7 +574,7 @@ fn examples() -> Vec<(Vec<Request>, Vec<Response>)> {
     [(requests(), responses())]
         .into_iter()
         .chain(later)
-        .chain([of_returns(), of_journals(), of_plugins()])
+        .chain([of_returns(), of_journals(), of_plugins(), of_scans()])
         .collect()
 }
 
@@ -543,7 +614,7 @@ fn requests_keep_their_access() {
     assert_eq!(
         group(Access::Read),
         "Balance DeployReport Emptied FeedPositions Gaps Jobs Journal Leader Loads Outlook Ping \
-         Placement PlacementNews Plugins Query Retention SnapshotList Status Version"
+         Placement PlacementNews Plugins Query Read ReadAt Retention SnapshotList Status Version"
     );
     assert_eq!(
         group(Access::Write),

@@ -92,7 +92,7 @@ pub fn read<'a>(
         let Some(assignment) = placement.assignment(partition) else { return Err(moved) };
         let mut deletions = placement.deletions.after(step.index);
         if assignment.base_epoch > life {
-            Err(StepError::BeganAnew(partition))
+            Err(StepError::BeganAgain(partition))
         } else if assignment.base_epoch < life || assignment.owner() != Some(me) {
             Err(moved)
         } else if deletions.any(|(_, deletion)| deletes_from(deletion, &step.question, part)) {

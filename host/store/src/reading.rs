@@ -139,7 +139,7 @@ pub enum StepError {
     Moved(PartitionId),
     /// The ticks of the cut are gone.
     #[error("partition {0} has lost ticks since the scan began; read again")]
-    BeganAnew(PartitionId),
+    BeganAgain(PartitionId),
     /// The rest would lack ticks that the beginning has.
     #[error("ticks were deleted since the scan began; read again")]
     Deleted,

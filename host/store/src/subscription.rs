@@ -93,7 +93,7 @@ pub enum Note {
         /// The sequence of the last of them.
         sequence: u64,
     },
-    /// The partition has begun anew, with this base epoch. Its ticks follow from the first one on.
+    /// The partition has begun again, with this base epoch. Its ticks follow from the first one on.
     Began(Epoch),
     /// All ticks below this sequence were sent, which is at least [`Place::past_end`].
     Passed(u64),

@@ -7,7 +7,7 @@ use crate::{Client, ClientError, Refusal};
 use core::time::Duration;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep_until, timeout_at};
 use zepto_core::lock::Lock;
 use zepto_core::topology::Member;
 use zepto_core::view::View;
@@ -103,15 +103,18 @@ impl Owners {
     /// Pauses after a number of failures, at most until the view changes, and takes the new one.
     pub async fn pause(&mut self, failures: u32, until: Instant) {
         let until = until.min(Instant::now() + PAUSES.pause(failures, random()));
-        let (mut index, known) = (self.client.inner.index.subscribe(), self.view.index());
-        drop(timeout_at(until, index.wait_for(|index| *index > known)).await);
-        match self.client.given {
-            None => self.view = self.client.view(),
-            Some(_) => match Self::fetch(&self.client).await {
-                Ok(view) if view.index() > known => self.view = view,
-                Ok(_) => {}
-                Err(error) => tracing::debug!(%error, "a scan goes on with its view"),
-            },
+        let known = self.view.index();
+        if self.client.given.is_none() {
+            let mut index = self.client.inner.index.subscribe();
+            drop(timeout_at(until, index.wait_for(|index| *index > known)).await);
+            self.view = self.client.view();
+            return;
+        }
+        sleep_until(until).await;
+        match Self::fetch(&self.client).await {
+            Ok(view) if view.index() > known => self.view = view,
+            Ok(_) => {}
+            Err(error) => tracing::debug!(%error, "a scan goes on with its view"),
         }
     }
 

@@ -37,7 +37,7 @@ pub enum GapReason {
     /// Retention has dropped them. They may have been of other kinds or times than the subscriber
     /// wants.
     Dropped,
-    /// The partition has begun anew, because its copies were lost or stopped together. What it has
+    /// The partition has begun again, because its copies were lost or stopped together. What it has
     /// now is delivered from its first tick on, so ticks that it has got back come a second time.
     Lost,
 }
@@ -46,7 +46,7 @@ impl fmt::Display for GapReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Dropped => "retention has dropped ticks before they were delivered",
-            Self::Lost => "the partition has begun anew; ticks may be lost, or come a second time",
+            Self::Lost => "the partition has begun again; ticks may be lost, or come a second time",
         })
     }
 }

@@ -66,7 +66,6 @@ pub struct Subscriber {
     waiter: Option<Waiter>,
     /// Set once the program has the descriptor: a poll without an event then prepares for a sleep.
     is_handed_out: Cell<bool>,
-    is_parked: bool,
     ticks: Vec<Tick>,
     ticks_max: usize,
     prefix: Option<Prefix>,
@@ -90,7 +89,6 @@ impl Subscriber {
             env: Real::new(),
             waiter: None,
             is_handed_out: Cell::new(false),
-            is_parked: false,
             ticks: Vec::new(),
             ticks_max,
             prefix,
@@ -175,14 +173,9 @@ impl Subscriber {
     /// Looks once more after the shards know that they must wake this subscriber.
     fn take_or_park(&mut self) -> Option<Event> {
         report(self.poller.wait(Duration::ZERO).map(drop));
-        self.set_parked(true);
-        self.take()
-    }
-
-    fn set_parked(&mut self, is_parked: bool) {
-        if core::mem::replace(&mut self.is_parked, is_parked) || is_parked {
-            self.receiver.set_parked(is_parked);
-        }
+        self.receiver.set_parked(true);
+        // More may follow, and the wakeup for it is gone.
+        self.take().inspect(|_| self.poller.wake())
     }
 
     fn take(&mut self) -> Option<Event> {
@@ -249,7 +242,7 @@ impl Agent for Call<'_> {
     }
 
     fn set_parked(&mut self, is_parked: bool) {
-        self.subscriber.set_parked(is_parked);
+        self.subscriber.receiver.set_parked(is_parked);
     }
 
     fn sleep_max(&self, now: Nanos) -> Duration {

@@ -66,6 +66,7 @@ pub struct Receiver<L: Lanes> {
     /// Why a partition has no owner that runs.
     offline: Option<String>,
     is_interrupted: bool,
+    is_parked: bool,
     /// The route that last had ticks.
     turn: Option<Destination>,
 }
@@ -102,6 +103,7 @@ impl<L: Lanes> Receiver<L> {
             followed,
             offline,
             is_interrupted: false,
+            is_parked: false,
             turn,
         }
     }
@@ -135,7 +137,10 @@ impl<L: Lanes> Receiver<L> {
         while let Some((number, opened)) = self.lanes.poll() {
             if let Some(route) = self.routes.values_mut().find(|route| route.number == number) {
                 match opened {
-                    Ok(lane) => (route.lane, route.failure) = (Some(lane), None),
+                    Ok(mut lane) => {
+                        lane.set_parked(self.is_parked);
+                        (route.lane, route.failure) = (Some(lane), None);
+                    }
                     Err(why) => route.end(why),
                 }
             }
@@ -153,6 +158,7 @@ impl<L: Lanes> Receiver<L> {
 
     /// Shows the shards whether the receiver sleeps.
     pub fn set_parked(&mut self, is_parked: bool) {
+        self.is_parked = is_parked;
         let lanes = self.routes.values_mut().filter_map(|route| route.lane.as_mut());
         lanes.for_each(|lane| lane.set_parked(is_parked));
     }

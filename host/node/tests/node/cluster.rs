@@ -22,10 +22,20 @@ pub fn config(name: &str, dir: &tempfile::TempDir, seeds: Vec<String>) -> Config
 }
 
 pub async fn cluster(size: usize, dir: &tempfile::TempDir) -> Vec<Node> {
+    cluster_with(size, dir, |_| {}).await
+}
+
+pub async fn cluster_with(
+    size: usize,
+    dir: &tempfile::TempDir,
+    change: fn(&mut Config),
+) -> Vec<Node> {
     let mut nodes: Vec<Node> = Vec::new();
     for name in ["a", "b", "c"].into_iter().take(size) {
         let seeds = nodes.first().map(|node| node.address().to_string()).into_iter().collect();
-        nodes.push(Node::start(config(name, dir, seeds)).await.expect("starts"));
+        let mut config = config(name, dir, seeds);
+        change(&mut config);
+        nodes.push(Node::start(config).await.expect("starts"));
     }
     nodes
 }

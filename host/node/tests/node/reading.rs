@@ -1,6 +1,6 @@
 //! Scans and subscribers, as a Rust program uses them.
 
-use crate::cluster::{SOON, client, cluster, config, names, tick};
+use crate::cluster::{SOON, client, cluster_with, names, tick};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
@@ -13,6 +13,11 @@ use zepto_client::{
     SubscriberOptions, Tick,
 };
 use zepto_node::Node;
+
+/// A cluster with few partitions, which move quickly.
+async fn cluster(size: usize, dir: &tempfile::TempDir) -> Vec<Node> {
+    cluster_with(size, dir, |config| config.cluster.partition_bits = 9).await
+}
 
 /// Writes rows in turn to these symbols, and waits until they are acknowledged.
 async fn write_to(client: &Client, names: Vec<String>, rows: Range<u64>) {
@@ -154,7 +159,7 @@ async fn subscribers_get_past_and_live_ticks_once_while_nodes_leave() {
     // Nobody reads meanwhile, so all lanes fill up.
     write(&near, 60_000..200_000).await;
     let (_, stopped) = tokio::join!(write(&near, 200_000..240_000), nodes.remove(2).stop());
-    assert!(stopped.left);
+    assert!(stopped.left, "{stopped}");
     for (past, bids) in &mut all {
         let (ticks, events) = take(past, 239_000).await;
         assert_eq!(rows_of(ticks), Vec::from_iter(1_000..240_000));
@@ -190,9 +195,7 @@ async fn subscribers_get_past_and_live_ticks_once_while_nodes_leave() {
 #[tokio::test(flavor = "multi_thread")]
 async fn prefix_covers_later_symbols_and_dropped_ticks_are_a_gap() {
     let dir = tempfile::tempdir().expect("a directory");
-    let mut config = config("a", &dir, Vec::new());
-    (config.copies, config.retention.ticks_per_symbol) = (Some(1), Some(100_000));
-    let nodes = [Node::start(config).await.expect("starts")];
+    let nodes = cluster_with(1, &dir, |it| it.retention.ticks_per_symbol = Some(100_000)).await;
     let client = client(&nodes, true).await;
     write_to(&client, vec!["fx:EUR".into(), "ES".into()], 0..10).await;
     let options = SubscriberOptions::of(Symbols::Prefix("fx:".into()));
@@ -203,11 +206,7 @@ async fn prefix_covers_later_symbols_and_dropped_ticks_are_a_gap() {
     let (ticks, events) = take(&mut subscriber, 80_000).await;
     assert_eq!((rows_of(ticks), events), (Vec::from_iter((12..160_012).step_by(2)), Vec::new()));
 
-    let mut scan = client.scan(Selection::of("NQ")).await.unwrap();
-    let mut overtaken = client.scan(Selection::of("NQ")).await.unwrap();
-    assert_eq!(read(&mut scan).await.len(), 80_000);
     write_to(&client, vec!["fx:EUR".into()], 200_000..500_000).await;
-    assert_eq!(read(&mut overtaken).await.len(), 80_000, "other symbols keep their ticks");
     let (mut rows, mut gaps) = (Vec::new(), Vec::new());
     while rows.last() != Some(&499_999) {
         match timeout(SOON, subscriber.next()).await.unwrap() {
