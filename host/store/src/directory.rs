@@ -22,7 +22,11 @@ pub(crate) struct Directory {
 
 /// Segments in order. Filled places come first, and at least one place is filled.
 #[derive(Debug)]
-struct Group(Box<[OnceLock<Arc<Segment>>]>);
+pub(crate) struct Group {
+    places: Box<[OnceLock<Arc<Segment>>]>,
+    /// Set by the first reader that needs them after a later group has begun.
+    time_bounds: OnceLock<(u64, u64)>,
+}
 
 /// Places in a series' first group. Each further group has twice as many, up to the limit.
 const FIRST_GROUP_SEGMENTS: usize = 4;
@@ -33,14 +37,14 @@ impl Directory {
     pub(crate) fn push(&self, segment: Arc<Segment>) -> Option<Self> {
         let mut segment = segment;
         if let Some(group) = self.groups.last()
-            && let Some(place) = group.0.get(group.filled().len())
+            && let Some(place) = group.places.get(group.filled().len())
         {
             match place.set(segment) {
                 Ok(()) => return None,
                 Err(refused) => segment = refused,
             }
         }
-        let places = self.groups.last().map_or(FIRST_GROUP_SEGMENTS, |last| 2 * last.0.len());
+        let places = self.groups.last().map_or(FIRST_GROUP_SEGMENTS, |last| 2 * last.places.len());
         let mut groups = Vec::with_capacity(self.groups.len() + 1);
         groups.extend(self.groups.iter().cloned());
         groups.push(Arc::new(Group::new([segment], places.min(GROUP_SEGMENTS_MAX))));
@@ -57,7 +61,7 @@ impl Directory {
                 groups.push(group.clone());
             } else if left < filled.len() {
                 let kept = filled[left..].iter().filter_map(OnceLock::get).cloned();
-                groups.push(Arc::new(Group::new(kept, group.0.len())));
+                groups.push(Arc::new(Group::new(kept, group.places.len())));
                 left = 0;
             } else {
                 left -= filled.len();
@@ -79,14 +83,14 @@ impl Directory {
         groups.iter().flat_map(|group| group.segments()).skip_while(is_older)
     }
 
-    /// The segments that may have event times from `from_ns` to `last_ns`, oldest first. If the
-    /// series is `ordered`, bisection skips the others.
+    /// The groups that may have event times from `from_ns` to `last_ns`, oldest first, each with a
+    /// time that none of its rows is before. If the series is `ordered`, bisection skips the others.
     pub(crate) fn overlapping(
         &self,
         from_ns: u64,
         last_ns: u64,
         ordered: bool,
-    ) -> impl DoubleEndedIterator<Item = &Arc<Segment>> {
+    ) -> impl DoubleEndedIterator<Item = (&Group, u64)> {
         let mut groups = &self.groups[..];
         if ordered {
             let ends = |group: &Arc<Group>| {
@@ -98,9 +102,10 @@ impl Directory {
             };
             groups = &groups[..groups.partition_point(begins)];
         }
-        groups.iter().flat_map(|group| group.segments()).filter(move |segment| {
-            let (min, max) = segment.time_bounds();
-            min <= last_ns && from_ns <= max
+        groups.iter().filter_map(move |group| {
+            let is_last = self.groups.last().is_some_and(|last| Arc::ptr_eq(last, group));
+            let (min, max) = if ordered || is_last { (0, u64::MAX) } else { group.time_bounds() };
+            (min <= last_ns && from_ns <= max).then_some((&**group, min))
         })
     }
 }
@@ -109,11 +114,31 @@ impl Group {
     fn new(segments: impl IntoIterator<Item = Arc<Segment>>, places: usize) -> Self {
         let mut slots: Vec<_> = segments.into_iter().map(OnceLock::from).collect();
         slots.resize_with(places.max(slots.len()), OnceLock::new);
-        Self(slots.into_boxed_slice())
+        Self { places: slots.into_boxed_slice(), time_bounds: OnceLock::new() }
+    }
+
+    /// The segments that may have event times from `from_ns` to `last_ns`, oldest first.
+    pub(crate) fn overlapping(
+        &self,
+        from_ns: u64,
+        last_ns: u64,
+    ) -> impl DoubleEndedIterator<Item = &Arc<Segment>> {
+        self.segments().filter(move |segment| {
+            let (min, max) = segment.time_bounds();
+            min <= last_ns && from_ns <= max
+        })
+    }
+
+    /// Earliest and latest event time of a group whose segments get no more rows.
+    fn time_bounds(&self) -> (u64, u64) {
+        *self.time_bounds.get_or_init(|| {
+            let all = self.segments().map(|segment| segment.time_bounds());
+            all.fold((u64::MAX, 0), |(min, max), (first, last)| (min.min(first), max.max(last)))
+        })
     }
 
     fn filled(&self) -> &[OnceLock<Arc<Segment>>] {
-        &self.0[..self.0.partition_point(|place| place.get().is_some())]
+        &self.places[..self.places.partition_point(|place| place.get().is_some())]
     }
 
     fn segments(&self) -> impl DoubleEndedIterator<Item = &Arc<Segment>> {

@@ -48,16 +48,15 @@ pub(crate) fn in_order(
         }
         give(Piece::Rows(rows))
     };
-    let segments = view.segments(window.after.time_ns, last_ns).filter(|rows| rows.len() > 0);
     if view.ordered {
-        for rows in segments {
+        for rows in view.segments(window.after.time_ns, last_ns) {
             let inside = window.of_ordered(rows);
             if !inside.is_empty() {
                 give_rows(rows.slice(inside.start, inside.end))?;
             }
         }
     } else {
-        merge(segments.collect(), window, give_rows)?;
+        merge(view, window, give_rows)?;
     }
     staged.into_iter().rev().try_for_each(|tick| give(Piece::Staged(tick)))
 }
@@ -93,22 +92,35 @@ impl Window {
 }
 
 /// Merges segments. The heap has each one under a position that none of its remaining rows is
-/// before.
+/// before. Their groups join it only when their time has come.
 fn merge<'a>(
-    segments: Vec<Rows<'a>>,
+    view: &'a ReadView,
     window: Window,
     mut give: impl FnMut(Rows<'a>) -> ControlFlow<()>,
 ) -> ControlFlow<()> {
-    let bound = |rows: &Rows<'_>| Position {
-        time_ns: rows.segment.time_bounds().0,
-        sequence: rows.segment.first_sequence,
-    };
-    let mut heap: BinaryHeap<_> = segments.iter().map(bound).zip(0..).map(Reverse).collect();
-    let mut sorted: Vec<Option<Vec<Range<usize>>>> = vec![None; segments.len()];
-    while let Some(Reverse((_, index))) = heap.pop() {
-        let rows: Rows<'a> = segments[index];
-        let stretches = sorted[index].get_or_insert_with(|| window.stretches(rows));
-        let limit = heap.peek().map(|Reverse((position, _))| *position);
+    let mut groups: Vec<_> = view.groups(window.after.time_ns, window.last_ns).collect();
+    groups.sort_by_key(|(_, first_ns)| *first_ns);
+    let mut groups = groups.into_iter().peekable();
+    let mut segments: Vec<(Rows<'a>, Option<Vec<Range<usize>>>)> = Vec::new();
+    let mut heap = BinaryHeap::<Reverse<(Position, usize)>>::new();
+    let top = |heap: &BinaryHeap<Reverse<(Position, usize)>>| heap.peek().map(|top| top.0.0);
+    loop {
+        let is_due =
+            |first_ns: u64, top: Option<Position>| top.is_none_or(|it| first_ns <= it.time_ns);
+        while let Some((group, _)) = groups.next_if(|(_, first_ns)| is_due(*first_ns, top(&heap))) {
+            for rows in group {
+                let (time_ns, sequence) =
+                    (rows.segment.time_bounds().0, rows.segment.first_sequence);
+                heap.push(Reverse((Position { time_ns, sequence }, segments.len())));
+                segments.push((rows, None));
+            }
+        }
+        let Some(Reverse((_, index))) = heap.pop() else { return ControlFlow::Continue(()) };
+        let (rows, sorted) = &mut segments[index];
+        let stretches = sorted.get_or_insert_with(|| window.stretches(*rows));
+        let next_group =
+            groups.peek().map(|(_, time_ns)| Position { time_ns: *time_ns, sequence: 0 });
+        let limit = top(&heap).into_iter().chain(next_group).min();
         while let Some(stretch) = stretches.last_mut() {
             let these = rows.slice(stretch.start, stretch.end);
             let due = these.count_while(|position| limit.is_none_or(|limit| position <= limit));
@@ -126,5 +138,4 @@ fn merge<'a>(
             *stretches = Vec::new();
         }
     }
-    ControlFlow::Continue(())
 }

@@ -162,14 +162,24 @@ impl ReadView {
         from_ns: u64,
         last_ns: u64,
     ) -> impl DoubleEndedIterator<Item = Rows<'_>> {
-        self.directory.iter().flat_map(move |directory| {
-            directory
-                .overlapping(from_ns, last_ns, self.ordered)
-                .map(|segment| segment.rows(self.below, self.ordered))
+        self.groups(from_ns, last_ns).flat_map(|(segments, _)| segments)
+    }
+
+    /// The same in groups, each with a time that none of its rows is before.
+    pub(crate) fn groups(
+        &self,
+        from_ns: u64,
+        last_ns: u64,
+    ) -> impl DoubleEndedIterator<Item = (impl DoubleEndedIterator<Item = Rows<'_>>, u64)> {
+        let all = self.directory.iter();
+        let groups = all.flat_map(move |all| all.overlapping(from_ns, last_ns, self.ordered));
+        groups.map(move |(group, first_ns)| {
+            let segments = group.overlapping(from_ns, last_ns);
+            (segments.map(|segment| segment.rows(self.below, self.ordered)), first_ns)
         })
     }
 
-    /// The same from the first segment that has this sequence or a higher one.
+    /// The rows in columns from the first segment that has this sequence or a higher one.
     pub(crate) fn segments_since(&self, from: u64) -> impl Iterator<Item = Rows<'_>> {
         let segments = self.directory.iter().flat_map(move |directory| directory.since(from));
         segments.map(|segment| segment.rows(self.below, self.ordered))
