@@ -12,19 +12,10 @@ use jiff::tz::{AmbiguousOffset, TimeZone};
 use jiff::{SignedDuration, Timestamp};
 use zepto_abi::Kind;
 use zepto_core::limits::TABLES_MAX;
+use zepto_feed::KIND_NAMES;
 use zepto_store::query::KindSet;
 
 use zepto_core::time_unit;
-
-/// The kinds that have a name.
-const KINDS: [(&str, u8); 6] = [
-    ("trade", Kind::TRADE),
-    ("bid", Kind::BID),
-    ("ask", Kind::ASK),
-    ("fill", Kind::FILL),
-    ("clear", Kind::CLEAR),
-    ("other", Kind::OTHER),
-];
 
 /// The table of the symbols.
 #[derive(Args, Clone, Copy, Debug)]
@@ -167,7 +158,7 @@ pub fn parse_kinds(text: &str) -> Result<KindSet, String> {
     }
     let mut set: Option<KindSet> = None;
     for name in text.split(',').map(str::trim) {
-        let named = KINDS.iter().find(|(known, _)| *known == name).map(|(_, kind)| *kind);
+        let named = KIND_NAMES.iter().position(|known| *known == name).map(|kind| kind as u8);
         let kind = named.or_else(|| name.parse().ok().filter(|kind| *kind != Kind::CONTROL));
         let kind = kind.ok_or_else(|| {
             format!(
@@ -189,10 +180,7 @@ pub fn parse_kind(text: &str) -> Result<u8, String> {
 
 /// A kind's name, or its number.
 pub fn show_kind(kind: u8) -> String {
-    match KINDS.iter().find(|(_, known)| *known == kind) {
-        Some((name, _)) => (*name).to_owned(),
-        None => kind.to_string(),
-    }
+    KIND_NAMES.get(usize::from(kind)).map_or_else(|| kind.to_string(), |name| (*name).to_owned())
 }
 
 #[cfg(test)]

@@ -58,6 +58,7 @@ impl InputArgs {
             round: self.round,
             vendor: self.vendor,
             clock: self.clock.unwrap_or_default(),
+            keeps_first_word: false,
         }
     }
 }

@@ -289,6 +289,12 @@ pub enum Fault {
     /// The size is below zero.
     #[error("size is negative")]
     SizeNegative,
+    /// The flags of an exported tick are malformed.
+    #[error("flags are not a whole number from 0 to 255")]
+    Flags,
+    /// A user word of an exported tick is malformed.
+    #[error("a user word is not a whole number of 64 bits; a spreadsheet may have rounded it")]
+    UserWord,
     /// The file ends within the record.
     #[error("the file ends within the record")]
     RecordTruncated,

@@ -138,7 +138,7 @@ impl<F: Format> Feed for FileFeed<F> {
 pub struct Account {
     pub(super) file: String,
     on_bad_row: OnBadRow,
-    names: Names,
+    pub(super) names: Names,
     skipped: Skipped,
     pub(super) notes: Notes,
 }

@@ -39,6 +39,9 @@ use csv::CsvFeed;
 use dbn::DbnFeed;
 use source::Source;
 
+/// The names of the kinds that have one, by their number.
+pub const KIND_NAMES: [&str; 6] = ["other", "trade", "bid", "ask", "fill", "clear"];
+
 /// Opens a file; the path `-` is standard input. The first bytes determine format and compression,
 /// not the name.
 ///
@@ -115,12 +118,15 @@ pub struct Row {
     pub flags: u8,
     /// A word of the source, or zero. See [`dbn`] for DBN files.
     pub word: u64,
+    /// The first user word of a tick that was exported; see [`Options::keeps_first_word`].
+    pub first_word: Option<u64>,
 }
 
 impl Row {
     /// A checksum that stays the same in later versions. The cluster keeps it.
     fn checksum(&self, names: &[String]) -> u64 {
-        let Self { event_time_ns, receive_time_ns, symbol, kind, price, size, flags, word } = *self;
+        let Self { event_time_ns, receive_time_ns, symbol, kind, price, size, flags, word, .. } =
+            *self;
         let name = names.get(symbol as usize).map_or("", String::as_str);
         let numbers = [event_time_ns, receive_time_ns, price as u64, size, word];
         let bytes = numbers.iter().flat_map(|number| number.to_le_bytes());

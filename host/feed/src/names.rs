@@ -32,12 +32,20 @@ pub(super) struct Names {
     hasher: FixedState,
     /// The largest number of names.
     max: u32,
+    /// Whether a name may have quotation marks.
+    pub(super) allows_quotes: bool,
 }
 
 impl Names {
     pub(super) fn new() -> Self {
         let hasher = FixedState::with_seed(SEED);
-        Self { list: Vec::new(), index: HashTable::new(), hasher, max: SYMBOLS_MAX }
+        Self {
+            list: Vec::new(),
+            index: HashTable::new(),
+            hasher,
+            max: SYMBOLS_MAX,
+            allows_quotes: false,
+        }
     }
 
     pub(super) fn as_slice(&self) -> &[String] {
@@ -57,7 +65,7 @@ impl Names {
 
     #[cold]
     fn add(&mut self, hash: u64, name: &[u8]) -> Result<u32, NameError> {
-        let name = vet(name).map_err(NameError::Fault)?;
+        let name = vet(name, self.allows_quotes).map_err(NameError::Fault)?;
         let index = u32::try_from(self.list.len()).unwrap_or(u32::MAX);
         if index >= self.max {
             return Err(NameError::TooMany);
@@ -70,16 +78,16 @@ impl Names {
     }
 }
 
-/// Checks a name by the rules of the cluster. It must have no quotation marks either: otherwise
-/// `"ABC"` and `ABC` would be two symbols.
-fn vet(name: &[u8]) -> Result<&str, Fault> {
+/// Checks a name by the rules of the cluster. Except in an export, it must have no quotation marks
+/// either: otherwise `"ABC"` and `ABC` would be two symbols.
+fn vet(name: &[u8], allows_quotes: bool) -> Result<&str, Fault> {
     // Check the length first: long bytes are hardly a name.
     if name.len() > SYMBOL_NAME_BYTES_MAX {
         return Err(Fault::SymbolTooLong);
     }
     let name = std::str::from_utf8(name).map_err(|_| Fault::SymbolNotUtf8)?;
     match Symbols::check(name) {
-        Ok(()) if name.contains('"') => Err(Fault::SymbolCharacter),
+        Ok(()) if !allows_quotes && name.contains('"') => Err(Fault::SymbolCharacter),
         Ok(()) => Ok(name),
         Err(SymbolError::Length(_)) => Err(Fault::SymbolEmpty),
         Err(_) => Err(Fault::SymbolCharacter),

@@ -26,6 +26,8 @@ pub struct Options {
     pub vendor: Option<Vendor>,
     /// The time that becomes the event time of a tick.
     pub clock: Clock,
+    /// Rows of an export have their first user word, which otherwise becomes the row number.
+    pub keeps_first_word: bool,
 }
 
 impl Options {

@@ -193,6 +193,7 @@ fn actions_of_orders_become_kinds() {
             size: 3_000_000_000,
             flags: 0x80,
             word: u64::from(action) << 56 | u64::from(side) << 48 | tail,
+            first_word: None,
         });
         let bytes = [plain(schema), records.concat()].concat();
         assert_eq!(rows(&bytes), expected, "schema {schema}");

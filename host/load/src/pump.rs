@@ -219,7 +219,7 @@ impl Pump<'_> {
             flags: row.flags,
             price: row.price,
             size: row.size,
-            user: [self.sending.row(), row.word],
+            user: [row.first_word.unwrap_or(self.sending.row()), row.word],
             ..Tick::default()
         };
         self.sending.take(&tick)

@@ -5,9 +5,9 @@
 
 use std::io::{self, Read};
 
-use zepto_feed::csv::HEADER;
+use zepto_feed::csv::{HEADER, exported};
 use zepto_feed::decimal::Units;
-use zepto_feed::{Feed, FeedError, OnBadRow, Options, Row};
+use zepto_feed::{Feed, FeedError, KIND_NAMES, OnBadRow, Options, Row};
 use zepto_store::query::NO_PRICE;
 
 use crate::Target;
@@ -19,7 +19,6 @@ pub const TARGET: Target =
 /// Rows after which reading stops, because a compressed feed can be endless.
 const ROWS_ENOUGH: usize = 1 << 16;
 const BATCH_ROWS: usize = 100;
-const KINDS: [&str; 6] = ["other", "trade", "bid", "ask", "fill", "clear"];
 
 /// Returns its bytes in pieces.
 pub(crate) struct Pieces {
@@ -124,7 +123,8 @@ fn lines(body: &[u8]) -> u64 {
 fn to_csv(drained: &Drained) -> Vec<u8> {
     let mut text = format!("{HEADER}\n");
     for row in &drained.rows {
-        let (symbol, kind) = (&drained.names[row.symbol as usize], KINDS[usize::from(row.kind)]);
+        let (symbol, kind) =
+            (&drained.names[row.symbol as usize], KIND_NAMES[usize::from(row.kind)]);
         let price = match row.flags & NO_PRICE {
             0 => Units(row.price.into()).to_string(),
             _ => String::new(),
@@ -148,7 +148,12 @@ fn seeds() -> Vec<Vec<u8>> {
     );
     let file = format!("{HEADER}\n{rows}");
     let long = dated(&format!("@1,{},bid,{:01000},1\n", "S".repeat(65), 1));
-    [(0, rows), (0, malformed), (0, &long), (1, &file), (1, "\u{feff}ts_ns,symbol")]
+    let export = format!(
+        "{}\n\"'=a\"\"\",2024-08-09T00:00:00.000000001Z,200,-1.5,2,128,,18446744073709551615,1,7\n\
+         A,1970-01-01T00:00:00.000000000Z,bid,,0,1,2554-07-21T23:34:33.709551615Z,0,0,8\n",
+        exported::HEADER
+    );
+    [(0, rows), (1, &export), (0, malformed), (0, &long), (1, &file), (1, "\u{feff}ts_ns,symbol")]
         .map(|(choice, text)| [&[choice, 6][..], text.as_bytes()].concat())
         .to_vec()
 }

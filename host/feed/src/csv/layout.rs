@@ -5,6 +5,7 @@
 
 use zepto_abi::Kind;
 
+use super::exported;
 use super::records::Record;
 use crate::options::{Clock, Column, Options, Role, Unit, Vendor};
 
@@ -156,6 +157,8 @@ pub(super) struct Layout {
     /// The first line, if it is a header.
     pub(super) header: Option<Vec<u8>>,
     pub(super) vendor: Option<Vendor>,
+    /// Whether the columns are those of [`exported::HEADER`].
+    pub(super) is_export: bool,
     /// The name of each used column, or its number, for people.
     pub(super) found: Vec<(Role, String)>,
 }
@@ -247,6 +250,7 @@ impl Layout {
             scale,
             header: has_header.then(|| first.text().to_vec()),
             vendor,
+            is_export: first.iter().eq(exported::HEADER.split(',').map(str::as_bytes)),
             found: columns.found,
         })
     }

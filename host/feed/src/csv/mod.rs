@@ -17,6 +17,7 @@ use layout::Layout;
 use records::{Next, Records};
 use rows::Rows;
 
+pub mod exported;
 mod layout;
 mod native;
 mod records;
@@ -76,7 +77,8 @@ impl CsvFeed {
         if layout.header.is_none() {
             records.put_back();
         }
-        let account = Account::new(file, options.on_bad_row);
+        let mut account = Account::new(file, options.on_bad_row);
+        account.names.allows_quotes = layout.is_export;
         let is_native = separator == b',' && layout.is_native();
         let rows = Rows::new(account, layout, separator, options)?;
         Ok(Self::new(source, Csv { records, rows, is_native }))

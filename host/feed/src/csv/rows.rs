@@ -4,28 +4,18 @@ use zepto_abi::Kind;
 
 use super::layout::{Kinds, Layout, Scale};
 use super::records::Record;
-use super::times;
 use super::{BYTE_ORDER_MARK, SEPARATORS};
-use crate::Row;
+use super::{exported, times};
 use crate::decimal::{self, DecimalFault};
 use crate::error::{Fault, FeedError, Place};
 use crate::file::{Account, Fact};
 use crate::options::{Options, Unit};
 use crate::quotes::{Level, Quotes};
+use crate::{KIND_NAMES, Row};
 use zepto_store::query::NO_PRICE;
 
-/// The kinds by name. The last names are types of orders, which exports of trades have.
-const KINDS: [(&[u8], u8); 9] = [
-    (b"trade", Kind::TRADE),
-    (b"bid", Kind::BID),
-    (b"ask", Kind::ASK),
-    (b"fill", Kind::FILL),
-    (b"clear", Kind::CLEAR),
-    (b"other", Kind::OTHER),
-    (b"match", Kind::TRADE),
-    (b"limit", Kind::TRADE),
-    (b"market", Kind::TRADE),
-];
+/// Other names of a trade: types of orders, which exports of trades have.
+const TRADES: [&str; 3] = ["match", "limit", "market"];
 /// Databento's undefined price and size as whole numbers.
 const UNDEFINED: &[u8] = b"9223372036854775807";
 const UNDEFINED_SIZE: &[u8] = b"4294967295";
@@ -48,6 +38,7 @@ pub(super) struct Rows {
     /// The index of the symbol of all rows.
     symbol: u32,
     round: bool,
+    keeps_first_word: bool,
     /// Without commas between fields, the first decimal mark decides for the file.
     mark: Option<u8>,
     scale: Scale,
@@ -75,7 +66,18 @@ impl Rows {
             None => 0,
         };
         let (round, quotes, scale) = (options.round, Quotes::new(), layout.scale);
-        Ok(Self { account, layout, separator, symbol, round, mark: None, scale, quotes })
+        let keeps_first_word = options.keeps_first_word;
+        Ok(Self {
+            account,
+            layout,
+            separator,
+            symbol,
+            round,
+            keeps_first_word,
+            mark: None,
+            scale,
+            quotes,
+        })
     }
 
     #[inline]
@@ -95,9 +97,13 @@ impl Rows {
             Ok(read) => read,
             Err(bad) => return self.refuse(record, bad),
         };
-        let symbol = match self.layout.symbol {
+        let name = self.layout.symbol.map(|column| match self.layout.is_export {
+            true => exported::symbol(record.field(column)),
+            false => record.field(column),
+        });
+        let symbol = match name {
             None => self.symbol,
-            Some(column) => match self.account.intern(place, record.field(column))? {
+            Some(name) => match self.account.intern(place, name)? {
                 Some(symbol) => symbol,
                 None => return Ok(()),
             },
@@ -163,6 +169,9 @@ impl Rows {
         if self.layout.quote.is_some() && price.is_empty() && size.is_empty() {
             return Ok((row, None));
         }
+        if self.layout.is_export {
+            return self.read_exported(record, row, [price, size]);
+        }
         let Some((kind, word)) = self.kind(record)? else { return Ok((row, None)) };
         if kind == Kind::CLEAR && matches!(price, b"" | UNDEFINED) {
             let size = if matches!(size, b"" | UNDEFINED_SIZE) { 0 } else { self.size(size)? };
@@ -170,6 +179,35 @@ impl Rows {
         }
         let (price, size) = (self.price(price)?, self.size(size)?);
         Ok((row, Some(Event { kind, price, size, flags: 0, word })))
+    }
+
+    /// The rest of a record of an export, which has all fields of a tick.
+    #[inline(never)]
+    fn read_exported<'a>(
+        &mut self,
+        record: &Record<'a>,
+        row: Row,
+        [price, size]: [&'a [u8]; 2],
+    ) -> Result<(Row, Option<Event>), Bad<'a>> {
+        let kind = match self.layout.kind {
+            Kinds::Column(column) => {
+                let field = record.field(column);
+                let number = || whole(field).filter(|kind| *kind != Kind::CONTROL);
+                kind_of(field).or_else(number).ok_or(Bad { fault: Fault::KindUnknown, field })?
+            }
+            _ => self.kind(record)?.map_or(Kind::OTHER, |(kind, _)| kind),
+        };
+        let field = record.field(exported::FLAGS);
+        let flags: u8 = whole(field).ok_or(Bad { fault: Fault::Flags, field })?;
+        let [first_word, word] = exported::USER.map(|column| {
+            let field = record.field(column);
+            whole(field).ok_or(Bad { fault: Fault::UserWord, field })
+        });
+        let size = self.size(size)?;
+        let is_missing = price.is_empty() && size == 0 && flags & NO_PRICE != 0;
+        let price = if is_missing { 0 } else { self.price(price)? };
+        let first_word = Some(first_word?).filter(|_| self.keeps_first_word);
+        Ok((Row { first_word, ..row }, Some(Event { kind, price, size, flags, word: word? })))
     }
 
     /// The best bid and ask of a record; `None` if it has only an event.
@@ -336,7 +374,11 @@ impl Rows {
     pub(super) fn facts(&self) -> Vec<Fact> {
         let name = SEPARATORS.iter().find(|(separator, _)| *separator == self.separator);
         let separator = name.map_or("another character", |(_, name)| *name);
-        let vendor = self.layout.vendor.map_or_else(String::new, |vendor| format!(" of {vendor}"));
+        let vendor = match self.layout.vendor {
+            Some(vendor) => format!(" of {vendor}"),
+            None if self.layout.is_export => " of an export, with flags and user words".to_owned(),
+            None => String::new(),
+        };
         let mut facts = vec![("format", format!("CSV{vendor}, separated by {separator}"))];
         let columns = self.layout.found.iter().map(|(role, name)| format!("{role} = {name}"));
         facts.push(("columns", columns.collect::<Vec<_>>().join(", ")));
@@ -359,6 +401,11 @@ impl Rows {
         facts.push(("kinds", kind.to_owned()));
         facts
     }
+}
+
+/// A whole number, if it fits the type.
+fn whole<T: TryFrom<u64>>(text: &[u8]) -> Option<T> {
+    decimal::parse_whole(text).ok()?.try_into().ok()
 }
 
 /// The time of receipt; zero if the field is empty.
@@ -389,8 +436,9 @@ fn kind_of(text: &[u8]) -> Option<u8> {
         b"ask" => Some(Kind::ASK),
         b"trade" => Some(Kind::TRADE),
         _ => {
-            let known = KINDS.iter().find(|(name, _)| text.eq_ignore_ascii_case(name));
-            known.map(|(_, kind)| *kind)
+            let is_it = |name: &&str| text.eq_ignore_ascii_case(name.as_bytes());
+            let named = KIND_NAMES.iter().position(is_it).map(|kind| kind as u8);
+            named.or_else(|| TRADES.iter().any(is_it).then_some(Kind::TRADE))
         }
     }
 }

@@ -1,0 +1,38 @@
+//! The CSV that `zepto-host export` writes: its header, and how a symbol is spelled in it.
+//!
+//! A spreadsheet runs a cell that begins like a formula, so such a name gets an apostrophe before
+//! it. So does a name with apostrophes before such a beginning, which makes the spelling
+//! reversible. Only a file with exactly this header is read that way.
+
+use std::borrow::Cow;
+
+/// The header of an export.
+pub const HEADER: &str = "symbol,time,kind,price,size,flags,received,user_0,user_1,sequence";
+/// The column with the flags.
+pub(super) const FLAGS: usize = 5;
+/// The columns with the user words.
+pub(super) const USER: [usize; 2] = [7, 8];
+
+/// What begins a formula, also in the wide forms of East Asian scripts.
+const FORMULA: [&str; 8] = ["=", "+", "-", "@", "\u{ff1d}", "\u{ff0b}", "\u{ff0d}", "\u{ff20}"];
+
+fn needs_apostrophe(name: &[u8]) -> bool {
+    let rest = &name[name.iter().take_while(|byte| **byte == b'\'').count()..];
+    FORMULA.iter().any(|start| rest.starts_with(start.as_bytes()))
+}
+
+/// The field for the name of a symbol. Some spreadsheets begin a new cell at a semicolon, unless it
+/// is between quotation marks.
+pub fn field(name: &str) -> Cow<'_, str> {
+    let apostrophe = if needs_apostrophe(name.as_bytes()) { "'" } else { "" };
+    match name.contains(['"', ';', ',']) {
+        true => format!("\"{apostrophe}{}\"", name.replace('"', "\"\"")).into(),
+        false if apostrophe.is_empty() => name.into(),
+        false => format!("{apostrophe}{name}").into(),
+    }
+}
+
+/// The name in a field whose quotation marks are removed.
+pub(super) fn symbol(field: &[u8]) -> &[u8] {
+    field.strip_prefix(b"'").filter(|name| needs_apostrophe(name)).unwrap_or(field)
+}
