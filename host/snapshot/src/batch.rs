@@ -3,7 +3,7 @@
 use crate::SnapshotError;
 use crate::column::Column;
 use crate::file::ParquetFile;
-use crate::names;
+use crate::runs;
 use crate::schema::GROUP_ROWS;
 use parquet::data_type::ByteArray;
 use parquet::errors::Result;
@@ -123,20 +123,24 @@ impl Batch {
     fn write(&self, file: &mut ParquetFile, is_long: bool, give_way: &dyn Fn()) -> Result<()> {
         let symbols = file.writer.schema_descr().column(0);
         let mut group = file.writer.next_row_group()?;
-        names::write(&mut group, symbols, self.symbols.iter().map(|(name, rows)| (name, *rows)))?;
-        Column::next(&mut group, give_way)?.int32(&self.tables)?;
-        Column::next(&mut group, give_way)?.int64(&self.times, |time| time)?;
-        Column::next(&mut group, give_way)?.int32(&self.kinds)?;
+        let names = self.symbols.iter().map(|(name, rows)| (name.data(), *rows));
+        runs::names(&mut group, symbols, names)?;
+        let mut next = |fill: &dyn Fn(&mut Column<'_>) -> Result<()>| {
+            Column::write(&mut group, give_way, fill)
+        };
+        next(&|column| column.int32(&self.tables))?;
+        next(&|column| column.int64(&self.times, None, |time| time))?;
+        next(&|column| column.int32(&self.kinds))?;
         if is_long {
-            Column::next(&mut group, give_way)?.long_decimal(&self.prices)?;
-            Column::next(&mut group, give_way)?.long_decimal(&self.sizes)?;
+            next(&|column| column.long_decimal(&self.prices, None))?;
+            next(&|column| column.long_decimal(&self.sizes, None))?;
         } else {
-            Column::next(&mut group, give_way)?.int64(&self.prices, |price| price)?;
-            Column::next(&mut group, give_way)?.int64(&self.sizes, u64::cast_signed)?;
+            next(&|column| column.int64(&self.prices, None, |price| price))?;
+            next(&|column| column.int64(&self.sizes, None, u64::cast_signed))?;
         }
-        Column::next(&mut group, give_way)?.int32(&self.flags)?;
+        next(&|column| column.int32(&self.flags))?;
         for words in [&self.received, &self.user[0], &self.user[1]] {
-            Column::next(&mut group, give_way)?.optional(words)?;
+            next(&|column| column.optional(words))?;
         }
         group.close()?;
         Ok(())

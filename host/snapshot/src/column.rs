@@ -3,85 +3,109 @@
 //! A chunk stays in the cache, and takes some microseconds. After each chunk, the writer can give
 //! way to other threads.
 
-use crate::file::Summed;
 use crate::schema::LONG_BYTES;
 use bytes::Bytes;
-use parquet::column::writer::ColumnWriterImpl;
 use parquet::data_type::{ByteArray, DataType, FixedLenByteArrayType, Int32Type, Int64Type};
 use parquet::errors::{ParquetError, Result};
 use parquet::file::writer::{SerializedColumnWriter, SerializedRowGroupWriter};
+use std::io::Write;
 
 /// Values of a chunk.
 const CHUNK: usize = 1024;
 
-/// A column of a row group that has no values yet.
-pub(crate) struct Column<'a> {
+/// A column of a row group. Each call appends values.
+pub struct Column<'a> {
     writer: SerializedColumnWriter<'a>,
     give_way: &'a dyn Fn(),
 }
 
 impl<'a> Column<'a> {
-    /// The next column of a row group.
-    pub(crate) fn next(
-        group: &'a mut SerializedRowGroupWriter<'_, Summed>,
+    /// Writes the next column of a row group with the values that `fill` appends.
+    pub fn write<W: Write + Send>(
+        group: &'a mut SerializedRowGroupWriter<'_, W>,
         give_way: &'a dyn Fn(),
-    ) -> Result<Self> {
+        fill: impl FnOnce(&mut Self) -> Result<()>,
+    ) -> Result<()> {
         let missing = || ParquetError::General("the schema has too few columns".into());
-        Ok(Self { writer: group.next_column()?.ok_or_else(missing)?, give_way })
+        let mut column = Self { writer: group.next_column()?.ok_or_else(missing)?, give_way };
+        fill(&mut column)?;
+        column.writer.close()
     }
 
-    /// Writes small numbers.
-    pub(crate) fn int32<T: Copy + Into<i32>>(self, values: &[T]) -> Result<()> {
-        self.in_chunks::<_, Int32Type>(values, |writer, chunk, cells| {
+    /// Appends small numbers.
+    pub fn int32<T: Copy + Into<i32>>(&mut self, values: &[T]) -> Result<()> {
+        self.in_chunks::<_, Int32Type>(values, None, |chunk, cells| {
             cells.extend(chunk.iter().map(|value| (*value).into()));
-            writer.write_batch(cells, None, None)
         })
     }
 
-    /// Writes times, or decimals with up to 18 digits.
-    pub(crate) fn int64<T: Copy>(self, values: &[T], convert: impl Fn(T) -> i64) -> Result<()> {
-        self.in_chunks::<_, Int64Type>(values, |writer, chunk, cells| {
+    /// Appends times, or decimals with up to 18 digits. A column that may lack values needs
+    /// `levels`: for each row 1 if it has the next of the values, otherwise 0.
+    pub fn int64<T: Copy>(
+        &mut self,
+        values: &[T],
+        levels: Option<&[i16]>,
+        convert: impl Fn(T) -> i64,
+    ) -> Result<()> {
+        self.in_chunks::<_, Int64Type>(values, levels, |chunk, cells| {
             cells.extend(chunk.iter().map(|value| convert(*value)));
-            writer.write_batch(cells, None, None)
         })
     }
 
-    /// Writes decimals with up to 20 digits.
-    pub(crate) fn long_decimal<T: Copy + Into<i128>>(self, values: &[T]) -> Result<()> {
-        self.in_chunks::<_, FixedLenByteArrayType>(values, |writer, chunk, cells| {
+    /// Appends decimals with up to 20 digits; `levels` are as for [`Column::int64`].
+    pub fn long_decimal<T: Copy + Into<i128>>(
+        &mut self,
+        values: &[T],
+        levels: Option<&[i16]>,
+    ) -> Result<()> {
+        self.in_chunks::<_, FixedLenByteArrayType>(values, levels, |chunk, cells| {
             let mut bytes = Vec::with_capacity(chunk.len() * LONG_BYTES);
             for value in chunk {
                 bytes.extend_from_slice(&(*value).into().to_be_bytes()[16 - LONG_BYTES..]);
             }
             let mut bytes = Bytes::from(bytes);
             cells.resize_with(chunk.len(), || ByteArray::from(bytes.split_to(LONG_BYTES)).into());
-            writer.write_batch(cells, None, None)
         })
     }
 
-    /// Writes words. A zero is a missing value.
-    pub(crate) fn optional(self, values: &[u64]) -> Result<()> {
-        let mut levels = Vec::with_capacity(CHUNK);
-        self.in_chunks::<_, Int64Type>(values, |writer, chunk, cells| {
+    /// Appends words. A zero is a missing value.
+    pub fn optional(&mut self, values: &[u64]) -> Result<()> {
+        let (mut levels, mut cells) = (Vec::with_capacity(CHUNK), Vec::with_capacity(CHUNK));
+        for chunk in values.chunks(CHUNK) {
             levels.clear();
             levels.extend(chunk.iter().map(|value| i16::from(*value != 0)));
+            cells.clear();
             cells.extend(chunk.iter().filter(|value| **value != 0).map(|value| *value as i64));
-            writer.write_batch(cells, Some(&levels), None)
-        })
+            self.put::<Int64Type>(&cells, Some(&levels))?;
+        }
+        Ok(())
     }
 
-    /// Calls `write` with each chunk and an empty buffer, and closes the column.
+    /// Calls `convert` with each chunk and an empty buffer, and writes the buffer.
     fn in_chunks<T, D: DataType>(
-        mut self,
-        values: &[T],
-        mut write: impl FnMut(&mut ColumnWriterImpl<'a, D>, &[T], &mut Vec<D::T>) -> Result<usize>,
+        &mut self,
+        mut values: &[T],
+        levels: Option<&[i16]>,
+        convert: impl Fn(&[T], &mut Vec<D::T>),
     ) -> Result<()> {
         let mut cells = Vec::with_capacity(CHUNK);
-        for chunk in values.chunks(CHUNK) {
+        let rows = levels.map_or(values.len(), <[i16]>::len);
+        for from in (0..rows).step_by(CHUNK) {
+            let to = rows.min(from + CHUNK);
+            let levels = levels.map(|levels| &levels[from..to]);
+            let count = levels.map_or(to - from, |levels| levels.iter().sum::<i16>() as usize);
+            let chunk;
+            (chunk, values) = values.split_at(count);
             cells.clear();
-            write(self.writer.typed::<D>(), chunk, &mut cells)?;
-            (self.give_way)();
+            convert(chunk, &mut cells);
+            self.put::<D>(&cells, levels)?;
         }
-        self.writer.close()
+        Ok(())
+    }
+
+    fn put<D: DataType>(&mut self, cells: &[D::T], levels: Option<&[i16]>) -> Result<()> {
+        self.writer.typed::<D>().write_batch(cells, levels, None)?;
+        (self.give_way)();
+        Ok(())
     }
 }

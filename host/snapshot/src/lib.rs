@@ -11,6 +11,7 @@
 //! * [`manifest`] describes all parts, and [`choice`] chooses those that a reader needs.
 //! * [`read`] reads ticks, and [`verify`] compares files, ticks and totals.
 //! * [`directory`] has the names, and makes a snapshot visible or removes it.
+//! * [`schema`], [`column`](mod@column) and [`runs`] lay out and write columns, also for exports.
 //!
 //! Architecture invariant: the crate knows files and ticks, no node and no network. It reads
 //! nothing from a file before it has compared its size and checksum with the manifest.
@@ -18,15 +19,15 @@
 
 mod batch;
 pub mod choice;
-mod column;
+pub mod column;
 pub mod directory;
 mod disk;
 mod error;
 mod file;
 pub mod manifest;
-mod names;
 pub mod read;
-mod schema;
+pub mod runs;
+pub mod schema;
 pub mod totals;
 pub mod verify;
 pub mod write;

@@ -14,7 +14,7 @@ use parquet::schema::types::{ColumnPath, Type};
 use std::sync::Arc;
 
 /// Rows of a row group: what DuckDB reads at a time.
-pub(crate) const GROUP_ROWS: usize = 122_880;
+pub const GROUP_ROWS: usize = 122_880;
 /// Bytes of a long decimal.
 pub(crate) const LONG_BYTES: usize = 9;
 /// Bytes of a sum.
@@ -36,6 +36,20 @@ pub(crate) fn hint() -> KeyValue {
 
 /// The columns of ticks, in order.
 pub(crate) fn ticks(is_long: bool) -> Result<Arc<Type>, ParquetError> {
+    columns(is_long, ["required", "optional"], "")
+}
+
+/// The columns of an export: those of a snapshot, and the sequence. A missing price is null, and a
+/// user word never is.
+pub fn exported(is_long: bool) -> Result<Arc<Type>, ParquetError> {
+    columns(is_long, ["optional", "required"], "required int64 sequence (INTEGER(64,false));")
+}
+
+fn columns(
+    is_long: bool,
+    [prices, words]: [&str; 2],
+    more: &str,
+) -> Result<Arc<Type>, ParquetError> {
     let (price, size) = match is_long {
         false => ("int64 price (DECIMAL(18,9))", "int64 size (DECIMAL(18,9))"),
         true => (
@@ -49,12 +63,13 @@ pub(crate) fn ticks(is_long: bool) -> Result<Arc<Type>, ParquetError> {
             required int32 table_id (INTEGER(16,false));
             required int64 time (TIMESTAMP(NANOS,true));
             required int32 kind (INTEGER(8,false));
-            required {price};
+            {prices} {price};
             required {size};
             required int32 flags (INTEGER(8,false));
             optional int64 received (TIMESTAMP(NANOS,true));
-            optional int64 user_0 (INTEGER(64,false));
-            optional int64 user_1 (INTEGER(64,false));
+            {words} int64 user_0 (INTEGER(64,false));
+            {words} int64 user_1 (INTEGER(64,false));
+            {more}
         }}"
     );
     parse_message_type(&message).map(Arc::new)
@@ -77,7 +92,7 @@ pub(crate) fn totals() -> Result<Arc<Type>, ParquetError> {
 }
 
 /// How the columns are stored.
-pub(crate) fn properties() -> Result<Arc<WriterProperties>, ParquetError> {
+pub fn properties() -> Result<Arc<WriterProperties>, ParquetError> {
     let mut properties = WriterProperties::builder()
         .set_created_by("zepto".to_owned())
         .set_compression(Compression::ZSTD(ZstdLevel::try_new(1)?))
@@ -85,7 +100,7 @@ pub(crate) fn properties() -> Result<Arc<WriterProperties>, ParquetError> {
         .set_offset_index_disabled(true);
     // A dictionary takes longer to write, and saves next to nothing where values grow in small
     // steps or hardly change.
-    for name in ["table_id", "time", "kind", "flags", "received", "user_0", "user_1"] {
+    for name in ["table_id", "time", "kind", "flags", "received", "user_0", "user_1", "sequence"] {
         let column = ColumnPath::from(name);
         properties = properties
             .set_column_dictionary_enabled(column.clone(), false)

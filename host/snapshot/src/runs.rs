@@ -1,4 +1,4 @@
-//! The column with the names of symbols.
+//! Columns whose values come in runs: the names of symbols, and constants.
 //!
 //! Ticks are sorted by symbol, so names come in runs. This module writes the length of each run.
 //! The column writer of `parquet` would hash and compare the name of each tick, which takes a
@@ -6,7 +6,7 @@
 
 use bytes::Bytes;
 use core::cmp::{max, min};
-use parquet::basic::{Compression, Encoding};
+use parquet::basic::{Compression, Encoding, Type};
 use parquet::column::page::{CompressedPage, Page, PageWriter};
 use parquet::column::writer::ColumnCloseResult;
 use parquet::data_type::ByteArray;
@@ -17,62 +17,66 @@ use parquet::file::writer::{SerializedPageWriter, SerializedRowGroupWriter, Trac
 use parquet::schema::types::ColumnDescPtr;
 use std::io::Write;
 
-/// Names in the order of the rows, as the dictionary of a row group has them.
-#[derive(Default)]
-struct Names<'a> {
-    distinct: Vec<&'a ByteArray>,
-    /// Number of rows with each of these names.
-    rows: Vec<usize>,
-}
-
-impl<'a> Names<'a> {
-    fn new(runs: impl Iterator<Item = (&'a ByteArray, usize)>) -> Self {
-        let mut names = Self::default();
-        for (name, rows) in runs {
-            match names.rows.last_mut() {
-                // Tables of the same symbol follow each other.
-                Some(last) if names.distinct.last() == Some(&name) => *last += rows,
-                _ => {
-                    names.distinct.push(name);
-                    names.rows.push(rows);
-                }
+/// Writes the next column of a row group: names, and how many rows have each.
+pub fn names<'a, W: Write + Send>(
+    group: &mut SerializedRowGroupWriter<'_, W>,
+    column: ColumnDescPtr,
+    runs: impl Iterator<Item = (&'a [u8], usize)>,
+) -> Result<()> {
+    let (mut names, mut rows) = (Vec::new(), Vec::new());
+    for (name, more) in runs {
+        match rows.last_mut() {
+            // Tables of the same symbol follow each other.
+            Some(last) if names.last() == Some(&name) => *last += more,
+            _ => {
+                names.push(name);
+                rows.push(more);
             }
         }
-        names
     }
-
-    /// The names, each after its length.
-    fn dictionary(&self) -> Page {
-        let mut bytes = Vec::new();
-        for name in &self.distinct {
-            bytes.extend_from_slice(&(name.len() as u32).to_le_bytes());
-            bytes.extend_from_slice(name.data());
-        }
-        Page::DictionaryPage {
-            buf: bytes.into(),
-            num_values: self.distinct.len() as u32,
-            encoding: Encoding::PLAIN,
-            is_sorted: false,
-        }
+    let mut values = Vec::new();
+    for name in &names {
+        values.extend_from_slice(&(name.len() as u32).to_le_bytes());
+        values.extend_from_slice(name);
     }
+    let extreme = |choose: fn(_, _) -> _| {
+        names.iter().copied().reduce(choose).map(|name| ByteArray::from(name.to_vec()))
+    };
+    let statistics = Statistics::byte_array(extreme(min), extreme(max), None, Some(0), false);
+    append(group, column, (values, &rows), statistics)
+}
 
-    /// The bits of an index, then for each run its length and its index in the dictionary.
-    fn indexes(&self) -> Page {
-        let bits = max(self.distinct.len().saturating_sub(1), 1).ilog2() + 1;
-        let mut bytes = vec![bits as u8];
-        for (index, rows) in self.rows.iter().enumerate() {
-            // The lowest bit of the length is zero for a run.
-            put_varint(&mut bytes, rows << 1);
-            bytes.extend_from_slice(&index.to_le_bytes()[..bits.div_ceil(8) as usize]);
-        }
-        Page::DataPage {
-            buf: bytes.into(),
-            num_values: self.rows.iter().sum::<usize>() as u32,
-            encoding: Encoding::RLE_DICTIONARY,
-            def_level_encoding: Encoding::RLE,
-            rep_level_encoding: Encoding::RLE,
-            statistics: None,
-        }
+/// Writes the next column of a row group: a required integer that is the same in all rows.
+pub fn constant<W: Write + Send>(
+    group: &mut SerializedRowGroupWriter<'_, W>,
+    column: ColumnDescPtr,
+    value: u16,
+    rows: usize,
+) -> Result<()> {
+    let (short, long) = (Some(value.into()), Some(value.into()));
+    let (bytes, statistics) = match column.physical_type() {
+        Type::INT32 => (4, Statistics::int32(short, short, None, Some(0), false)),
+        _ => (8, Statistics::int64(long, long, None, Some(0), false)),
+    };
+    append(group, column, (u64::from(value).to_le_bytes()[..bytes].to_vec(), &[rows]), statistics)
+}
+
+/// The bits of an index, then for each run its length and its index in the dictionary.
+fn indexes(runs: &[usize]) -> Page {
+    let bits = max(runs.len().saturating_sub(1), 1).ilog2() + 1;
+    let mut bytes = vec![bits as u8];
+    for (index, rows) in runs.iter().enumerate() {
+        // The lowest bit of the length is zero for a run.
+        put_varint(&mut bytes, rows << 1);
+        bytes.extend_from_slice(&index.to_le_bytes()[..bits.div_ceil(8) as usize]);
+    }
+    Page::DataPage {
+        buf: bytes.into(),
+        num_values: runs.iter().sum::<usize>() as u32,
+        encoding: Encoding::RLE_DICTIONARY,
+        def_level_encoding: Encoding::RLE,
+        rep_level_encoding: Encoding::RLE,
+        statistics: None,
     }
 }
 
@@ -85,28 +89,28 @@ fn put_varint(bytes: &mut Vec<u8>, mut value: usize) {
     bytes.push(value as u8);
 }
 
-/// Writes the next column of a row group: names, and how many rows have each.
-pub(crate) fn write<'a, W: Write + Send>(
+/// Appends a column: the value of each run in plain encoding, and its number of rows.
+fn append<W: Write + Send>(
     group: &mut SerializedRowGroupWriter<'_, W>,
     column: ColumnDescPtr,
-    runs: impl Iterator<Item = (&'a ByteArray, usize)>,
+    (values, runs): (Vec<u8>, &[usize]),
+    statistics: Statistics,
 ) -> Result<()> {
-    let names = Names::new(runs);
     let mut sink = TrackedWrite::new(Vec::new());
     let mut pages = SerializedPageWriter::new(&mut sink);
     let mut put = |page: Page| {
         let length = page.buffer().len();
         pages.write_page(CompressedPage::new(page, length))
     };
-    let dictionary = put(names.dictionary())?;
-    let indexes = put(names.indexes())?;
+    let dictionary = put(Page::DictionaryPage {
+        buf: values.into(),
+        num_values: runs.len() as u32,
+        encoding: Encoding::PLAIN,
+        is_sorted: false,
+    })?;
+    let indexes = put(indexes(runs))?;
     let chunk = Bytes::from(sink.into_inner()?);
     let (length, rows) = (chunk.len() as i64, u64::from(indexes.num_values));
-    let extreme = |choose: fn(_, _) -> _| {
-        let found = names.distinct.iter().map(|name| name.data()).reduce(choose);
-        found.map(|name| ByteArray::from(name.to_vec()))
-    };
-    let statistics = Statistics::byte_array(extreme(min), extreme(max), None, Some(0), false);
     let metadata = ColumnChunkMetaData::builder(column)
         .set_compression(Compression::UNCOMPRESSED)
         .set_encodings(vec![Encoding::PLAIN, Encoding::RLE, Encoding::RLE_DICTIONARY])
@@ -145,7 +149,7 @@ mod tests {
             SerializedFileWriter::new(Vec::new(), schema.into(), properties).expect("a writer");
         let column = file.schema_descr().column(0);
         let mut group = file.next_row_group().unwrap();
-        write(&mut group, column, runs.iter().map(|(name, rows)| (name, *rows))).unwrap();
+        names(&mut group, column, runs.iter().map(|(name, rows)| (name.data(), *rows))).unwrap();
         group.close().unwrap();
         let file = SerializedFileReader::new(Bytes::from(file.into_inner().unwrap())).unwrap();
         let group = file.get_row_group(0).unwrap();
