@@ -4,11 +4,14 @@ use std::net::TcpListener;
 use zepto_tests::harness::process::zepto_host;
 use zepto_tests::harness::{Host, LONG, Process, SOON, Watchdog, data, run};
 
-const COMMANDS: [&str; 16] = [
+const COMMANDS: [&str; 19] = [
     "run",
     "demo",
     "feed",
     "query",
+    "symbols",
+    "export",
+    "watch",
     "delete",
     "status",
     "rebalance",
@@ -131,6 +134,8 @@ fn unreachable_node_has_own_exit_code() {
     let file = made.file.to_string_lossy();
     run(["status", "--at", &gone], SOON).code(3).reports(&[&gone]);
     run(["query", "summary", "--at", &gone], SOON).code(3).reports(&[&gone]);
+    run(["symbols", "--at", &gone], SOON).code(3).reports(&[&gone]);
+    run(["export", "--at", &gone], SOON).code(3).reports(&[&gone]);
     run(["feed", &file, "--to", &gone], SOON).code(3).reports(&[&gone]);
     run(["status", "--at", "no-such-host.invalid:1"], SOON).code(3).reports(&["no-such-host"]);
     run(["status", "--at", "nonsense"], SOON).code(3).reports(&["nonsense"]);

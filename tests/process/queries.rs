@@ -71,12 +71,15 @@ fn dead_owner_is_named() {
     for node in &cluster.nodes {
         let at = ["query", "summary", "--at", &node.address, "--json"];
         run(at, SOON).code(1).reports(&["node \"b\"", "DEAD"]);
+        node.run(&["query", "count"]).code(1).reports(&["node \"b\""]);
         let partial = run(at.iter().chain(&["--partial"]), SOON).code(0);
         let answer = partial.reports(&["partial", "\"b\""]).json();
         assert_eq!(answer["partial"], json!(true));
         assert_eq!(answer["missing"][0]["node"], "b");
         let total = answer["total_ticks"].as_u64().expect("a number");
         assert!(0 < total && total < 10_000, "two of three nodes have a part: {total}");
+        let count = node.run(&["query", "count", "--partial", "--json"]).code(0).json();
+        assert_eq!((&count["ticks"], &count["partial"]), (&json!(total), &json!(true)));
         let symbols = answer["symbols"].as_object().expect("symbols");
         for (name, summary) in symbols {
             assert_eq!(summary, &made.expected["symbols"][name], "each answered symbol is exact");

@@ -34,6 +34,7 @@ const ORDER: &[&str] = &[
     "zepto-protocol",
     "zepto-client",
     "zepto-arrow",
+    "zepto-export",
     "zepto-load",
     "zepto-node",
     "zepto-console",

@@ -20,7 +20,7 @@ const ADDRESS_DEFAULT: &str = "127.0.0.1:9000";
 pub const ANSWER_WITHIN: Duration = Duration::from_secs(5);
 /// Time for the control log to commit an operation.
 pub const DECIDE_WITHIN: Duration = Duration::from_secs(15);
-/// Time for the first node to answer a command that sends ticks.
+/// Time for the first node to answer [`connect`].
 const CONNECT_WITHIN: Duration = Duration::from_secs(10);
 /// Time for a node to tell how full it is.
 const ROOM_WITHIN: Duration = Duration::from_secs(2);
@@ -52,7 +52,7 @@ fn addresses_in(list: &str) -> Vec<String> {
     list.split(',').map(|address| address.trim().to_owned()).collect()
 }
 
-/// Connects for a command that sends ticks.
+/// Connects for a command that sends ticks to their owners, or reads many from them.
 pub async fn connect(
     (name, doing): (&str, &str),
     (seeds, secret): (&[String], &SecretArgs),
@@ -109,7 +109,7 @@ impl ClusterArgs {
                      shows which members are missing"
                 }
                 ClientError::Refused { reason: Refusal::UnknownSymbol, .. } => {
-                    "`zepto-host query summary` lists the known symbols"
+                    "`zepto-host symbols` lists the known symbols"
                 }
                 ClientError::Unknown(_) => {
                     "the operation may have been carried out; check with `zepto-host status`"

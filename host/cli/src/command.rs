@@ -3,6 +3,7 @@
 use clap::Subcommand;
 use core::pin::Pin;
 
+use crate::export::{self, ExportArgs};
 use crate::feed::{self, FeedArgs};
 use crate::operate::{
     self, CopiesArgs, DeleteArgs, DrainArgs, JournalArgs, MemberArgs, PinArgs, RebalanceArgs,
@@ -11,6 +12,8 @@ use crate::operate::{
 use crate::plugin::{self, PluginArgs};
 use crate::query::{self, QueryArgs};
 use crate::status::{self, StatusArgs};
+use crate::symbols::{self, SymbolsArgs};
+use crate::watch::{self, WatchArgs};
 use zepto_console::failure::Failure;
 use zepto_demo::DemoArgs;
 
@@ -21,6 +24,9 @@ pub enum Command {
     Demo(DemoArgs),
     Feed(FeedArgs),
     Query(QueryArgs),
+    Symbols(SymbolsArgs),
+    Export(ExportArgs),
+    Watch(WatchArgs),
     Delete(DeleteArgs),
     Status(StatusArgs),
     Rebalance(RebalanceArgs),
@@ -45,6 +51,9 @@ impl Command {
                 Self::Demo(args) => zepto_demo::run(args).await,
                 Self::Feed(args) => feed::run(args).await,
                 Self::Query(args) => query::run(args).await,
+                Self::Symbols(args) => symbols::run(args).await,
+                Self::Export(args) => export::run(args).await,
+                Self::Watch(args) => watch::run(args).await,
                 Self::Delete(args) => operate::delete(args).await,
                 Self::Status(args) => status::run(args).await,
                 Self::Rebalance(args) => operate::rebalance(args).await,

@@ -66,7 +66,8 @@ pub struct FeedArgs {
     /// The table
     #[command(flatten)]
     pub table: TableArgs,
-    /// Number of the first row; each tick carries its row number in the first user word
+    /// Number of the first row; each tick carries its row number in the first user word, unless
+    /// the file is an export
     #[arg(long, value_name = "N", default_value_t = 0)]
     pub rows_from: u64,
     /// Rows at the beginning of the first file that are not sent; needed only for a pipe, because a
@@ -96,6 +97,10 @@ pub enum Level {
 }
 
 impl FeedArgs {
+    fn options(&self) -> feed::Options {
+        feed::Options { keeps_first_word: true, ..self.reading.options() }
+    }
+
     async fn durability(&self, client: &Client) -> Result<Durability, ClientError> {
         Ok(match if self.memory_only { Level::Memory } else { self.durability } {
             // A row that is lost with its owner is never sent again, and no sync would notice it.
@@ -118,7 +123,7 @@ pub async fn run(args: FeedArgs) -> Result<(), Failure> {
     // A file that cannot be read is reported before anything is sent.
     let mut feeds = Vec::new();
     for file in &args.files {
-        match feed::open(file, &args.reading.options()) {
+        match feed::open(file, &args.options()) {
             Ok(feed) => feeds.push((file, feed)),
             // Some vendors have an empty file for a day without trades.
             Err(error @ FeedError::Empty { .. }) if args.files.len() > 1 => {
@@ -152,7 +157,7 @@ async fn start(
     client: &Client,
     file: &Path,
 ) -> Result<Option<FeedPosition>, Failure> {
-    let (options, name) = (args.reading.options(), file.display());
+    let (options, name) = (args.options(), file.display());
     let found = start::find(client, (file, &options), args.table.table, args.again).await;
     let Start { from, earlier, is_inside_line } = match found {
         Ok(start) => start,
@@ -187,7 +192,7 @@ async fn start(
 }
 
 fn open(file: &Path, args: &FeedArgs) -> Result<Box<dyn Feed>, Failure> {
-    feed::open(file, &args.reading.options()).map_err(|error| Failure::failed("feed", error))
+    feed::open(file, &args.options()).map_err(|error| Failure::failed("feed", error))
 }
 
 /// Sends one file; returns the number of its rows.

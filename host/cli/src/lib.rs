@@ -5,12 +5,17 @@
 
 mod cluster;
 pub mod command;
+mod export;
 mod feed;
+mod gaps;
 mod loads;
 mod operate;
 pub mod plugin;
 mod progress;
 mod query;
 mod retention;
+mod selection;
 mod status;
+mod symbols;
 mod times;
+mod watch;

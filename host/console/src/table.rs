@@ -1,36 +1,65 @@
 //! Aligned tables.
 
-use comfy_table::ColumnConstraint::LowerBoundary;
-use comfy_table::presets::NOTHING;
-use comfy_table::{CellAlignment, Width};
+use core::fmt::{Alignment, Display, Write};
+use unicode_width::UnicodeWidthStr;
 use zepto_core::text;
 
 /// Rows under headings, built column by column. Each column is as wide as its widest cell.
 #[derive(Debug)]
 pub struct Table<R> {
-    rows: Vec<(R, Vec<String>)>,
-    columns: Vec<(&'static str, CellAlignment)>,
+    rows: Vec<R>,
+    columns: Vec<Column>,
+}
+
+/// The heading and the cells of a column, in one text.
+#[derive(Debug)]
+struct Column {
+    text: String,
+    /// Where each cell begins, the heading first, and where the last one ends.
+    bounds: Vec<usize>,
+    alignment: Alignment,
+}
+
+impl Column {
+    fn cell(&self, line: usize) -> &str {
+        &self.text[self.bounds[line]..self.bounds[line + 1]]
+    }
+}
+
+fn width(cell: &str) -> usize {
+    if cell.is_ascii() { cell.len() } else { cell.width() }
 }
 
 impl<R> Table<R> {
     /// A table with a row for each of these, and no column yet.
     pub fn of(rows: impl IntoIterator<Item = R>) -> Self {
-        Self { rows: rows.into_iter().map(|row| (row, Vec::new())).collect(), columns: Vec::new() }
+        Self { rows: rows.into_iter().collect(), columns: Vec::new() }
     }
 
     /// Adds a column of words.
     #[must_use]
-    pub fn left<T: ToString>(mut self, heading: &'static str, cell: impl Fn(&R) -> T) -> Self {
-        self.rows.iter_mut().for_each(|(row, cells)| cells.push(cell(row).to_string()));
-        self.columns.push((heading, CellAlignment::Left));
-        self
+    pub fn left<T: Display>(self, heading: &'static str, cell: impl Fn(&R) -> T) -> Self {
+        self.column(heading, Alignment::Left, cell)
     }
 
     /// Adds a column of numbers.
     #[must_use]
-    pub fn right<T: ToString>(mut self, heading: &'static str, cell: impl Fn(&R) -> T) -> Self {
-        self.rows.iter_mut().for_each(|(row, cells)| cells.push(cell(row).to_string()));
-        self.columns.push((heading, CellAlignment::Right));
+    pub fn right<T: Display>(self, heading: &'static str, cell: impl Fn(&R) -> T) -> Self {
+        self.column(heading, Alignment::Right, cell)
+    }
+
+    fn column<T: Display>(
+        mut self,
+        heading: &str,
+        alignment: Alignment,
+        cell: impl Fn(&R) -> T,
+    ) -> Self {
+        let (mut text, mut bounds) = (heading.to_owned(), vec![0, heading.len()]);
+        for row in &self.rows {
+            write!(text, "{}", cell(row)).expect("a string takes any text");
+            bounds.push(text.len());
+        }
+        self.columns.push(Column { text, bounds, alignment });
         self
     }
 
@@ -47,18 +76,26 @@ impl<R> Table<R> {
 
     /// The text of one page of a long table. `widths` is empty before the first page. Later pages
     /// have no headings, and no narrower columns.
-    pub fn page(self, widths: &mut Vec<u16>) -> String {
-        let mut table = comfy_table::Table::new();
-        table.load_style(NOTHING).set_header(self.columns.iter().map(|(heading, _)| *heading));
-        table.discover_columns();
-        for (column, (_, align)) in table.column_iter_mut().zip(&self.columns) {
-            column.set_padding((0, 2)).set_cell_alignment(*align);
+    pub fn page(self, widths: &mut Vec<usize>) -> String {
+        let lines = usize::from(!widths.is_empty())..=self.rows.len();
+        widths.resize(self.columns.len(), 1);
+        for (column, widest) in self.columns.iter().zip(&mut *widths) {
+            *widest = lines.clone().map(|line| width(column.cell(line))).fold(*widest, usize::max);
         }
-        table.set_constraints(widths.iter().map(|width| LowerBoundary(Width::Fixed(width + 2))));
-        table.add_rows(self.rows.into_iter().map(|(_, cells)| cells));
-        let headings = usize::from(!widths.is_empty());
-        *widths = table.column_max_content_widths();
-        table.trim_fmt().lines().skip(headings).flat_map(|line| [line, "\n"]).collect()
+        let mut text = String::new();
+        for line in lines {
+            for (column, widest) in self.columns.iter().zip(&*widths) {
+                let cell = column.cell(line);
+                let spare = widest - width(cell);
+                let before = if column.alignment == Alignment::Right { spare } else { 0 };
+                text.extend(core::iter::repeat_n(' ', before));
+                text.push_str(cell);
+                text.extend(core::iter::repeat_n(' ', spare - before + 2));
+            }
+            text.truncate(text.trim_end_matches(' ').len());
+            text.push('\n');
+        }
+        text
     }
 }
 
@@ -81,6 +118,7 @@ mod tests {
         let first = table(&[("a", 1), ("longer", 1000)]).page(&mut widths);
         assert_eq!(first, "NAME        N\na           1\nlonger  1,000\n");
         assert_eq!(table(&[("c", 2)]).page(&mut widths), "c           2\n", "no second heading");
+        assert_eq!(table(&[("\u{65e5}\u{7d4c}", 3)]).text(), "NAME  N\n\u{65e5}\u{7d4c}  3\n");
         assert_eq!(table(&[]).text(), "NAME  N\n");
     }
 

@@ -83,10 +83,18 @@ impl Report {
     /// # Errors
     /// Errors of the writer. A part may have been written.
     pub fn write_json(&self, writer: impl Write) -> io::Result<()> {
-        let indent = serde_json::ser::PrettyFormatter::with_indent(b" ");
-        let mut serializer = serde_json::Serializer::with_formatter(writer, indent);
-        self.serialize(&mut serializer).map_err(io::Error::from)
+        write_indented(self, writer)
     }
+}
+
+/// Writes any value as [`Report::write_json`] does.
+///
+/// # Errors
+/// Errors of the writer. A part may have been written.
+pub fn write_indented(value: &impl Serialize, writer: impl Write) -> io::Result<()> {
+    let indent = serde_json::ser::PrettyFormatter::with_indent(b" ");
+    let mut serializer = serde_json::Serializer::with_formatter(writer, indent);
+    value.serialize(&mut serializer).map_err(io::Error::from)
 }
 
 impl SymbolReport {

@@ -4,20 +4,20 @@
 //! may lack the results of some owners; the JSON and standard error name them. A range is read and
 //! printed page by page, so `--limit` bounds its length, not memory.
 
-mod show;
+mod csv;
+pub(crate) mod show;
+mod summary;
 
 use core::time::Duration;
-use std::collections::BTreeMap;
 
 use clap::{Args, ValueEnum};
 use jiff::tz::TimeZone;
-use zepto_client::admin::Problem;
-use zepto_client::query::{BarLength, Calendar, CalendarError, KindSet, Series, Summary};
+use zepto_client::query::{BarLength, Calendar, CalendarError, KindSet, Series};
 use zepto_client::{Client, ClientError};
 use zepto_store::query::TimeRange;
 
 use crate::cluster::ClusterArgs;
-use crate::times;
+use crate::{gaps, times};
 use show::{MissingNodes, Pages};
 use zepto_console::argument::{
     TableArgs, WrittenTime, parse_interval, parse_kinds, parse_time, parse_wait, parse_zone,
@@ -33,6 +33,7 @@ Examples:
   zepto-host query vwap spot:BTCUSDT --at localhost:9000 --from 2024-08-08T23:55:00Z
   zepto-host query ohlcv spot:BTCUSDT --at localhost:9000 --interval 1d --timezone Asia/Tokyo
   zepto-host query range spot:BTCUSDT --at localhost:9000 --kinds trade --limit 20
+  zepto-host query ohlcv spot:BTCUSDT --at localhost:9000 --csv > bars.csv
   zepto-host query count --at localhost:9000
 
 Times are RFC 3339, such as 2024-08-08T23:55:00Z, 2024-08-08T23:55 or 2024-08-08, or nanoseconds
@@ -71,6 +72,9 @@ pub struct QueryArgs {
     /// Kinds of ticks to include: trade, bid, ask, fill, clear, other, 0 to 254, or all
     #[arg(long, value_name = "KIND,...", value_parser = parse_kinds)]
     pub kinds: Option<KindSet>,
+    /// Print CSV with a header: exact decimals, and times in UTC. `feed` reads that of range and last
+    #[arg(long, conflicts_with = "json")]
+    pub csv: bool,
     /// Accept an answer that lacks the nodes that failed; it names them
     #[arg(long)]
     pub partial: bool,
@@ -154,26 +158,14 @@ pub async fn run(args: QueryArgs) -> Result<(), Failure> {
     let client = if args.partial { client.partial() } else { client };
     let (table, kinds) = (args.table.table, args.kinds);
     let series = args.symbol.clone().map(|symbol| Series { table, symbol, kinds });
-    let gaps = async || client.known_gaps(series.as_ref()).await.map_err(|e| args.failure(&e));
-    let before = gaps().await?;
-    let warn = |text: &str| eprintln!("zepto-host: warning: the answer may be incomplete: {text}");
-    // A known gap comes first, because the output may end early.
-    let known = client.explain_gaps(&before).await.inspect(|gap| warn(&gap.text));
-    match series.clone() {
-        Some(series) => one_symbol(&args, &client, series).await?,
-        None => all_symbols(&args, &client).await?,
-    }
-    if known.is_none() {
-        // Partitions may have come back empty meanwhile.
-        match gaps().await {
-            Ok(after) => {
-                let gap = client.explain_gaps(&after).await;
-                gap.or_else(|| Problem::between(&before, &after)).inspect(|gap| warn(&gap.text));
-            }
-            Err(failure) => warn(&format!("the check for lost ticks failed: {failure}")),
+    let answer = async {
+        match series.clone() {
+            Some(series) => one_symbol(&args, &client, series).await,
+            None => all_symbols(&args, &client).await,
         }
-    }
-    Ok(())
+    };
+    gaps::with_warning(&client, series.as_ref(), (&args.cluster.doing("query"), "answer"), answer)
+        .await
 }
 
 /// Refuses flags that the query would ignore.
@@ -209,29 +201,29 @@ fn check(args: &QueryArgs) -> Result<(), Failure> {
 
 /// Queries a summary or a count of all symbols of the table.
 async fn all_symbols(args: &QueryArgs, client: &Client) -> Result<(), Failure> {
-    let answer = client.summaries().await.map_err(|error| args.failure(&error))?;
-    let mut others = BTreeMap::<u16, u64>::new();
-    let mut answers = BTreeMap::<String, Summary>::new();
-    for (table, name, summary) in answer.rows {
-        if table == args.table.table {
-            answers.entry(name).or_default().merge(&summary);
-        } else {
-            *others.entry(table).or_default() += 1;
+    let table = args.table.table;
+    let not_shown = |other: u16, symbols: u64| {
+        if other != table && symbols > 0 {
+            eprintln!(
+                "zepto-host: {symbols} symbols of table {other} are not shown; add --table {other}"
+            );
         }
+    };
+    if args.query == QueryName::Count {
+        let totals = client.totals().await.map_err(|error| args.failure(&error))?;
+        totals.tables.iter().for_each(|(other, count)| not_shown(*other, count.symbols));
+        let ticks = totals.tables.get(&table).map_or(0, |count| count.ticks);
+        return show::count(args, None, Some(ticks), &MissingNodes::warn(totals.missing));
     }
-    for (table, symbols) in others {
-        eprintln!(
-            "zepto-host: {symbols} symbols of table {table} are not shown; add --table {table}"
-        );
+    let mut answer = client.summaries().await.map_err(|error| args.failure(&error))?;
+    for rows in answer.rows.chunk_by(|a, b| a.0 == b.0) {
+        not_shown(rows[0].0, rows.len() as u64);
     }
-    let missing = MissingNodes::warn(answer.missing);
-    match args.query {
-        QueryName::Count => {
-            let ticks = answers.values().map(|summary| summary.ticks).sum();
-            show::count(args, None, Some(ticks), &missing)
-        }
-        _ => show::summary(args, &answers, &missing),
-    }
+    answer.rows.retain(|(other, ..)| *other == table);
+    answer.rows.dedup_by(|(_, name, more), (_, first, summary)| {
+        (name == first).then(|| summary.merge(more)).is_some()
+    });
+    summary::show(args, &answer.rows, &MissingNodes::warn(answer.missing))
 }
 
 /// Runs a query about one symbol.
@@ -241,8 +233,8 @@ async fn one_symbol(args: &QueryArgs, client: &Client, series: Series) -> Result
     match args.query {
         QueryName::Summary => {
             let (summary, missing) = args.result(client.summary(series, range).await)?;
-            let named = summary.map(|summary| (symbol.clone(), summary));
-            show::summary(args, &named.into_iter().collect(), &missing)
+            let named = summary.map(|summary| (args.table.table, symbol.clone(), summary));
+            summary::show(args, named.as_slice(), &missing)
         }
         QueryName::Count => {
             let (ticks, missing) = args.result(client.count(series, range).await)?;
@@ -259,7 +251,7 @@ async fn one_symbol(args: &QueryArgs, client: &Client, series: Series) -> Result
         QueryName::Ohlcv => {
             let (calendar, zone) = (args.calendar()?, args.zone());
             let length = calendar.length_ns();
-            let mut show = Pages::new(args, symbol, &format!("\"interval_ns\":{length},\"bars\""));
+            let mut show = Pages::of_bars(args, symbol, length);
             let mut bars = client.bars(series, range, calendar).limit(limit);
             let missing = loop {
                 match args.result(bars.next_page().await)? {
@@ -274,7 +266,7 @@ async fn one_symbol(args: &QueryArgs, client: &Client, series: Series) -> Result
             show.end(("next_start_ns", bars.next_start_ns().into()), more, &missing)
         }
         QueryName::Range => {
-            let mut show = Pages::new(args, symbol, "\"ticks\"");
+            let mut show = Pages::of_ticks(args, symbol);
             let mut ticks = client.ticks(series, range).limit(limit);
             let (has_more, missing) = loop {
                 match args.result(ticks.next_page().await)? {
@@ -326,6 +318,7 @@ mod tests {
             ("vwap A --at h:1 --offset 1s", "--offset"),
             ("ohlcv A --at h:1 --offset 1m", "shorter than --interval"),
             ("ohlcv A --at h:1 --interval 60", "unit"),
+            ("summary --at h:1 --csv --json", "--csv"),
             ("median A --at h:1", "vwap"),
         ];
         for (line, text) in cases {

@@ -1,27 +1,25 @@
-//! Prints answers as text or JSON.
+//! Prints answers as text, JSON or CSV.
 //!
 //! JSON has integers in the units of the store; text has the same numbers as exact decimals. A
-//! missing value is null in JSON and a dash in text.
-
-use std::collections::BTreeMap;
+//! missing value is null in JSON, a dash in text, and empty in CSV.
 
 use jiff::tz::TimeZone;
 use serde_json::{Map, Value, json};
 use zepto_abi::Tick;
 use zepto_client::message::Missing;
-use zepto_store::query::{Aggregate, Bar, Summary, price_of};
+use zepto_store::query::{Aggregate, Bar, price_of};
 
-use super::QueryArgs;
+use super::{QueryArgs, csv};
 use zepto_console::argument::{show_kind, show_time_in};
 use zepto_console::failure::Failure;
 use zepto_console::format;
 use zepto_console::table::{Table, or_dash};
-use zepto_demo::report::Report;
+use zepto_export::Text;
 use zepto_feed::decimal::Units;
 
 /// The nodes whose results an answer lacks.
 #[derive(Debug, Default)]
-pub(super) struct MissingNodes(Vec<Missing>);
+pub(super) struct MissingNodes(pub(super) Vec<Missing>);
 
 impl MissingNodes {
     /// Prints the missing nodes to standard error.
@@ -33,7 +31,7 @@ impl MissingNodes {
     }
 
     /// The JSON fields that mark a partial answer; none for a complete answer.
-    fn fields(&self) -> Map<String, Value> {
+    pub(super) fn fields(&self) -> Map<String, Value> {
         let mut fields = Map::new();
         if !self.0.is_empty() {
             let missing =
@@ -52,49 +50,6 @@ fn print_object(mut object: Value, missing: &MissingNodes) -> Result<(), Failure
     format::print(&format!("{object}\n"))
 }
 
-pub(super) fn summary(
-    args: &QueryArgs,
-    answers: &BTreeMap<String, Summary>,
-    missing: &MissingNodes,
-) -> Result<(), Failure> {
-    let report = Report::of_answers(answers);
-    if args.cluster.json {
-        return format::print(&summary_json(&report, missing)?);
-    }
-    let table = Table::of(&report.symbols)
-        .left("SYMBOL", |(name, _)| name.as_str())
-        .right("TICKS", |(_, symbol)| symbol.ticks)
-        .right("TRADES", |(_, symbol)| symbol.trades)
-        .right("BIDS", |(_, symbol)| symbol.bids)
-        .right("ASKS", |(_, symbol)| symbol.asks)
-        .right("VOLUME", |(_, symbol)| size(symbol.trade_size))
-        .right("FIRST", |(_, symbol)| price(symbol.first_trade_price))
-        .right("HIGH", |(_, symbol)| price(symbol.high))
-        .right("LOW", |(_, symbol)| price(symbol.low))
-        .right("LAST", |(_, symbol)| price(symbol.last_trade_price))
-        .right("VWAP", |(_, symbol)| price(symbol.vwap));
-    let ticks = format::counted(report.total_ticks, "tick");
-    let symbols = format::counted(report.symbols.len() as u64, "symbol");
-    format::print(&format!("{}{ticks} of {symbols}\n", table.text()))
-}
-
-/// The JSON of a summary. A complete answer is exactly the output of [`Report::write_json`].
-fn summary_json(report: &Report, missing: &MissingNodes) -> Result<String, Failure> {
-    let mut text = Vec::new();
-    if missing.0.is_empty() {
-        report.write_json(&mut text)?;
-    } else {
-        let mut object = report.to_json();
-        if let Value::Object(fields) = &mut object {
-            fields.extend(missing.fields());
-        }
-        let failed = |error| Failure::failed("cannot write the answer", error);
-        text = serde_json::to_vec_pretty(&object).map_err(failed)?;
-    }
-    text.push(b'\n');
-    String::from_utf8(text).map_err(|error| Failure::failed("cannot write the answer", error))
-}
-
 pub(super) fn count(
     args: &QueryArgs,
     symbol: Option<&str>,
@@ -103,6 +58,9 @@ pub(super) fn count(
 ) -> Result<(), Failure> {
     if args.cluster.json {
         return print_object(json!({"symbol": symbol, "ticks": ticks}), missing);
+    }
+    if args.csv {
+        return format::print(&csv::count(symbol, ticks));
     }
     format::print(&format!("{}\n", or_dash(ticks)))
 }
@@ -126,6 +84,9 @@ pub(super) fn vwap(
         });
         return print_object(object, missing);
     }
+    if args.csv {
+        return format::print(&csv::vwap(symbol, aggregate, notional));
+    }
     let Some(aggregate) = aggregate else { return format::print("-\n") };
     let exact = vwap.map_or_else(|| "no volume".to_owned(), |vwap| format!("{vwap} x 1e-9"));
     format::print(&format!(
@@ -147,46 +108,67 @@ pub(super) fn last(
         let tick = tick.as_ref().map(tick_json);
         return print_object(json!({"symbol": symbol, "tick": tick}), missing);
     }
+    if args.csv {
+        return format::print(&(Text::Csv.header() + &csv::ticks(symbol, tick.as_slice())));
+    }
     let Some(tick) = tick else { return format::print("no tick\n") };
     format::print(&tick_table(&[tick], &args.zone()).text())
 }
 
 /// Prints ticks or bars page by page, and nothing before the first page, since the query may fail.
-pub(super) struct Pages {
-    /// With `--json`: the beginning of the object, until it is printed.
-    start: Option<String>,
+pub(super) struct Pages<'a> {
+    args: &'a QueryArgs,
+    symbol: &'a str,
+    /// The beginning of the JSON object, or the header of CSV, until it is printed.
+    start: String,
     has_rows: bool,
-    widths: Vec<u16>,
-    zone: TimeZone,
+    widths: Vec<usize>,
 }
 
-impl Pages {
+impl<'a> Pages<'a> {
+    pub(super) fn of_bars(args: &'a QueryArgs, symbol: &'a str, length_ns: u64) -> Self {
+        Self::new(args, symbol, &format!("\"interval_ns\":{length_ns},\"bars\""), csv::BARS)
+    }
+
+    pub(super) fn of_ticks(args: &'a QueryArgs, symbol: &'a str) -> Self {
+        Self::new(args, symbol, "\"ticks\"", &Text::Csv.header())
+    }
+
     /// `list` opens the list of the JSON object, after any fields before it.
-    pub(super) fn new(args: &QueryArgs, symbol: &str, list: &str) -> Self {
-        let start = args.cluster.json.then(|| format!("{{\"symbol\":{},{list}:[", json!(symbol)));
-        Self { start, has_rows: false, widths: Vec::new(), zone: args.zone() }
+    fn new(args: &'a QueryArgs, symbol: &'a str, list: &str, header: &str) -> Self {
+        let start = match args.cluster.json {
+            true => format!("{{\"symbol\":{},{list}:[", json!(symbol)),
+            false if args.csv => header.to_owned(),
+            false => String::new(),
+        };
+        Self { args, symbol, start, has_rows: false, widths: Vec::new() }
     }
 
     pub(super) fn bars(&mut self, bars: &[Bar]) -> Result<(), Failure> {
-        self.page(bars, bar_json, bar_table)
+        self.page(bars, bar_json, csv::bars, bar_table)
     }
 
     pub(super) fn ticks(&mut self, ticks: &[Tick]) -> Result<(), Failure> {
-        self.page(ticks, tick_json, tick_table)
+        self.page(ticks, tick_json, csv::ticks, tick_table)
     }
 
-    fn page<'a, R>(
+    fn page<'r, R>(
         &mut self,
-        rows: &'a [R],
+        rows: &'r [R],
         object: fn(&R) -> Value,
-        table: fn(&'a [R], &TimeZone) -> Table<&'a R>,
+        lines: fn(&str, &[R]) -> String,
+        table: fn(&'r [R], &TimeZone) -> Table<&'r R>,
     ) -> Result<(), Failure> {
-        let Some(mut text) = self.start.as_mut().map(core::mem::take) else {
-            return format::print(&table(rows, &self.zone).page(&mut self.widths));
-        };
-        for row in rows {
-            let comma = if core::mem::replace(&mut self.has_rows, true) { "," } else { "" };
-            text += &format!("{comma}{}", object(row));
+        let mut text = core::mem::take(&mut self.start);
+        if self.args.cluster.json {
+            for row in rows {
+                let comma = if core::mem::replace(&mut self.has_rows, true) { "," } else { "" };
+                text += &format!("{comma}{}", object(row));
+            }
+        } else if self.args.csv {
+            text += &lines(self.symbol, rows);
+        } else {
+            text = table(rows, &self.args.zone()).page(&mut self.widths);
         }
         format::print(&text)
     }
@@ -198,10 +180,11 @@ impl Pages {
         more: Option<String>,
         missing: &MissingNodes,
     ) -> Result<(), Failure> {
-        let Some(start) = self.start else {
+        let start = self.start;
+        if !self.args.cluster.json {
             more.iter().for_each(|more| eprintln!("{more}"));
-            return Ok(());
-        };
+            return format::print(&start);
+        }
         let mut fields = missing.fields();
         fields.insert(key.into(), value);
         format::print(&format!("{start}]{}\n", last_fields(&fields)))
@@ -261,11 +244,11 @@ fn tick_table<'a>(ticks: &'a [Tick], zone: &TimeZone) -> Table<&'a Tick> {
         .right("    USER", |tick| tick.user[0])
 }
 
-fn price(price: Option<i64>) -> String {
+pub(crate) fn price(price: Option<i64>) -> String {
     or_dash(price.map(|price| Units(price.into())))
 }
 
-fn size(size: u128) -> String {
+pub(super) fn size(size: u128) -> String {
     // Overflows only for more than 2^63 ticks of the largest size.
     i128::try_from(size).map_or_else(|_| format!("{size} x 1e-9"), |size| Units(size).to_string())
 }
@@ -293,13 +276,6 @@ mod tests {
 
     #[test]
     fn partial_answer_names_missing_nodes() {
-        let report = Report::default();
-        let whole = summary_json(&report, &MissingNodes::default()).unwrap();
-        assert_eq!(whole, "{\n \"total_ticks\": 0,\n \"symbols\": {}\n}\n");
-        let partial: Value =
-            serde_json::from_str(&summary_json(&report, &missing()).unwrap()).unwrap();
-        assert_eq!(partial["partial"], true);
-        assert_eq!(partial["missing"], json!([{"node": "b", "why": "gone"}]));
         let closed = format!("{{\"ticks\":[{}", "]".to_owned() + &last_fields(&missing().fields()));
         let streamed: Value = serde_json::from_str(&closed).unwrap();
         assert_eq!(streamed["missing"][0]["node"], "b");

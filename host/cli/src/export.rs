@@ -1,0 +1,241 @@
+//! `zepto-host export`: scans one cut of the cluster, and writes its ticks to a file or a stream.
+
+use core::time::Duration;
+use std::path::{Path, PathBuf};
+
+use clap::{Args, ValueEnum};
+use indicatif::ProgressBar;
+use jiff::tz::TimeZone;
+use serde_json::json;
+use zepto_client::Client;
+use zepto_client::query::{KindSet, Series};
+use zepto_client::scan::{Cut, Selection, Symbols};
+use zepto_console::argument::{
+    TableArgs, WrittenTime, parse_kinds, parse_time, parse_wait, parse_zone,
+};
+use zepto_console::failure::Failure;
+use zepto_console::format;
+use zepto_console::signal::Signals;
+use zepto_export::{ExportError, Format, Output, Text, Writer};
+use zepto_store::query::TimeRange;
+
+use crate::cluster::{self, ClusterArgs};
+use crate::{gaps, progress, selection, times};
+
+/// Write ticks to a CSV, JSON Lines or Parquet file
+#[derive(Args, Clone, Debug)]
+#[command(after_help = "\
+Examples:
+  zepto-host export -o ticks.parquet
+  zepto-host export 'spot:*' --kinds trade --from 2024-08-08 --to 2024-08-09 -o trades.csv
+  zepto-host export spot:BTCUSDT --format jsonl | jq .price
+
+The export has the ticks of one moment. Those of a symbol are together, by time and sequence; the
+symbols are in no particular order. Times are UTC, and prices and sizes exact decimals. `feed` reads
+the CSV back to the same ticks. A file gets its name only when it is complete.
+With a file, --json prints the result as JSON; without one, it means --format jsonl.")]
+pub struct ExportArgs {
+    /// Names of symbols, or prefixes such as 'spot:*' [default: all symbols]
+    #[arg(value_name = "SYMBOL")]
+    pub symbols: Vec<String>,
+    /// The file; - is standard output [default: -]
+    #[arg(short, long, value_name = "FILE")]
+    pub output: Option<PathBuf>,
+    /// The format [default: by the ending of the file; csv for a stream]
+    #[arg(long, value_enum)]
+    pub format: Option<FormatName>,
+    /// The table
+    #[command(flatten)]
+    pub table: TableArgs,
+    /// Start of the time range (inclusive)
+    #[arg(long, value_name = "TIME", value_parser = parse_time)]
+    pub from: Option<WrittenTime>,
+    /// End of the time range (exclusive)
+    #[arg(long, value_name = "TIME", value_parser = parse_time)]
+    pub to: Option<WrittenTime>,
+    /// Time zone of --from and --to, if they are written without one [default: UTC]
+    #[arg(long, value_name = "ZONE", value_parser = parse_zone)]
+    pub timezone: Option<TimeZone>,
+    /// Kinds of ticks to include: trade, bid, ask, fill, clear, other, 0 to 254 [default: all]
+    #[arg(long, value_name = "KIND,...", value_parser = parse_kinds)]
+    pub kinds: Option<KindSet>,
+    /// How long to wait for a node; a failover may take three times as long
+    #[arg(long, value_name = "LENGTH", default_value = "30s", value_parser = parse_wait)]
+    pub timeout: Duration,
+    /// The cluster
+    #[command(flatten)]
+    pub cluster: ClusterArgs,
+}
+
+/// The formats.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum FormatName {
+    Csv,
+    #[value(alias = "ndjson")]
+    Jsonl,
+    Parquet,
+}
+
+fn usage(text: &str) -> Failure {
+    Failure::Usage(format!("export: {text}"))
+}
+
+impl ExportArgs {
+    /// The path, unless the ticks go to standard output.
+    fn path(&self) -> Option<&Path> {
+        self.output.as_deref().filter(|path| !["-", "/dev/stdout"].map(Path::new).contains(path))
+    }
+
+    fn format(&self, output: &Output) -> Result<Format, Failure> {
+        let ending = self.path().and_then(Path::extension).and_then(|ending| ending.to_str());
+        let by_ending = ending.and_then(|ending| FormatName::from_str(ending, true).ok());
+        let by_json = (self.cluster.json && self.path().is_none()).then_some(FormatName::Jsonl);
+        if self.format.zip(by_json).is_some_and(|(asked, json)| asked != json) {
+            return Err(usage(
+                "without a file, --json means --format jsonl; leave one of them out",
+            ));
+        }
+        let default = output.is_stream().then_some(FormatName::Csv);
+        match self.format.or(by_ending).or(by_json).or(default) {
+            Some(FormatName::Csv) => Ok(Format::Text(Text::Csv)),
+            Some(FormatName::Jsonl) => Ok(Format::Text(Text::Json)),
+            Some(FormatName::Parquet) if output.is_terminal() => {
+                Err(usage("Parquet is not for a terminal; add -o FILE.parquet"))
+            }
+            // A stream cannot start again when the first long number appears.
+            Some(FormatName::Parquet) => Ok(Format::Parquet { is_long: output.is_stream() }),
+            None => Err(usage(
+                "the file does not end with .csv, .jsonl or .parquet; rename it, or add --format. \
+                 To compress text, pipe standard output through zstd or gzip",
+            )),
+        }
+    }
+
+    async fn open(&self) -> Result<Output, Failure> {
+        let path = self.path().map(Path::to_owned);
+        let open = move || path.map_or_else(Output::standard, |path| Output::open(&path));
+        self.on_output(open).await
+    }
+
+    /// Does what may block on the output, so that a signal ends the wait.
+    async fn on_output<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> std::io::Result<T> + Send + 'static,
+    ) -> Result<T, Failure> {
+        let done = tokio::task::spawn_blocking(work).await.unwrap_or_else(|e| Err(e.into()));
+        done.map_err(|error| self.failure(error.into()))
+    }
+
+    fn failure(&self, error: ExportError) -> Failure {
+        match (error, self.path()) {
+            (ExportError::Write(error), Some(path))
+                if error.kind() != std::io::ErrorKind::BrokenPipe =>
+            {
+                Failure::failed(&format!("export: cannot write {}", path.display()), error)
+            }
+            (ExportError::Write(error), _) => error.into(),
+            (error, _) => Failure::failed("export", error),
+        }
+    }
+}
+
+/// Runs the command.
+///
+/// # Errors
+/// The arguments are invalid, not all ticks were read, or not all were written.
+pub async fn run(args: ExportArgs) -> Result<(), Failure> {
+    let zone = args.timezone.clone().unwrap_or(TimeZone::UTC);
+    let times = times::selected((args.from, args.to), &zone).map_err(|why| usage(&why))?;
+    let mut signals = Signals::listen()?;
+    let output = signals.unless_interrupted(args.open()).await??;
+    let format = args.format(&output)?;
+    let (cluster, doing) = (&args.cluster, args.cluster.doing("export"));
+    let client = cluster::connect(("export", &doing), (&cluster.at, &cluster.secret), &mut signals);
+    let client = client.await?.within(args.timeout);
+    let is_stream = output.is_stream();
+    let ticks =
+        signals.unless_interrupted(export(&args, &client, times, (output, format))).await??;
+    let Some(path) = args.path().map(|path| path.display().to_string()) else { return Ok(()) };
+    let sentence = format!("{} written to {path}", format::counted(ticks, "tick"));
+    match is_stream && !cluster.json {
+        // The stream may be standard output under another name.
+        true => Ok(()),
+        false => cluster.print(&json!({"file": path, "ticks": ticks}), &sentence),
+    }
+}
+
+/// Writes the whole export, and returns the number of its ticks.
+async fn export(
+    args: &ExportArgs,
+    client: &Client,
+    times: TimeRange,
+    (mut output, format): (Output, Format),
+) -> Result<u64, Failure> {
+    let (table, kinds) = (args.table.table, args.kinds.unwrap_or(KindSet::ALL));
+    let symbols =
+        args.cluster.explain("export", selection::resolve(client, &args.symbols).await)?;
+    let series = match &symbols[..] {
+        [Symbols::Named(names)] if names.len() == 1 => {
+            Some(Series { table, symbol: names[0].clone(), kinds: None })
+        }
+        _ => None,
+    };
+    let of = |symbols| Selection { table, times, kinds, ..Selection::of(symbols) };
+    let selections: Vec<Selection> = symbols.into_iter().map(of).collect();
+    let work = async {
+        let cut = args.cluster.explain("export", client.cut().await)?;
+        let scans = Scans { args, client, cut, selections };
+        let mut written = scans.write(&output, format).await?;
+        if matches!(written, Err(ExportError::LongNumber)) {
+            output = args.open().await?;
+            written = scans.write(&output, Format::Parquet { is_long: true }).await?;
+        }
+        written.map_err(|error| args.failure(error))
+    };
+    let doing = args.cluster.doing("export");
+    let ticks = gaps::with_warning(client, series.as_ref(), (&doing, "export"), work).await?;
+    args.on_output(|| output.complete()).await?;
+    Ok(ticks)
+}
+
+/// What an export reads.
+struct Scans<'a> {
+    args: &'a ExportArgs,
+    client: &'a Client,
+    cut: Cut,
+    selections: Vec<Selection>,
+}
+
+impl Scans<'_> {
+    /// Writes all ticks, and counts them. The outer error is one of reading.
+    async fn write(
+        &self,
+        output: &Output,
+        format: Format,
+    ) -> Result<Result<u64, ExportError>, Failure> {
+        let cluster = &self.args.cluster;
+        let file = output.file().map_err(|error| self.args.failure(error.into()))?;
+        let bar = match output.is_terminal() {
+            true => ProgressBar::hidden(),
+            false => progress::bar(Some(0), progress::COUNT),
+        };
+        let (mut writer, mut ticks) = (Writer::new(file, format), 0);
+        for selection in &self.selections {
+            let scan = self.client.scan_at(&self.cut, selection.clone()).await;
+            let mut scan = cluster.explain("export", scan)?;
+            if !bar.is_hidden() {
+                bar.inc_length(cluster.explain("export", scan.count().await)?);
+            }
+            while let Some(block) = cluster.explain("export", scan.next_block().await)? {
+                ticks += block.len() as u64;
+                if let Err(error) = writer.push(block).await {
+                    return Ok(Err(error));
+                }
+                bar.set_position(ticks);
+                let speed = format::count(format::per_second(ticks, bar.elapsed()));
+                bar.set_message(format!("{speed} ticks/s"));
+            }
+        }
+        Ok(writer.finish().await.map(|()| ticks))
+    }
+}

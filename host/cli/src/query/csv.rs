@@ -1,0 +1,75 @@
+//! Answers as CSV: exact decimals, times in UTC, and an empty field for a missing value.
+//!
+//! Symbols and ticks are written as in an export.
+
+use zepto_abi::Tick;
+use zepto_console::argument::show_time;
+use zepto_console::format;
+use zepto_demo::report::SymbolReport;
+use zepto_export::{Lines, Text};
+use zepto_feed::csv::exported::field;
+use zepto_feed::decimal::Units;
+use zepto_store::query::{Aggregate, Bar};
+
+use super::show::size;
+
+pub(super) const BARS: &str = "symbol,start,open,high,low,close,volume,vwap,ticks\n";
+pub(super) const SUMMARIES: &str =
+    "symbol,ticks,trades,bids,asks,volume,first,high,low,last,vwap,first_time,last_time\n";
+
+fn or_empty(value: Option<impl ToString>) -> String {
+    value.map_or_else(String::new, |value| value.to_string())
+}
+
+fn prices<const N: usize>(prices: [Option<i64>; N]) -> String {
+    prices.map(|price| or_empty(price.map(|price| Units(price.into())))).join(",")
+}
+
+pub(super) fn count(symbol: Option<&str>, ticks: Option<u64>) -> String {
+    format!("symbol,ticks\n{},{}\n", or_empty(symbol.map(field)), or_empty(ticks))
+}
+
+pub(super) fn vwap(symbol: &str, aggregate: Option<&Aggregate>, notional: Option<i128>) -> String {
+    format!(
+        "symbol,vwap,ticks,volume,notional\n{},{},{},{},{}\n",
+        field(symbol),
+        prices([aggregate.and_then(Aggregate::vwap)]),
+        or_empty(aggregate.map(|some| some.count)),
+        or_empty(aggregate.map(|some| size(some.size))),
+        or_empty(notional.map(format::notional)),
+    )
+}
+
+pub(super) fn summary(symbol: &str, report: &SymbolReport) -> String {
+    let SymbolReport { ticks, trades, bids, asks, high, low, vwap, .. } = *report;
+    format!(
+        "{},{ticks},{trades},{bids},{asks},{},{},{},{}\n",
+        field(symbol),
+        size(report.trade_size),
+        prices([report.first_trade_price, high, low, report.last_trade_price, vwap]),
+        or_empty(report.first_time_ns.map(show_time)),
+        or_empty(report.last_time_ns.map(show_time)),
+    )
+}
+
+pub(super) fn bars(symbol: &str, bars: &[Bar]) -> String {
+    let line = |Bar { start_ns, aggregate: bar }: &Bar| {
+        let [open, close] = [bar.first, bar.last].map(|edge| edge.map(|edge| edge.price));
+        format!(
+            "{},{},{},{},{},{}\n",
+            field(symbol),
+            show_time(*start_ns),
+            prices([open, bar.high, bar.low, close]),
+            size(bar.size),
+            prices([bar.vwap()]),
+            bar.count,
+        )
+    };
+    bars.iter().map(line).collect()
+}
+
+pub(super) fn ticks(symbol: &str, ticks: &[Tick]) -> String {
+    let mut lines = Lines::new(Text::Csv);
+    ticks.iter().for_each(|tick| lines.tick(symbol, tick));
+    String::from_utf8_lossy(lines.bytes()).into_owned()
+}

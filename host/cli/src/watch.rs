@@ -1,0 +1,171 @@
+//! `zepto-host watch`: prints the ticks of subscriptions as they arrive, and their events.
+
+use std::collections::BTreeMap;
+
+use clap::Args;
+use futures_util::future::select_all;
+use jiff::tz::TimeZone;
+use zepto_abi::Tick;
+use zepto_client::query::KindSet;
+use zepto_client::subscriber::Event;
+use zepto_client::{Client, ClientError, Subscriber, SubscriberOptions};
+use zepto_console::argument::{
+    TableArgs, WrittenTime, parse_kinds, parse_time, parse_zone, show_kind, show_time_in,
+};
+use zepto_console::failure::Failure;
+use zepto_console::format;
+use zepto_console::signal::Signals;
+use zepto_console::table::Table;
+use zepto_export::{Lines, Text};
+use zepto_feed::decimal::Units;
+use zepto_store::query::price_of;
+
+use crate::cluster::{self, ClusterArgs};
+use crate::query::show::price;
+use crate::selection;
+
+/// Print the ticks of symbols as they arrive
+#[derive(Args, Clone, Debug)]
+#[command(after_help = "\
+Examples:
+  zepto-host watch spot:BTCUSDT spot:ETHUSDT --kinds trade
+  zepto-host watch 'spot:*' --from 2024-08-08T23:55:00Z --json --limit 1000
+
+A prefix also covers symbols that appear later. --json prints a line for each tick, and --csv a
+header and such lines, both as `export` writes them. Events, such as ticks that were lost or a node
+that is missing, go to standard error. Ctrl-C ends the command with exit code 0.")]
+pub struct WatchArgs {
+    /// Names of symbols, or prefixes such as 'spot:*'; '*' is all symbols
+    #[arg(required = true, value_name = "SYMBOL")]
+    pub symbols: Vec<String>,
+    /// The table
+    #[command(flatten)]
+    pub table: TableArgs,
+    /// Kinds of ticks to include: trade, bid, ask, fill, clear, other, 0 to 254 [default: all]
+    #[arg(long, value_name = "KIND,...", value_parser = parse_kinds)]
+    pub kinds: Option<KindSet>,
+    /// Begin with the stored ticks from this event time on; 0 is all [default: only new ticks]
+    #[arg(long, value_name = "TIME", value_parser = parse_time)]
+    pub from: Option<WrittenTime>,
+    /// Time zone of --from, if it is written without one, and of times in text output [default: UTC]
+    #[arg(long, value_name = "ZONE", value_parser = parse_zone)]
+    pub timezone: Option<TimeZone>,
+    /// End after this many ticks
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    pub limit: Option<u64>,
+    /// Print CSV
+    #[arg(long, conflicts_with = "json")]
+    pub csv: bool,
+    /// The cluster
+    #[command(flatten)]
+    pub cluster: ClusterArgs,
+}
+
+/// Runs the command.
+///
+/// # Errors
+/// The arguments are invalid, no node answers, or the output cannot be written.
+pub async fn run(args: WatchArgs) -> Result<(), Failure> {
+    let zone = args.timezone.clone().unwrap_or(TimeZone::UTC);
+    let from_ns = args.from.map(|from| from.nanoseconds(&zone)).transpose();
+    let from_ns = from_ns.map_err(|why| Failure::Usage(format!("watch: --from: {why}")))?;
+    let mut signals = Signals::listen()?;
+    let (cluster, doing) = (&args.cluster, args.cluster.doing("watch"));
+    let watched = async {
+        let nodes = (&*cluster.at, &cluster.secret);
+        let client = cluster::connect(("watch", &doing), nodes, &mut signals).await?;
+        signals.unless_interrupted(watch(&args, &client, from_ns, zone)).await?
+    };
+    match watched.await {
+        Err(Failure::Interrupted) => Ok(()),
+        end => end,
+    }
+}
+
+async fn watch(
+    args: &WatchArgs,
+    client: &Client,
+    from_ns: Option<u64>,
+    zone: TimeZone,
+) -> Result<(), Failure> {
+    let (table, kinds) = (args.table.table, args.kinds.unwrap_or(KindSet::ALL));
+    let mut subscribers: Vec<Subscriber> = Vec::new();
+    for symbols in args.cluster.explain("watch", selection::resolve(client, &args.symbols).await)? {
+        let all = SubscriberOptions::of(symbols);
+        let options = SubscriberOptions { table, kinds, from_ns, issues_symbols: false, ..all };
+        subscribers.push(args.cluster.explain("watch", client.subscriber(options).await)?);
+    }
+    eprintln!("zepto-host: watching; Ctrl-C ends it");
+    let text = args.csv.then_some(Text::Csv).or(args.cluster.json.then_some(Text::Json));
+    print(text.map(Text::header).unwrap_or_default()).await?;
+    let lines = text.map(Lines::new);
+    let mut shown = Shown { names: BTreeMap::new(), lines, widths: Vec::new(), zone };
+    let (mut left, mut behind) = (args.limit.unwrap_or(u64::MAX), subscribers.len());
+    while left > 0 {
+        // Each is first in turn, so that a busy one does not starve the others.
+        subscribers.rotate_left(1);
+        let next = subscribers.iter_mut().map(|subscriber| Box::pin(subscriber.next()));
+        let (event, index, _) = select_all(next).await;
+        match event {
+            Event::Ticks => {
+                let ticks = subscribers[index].ticks();
+                let ticks = &ticks[..left.min(ticks.len() as u64) as usize];
+                args.cluster.explain("watch", shown.learn_names(client, ticks).await)?;
+                print(shown.text(ticks)).await?;
+                left -= ticks.len() as u64;
+            }
+            Event::CaughtUp if behind > 1 => behind -= 1,
+            Event::CaughtUp => eprintln!("zepto-host: all stored ticks are shown; new ones follow"),
+            Event::Gap(gap) => eprintln!("zepto-host: warning: {gap}"),
+            Event::Interrupted(why) => eprintln!("zepto-host: waiting: {why}"),
+            Event::Resumed => eprintln!("zepto-host: ticks arrive again"),
+            _ => {}
+        }
+    }
+    Ok(())
+}
+
+/// Prints and flushes on another thread, so that a signal ends the wait for a slow reader.
+async fn print(text: String) -> Result<(), Failure> {
+    let printed = tokio::task::spawn_blocking(move || format::print(&text)).await;
+    printed.map_err(|error| Failure::failed("cannot write the output", error))?
+}
+
+/// How ticks are shown.
+struct Shown {
+    names: BTreeMap<u32, String>,
+    /// `None` for a table.
+    lines: Option<Lines>,
+    widths: Vec<usize>,
+    zone: TimeZone,
+}
+
+impl Shown {
+    async fn learn_names(&mut self, client: &Client, ticks: &[Tick]) -> Result<(), ClientError> {
+        let ids = ticks.iter().map(|tick| tick.symbol);
+        let mut new: Vec<u32> = ids.filter(|id| !self.names.contains_key(id)).collect();
+        if !new.is_empty() {
+            new.sort_unstable();
+            new.dedup();
+            let names = new.iter().zip(client.symbol_names(&new).await?);
+            self.names.extend(names.filter_map(|(id, name)| Some((*id, name?))));
+        }
+        Ok(())
+    }
+
+    fn text(&mut self, ticks: &[Tick]) -> String {
+        let name = |tick: &Tick| self.names.get(&tick.symbol).map_or("", String::as_str);
+        if let Some(lines) = &mut self.lines {
+            lines.clear();
+            ticks.iter().for_each(|tick| lines.tick(name(tick), tick));
+            return String::from_utf8_lossy(lines.bytes()).into_owned();
+        }
+        Table::of(ticks)
+            .left("EVENT TIME", |tick| show_time_in(tick.event_time_ns, &self.zone))
+            .left("SYMBOL      ", |tick| name(tick))
+            .left("KIND ", |tick| show_kind(tick.kind))
+            .right("       PRICE", |tick| price(price_of(tick)))
+            .right("        SIZE", |tick| Units(tick.size.into()))
+            .page(&mut self.widths)
+    }
+}
