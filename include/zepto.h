@@ -201,6 +201,62 @@
 // The node found damaged files in its journal when it started. Since 1.7.
 #define ZEPTO_PROBLEM_DAMAGED_JOURNAL 13
 
+// Select all symbols of the table, instead of names or a prefix. Since 1.8.
+#define ZEPTO_SELECT_ALL_SYMBOLS 1
+
+// The column `sequence` of a scan.
+#define ZEPTO_COLUMN_SEQUENCE 1
+
+// `time`: the event time.
+#define ZEPTO_COLUMN_TIME 2
+
+// `kind`, as a name such as "trade".
+#define ZEPTO_COLUMN_KIND 4
+
+// `price`: decimal128(19, 9).
+#define ZEPTO_COLUMN_PRICE 8
+
+// `size`: decimal128(20, 9).
+#define ZEPTO_COLUMN_SIZE 16
+
+// `flags`.
+#define ZEPTO_COLUMN_FLAGS 32
+
+// `received`: the receive time.
+#define ZEPTO_COLUMN_RECEIVE_TIME 64
+
+// `user_0` and `user_1`.
+#define ZEPTO_COLUMN_USER 128
+
+// Ticks. Those of a symbol come in the order in which their owner took them, once the declared
+// number of copies have them.
+#define ZEPTO_EVENT_TICKS 1
+
+// All ticks that were stored at the start are delivered. Only for a subscriber of the past.
+#define ZEPTO_EVENT_CAUGHT_UP 2
+
+// A gap: retention dropped ticks before they were delivered.
+#define ZEPTO_EVENT_DROPPED 3
+
+// A gap: a partition lost its ticks and began again. What it has now is delivered from its start.
+#define ZEPTO_EVENT_LOST 4
+
+// Some symbols get no ticks for now. The subscriber keeps trying, and skips no tick.
+#define ZEPTO_EVENT_INTERRUPTED 5
+
+// All symbols get ticks again.
+#define ZEPTO_EVENT_RESUMED 6
+
+// The last call of a callback, while its subscription is freed: the time to flush or detach a
+// producer that its thread owns.
+#define ZEPTO_EVENT_ENDED 7
+
+// Begin with the stored ticks also if `from_ns` is 0: with all of them. Since 1.8.
+#define ZEPTO_SUBSCRIBE_PAST 1
+
+// Issue ids for new names, instead of failing with `ZEPTO_E_NOT_FOUND`. Since 1.8.
+#define ZEPTO_SUBSCRIBE_ISSUE 2
+
 // Missing values are null: a receive time of 0, and the price of a tick without one.
 #define ZEPTO_ARROW_NULLS 1
 
@@ -234,11 +290,17 @@ typedef struct zepto_error zepto_error;
 // The members at one index of the control log. Free it with `zepto_members_free`.
 typedef struct zepto_members zepto_members;
 
+// Symbol names with their ids. Free them with `zepto_names_free`.
+typedef struct zepto_names zepto_names;
+
 // A node. Free it with `zepto_node_free`.
 typedef struct zepto_node zepto_node;
 
 // A producer. Free it with `zepto_producer_free`.
 typedef struct zepto_producer zepto_producer;
+
+// A subscriber. Free it with `zepto_subscriber_free`.
+typedef struct zepto_subscriber zepto_subscriber;
 
 // A subscription. Free it with `zepto_subscription_free`.
 typedef struct zepto_subscription zepto_subscription;
@@ -246,7 +308,8 @@ typedef struct zepto_subscription zepto_subscription;
 // A text that the library allocated. Free it with `zepto_text_free`.
 typedef struct zepto_text zepto_text;
 
-// Ticks in order of event time and sequence. Free them with `zepto_ticks_free`.
+// Ticks of `zepto_range`, in order of event time and sequence, or of `zepto_last_ticks`. Free
+// them with `zepto_ticks_free`.
 typedef struct zepto_ticks zepto_ticks;
 
 // A watch. Free it with `zepto_watch_free`.
@@ -462,10 +525,71 @@ typedef struct zepto_gaps {
   uint64_t generation;
 } zepto_gaps;
 
+// The ticks of many symbols. Zero the struct and set the fields you need, among them exactly one
+// of `symbols`, `prefix` and `ZEPTO_SELECT_ALL_SYMBOLS`. Since 1.8.
+typedef struct zepto_selection {
+  // `sizeof` of this struct.
+  uint32_t struct_size;
+  // Table of the symbols.
+  uint32_t table;
+  // Symbol names. One that has no id fails with `ZEPTO_E_NOT_FOUND`.
+  const struct zepto_str *symbols;
+  // Number of names.
+  size_t symbols_len;
+  // Selects all symbols whose names begin with it.
+  struct zepto_str prefix;
+  // Start of the range of event times, inclusive, ns since 1970.
+  uint64_t from_ns;
+  // End of the range, exclusive; 0 is no end.
+  uint64_t to_ns;
+  // Kinds of ticks: bit k % 64 of word k / 64 selects kind k. All zero selects all kinds, and in
+  // `zepto_last_ticks` trades.
+  uint64_t kinds[4];
+  // Time for each answer of the cluster, ns; 0 is 10 seconds.
+  uint64_t timeout_ns;
+  // `ZEPTO_SELECT_*`.
+  uint32_t flags;
+  // Only for `zepto_scan`: the `ZEPTO_COLUMN_*` that follow `symbol` and `table_id`; 0 is all.
+  uint32_t columns;
+} zepto_selection;
+
 // Called with new ticks in the order in which their owner took them. Ticks arrive once the
 // declared number of copies have them. The array is valid only during the call. The function must
 // not throw. Functions that are not [callback-safe] fail in it.
 typedef void (*zepto_ticks_fn)(void *user, const struct zepto_tick *ticks, size_t count);
+
+// Options of a subscriber. Zero the struct and set the fields you need. Since 1.8.
+typedef struct zepto_subscriber_options {
+  // `sizeof` of this struct.
+  uint32_t struct_size;
+  // `ZEPTO_SUBSCRIBE_*`.
+  uint32_t flags;
+  // Maximum ticks in an event; 0 is the default.
+  uint64_t limit;
+} zepto_subscriber_options;
+
+// An event of a subscriber. Since 1.8.
+typedef struct zepto_event {
+  // `sizeof` of this struct.
+  uint32_t struct_size;
+  // `ZEPTO_EVENT_*`. Ignore those that you do not know.
+  uint32_t kind;
+  // The ticks of `ZEPTO_EVENT_TICKS`; otherwise NULL.
+  const struct zepto_tick *ticks;
+  // Number of ticks.
+  size_t count;
+  // For a gap or an interruption: what happened. Otherwise empty.
+  struct zepto_str text;
+  // The partition of a gap.
+  uint32_t partition;
+  // The symbol id of a gap, or 0 if any symbol of the partition may have it.
+  uint32_t symbol;
+} zepto_event;
+
+// Called with an event, which is valid only during the call. The function must not throw. It may
+// call every function, also those that are not [callback-safe], but cannot free a subscription or
+// a watch.
+typedef void (*zepto_event_fn)(void *user, const struct zepto_event *event);
 
 #ifndef ARROW_C_DATA_INTERFACE
 #define ARROW_C_DATA_INTERFACE
@@ -522,6 +646,25 @@ typedef struct ArrowArray {
 } ArrowArray;
 
 #endif  // ARROW_C_DATA_INTERFACE
+
+#ifndef ARROW_C_STREAM_INTERFACE
+#define ARROW_C_STREAM_INTERFACE
+
+// Batches of rows, as defined by Arrow's C stream interface. Its functions return 0 or an `errno`.
+typedef struct ArrowArrayStream {
+  // Returns the type of all batches.
+  int (*get_schema)(struct ArrowArrayStream*, struct ArrowSchema*);
+  // Waits for the next batch. After the last one, the `release` of the array is NULL.
+  int (*get_next)(struct ArrowArrayStream*, struct ArrowArray*);
+  // Says why the last call failed. The text is valid until the next call.
+  const char *(*get_last_error)(struct ArrowArrayStream*);
+  // Ends and frees the stream; NULL once it is released. Batches stay valid.
+  void (*release)(struct ArrowArrayStream*);
+  // Owned by the library.
+  void *private_data;
+} ArrowArrayStream;
+
+#endif  // ARROW_C_STREAM_INTERFACE
 
 // The ticks to delete, of all kinds. Zero the struct and set the fields you need. Since 1.7.
 typedef struct zepto_deletion {
@@ -1077,6 +1220,70 @@ zepto_status zepto_diagnose(const struct zepto_client *client,
                             struct zepto_text **text,
                             struct zepto_error **error);
 
+// Returns all symbols whose names begin with `prefix`, which may be empty, in order of their
+// names. A `timeout_ns` of 0 is 10 seconds. Since 1.8. [any thread] [not callback-safe]
+//
+// Requirements:
+// `client` must be a valid handle, `prefix` readable, `out` writable, `error` NULL or writable.
+ZEPTO_API
+zepto_status zepto_symbols_list(const struct zepto_client *client,
+                                struct zepto_str prefix,
+                                uint64_t timeout_ns,
+                                struct zepto_names **out,
+                                struct zepto_error **error);
+
+// Writes the ids of `count` names to `out`, in their order: 0 for a name that has none. Unlike
+// `zepto_symbols`, it issues nothing. A `timeout_ns` of 0 is 10 seconds. Since 1.8.
+// [any thread] [not callback-safe]
+//
+// Requirements:
+// `client` must be a valid handle, `names` readable and `out` writable for `count` elements,
+// `error` NULL or writable.
+ZEPTO_API
+zepto_status zepto_symbols_find(const struct zepto_client *client,
+                                const struct zepto_str *names,
+                                size_t count,
+                                uint64_t timeout_ns,
+                                uint32_t *out,
+                                struct zepto_error **error);
+
+// Returns the names of `count` ids, in their order: an empty one for an id that was never issued.
+// A `timeout_ns` of 0 is 10 seconds. Since 1.8. [any thread] [not callback-safe]
+//
+// Requirements:
+// `client` must be a valid handle, `ids` readable for `count` elements, `out` writable, `error`
+// NULL or writable.
+ZEPTO_API
+zepto_status zepto_symbols_names(const struct zepto_client *client,
+                                 const uint32_t *ids,
+                                 size_t count,
+                                 uint64_t timeout_ns,
+                                 struct zepto_names **out,
+                                 struct zepto_error **error);
+
+// Returns the number of names; 0 for NULL. Since 1.8. [any thread] [callback-safe]
+//
+// Requirements:
+// `names` must be NULL or a valid handle.
+ZEPTO_API size_t zepto_names_count(const struct zepto_names *names);
+
+// Returns the name at index `place`, from 0, which is valid until `names` is freed. `id`, which
+// may be NULL, receives its id. Beyond the end, they are empty and 0. Since 1.8.
+// [any thread] [callback-safe]
+//
+// Requirements:
+// `names` must be NULL or a valid handle, `id` NULL or writable.
+ZEPTO_API
+struct zepto_str zepto_names_at(const struct zepto_names *names,
+                                size_t place,
+                                uint32_t *id);
+
+// Frees names. Since 1.8. [any thread] [callback-safe]
+//
+// Requirements:
+// `names` must be NULL or a valid handle, and must not be used afterwards.
+ZEPTO_API void zepto_names_free(struct zepto_names *names);
+
 // Returns a page of the ticks of a series: the page after `after`, or the first one if `after` is
 // NULL. If the query selects no kinds, all kinds are returned. [any thread] [not callback-safe]
 //
@@ -1088,6 +1295,25 @@ zepto_status zepto_range(const struct zepto_client *client,
                          const struct zepto_ticks *after,
                          struct zepto_ticks **out,
                          struct zepto_error **error);
+
+// Returns the last tick of each selected symbol, in order of their names. A symbol without such a
+// tick is left out. `zepto_ticks_name` has the names. Since 1.8. [any thread] [not callback-safe]
+//
+// Requirements:
+// `client` must be a valid handle, `selection` and its names readable, `out` writable, `error`
+// NULL or writable.
+ZEPTO_API
+zepto_status zepto_last_ticks(const struct zepto_client *client,
+                              const struct zepto_selection *selection,
+                              struct zepto_ticks **out,
+                              struct zepto_error **error);
+
+// Returns the symbol name of the tick at index `place`, from 0, which is valid until the ticks are
+// freed; empty beyond the end. Since 1.8. [any thread] [callback-safe]
+//
+// Requirements:
+// `ticks` must be NULL or a valid handle.
+ZEPTO_API struct zepto_str zepto_ticks_name(const struct zepto_ticks *ticks, size_t place);
 
 // Returns the number of ticks; 0 for NULL. [any thread] [callback-safe]
 //
@@ -1120,6 +1346,7 @@ ZEPTO_API void zepto_ticks_free(struct zepto_ticks *ticks);
 // later ticks, and misses ticks that retention drops meanwhile. If all copies of the partition are
 // lost, the subscription continues with the ticks that come afterwards. `user_drop`, which may be
 // NULL, is called after the last call. On failure `user_drop` is not called.
+// `zepto_subscribe_events` takes many symbols, kinds and a start, and reports gaps.
 // [any thread] [not callback-safe]
 //
 // Requirements:
@@ -1140,6 +1367,72 @@ zepto_status zepto_subscribe(const struct zepto_client *client,
 // Requirements:
 // `subscription` must be NULL or a valid handle, and must not be used afterwards.
 ZEPTO_API zepto_status zepto_subscription_free(struct zepto_subscription *subscription);
+
+// Subscribes to ticks: to those from now on, or with `from_ns` to the stored ones from that event
+// time and then to the new ones. None is skipped or repeated, also across moves and failovers; a
+// gap is an event. A prefix or all symbols also cover later names. A slow subscriber delays no
+// producer. `options` may be NULL. Since 1.8. [any thread] [not callback-safe]
+//
+// Requirements:
+// `client` must be a valid handle, `selection` and its names readable, `options` NULL or readable,
+// `out` writable, `error` NULL or writable.
+ZEPTO_API
+zepto_status zepto_subscriber_open(const struct zepto_client *client,
+                                   const struct zepto_selection *selection,
+                                   const struct zepto_subscriber_options *options,
+                                   struct zepto_subscriber **out,
+                                   struct zepto_error **error);
+
+// Returns the next event, and sleeps for it up to `timeout_ns`; with 0 it only looks. Returns
+// `ZEPTO_E_TIMEOUT` if there is none, also after `zepto_subscriber_wake`. The ticks and the text
+// of the event are valid until the next call. Since 1.8.
+// [one thread at a time] [callback-safe] if `timeout_ns` is 0
+//
+// Requirements:
+// `subscriber` must be a valid handle, `out` writable with `struct_size` set.
+ZEPTO_API
+ZEPTO_MUST_USE
+zepto_status zepto_subscriber_next(struct zepto_subscriber *subscriber,
+                                   uint64_t timeout_ns,
+                                   struct zepto_event *out);
+
+// Returns a descriptor for `epoll` or `poll`, or a negative status. When it is readable, call
+// `zepto_subscriber_next` without a timeout until there is no event. The descriptor belongs to the
+// subscriber: never read or close it. Since 1.8. [one thread at a time] [callback-safe]
+//
+// Requirements:
+// `subscriber` must be a valid handle.
+ZEPTO_API int32_t zepto_subscriber_descriptor(struct zepto_subscriber *subscriber);
+
+// Ends the sleep of `zepto_subscriber_next` in another thread, or else its next sleep. Since 1.8.
+// [any thread] [callback-safe]
+//
+// Requirements:
+// `subscriber` must be a valid handle.
+ZEPTO_API zepto_status zepto_subscriber_wake(const struct zepto_subscriber *subscriber);
+
+// Ends and frees a subscriber that no thread is using. Since 1.8. [any thread] [not callback-safe]
+//
+// Requirements:
+// `subscriber` must be NULL or a valid handle, and must not be used afterwards.
+ZEPTO_API zepto_status zepto_subscriber_free(struct zepto_subscriber *subscriber);
+
+// Like `zepto_subscriber_open`, but calls `take` with each event. All calls come from one thread,
+// which the subscription has for itself, so a detached producer can be used in them. `user_drop`,
+// which may be NULL, is called after the last call. On failure it is not called. Since 1.8.
+// [any thread] [not callback-safe]
+//
+// Requirements:
+// Same as `zepto_subscriber_open`; `take` must be callable with `user` from any thread.
+ZEPTO_API
+zepto_status zepto_subscribe_events(const struct zepto_client *client,
+                                    const struct zepto_selection *selection,
+                                    const struct zepto_subscriber_options *options,
+                                    zepto_event_fn take,
+                                    void *user,
+                                    zepto_drop_fn user_drop,
+                                    struct zepto_subscription **out,
+                                    struct zepto_error **error);
 
 // Exports ticks as Arrow columns: sequence, event_time and receive_time (timestamps, ns, UTC),
 // symbol, table, kind, flags, price and size (in units of 1e-9), user0, user1. The consumer calls
@@ -1165,6 +1458,22 @@ zepto_status zepto_ticks_to_arrow_with(const struct zepto_ticks *ticks,
                                        uint32_t flags,
                                        struct ArrowSchema *schema,
                                        struct ArrowArray *array);
+
+// Reads ticks as a stream of Arrow batches, straight from their owners, as the cluster has them
+// now. The ticks of a symbol come together, in order of event time and sequence. Times are UTC,
+// prices and sizes exact decimals, and missing values null. The stream continues after a move or a
+// failover, and also after `client` is freed. One thread at a time may use it, but `get_next` is
+// not callback-safe. Call its `release`, or let an importer do so. Since 1.8.
+// [any thread] [not callback-safe]
+//
+// Requirements:
+// `client` must be a valid handle, `selection` and its names readable, `out` writable, `error`
+// NULL or writable. The old content of `out` is not released.
+ZEPTO_API
+zepto_status zepto_scan(const struct zepto_client *client,
+                        const struct zepto_selection *selection,
+                        struct ArrowArrayStream *out,
+                        struct zepto_error **error);
 
 // Returns what moves between nodes as a JSON object, like `zepto-host rebalance status --json`:
 // the jobs, the moves that have begun, and how fast nodes send. If `history` is not 0, the jobs

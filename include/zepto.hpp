@@ -68,6 +68,13 @@ inline std::string_view view(zepto_str text) noexcept {
   return text.len ? std::string_view(text.ptr, text.len) : std::string_view();
 }
 
+template <class Texts>
+std::vector<zepto_str> strs(const Texts &texts) {
+  std::vector<zepto_str> list;
+  for (const auto &text : texts) list.push_back(str(text));
+  return list;
+}
+
 inline uint64_t ns(nanoseconds time) noexcept {
   return time.count() > 0 ? static_cast<uint64_t>(time.count()) : 0;
 }
@@ -169,8 +176,8 @@ struct client_options {
 
 struct producer_options {
   zepto::durability durability = replicated;
-  bool tickets = false;  // keep outcomes for outcome()
-  uint32_t window = 0;   // maximum ticks in flight to each shard, a power of two; 0 is the default
+  bool tickets = false;       // keep outcomes for outcome()
+  uint32_t window = 0;        // most ticks in flight to a shard, a power of two; 0 is 65536
   bool keep_refused = false;  // keep refused ticks for next_refused()
 };
 
@@ -248,8 +255,7 @@ class producer {
   // The ids of many names, much faster than one by one.
   std::vector<uint32_t> symbols(const std::vector<std::string_view> &names,
                                 nanoseconds within = std::chrono::minutes(1)) {
-    std::vector<zepto_str> list;
-    for (const std::string_view name : names) list.push_back(detail::str(name));
+    const std::vector<zepto_str> list = detail::strs(names);
     std::vector<uint32_t> ids(names.size());
     detail::call(zepto_symbols, handle_.get(), list.data(), list.size(), detail::ns(within),
                  ids.data());
@@ -346,6 +352,147 @@ struct query {
   }
 };
 
+// The ticks of many symbols: of names, of a prefix, or of all.
+struct selection {
+  std::vector<std::string> symbols{};
+  uint64_t from_ns = 0;
+  uint64_t to_ns = 0;  // exclusive; 0 is no end
+  uint16_t table = 0;
+  std::vector<uint8_t> kinds{};  // empty selects all kinds, and in last_ticks() trades
+  uint32_t columns = 0;          // for scan(): ZEPTO_COLUMN_*; 0 is all
+  nanoseconds timeout{};         // for each answer; 0 is 10 seconds
+  std::string prefix{};
+  bool all_symbols = false;
+
+  static selection of(std::vector<std::string> names) { return {std::move(names)}; }
+  // An empty prefix selects all symbols.
+  static selection with_prefix(std::string_view start) {
+    selection s;
+    s.prefix = start;
+    s.all_symbols = start.empty();
+    return s;
+  }
+  static selection all() { return with_prefix({}); }
+};
+
+namespace detail {
+
+// Calls a C function that takes a client and a selection.
+template <class Function, class... Arguments>
+void select(Function function, const zepto_client *from, const selection &which,
+            Arguments... arguments) {
+  const std::vector<zepto_str> names = strs(which.symbols);
+  zepto_selection s{};
+  s.struct_size = sizeof s;
+  s.table = which.table;
+  s.symbols = names.data();
+  s.symbols_len = names.size();
+  s.prefix = str(which.prefix);
+  s.from_ns = which.from_ns;
+  s.to_ns = which.to_ns;
+  for (const uint8_t kind : which.kinds) s.kinds[kind / 64] |= uint64_t{1} << (kind % 64);
+  s.timeout_ns = ns_or_default(which.timeout);
+  s.flags = which.all_symbols ? ZEPTO_SELECT_ALL_SYMBOLS : 0u;
+  s.columns = which.columns;
+  call(function, from, &s, arguments...);
+}
+
+}  // namespace detail
+
+struct named_symbol {
+  std::string name;
+  uint32_t id;
+};
+
+struct named_tick {
+  std::string name;
+  zepto_tick tick;
+};
+
+// The batches of a scan.  Pass raw() to an importer, such as arrow::ImportRecordBatchReader, which
+// takes the stream over, or call next().
+class arrow_stream {
+ public:
+  arrow_stream() = default;
+  explicit operator bool() const noexcept { return stream_ && stream_->release; }
+  // Writes the type of all batches.  The caller releases it.
+  void schema(ArrowSchema *out) { check(*this ? raw()->get_schema(raw(), out) : -1); }
+  // Writes the next batch, which the caller releases.  Returns false after the last one.
+  [[nodiscard]] bool next(ArrowArray *out) {
+    check(*this ? raw()->get_next(raw(), out) : -1);
+    return out->release != nullptr;
+  }
+  ArrowArrayStream *raw() const noexcept { return stream_.get(); }
+
+ private:
+  friend class client;
+  struct releaser {
+    void operator()(ArrowArrayStream *stream) const noexcept {
+      if (stream->release) stream->release(stream);
+      delete stream;
+    }
+  };
+  void check(int code) {
+    if (!*this) throw error(ZEPTO_E_INVALID, "the stream is empty");
+    if (code == 0) return;
+    const char *why = raw()->get_last_error(raw());
+    throw error(ZEPTO_E_IO, why ? why : "the scan has failed");
+  }
+  std::unique_ptr<ArrowArrayStream, releaser> stream_;
+};
+
+struct subscriber_options {
+  bool past = false;           // begin with the stored ticks also if from_ns is 0
+  bool issue_symbols = false;  // a new name gets an id, instead of being an error
+  uint32_t limit = 0;          // maximum ticks in an event; 0 is the default
+
+  zepto_subscriber_options raw() const noexcept {
+    const uint32_t flags =
+        (past ? ZEPTO_SUBSCRIBE_PAST : 0u) | (issue_symbols ? ZEPTO_SUBSCRIBE_ISSUE : 0u);
+    return {sizeof(zepto_subscriber_options), flags, limit};
+  }
+};
+
+// An event of a subscriber, and the range of its ticks.  Both are valid until the next event.
+struct event : zepto_event {
+  const tick *begin() const noexcept { return ticks; }
+  const tick *end() const noexcept { return ticks + count; }
+  bool is_gap() const noexcept { return kind == ZEPTO_EVENT_DROPPED || kind == ZEPTO_EVENT_LOST; }
+  std::string_view why() const noexcept { return detail::view(text); }
+};
+
+// Delivers ticks to the thread that asks for them.  For one thread at a time.
+class subscriber {
+ public:
+  subscriber() = default;
+  explicit operator bool() const noexcept { return handle_ != nullptr; }
+  // Never blocks.
+  [[nodiscard]] std::optional<event> poll() { return wait({}); }
+  // Returns nothing after the time, or after wake().
+  [[nodiscard]] std::optional<event> wait(nanoseconds within) {
+    event e{};
+    e.struct_size = sizeof(zepto_event);
+    const zepto_status code = zepto_subscriber_next(raw(), detail::ns(within), &e);
+    if (code == ZEPTO_E_TIMEOUT) return std::nullopt;
+    detail::check(code, nullptr);
+    return e;
+  }
+  // For epoll: when it is readable, call poll until that returns nothing.
+  int descriptor() {
+    const int32_t fd = zepto_subscriber_descriptor(raw());
+    detail::check(fd, nullptr);
+    return fd;
+  }
+  // Ends a wait.  For any thread.
+  void wake() const { detail::check(zepto_subscriber_wake(raw()), nullptr); }
+  zepto_subscriber *raw() const noexcept { return handle_.get(); }
+
+ private:
+  friend class client;
+  explicit subscriber(zepto_subscriber *handle) : handle_(handle) {}
+  detail::owned<zepto_subscriber, zepto_subscriber_free> handle_;
+};
+
 // The ticks to delete, of all kinds.
 struct deletion {
   std::vector<std::string> symbols;  // empty only with all_symbols
@@ -374,7 +521,7 @@ class watch {
   detail::owned<zepto_watch, zepto_watch_free> handle_;
 };
 
-// Delivers new ticks of a symbol until it is destroyed.
+// Delivers ticks to a callback until it is destroyed.
 class subscription {
  public:
   subscription() = default;
@@ -396,8 +543,7 @@ class client {
     if (zepto_abi_version() >> 16 != ZEPTO_ABI_MAJOR || zepto_abi_version() < ZEPTO_ABI_VERSION)
       throw error(ZEPTO_E_VERSION,
                   "libzepto.so is older than zepto.hpp, or has another major version");
-    std::vector<zepto_str> seeds;
-    for (const std::string &seed : options.seeds) seeds.push_back(detail::str(seed));
+    const std::vector<zepto_str> seeds = detail::strs(options.seeds);
     zepto_client_options o{};
     o.struct_size = sizeof o;
     o.abi_version = ZEPTO_ABI_VERSION;
@@ -498,6 +644,75 @@ class client {
     detail::check(code, why);
     user.release();
     return zepto::subscription(handle);
+  }
+
+  // Subscribes to new ticks, and with from_ns first to the stored ones from then on.
+  [[nodiscard]] zepto::subscriber subscriber(const selection &which,
+                                             const subscriber_options &options = {}) const {
+    const zepto_subscriber_options o = options.raw();
+    zepto_subscriber *handle = nullptr;
+    detail::select(zepto_subscriber_open, raw(), which, &o, &handle);
+    return zepto::subscriber(handle);
+  }
+  // The same, but calls `take` with each event, always on one thread of its own.  `take` may block,
+  // but must not throw.
+  [[nodiscard]] zepto::subscription subscribe_events(const selection &which,
+                                                     std::function<void(const event &)> take,
+                                                     const subscriber_options &options = {}) const {
+    using function = decltype(take);
+    auto user = std::make_unique<function>(std::move(take));
+    const zepto_event_fn forward = [](void *u, const zepto_event *e) noexcept {
+      (*static_cast<function *>(u))(event{*e});
+    };
+    const zepto_subscriber_options o = options.raw();
+    zepto_subscription *handle = nullptr;
+    detail::select(zepto_subscribe_events, raw(), which, &o, forward, user.get(),
+                   detail::drop<function>, &handle);
+    user.release();
+    return zepto::subscription(handle);
+  }
+
+  // Reads ticks as Arrow batches, symbol by symbol.
+  [[nodiscard]] arrow_stream scan(const selection &which) const {
+    arrow_stream stream;
+    stream.stream_.reset(new ArrowArrayStream{});
+    detail::select(zepto_scan, raw(), which, stream.raw());
+    return stream;
+  }
+  // The last tick of each symbol that has one, in order of their names.
+  [[nodiscard]] std::vector<named_tick> last_ticks(const selection &which) const {
+    zepto_ticks *handle = nullptr;
+    detail::select(zepto_last_ticks, raw(), which, &handle);
+    const detail::owned<zepto_ticks, zepto_ticks_free> last(handle);
+    std::vector<named_tick> all(zepto_ticks_count(handle));
+    for (size_t i = 0; i < all.size(); i++) {
+      all[i].name = detail::view(zepto_ticks_name(handle, i));
+      all[i].tick = zepto_ticks_data(handle)[i];
+    }
+    return all;
+  }
+  // The symbols with a prefix, in order of their names.
+  [[nodiscard]] std::vector<named_symbol> list_symbols(std::string_view prefix = {},
+                                                       nanoseconds timeout = {}) const {
+    return named(zepto_symbols_list, detail::str(prefix), detail::ns_or_default(timeout));
+  }
+  // The ids of names; 0 for a name that has none.  It issues nothing.
+  [[nodiscard]] std::vector<uint32_t> find_symbols(const std::vector<std::string_view> &names,
+                                                   nanoseconds timeout = {}) const {
+    const std::vector<zepto_str> list = detail::strs(names);
+    std::vector<uint32_t> ids(list.size());
+    detail::call(zepto_symbols_find, raw(), list.data(), list.size(),
+                 detail::ns_or_default(timeout), ids.data());
+    return ids;
+  }
+  // The names of ids; an empty one for an id that was never issued.
+  [[nodiscard]] std::vector<std::string> symbol_names(const std::vector<uint32_t> &ids,
+                                                      nanoseconds timeout = {}) const {
+    std::vector<std::string> names;
+    for (named_symbol &symbol :
+         named(zepto_symbols_names, ids.data(), ids.size(), detail::ns_or_default(timeout)))
+      names.push_back(std::move(symbol.name));
+    return names;
   }
 
   zepto_aggregate aggregate(const query &question) const {
@@ -621,8 +836,7 @@ class client {
     return answer;
   }
   uint64_t ticks_of(decltype(&zepto_delete) function, const deletion &which) const {
-    std::vector<zepto_str> names;
-    for (const std::string &name : which.symbols) names.push_back(detail::str(name));
+    const std::vector<zepto_str> names = detail::strs(which.symbols);
     zepto_deletion d{};
     d.struct_size = sizeof d;
     d.table = which.table;
@@ -635,6 +849,16 @@ class client {
     uint64_t ticks = 0;
     detail::call(function, handle_.get(), &d, &ticks);
     return ticks;
+  }
+  template <class Function, class... Arguments>
+  std::vector<named_symbol> named(Function function, Arguments... arguments) const {
+    zepto_names *handle = nullptr;
+    detail::call(function, raw(), arguments..., &handle);
+    const detail::owned<zepto_names, zepto_names_free> names(handle);
+    std::vector<named_symbol> all(zepto_names_count(handle));
+    for (size_t i = 0; i < all.size(); i++)
+      all[i].name = detail::view(zepto_names_at(handle, i, &all[i].id));
+    return all;
   }
   template <class Fetch>
   static std::vector<zepto_aggregate> all_bars(query &question, Fetch fetch) {

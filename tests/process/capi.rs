@@ -337,6 +337,45 @@ fn watch_shows_dead_and_new_members() {
     watching.signal(Signal::KILL);
 }
 
+/// It gets each trade once, stored or new, also of a later symbol and when a node dies.
+#[test]
+fn strategy_publishes_a_signal_for_each_crossing() {
+    let _watchdog = Watchdog::new(LONG);
+    let mut cluster = Cluster::fast();
+    let strategy = build(cluster.path(), "c++", "c-examples/strategy.cpp", &["-O0", "-g0"]);
+    // Each trade but the first of its symbol crosses the average.
+    let feed = |cluster: &Cluster, times: core::ops::Range<u64>, symbols: u64| {
+        let file = cluster.path().join(format!("{}.csv", times.start));
+        let row = |time: u64, symbol: &str| {
+            let (ns, price) = (1_723_075_200_000_000_000 + time, 100 + time % 2 * 10);
+            format!("{ns},{symbol},trade,{price},1\n")
+        };
+        let rows = times.flat_map(|time| {
+            let selected = (0..symbols).map(move |symbol| row(time, &format!("fx:{symbol}")));
+            selected.chain([row(time, "other")])
+        });
+        fs::write(&file, data::HEADER.to_owned() + &rows.collect::<String>()).expect("a file");
+        cluster.feed(&file, &[]).code(0);
+    };
+    feed(&cluster, 0..10, 8);
+    let mut running = program(&strategy, &[&cluster.nodes[0].address, "fx:"]);
+    let prints = |text: &str, times: usize| {
+        eventually(&format!("the program prints {text:?} {times} times"), SOON, || {
+            (running.stdout().matches(text).count() >= times).then_some(())
+        });
+    };
+    prints("caught up after 80 trades\n", 1);
+    feed(&cluster, 10..20, 8);
+    cluster.take("c").kill();
+    cluster.wait_state("a", "c", "DEAD", SOON);
+    feed(&cluster, 20..30, 9);
+    prints(" fx:", 169);
+    running.close_stdin();
+    let ended = running.wait(SOON).code(0);
+    assert!(ended.stdout.ends_with("250 trades, 169 signals\n"), "{}", ended.stdout);
+    assert_eq!(ended.stdout.matches("buy fx:8 at 110\n").count(), 5);
+}
+
 /// The producer is killed at 100 random moments. Each acknowledged tick is there, and only once.
 #[test]
 fn killed_producer_loses_no_acknowledged_tick() {

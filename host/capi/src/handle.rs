@@ -136,6 +136,18 @@ pub(crate) unsafe fn get<'a, T>(handle: *const T, what: &str) -> Result<&'a T, F
     unsafe { handle.as_ref() }.ok_or_else(|| Failure::null(what))
 }
 
+/// Converts an array from C to a slice.
+///
+/// # Safety
+/// `first` must be readable for `count` elements, or `count` must be 0.
+pub(crate) unsafe fn slice<'a, T>(first: *const T, count: usize) -> &'a [T] {
+    if count == 0 {
+        return &[];
+    }
+    // SAFETY: guaranteed by the caller.
+    unsafe { core::slice::from_raw_parts(first, count) }
+}
+
 /// The place at which a function returns a new handle. It has NULL until the function succeeds.
 pub(crate) struct Out<T>(*mut *mut T);
 

@@ -4,7 +4,7 @@
 use crate::account::{account_of, zepto_account};
 use crate::client::{self, Shared, release, zepto_client};
 use crate::error::{Failure, check_flags, zepto_error};
-use crate::handle::{HandleState, Out, call, catch_panic, get, not_in_callback};
+use crate::handle::{HandleState, Out, call, catch_panic, get, not_in_callback, slice};
 use crate::sized::{self, extensible};
 use crate::status::*;
 use crate::text::zepto_str;
@@ -355,7 +355,7 @@ pub unsafe extern "C" fn zepto_ingest_batch(
                     Err(status) => return status,
                 };
                 // SAFETY: the caller guarantees `count` elements.
-                let ticks = unsafe { batch(ticks, count) };
+                let ticks = unsafe { slice(ticks, count) };
                 if let Some(Err(status)) = ticks.first().map(|tick| check_first(producer, tick)) {
                     return status;
                 }
@@ -379,16 +379,6 @@ pub unsafe extern "C" fn zepto_ingest_batch(
         unsafe { taken.write(done) };
     }
     ended
-}
-
-/// # Safety
-/// `first` must be readable for `count` elements, or `count` must be 0.
-unsafe fn batch<'a, T>(first: *const T, count: usize) -> &'a [T] {
-    if count == 0 {
-        return &[];
-    }
-    // SAFETY: guaranteed by the caller.
-    unsafe { core::slice::from_raw_parts(first, count) }
 }
 
 /// Sends the ticks that were taken and reads acknowledgements, without blocking. Call it while

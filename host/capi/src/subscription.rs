@@ -10,6 +10,7 @@ use crate::tick::zepto_tick;
 use crate::watch::zepto_drop_fn;
 use ::zepto_client::query::Series;
 use core::ffi::c_void;
+use core::time::Duration;
 use std::sync::Arc;
 
 /// Called with new ticks in the order in which their owner took them. Ticks arrive once the
@@ -19,7 +20,7 @@ pub type zepto_ticks_fn =
     Option<unsafe extern "C" fn(user: *mut c_void, ticks: *const zepto_tick, count: usize)>;
 
 /// A subscription. Free it with `zepto_subscription_free`.
-pub struct zepto_subscription(Listener);
+pub struct zepto_subscription(pub(crate) Listener);
 
 /// Calls `take` with every new tick of a series, of every kind. The calls come from one thread,
 /// which the subscription has for itself. `query` supplies symbol, table, limit (maximum ticks in a
@@ -27,6 +28,7 @@ pub struct zepto_subscription(Listener);
 /// later ticks, and misses ticks that retention drops meanwhile. If all copies of the partition are
 /// lost, the subscription continues with the ticks that come afterwards. `user_drop`, which may be
 /// NULL, is called after the last call. On failure `user_drop` is not called.
+/// `zepto_subscribe_events` takes many symbols, kinds and a start, and reports gaps.
 /// [any thread] [not callback-safe]
 ///
 /// # Safety
@@ -48,11 +50,12 @@ pub unsafe extern "C" fn zepto_subscribe(
         let take = take.ok_or_else(|| Failure::null("take"))?;
         let symbol = series.symbol.clone();
         let ticks = shared.block_on(client.subscribe(Series { kinds: None, ..series }))??;
-        let (mut ticks, handle) = (ticks.limit(limit), shared.handle.clone());
+        let mut ticks = ticks.limit(limit);
+        let waker = ticks.waker();
         let run = move |user: User, is_ended: &dyn Fn() -> bool| {
             let mut has_failed = false;
             while !is_ended() {
-                let polled = handle.block_on(ticks.poll());
+                let polled = ticks.wait(Duration::MAX);
                 if let (Err(error), false) = (&polled, has_failed) {
                     tracing::warn!(%error, symbol, "a subscription gets no ticks for now");
                 }
@@ -64,7 +67,8 @@ pub unsafe extern "C" fn zepto_subscribe(
                 }
             }
         };
-        out.put(zepto_subscription(Listener::start(shared, (user, user_drop), || (), run)?))
+        let listener = Listener::start(shared, (user, user_drop), move || waker.wake(), run)?;
+        out.put(zepto_subscription(listener))
     };
     // SAFETY: guaranteed by the caller.
     unsafe { with_query(client, query, error, body) }

@@ -1,15 +1,18 @@
-//! The ticks of a series, page by page.
+//! Ticks as rows: those of a series, page by page, and the last ones of many symbols.
 
 use crate::client::{Shared, zepto_client};
 use crate::error::{Failure, zepto_error};
 use crate::handle::{Out, destroy};
 use crate::query::{ParsedQuery, with_query, zepto_query};
+use crate::selection::{ParsedSelection, with_selection, zepto_selection};
 use crate::status::*;
-use crate::tick::zepto_tick;
-use ::zepto_client::query::{Position, TickPage};
+use crate::text::zepto_str;
+use crate::tick::{ZEPTO_KIND_TRADE, zepto_tick};
+use ::zepto_client::query::{KindSet, Position, TickPage};
 use std::sync::Arc;
 
-/// Ticks in order of event time and sequence. Free them with `zepto_ticks_free`.
+/// Ticks of `zepto_range`, in order of event time and sequence, or of `zepto_last_ticks`. Free
+/// them with `zepto_ticks_free`.
 pub struct zepto_ticks {
     /// The name of all ticks, or one for each tick.
     names: Vec<String>,
@@ -59,6 +62,49 @@ pub unsafe extern "C" fn zepto_range(
     };
     // SAFETY: guaranteed by the caller.
     unsafe { with_query(client, query, error, body) }
+}
+
+/// Returns the last tick of each selected symbol, in order of their names. A symbol without such a
+/// tick is left out. `zepto_ticks_name` has the names. Since 1.8. [any thread] [not callback-safe]
+///
+/// # Safety
+/// `client` must be a valid handle, `selection` and its names readable, `out` writable, `error`
+/// NULL or writable.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn zepto_last_ticks(
+    client: *const zepto_client,
+    selection: *const zepto_selection,
+    out: *mut *mut zepto_ticks,
+    error: *mut *mut zepto_error,
+) -> zepto_status {
+    // SAFETY: guaranteed by the caller.
+    let out = unsafe { Out::clear(out, "out") };
+    let body = |shared: &Arc<Shared>, ParsedSelection { client, mut selection, given }| {
+        let out = out?;
+        if given.columns != 0 {
+            return Err(Failure::invalid("last ticks have all columns; leave them 0"));
+        }
+        if given.kinds == [0; 4] {
+            selection.kinds = KindSet::of_words([1 << ZEPTO_KIND_TRADE, 0, 0, 0]);
+        }
+        let last = shared.block_on(client.last_ticks(selection))??.into_iter();
+        let (names, ticks) = last.map(|(name, tick)| (name, zepto_tick::of(&tick))).unzip();
+        out.put(zepto_ticks { names, ticks, next: None })
+    };
+    // SAFETY: guaranteed by the caller.
+    unsafe { with_selection(client, selection, error, body) }
+}
+
+/// Returns the symbol name of the tick at index `place`, from 0, which is valid until the ticks are
+/// freed; empty beyond the end. Since 1.8. [any thread] [callback-safe]
+///
+/// # Safety
+/// `ticks` must be NULL or a valid handle.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn zepto_ticks_name(ticks: *const zepto_ticks, place: usize) -> zepto_str {
+    // SAFETY: guaranteed by the caller.
+    let ticks = unsafe { ticks.as_ref() }.filter(|ticks| place < ticks.ticks.len());
+    ticks.map_or(zepto_str::EMPTY, |ticks| zepto_str::of(&ticks.names[ticks.name_place(place)]))
 }
 
 /// Returns the number of ticks; 0 for NULL. [any thread] [callback-safe]

@@ -22,9 +22,14 @@ const SOURCES: &[&str] = &[
     "bars",
     "gaps",
     "problem",
+    "selection",
+    "symbols",
     "ticks",
     "subscription",
+    "event",
+    "subscriber",
     "arrow",
+    "scan",
     "jobs",
     "snapshots",
     "journal",
@@ -62,7 +67,11 @@ fn generated() -> String {
     // Rust's section "Safety" lists what a C program must guarantee.
     let lines = text.lines().map(|line| line.replace("// # Safety", "// Requirements:"));
     let text: String = lines.map(|line| line.trim_end().to_owned() + "\n").collect();
-    guarded(&text, "ARROW_C_DATA_INTERFACE", "// A column type, as", "} ArrowArray;\n")
+    let flags = [("DICTIONARY_ORDERED", 1), ("NULLABLE", 2), ("MAP_KEYS_SORTED", 4)];
+    let flags = flags.map(|(name, bit)| format!("#define ARROW_FLAG_{name} {bit}\n")).concat();
+    let text = text.replace("// A column type, as", &format!("{flags}\n// A column type, as"));
+    let text = guarded(&text, "ARROW_C_DATA_INTERFACE", &flags, "} ArrowArray;\n");
+    guarded(&text, "ARROW_C_STREAM_INTERFACE", "// Batches of rows, as", "} ArrowArrayStream;\n")
 }
 
 /// Puts the structs that Arrow's own header may also declare behind Arrow's include guard.
@@ -71,11 +80,7 @@ fn guarded(text: &str, guard: &str, from: &str, to: &str) -> String {
     let end = text[begin..].find(to).map(|at| begin + at + to.len()).expect("their end");
     let (before, rest) = text.split_at(begin);
     let (inside, after) = rest.split_at(end - begin);
-    let flags = [("DICTIONARY_ORDERED", 1), ("NULLABLE", 2), ("MAP_KEYS_SORTED", 4)];
-    let flags = flags.map(|(name, bit)| format!("#define ARROW_FLAG_{name} {bit}\n")).concat();
-    format!(
-        "{before}#ifndef {guard}\n#define {guard}\n\n{flags}\n{inside}\n#endif  // {guard}\n{after}"
-    )
+    format!("{before}#ifndef {guard}\n#define {guard}\n\n{inside}\n#endif  // {guard}\n{after}")
 }
 
 #[test]

@@ -5,6 +5,7 @@
 #define _GNU_SOURCE
 #include "layout.h"
 
+#include <poll.h>
 #include <pthread.h>
 #include <signal.h>
 #include <stdatomic.h>
@@ -595,7 +596,8 @@ static void test_ids_of_other_clients(void) {
   GIVES(ZEPTO_OK, zepto_symbol(issuer, query.symbol, 10 * SECOND, &symbol, &error));
   for (uint64_t i = 0; i < 1000; i++) {
     const zepto_tick valid = tick_of(symbol, i), wrong = tick_of(symbol + 1 + (uint32_t)i, i);
-    EXPECT(zepto_ingest(producer, &valid) == ZEPTO_OK && zepto_ingest(producer, &wrong) == ZEPTO_OK);
+    EXPECT(zepto_ingest(producer, &valid) == ZEPTO_OK);
+    EXPECT(zepto_ingest(producer, &wrong) == ZEPTO_OK);
     EXPECT(zepto_poll(producer) == ZEPTO_OK);
   }
   EXPECT(zepto_flush(producer, 10 * SECOND, &account) == ZEPTO_OK);
@@ -810,6 +812,163 @@ static void test_subscription(void) {
   EXPECT(zepto_producer_free(producer) == ZEPTO_OK);
 }
 
+/* Sends ticks `from` to `to` of the symbols many:A and many:B. */
+static void send_many(uint32_t ids[2], uint64_t from, uint64_t to) {
+  const zepto_str names[] = { str("many:A"), str("many:B") };
+  zepto_producer *producer = producer_of(0);
+  GIVES(ZEPTO_OK, zepto_symbols(producer, names, 2, 10 * SECOND, ids, &error));
+  for (uint64_t i = 2 * from; i < 2 * to; i++) {
+    const zepto_tick tick = tick_of(ids[i % 2], i / 2);
+    EXPECT(zepto_ingest_wait(producer, &tick, 10 * SECOND) == ZEPTO_OK);
+  }
+  EXPECT(zepto_flush(producer, 10 * SECOND, NULL) == ZEPTO_OK);
+  EXPECT(zepto_producer_free(producer) == ZEPTO_OK);
+}
+
+static void test_symbols_and_last_ticks(void) {
+  const zepto_str asked[] = { str("many:B"), str("many:typo") };
+  zepto_selection selection = { .struct_size = sizeof selection, .prefix = str("many:") };
+  zepto_names *names = NULL;
+  zepto_ticks *last = NULL;
+  uint32_t ids[2], found[2], id = 0;
+  send_many(ids, 0, 100);
+  GIVES(ZEPTO_OK, zepto_symbols_find(client, asked, 2, 0, found, &error));
+  EXPECT(found[0] == ids[1] && found[1] == 0);
+  GIVES(ZEPTO_E_INVALID, zepto_symbols_find(client, asked, 2, 0, NULL, &error));
+  GIVES(ZEPTO_OK, zepto_symbols_list(client, selection.prefix, 0, &names, &error));
+  EXPECT(zepto_names_count(names) == 2 && contains(zepto_names_at(names, 1, &id), "many:B"));
+  EXPECT(id == ids[1] && zepto_names_at(names, 2, &id).len == 0 && id == 0);
+  zepto_names_free(names);
+  GIVES(ZEPTO_E_INVALID, zepto_symbols_names(client, NULL, 2, 0, &names, &error));
+  GIVES(ZEPTO_OK, zepto_symbols_names(client, found, 2, 0, &names, &error));
+  EXPECT(contains(zepto_names_at(names, 0, NULL), "many:B"));
+  EXPECT(zepto_names_count(names) == 2 && zepto_names_at(names, 1, NULL).len == 0);
+  zepto_names_free(names);
+
+  GIVES(ZEPTO_OK, zepto_last_ticks(client, &selection, &last, &error));
+  EXPECT(zepto_ticks_count(last) == 2 && contains(zepto_ticks_name(last, 1), "many:B"));
+  EXPECT(zepto_ticks_data(last)[1].symbol == ids[1] && zepto_ticks_data(last)[1].user[0] == 98);
+  EXPECT(zepto_ticks_name(last, 2).len == 0);
+  zepto_ticks_free(last);
+  selection.symbols = asked;
+  selection.symbols_len = 2;
+  GIVES(ZEPTO_E_INVALID, zepto_last_ticks(client, &selection, &last, &error));
+  selection.prefix.len = 0;
+  GIVES(ZEPTO_E_NOT_FOUND, zepto_last_ticks(client, &selection, &last, &error));
+  selection.symbols_len = 0;
+  GIVES(ZEPTO_E_INVALID, zepto_last_ticks(client, &selection, &last, &error));
+  selection.flags = 2;
+  GIVES(ZEPTO_E_UNSUPPORTED, zepto_last_ticks(client, &selection, &last, &error));
+}
+
+/* A stream has the selected rows and columns, and outlives its client. */
+static void test_scan(void) {
+  zepto_selection selection = { .struct_size = sizeof selection,
+                                .prefix = str("many:"),
+                                .from_ns = 1723075200 * SECOND + 10,
+                                .to_ns = 1723075200 * SECOND + 20,
+                                .kinds = { 1u << ZEPTO_KIND_BID },
+                                .columns = ZEPTO_COLUMN_TIME };
+  struct ArrowArrayStream stream;
+  struct ArrowSchema schema;
+  struct ArrowArray batch;
+  zepto_client *other = NULL;
+  int64_t rows = 0;
+  GIVES(ZEPTO_E_INVALID, zepto_scan(client, NULL, &stream, &error));
+  EXPECT(stream.release == NULL);
+  GIVES(ZEPTO_E_INVALID, zepto_scan(client, &selection, NULL, &error));
+  GIVES(ZEPTO_OK, zepto_node_client(node, &other, &error));
+  GIVES(ZEPTO_OK, zepto_scan(other, &selection, &stream, &error));
+  EXPECT(zepto_client_free(other) == ZEPTO_OK);
+  EXPECT(stream.get_schema(&stream, &schema) == 0 && schema.n_children == 3);
+  EXPECT(strcmp(schema.children[2]->format, "tsn:UTC") == 0);
+  schema.release(&schema);
+  for (;;) {
+    EXPECT(stream.get_next(&stream, &batch) == 0);
+    if (batch.release == NULL) break;
+    for (int64_t i = 0; i < batch.length; i++, rows++) {
+      const uint64_t ns = ((const uint64_t *)batch.children[2]->buffers[1])[i];
+      EXPECT(ns == selection.from_ns + 1 + 2 * (uint64_t)(rows % 5));
+    }
+    batch.release(&batch);
+  }
+  EXPECT(rows == 10);
+  stream.release(&stream);
+  EXPECT(stream.release == NULL);
+}
+
+static struct {
+  zepto_subscription *_Atomic subscription;
+  atomic_int ticks, ends;
+} events;
+
+/* It may block, but not free its subscription. */
+static void take_event(void *user, const zepto_event *event) {
+  zepto_names *names = NULL;
+  EXPECT(user == &events && events.ends == 0);
+  events.ends += event->kind == ZEPTO_EVENT_ENDED;
+  if (event->kind != ZEPTO_EVENT_TICKS) return;
+  GIVES(ZEPTO_OK, zepto_symbols_names(client, &event->ticks->symbol, 1, 0, &names, &error));
+  zepto_names_free(names);
+  EXPECT(zepto_subscription_free(events.subscription) == ZEPTO_E_REENTRANT);
+  events.ticks += (int)event->count;
+}
+
+/* The trades of two symbols: the stored ones by waiting, then the new ones by the descriptor. */
+static void test_subscriber(void) {
+  const zepto_str typo = str("many:typo");
+  zepto_selection selection = { .struct_size = sizeof selection,
+                                .symbols = &typo,
+                                .symbols_len = 1,
+                                .kinds = { 1u << ZEPTO_KIND_TRADE } };
+  zepto_subscriber_options options = { .struct_size = sizeof options, .limit = 7 };
+  zepto_event event = { .struct_size = sizeof event };
+  zepto_subscriber *subscriber = NULL;
+  zepto_subscription *subscription = NULL;
+  uint64_t next[2] = { 50, 50 };
+  uint32_t ids[2];
+  int is_live = 0;
+  GIVES(ZEPTO_E_NOT_FOUND, zepto_subscriber_open(client, &selection, NULL, &subscriber, &error));
+  selection.symbols_len = 0;
+  selection.prefix = str("many:");
+  selection.to_ns = UINT64_MAX;
+  GIVES(ZEPTO_E_INVALID, zepto_subscriber_open(client, &selection, NULL, &subscriber, &error));
+  selection.to_ns = 0;
+  GIVES(ZEPTO_OK, zepto_subscribe_events(client, &selection, NULL, take_event, &events, NULL,
+                                         &subscription, &error));
+  events.subscription = subscription;
+  selection.from_ns = 1723075200 * SECOND + 50;
+  GIVES(ZEPTO_OK, zepto_subscriber_open(client, &selection, &options, &subscriber, &error));
+  EXPECT(zepto_subscriber_next(subscriber, 0, NULL) == ZEPTO_E_INVALID);
+  send_many(ids, 0, 0);
+  while (next[0] < 200 || next[1] < 200) {
+    struct pollfd watched = { zepto_subscriber_descriptor(subscriber), POLLIN, 0 };
+    const zepto_status status =
+        zepto_subscriber_next(subscriber, is_live ? 0 : 10 * SECOND, &event);
+    if (status != ZEPTO_OK) {
+      EXPECT(status == ZEPTO_E_TIMEOUT && is_live && poll(&watched, 1, 10000) == 1);
+    } else if (event.kind == ZEPTO_EVENT_CAUGHT_UP) {
+      EXPECT(!is_live++ && next[0] == 100 && next[1] == 100);
+      send_many(ids, 100, 200);
+    } else {
+      EXPECT(event.kind == ZEPTO_EVENT_TICKS && event.count > 0 && event.count <= 7);
+      for (size_t i = 0; i < event.count; i++) {
+        uint64_t *expected = &next[event.ticks[i].symbol == ids[1]];
+        EXPECT(event.ticks[i].user[0] == *expected);
+        *expected += 2;
+      }
+    }
+  }
+  EXPECT(zepto_subscriber_wake(subscriber) == ZEPTO_OK);
+  EXPECT(zepto_subscriber_next(subscriber, UINT64_MAX, &event) == ZEPTO_E_TIMEOUT);
+  EXPECT(zepto_subscriber_free(subscriber) == ZEPTO_OK && zepto_subscriber_free(NULL) == ZEPTO_OK);
+  EXPECT(zepto_subscriber_next(NULL, 0, &event) == ZEPTO_E_INVALID);
+  EXPECT(zepto_subscriber_descriptor(NULL) == ZEPTO_E_INVALID);
+  for (int i = 0; i < 1000 && events.ticks < 100; i++) usleep(10000);
+  EXPECT(zepto_subscription_free(subscription) == ZEPTO_OK);
+  EXPECT(events.ticks == 100 && events.ends == 1);
+}
+
 static void ignore_change(void *user, uint64_t index) {
   (void)user;
   (void)index;
@@ -818,7 +977,13 @@ static void ignore_change(void *user, uint64_t index) {
 static void test_forked_child(void) {
   zepto_producer *producer = producer_of(0);
   zepto_watch *watch = NULL;
+  const zepto_selection all = { .struct_size = sizeof all, .flags = ZEPTO_SELECT_ALL_SYMBOLS };
+  zepto_event event = { .struct_size = sizeof event };
+  zepto_subscriber *subscriber = NULL;
+  struct ArrowArrayStream stream;
   int status;
+  GIVES(ZEPTO_OK, zepto_scan(client, &all, &stream, &error));
+  GIVES(ZEPTO_OK, zepto_subscriber_open(client, &all, NULL, &subscriber, &error));
   GIVES(ZEPTO_OK, zepto_watch_open(client, ignore_change, NULL, NULL, &watch, &error));
   pid_t child = fork();
   EXPECT(child >= 0);
@@ -833,9 +998,16 @@ static void test_forked_child(void) {
     if (zepto_client_free(client) != ZEPTO_OK) _exit(5);
     if (zepto_node_free(node) != ZEPTO_OK) _exit(6);
     if (zepto_watch_free(watch) != ZEPTO_OK) _exit(7);
+    if (zepto_subscriber_next(subscriber, SECOND, &event) != ZEPTO_E_BAD_STATE) _exit(8);
+    if (zepto_subscriber_free(subscriber) != ZEPTO_OK) _exit(8);
+    if (stream.get_next(&stream, &(struct ArrowArray){ 0 }) == 0) _exit(9);
+    if (!strstr(stream.get_last_error(&stream), "forked")) _exit(9);
+    stream.release(&stream);
     _exit(0);
   }
   EXPECT(waitpid(child, &status, 0) == child && WIFEXITED(status) && WEXITSTATUS(status) == 0);
+  stream.release(&stream);
+  EXPECT(zepto_subscriber_free(subscriber) == ZEPTO_OK);
   EXPECT(zepto_watch_free(watch) == ZEPTO_OK);
   EXPECT(zepto_producer_free(producer) == ZEPTO_OK);
 }
@@ -972,6 +1144,9 @@ int main(int argc, char **argv) {
     test_producer_ownership();
     test_blocking_calls_in_callback();
     test_subscription();
+    test_symbols_and_last_ticks();
+    test_scan();
+    test_subscriber();
     test_forked_child();
     test_polled_node(argv[1]);
     test_journal();

@@ -116,6 +116,33 @@ AT(zepto_deletion, from_ns, 24);
 AT(zepto_deletion, to_ns, 32);
 AT(zepto_deletion, timeout_ns, 40);
 
+HOLDS(sizeof(zepto_selection) == 104);
+AT(zepto_selection, struct_size, 0);
+AT(zepto_selection, table, 4);
+AT(zepto_selection, symbols, 8);
+AT(zepto_selection, symbols_len, 16);
+AT(zepto_selection, prefix, 24);
+AT(zepto_selection, from_ns, 40);
+AT(zepto_selection, to_ns, 48);
+AT(zepto_selection, kinds, 56);
+AT(zepto_selection, timeout_ns, 88);
+AT(zepto_selection, flags, 96);
+AT(zepto_selection, columns, 100);
+
+HOLDS(sizeof(zepto_subscriber_options) == 16);
+AT(zepto_subscriber_options, struct_size, 0);
+AT(zepto_subscriber_options, flags, 4);
+AT(zepto_subscriber_options, limit, 8);
+
+HOLDS(sizeof(zepto_event) == 48);
+AT(zepto_event, struct_size, 0);
+AT(zepto_event, kind, 4);
+AT(zepto_event, ticks, 8);
+AT(zepto_event, count, 16);
+AT(zepto_event, text, 24);
+AT(zepto_event, partition, 40);
+AT(zepto_event, symbol, 44);
+
 HOLDS(ZEPTO_OK == 0);
 HOLDS(ZEPTO_E_INVALID == -1);
 HOLDS(ZEPTO_E_UNSUPPORTED == -2);
@@ -155,5 +182,27 @@ HOLDS(ZEPTO_LOG_ERROR == 1);
 HOLDS(ZEPTO_LOG_WARN == 2);
 HOLDS(ZEPTO_LOG_INFO == 3);
 HOLDS(ZEPTO_LOG_DEBUG == 4);
+HOLDS(ZEPTO_PRODUCER_KEEP_REFUSED == 2);
+HOLDS(ZEPTO_NODE_JOINED == 1);
+HOLDS(ZEPTO_NODE_LEFT == 2);
+HOLDS(ZEPTO_NODE_LOST == 3);
+HOLDS(ZEPTO_SELECT_ALL_SYMBOLS == 1);
+HOLDS(ZEPTO_COLUMN_SEQUENCE == 1);
+HOLDS(ZEPTO_COLUMN_TIME == 2);
+HOLDS(ZEPTO_COLUMN_KIND == 4);
+HOLDS(ZEPTO_COLUMN_PRICE == 8);
+HOLDS(ZEPTO_COLUMN_SIZE == 16);
+HOLDS(ZEPTO_COLUMN_FLAGS == 32);
+HOLDS(ZEPTO_COLUMN_RECEIVE_TIME == 64);
+HOLDS(ZEPTO_COLUMN_USER == 128);
+HOLDS(ZEPTO_SUBSCRIBE_PAST == 1);
+HOLDS(ZEPTO_SUBSCRIBE_ISSUE == 2);
+HOLDS(ZEPTO_EVENT_TICKS == 1);
+HOLDS(ZEPTO_EVENT_CAUGHT_UP == 2);
+HOLDS(ZEPTO_EVENT_DROPPED == 3);
+HOLDS(ZEPTO_EVENT_LOST == 4);
+HOLDS(ZEPTO_EVENT_INTERRUPTED == 5);
+HOLDS(ZEPTO_EVENT_RESUMED == 6);
+HOLDS(ZEPTO_EVENT_ENDED == 7);
 
 #endif

@@ -1,0 +1,248 @@
+//! A subscriber of many symbols: read in the program's thread, or passed to a callback.
+
+use crate::client::{Shared, zepto_client};
+use crate::error::{Failure, check_flags, zepto_error};
+use crate::event::{ZEPTO_EVENT_ENDED, zepto_event};
+use crate::handle::{HandleState, Out, catch_panic, not_in_callback};
+use crate::listener::{Listener, User};
+use crate::selection::{ParsedSelection, with_selection, zepto_selection};
+use crate::sized::{self, extensible};
+use crate::status::*;
+use crate::subscription::zepto_subscription;
+use crate::watch::zepto_drop_fn;
+use ::zepto_client::subscriber::Waker;
+use ::zepto_client::{Subscriber, SubscriberOptions};
+use core::ffi::c_void;
+use core::time::Duration;
+use std::os::fd::AsRawFd;
+use std::sync::{Arc, Mutex};
+
+/// Begin with the stored ticks also if `from_ns` is 0: with all of them. Since 1.8.
+pub const ZEPTO_SUBSCRIBE_PAST: u32 = 1;
+/// Issue ids for new names, instead of failing with `ZEPTO_E_NOT_FOUND`. Since 1.8.
+pub const ZEPTO_SUBSCRIBE_ISSUE: u32 = 2;
+
+/// Options of a subscriber. Zero the struct and set the fields you need. Since 1.8.
+#[derive(Clone, Copy)]
+#[repr(C)]
+pub struct zepto_subscriber_options {
+    /// `sizeof` of this struct.
+    pub struct_size: u32,
+    /// `ZEPTO_SUBSCRIBE_*`.
+    pub flags: u32,
+    /// Maximum ticks in an event; 0 is the default.
+    pub limit: u64,
+}
+extensible!(zepto_subscriber_options = 16);
+
+/// A subscriber. Free it with `zepto_subscriber_free`.
+pub struct zepto_subscriber {
+    state: HandleState,
+    /// With the text of its last event.
+    subscriber: Mutex<(Subscriber, String)>,
+    waker: Waker,
+    /// Keeps the threads of the client running, so it is dropped last.
+    _shared: Arc<Shared>,
+}
+
+impl zepto_subscriber {
+    /// Runs the body of a function for one thread at a time. It makes no texts for errors, because
+    /// programs poll in a loop.
+    fn with(&self, body: impl FnOnce(&mut Subscriber, &mut String) -> i32) -> i32 {
+        if !self.state.is_open() {
+            return self.state.status();
+        }
+        let Ok(mut locked) = self.subscriber.try_lock() else { return ZEPTO_E_BAD_STATE };
+        let (subscriber, text) = &mut *locked;
+        catch_panic(Some(&self.state), || body(subscriber, text)).unwrap_or(ZEPTO_E_PANIC)
+    }
+}
+
+/// Called with an event, which is valid only during the call. The function must not throw. It may
+/// call every function, also those that are not [callback-safe], but cannot free a subscription or
+/// a watch.
+pub type zepto_event_fn =
+    Option<unsafe extern "C" fn(user: *mut c_void, event: *const zepto_event)>;
+
+/// # Safety
+/// `options` must be NULL or readable.
+unsafe fn subscribe(
+    shared: &Shared,
+    ParsedSelection { client, selection, given }: ParsedSelection,
+    options: *const zepto_subscriber_options,
+) -> Result<Subscriber, Failure> {
+    // SAFETY: guaranteed by the caller.
+    let zepto_subscriber_options { flags, limit, .. } = unsafe { sized::read_or_zero(options) }?;
+    check_flags(flags, ZEPTO_SUBSCRIBE_PAST | ZEPTO_SUBSCRIBE_ISSUE)?;
+    if given.to_ns != 0 || given.columns != 0 {
+        return Err(Failure::invalid("a subscriber has no end and no columns; leave both 0"));
+    }
+    let mut options = SubscriberOptions::of(selection.symbols);
+    (options.table, options.kinds) = (selection.table, selection.kinds);
+    options.from_ns = Some(given.from_ns).filter(|ns| *ns > 0 || flags & ZEPTO_SUBSCRIBE_PAST != 0);
+    options.issues_symbols = flags & ZEPTO_SUBSCRIBE_ISSUE != 0;
+    if limit > 0 {
+        options.ticks_max = limit as usize;
+    }
+    Ok(shared.block_on(client.subscriber(options))??)
+}
+
+/// Subscribes to ticks: to those from now on, or with `from_ns` to the stored ones from that event
+/// time and then to the new ones. None is skipped or repeated, also across moves and failovers; a
+/// gap is an event. A prefix or all symbols also cover later names. A slow subscriber delays no
+/// producer. `options` may be NULL. Since 1.8. [any thread] [not callback-safe]
+///
+/// # Safety
+/// `client` must be a valid handle, `selection` and its names readable, `options` NULL or readable,
+/// `out` writable, `error` NULL or writable.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn zepto_subscriber_open(
+    client: *const zepto_client,
+    selection: *const zepto_selection,
+    options: *const zepto_subscriber_options,
+    out: *mut *mut zepto_subscriber,
+    error: *mut *mut zepto_error,
+) -> zepto_status {
+    // SAFETY: guaranteed by the caller.
+    let out = unsafe { Out::clear(out, "out") };
+    let body = |shared: &Arc<Shared>, parsed| {
+        let out = out?;
+        // SAFETY: guaranteed by the caller.
+        let subscriber = unsafe { subscribe(shared, parsed, options) }?;
+        out.put(zepto_subscriber {
+            state: HandleState::new(),
+            waker: subscriber.waker(),
+            subscriber: Mutex::new((subscriber, String::new())),
+            _shared: Arc::clone(shared),
+        })
+    };
+    // SAFETY: guaranteed by the caller.
+    unsafe { with_selection(client, selection, error, body) }
+}
+
+/// Returns the next event, and sleeps for it up to `timeout_ns`; with 0 it only looks. Returns
+/// `ZEPTO_E_TIMEOUT` if there is none, also after `zepto_subscriber_wake`. The ticks and the text
+/// of the event are valid until the next call. Since 1.8.
+/// [one thread at a time] [callback-safe] if `timeout_ns` is 0
+///
+/// # Safety
+/// `subscriber` must be a valid handle, `out` writable with `struct_size` set.
+#[must_use]
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn zepto_subscriber_next(
+    subscriber: *mut zepto_subscriber,
+    timeout_ns: u64,
+    out: *mut zepto_event,
+) -> zepto_status {
+    // SAFETY: guaranteed by the caller.
+    let Some(handle) = (unsafe { subscriber.as_ref() }) else { return ZEPTO_E_INVALID };
+    if timeout_ns > 0 && not_in_callback().is_err() {
+        return ZEPTO_E_REENTRANT;
+    }
+    // SAFETY: guaranteed by the caller.
+    let write = |event| unsafe { sized::write(out, &event) }.map_or(ZEPTO_E_INVALID, |()| ZEPTO_OK);
+    // Before an event is taken, so that a wrong argument loses none.
+    if write(zepto_event::plain(0)) != ZEPTO_OK {
+        return ZEPTO_E_INVALID;
+    }
+    handle.with(|subscriber, text| {
+        let event = match timeout_ns {
+            0 => subscriber.poll(),
+            ns => subscriber.wait(Duration::from_nanos(ns)),
+        };
+        event.map_or(ZEPTO_E_TIMEOUT, |event| write(zepto_event::of(event, subscriber, text)))
+    })
+}
+
+/// Returns a descriptor for `epoll` or `poll`, or a negative status. When it is readable, call
+/// `zepto_subscriber_next` without a timeout until there is no event. The descriptor belongs to the
+/// subscriber: never read or close it. Since 1.8. [one thread at a time] [callback-safe]
+///
+/// # Safety
+/// `subscriber` must be a valid handle.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn zepto_subscriber_descriptor(subscriber: *mut zepto_subscriber) -> i32 {
+    // SAFETY: guaranteed by the caller.
+    let Some(handle) = (unsafe { subscriber.as_ref() }) else { return ZEPTO_E_INVALID };
+    handle.with(|subscriber, _| subscriber.descriptor().as_raw_fd())
+}
+
+/// Ends the sleep of `zepto_subscriber_next` in another thread, or else its next sleep. Since 1.8.
+/// [any thread] [callback-safe]
+///
+/// # Safety
+/// `subscriber` must be a valid handle.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn zepto_subscriber_wake(
+    subscriber: *const zepto_subscriber,
+) -> zepto_status {
+    // SAFETY: guaranteed by the caller.
+    let Some(handle) = (unsafe { subscriber.as_ref() }) else { return ZEPTO_E_INVALID };
+    if handle.state.is_open() {
+        handle.waker.wake();
+    }
+    handle.state.status()
+}
+
+/// Ends and frees a subscriber that no thread is using. Since 1.8. [any thread] [not callback-safe]
+///
+/// # Safety
+/// `subscriber` must be NULL or a valid handle, and must not be used afterwards.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn zepto_subscriber_free(subscriber: *mut zepto_subscriber) -> zepto_status {
+    // SAFETY: guaranteed by the caller.
+    let Some(handle) = (unsafe { subscriber.as_ref() }) else { return ZEPTO_OK };
+    if let Err(failure) = not_in_callback() {
+        return failure.status;
+    }
+    // A forked child leaks it, because it does not have the threads.
+    if !handle.state.is_same_process() {
+        return ZEPTO_OK;
+    }
+    // SAFETY: guaranteed by the caller; the pointer comes from `Box::into_raw`.
+    let owned = unsafe { Box::from_raw(subscriber) };
+    catch_panic(None, || drop(owned)).map_or(ZEPTO_E_PANIC, |()| ZEPTO_OK)
+}
+
+/// Like `zepto_subscriber_open`, but calls `take` with each event. All calls come from one thread,
+/// which the subscription has for itself, so a detached producer can be used in them. `user_drop`,
+/// which may be NULL, is called after the last call. On failure it is not called. Since 1.8.
+/// [any thread] [not callback-safe]
+///
+/// # Safety
+/// Same as `zepto_subscriber_open`; `take` must be callable with `user` from any thread.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn zepto_subscribe_events(
+    client: *const zepto_client,
+    selection: *const zepto_selection,
+    options: *const zepto_subscriber_options,
+    take: zepto_event_fn,
+    user: *mut c_void,
+    user_drop: zepto_drop_fn,
+    out: *mut *mut zepto_subscription,
+    error: *mut *mut zepto_error,
+) -> zepto_status {
+    // SAFETY: guaranteed by the caller.
+    let out = unsafe { Out::clear(out, "out") };
+    let body = |shared: &Arc<Shared>, parsed| {
+        let (out, take) = (out?, take.ok_or_else(|| Failure::null("take"))?);
+        // SAFETY: guaranteed by the caller.
+        let mut subscriber = unsafe { subscribe(shared, parsed, options) }?;
+        let waker = subscriber.waker();
+        let run = move |user: User, is_ended: &dyn Fn() -> bool| {
+            // SAFETY: the caller guarantees that `user` fits the function until it is dropped.
+            let call = |event| unsafe { take(user.get(), &raw const event) };
+            let mut text = String::new();
+            while !is_ended() {
+                if let Some(event) = subscriber.wait(Duration::MAX) {
+                    call(zepto_event::of(event, &subscriber, &mut text));
+                }
+            }
+            call(zepto_event::plain(ZEPTO_EVENT_ENDED));
+        };
+        let listener = Listener::start(shared, (user, user_drop), move || waker.wake(), run)?;
+        out.put(zepto_subscription(listener))
+    };
+    // SAFETY: guaranteed by the caller.
+    unsafe { with_selection(client, selection, error, body) }
+}
