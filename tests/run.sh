@@ -87,6 +87,13 @@ join() {
     done
 }
 
+# Sets `quick` to arguments for a step that compiles crates anew and hardly runs them: unoptimised CRATE...
+unoptimised() {
+    local crate
+    quick=()
+    for crate in "$@"; do quick+=(--config "profile.ci.package.$crate.opt-level=0"); done
+}
+
 # Installs a missing command from conda-forge, below the target directory: borrow COMMAND PACKAGE
 borrow() {
     local tools
@@ -164,14 +171,16 @@ step packages packaging/test.sh
 step plugins plugins/build.sh --check
 beside lint cargo clippy --profile ci --workspace --all-targets --locked --keep-going -- -D warnings
 # Loom tests all interleavings of the two ends of a mailbox.
+unoptimised zepto-core regex-automata tracing-subscriber
 beside loom env RUSTFLAGS="--cfg loom" cargo test --profile ci -p zepto-transport --locked \
-    --target-dir "${CARGO_TARGET_DIR:-target}/loom" --lib loom_
+    --target-dir "${CARGO_TARGET_DIR:-target}/loom" "${quick[@]}" --lib loom_
 step test cargo test --profile ci --workspace "${targets[@]}" --locked --no-fail-fast
 join
 step examples cargo test --profile ci --workspace --doc --locked
 # The simulator must find every planted defect. Only this build has defects; it makes no zepto-host.
-step defects cargo test --profile ci --workspace --features zepto-tests/defects --locked \
-    --test simulation every_planted_defect_is_caught
+unoptimised zepto-{client,console,core,feed,journal,load,protocol,rpc,shard,snapshot,store,tests,transport}
+step defects cargo test --profile ci --workspace --features zepto-tests/defects --locked "${quick[@]}" \
+    --test simulation every_planted_defect_is_caught -- --nocapture
 
 grep -o 'SKIPPED.*' "$log.all" | sort -u || true
 failures "$log.all"

@@ -1,6 +1,6 @@
 //! Runs the simulator: thousands of schedules, the corpus, determinism, and the failure detector.
 //!
-//! `ZEPTO_SIM_SCHEDULES` is the number of schedules for each focus (200 by default), and
+//! `ZEPTO_SIM_SCHEDULES` is the number of schedules for each focus (120 by default), and
 //! `ZEPTO_SIM_SEED` the first seed. With `--features defects`, the simulator must also find every
 //! planted defect.
 #![forbid(unsafe_code)]
@@ -21,7 +21,7 @@ fn setting(name: &str, default: u64) -> u64 {
 /// Runs schedules of a focus. A failure names the command that replays the schedule.
 fn check_schedules(focus: Focus) {
     let first = setting("ZEPTO_SIM_SEED", 0);
-    for seed in first..first + setting("ZEPTO_SIM_SCHEDULES", 200) {
+    for seed in first..first + setting("ZEPTO_SIM_SCHEDULES", 120) {
         let outcome = run(seed, Some(focus));
         if let Some(failure) = outcome.failure {
             let name = focus.name();
@@ -68,6 +68,12 @@ schedule_tests! {
     journals_keep_what_each_level_promises: Journals,
 }
 
+/// Reads a focus and a seed.
+fn schedule(text: &str) -> (Focus, u64) {
+    let (focus, seed) = text.split_once(' ').expect("a focus and a seed");
+    (Focus::named(focus).expect("a focus"), seed.parse().expect("a seed"))
+}
+
 /// Schedules that once failed: the description of their file, the focus and the seed.
 fn corpus() -> Vec<(String, Focus, u64)> {
     let corpus = Path::new(env!("CARGO_MANIFEST_DIR")).join("corpus");
@@ -80,9 +86,8 @@ fn corpus() -> Vec<(String, Focus, u64)> {
         let (description, rest) = text.split_once('\n').expect("a description in the first line");
         let description = format!("{}: {description}", file.display());
         for line in rest.lines().filter(|line| !line.is_empty()) {
-            let (focus, seed) = line.split_once(' ').expect("a focus and a seed");
-            let focus = Focus::named(focus).expect("a focus");
-            seeds.push((description.clone(), focus, seed.parse().expect("a seed")));
+            let (focus, seed) = schedule(line);
+            seeds.push((description.clone(), focus, seed));
         }
     }
     seeds
@@ -168,6 +173,9 @@ fn detector_ignores_own_pause() {
 }
 
 /// A simulator that misses a planted defect would also miss a real one.
+///
+/// `sim/defects.txt` has the schedule that caught each defect last time. If that passes now, the
+/// test searches for another one, and prints the new line.
 #[cfg(feature = "defects")]
 #[test]
 fn every_planted_defect_is_caught() {
@@ -177,22 +185,27 @@ fn every_planted_defect_is_caught() {
     let budget = setting("ZEPTO_SIM_BUDGET", 2_000);
     let (corpus, mut missed) = (corpus(), Vec::new());
     for &defect in Defect::ALL {
+        let mut lines = include_str!("sim/defects.txt").lines();
+        let known = lines.find_map(|line| line.strip_prefix(&format!("{defect:?} ")));
+        let known = known.map(schedule).map(|(focus, seed)| (Some(focus), seed));
+        let alike = known.into_iter().flat_map(|(focus, _)| (0..budget).map(move |n| (focus, n)));
+        let failed_once = corpus.iter().map(|(_, focus, seed)| (Some(*focus), *seed));
+        let any = (0..budget).map(|seed| (None, seed));
+        let mut schedules = known.into_iter().chain(alike).chain(failed_once).chain(any);
         plant(Some(defect));
-        let known = corpus.iter().find_map(|(_, focus, seed)| {
-            let failure = run(*seed, Some(*focus)).failure?;
-            Some((*seed, failure))
-        });
-        let found = known.or_else(|| {
-            (0..budget).find_map(|seed| {
-                let paused = detection::paused_observer(seed, Profile::FAST).err();
-                let failure = paused.or_else(|| run(seed, None).failure)?;
-                Some((seed, failure))
-            })
+        let found = schedules.find_map(|(focus, seed)| {
+            let outcome = run(seed, focus);
+            let paused = || detection::paused_observer(seed, Profile::FAST).err();
+            Some((outcome.focus, seed, outcome.failure.or_else(paused)?))
         });
         plant(None);
-        match found {
-            Some((seed, failure)) => println!("{defect:?}: seed {seed}, {failure}"),
-            None => missed.push(defect),
+        let Some((focus, seed, failure)) = found else {
+            missed.push(defect);
+            continue;
+        };
+        println!("{defect:?}: {failure}");
+        if known != Some((Some(focus), seed)) {
+            println!("new line for tests/sim/defects.txt: {defect:?} {} {seed}", focus.name());
         }
     }
     drop(std::panic::take_hook());

@@ -34,6 +34,8 @@ pub const SOON: Duration = Duration::from_secs(30);
 pub const LONG: Duration = Duration::from_secs(180);
 /// Time between two checks of a condition.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// The same after a long wait: many checks start a process.
+const POLL_INTERVAL_MAX: Duration = Duration::from_millis(150);
 
 /// The time of the real clock.
 #[expect(clippy::disallowed_methods, reason = "real processes live in real time")]
@@ -59,12 +61,13 @@ pub fn skipped(why: &str) {
 /// When there is no result within the limit. `what` describes the awaited state.
 #[track_caller]
 pub fn eventually<T>(what: &str, limit: Duration, mut check: impl FnMut() -> Option<T>) -> T {
-    let until = now() + limit;
+    let begun = now();
     loop {
         if let Some(found) = check() {
             return found;
         }
-        assert!(now() < until, "timed out after {limit:?}, waiting for: {what}");
-        pause(POLL_INTERVAL);
+        let waited = now() - begun;
+        assert!(waited < limit, "timed out after {limit:?}, waiting for: {what}");
+        pause((waited / 10).clamp(POLL_INTERVAL, POLL_INTERVAL_MAX));
     }
 }

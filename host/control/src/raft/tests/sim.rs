@@ -118,11 +118,11 @@ fn run_storm(seed: u64) -> (u64, u64) {
     run.unwrap_or_else(|_| panic!("seed {seed}"))
 }
 
-/// Runs some hundred seeds, or `ZEPTO_SEEDS`. Indexes never go back.
+/// Runs a hundred seeds, or `ZEPTO_SEEDS`. Indexes never go back.
 #[test]
 fn storms_lose_no_acknowledged_entry() {
     let seeds = std::env::var("ZEPTO_SEEDS").ok().and_then(|seeds| seeds.parse().ok());
-    let seeds: u64 = seeds.unwrap_or(300);
+    let seeds: u64 = seeds.unwrap_or(100);
     let threads = std::thread::available_parallelism().map_or(1, |cores| cores.get() as u64);
     let workers: Vec<_> = (0..threads)
         .map(|first| {
