@@ -86,7 +86,8 @@ impl Terms {
 /// A record about a partition, between the ticks of a subscriber's lane.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Note {
-    /// Retention has dropped ticks that were not sent.
+    /// Retention has dropped ticks that were not sent. It comes before the cursor passes the first
+    /// of them: another copy may have dropped fewer, and would not tell.
     Dropped {
         /// Their symbol, if it is still known.
         symbol: Option<u32>,
@@ -100,7 +101,7 @@ pub enum Note {
 }
 
 impl Note {
-    /// The note as a slot. Like that of a tick, its first word is its sequence.
+    /// The note as a slot.
     pub fn slot(self, partition: PartitionId) -> Slot {
         let (flags, sequence, symbol) = match self {
             Self::Dropped { symbol: Some(symbol), sequence } => (1, sequence, symbol),
@@ -135,9 +136,10 @@ pub struct Past {
 }
 
 impl Store {
-    /// Puts into `slots` what a subscriber wants from its place on and below `end`, in order of
-    /// sequence: ticks, and notes of dropped ones. It reads about `rows` sequences. Where the
-    /// partition has more series than that, it reads up to `rows_max`, to make up for them.
+    /// Puts into `slots` what a subscriber wants from its place on and below `end`: first a
+    /// note for each series that has dropped some of it, then ticks in order of sequence. It reads
+    /// about `rows` sequences. Where the partition has more series than that, it reads up to
+    /// `rows_max`, to make up for them.
     pub fn read_past(
         &self,
         (interest, place): (&Interest, &Place),
@@ -173,19 +175,19 @@ impl Store {
             let is_early = || view.first_time().is_some_and(|first| first < interest.from_ns);
             series.expired_below().checked_sub(1).filter(|last| *last >= from && !is_early())
         };
-        let firsts = all.iter().flat_map(|series| {
-            let view = series.view(end);
-            [dropped(series, &view), first_candidate(&view, from, interest.from_ns)]
-        });
-        let first = firsts.flatten().chain(forgotten).min().unwrap_or(end);
-        let window = first..end.min(first.saturating_add(rows.max(work).min(rows_max) as u64));
         let note = |symbol, last: Option<u64>| {
-            let sequence = last.filter(|last| window.contains(last))?;
-            Some(Note::Dropped { symbol, sequence }.slot(place.partition))
+            last.map(|sequence| Note::Dropped { symbol, sequence }.slot(place.partition))
         };
         slots.extend(note(None, forgotten));
+        let mut first = end;
+        for series in &all {
+            let view = series.view(end);
+            slots.extend(note(Some(series.symbol), dropped(series, &view)));
+            first = first.min(first_candidate(&view, from, interest.from_ns).unwrap_or(end));
+        }
+        let notes = slots.len();
+        let window = first..end.min(first.saturating_add(rows.max(work).min(rows_max) as u64));
         for series in all.iter().filter(|_| !window.is_empty()) {
-            slots.extend(note(Some(series.symbol), dropped(series, &series.view(end))));
             let view = series.view(window.end);
             let moved = view.segments_since(first).take_while(|rows| rows.len() > 0);
             let moved = moved.flat_map(|rows| {
@@ -200,7 +202,7 @@ impl Store {
                 }
             });
         }
-        slots.sort_by_key(|slot| slot[0]);
+        slots[notes..].sort_by_key(|slot| slot[0]);
         Past { next: window.end, work }
     }
 }

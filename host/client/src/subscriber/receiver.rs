@@ -338,10 +338,7 @@ impl Cursors {
         };
         let past_end = place.past_end;
         match note {
-            Note::Dropped { symbol, sequence } => {
-                place.next = sequence.saturating_add(1);
-                self.events.push_back(gap(GapReason::Dropped, symbol));
-            }
+            Note::Dropped { symbol, .. } => self.events.push_back(gap(GapReason::Dropped, symbol)),
             Note::Began(life) => {
                 (place.life, place.next, place.past_end) = (life, 1, None);
                 match self.interest.symbols_from {

@@ -1,7 +1,7 @@
 //! The lane to one subscriber, and its cursors.
 
 use super::Ends;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use zepto_core::defect::Defect;
 use zepto_core::slot::{self, Slot};
 use zepto_core::{Epoch, PartitionId};
@@ -29,6 +29,8 @@ pub(super) struct SubscriberLane<X: Transport> {
     /// The places in which the subscriber is behind, in turn, and by place whether it is.
     behind: VecDeque<u32>,
     is_behind: Vec<bool>,
+    /// By place and symbol: the last dropped tick that was noted, while the place is behind.
+    noted: BTreeMap<usize, BTreeMap<Option<u32>, u64>>,
     /// The head of the lane when the subscriber was last told.
     told: u64,
     is_parked: bool,
@@ -39,7 +41,17 @@ impl<X: Transport> SubscriberLane<X> {
     pub fn new(sender: LaneSender<X>, terms: Terms) -> Self {
         let places = terms.places.len();
         let (behind, is_behind) = ((0..places as u32).collect(), vec![true; places]);
-        Self { sender, terms, behind, is_behind, told: 0, is_parked: false, is_broken: false }
+        let noted = BTreeMap::new();
+        Self {
+            sender,
+            terms,
+            behind,
+            is_behind,
+            noted,
+            told: 0,
+            is_parked: false,
+            is_broken: false,
+        }
     }
 
     pub fn partitions(&self) -> impl Iterator<Item = PartitionId> {
@@ -126,7 +138,10 @@ impl<X: Transport> SubscriberLane<X> {
             let (done, is_live) = self.catch_up(at as usize, ends, slots, held);
             work += done;
             match is_live {
-                true => self.is_behind[at as usize] = false,
+                true => {
+                    self.is_behind[at as usize] = false;
+                    self.noted.remove(&(at as usize));
+                }
                 false => self.behind.push_back(at),
             }
         }
@@ -141,7 +156,7 @@ impl<X: Transport> SubscriberLane<X> {
         slots: &mut Vec<Slot>,
         held: &mut Vec<PartitionId>,
     ) -> (usize, bool) {
-        let Self { sender, terms: Terms { interest, places }, .. } = self;
+        let Self { sender, terms: Terms { interest, places }, noted, .. } = self;
         let place = &mut places[at];
         let (partition, life) = (place.partition, ends.ledger.life(place.partition));
         // Otherwise the view of the shard or that of the subscriber is about to change.
@@ -151,6 +166,7 @@ impl<X: Transport> SubscriberLane<X> {
         if life > place.life {
             if sender.push(&Note::Began(life).slot(partition)).is_ok() {
                 (place.life, place.next, place.past_end) = (life, 1, None);
+                noted.remove(&at);
             }
             return (1, false);
         }
@@ -161,7 +177,11 @@ impl<X: Transport> SubscriberLane<X> {
             let room = sender.room() as usize;
             let rows = (PAST_ROWS.min(room), room);
             let past = ends.ledger.store.read_past((interest, place), end, rows, slots);
-            let left_over = slots.iter().find(|slot| sender.push(slot).is_err());
+            let (notes, ticks) = slots.split_at(slots.partition_point(slot::is_control));
+            if !notes.is_empty() && !send_notes(sender, notes, noted.entry(at).or_default()) {
+                return (past.work, false);
+            }
+            let left_over = ticks.iter().find(|slot| sender.push(slot).is_err());
             (place.next, work) = (left_over.map_or(past.next, |slot| slot[0]), past.work);
         }
         if place.past_end.is_some_and(|past_end| past_end <= place.next) {
@@ -192,4 +212,20 @@ impl<X: Transport> SubscriberLane<X> {
             self.sender.set_parked(is_parked);
         }
     }
+}
+
+/// Sends the notes of dropped ticks that say something new; returns whether all had room.
+fn send_notes<X: Transport>(
+    sender: &mut LaneSender<X>,
+    notes: &[Slot],
+    noted: &mut BTreeMap<Option<u32>, u64>,
+) -> bool {
+    notes.iter().all(|slot| match Note::of(slot) {
+        Some((_, Note::Dropped { symbol, sequence })) if noted.get(&symbol) < Some(&sequence) => {
+            let is_sent = sender.push(slot).is_ok();
+            noted.extend(is_sent.then_some((symbol, sequence)));
+            is_sent
+        }
+        _ => true,
+    })
 }
