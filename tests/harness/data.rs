@@ -58,7 +58,8 @@ pub fn assert_exact(nodes: &[Host], made: &Made) {
 pub const SYMBOLS: u64 = 50;
 /// Time of the first row in every made feed.
 pub const START_NS: u64 = 1_700_000_000_000_000_000;
-const UNIT: u64 = 1_000_000_000;
+/// A whole unit of a price or size.
+pub const UNIT: u64 = 1_000_000_000;
 
 /// A trade: its time, and its price and size in whole units.
 pub type Trade = (u64, u64, u64);

@@ -1,16 +1,19 @@
 //! A random operator. From a seed, it chooses a cluster and [operations], and compares the content
-//! with its own [account] after each of them. It uses only commands, signals and files.
+//! with its own [account] after each of them: as a query sums it up, as it is exported, and as a
+//! [subscriber] has got it. Apart from that one, it uses only commands, signals and files.
 //!
 //! A seed fixes the steps, but not the timing of the nodes: a failure may need several runs.
 //! `docs/testing.md` has the environment variables that choose seeds and operations.
 
 mod account;
 mod deploys;
+mod export;
 mod folders;
 mod journals;
 mod nights;
 mod operations;
 mod operator;
+mod subscriber;
 
 use deploys::Deploys;
 use operator::Operator;
@@ -24,14 +27,16 @@ use std::sync::Mutex;
 const SEEDS: &str = "1,7,10,172";
 /// Operations of each seed.
 const STEPS: usize = 6;
+/// What can be left out besides operations: the checks of status and logs, the journals of the even
+/// seeds, and so on.
+const EXTRAS: [&str; 5] = ["reports", "journal", "deploys", "export", "subscriber"];
 
 /// What the environment asks for.
 struct Settings {
     seeds: Vec<u64>,
     at_once: usize,
     program: Option<PathBuf>,
-    /// Names of operations that are left out, "reports" for the checks of status and logs,
-    /// "journal" for the journals of the even seeds, and "deploys".
+    /// Names of operations and [`EXTRAS`] that are left out.
     without: Vec<String>,
 }
 
@@ -45,10 +50,7 @@ impl Settings {
         };
         let without = variable("WITHOUT").unwrap_or_default();
         let without: Vec<String> = without.split_terminator(',').map(Into::into).collect();
-        for name in without
-            .iter()
-            .filter(|name| !["reports", "journal", "deploys"].contains(&name.as_str()))
-        {
+        for name in without.iter().filter(|name| !EXTRAS.contains(&name.as_str())) {
             let mut all = operations::ALL.iter().chain(journals::ALL);
             assert!(all.any(|known| known.name == name), "no operation {name}");
         }

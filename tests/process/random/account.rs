@@ -6,6 +6,7 @@
 //! Deleted rows are left out: they never return.
 
 use serde_json::Value;
+use std::collections::BTreeMap;
 use std::ops::{Range, RangeInclusive};
 use std::path::{Path, PathBuf};
 use zepto_tests::harness::data::{self, START_NS, Trade};
@@ -15,6 +16,9 @@ use zepto_tests::sim::rng::splitmix;
 const SYMBOLS: u64 = 12;
 /// Time between two rows. Larger files span days, and so their snapshots have several files.
 const ROW_NS: u64 = 5_000_000_000;
+
+/// By symbol: its ticks, in order. A symbol without any is left out.
+pub type Ticks = BTreeMap<String, Vec<Trade>>;
 
 /// How far into a file its symbols are: each one is in one of these ranges of rows.
 type Extent = Vec<RangeInclusive<u64>>;
@@ -145,34 +149,66 @@ impl Account {
         (vec![symbol, "--from".into(), from, "--to".into(), to], ticks)
     }
 
-    /// Compares an answer to `query summary`, and names the first difference.
-    pub fn compare(&self, summary: &Value) -> Result<(), String> {
-        let mut total = 0;
+    /// The ticks that are due if each symbol has so many, unless one cannot have that number.
+    fn due(&self, count_of: impl Fn(&str) -> u64) -> Result<Ticks, String> {
+        let mut all = Ticks::new();
         for (file, content @ File { held, .. }) in self.files.iter().enumerate() {
             for first in 0..SYMBOLS {
                 let name = name(file, first);
-                let found = summary["symbols"].get(&name);
-                let ticks = found.and_then(|found| found["ticks"].as_u64()).unwrap_or(0);
+                let ticks = count_of(&name);
                 let rows: Vec<u64> = content.rows_of(first).collect();
                 let share = |end: &u64| rows.partition_point(|row| row < end) as u64;
                 let due: Extent = held.iter().map(|r| share(r.start())..=share(r.end())).collect();
                 if !due.iter().any(|range| range.contains(&ticks)) {
                     return Err(format!("{name} has {ticks} ticks instead of {due:?}"));
                 }
-                let trades: Vec<_> =
-                    rows[..ticks as usize].iter().map(|&row| trade(file, row)).collect();
-                if let Some(due) = data::summary(&trades).filter(|due| Some(due) != found) {
-                    return Err(format!(
-                        "{name} is {} instead of {due}",
-                        summary["symbols"][&name]
-                    ));
-                }
-                total += ticks;
+                let trades = rows[..ticks as usize].iter().map(|&row| trade(file, row));
+                all.extend((ticks > 0).then(|| (name, trades.collect())));
             }
         }
+        Ok(all)
+    }
+
+    /// Compares an answer to `query summary`, and names the first difference.
+    pub fn compare(&self, summary: &Value) -> Result<(), String> {
+        let due = self.due(|name| summary["symbols"][name]["ticks"].as_u64().unwrap_or(0))?;
+        for (name, trades) in &due {
+            let found = &summary["symbols"][name];
+            if let Some(due) = data::summary(trades).filter(|due| due != found) {
+                return Err(format!("{name} is {found} instead of {due}"));
+            }
+        }
+        let total: usize = due.values().map(Vec::len).sum();
         match summary["total_ticks"] == total {
             true => Ok(()),
             false => Err(format!("{} ticks, but {total} of the files", summary["total_ticks"])),
         }
     }
+
+    /// Compares every tick, and names the first difference.
+    pub fn compare_ticks(&self, found: &Ticks) -> Result<(), String> {
+        same(found, &self.due(|name| found.get(name).map_or(0, Vec::len) as u64)?)
+    }
+
+    /// Leaves out the ticks that are deleted.
+    pub fn without_deleted(&self, mut ticks: Ticks) -> Ticks {
+        for (file, File { deleted, .. }) in self.files.iter().enumerate() {
+            let row = |time_ns: u64| (time_ns.wrapping_sub(START_NS) / ROW_NS) as usize;
+            for first in 0..SYMBOLS {
+                let Some(trades) = ticks.get_mut(&name(file, first)) else { continue };
+                trades.retain(|(time_ns, ..)| deleted.get(row(*time_ns)) != Some(&true));
+            }
+        }
+        ticks.retain(|_, trades| !trades.is_empty());
+        ticks
+    }
+}
+
+/// Names the first difference between two sets of ticks.
+pub fn same(found: &Ticks, due: &Ticks) -> Result<(), String> {
+    let mut names = found.keys().chain(due.keys());
+    let Some(name) = names.find(|name| found.get(*name) != due.get(*name)) else { return Ok(()) };
+    let [found, due] = [found, due].map(|ticks| ticks.get(name).map_or(&[][..], Vec::as_slice));
+    let at = found.iter().zip(due).take_while(|(found, due)| found == due).count();
+    Err(format!("tick {at} of {name} is {:?} instead of {:?}", found.get(at), due.get(at)))
 }

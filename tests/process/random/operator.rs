@@ -1,7 +1,8 @@
 //! The operator: a cluster, the account of it, and the checks that compare the two.
 
-use super::Settings;
-use super::account::Account;
+use super::account::{self, Account};
+use super::subscriber::Subscriber;
+use super::{Settings, export};
 use core::time::Duration;
 use rustix::process::Signal;
 use serde_json::Value;
@@ -35,6 +36,7 @@ pub struct Operator<'a> {
     pub may_report_loss: bool,
     /// Whether the current operation is one in which nodes may log errors.
     pub may_log_errors: bool,
+    subscriber: Option<Subscriber>,
     /// How many bytes of each log were checked.
     checked: Vec<usize>,
     begun: Instant,
@@ -71,6 +73,7 @@ impl<'a> Operator<'a> {
             snapshot: None,
             may_report_loss: false,
             may_log_errors: false,
+            subscriber: None,
             checked: vec![0; nodes],
             begun: now(),
             steps: String::new(),
@@ -92,6 +95,8 @@ impl<'a> Operator<'a> {
         }
         self.site.found();
         self.settle();
+        self.subscriber =
+            self.settings.has("subscriber").then(|| Subscriber::new(&self.site, bits));
     }
 
     /// Notes a step, for the report of a failure.
@@ -273,13 +278,31 @@ impl<'a> Operator<'a> {
     pub fn compare(&mut self) {
         let (node, mut wait) = (self.any_node(), Wait::new("the ticks of the account"));
         loop {
-            let summary = self.site.summary(node).ok_or("no answer".into());
-            match summary.and_then(|summary| self.account.compare(&summary)) {
+            match self.compare_at(node) {
                 Ok(()) => return,
                 Err(difference) => wait.what = format!("the ticks of the account; {difference}"),
             }
             wait.again(&mut self.site);
         }
+    }
+
+    #[track_caller]
+    fn compare_at(&self, node: usize) -> Result<(), String> {
+        self.account.compare(&self.site.summary(node).ok_or("no answer")?)?;
+        if !self.settings.has("export") {
+            return Ok(());
+        }
+        let exported = export::ticks(&self.site, node).map_err(|why| format!("export: {why}"))?;
+        // The summary was right, so there is nothing to wait for.
+        assert_eq!(self.account.compare_ticks(&exported), Ok(()), "the export is wrong");
+        let Some(subscriber) = &self.subscriber else { return Ok(()) };
+        let received = subscriber.ticks().map(|ticks| self.account.without_deleted(ticks));
+        let same = received.and_then(|received| account::same(&received, &exported));
+        same.map_err(|difference| format!("subscriber: {difference}"))?;
+        // Without journals, partitions begin again whenever their ticks return from files.
+        let loss = subscriber.take_loss().filter(|_| self.has_journal && !self.may_report_loss);
+        assert_eq!(loss, None, "the subscriber was told of a loss without a cause");
+        Ok(())
     }
 
     /// Checks what the nodes have logged since the last call.

@@ -1,0 +1,25 @@
+//! The content of a cluster, as `zepto-host export` writes it.
+
+use super::account::Ticks;
+use zepto_console::argument::{parse_time, parse_zone};
+use zepto_tests::harness::Site;
+
+/// Exports all ticks through a node, or tells why that has failed.
+#[track_caller]
+pub fn ticks(site: &Site, node: usize) -> Result<Ticks, String> {
+    let ended = site.run(node, &["export", "--format", "csv"]);
+    if !ended.status.success() {
+        return Err(ended.stderr);
+    }
+    let (mut ticks, utc) = (Ticks::new(), parse_zone("UTC")?);
+    for line in ended.stdout.lines().skip(1) {
+        let fields: Vec<&str> = line.splitn(6, ',').collect();
+        let [symbol, time, "trade", price, size, _] = fields[..] else {
+            panic!("export has written {line:?}");
+        };
+        let whole = |text: &str| text.parse().unwrap_or_else(|_| panic!("{text} in {line:?}"));
+        let trade = (parse_time(time)?.nanoseconds(&utc)?, whole(price), whole(size));
+        ticks.entry(symbol.into()).or_default().push(trade);
+    }
+    Ok(ticks)
+}

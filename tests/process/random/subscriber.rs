@@ -1,0 +1,100 @@
+//! A program that subscribes to all ticks from the first one on, and stays through all operations.
+
+use super::account::Ticks;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use tokio::runtime::{Builder, Runtime};
+use zepto_client::scan::Symbols;
+use zepto_client::subscriber::{Event, GapReason};
+use zepto_client::{Client, ClientOptions, SubscriberOptions};
+use zepto_core::Tick;
+use zepto_core::hash::partition_of;
+use zepto_tests::harness::data::{Trade, UNIT};
+use zepto_tests::harness::{SOON, Site};
+
+/// What has arrived.
+#[derive(Default)]
+struct Received {
+    /// By symbol: the ticks since its partition last began again.
+    ticks: BTreeMap<u32, Vec<Trade>>,
+    /// A loss that was reported since the last check.
+    loss: Option<String>,
+    /// Why ticks do not arrive just now.
+    interruption: Option<String>,
+    /// The first event that must never come.
+    fault: Option<String>,
+}
+
+impl Received {
+    fn take(&mut self, event: Event, ticks: &[Tick], bits: u8) {
+        match event {
+            Event::Ticks => ticks.iter().for_each(|tick| self.add(tick)),
+            Event::Gap(gap) if gap.reason == GapReason::Lost => {
+                self.ticks.retain(|symbol, _| partition_of(0, *symbol, bits).0 != gap.partition);
+                self.loss = Some(gap.to_string());
+            }
+            Event::Gap(gap) => drop(self.fault.get_or_insert(format!("no retention, but {gap}"))),
+            Event::Interrupted(why) => self.interruption = Some(why),
+            Event::Resumed => self.interruption = None,
+            _ => {}
+        }
+    }
+
+    fn add(&mut self, tick: &Tick) {
+        let trades = self.ticks.entry(tick.symbol).or_default();
+        if let Some((last_ns, ..)) = trades.last().filter(|last| last.0 >= tick.event_time_ns) {
+            self.fault.get_or_insert_with(|| format!("{tick:?} after the time {last_ns}"));
+        }
+        trades.push((tick.event_time_ns, tick.price.cast_unsigned() / UNIT, tick.size / UNIT));
+    }
+}
+
+/// The program. Dropping it ends it.
+pub struct Subscriber {
+    client: Client,
+    received: Arc<Mutex<Received>>,
+    runtime: Runtime,
+}
+
+impl Subscriber {
+    /// Subscribes at a cluster with 2^`bits` partitions.
+    pub fn new(site: &Site, bits: u8) -> Self {
+        let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build();
+        let runtime = runtime.expect("a runtime");
+        let seeds = ClientOptions::new(site.nodes.iter().map(|node| &node.address));
+        let client = runtime.block_on(Client::connect(seeds, SOON)).expect("a client");
+        let options = SubscriberOptions { from_ns: Some(0), ..SubscriberOptions::of(Symbols::All) };
+        let mut subscriber = runtime.block_on(client.subscriber(options)).expect("a subscriber");
+        let received = Arc::<Mutex<Received>>::default();
+        let shared = Arc::clone(&received);
+        runtime.spawn(async move {
+            loop {
+                let event = subscriber.next().await;
+                shared.lock().expect("no panic").take(event, subscriber.ticks(), bits);
+            }
+        });
+        Self { client, received, runtime }
+    }
+
+    /// The ticks that have arrived and were not reported as lost, or why that is not final.
+    #[track_caller]
+    pub fn ticks(&self) -> Result<Ticks, String> {
+        let received = self.received.lock().expect("no panic");
+        let (ticks, fault) = (received.ticks.clone(), received.fault.clone());
+        let interruption = received.interruption.clone();
+        drop(received);
+        assert_eq!(fault, None, "the subscriber got a wrong event");
+        if let Some(why) = interruption {
+            return Err(format!("it is interrupted: {why}"));
+        }
+        let ids: Vec<u32> = ticks.keys().copied().collect();
+        let names = self.runtime.block_on(self.client.symbol_names(&ids));
+        let names = names.map_err(|error| error.to_string())?.into_iter();
+        Ok(names.map(|name| name.expect("an issued id")).zip(ticks.into_values()).collect())
+    }
+
+    /// A loss that was reported since the last call.
+    pub fn take_loss(&self) -> Option<String> {
+        self.received.lock().expect("no panic").loss.take()
+    }
+}
