@@ -29,8 +29,10 @@ pub mod message;
 pub mod mutate;
 pub mod plugin_file;
 pub mod plugin_message;
+pub mod reading;
 pub mod runner;
 pub mod slot;
+pub mod subscriber;
 pub mod ucx_address;
 pub mod ucx_message;
 
@@ -57,7 +59,7 @@ impl Target {
 }
 
 /// Every target, by name.
-pub const TARGETS: [Target; 18] = [
+pub const TARGETS: [Target; 20] = [
     config::TARGET,
     csv::TARGET,
     dbn::TARGET,
@@ -73,7 +75,9 @@ pub const TARGETS: [Target; 18] = [
     message::TARGET,
     plugin_file::TARGET,
     plugin_message::TARGET,
+    reading::TARGET,
     slot::TARGET,
+    subscriber::TARGET,
     ucx_message::TARGET,
     ucx_address::TARGET,
 ];

@@ -7,8 +7,8 @@ use core::fmt::Debug;
 use zepto_client::message::{
     Answer, AnswerBody, CutRequest, DeleteRequest, Deleted, DeployRequest, JoinRequest,
     JournalState, JournalStatus, LaneOffer, LanePurpose, LaneRequest, Missing, ModulePart,
-    Operation, PartialResult, PartitionCut, Query, QueryKind, Request, Response, SeriesQuery,
-    SubQuery, decode, encode, partition_of,
+    Operation, PartialResult, PartitionCut, Query, QueryKind, ReadAnswer, ReadRequest, Request,
+    Response, SeriesQuery, SubQuery, SubscribeRequest, decode, encode, partition_of,
 };
 use zepto_core::partitions::Partitions;
 use zepto_core::topology::Topology;
@@ -16,6 +16,7 @@ use zepto_core::topology::deploys::Module;
 use zepto_core::view::View;
 use zepto_core::{Epoch, Incarnation, NodeId, PartitionId};
 use zepto_store::query::{Aggregate, Edge, KindSet, Position, Summary, TimeRange};
+use zepto_store::reading::{End, StepError};
 
 use crate::Target;
 
@@ -159,7 +160,36 @@ fn requests() -> Vec<Request> {
         let part = SubQuery::Series { table: 1, symbol: 2, epoch: Epoch(3), range, of };
         requests.push(Request::SubQuery(part));
     }
+    requests.push(Request::ReadAt(node, ReadRequest::Ends(Partitions::all(16))));
+    requests.extend(read_requests().into_iter().map(Request::Read));
     requests
+}
+
+fn read_requests() -> [ReadRequest; 5] {
+    let (node, incarnation, nonce) = (NodeId(3), Incarnation(1 << 50), 1 << 100);
+    let ([_, terms], (step, _)) = (crate::reading::terms(), crate::reading::steps().remove(1));
+    let (shard, slots, is_shared) = (1, 64, true);
+    let subscribe = SubscribeRequest { node, incarnation, shard, slots, nonce, is_shared, terms };
+    [
+        ReadRequest::Step(step),
+        ReadRequest::Subscribe(subscribe),
+        ReadRequest::Find(vec!["A".into(), "spot:BTCUSDT".into()]),
+        ReadRequest::Names(vec![1, 300]),
+        ReadRequest::List { prefix: "spot:".into(), from: 300, issued: Some(400) },
+    ]
+}
+
+fn read_answers() -> [ReadAnswer; 7] {
+    let end = End { partition: PartitionId(3), life: Epoch(3), sequence: 1 << 40 };
+    [
+        ReadAnswer::Ends { index: 300, ends: vec![end; 2] },
+        ReadAnswer::Step(Ok(Box::new(crate::reading::steps().remove(0).1))),
+        ReadAnswer::Step(Err(StepError::Moved(end.partition))),
+        ReadAnswer::Subscribe,
+        ReadAnswer::Find(vec![Some(300), None]),
+        ReadAnswer::Names(vec![Some("A".into()), None]),
+        ReadAnswer::List { symbols: vec![(300, "A".into())], next: 301, issued: 400 },
+    ]
 }
 
 fn responses() -> Vec<Response> {
@@ -207,6 +237,7 @@ fn responses() -> Vec<Response> {
         answer(AnswerBody::Summaries(vec![(0, "A".into(), summary)])),
         answer(AnswerBody::Series(None)),
     ];
+    responses.extend(read_answers().map(Response::Read));
     responses.extend(parts.clone().map(Response::PartialResult));
     responses.extend(parts.map(|part| answer(AnswerBody::Series(Some(part)))));
     responses

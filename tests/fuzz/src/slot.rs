@@ -10,10 +10,7 @@ pub const TARGET: Target = Target { name: "slot", run, seeds, bytes_fixed: 0, by
 
 /// Decodes any bytes as slots, one after the other.
 pub fn run(input: &[u8]) {
-    let (slots, _) = input.as_chunks::<64>();
-    for bytes in slots {
-        let (words, _) = bytes.as_chunks::<8>();
-        let slot: Slot = core::array::from_fn(|word| u64::from_le_bytes(words[word]));
+    for slot in slots_of(input) {
         if slot::is_control(&slot) {
             if let Ok(record) = slot::control_of(&slot) {
                 assert!(slot::is_control(&record.slot()));
@@ -29,8 +26,20 @@ pub fn run(input: &[u8]) {
     }
 }
 
+/// The whole slots of an input.
+pub(crate) fn slots_of(input: &[u8]) -> impl Iterator<Item = Slot> {
+    input.as_chunks::<64>().0.iter().map(|bytes| {
+        let (words, _) = bytes.as_chunks::<8>();
+        core::array::from_fn(|word| u64::from_le_bytes(words[word]))
+    })
+}
+
+/// A slot as part of an input.
+pub(crate) fn bytes_of(slot: Slot) -> Vec<u8> {
+    slot.iter().flat_map(|word| word.to_le_bytes()).collect()
+}
+
 fn seeds() -> Vec<Vec<u8>> {
-    let bytes = |slot: Slot| slot.iter().flat_map(|word| word.to_le_bytes()).collect::<Vec<u8>>();
     let producer = Control::BindProducer { index: 1, producer: ProducerId(u64::MAX) };
     let partition =
         Control::BindPartition { partition: PartitionId(9), epoch: Epoch(3), next: 1 << 40 };
@@ -47,7 +56,7 @@ fn seeds() -> Vec<Vec<u8>> {
         from: 5,
     };
     let slots = [producer, partition, resume, fill, Control::Sync].map(|record| record.slot());
-    let mut seeds: Vec<_> = slots.into_iter().chain([slot::slot_of(&tick)]).map(bytes).collect();
+    let mut seeds: Vec<_> = slots.into_iter().chain([slot::slot_of(&tick)]).map(bytes_of).collect();
     seeds.push(seeds.concat());
     seeds
 }

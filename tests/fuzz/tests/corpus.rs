@@ -90,7 +90,9 @@ targets! {
     fn arbitrary_message_decodes_or_fails() = "message";
     fn arbitrary_plugin_file_loads_or_fails() = "plugin_file";
     fn arbitrary_plugin_message_reads_or_fails() = "plugin_message";
+    fn arbitrary_step_terms_or_page_break_no_rule() = "reading";
     fn arbitrary_slot_decodes_or_fails() = "slot";
+    fn subscriber_survives_any_slots() = "subscriber";
     fn arbitrary_ucx_message_breaks_no_rule() = "ucx_message";
     fn arbitrary_ucx_address_decodes_or_fails() = "ucx_address";
 }
