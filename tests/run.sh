@@ -87,7 +87,7 @@ join() {
     done
 }
 
-# Sets `quick` to arguments for a step that compiles crates anew and hardly runs them: unoptimised CRATE...
+# Sets `quick` to arguments for a step that compiles crates again and hardly runs them: unoptimised CRATE...
 unoptimised() {
     local crate
     quick=()

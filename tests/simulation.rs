@@ -66,6 +66,7 @@ schedule_tests! {
     retention_drops_only_oldest_ticks: Retention,
     saved_ticks_return_once: Nights,
     journals_keep_what_each_level_promises: Journals,
+    scans_and_subscribers_get_each_tick_once: Subscribers,
 }
 
 /// Reads a focus and a seed.

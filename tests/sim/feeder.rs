@@ -9,6 +9,7 @@ use super::plan::ProducerPlan;
 use super::rng::Rng;
 use super::transport::{Party, SimTransport};
 use arc_swap::ArcSwap;
+use core::ops::Range;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
@@ -20,8 +21,10 @@ use zepto_core::view::{Destination, View};
 use zepto_core::{Epoch, Incarnation, Kind, ProducerId, Refusal, Tick};
 use zepto_transport::mailbox::Opened;
 
-/// Symbols from which producers choose.
-const SYMBOLS: u32 = 64;
+/// Symbols from which producers choose. They have only trades.
+const SYMBOLS: Range<u32> = 0..64;
+/// Symbols that have ticks of several kinds.
+pub const MIXED: Range<u32> = 64..128;
 /// Symbols that are used in each partition.
 const SYMBOLS_PER_PARTITION: usize = 2;
 
@@ -85,10 +88,11 @@ pub struct Feeder {
     pub rows: Vec<u32>,
     /// Why the producer has ended the feed.
     pub refused: Option<Refusal>,
+    /// The symbols of its ticks.
+    pub symbols: Vec<u32>,
     /// Every position that the program has kept.
     kept: Vec<FeedPosition>,
     exchange: Rc<RefCell<Exchange>>,
-    symbols: Vec<u32>,
     rng: Rng,
 }
 
@@ -122,7 +126,7 @@ impl Feeder {
             refused: None,
             kept: vec![start],
             exchange: Rc::clone(exchange),
-            symbols: symbols(bits),
+            symbols: symbols_of(if plan.has_kinds { MIXED } else { SYMBOLS }, bits),
             rng,
         }
     }
@@ -237,13 +241,15 @@ fn producer(
     if let Some(position) = feed {
         producer.continue_feed(position);
     }
-    producer.know_symbols(SYMBOLS);
+    producer.know_symbols(MIXED.end);
     producer.keep_tickets();
     producer
 }
 
 /// A tick whose content follows from its id, so that oracles notice any change.
 pub fn tick_of(id: u64, symbol: u32) -> Tick {
+    let kinds: &[u8] =
+        if MIXED.contains(&symbol) { &[Kind::TRADE, Kind::BID, Kind::ASK] } else { &[Kind::TRADE] };
     Tick {
         sequence: 0,
         // Many ticks share a time, so that only the sequence orders them.
@@ -251,7 +257,7 @@ pub fn tick_of(id: u64, symbol: u32) -> Tick {
         receive_time_ns: id % 3,
         symbol,
         table: 0,
-        kind: Kind::TRADE,
+        kind: kinds[id as usize % kinds.len()],
         flags: id as u8,
         price: id as i64 * 7 - 1_000,
         size: id % 5,
@@ -261,8 +267,13 @@ pub fn tick_of(id: u64, symbol: u32) -> Tick {
 
 /// Symbols for every partition.
 pub fn symbols(bits: u8) -> Vec<u32> {
+    symbols_of(SYMBOLS, bits)
+}
+
+/// The same from a range.
+pub fn symbols_of(range: Range<u32>, bits: u8) -> Vec<u32> {
     let mut found = vec![0; 1 << bits];
-    (0..SYMBOLS)
+    range
         .filter(|symbol| {
             let count = &mut found[partition_of(0, *symbol, bits).0 as usize];
             *count += 1;

@@ -50,6 +50,8 @@ pub enum Focus {
     Nights,
     /// Nodes keep journals. All of them are killed or lose power, and their disks fail.
     Journals,
+    /// Programs subscribe and scan in the schedules of other focuses.
+    Subscribers,
 }
 
 impl Focus {
@@ -82,6 +84,7 @@ impl Focus {
         Self::Retention,
         Self::Nights,
         Self::Journals,
+        Self::Subscribers,
     ];
 
     /// The name on the command line.
@@ -110,6 +113,7 @@ impl Focus {
             Self::Retention => "retention",
             Self::Nights => "nights",
             Self::Journals => "journals",
+            Self::Subscribers => "subscribers",
         }
     }
 

@@ -7,7 +7,7 @@ use super::watch::Role;
 use super::world::{End, Event, OpenLane, World};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::mpsc::{self, sync_channel};
+use std::sync::mpsc::{self, TryRecvError, sync_channel};
 use zepto_core::view::Destination;
 use zepto_core::{Incarnation, NodeId};
 use zepto_shard::{OwnerLaneTerms, ProducerLaneTerms, Reply, ShardCommand};
@@ -15,15 +15,15 @@ use zepto_transport::mailbox::{LaneReceiver, LaneSender, Opened, Silent};
 use zepto_transport::{LaneSpec, Receiver, Sender};
 
 /// Both ends of a new lane, and the links of its slots and its credit.
-struct NewLane {
-    sender: Sender<SimTransport>,
-    receiver: Receiver<SimTransport>,
-    slots_link: u32,
+pub(super) struct NewLane {
+    pub sender: Sender<SimTransport>,
+    pub receiver: Receiver<SimTransport>,
+    pub slots_link: u32,
     credit_link: u32,
 }
 
 impl World {
-    fn create_lane(&mut self, from: Party, to: Party, slots: u32) -> NewLane {
+    pub(super) fn create_lane(&mut self, from: Party, to: Party, slots: u32) -> NewLane {
         let (near, far) = (self.network.transport(from), self.network.transport(to));
         let spec = LaneSpec { nonce: u128::from(self.rng.bits()), slots };
         let slots_link = self.network.links();
@@ -164,7 +164,7 @@ impl World {
 
     /// Breaks a lane. One end notices it at once, the other end later. Until then, ticks in flight
     /// may still arrive.
-    fn sever(&mut self, lane: usize, first: End) {
+    pub(super) fn sever(&mut self, lane: usize, first: End) {
         if is_set(&self.lanes[lane].receiver_gone) {
             return;
         }
@@ -225,6 +225,33 @@ pub(super) fn reply<A: Send + 'static>() -> (Reply<A>, mpsc::Receiver<A>) {
     let (sender, answer) = sync_channel(1);
     // The caller may have given up.
     (Box::new(move |value| drop(sender.try_send(value))), answer)
+}
+
+/// How far a question to shards is.
+pub(super) enum Progress {
+    Waits,
+    Done,
+    Failed,
+}
+
+/// Drops the answers that have come.
+pub(super) fn collect<A>(
+    answers: &mut Vec<mpsc::Receiver<A>>,
+    is_good: impl Fn(A) -> bool,
+) -> Progress {
+    let mut has_failed = false;
+    answers.retain(|answer| match answer.try_recv() {
+        Err(TryRecvError::Empty) => true,
+        told => {
+            has_failed |= !told.is_ok_and(&is_good);
+            false
+        }
+    });
+    match answers.is_empty() {
+        _ if has_failed => Progress::Failed,
+        true => Progress::Done,
+        false => Progress::Waits,
+    }
 }
 
 fn is_set(flag: &AtomicBool) -> bool {

@@ -16,6 +16,7 @@
 //!   │                            ├─ parts ──────── controllers::part, zepto_shard::cut
 //!   │                            ├─ nights ─────── controllers::{stop, restore, files}
 //!   │                            ├─ journals ───── zepto_journal
+//!   │                            ├─ reading ────── subscriber::Receiver, scan::Progress
 //!   │                            └─ faults, disks, lanes, feeds, readers
 //! watch ── oracles: one file for each guarantee
 //! ```
@@ -46,6 +47,7 @@ pub mod oracle;
 mod parts;
 pub mod plan;
 mod readers;
+mod reading;
 mod replication;
 mod returns;
 pub mod rng;

@@ -176,6 +176,8 @@ pub struct ProducerPlan {
     pub is_synced: bool,
     /// The ticks are the rows of a feed.
     pub is_feed: bool,
+    /// The ticks are of several kinds.
+    pub has_kinds: bool,
     /// Ticks to send before the faults are over.
     pub ticks: u64,
     /// Most ticks in one burst.
@@ -211,6 +213,8 @@ pub struct Plan {
     pub has_snapshots: bool,
     /// Nodes save their ticks when they stop. The faults are drawn while the schedule runs.
     pub has_nights: bool,
+    /// Programs scan and subscribe.
+    pub has_programs: bool,
     /// How the nodes keep journals, if they do.
     pub journals: Option<JournalPlan>,
     /// All nodes write snapshots into the same directory.
@@ -246,6 +250,9 @@ pub struct Plan {
 impl Plan {
     /// Draws a plan.
     pub fn draw(focus: Focus, rng: &mut Rng) -> Self {
+        if focus == Focus::Subscribers {
+            return Self::draw_reading(rng);
+        }
         let copies = match focus {
             Focus::OneCopy => 1,
             Focus::Moves | Focus::Stops | Focus::Feeds | Focus::Drains | Focus::Jobs => {
@@ -290,6 +297,7 @@ impl Plan {
             breaks_admissions: focus == Focus::Admissions,
             has_snapshots: matches!(focus, Focus::Snapshots | Focus::Disks),
             has_nights: focus == Focus::Nights,
+            has_programs: false,
             journals: None,
             shares_folder: heal_ns.is_multiple_of(3),
             producers,
@@ -461,6 +469,7 @@ impl ProducerPlan {
         Self {
             memory_only: rng.chance(memory_only),
             is_synced: false,
+            has_kinds: false,
             is_feed: focus == Focus::Feeds,
             ticks,
             burst_max,
@@ -573,6 +582,7 @@ impl Fault {
                 pin, pin, pin, weigh, stop, stop, refeed, storm, storm, pause, time_out, stall,
                 stall, partition, sever, reconnect,
             ],
+            Focus::Subscribers => unreachable!("it has the faults of other focuses"),
             Focus::Jobs => &[
                 plan, plan, plan, cancel_job, undo, limit, no_limit, hold, go_on, weigh, sever,
                 crash, pause, time_out, more, more, same, same,

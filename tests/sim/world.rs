@@ -15,11 +15,13 @@ use super::machine::{Clock, Machine, ShardHandle};
 use super::nights::{self, Nights};
 use super::oracle::conservation::Conservation;
 use super::oracle::durability::Durability;
+use super::oracle::reading::Scanned;
 use super::oracle::snapshots::Exactness;
 use super::oracle::writer::OneWriter;
 use super::oracle::{Failure, Oracle, Verdict, ensure};
 use super::plan::{Fault, Plan};
 use super::readers::Questions;
+use super::reading::Program;
 use super::rng::Rng;
 use super::snapshots::{Snapshots, Step};
 use super::trace::Trace;
@@ -50,6 +52,8 @@ pub(super) enum Event {
     Node(usize, Incarnation),
     /// A producer runs.
     Producer(usize),
+    /// A program that reads runs.
+    Program(usize),
     /// A view arrives at a node or producer.
     View(Party, u64),
     /// A node or producer requests the newest view.
@@ -95,9 +99,10 @@ pub(super) enum End {
 
 /// A lane that was opened.
 pub(super) struct OpenLane {
-    /// The owner that sends to a replica; `None` for the lane of a producer.
+    /// The owner that sends to a replica or a subscriber; `None` for the lane of a producer.
     pub from: Option<NodeId>,
     pub producer: usize,
+    /// The node that receives; 0 for a subscriber.
     pub node: NodeId,
     pub slots_link: u32,
     pub sender_gone: Arc<AtomicBool>,
@@ -122,6 +127,10 @@ pub struct World {
     pub(super) journals: Journals,
     /// What readers have asked, and not all answered yet.
     pub(super) questions: Vec<Questions>,
+    /// The programs that read; `None` while one takes its step.
+    pub(super) programs: Vec<Option<Program>>,
+    /// The scans that are complete.
+    pub(super) scanned: Vec<Scanned>,
     /// (from, to, until): messages of the log do not get through.
     pub(super) blocked: Vec<(Party, Party, u64)>,
     pub(super) healed: bool,
@@ -187,6 +196,8 @@ impl World {
             nights: Nights::default(),
             journals: Journals::default(),
             questions: Vec::new(),
+            programs: Vec::new(),
+            scanned: Vec::new(),
             blocked: Vec::new(),
             healed: false,
             lost_data: false,
@@ -243,6 +254,9 @@ impl World {
             self.at(self.plan.heal_ns, Event::Heal);
         }
         self.at(self.plan.detect_ns, Event::Operate);
+        if self.plan.has_programs {
+            self.begin_programs();
+        }
     }
 
     /// Schedules the first events of a process that has just started.
@@ -274,10 +288,12 @@ impl World {
         self.run_until_rest(self.plan.heal_ns + RECOVER_WITHIN_NS)?;
         self.at_end()?;
         self.check_memory()?;
+        self.check_programs()?;
         if self.plan.copies > 1 && self.lose_node() {
             self.run_until_rest(self.now() + RECOVER_WITHIN_NS)?;
             self.at_end()?;
             self.check_memory()?;
+            self.check_programs()?;
         }
         Ok(())
     }
@@ -348,6 +364,7 @@ impl World {
         let kind = match &event {
             Event::Node(node, _) => *node as u64,
             Event::Producer(producer) => 10 + *producer as u64,
+            Event::Program(number) => 20 + *number as u64,
             Event::View(party, index) => u64::from(*party) << 32 | index,
             Event::Journal(journals::Step::Work(..) | journals::Step::Serve) => 1 << 59,
             other => {
@@ -362,6 +379,7 @@ impl World {
                 return self.step_program(producer);
             }
             Event::Producer(producer) => return self.step_producer(producer),
+            Event::Program(number) => return self.step_reader(number),
             Event::View(party, index) => self.deliver_view(party, index),
             Event::Pull(party) => self.pull(party),
             Event::Open(producer, to, incarnation) => self.open(producer, to, incarnation),

@@ -12,6 +12,7 @@ use zepto_core::slot::{self, Slot};
 
 use crate::Store;
 use crate::query::KindSet;
+use crate::reading::End;
 use crate::series::{ReadView, Series};
 use crate::since::first_from;
 
@@ -53,6 +54,18 @@ pub struct Terms {
     pub interest: Interest,
     /// Of which partitions, in order.
     pub places: Vec<Place>,
+}
+
+impl Place {
+    /// Where a subscriber begins: at the end of a cut, or with the past before it.
+    pub fn first(
+        End { partition, life, sequence }: End,
+        has_past: bool,
+        symbols: Vec<u32>,
+    ) -> Self {
+        let past_end = (has_past && sequence > 1).then_some(sequence);
+        Self { partition, life, next: if has_past { 1 } else { sequence }, past_end, symbols }
+    }
 }
 
 impl Interest {

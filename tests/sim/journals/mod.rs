@@ -101,13 +101,15 @@ impl World {
     pub(super) fn run_journals(&mut self) -> Verdict {
         self.run_until_rest(self.plan.heal_ns + RECOVER_WITHIN_NS)?;
         self.check_at_rest()?;
+        self.check_programs()?;
         let cuts_power = self.journal_plan().cuts_power;
         self.sync_now()?;
         let ends = ends_of_all(self.plan.nodes, cuts_power, &mut self.rng);
         self.schedule(ends);
         self.run_for(12 * MS)?;
         self.run_until_rest(self.now() + RECOVER_WITHIN_NS)?;
-        self.check_at_rest()
+        self.check_at_rest()?;
+        self.check_programs()
     }
 
     fn schedule(&mut self, faults: Vec<(u64, JournalFault)>) {

@@ -2,8 +2,8 @@
 //! A request that meets a fault is given up.
 
 use super::{Step, Workers};
-use crate::sim::feeder::{new_feed, symbols};
-use crate::sim::lanes::{reply, send};
+use crate::sim::feeder::new_feed;
+use crate::sim::lanes::{Progress, collect, reply, send};
 use crate::sim::machine::Machine;
 use crate::sim::oracle::{Content, Oracle, Verdict, ensure};
 use crate::sim::parts::reader_of;
@@ -11,7 +11,7 @@ use crate::sim::plan::MS;
 use crate::sim::world::{Event, RECOVER_WITHIN_NS, World};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, TryRecvError};
+use std::sync::mpsc::Receiver;
 use zepto_core::defect::Defect;
 use zepto_core::topology::deletions::{Deletion, Selector};
 use zepto_core::topology::{Applied, Command, FeedPosition};
@@ -50,29 +50,6 @@ enum Stage {
     Confirming(Vec<Receiver<bool>>),
     Syncing(Sync),
     Proposed,
-}
-
-enum Progress {
-    Waits,
-    Done,
-    Failed,
-}
-
-/// Drops the answers that have come.
-fn collect<A>(answers: &mut Vec<Receiver<A>>, is_good: impl Fn(A) -> bool) -> Progress {
-    let mut has_failed = false;
-    answers.retain(|answer| match answer.try_recv() {
-        Err(TryRecvError::Empty) => true,
-        told => {
-            has_failed |= !told.is_ok_and(&is_good);
-            false
-        }
-    });
-    match answers.is_empty() {
-        _ if has_failed => Progress::Failed,
-        true => Progress::Done,
-        false => Progress::Waits,
-    }
 }
 
 impl Requests {
@@ -196,7 +173,7 @@ impl World {
 
     /// An operator deletes a time of one symbol or of all.
     pub(super) fn begin_deletion(&mut self) {
-        let symbol = *self.rng.pick(&symbols(self.plan.bits));
+        let symbol = *self.rng.pick(&self.feeders[0].symbols);
         let sent = self.feeders.iter().map(|feeder| feeder.sent).max().unwrap_or_default();
         let first_ns = 1_000 + self.rng.below(sent / 4 + 1) * self.rng.below(2);
         let last_ns = first_ns + self.rng.log_within(1, 1_000);

@@ -10,7 +10,7 @@ use crate::sim::feeder::tick_of;
 use std::collections::{BTreeMap, BTreeSet};
 use zepto_core::slot::{self, Slot};
 use zepto_core::topology::Placement;
-use zepto_core::{Incarnation, NodeId, PartitionId, Tick};
+use zepto_core::{Incarnation, NodeId, PartitionId, Tick, hash};
 
 /// Which nodes have which ticks, and which ticks were acknowledged.
 #[derive(Default)]
@@ -41,13 +41,8 @@ impl Durability {
     pub fn settled(&mut self, slot: &Slot, partition: PartitionId, by: &Placement) -> Verdict {
         let id = slot[6];
         let Some(assignment) = by.assignment(partition) else { return Ok(()) };
-        let has = |node: NodeId| {
-            let incarnation = by.member(node).map_or(Incarnation(0), |m| m.incarnation);
-            self.held.contains(&(id, node, incarnation))
-                || self.owners.contains(&(node, incarnation, partition))
-        };
         for replica in assignment.replicas() {
-            ensure(Oracle::Durability, has(replica), || {
+            ensure(Oracle::Durability, self.has(id, (replica, partition), by), || {
                 format!(
                     "{} of partition {partition} was acknowledged, but replica {replica} lacks it",
                     name(id)
@@ -92,6 +87,24 @@ impl Durability {
         })
     }
 
+    /// Checks that every copy that may become the owner has a tick which a subscriber has got.
+    pub fn delivered(&self, tick: &Tick, by: &Placement) -> Verdict {
+        let (id, partition) = (tick.user[0], hash::partition_of(0, tick.symbol, by.bits));
+        let mut copies = by.assignment(partition).into_iter().flat_map(|it| it.in_sync());
+        copies.try_for_each(|node| {
+            ensure(Oracle::Subscriptions, self.has(id, (node, partition), by), || {
+                format!("{} was delivered, but node {node} lacks it", name(id))
+            })
+        })
+    }
+
+    /// Whether the incarnation of a node that a placement names has a tick of a partition.
+    fn has(&self, id: u64, (node, partition): (NodeId, PartitionId), by: &Placement) -> bool {
+        let incarnation = by.member(node).map_or(Incarnation(0), |m| m.incarnation);
+        self.held.contains(&(id, node, incarnation))
+            || self.owners.contains(&(node, incarnation, partition))
+    }
+
     /// Checks that all readable ticks are unchanged and no acknowledged tick is missing.
     pub fn at_end(&self, contents: &[Content], may_lose: bool) -> Verdict {
         let mut readable = BTreeSet::new();
@@ -112,5 +125,5 @@ impl Durability {
 /// The partition of a slot among 2^`bits`.
 pub fn partition_of(slot: &Slot, bits: u8) -> PartitionId {
     let (table, symbol) = slot::series_of(slot);
-    zepto_core::hash::partition_of(table, symbol, bits)
+    hash::partition_of(table, symbol, bits)
 }

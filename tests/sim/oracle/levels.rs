@@ -75,6 +75,21 @@ impl Levels {
         self.acknowledged.len()
     }
 
+    /// The ids of the acknowledged ticks.
+    pub fn acknowledged_ids(&self) -> impl Iterator<Item = u64> {
+        self.acknowledged.iter().map(|one| one.tick.user[0])
+    }
+
+    /// The ids of the deleted ticks.
+    pub fn deleted_ids(&self) -> impl Iterator<Item = u64> {
+        self.deleted.keys().copied()
+    }
+
+    /// Whether the log has a deletion.
+    pub fn has_deletions(&self) -> bool {
+        !self.selectors.is_empty()
+    }
+
     /// Records that a sync has ended which began after `count` acknowledgements, at this index.
     pub fn synced(&mut self, (count, index): (usize, u64)) {
         for one in &mut self.acknowledged[..count] {

@@ -10,11 +10,13 @@ pub mod durability;
 pub mod fence;
 pub mod levels;
 pub mod order;
+pub mod reading;
 pub mod retention;
 pub mod snapshots;
+pub mod subscriptions;
 pub mod writer;
 
-use super::feeder::symbols;
+use super::feeder::{MIXED, symbols, symbols_of};
 use zepto_core::hash::partition_of;
 use zepto_core::{PartitionId, Tick};
 use zepto_store::StoreReader;
@@ -43,6 +45,10 @@ pub enum Oracle {
     Snapshots,
     /// Retention drops only the oldest ticks of a series.
     Retention,
+    /// A scan has exactly the ticks below its cut.
+    Scans,
+    /// A subscriber gets each tick once and in order, or is told why not.
+    Subscriptions,
     /// Deleted ticks never return.
     Deletion,
     /// Full memory refuses ticks, and nothing else.
@@ -89,7 +95,7 @@ impl Content {
     pub fn read(reader: &StoreReader, partition: PartitionId, bits: u8) -> Option<Self> {
         let watermark = reader.watermark(partition)?;
         let mut ticks = Vec::new();
-        for symbol in symbols(bits) {
+        for symbol in symbols(bits).into_iter().chain(symbols_of(MIXED, bits)) {
             if partition_of(0, symbol, bits) == partition {
                 // Every schedule has far fewer ticks than one page.
                 let page = reader.range(0, symbol, TimeRange::ALL, None, 1 << 16);

@@ -69,10 +69,7 @@ impl Client {
             None => named.keys().copied().collect(),
         };
         let places = owners.cut(partitions).await?.0.ends.into_iter().map(|end| {
-            let past_end = Some(end.sequence).filter(|end| from_ns.is_some() && *end > 1);
-            let next = if from_ns.is_some() { 1 } else { end.sequence };
-            let symbols = named.remove(&end.partition).unwrap_or_default();
-            Place { partition: end.partition, life: end.life, next, past_end, symbols }
+            Place::first(end, from_ns.is_some(), named.remove(&end.partition).unwrap_or_default())
         });
         let interest = Interest { table, kinds, from_ns: from_ns.unwrap_or(0), symbols_from };
         let terms = Terms { interest, places: places.collect() };

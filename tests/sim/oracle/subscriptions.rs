@@ -1,0 +1,136 @@
+//! A subscriber gets every selected tick from its cut on, or from the first one on: once, in order,
+//! and with the sequence that the tick has for good. Where ticks are missing or come again, a gap
+//! says so beforehand, and no gap comes without a cause.
+
+use super::reading::{Selection, Stored, Taken, place};
+use super::{Oracle, Verdict, ensure};
+use std::collections::{BTreeMap, BTreeSet};
+use zepto_client::subscriber::{Event, Gap, GapReason};
+use zepto_core::hash::partition_of;
+use zepto_core::{PartitionId, Tick};
+
+const ORACLE: Oracle = Oracle::Subscriptions;
+
+/// What a subscriber has got.
+pub struct Delivered {
+    number: usize,
+    selection: Selection,
+    taken: Taken,
+    bits: u8,
+    has_past: bool,
+    is_caught_up: bool,
+    interruption: Option<String>,
+    partitions: BTreeMap<PartitionId, Life>,
+}
+
+/// What has come from a partition since it last began again.
+#[derive(Default)]
+struct Life {
+    is_new: bool,
+    /// In order of sequence.
+    ticks: Vec<Tick>,
+    /// Gaps by retention: the symbol if it was named, and the number of ticks before the gap.
+    drops: BTreeSet<(Option<u32>, usize)>,
+}
+
+impl Life {
+    /// Whether a gap has come between the ticks of its symbol before and after a missing one, which
+    /// belongs at this place.
+    fn has_gap(&self, symbol: u32, at: usize) -> bool {
+        let is_own = |tick: &Tick| tick.symbol == symbol;
+        let from = self.ticks[..at].iter().rposition(is_own).map_or(0, |before| before + 1);
+        let to = self.ticks[at..].iter().position(is_own).map_or(usize::MAX, |after| at + after);
+        let mut named = [None, Some(symbol)].into_iter();
+        named.any(|named| self.drops.range((named, from)..=(named, to)).next().is_some())
+    }
+}
+
+impl Delivered {
+    /// A subscriber that begins with a cut, or with the past, among 2^`bits` partitions.
+    pub fn new(number: usize, selection: Selection, start: (Taken, bool), bits: u8) -> Self {
+        let partitions = match &selection.symbols {
+            Some(symbols) => symbols.iter().map(|symbol| partition_of(0, *symbol, bits)).collect(),
+            None => (0..1 << bits).map(PartitionId).collect::<Vec<_>>(),
+        };
+        let partitions = partitions.into_iter().map(|id| (id, Life::default())).collect();
+        let ((taken, has_past), is_caught_up, interruption) = (start, false, None);
+        Self { number, selection, taken, bits, has_past, is_caught_up, interruption, partitions }
+    }
+
+    /// Checks the next event.
+    pub fn add(&mut self, event: &Event, ticks: &[Tick]) -> Verdict {
+        let is_expected = match event {
+            Event::Ticks => return ticks.iter().try_for_each(|tick| self.add_tick(tick)),
+            Event::CaughtUp => self.has_past && !core::mem::replace(&mut self.is_caught_up, true),
+            Event::Gap(gap) => self.add_gap(gap).is_some(),
+            Event::Interrupted(why) => self.interruption.replace(why.clone()).is_none(),
+            Event::Resumed => self.interruption.take().is_some(),
+            _ => false,
+        };
+        ensure(ORACLE, is_expected, || format!("subscriber {} got {event:?}", self.number))
+    }
+
+    fn add_gap(&mut self, gap: &Gap) -> Option<()> {
+        let life = self.partitions.get_mut(&PartitionId(gap.partition))?;
+        match gap.reason {
+            GapReason::Lost => *life = Life { is_new: true, ..Life::default() },
+            GapReason::Dropped => drop(life.drops.insert((gap.symbol, life.ticks.len()))),
+        }
+        Some(())
+    }
+
+    fn add_tick(&mut self, tick: &Tick) -> Verdict {
+        self.selection.check(ORACLE, tick)?;
+        let (number, partition) = (self.number, partition_of(0, tick.symbol, self.bits));
+        let life = self.partitions.entry(partition).or_default();
+        let last = life.ticks.last().map_or(0, |last| last.sequence);
+        ensure(ORACLE, last < tick.sequence, || {
+            format!("subscriber {number} got {tick:?} after sequence {last} of {partition}")
+        })?;
+        let is_past = !life.is_new && tick.sequence < self.taken.end(partition).sequence;
+        ensure(ORACLE, !is_past || self.has_past && !self.is_caught_up, || {
+            format!("subscriber {number} is not in the past, and got {tick:?}")
+        })?;
+        life.ticks.push(*tick);
+        Ok(())
+    }
+
+    /// Checks that the subscriber has all that is due.
+    pub fn at_rest(&self, all: &[Stored]) -> Verdict {
+        let number = self.number;
+        for stored in all {
+            let Some(life) = self.partitions.get(&stored.partition) else { continue };
+            self.compare(life, stored)?;
+        }
+        ensure(ORACLE, self.has_past == self.is_caught_up, || {
+            format!("subscriber {number} is not told that it has caught up")
+        })?;
+        ensure(ORACLE, self.interruption.is_none(), || {
+            format!("subscriber {number} stays interrupted: {:?}", self.interruption)
+        })
+    }
+
+    fn compare(&self, life: &Life, stored: &Stored) -> Verdict {
+        let (number, partition) = (self.number, stored.partition);
+        let end = self.taken.end(partition);
+        ensure(ORACLE, life.is_new == (stored.life != end.life), || {
+            let told = if life.is_new { "told" } else { "not told" };
+            format!("subscriber {number} is {told} that partition {partition} has begun again")
+        })?;
+        ensure(ORACLE, stored.drops || life.drops.is_empty(), || {
+            format!("subscriber {number} is told of retention in partition {partition}")
+        })?;
+        if !life.is_new {
+            self.taken.check(stored)?;
+        }
+        life.ticks.iter().try_for_each(|tick| stored.check(ORACLE, tick))?;
+        let from = if self.has_past || life.is_new { 0 } else { end.sequence };
+        let due = stored.ticks.iter().filter(|tick| tick.sequence >= from);
+        due.filter(|tick| self.selection.has(tick)).try_for_each(|tick| {
+            let found = life.ticks.binary_search_by_key(&tick.sequence, |got| got.sequence);
+            ensure(ORACLE, found.err().is_none_or(|at| life.has_gap(tick.symbol, at)), || {
+                format!("subscriber {number} lacks {}", place(tick, stored))
+            })
+        })
+    }
+}

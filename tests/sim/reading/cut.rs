@@ -1,0 +1,91 @@
+//! A program takes a cut: it asks one owner after the other, until it has the end of every
+//! partition.
+
+use super::Program;
+use crate::sim::lanes::{Progress, collect};
+use crate::sim::oracle::reading::Taken;
+use crate::sim::parts::reader_of;
+use crate::sim::plan::MS;
+use crate::sim::world::World;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::mpsc::Receiver;
+use zepto_client::scan::Cut;
+use zepto_core::PartitionId;
+use zepto_shard::cut;
+use zepto_store::reading::End;
+
+/// Time after which a program asks again.
+const ANSWER_WITHIN_NS: u64 = 30 * MS;
+
+/// A cut that is being taken.
+pub(super) struct Cutting {
+    /// The ticks that were acknowledged when it began.
+    acknowledged: BTreeSet<u64>,
+    index: u64,
+    ends: BTreeMap<PartitionId, End>,
+    asked: Option<Asked>,
+}
+
+/// The answer of an owner, which waits for its copies.
+struct Asked {
+    index: u64,
+    ends: Vec<End>,
+    confirmations: Vec<Receiver<bool>>,
+    until: u64,
+}
+
+impl World {
+    pub(super) fn begin_cut(&self) -> Cutting {
+        let acknowledged = self.durability.acknowledged().keys().copied();
+        let acknowledged = acknowledged.chain(self.journals.levels.acknowledged_ids()).collect();
+        Cutting { acknowledged, index: u64::MAX, ends: BTreeMap::new(), asked: None }
+    }
+
+    /// Returns the cut once it is complete.
+    pub(super) fn go_on_cutting(&mut self, program: &Program, it: &mut Cutting) -> Option<Taken> {
+        if let Some(mut asked) = it.asked.take() {
+            match collect(&mut asked.confirmations, |is_confirmed| is_confirmed) {
+                Progress::Waits if self.now() < asked.until => it.asked = Some(asked),
+                Progress::Waits | Progress::Failed => {}
+                Progress::Done => {
+                    it.index = it.index.min(asked.index);
+                    it.ends.extend(asked.ends.into_iter().map(|end| (end.partition, end)));
+                }
+            }
+        }
+        let all = (0..1 << self.plan.bits).map(PartitionId);
+        let left: Vec<PartitionId> = all.filter(|id| !it.ends.contains_key(id)).collect();
+        if !left.is_empty() {
+            if it.asked.is_none() {
+                let owner = program.view.owner(*self.rng.pick(&left))?;
+                it.asked = self.ask_for_ends(owner.id, &left);
+            }
+            return None;
+        }
+        let cluster = program.view.placement().cluster;
+        let cut = Cut { cluster, index: it.index, ends: it.ends.values().copied().collect() };
+        let sent = self.feeders.iter().map(|one| one.sent.max(one.rows.len() as u64)).collect();
+        let mut acknowledged = core::mem::take(&mut it.acknowledged);
+        // A feed stores lost ticks again, at any later time.
+        acknowledged.retain(|_| !self.lost_data);
+        Some(Taken { cut, acknowledged, sent })
+    }
+
+    fn ask_for_ends(&self, node: zepto_core::NodeId, left: &[PartitionId]) -> Option<Asked> {
+        let (process, view) = self.answering(node)?;
+        let mut ends = cut::ends(&view, node, reader_of(process));
+        ends.retain(|(partition, _)| left.contains(partition));
+        // Like a real node, it asks only where there is another copy.
+        let mut shared = cut::to_confirm(&ends);
+        shared.retain(|partition| {
+            let assignment = view.placement().assignment(*partition);
+            assignment.is_some_and(|it| it.replicas().chain(it.filling()).next().is_some())
+        });
+        Some(Asked {
+            index: view.index(),
+            ends: cut::with_lives(&view, &ends),
+            confirmations: self.ask_copies(node.0 as usize - 1, &shared),
+            until: self.now() + ANSWER_WITHIN_NS,
+        })
+    }
+}
