@@ -23,9 +23,12 @@ pub trait Lanes {
     /// Begins to open a lane. Each request gets one answer.
     fn request(&mut self, lane: WantedLane, view: &View);
 
-    /// The next answer: the number of a lane, and the lane or why it could not be opened.
-    fn poll(&mut self) -> Option<(u64, Result<LaneReceiver<Self::Transport>, String>)>;
+    /// The next answer.
+    fn poll(&mut self) -> Option<Answer<Self::Transport>>;
 }
+
+/// The number of a lane, and the lane or why it could not be opened.
+type Answer<T> = (u64, Result<LaneReceiver<T>, String>);
 
 /// A lane that a [`Receiver`] needs.
 #[derive(Clone, Debug)]
