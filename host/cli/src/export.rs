@@ -8,8 +8,8 @@ use indicatif::ProgressBar;
 use jiff::tz::TimeZone;
 use serde_json::json;
 use zepto_client::Client;
-use zepto_client::query::{KindSet, Series};
-use zepto_client::scan::{Cut, Selection, Symbols};
+use zepto_client::query::KindSet;
+use zepto_client::scan::{Cut, Selection};
 use zepto_console::argument::{
     TableArgs, WrittenTime, parse_kinds, parse_time, parse_wait, parse_zone,
 };
@@ -174,12 +174,7 @@ async fn export(
     let (table, kinds) = (args.table.table, args.kinds.unwrap_or(KindSet::ALL));
     let symbols =
         args.cluster.explain("export", selection::resolve(client, &args.symbols).await)?;
-    let series = match &symbols[..] {
-        [Symbols::Named(names)] if names.len() == 1 => {
-            Some(Series { table, symbol: names[0].clone(), kinds: None })
-        }
-        _ => None,
-    };
+    let series = selection::only_series(table, &symbols);
     let of = |symbols| Selection { table, times, kinds, ..Selection::of(symbols) };
     let selections: Vec<Selection> = symbols.into_iter().map(of).collect();
     let work = async {

@@ -1,5 +1,6 @@
 //! The symbols that a command line names: names, and prefixes such as `spot:*`.
 
+use zepto_client::query::Series;
 use zepto_client::scan::Symbols;
 use zepto_client::{Client, ClientError};
 
@@ -19,6 +20,13 @@ pub async fn resolve(client: &Client, words: &[String]) -> Result<Vec<Symbols>, 
         }
     }
     Ok(disjoint(names, prefixes))
+}
+
+/// The series, if exactly one is named.
+pub fn only_series(table: u16, symbols: &[Symbols]) -> Option<Series> {
+    let [Symbols::Named(names)] = symbols else { return None };
+    let [symbol] = &names[..] else { return None };
+    Some(Series { table, symbol: symbol.clone(), kinds: None })
 }
 
 fn disjoint(mut names: Vec<String>, mut prefixes: Vec<String>) -> Vec<Symbols> {

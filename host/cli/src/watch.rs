@@ -22,7 +22,7 @@ use zepto_store::query::price_of;
 
 use crate::cluster::{self, ClusterArgs};
 use crate::query::show::price;
-use crate::selection;
+use crate::{gaps, selection};
 
 /// Print the ticks of symbols as they arrive
 #[derive(Args, Clone, Debug)]
@@ -47,7 +47,8 @@ pub struct WatchArgs {
     /// Begin with the stored ticks from this event time on; 0 is all [default: only new ticks]
     #[arg(long, value_name = "TIME", value_parser = parse_time)]
     pub from: Option<WrittenTime>,
-    /// Time zone of --from, if it is written without one, and of times in text output [default: UTC]
+    /// Time zone of --from, if it is written without one, and of times in text output
+    /// [default: UTC]
     #[arg(long, value_name = "ZONE", value_parser = parse_zone)]
     pub timezone: Option<TimeZone>,
     /// End after this many ticks
@@ -90,11 +91,29 @@ async fn watch(
 ) -> Result<(), Failure> {
     let (table, kinds) = (args.table.table, args.kinds.unwrap_or(KindSet::ALL));
     let mut subscribers: Vec<Subscriber> = Vec::new();
-    for symbols in args.cluster.explain("watch", selection::resolve(client, &args.symbols).await)? {
+    let selected =
+        args.cluster.explain("watch", selection::resolve(client, &args.symbols).await)?;
+    let series = selection::only_series(table, &selected);
+    for symbols in selected {
         let all = SubscriberOptions::of(symbols);
         let options = SubscriberOptions { table, kinds, from_ns, issues_symbols: false, ..all };
         subscribers.push(args.cluster.explain("watch", client.subscriber(options).await)?);
     }
+    let shown = show(args, client, subscribers, zone);
+    if from_ns.is_none() {
+        return shown.await;
+    }
+    let doing = args.cluster.doing("watch");
+    gaps::with_warning(client, series.as_ref(), (&doing, "output"), shown).await
+}
+
+/// Prints ticks and events up to the limit.
+async fn show(
+    args: &WatchArgs,
+    client: &Client,
+    mut subscribers: Vec<Subscriber>,
+    zone: TimeZone,
+) -> Result<(), Failure> {
     eprintln!("zepto-host: watching; Ctrl-C ends it");
     let text = args.csv.then_some(Text::Csv).or(args.cluster.json.then_some(Text::Json));
     print(text.map(Text::header).unwrap_or_default()).await?;
@@ -147,8 +166,10 @@ impl Shown {
         if !new.is_empty() {
             new.sort_unstable();
             new.dedup();
-            let names = new.iter().zip(client.symbol_names(&new).await?);
-            self.names.extend(names.filter_map(|(id, name)| Some((*id, name?))));
+            for (id, name) in new.iter().zip(client.symbol_names(&new).await?) {
+                let unknown = || ClientError::Failed(format!("the symbol id {id} has no name"));
+                self.names.insert(*id, name.ok_or_else(unknown)?);
+            }
         }
         Ok(())
     }

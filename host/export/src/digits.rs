@@ -154,9 +154,10 @@ mod tests {
             let mut clock = Clock::default();
             for number in numbers {
                 prop_assert_eq!(written(|line| line.integer(number)), number.to_string());
-                prop_assert_eq!(written(|line| line.decimal(number)), Units(number.into()).to_string());
-                let time = Timestamp::from_nanosecond(number.into()).unwrap();
-                prop_assert_eq!(written(|line| line.time(number, &mut clock)), format!("{time:.9}"));
+                let decimal = Units(number.into()).to_string();
+                prop_assert_eq!(written(|line| line.decimal(number)), decimal);
+                let time = format!("{:.9}", Timestamp::from_nanosecond(number.into()).unwrap());
+                prop_assert_eq!(written(|line| line.time(number, &mut clock)), time);
             }
         }
     }

@@ -1,8 +1,8 @@
 //! Ticks as CSV, JSON Lines and Parquet.
 //!
-//! * [`Writer`] takes the blocks of scans, encodes them on several threads, and writes them in order.
+//! * [`Writer`] encodes the blocks of scans on several threads, and writes them in order.
 //! * [`Lines`] makes the text of single ticks.
-//! * [`Output`] is where an export goes: a file that gets its name when it is complete, or a stream.
+//! * [`Output`] is a file that gets its name when it is complete, or a stream.
 //!
 //! Architecture invariant: the crate asks no cluster, and holds a bounded number of blocks.
 #![forbid(unsafe_code)]

@@ -72,7 +72,7 @@ pub struct QueryArgs {
     /// Kinds of ticks to include: trade, bid, ask, fill, clear, other, 0 to 254, or all
     #[arg(long, value_name = "KIND,...", value_parser = parse_kinds)]
     pub kinds: Option<KindSet>,
-    /// Print CSV with a header: exact decimals, and times in UTC. `feed` reads that of range and last
+    /// Print CSV: exact decimals, and times in UTC. `feed` reads that of range and last
     #[arg(long, conflicts_with = "json")]
     pub csv: bool,
     /// Accept an answer that lacks the nodes that failed; it names them
