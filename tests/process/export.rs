@@ -226,7 +226,7 @@ fn watch_prints_stored_and_new_ticks() {
     let stored = shell.output("zepto-host watch S7 --from 0 --csv --limit 2");
     assert_eq!(stored, shell.output("zepto-host export S7"));
     assert_eq!(shell.output("zepto-host watch '*' --from 0 --json --limit 70 | wc -l"), "70\n");
-    shell.run("zepto-host watch NONE").code(1).reports(&["NONE"]);
+    shell.run("zepto-host watch NONE").code(1).reports(&["NONE", "'NAME*'"]);
 
     let watch = shell.start("exec zepto-host watch S7 'new:*' --kinds trade");
     watch.wait_for("watching", SOON);

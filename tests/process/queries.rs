@@ -81,6 +81,8 @@ fn dead_owner_is_named() {
         let count = node.run(&["query", "count", "--partial", "--json"]).code(0).json();
         assert_eq!((&count["ticks"], &count["partial"]), (&json!(total), &json!(true)));
         let symbols = answer["symbols"].as_object().expect("symbols");
+        let name = symbols.keys().next().expect("a symbol");
+        assert_eq!(node.run(&["export", name]).code(0).stdout.lines().count(), 201);
         for (name, summary) in symbols {
             assert_eq!(summary, &made.expected["symbols"][name], "each answered symbol is exact");
         }

@@ -178,7 +178,8 @@ async fn export(
     let of = |symbols| Selection { table, times, kinds, ..Selection::of(symbols) };
     let selections: Vec<Selection> = symbols.into_iter().map(of).collect();
     let work = async {
-        let cut = args.cluster.explain("export", client.cut().await)?;
+        let cut = if selections.len() > 1 { Some(client.cut().await) } else { None };
+        let cut = args.cluster.explain("export", cut.transpose())?;
         let scans = Scans { args, client, cut, selections };
         let mut written = scans.write(&output, format).await?;
         if matches!(written, Err(ExportError::LongNumber)) {
@@ -197,7 +198,8 @@ async fn export(
 struct Scans<'a> {
     args: &'a ExportArgs,
     client: &'a Client,
-    cut: Cut,
+    /// The cut of several scans. One scan takes its own, and asks only the owners of its symbols.
+    cut: Option<Cut>,
     selections: Vec<Selection>,
 }
 
@@ -216,7 +218,10 @@ impl Scans<'_> {
         };
         let (mut writer, mut ticks) = (Writer::new(file, format), 0);
         for selection in &self.selections {
-            let scan = self.client.scan_at(&self.cut, selection.clone()).await;
+            let scan = match &self.cut {
+                Some(cut) => self.client.scan_at(cut, selection.clone()).await,
+                None => self.client.scan(selection.clone()).await,
+            };
             let mut scan = cluster.explain("export", scan)?;
             if !bar.is_hidden() {
                 bar.inc_length(cluster.explain("export", scan.count().await)?);

@@ -1,5 +1,7 @@
 //! `zepto-host watch`: prints the ticks of subscriptions as they arrive, and their events.
 
+mod missed;
+
 use std::collections::BTreeMap;
 
 use clap::Args;
@@ -7,8 +9,8 @@ use futures_util::future::select_all;
 use jiff::tz::TimeZone;
 use zepto_abi::Tick;
 use zepto_client::query::KindSet;
-use zepto_client::subscriber::Event;
-use zepto_client::{Client, ClientError, Subscriber, SubscriberOptions};
+use zepto_client::subscriber::{Event, Gap};
+use zepto_client::{Client, ClientError, Refusal, Subscriber, SubscriberOptions};
 use zepto_console::argument::{
     TableArgs, WrittenTime, parse_kinds, parse_time, parse_zone, show_kind, show_time_in,
 };
@@ -23,6 +25,7 @@ use zepto_store::query::price_of;
 use crate::cluster::{self, ClusterArgs};
 use crate::query::show::price;
 use crate::{gaps, selection};
+use missed::Missed;
 
 /// Print the ticks of symbols as they arrive
 #[derive(Args, Clone, Debug)]
@@ -97,7 +100,17 @@ async fn watch(
     for symbols in selected {
         let all = SubscriberOptions::of(symbols);
         let options = SubscriberOptions { table, kinds, from_ns, issues_symbols: false, ..all };
-        subscribers.push(args.cluster.explain("watch", client.subscriber(options).await)?);
+        subscribers.push(match client.subscriber(options).await {
+            Err(error @ ClientError::Refused { reason: Refusal::UnknownSymbol, .. }) => {
+                let hint =
+                    "`zepto-host symbols` lists the known symbols, and 'NAME*' waits for new ones";
+                return Err(Failure::Failed(format!(
+                    "{}: {error}; {hint}",
+                    args.cluster.doing("watch")
+                )));
+            }
+            opened => args.cluster.explain("watch", opened)?,
+        });
     }
     let shown = show(args, client, subscribers, zone);
     if from_ns.is_none() {
@@ -120,22 +133,31 @@ async fn show(
     let lines = text.map(Lines::new);
     let mut shown = Shown { names: BTreeMap::new(), lines, widths: Vec::new(), zone };
     let (mut left, mut behind) = (args.limit.unwrap_or(u64::MAX), subscribers.len());
+    let mut missed = Missed::default();
     while left > 0 {
         // Each is first in turn, so that a busy one does not starve the others.
         subscribers.rotate_left(1);
         let next = subscribers.iter_mut().map(|subscriber| Box::pin(subscriber.next()));
-        let (event, index, _) = select_all(next).await;
+        let (event, index, _) = tokio::select! {
+            next = select_all(next) => next,
+            () = missed.end_period() => continue,
+        };
         match event {
             Event::Ticks => {
                 let ticks = subscribers[index].ticks();
                 let ticks = &ticks[..left.min(ticks.len() as u64) as usize];
-                args.cluster.explain("watch", shown.learn_names(client, ticks).await)?;
+                let ids = ticks.iter().map(|tick| tick.symbol);
+                args.cluster.explain("watch", shown.learn_names(client, ids).await)?;
                 print(shown.text(ticks)).await?;
                 left -= ticks.len() as u64;
             }
             Event::CaughtUp if behind > 1 => behind -= 1,
             Event::CaughtUp => eprintln!("zepto-host: all stored ticks are shown; new ones follow"),
-            Event::Gap(gap) => eprintln!("zepto-host: warning: {gap}"),
+            Event::Gap(gap) if missed.shows(&gap) => {
+                // The warning does not depend on the name.
+                drop(shown.learn_names(client, gap.symbol.into_iter()).await);
+                eprintln!("zepto-host: warning: {}", shown.gap(&gap));
+            }
             Event::Interrupted(why) => eprintln!("zepto-host: waiting: {why}"),
             Event::Resumed => eprintln!("zepto-host: ticks arrive again"),
             _ => {}
@@ -160,8 +182,11 @@ struct Shown {
 }
 
 impl Shown {
-    async fn learn_names(&mut self, client: &Client, ticks: &[Tick]) -> Result<(), ClientError> {
-        let ids = ticks.iter().map(|tick| tick.symbol);
+    async fn learn_names(
+        &mut self,
+        client: &Client,
+        ids: impl Iterator<Item = u32>,
+    ) -> Result<(), ClientError> {
         let mut new: Vec<u32> = ids.filter(|id| !self.names.contains_key(id)).collect();
         if !new.is_empty() {
             new.sort_unstable();
@@ -172,6 +197,11 @@ impl Shown {
             }
         }
         Ok(())
+    }
+
+    fn gap(&self, gap: &Gap) -> String {
+        let name = gap.symbol.and_then(|id| self.names.get(&id));
+        name.map_or_else(|| gap.to_string(), |name| format!("symbol {name:?}: {}", gap.reason))
     }
 
     fn text(&mut self, ticks: &[Tick]) -> String {
