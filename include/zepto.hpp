@@ -210,7 +210,7 @@ class producer {
  public:
   producer() = default;
   explicit operator bool() const noexcept { return handle_ != nullptr; }
-  // Never blocks.  Returns ok, or why the tick was not taken.
+  // Never waits for room.  Returns ok, or why the tick was not taken.
   ZEPTO_NODISCARD zepto_status ingest(const tick &t) noexcept {
     return zepto_ingest(handle_.get(), &t);
   }

@@ -8,9 +8,11 @@ use std::hash::RandomState;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::OnceLock;
+use zepto_client::producer::Refused;
+use zepto_client::{Client, ClientOptions, Kind, ProducerOptions, Refusal, Tick};
 use zepto_tests::harness::{
-    Cluster, Ended, LONG, Process, SOON, Watchdog, binary, data, eventually, now, run, skipped,
-    system,
+    Cluster, Ended, Host, LONG, Process, SOON, Watchdog, binary, data, eventually, now, run,
+    skipped, system,
 };
 
 pub(crate) fn top() -> PathBuf {
@@ -374,6 +376,41 @@ fn strategy_publishes_a_signal_for_each_crossing() {
     let ended = running.wait(SOON).code(0);
     assert!(ended.stdout.ends_with("250 trades, 169 signals\n"), "{}", ended.stdout);
     assert_eq!(ended.stdout.matches("buy fx:8 at 110\n").count(), 5);
+}
+
+/// The node is paused, so it cannot tell which ids it has issued.
+#[test]
+fn ticks_with_unheard_ids_wait_for_a_slow_node() {
+    let _watchdog = Watchdog::new(LONG);
+    let directory = tempfile::tempdir().expect("a directory");
+    let node = Host::start("a", directory.path(), &[], &["--copies", "1"]);
+    node.wait_ready();
+    let runtime = tokio::runtime::Runtime::new().expect("a runtime");
+    let connect = || runtime.block_on(Client::connect(ClientOptions::new([&node.address]), SOON));
+    let (client, other) = (connect().expect("a client"), connect().expect("a client"));
+    let mut producer = client.producer(ProducerOptions::default());
+    producer.keep_refused();
+    let symbol = runtime.block_on(other.intern(&["new".into()], SOON)).expect("an id")[0];
+    let tick = |symbol, price| Tick { symbol, price, kind: Kind::TRADE, ..Tick::default() };
+    node.process.signal(Signal::STOP);
+    eventually("the node stands still", SOON, || {
+        let status = fs::read_to_string(format!("/proc/{}/status", node.process.id()));
+        status.ok()?.contains("(stopped)").then_some(())
+    });
+    for price in 0..1000 {
+        // Some of the wrong ids are in the partition of the right one.
+        assert_eq!(producer.ingest(&tick(symbol + 1000 + price as u32, price)), Ok(()));
+        assert_eq!(producer.ingest(&tick(symbol, price)), Ok(()));
+    }
+    node.process.signal(Signal::CONT);
+    assert_eq!(producer.flush(SOON).settled, 1000);
+    let mut refused: Vec<Refused> = core::iter::from_fn(|| producer.next_refused()).collect();
+    refused.sort_by_key(|refused| refused.tick.price);
+    let wrong = (0..1000).map(|price| tick(symbol + 1000 + price as u32, price));
+    let wrong = wrong.map(|tick| Refused { tick, reason: Refusal::UnknownSymbol });
+    assert!(refused.into_iter().eq(wrong));
+    let stored = runtime.block_on(client.ticks("new", ..).page_after(None, 2000)).expect("ticks");
+    assert!(stored.ticks.iter().map(|tick| tick.price).eq(0..1000));
 }
 
 /// The producer is killed at 100 random moments. Each acknowledged tick is there, and only once.

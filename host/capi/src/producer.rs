@@ -263,12 +263,14 @@ pub unsafe extern "C" fn zepto_symbols(
 
 /// Takes a tick and returns at once. Any status but `ZEPTO_OK` means that the tick was not taken:
 /// `ZEPTO_E_BUSY` if the window is full, `ZEPTO_E_REFUSED` if its partition is offline,
-/// `ZEPTO_E_NOT_FOUND` if the symbol id is 0 or above all possible ones, `ZEPTO_E_INVALID` if the
+/// `ZEPTO_E_NOT_FOUND` if the symbol id is 0 or was never issued, `ZEPTO_E_INVALID` if the
 /// kind is 255. The first tick is also invalid if its event time and its receive time are one
-/// moment in different units, such as microseconds and nanoseconds. An id that this client has not
-/// heard of may have been given to another one: its tick is taken, and is refused later if the
-/// cluster never issued it. Ticks may stay in this process until the next `zepto_poll`, so call it
-/// often, and always while there are no ticks to send.
+/// moment in different units, such as microseconds and nanoseconds. Ticks may stay in this process
+/// until the next `zepto_poll`, so call it often, and always while there are no ticks to send.
+///
+/// Only an id that this client has not heard of makes it wait: another client may have been given
+/// it, so it asks the cluster, for at most 50 ms. Without an answer the tick is taken, and is
+/// refused later if the id was never issued.
 /// [owner's thread] [callback-safe]
 ///
 /// # Safety
@@ -301,9 +303,9 @@ fn ingest_slow(producer: &zepto_producer, tick: &zepto_tick) -> zepto_status {
     taken.map_or(ZEPTO_E_PANIC, |taken| taken.map_or_else(|status| status, |()| ZEPTO_OK))
 }
 
-/// Takes a tick, and waits up to `timeout_ns` while the window is full; then `ZEPTO_E_BUSY`. For
-/// an id that this client has not heard of, it asks the cluster, and may return
-/// `ZEPTO_E_NOT_FOUND`. [owner's thread] [not callback-safe]
+/// Takes a tick, and waits up to `timeout_ns` while the window is full; then `ZEPTO_E_BUSY`. It
+/// waits as long for the answer about an id that this client has not heard of.
+/// [owner's thread] [not callback-safe]
 ///
 /// # Safety
 /// Same as `zepto_ingest`.

@@ -11,7 +11,6 @@ use std::io;
 use std::os::fd::BorrowedFd;
 use std::sync::Arc;
 use std::sync::mpsc::{TryRecvError, sync_channel};
-use tokio::time::timeout;
 use zepto_core::ProducerId;
 use zepto_core::env::Env;
 use zepto_core::limits::LANE_SLOTS;
@@ -23,6 +22,9 @@ use zepto_core::view::View;
 
 /// Time between two checks whether the runtime still runs a task that the producer waits for.
 const RUNTIME_CHECK: Duration = Duration::from_secs(1);
+
+/// Time for the cluster to tell whether it has issued a symbol id, while `ingest` waits.
+const SYMBOL_WITHIN: Duration = Duration::from_millis(50);
 
 /// How a producer sends ticks.
 #[derive(Clone, Copy, Debug)]
@@ -160,8 +162,9 @@ impl TickProducer {
         done.map_err(|error| unknown(&error))?.map_err(|error| unknown(&error))?
     }
 
-    /// Takes a tick and returns at once. A symbol id that this client has not heard of may have
-    /// been given to another one. Its tick is taken, and is refused later if no member knows it.
+    /// Takes a tick and returns at once, unless this client has not heard of its symbol id. That
+    /// may have been given to another client, so it asks the cluster, for at most 50 ms. Without an
+    /// answer the tick is taken, and is refused later if the id was never issued.
     ///
     /// # Errors
     /// Why the tick was not taken.
@@ -183,9 +186,29 @@ impl TickProducer {
     fn ingest_slowly<T: AsSlot>(&mut self, tick: &T) -> Result<(), IngestError> {
         let slot = for_cluster(tick)?;
         match self.offer(&slot) {
-            Err(IngestError::UnknownSymbol) => self.producer.ingest_unconfirmed(&slot),
+            Err(IngestError::UnknownSymbol) if self.producer.may_be_issued(&slot) => {
+                // A cluster that is slow to answer delays one tick, not each.
+                if !self.producer.is_asking() && self.ask_for_symbol(&slot, SYMBOL_WITHIN) {
+                    return self.offer(&slot);
+                }
+                self.producer.ingest_unconfirmed(&slot)
+            }
             other => other,
         }
+    }
+
+    /// Asks the cluster about the symbol id of a tick, once an earlier question is answered.
+    /// Returns whether the answer came in time.
+    fn ask_for_symbol(&mut self, slot: &Slot, within: Duration) -> bool {
+        let mut has_asked = false;
+        self.waiting.until(&mut self.producer, within, |producer| {
+            if !has_asked && !producer.is_asking() {
+                producer.ask_for_symbol(slot::series_of(slot).1);
+                has_asked = true;
+            }
+            !producer.is_asking()
+        });
+        !self.producer.is_asking()
     }
 
     /// Takes a tick whose symbol id this client knows.
@@ -220,11 +243,12 @@ impl TickProducer {
 
     #[cold]
     fn ingest_late(&mut self, slot: &Slot, mut within: Duration) -> Result<(), IngestError> {
-        let (mut taken, symbol) = (self.offer(slot), slot::series_of(slot).1);
-        if taken == Err(IngestError::UnknownSymbol) && self.producer.may_be_issued(symbol) {
-            let (inner, begun) = (Arc::clone(&self.client.inner), self.now());
-            let count = async move { Ok(timeout(within, inner.count_symbols(symbol)).await) };
-            let Ok(Ok(_)) = self.wait_for(count) else { return Err(IngestError::Busy) };
+        let mut taken = self.offer(slot);
+        if taken == Err(IngestError::UnknownSymbol) && self.producer.may_be_issued(slot) {
+            let begun = self.now();
+            if !self.ask_for_symbol(slot, within.max(SYMBOL_WITHIN)) {
+                return Err(IngestError::Busy);
+            }
             within = within.saturating_sub(self.now().since(begun));
             taken = self.offer(slot);
         }

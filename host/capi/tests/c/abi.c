@@ -575,15 +575,14 @@ static void test_ingest_and_queries(void) {
   EXPECT(zepto_producer_free(producer) == ZEPTO_OK);
 }
 
-/* An id that another client was given works at once.  One that nobody was given comes back. */
+/* An id that another client was given works at once.  One that nobody was given does not. */
 static void test_ids_of_other_clients(void) {
   zepto_producer *producer = producer_of(ZEPTO_PRODUCER_KEEP_REFUSED), *issuer = NULL;
-  zepto_query query = { .struct_size = sizeof query, .symbol = str("abi:LISTED") };
   zepto_account account = { .struct_size = sizeof account };
   zepto_client *other = NULL;
-  zepto_ticks *page = NULL;
   zepto_tick tick, back;
-  uint32_t symbol = 0, reason = 0;
+  zepto_status status;
+  uint32_t symbol = 0;
   GIVES(ZEPTO_OK, zepto_node_client(node, &other, &error));
   GIVES(ZEPTO_OK, zepto_producer_open(other, NULL, &issuer, &error));
   GIVES(ZEPTO_OK, zepto_symbol(issuer, str("abi:WAITED"), 10 * SECOND, &symbol, &error));
@@ -593,26 +592,14 @@ static void test_ids_of_other_clients(void) {
   tick.symbol += 1000;
   EXPECT(zepto_ingest_wait(producer, &tick, 10 * SECOND) == ZEPTO_E_NOT_FOUND);
 
-  GIVES(ZEPTO_OK, zepto_symbol(issuer, query.symbol, 10 * SECOND, &symbol, &error));
-  for (uint64_t i = 0; i < 1000; i++) {
-    const zepto_tick valid = tick_of(symbol, i), wrong = tick_of(symbol + 1 + (uint32_t)i, i);
-    EXPECT(zepto_ingest(producer, &valid) == ZEPTO_OK);
-    EXPECT(zepto_ingest(producer, &wrong) == ZEPTO_OK);
-    EXPECT(zepto_poll(producer) == ZEPTO_OK);
-  }
-  EXPECT(zepto_flush(producer, 10 * SECOND, &account) == ZEPTO_OK);
-  EXPECT(account.acknowledged == 1001 && account.refused == 1000);
-  for (int i = 0; i < 1000; i++) {
-    EXPECT(zepto_refused_next(producer, &back, &reason) == ZEPTO_OK);
-    tick = tick_of(symbol + 1 + (uint32_t)back.user[0], back.user[0]);
-    EXPECT(memcmp(&back, &tick, sizeof tick) == 0);
-    EXPECT(contains(zepto_refusal_text(reason), "unknown symbol"));
-  }
-  GIVES(ZEPTO_OK, zepto_range(client, &query, NULL, &page, &error));
-  EXPECT(zepto_ticks_count(page) == 1000);
-  for (size_t i = 1; i < 1000; i++)
-    EXPECT(zepto_ticks_data(page)[i].sequence > zepto_ticks_data(page)[i - 1].sequence);
-  zepto_ticks_free(page);
+  GIVES(ZEPTO_OK, zepto_symbol(issuer, str("abi:LISTED"), 10 * SECOND, &symbol, &error));
+  tick = tick_of(symbol, 0);
+  EXPECT(zepto_ingest(producer, &tick) == ZEPTO_OK);
+  /* If the node is slow to answer, the tick is taken, and refused later. */
+  tick.symbol++;
+  do EXPECT(zepto_flush(producer, 10 * SECOND, &account) == ZEPTO_OK && account.refused < 100);
+  while ((status = zepto_ingest(producer, &tick)) == ZEPTO_OK);
+  EXPECT(status == ZEPTO_E_NOT_FOUND && account.acknowledged == 2);
   EXPECT(zepto_refused_next(issuer, &back, NULL) == ZEPTO_E_UNSUPPORTED);
   EXPECT(zepto_refused_next(producer, NULL, NULL) == ZEPTO_E_INVALID);
   EXPECT(zepto_producer_free(producer) == ZEPTO_OK && zepto_producer_free(issuer) == ZEPTO_OK);

@@ -9,19 +9,19 @@ use zepto_core::slot::{self, Slot};
 use zepto_core::{Kind, Refusal};
 
 impl<L: Lanes> Producer<L> {
-    /// Whether the cluster may have issued an id that this producer does not know. A feed gets its
-    /// ids itself.
-    pub(crate) fn may_be_issued(&self, symbol: u32) -> bool {
-        symbol < SYMBOLS_MAX && self.feed.is_none()
+    /// Whether the cluster may have issued the unknown id of a tick. A feed gets its ids itself.
+    pub(crate) fn may_be_issued(&self, tick: &Slot) -> bool {
+        slot::series_of(tick).1 < SYMBOLS_MAX && self.feed.is_none()
     }
 
-    /// Takes a tick with an unknown symbol id. It is sent if the id turns out to be issued, and
-    /// otherwise refused.
+    /// Whether a question about symbol ids is not answered yet.
+    pub(crate) fn is_asking(&self) -> bool {
+        self.counted_for.is_some()
+    }
+
+    /// Takes a tick whose symbol id may be issued. It is sent if that is so, and otherwise refused.
     pub(crate) fn ingest_unconfirmed(&mut self, tick: &Slot) -> Result<(), IngestError> {
         let (table, symbol) = slot::series_of(tick);
-        if !self.may_be_issued(symbol) {
-            return Err(IngestError::UnknownSymbol);
-        }
         if slot::tick_of(tick).kind == Kind::CONTROL {
             return Err(IngestError::Malformed);
         }
@@ -38,7 +38,8 @@ impl<L: Lanes> Producer<L> {
         Ok(())
     }
 
-    fn ask_for_symbol(&mut self, symbol: u32) {
+    /// Asks whether an id is issued, unless a question is open. A later poll reads the answer.
+    pub(crate) fn ask_for_symbol(&mut self, symbol: u32) {
         if self.counted_for.is_none() {
             self.counted_for = Some(self.account.accepted);
             self.lanes.count_symbols(symbol);
