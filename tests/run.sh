@@ -5,7 +5,7 @@
 # Besides Rust, it needs C compilers (gcc; clang and lld for wasm32), Rust for wasm32, and iproute2
 # and iptables for the tests with network namespaces. As root on a machine with apt, it installs
 # missing packages; elsewhere it lists them in one line. Some checks need cargo-deny, SeaweedFS or Go,
-# or micromamba to install them.
+# or micromamba to install them, and one needs Python with pip.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -120,6 +120,20 @@ dependencies() {
     fi
 }
 
+# Checks the Python of the benchmarks, with tools in an environment below the target directory.
+python_checks() {
+    local tools
+    tools=$(realpath -m "${CARGO_TARGET_DIR:-target}/tools/python")
+    if [ ! -x "$tools/bin/mypy" ] &&
+        ! { python3 -m venv "$tools" && timeout 240 "$tools/bin/pip" install -q ruff==0.17.8 mypy==2.5.0; }; then
+        echo 'SKIPPED checks of Python: ruff and mypy cannot be installed (install: python3-venv)'
+        return
+    fi
+    cd benches/peers
+    "$tools/bin/ruff" check --no-cache && "$tools/bin/ruff" format --check --no-cache &&
+        "$tools/bin/mypy" --cache-dir "$tools/cache"
+}
+
 # Repeats what each failed test has printed, for logs that keep only their end: failures OUTPUT
 # Of a long text it shows the lines from the first panic on.
 failures() {
@@ -166,6 +180,7 @@ borrow cargo-deny cargo-deny=0.19
 borrow weed seaweedfs=4
 borrow go go-nocgo
 step dependencies dependencies
+step python python_checks
 step packages packaging/test.sh
 # The committed .wasm files of the stock plugins match their sources.
 step plugins plugins/build.sh --check

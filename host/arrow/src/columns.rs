@@ -9,7 +9,7 @@ use arrow_buffer::{ArrowNativeType, BooleanBuffer, Buffer, NullBuffer, ScalarBuf
 use arrow_schema::{ArrowError, DataType, Field, Schema, SchemaRef, TimeUnit};
 use core::mem::take;
 use std::sync::{Arc, LazyLock};
-use zepto_client::query::price_of;
+use zepto_client::query::{KIND_NAMES, price_of};
 use zepto_client::scan::{Block, ColumnSet};
 use zepto_client::{Kind, Tick};
 
@@ -18,9 +18,6 @@ const PRICE: DataType = DataType::Decimal128(19, 9);
 /// The type of sizes: every `u64` fits.
 const SIZE: DataType = DataType::Decimal128(20, 9);
 const ZONE: &str = "UTC";
-/// The names of the first kinds, by their numbers.
-const KIND_NAMES: [&str; Kind::CLEAR as usize + 1] =
-    ["other", "trade", "bid", "ask", "fill", "clear"];
 
 /// Zeros for a column of a full block, which all batches share.
 static ZEROS: LazyLock<Buffer> = LazyLock::new(|| vec![0u64; 1 << 16].into());

@@ -12,8 +12,7 @@ use jiff::tz::{AmbiguousOffset, TimeZone};
 use jiff::{SignedDuration, Timestamp};
 use zepto_abi::Kind;
 use zepto_core::limits::TABLES_MAX;
-use zepto_feed::KIND_NAMES;
-use zepto_store::query::KindSet;
+use zepto_store::query::{KIND_NAMES, KindSet};
 
 use zepto_core::time_unit;
 

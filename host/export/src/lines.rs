@@ -3,9 +3,8 @@
 use crate::digits::{Clock, LINE_BYTES, Line};
 use zepto_abi::Tick;
 use zepto_client::scan::Block;
-use zepto_feed::KIND_NAMES;
 use zepto_feed::csv::exported;
-use zepto_store::query::price_of;
+use zepto_store::query::{KIND_NAMES, price_of};
 
 /// The names of the kinds, each in one word, with their lengths.
 const KINDS: [(u64, usize); KIND_NAMES.len()] = {

@@ -39,9 +39,6 @@ use csv::CsvFeed;
 use dbn::DbnFeed;
 use source::Source;
 
-/// The names of the kinds that have one, by their number.
-pub const KIND_NAMES: [&str; 6] = ["other", "trade", "bid", "ask", "fill", "clear"];
-
 /// Opens a file; the path `-` is standard input. The first bytes determine format and compression,
 /// not the name.
 ///

@@ -84,7 +84,7 @@ impl Directory {
     }
 
     /// The groups that may have event times from `from_ns` to `last_ns`, oldest first, each with a
-    /// time that none of its rows is before. If the series is `ordered`, bisection skips the others.
+    /// time that none of its rows is before. In an `ordered` series, bisection finds them.
     pub(crate) fn overlapping(
         &self,
         from_ns: u64,

@@ -40,6 +40,9 @@ impl TimeRange {
     }
 }
 
+/// The names of the kinds that have one, by their number.
+pub const KIND_NAMES: [&str; 6] = ["other", "trade", "bid", "ask", "fill", "clear"];
+
 /// A set of tick kinds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KindSet([u64; 4]);

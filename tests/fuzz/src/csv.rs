@@ -7,7 +7,8 @@ use std::io::{self, Read};
 
 use zepto_feed::csv::{HEADER, exported};
 use zepto_feed::decimal::Units;
-use zepto_feed::{Feed, FeedError, KIND_NAMES, OnBadRow, Options, Row};
+use zepto_feed::{Feed, FeedError, OnBadRow, Options, Row};
+use zepto_store::query::KIND_NAMES;
 use zepto_store::query::NO_PRICE;
 
 use crate::Target;

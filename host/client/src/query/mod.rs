@@ -14,7 +14,9 @@ pub use bars::Bars;
 pub use calendar::{BarLength, Calendar, CalendarError};
 pub use pages::{TickPage, Ticks};
 pub(crate) use route::SymbolIds;
-pub use zepto_store::query::{Aggregate, Bar, Edge, KindSet, Position, Summary, price_of};
+pub use zepto_store::query::{
+    Aggregate, Bar, Edge, KIND_NAMES, KindSet, Position, Summary, price_of,
+};
 
 use crate::ask::impossible;
 use crate::message::{Answer, AnswerBody, Missing, PartialResult, Query, QueryKind, SeriesQuery};

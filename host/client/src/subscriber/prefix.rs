@@ -14,6 +14,9 @@ use zepto_transport::waiting::Poller;
 /// Ticks of other symbols after which the lanes are replaced by narrower ones.
 const UNWANTED_MAX: u64 = 1 << 16;
 
+/// Further ids that have the prefix, and the first id that was not looked at.
+type Found = (Vec<u32>, u32);
+
 pub(super) struct Prefix {
     client: Client,
     text: String,
@@ -23,8 +26,8 @@ pub(super) struct Prefix {
     later: Vec<u32>,
     first_known: u32,
     unwanted: u64,
-    /// A look-up of further names: the ids with the prefix, and the new `known`.
-    asked: Option<(Task, mpsc::Receiver<(Vec<u32>, u32)>)>,
+    /// A look-up of further names.
+    asked: Option<(Task, mpsc::Receiver<Found>)>,
 }
 
 impl Prefix {

@@ -47,8 +47,8 @@ impl SubscriberOptions {
 }
 
 impl Client {
-    /// Subscribes. Every selected tick that is acknowledged after the call has returned is
-    /// delivered.
+    /// Subscribes. Every selected tick that is sent after the call has returned is delivered once
+    /// it is acknowledged.
     ///
     /// # Errors
     /// A name is unknown; an owner has failed, cannot be reached from here, runs a program without

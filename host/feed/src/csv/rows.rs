@@ -6,13 +6,13 @@ use super::layout::{Kinds, Layout, Scale};
 use super::records::Record;
 use super::{BYTE_ORDER_MARK, SEPARATORS};
 use super::{exported, times};
+use crate::Row;
 use crate::decimal::{self, DecimalFault};
 use crate::error::{Fault, FeedError, Place};
 use crate::file::{Account, Fact};
 use crate::options::{Options, Unit};
 use crate::quotes::{Level, Quotes};
-use crate::{KIND_NAMES, Row};
-use zepto_store::query::NO_PRICE;
+use zepto_store::query::{KIND_NAMES, NO_PRICE};
 
 /// Other names of a trade: types of orders, which exports of trades have.
 const TRADES: [&str; 3] = ["match", "limit", "market"];
