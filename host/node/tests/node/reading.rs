@@ -180,7 +180,7 @@ async fn subscribers_get_past_and_live_ticks_once_while_nodes_leave() {
     for (row, (mut past, _)) in (240_000..).zip(all) {
         while timeout(Duration::from_millis(50), past.next()).await.is_ok() {}
         let (waker, (told, mut hear)) = (past.waker(), tokio::sync::mpsc::unbounded_channel());
-        let waiting = std::thread::spawn(move || {
+        let waiting = tokio::task::spawn_blocking(move || {
             while past.wait(Duration::MAX).is_some() {
                 past.ticks().iter().for_each(|tick| told.send(tick.user[0]).unwrap());
             }
@@ -188,7 +188,7 @@ async fn subscribers_get_past_and_live_ticks_once_while_nodes_leave() {
         write(&near, row..row + 1).await;
         assert_eq!(timeout(SOON, hear.recv()).await, Ok(Some(row)));
         waker.wake();
-        waiting.join().unwrap();
+        waiting.await.unwrap();
     }
 }
 
