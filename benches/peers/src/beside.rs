@@ -7,8 +7,7 @@
 use crate::compare::Settings;
 use crate::failure::{Context as _, Result, check_interrupted, fail};
 use crate::histogram::Histogram;
-use crate::nodes::{self, ANSWER_WITHIN, Nodes, Setup};
-use crate::{machine, server};
+use crate::nodes::{ANSWER_WITHIN, Nodes, NodesArgs, Setup};
 use clap::Args;
 use serde_json::json;
 use std::path::{Path, PathBuf};
@@ -38,18 +37,14 @@ pub struct LoadArgs {
     /// A measurement under load ends with the other work, or after this many ticks
     #[arg(long, value_name = "N", default_value_t = 10_000_000)]
     window: u64,
-    /// Path of zepto-host; without it, a program beside this one is used, or built
-    #[arg(long, value_name = "ZEPTO-HOST")]
-    nodes: Option<PathBuf>,
+    #[command(flatten)]
+    nodes: NodesArgs,
 }
 
 impl LoadArgs {
     /// Pins this process to two cores, and finds the program of the nodes.
     pub fn prepare(&self) -> Result<PathBuf> {
-        machine::pin_to_two_cores();
-        let program = nodes::program(self.nodes.as_deref())?;
-        eprintln!("{}: {}", program.display(), server::version(&program));
-        Ok(program)
+        self.nodes.prepare()
     }
 
     /// Measures three nodes with two copies at each rate, and prints the figures.
@@ -101,17 +96,29 @@ pub fn symbol_name(number: u32) -> String {
 }
 
 /// A price that walks, and other values like those of a market.
-fn tick(number: u64, symbols: &[u32]) -> Tick {
+pub fn tick(number: u64, symbols: &[u32]) -> Tick {
     let chance = number.wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 40;
     let index = (chance % u64::from(SYMBOLS)) as usize;
     let price = 100 + index as i64 + (number / 50_000 % 100) as i64;
     Tick {
         event_time_ns: START_NS + number * 1_000_000 + chance % 1_000_000,
-        symbol: symbols[index],
+        symbol: symbols[index % symbols.len()],
         kind: Kind::TRADE,
         price: price * 1_000_000_000 + (chance % 100) as i64 * 10_000_000,
         size: (1 + chance % 500) * 1_000_000,
         ..Tick::default()
+    }
+}
+
+/// Sends the ticks of a new producer, and waits until all are acknowledged.
+pub fn store(producer: &mut TickProducer, ticks: impl Iterator<Item = Tick>) -> Result<()> {
+    for tick in ticks {
+        check_interrupted()?;
+        producer.ingest_wait(&tick, ANSWER_WITHIN).doing("the ticks")?;
+    }
+    match producer.flush(ANSWER_WITHIN) {
+        account if account.is_final() && account.refused_total() == 0 => Ok(()),
+        account => fail(format!("not all ticks were acknowledged: {account:?}")),
     }
 }
 

@@ -1,6 +1,7 @@
 //! Cores, clocks and child processes.
 
 use crate::compare::Settings;
+use crate::failure::{self, Context as _};
 use rustix::process::{Signal, set_parent_process_death_signal};
 use rustix::thread::{CpuSet, sched_setaffinity};
 use serde_json::json;
@@ -13,6 +14,8 @@ pub const NEAR: usize = 1;
 pub const FAR: usize = 0;
 /// The machine counts as quiet while other processes use at most this share of the CPU time.
 const QUIET: f64 = 0.1;
+/// The field of [`status`] that counts how often a thread fell asleep.
+pub const SLEEPS: &str = "voluntary_ctxt_switches";
 
 /// Pins this thread to a core, if the machine has that core.
 pub fn pin(core: usize) {
@@ -83,6 +86,24 @@ fn core_times() -> Option<(u64, u64)> {
     let times = times.collect::<Result<Vec<u64>, _>>().ok()?;
     // Idle, and idle while waiting for a disk.
     Some((times.get(3)? + times.get(4)?, times.iter().sum()))
+}
+
+/// A number from the status of a process or thread, whose directory is below /proc.
+pub fn status(dir: &str, field: &str) -> failure::Result<u64> {
+    let text = std::fs::read_to_string(format!("{dir}/status")).doing(dir)?;
+    let value = text.lines().find_map(|line| line.strip_prefix(field)?.split_whitespace().nth(1));
+    value.unwrap_or_default().parse().doing(field)
+}
+
+/// How often those threads of a process fell asleep whose names begin with `threads`.
+pub fn sleeps(process: u32, threads: &str) -> failure::Result<u64> {
+    let tasks = std::fs::read_dir(format!("/proc/{process}/task")).doing("the threads")?;
+    // A thread may end meanwhile.
+    let sleeps = tasks.flatten().filter_map(|task| {
+        let name = std::fs::read_to_string(task.path().join("comm")).ok()?;
+        status(task.path().to_str()?, SLEEPS).ok().filter(|_| name.starts_with(threads))
+    });
+    Ok(sleeps.sum())
 }
 
 /// Runs work that consists of `operations` operations. Returns the nanoseconds per operation.

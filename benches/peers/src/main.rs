@@ -12,6 +12,7 @@ mod cluster;
 mod compare;
 mod failover;
 mod failure;
+mod figures;
 mod histogram;
 mod hop;
 mod lane;
@@ -19,6 +20,8 @@ mod machine;
 mod moves;
 mod nodes;
 mod percentiles;
+mod readers;
+mod reading;
 mod replay;
 mod route;
 mod rpc;
@@ -26,10 +29,11 @@ mod server;
 mod snapshots;
 mod store;
 mod storm;
+mod symbols;
 mod watch;
 
 use clap::{Parser, Subcommand};
-use cluster::{journal, latency, throughput};
+use cluster::{delivery, journal, latency, throughput};
 use compare::Settings;
 use failure::{Failure, Result};
 use std::ffi::OsString;
@@ -71,6 +75,11 @@ enum Command {
     Moves(moves::MovesArgs),
     Snapshots(snapshots::SnapshotsArgs),
     Storm(storm::StormArgs),
+    Reading(reading::ReadingArgs),
+    Readers(readers::ReadersArgs),
+    Delivery(delivery::DeliveryArgs),
+    Subscribe(symbols::SubscribeArgs),
+    Symbols(symbols::SymbolsArgs),
     /// Run a server that ends with its parent
     #[command(hide = true)]
     Exec {
@@ -108,6 +117,11 @@ fn main() -> ExitCode {
         Command::Moves(args) => with_servers(|| moves::run(settings, args)),
         Command::Snapshots(args) => with_servers(|| snapshots::run(settings, args)),
         Command::Storm(args) => with_servers(|| storm::run(settings, args)),
+        Command::Reading(args) => with_servers(|| reading::run(settings, args)),
+        Command::Readers(args) => with_servers(|| readers::run(settings, args)),
+        Command::Delivery(args) => with_servers(|| delivery::run(settings, args)),
+        Command::Subscribe(args) => with_servers(|| symbols::subscribe(settings, args)),
+        Command::Symbols(args) => with_servers(|| symbols::commands(settings, args)),
         operations => {
             compare_operations(settings, operations);
             Ok(())

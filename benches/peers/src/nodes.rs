@@ -1,7 +1,9 @@
 //! A zepto cluster on this machine: `zepto-host` processes that can be killed and restarted.
 
 use crate::failure::{Context as _, Failure, Result, check_interrupted, fail};
-use crate::server::{Output, Server, directory, wait_until};
+use crate::machine;
+use crate::server::{Output, Server, directory, version, wait_until};
+use clap::Args;
 use serde_json::Value;
 use std::fs;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
@@ -32,6 +34,24 @@ const ANNOUNCEMENT_BYTES_MAX: u64 = 64 << 10;
 const SECRET: &str = "secret";
 /// The user id that the first of the nodes sees, if they are apart.
 const FIRST_USER: usize = 60_001;
+
+/// The flag that chooses the program of the nodes.
+#[derive(Args, Clone, Debug)]
+pub struct NodesArgs {
+    /// Path of zepto-host; without it, a program beside this one is used, or built
+    #[arg(long, value_name = "ZEPTO-HOST")]
+    nodes: Option<PathBuf>,
+}
+
+impl NodesArgs {
+    /// Pins this process to two cores, and finds the program of the nodes.
+    pub fn prepare(&self) -> Result<PathBuf> {
+        machine::pin_to_two_cores();
+        let program = program(self.nodes.as_deref())?;
+        eprintln!("{}: {}", program.display(), version(&program));
+        Ok(program)
+    }
+}
 
 /// The configuration that all nodes share.
 #[derive(Clone, Debug)]
@@ -70,6 +90,13 @@ pub struct Node {
     /// The address of the admin HTTP.
     admin: String,
     server: Server,
+}
+
+impl Node {
+    /// The id of its process.
+    pub fn process(&self) -> u32 {
+        self.server.process()
+    }
 }
 
 /// The nodes, a client, and the directory with their data.
@@ -205,11 +232,16 @@ impl Nodes {
         self.nodes.iter().map(|node| node.server.processor_seconds()).sum()
     }
 
+    /// `zepto-host`, for a command to these nodes.
+    pub fn program(&self) -> Command {
+        let mut command = Command::new(&self.setup.program);
+        command.env("ZEPTO_AT", &self.addresses()[0]);
+        command
+    }
+
     /// Runs a command of `zepto-host` with these nodes, and returns its JSON object.
     pub fn command(&self, arguments: &[&str]) -> Result<Value> {
-        let mut command = Command::new(&self.setup.program);
-        command.args(arguments).arg("--json").env("ZEPTO_AT", &self.addresses()[0]);
-        let output = command.output().doing("zepto-host")?;
+        let output = self.program().args(arguments).arg("--json").output().doing("zepto-host")?;
         if !output.status.success() {
             return fail(String::from_utf8_lossy(&output.stderr));
         }

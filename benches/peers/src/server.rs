@@ -6,7 +6,7 @@
 //! the end of the log if the server ends unexpectedly.
 
 use crate::failure::{Context as _, Failure, Result, fail};
-use rustix::process::{Signal, set_parent_process_death_signal};
+use rustix::process::{Pid, Signal, kill_process, set_parent_process_death_signal};
 use std::ffi::{OsStr, OsString};
 use std::fs::File;
 use std::io::Read as _;
@@ -74,6 +74,11 @@ impl Server {
         }
     }
 
+    /// The id of its process.
+    pub fn process(&self) -> u32 {
+        self.child.id()
+    }
+
     /// The processor time that all threads of the server have taken.
     pub fn processor_seconds(&self) -> Result<f64> {
         let path = format!("/proc/{}/stat", self.child.id());
@@ -103,6 +108,13 @@ impl Server {
             self.check()?;
             Ok(TcpStream::connect(("127.0.0.1", port)).is_ok())
         })
+    }
+
+    /// Sends SIGQUIT to a server that runs, and waits for its end.
+    pub fn quit(&mut self) -> Result<()> {
+        self.check()?;
+        kill_process(Pid::from_child(&self.child), Signal::QUIT).doing(&self.name)?;
+        self.child.wait().map(drop).doing(&self.name)
     }
 
     /// Kills the server with SIGKILL, and waits for its end.

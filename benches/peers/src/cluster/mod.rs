@@ -5,6 +5,7 @@
 //! counted.
 
 mod choice;
+pub mod delivery;
 mod disk;
 mod engine;
 pub mod journal;

@@ -4,15 +4,16 @@
 //! Every publish has a reply subject with the number of its tick. An acknowledgement on this
 //! subject means that a majority has the tick. A window limits the ticks in flight.
 
+use super::delivery::{Measure, Receiver, Sender, symbol_of};
 use super::engine::{Flow, Ledger, Load, Pace, Publisher, flat_out, paced};
 use super::nats_client::{Connection, contains, last_token, push_number};
-use super::system::{Role, Running, System, payload};
+use super::system::{Role, Running, System, number_in, payload};
 use crate::failure::{Context as _, Result, fail};
 use crate::percentiles::Percentiles;
 use crate::server::{Output, Server, directory, free_ports, wait_until};
 use serde::Deserialize;
-use std::path::PathBuf;
-use std::time::Duration;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
 const SERVERS: usize = 3;
@@ -234,5 +235,53 @@ impl Publisher for Stream {
 
     fn sleep(&mut self, _rounds: u32, within: Duration) -> Result<()> {
         self.connection.link().wait(within)
+    }
+}
+
+/// Measures deliveries by one server that stores nothing. Each symbol is a subject in the
+/// subscriber's inbox, which is one subscription with a wildcard.
+pub fn deliver(program: &Path, measure: Measure<'_>) -> Result<()> {
+    let (dir, [port]) = (directory()?, free_ports()?);
+    let arguments = ["-a", "127.0.0.1", "-p", &port.to_string()];
+    let mut server = Server::start("nats", program, arguments, dir.path(), Output::Log)?;
+    server.wait_for_port(port, START_WITHIN)?;
+    measure(&mut Connection::open(port, "producer")?, &mut Connection::open(port, "ticks")?)
+}
+
+impl Sender for Connection {
+    fn offer(&mut self, number: u64) -> Result<()> {
+        let out = self.link().out();
+        out.extend_from_slice(b"PUB _INBOX.ticks.");
+        push_number(out, symbol_of(number));
+        for part in [&b" 64\r\n"[..], &payload(number), b"\r\n"] {
+            out.extend_from_slice(part);
+        }
+        Ok(())
+    }
+
+    fn rest(&mut self, within: Duration) -> Result<()> {
+        if !self.link().pump()? {
+            self.link().wait(within)?;
+        }
+        while self.take(|_, _| Ok(()))? {}
+        Ok(())
+    }
+}
+
+impl Receiver for Connection {
+    fn receive(&mut self, numbers: &mut Vec<u64>) -> Result<()> {
+        let begun = Instant::now();
+        while numbers.is_empty() {
+            if begun.elapsed() > ANSWER_WITHIN {
+                return fail("no tick arrives");
+            }
+            self.link().wait(ANSWER_WITHIN)?;
+            self.link().pump()?;
+            while self.take(|_, tick| {
+                numbers.extend(number_in(tick));
+                Ok(())
+            })? {}
+        }
+        Ok(())
     }
 }

@@ -3,14 +3,15 @@
 //! Each batch of XADD ends with a WAIT for the replica. The answer to WAIT acknowledges the batch.
 //! A connection has two batches in flight, so that Redis never waits for the next one.
 
+use super::delivery::{Measure, Receiver, Sender};
 use super::engine::{Flow, Ledger, Load, Pace, Publisher, flat_out, paced};
-use super::system::{Role, Running, System, payload};
+use super::system::{Role, Running, System, number_in, payload};
 use super::wire::{Link, line, number};
 use crate::failure::{Result, fail};
 use crate::percentiles::Percentiles;
 use crate::server::{Output, Server, directory, free_ports, wait_until};
 use std::collections::VecDeque;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tempfile::TempDir;
 
@@ -199,10 +200,7 @@ impl Publisher for Stream {
             *first = number;
         }
         *next = number + 1;
-        let out = self.link.out();
-        out.extend_from_slice(XADD);
-        out.extend_from_slice(&payload(number));
-        out.extend_from_slice(b"\r\n");
+        add(&mut self.link, number);
         Ok(true)
     }
 
@@ -233,13 +231,81 @@ impl Publisher for Stream {
     }
 }
 
+fn add(link: &mut Link, number: u64) {
+    let out = link.out();
+    out.extend_from_slice(XADD);
+    out.extend_from_slice(&payload(number));
+    out.extend_from_slice(b"\r\n");
+}
+
+/// Measures deliveries by one server without a replica. All symbols share a stream, because every
+/// XREAD would have to name all streams again.
+pub fn deliver(program: &Path, measure: Measure<'_>) -> Result<()> {
+    let (dir, [port]) = (directory()?, free_ports()?);
+    let arguments = ["--bind", "127.0.0.1", "--save", "", "--port", &port.to_string()];
+    let mut server = Server::start("redis", program, arguments, dir.path(), Output::Log)?;
+    server.wait_for_port(port, START_WITHIN)?;
+    let mut reader = Reader { link: Link::connect(port)?, last_id: b"0-0".to_vec() };
+    measure(&mut Adder(Link::connect(port)?), &mut reader)
+}
+
+/// Adds to the stream without waiting for answers.
+struct Adder(Link);
+
+impl Sender for Adder {
+    fn offer(&mut self, number: u64) -> Result<()> {
+        add(&mut self.0, number);
+        Ok(())
+    }
+
+    fn rest(&mut self, within: Duration) -> Result<()> {
+        if !self.0.pump()? {
+            self.0.wait(within)?;
+        }
+        while let Some((_, length)) = parse(self.0.unread())? {
+            self.0.take(length);
+        }
+        Ok(())
+    }
+}
+
+/// Follows the stream with XREAD BLOCK.
+struct Reader {
+    link: Link,
+    last_id: Vec<u8>,
+}
+
+impl Receiver for Reader {
+    fn receive(&mut self, numbers: &mut Vec<u64>) -> Result<()> {
+        let Self { link, last_id } = self;
+        for part in [b"XREAD BLOCK 0 STREAMS ticks ", &last_id[..], b"\r\n"] {
+            link.out().extend_from_slice(part);
+        }
+        let mut items = 1;
+        link.answer(ANSWER_WITHIN, |link| {
+            while items > 0 {
+                let Some((reply, length)) = parse(link.unread())? else { return Ok(None) };
+                match reply {
+                    Reply::List(more) => items += more,
+                    Reply::Text(tick) if tick.len() == 64 => numbers.extend(number_in(tick)),
+                    Reply::Text(id) if id.contains(&b'-') => id.clone_into(last_id),
+                    _ => {}
+                }
+                items -= 1;
+                link.take(length);
+            }
+            Ok(Some(()))
+        })
+    }
+}
+
 /// An answer of Redis to the commands that are used here.
 #[derive(Debug, PartialEq, Eq)]
 enum Reply<'a> {
     Text(&'a [u8]),
     Integer(u64),
-    /// The start of a list; its items follow.
-    List,
+    /// The start of a list, with the number of items that follow.
+    List(u64),
 }
 
 /// Parses the first answer, if it is complete. Also returns its length.
@@ -248,7 +314,7 @@ fn parse(bytes: &[u8]) -> Result<Option<(Reply<'_>, usize)>> {
     let Some((kind, rest)) = head.split_first() else { return fail("an empty answer of Redis") };
     match kind {
         b'+' => Ok(Some((Reply::Text(rest), length))),
-        b'*' => Ok(Some((Reply::List, length))),
+        b'*' => Ok(Some((Reply::List(number(rest).unwrap_or(0)), length))),
         b':' => match number(rest) {
             Some(number) => Ok(Some((Reply::Integer(number), length))),
             None => fail("Redis sent an invalid number"),

@@ -69,6 +69,12 @@ pub fn tick(symbol: u32, number: u64) -> Tick {
     }
 }
 
+/// The number in a [`payload`].
+pub fn number_in(payload: &[u8]) -> Option<u64> {
+    let word = payload.get(core::mem::offset_of!(Tick, user)..)?.first_chunk()?;
+    Some(u64::from_le_bytes(*word))
+}
+
 /// The same tick as bytes, for the peers.
 #[inline]
 pub fn payload(number: u64) -> [u8; 64] {
