@@ -1,12 +1,22 @@
 //! Blocks: the ticks of a scan, in columns. On the wire, a column is its little-endian bytes.
 
 use core::ops::BitOr;
+use std::sync::Mutex;
 
 use serde::{Deserialize, Serialize};
 use zepto_abi::Tick;
 use zepto_core::limits::BLOCK_ROWS_MAX;
+use zepto_core::lock::Lock;
 
 use crate::rows::Rows;
+
+/// About the most bytes in the columns of a block. The allocator of a node reuses the memory of an
+/// answer below 1 MiB. Faults on new pages would take most of the time of a scan.
+const BYTES_MAX: usize = 768 << 10;
+/// Most blocks whose columns are kept for later ones, usually with 1 MiB each.
+const SPARES_MAX: usize = 4;
+
+static SPARES: Mutex<Vec<Block>> = Mutex::new(Vec::new());
 
 /// The columns that a scan asks for. The symbol always comes with them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -135,6 +145,37 @@ impl Block {
         })
     }
 
+    /// About the bytes of the block on the wire, and no fewer.
+    pub fn bytes(&self) -> usize {
+        let names = self.series.iter().map(|series| series.name.len() + 16);
+        names.sum::<usize>() + self.len() * self.row_bytes() + 64
+    }
+
+    /// The bytes of a row in the columns that have values.
+    fn row_bytes(&self) -> usize {
+        fn of<T>(column: &[T]) -> usize {
+            if column.is_empty() { 0 } else { size_of::<T>() }
+        }
+        let [first, second] = &self.user;
+        let words = [&self.sequences, &self.event_times_ns, &self.sizes, &self.receive_times_ns];
+        let words = words.into_iter().chain([first, second]).map(|column| of(column));
+        words.sum::<usize>() + of(&self.prices) + of(&self.kinds) + of(&self.flags)
+    }
+
+    /// Keeps the memory of the columns for a later block.
+    pub fn recycle(mut self) {
+        self.series = Vec::new();
+        let [first, second] = &mut self.user;
+        let words = [&mut self.sequences, &mut self.event_times_ns, &mut self.sizes];
+        words.into_iter().chain([&mut self.receive_times_ns, first, second]).for_each(Vec::clear);
+        [&mut self.kinds, &mut self.flags].into_iter().for_each(Vec::clear);
+        self.prices.clear();
+        let mut spares = SPARES.locked();
+        if spares.len() < SPARES_MAX {
+            spares.push(self);
+        }
+    }
+
     /// Whether a block that has arrived has these columns, each with the right length.
     pub fn has_columns(&self, columns: ColumnSet) -> bool {
         let (rows, columns) = (self.len(), columns.sent());
@@ -162,11 +203,17 @@ pub(crate) struct BlockBuilder {
 
 impl BlockBuilder {
     pub(crate) fn new(table: u16, columns: ColumnSet) -> Self {
-        Self { block: Block { table, ..Block::default() }, columns: columns.sent(), rows: 0 }
+        let spare = SPARES.locked().pop().unwrap_or_default();
+        Self { block: Block { table, ..spare }, columns: columns.sent(), rows: 0 }
     }
 
     pub(crate) fn len(&self) -> usize {
         self.rows
+    }
+
+    /// Whether the columns are as large as they should be. A segment may take them beyond that.
+    pub(crate) fn is_large(&self) -> bool {
+        self.rows * self.block.row_bytes() >= BYTES_MAX
     }
 
     /// Adds the rows that `picked` names, or all.

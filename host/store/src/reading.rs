@@ -210,7 +210,11 @@ impl Reading {
     }
 
     fn is_full(&self) -> bool {
-        self.block.len() == self.rows_max || self.looks_left == 0 || self.series_left == 0
+        !self.takes_rows() || self.series_left == 0
+    }
+
+    fn takes_rows(&self) -> bool {
+        self.block.len() < self.rows_max && !self.block.is_large() && self.looks_left > 0
     }
 
     /// Reads from a cursor on. Returns where to continue, or `None` at the end of the part.
@@ -330,8 +334,7 @@ impl Reading {
                 }
             };
             (last, self.looks_left) = (Some(position), self.looks_left.saturating_sub(looks));
-            let is_full = self.block.len() == self.rows_max || self.looks_left == 0;
-            if is_full { Break(()) } else { Continue(()) }
+            if self.takes_rows() { Continue(()) } else { Break(()) }
         });
         last.filter(|_| read.is_break()).map(|last| (last, first_unread(view, last, times)))
     }

@@ -6,7 +6,7 @@ use crate::shards::{confirm, port_of};
 use zepto_core::Refusal;
 use zepto_core::limits::SCAN_SYMBOLS_MAX;
 use zepto_core::partitions::Partitions;
-use zepto_protocol::message::ReadAnswer;
+use zepto_protocol::message::{ReadAnswer, Response};
 use zepto_rpc::HandlerError;
 use zepto_shard::cut;
 use zepto_store::reading::{Page, Step};
@@ -21,8 +21,8 @@ impl Owner {
         Ok(ReadAnswer::Ends { index: view.index(), ends: cut::with_lives(&view, &ends) })
     }
 
-    /// A page of a scan, with the names of its symbols.
-    pub fn page(&self, step: &Step) -> Result<ReadAnswer, HandlerError> {
+    /// The encoded page of a scan, with the names of its symbols.
+    pub fn page(&self, step: &Step) -> Result<Vec<u8>, HandlerError> {
         let view = self.state.view();
         let symbols = step.parts.iter().map(|part| part.symbols.as_ref().map_or(1, Vec::len));
         if step.parts.len().max(symbols.sum()) > SCAN_SYMBOLS_MAX {
@@ -33,7 +33,12 @@ impl Owner {
         if let Ok(page) = &mut page {
             self.name(page);
         }
-        Ok(ReadAnswer::Step(page.map(Box::new)))
+        let response = Response::Read(ReadAnswer::Step(page.map(Box::new)));
+        let encoded = response.encode();
+        if let Response::Read(ReadAnswer::Step(Ok(page))) = response {
+            page.block.recycle();
+        }
+        Ok(encoded)
     }
 
     /// Leaves out the names that this node has not applied yet.

@@ -1,6 +1,6 @@
 //! Messages as bytes: one byte for the version of the encoding, and postcard.
 
-use super::Response;
+use super::{ReadAnswer, Response};
 use core::fmt;
 use serde::de::{DeserializeOwned, Error as _, SeqAccess, Visitor};
 use serde::{Deserializer, Serialize};
@@ -25,7 +25,11 @@ pub enum MessageError {
 
 /// Encodes a message.
 pub fn encode<M: Serialize>(message: &M) -> Vec<u8> {
-    let bytes = vec![VERSION];
+    encode_into(Vec::new(), message)
+}
+
+fn encode_into<M: Serialize>(mut bytes: Vec<u8>, message: &M) -> Vec<u8> {
+    bytes.push(VERSION);
     // Writing to a growing vector cannot fail for these types. If it did, the message would be
     // empty, which the receiver reports.
     postcard::to_extend(message, bytes).unwrap_or_default()
@@ -53,7 +57,12 @@ impl Response {
     /// Like [`encode`], but compiled in this crate.
     #[inline(never)]
     pub fn encode(&self) -> Vec<u8> {
-        encode(self)
+        match self {
+            Self::Read(ReadAnswer::Step(Ok(page))) => {
+                encode_into(Vec::with_capacity(page.block.bytes() + 128), self)
+            }
+            _ => encode(self),
+        }
     }
 
     /// Like [`decode`], but compiled in this crate.

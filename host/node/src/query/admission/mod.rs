@@ -113,7 +113,7 @@ impl Queries {
     /// The encoded page of a scan.
     pub async fn page(&self, step: Step, deadline: Instant) -> Result<Vec<u8>, HandlerError> {
         let (owner, is_short) = (Arc::clone(&self.owner), step.question.wanted == Wanted::Last);
-        let page = move || Ok(Response::Read(owner.page(&step)?).encode());
+        let page = move || owner.page(&step);
         if is_short {
             let _permit = self.newest.enter(halfway(deadline)).await?;
             return block(move || Ok(page())).await?;
