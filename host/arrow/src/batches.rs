@@ -22,6 +22,11 @@ impl Batches {
         schema(self.scan.selection().columns)
     }
 
+    /// As [`Scan::missed`]. The log has it, too.
+    pub fn missed(&self) -> u64 {
+        self.scan.missed()
+    }
+
     /// The next batch, which is never empty, or `None` at the end.
     ///
     /// # Errors
@@ -30,6 +35,9 @@ impl Batches {
     pub async fn next_batch(&mut self) -> Result<Option<RecordBatch>, ArrowError> {
         let block = self.scan.next_block().await;
         let block = block.map_err(|error| ArrowError::ExternalError(error.into()))?;
+        if let missed @ 1.. = self.scan.missed() {
+            tracing::warn!(missed, "retention has dropped ticks before a scan reached them");
+        }
         block.map(|block| batch(block, self.scan.selection().columns)).transpose()
     }
 

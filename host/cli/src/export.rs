@@ -9,7 +9,7 @@ use jiff::tz::TimeZone;
 use serde_json::json;
 use zepto_client::Client;
 use zepto_client::query::KindSet;
-use zepto_client::scan::{Cut, Selection};
+use zepto_client::scan::{Cut, Selection, Symbols};
 use zepto_console::argument::{
     TableArgs, WrittenTime, parse_kinds, parse_time, parse_wait, parse_zone,
 };
@@ -216,16 +216,22 @@ impl Scans<'_> {
             true => ProgressBar::hidden(),
             false => progress::bar(Some(0), progress::COUNT),
         };
-        let (mut writer, mut ticks) = (Writer::new(file, format), 0);
+        // All begin now, so that each knows what retention drops meanwhile.
+        let mut scans = Vec::new();
         for selection in &self.selections {
             let scan = match &self.cut {
                 Some(cut) => self.client.scan_at(cut, selection.clone()).await,
                 None => self.client.scan(selection.clone()).await,
             };
-            let mut scan = cluster.explain("export", scan)?;
+            let scan = cluster.explain("export", scan)?;
             if !bar.is_hidden() {
                 bar.inc_length(cluster.explain("export", scan.count().await)?);
             }
+            scans.push(scan);
+        }
+        let (mut writer, mut ticks, mut missed) = (Writer::new(file, format), 0, 0);
+        for mut scan in scans {
+            let before = ticks;
             while let Some(block) = cluster.explain("export", scan.next_block().await)? {
                 ticks += block.len() as u64;
                 if let Err(error) = writer.push(block).await {
@@ -235,6 +241,18 @@ impl Scans<'_> {
                 let speed = format::count(format::per_second(ticks, bar.elapsed()));
                 bar.set_message(format!("{speed} ticks/s"));
             }
+            missed += scan.missed();
+            if let (Symbols::Prefix(prefix), true) = (&scan.selection().symbols, ticks == before) {
+                bar.suspend(|| eprintln!("zepto-host: no selected tick matches '{prefix}*'"));
+            }
+        }
+        bar.finish_and_clear();
+        if missed > 0 {
+            eprintln!(
+                "zepto-host: warning: the export lacks {} that retention dropped before their \
+                 symbols were read; read faster, or begin later with --from",
+                format::counted(missed, "tick")
+            );
         }
         Ok(writer.finish().await.map(|()| ticks))
     }

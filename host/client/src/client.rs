@@ -12,7 +12,7 @@ use crate::{ClientError, Durability};
 use arc_swap::ArcSwap;
 use core::fmt;
 use core::time::Duration;
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
@@ -77,6 +77,8 @@ pub(crate) struct Inner {
     pub answered: Mutex<String>,
     pub symbols: AtomicU32,
     pub ids: SymbolIds,
+    /// Whether a node of another cluster has answered.
+    pub has_met_stranger: AtomicBool,
     pub index: watch::Sender<u64>,
 }
 
@@ -114,6 +116,7 @@ impl Client {
             answered: Mutex::default(),
             symbols: AtomicU32::new(0),
             ids: SymbolIds::default(),
+            has_met_stranger: AtomicBool::new(false),
             index: watch::Sender::new(0),
         });
         Self { inner, given, timeout: TIMEOUT_DEFAULT, is_partial: false }

@@ -118,6 +118,11 @@ impl Inner {
         let ours = self.views.load().placement().cluster;
         if ours != 0 && theirs != ours {
             let text = format!("the member is in cluster {theirs:032x}, not {ours:032x}");
+            if !self.has_met_stranger.swap(true, Ordering::Relaxed) {
+                tracing::warn!(
+                    "another cluster answers at a known address; connect again to use it"
+                );
+            }
             return Err(ClientError::Protocol(text));
         }
         Ok(())

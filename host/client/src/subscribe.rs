@@ -24,8 +24,36 @@ const PUSHED_WITHIN: Duration = Duration::from_secs(2);
 /// leaves the program most of them.
 const DESCRIPTORS_PER_PUSHED: u64 = 8;
 
-/// The subscriptions of this process that have a subscriber.
+/// Subscriptions that may ask at every interval. More of them ask less often, or their questions
+/// would only wait for each other.
+const POLLED_AT_ONCE: u64 = 4;
+
+/// The subscriptions of this process, and those of them that have a subscriber.
+static ALL: AtomicU64 = AtomicU64::new(0);
 static PUSHED: AtomicU64 = AtomicU64::new(0);
+
+/// Counts its owner.
+#[derive(Debug)]
+struct Counted(&'static AtomicU64);
+
+impl Counted {
+    fn among(count: &'static AtomicU64) -> Self {
+        count.fetch_add(1, Relaxed);
+        Self(count)
+    }
+}
+
+impl Drop for Counted {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Relaxed);
+    }
+}
+
+/// The pause of a subscription that has asked in vain.
+fn idle_pause() -> Duration {
+    let polled = ALL.load(Relaxed).saturating_sub(PUSHED.load(Relaxed));
+    (POLL_INTERVAL * polled.div_ceil(POLLED_AT_ONCE).max(1) as u32).min(RETRY_INTERVAL)
+}
 
 /// Delivers the new ticks of a series in the order in which their owner took them, once the
 /// declared number of copies have them.
@@ -41,6 +69,7 @@ pub struct Subscription {
     polled: Polled,
     runtime: Handle,
     waker: Waker,
+    _counted: Counted,
 }
 
 #[derive(Debug)]
@@ -49,6 +78,7 @@ struct Pushed {
     subscriber: Mutex<Subscriber>,
     /// Why no ticks come.
     interruption: Option<String>,
+    _counted: Counted,
 }
 
 #[derive(Debug)]
@@ -91,7 +121,8 @@ impl Client {
             Some(pushed) => pushed.subscriber().waker(),
             None => polled.poll().await.map(|_| Waker::new(None))?,
         };
-        Ok(Subscription { pushed, polled, runtime: self.inner.runtime.clone(), waker })
+        let runtime = self.inner.runtime.clone();
+        Ok(Subscription { pushed, polled, runtime, waker, _counted: Counted::among(&ALL) })
     }
 }
 
@@ -162,7 +193,16 @@ impl Subscription {
 impl Pushed {
     async fn begin(client: &Client, series: &Series) -> Option<Self> {
         let most = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX) / DESCRIPTORS_PER_PUSHED;
-        if client.given.is_some() || PUSHED.load(Relaxed) >= most {
+        if client.given.is_some() {
+            return None;
+        }
+        if PUSHED.load(Relaxed) >= most {
+            if ALL.load(Relaxed) == most {
+                tracing::warn!(
+                    "subscriptions beyond the first {most} are slow; raise the limit of open \
+                     files, or let one subscriber take many symbols"
+                );
+            }
             return None;
         }
         let options = SubscriberOptions {
@@ -174,18 +214,11 @@ impl Pushed {
         let begun = client.within(client.timeout.min(PUSHED_WITHIN)).subscriber(options).await;
         let subscriber = begun.inspect_err(|error| tracing::debug!(%error, "a subscription polls"));
         let subscriber = Mutex::new(subscriber.ok()?);
-        PUSHED.fetch_add(1, Relaxed);
-        Some(Self { subscriber, interruption: None })
+        Some(Self { subscriber, interruption: None, _counted: Counted::among(&PUSHED) })
     }
 
     fn subscriber(&mut self) -> &mut Subscriber {
         self.subscriber.get_mut().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-impl Drop for Pushed {
-    fn drop(&mut self) {
-        PUSHED.fetch_sub(1, Relaxed);
     }
 }
 
@@ -201,7 +234,7 @@ impl Polled {
             return Err(mismatch());
         };
         (self.base_epoch, self.from) = (Some(life), next);
-        self.pause = if ticks.is_empty() { POLL_INTERVAL } else { Duration::ZERO };
+        self.pause = if ticks.is_empty() { idle_pause() } else { Duration::ZERO };
         Ok(self.selection.ticks(&ticks))
     }
 }

@@ -96,6 +96,9 @@ impl Client {
         };
         let name: String = name.chars().take(SYMBOL_NAME_BYTES_MAX).collect();
         let text = match unknown.count() {
+            0 if name.contains(['*', '?']) => {
+                format!("there is no symbol {name:?}; names and prefixes are no patterns")
+            }
             0 => format!("there is no symbol {name:?}"),
             more => format!("there is no symbol {name:?}, and {more} more names are unknown"),
         };

@@ -46,8 +46,8 @@ pub enum ExportError {
     LongNumber,
     /// A tick of this symbol has a time that Parquet cannot hold.
     #[error(
-        "a tick of {0:?} has a time after 2262-04-11, the last day that Parquet holds in \
-         nanoseconds; export CSV or JSON Lines, or leave the tick out with --to"
+        "a tick of {0:?} has an event or receive time after 2262-04-11, the last day that Parquet \
+         holds in nanoseconds; export CSV or JSON Lines, or select other ticks"
     )]
     LateTime(String),
 }

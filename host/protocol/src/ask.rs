@@ -49,7 +49,7 @@ pub async fn ask(
     if request.since() > Version::FIRST {
         let connection = peers.get(address, deadline).await.map_err(CallError::from)?;
         if connection.version() < request.since() {
-            let text = format!("{address} runs an older program");
+            let text = format!("{address} runs an older program; upgrade it");
             return Err(AskError::Unsupported(text));
         }
     }

@@ -13,8 +13,8 @@
 //!
 //! A scan reads one [`Cut`]. It has every tick that was acknowledged before it began, and none that
 //! came after the cut, however long it takes and wherever partitions move meanwhile. Nodes keep
-//! nothing for it, so retention goes on: symbols that it has not reached may lose their oldest
-//! ticks. The crate `zepto-arrow` makes Arrow batches of the blocks.
+//! nothing for it, so retention goes on: symbols that it has not reached may lose ticks, which
+//! [`Scan::missed`] counts. The crate `zepto-arrow` makes Arrow batches of the blocks.
 
 mod cut;
 mod overview;
@@ -31,6 +31,8 @@ pub(crate) use progress::by_partition;
 pub use zepto_store::query::{KindSet, TimeRange};
 pub use zepto_store::reading::{Block, BlockSeries, ColumnSet, Count};
 
+use crate::ask::if_supported;
+use crate::message::{Request, Response, Retention};
 use crate::query::{check_table, time_range};
 use crate::{Client, ClientError};
 use core::ops::RangeBounds;
@@ -77,6 +79,9 @@ pub struct Scan {
     start: Pages,
     reading: Option<Reading>,
     is_over: bool,
+    /// The ticks at the beginning, if retention may drop some, and those that were returned.
+    counted: Option<u64>,
+    returned: u64,
 }
 
 /// The task that reads ahead. It sends `None` after the last block.
@@ -97,14 +102,12 @@ impl Drop for Reading {
 impl Client {
     /// Takes a cut, and begins to read it.
     pub async fn scan(&self, selection: Selection) -> Result<Scan, ClientError> {
-        let start = self.begin(None, &selection, Wanted::Ticks(selection.columns)).await?;
-        Ok(Scan { selection, start, reading: None, is_over: false })
+        self.new_scan(None, selection).await
     }
 
     /// Begins to read a cut that was taken before. Scans of the same cut agree with each other.
     pub async fn scan_at(&self, cut: &Cut, selection: Selection) -> Result<Scan, ClientError> {
-        let start = self.begin(Some(cut), &selection, Wanted::Ticks(selection.columns)).await?;
-        Ok(Scan { selection, start, reading: None, is_over: false })
+        self.new_scan(Some(cut), selection).await
     }
 
     /// The last selected tick of each symbol that has one, sorted by name. As for
@@ -119,6 +122,17 @@ impl Client {
         }
         all.sort_unstable_by(|a, b| a.0.cmp(&b.0));
         Ok(all)
+    }
+
+    async fn new_scan(&self, cut: Option<&Cut>, selection: Selection) -> Result<Scan, ClientError> {
+        let start = self.begin(cut, &selection, Wanted::Ticks(selection.columns)).await?;
+        let (reading, counted) = (None, None);
+        let mut scan = Scan { selection, start, reading, is_over: false, counted, returned: 0 };
+        let limits = if_supported(self.ask(Request::Retention).await)?;
+        if limits != Some(Response::Retention(Retention::default())) {
+            scan.counted = Some(scan.count().await?);
+        }
+        Ok(scan)
     }
 
     async fn begin(
@@ -161,13 +175,24 @@ impl Scan {
         let failed = || Err(ClientError::Failed("the scan has failed; read again".into()));
         let block = reading.blocks.recv().await.unwrap_or_else(failed)?;
         self.is_over = block.is_none();
+        self.returned += block.as_ref().map_or(0, Block::len) as u64;
         Ok(block)
     }
 
     /// The number of ticks in the whole scan. The owners count them.
     pub async fn count(&self) -> Result<u64, ClientError> {
+        if let Some(counted) = self.counted {
+            return Ok(counted);
+        }
         let counts = self.start.clone().counts().await?.tables;
         Ok(counts.values().map(|count| count.ticks).sum())
+    }
+
+    /// After the last block: how many ticks of the cut retention has dropped before the scan
+    /// reached their symbols.
+    pub fn missed(&self) -> u64 {
+        let counted = self.counted.filter(|_| self.is_over);
+        counted.map_or(0, |counted| counted.saturating_sub(self.returned))
     }
 
     /// What the scan reads.

@@ -123,10 +123,11 @@ impl Owners {
         let (client, until) = (&self.client, Instant::now() + self.client.timeout);
         let failed = |error| Failed { node: owner.name.clone(), error };
         let answer = |response| answer!(response, Response::Read(answer) => answer).map_err(failed);
+        let mut direct = None;
         if client.given.is_none() && !self.distant.locked().contains(&owner.id) {
             let request = Request::Read(request.clone());
             match ask_living(&client.inner.peers, &owner.address, &request, client.timeout).await {
-                Err(ClientError::Unreachable(_)) => {}
+                Err(error @ ClientError::Unreachable(_)) => direct = Some(error),
                 asked => return answer(asked.map_err(failed)?),
             }
         }
@@ -136,6 +137,10 @@ impl Owners {
             Ok(_) => self.distant.locked().insert(owner.id),
             Err(_) => self.distant.locked().remove(&owner.id),
         };
-        answer(asked.map_err(failed)?)
+        match (asked, direct) {
+            // That of the last member would name another address than the owner's.
+            (Err(ClientError::Unreachable(_)), Some(error)) => Err(failed(error)),
+            (asked, _) => answer(asked.map_err(failed)?),
+        }
     }
 }

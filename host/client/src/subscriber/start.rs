@@ -75,7 +75,10 @@ impl Client {
         let terms = Terms { interest, places: places.collect() };
         let is_one = ids.len() == 1 && symbols_from.is_none();
         let slots = if is_one { ONE_SYMBOL_SLOTS } else { RPC_LANE_SLOTS as u32 };
-        let poller = Poller::new().map_err(|error| ClientError::Failed(error.to_string()))?;
+        let poller = Poller::new().map_err(|error| {
+            let advice = "raise the limit of open files, or let one subscriber take many symbols";
+            ClientError::Failed(format!("cannot begin a subscriber: {error}; {advice}"))
+        })?;
         let opener = Opener::new(Arc::clone(&self.inner), Arc::clone(&poller), slots);
         let prefix = match (symbols, symbols_from) {
             (Symbols::Prefix(text), Some(known)) => Some(Prefix::new(client.clone(), text, known)),

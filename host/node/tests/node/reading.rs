@@ -193,7 +193,7 @@ async fn subscribers_get_past_and_live_ticks_once_while_nodes_leave() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn prefix_covers_later_symbols_and_dropped_ticks_are_a_gap() {
+async fn prefix_covers_later_symbols_and_dropped_ticks_are_reported() {
     let dir = tempfile::tempdir().expect("a directory");
     let nodes = cluster_with(1, &dir, |it| it.retention.ticks_per_symbol = Some(100_000)).await;
     let client = client(&nodes, true).await;
@@ -206,7 +206,9 @@ async fn prefix_covers_later_symbols_and_dropped_ticks_are_a_gap() {
     let (ticks, events) = take(&mut subscriber, 80_000).await;
     assert_eq!((rows_of(ticks), events), (Vec::from_iter((12..160_012).step_by(2)), Vec::new()));
 
+    let mut late = client.scan(Selection::of(Symbols::Prefix("fx:".into()))).await.unwrap();
     write_to(&client, vec!["fx:EUR".into()], 200_000..500_000).await;
+    assert_eq!((read(&mut late).await.len(), late.missed()), (40_000, 40_005));
     let (mut rows, mut gaps) = (Vec::new(), Vec::new());
     while rows.last() != Some(&499_999) {
         match timeout(SOON, subscriber.next()).await.unwrap() {
