@@ -1,4 +1,4 @@
-//! The newest ticks of the partitions that have subscribers, until they are settled.
+//! The newest ticks of the partitions that have live subscribers, until they are settled.
 //!
 //! This queue only saves time. It may lose any tick, for a subscriber that misses one gets it from
 //! the store.
@@ -30,7 +30,7 @@ pub(super) struct Recent {
 }
 
 impl Recent {
-    /// Sets whether a partition has subscribers.
+    /// Sets whether a partition has live subscribers.
     pub fn watch(&mut self, partition: PartitionId, is_watched: bool) {
         let place = partition.0 as usize;
         self.watches.resize(self.watches.len().max(place + 1), Watch::Nobody);

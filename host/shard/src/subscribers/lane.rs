@@ -1,6 +1,7 @@
 //! The lane to one subscriber, and its cursors.
 
 use super::Ends;
+use crate::recent::Recent;
 use std::collections::{BTreeMap, VecDeque};
 use zepto_core::defect::Defect;
 use zepto_core::slot::{self, Slot};
@@ -56,6 +57,10 @@ impl<X: Transport> SubscriberLane<X> {
 
     pub fn partitions(&self) -> impl Iterator<Item = PartitionId> {
         self.terms.places.iter().map(|place| place.partition)
+    }
+
+    pub fn is_live(&self, at: usize) -> bool {
+        !self.is_behind[at]
     }
 
     pub fn fall_behind(&mut self, at: usize) {
@@ -129,6 +134,7 @@ impl<X: Transport> SubscriberLane<X> {
         ends: &Ends<'_, T>,
         slots: &mut Vec<Slot>,
         held: &mut Vec<PartitionId>,
+        recent: &mut Recent,
     ) -> Wait {
         let mut work = 0;
         while work < PAST_ROWS
@@ -141,6 +147,7 @@ impl<X: Transport> SubscriberLane<X> {
                 true => {
                     self.is_behind[at as usize] = false;
                     self.noted.remove(&(at as usize));
+                    recent.watch(self.terms.places[at as usize].partition, true);
                 }
                 false => self.behind.push_back(at),
             }

@@ -77,7 +77,6 @@ impl<X: Transport> Subscribers<X> {
         self.watchers.resize_with(self.watchers.len().max(of), Vec::new);
         for (place, at) in terms.places.iter().zip(0..) {
             self.watchers[place.partition.0 as usize].push((index as u32, at));
-            ledger.recent.watch(place.partition, true);
         }
         self.lanes[index] = Some(SubscriberLane::new(sender, terms));
         self.count += 1;
@@ -86,9 +85,7 @@ impl<X: Transport> Subscribers<X> {
     fn remove(&mut self, index: usize, ledger: &mut Ledger) {
         let Some(lane) = self.lanes[index].take() else { return };
         for partition in lane.partitions() {
-            let watchers = &mut self.watchers[partition.0 as usize];
-            watchers.retain(|(lane, _)| *lane as usize != index);
-            ledger.recent.watch(partition, !watchers.is_empty());
+            self.watchers[partition.0 as usize].retain(|(lane, _)| *lane as usize != index);
         }
         self.count -= 1;
         if self.count == 0 {
@@ -131,13 +128,18 @@ impl<X: Transport> Subscribers<X> {
         let mut recent = core::mem::take(&mut ledger.recent);
         let (ends, mut work) = (Ends { ledger, replica_lanes }, 0);
         while let Some((partition, slot)) = recent.ticks.front() {
-            match ends.of(*partition) {
+            let partition = *partition;
+            let is_anyone_live = match ends.of(partition) {
                 Some((_, watermark)) if slot[0] >= watermark => break,
                 Some((end, _)) if slot[0] < end => {
-                    let life = ends.ledger.life(*partition);
-                    self.each_watcher(*partition, |lane, at| lane.send_live(at, life, slot));
+                    let life = ends.ledger.life(partition);
+                    self.each_watcher(partition, |lane, at| lane.send_live(at, life, slot))
                 }
-                _ => self.each_watcher(*partition, SubscriberLane::fall_behind),
+                _ => self.each_watcher(partition, SubscriberLane::fall_behind),
+            };
+            if !is_anyone_live {
+                // So subscribers that have stalled cost a tick nothing.
+                recent.watch(partition, false);
             }
             recent.ticks.pop_front();
             work = 1;
@@ -153,7 +155,7 @@ impl<X: Transport> Subscribers<X> {
             let mut wait = lane.look();
             if wait == Wait::Store && !has_read {
                 (has_read, self.turn) = (true, index);
-                wait = lane.send_past(&ends, &mut self.slots, &mut self.held);
+                wait = lane.send_past(&ends, &mut self.slots, &mut self.held, &mut recent);
                 work += 1;
             }
             lane.publish();
@@ -164,16 +166,20 @@ impl<X: Transport> Subscribers<X> {
         work + ended.len()
     }
 
+    /// Returns whether any of them is live afterwards.
     #[inline]
     fn each_watcher(
         &mut self,
         partition: PartitionId,
         mut act: impl FnMut(&mut SubscriberLane<X>, usize),
-    ) {
+    ) -> bool {
+        let mut is_anyone_live = false;
         for (lane, at) in &self.watchers[partition.0 as usize] {
             if let Some(lane) = &mut self.lanes[*lane as usize] {
                 act(lane, *at as usize);
+                is_anyone_live |= lane.is_live(*at as usize);
             }
         }
+        is_anyone_live
     }
 }
