@@ -311,7 +311,7 @@ fn refused_commands_give_advice() {
         only.run(command).code(1).reports(&["no member \"x\"", "the members are a"]);
     }
     only.run(&["member", "remove", "a"]).code(1).reports(&["not dead", "drain and stop"]);
-    only.run(&["pin", "S1", "a"]).code(1).reports(&["no symbol \"S1\"", "query summary"]);
+    only.run(&["pin", "S1", "a"]).code(1).reports(&["no symbol \"S1\"", "zepto-host symbols"]);
     only.run(&["weight", "a", "1001"]).code(2).reports(&["1001", "1000"]);
     only.run(&["zone", "a", "two words"]).code(1).reports(&["zone", "white space"]);
     let nothing = only.run(&["recover", "--accept-loss"]).code(0);
