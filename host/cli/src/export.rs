@@ -10,9 +10,7 @@ use serde_json::json;
 use zepto_client::Client;
 use zepto_client::query::KindSet;
 use zepto_client::scan::{Cut, Selection, Symbols};
-use zepto_console::argument::{
-    TableArgs, WrittenTime, parse_kinds, parse_time, parse_wait, parse_zone,
-};
+use zepto_console::argument::{TableArgs, parse_kinds, parse_wait, parse_zone};
 use zepto_console::failure::Failure;
 use zepto_console::format;
 use zepto_console::signal::Signals;
@@ -20,7 +18,8 @@ use zepto_export::{ExportError, Format, Output, Text, Writer};
 use zepto_store::query::TimeRange;
 
 use crate::cluster::{self, ClusterArgs};
-use crate::{gaps, progress, selection, times};
+use crate::times::{self, TimeArgs};
+use crate::{gaps, progress, selection};
 
 /// Write ticks to a CSV, JSON Lines or Parquet file
 #[derive(Args, Clone, Debug)]
@@ -47,12 +46,9 @@ pub struct ExportArgs {
     /// The table
     #[command(flatten)]
     pub table: TableArgs,
-    /// Start of the time range (inclusive)
-    #[arg(long, value_name = "TIME", value_parser = parse_time)]
-    pub from: Option<WrittenTime>,
-    /// End of the time range (exclusive)
-    #[arg(long, value_name = "TIME", value_parser = parse_time)]
-    pub to: Option<WrittenTime>,
+    /// The event times
+    #[command(flatten)]
+    pub times: TimeArgs,
     /// Time zone of --from and --to, if they are written without one [default: UTC]
     #[arg(long, value_name = "ZONE", value_parser = parse_zone)]
     pub timezone: Option<TimeZone>,
@@ -145,7 +141,7 @@ impl ExportArgs {
 /// The arguments are invalid, not all ticks were read, or not all were written.
 pub async fn run(args: ExportArgs) -> Result<(), Failure> {
     let zone = args.timezone.clone().unwrap_or(TimeZone::UTC);
-    let times = times::selected((args.from, args.to), &zone).map_err(|why| usage(&why))?;
+    let times = times::selected(args.times, &zone).map_err(|why| usage(&why))?;
     let mut signals = Signals::listen()?;
     let output = signals.unless_interrupted(args.open()).await??;
     let format = args.format(&output)?;

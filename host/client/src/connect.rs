@@ -6,13 +6,13 @@
 use crate::Durability;
 use crate::client::Inner;
 use crate::producer::Lanes;
+use crate::task::Task;
 use core::time::Duration;
 use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use tokio::sync::oneshot;
-use tokio::task::JoinHandle;
 use zepto_core::Incarnation;
 use zepto_core::limits::{MEMBERS_MAX, SHARDS_MAX};
 use zepto_core::view::{Destination, View};
@@ -23,7 +23,7 @@ use zepto_transport::mailbox::Opened;
 use zepto_transport::waiting::Poller;
 
 /// Pause before a lane that could not be opened may be requested again.
-const RETRY_AFTER: Duration = Duration::from_millis(100);
+pub(crate) const RETRY_AFTER: Duration = Duration::from_millis(100);
 
 type Answer = Result<Opened<Shm>, Destination>;
 
@@ -37,9 +37,9 @@ pub struct Connector {
     failed: BTreeSet<Destination>,
     answers: (SyncSender<Answer>, Receiver<Answer>),
     /// What the producer sleeps on, and the task that wakes it for new views.
-    poller: Option<(Arc<Poller>, JoinHandle<()>)>,
+    poller: Option<(Arc<Poller>, Task)>,
     /// The number of issued symbol ids, and the task that asks for it.
-    symbols: Option<(oneshot::Receiver<u32>, JoinHandle<()>)>,
+    symbols: Option<(oneshot::Receiver<u32>, Task)>,
 }
 
 impl Connector {
@@ -57,21 +57,20 @@ impl Connector {
             return Ok(poller);
         }
         let poller = Poller::new().map_err(io::Error::other)?;
-        let (woken, mut index) = (Arc::clone(&poller), self.client.index.subscribe());
-        let task = self.client.runtime.spawn(async move {
-            while index.changed().await.is_ok() {
-                woken.wake();
-            }
-        });
+        let woken = Arc::clone(&poller);
+        let task = on_new_views(&self.client, move || woken.wake());
         Ok(&self.poller.insert((poller, task)).0)
     }
 }
 
-impl Drop for Connector {
-    fn drop(&mut self) {
-        self.poller.iter().for_each(|(_, task)| task.abort());
-        self.symbols.iter().for_each(|(_, task)| task.abort());
-    }
+/// Calls `wake` when the view has changed.
+pub(crate) fn on_new_views(client: &Inner, wake: impl Fn() + Send + 'static) -> Task {
+    let mut index = client.index.subscribe();
+    Task(client.runtime.spawn(async move {
+        while index.changed().await.is_ok() {
+            wake();
+        }
+    }))
 }
 
 impl Lanes for Connector {
@@ -145,7 +144,7 @@ impl Lanes for Connector {
                 poller.iter().for_each(|poller| poller.wake());
             }
         });
-        self.symbols = Some((answered, task));
+        self.symbols = Some((answered, Task(task)));
     }
 
     fn poll_symbols(&mut self) -> Option<u32> {

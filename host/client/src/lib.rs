@@ -49,6 +49,7 @@ pub mod sending;
 mod subscribe;
 pub mod subscriber;
 mod symbols;
+mod task;
 mod ticks;
 mod waiting;
 

@@ -8,7 +8,7 @@
 use crate::context::Joined;
 use crate::journal::sync::{self, AGAIN_AFTER, left};
 use crate::refusal::{committed, refused};
-use crate::shards::{ShardPort, confirm, port_of};
+use crate::shards::{ShardPort, confirmed_ends, port_of};
 use core::time::Duration;
 use futures_util::future::join_all;
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,7 +24,6 @@ use zepto_protocol::message::{
     CutRequest, DeleteRequest, Deleted, PartitionCut, Request, Response,
 };
 use zepto_rpc::{HandlerError, Peers};
-use zepto_shard::cut;
 use zepto_store::query::TimeRange;
 
 /// Time for which a deletion waits for a partition to become ready, as after a failover.
@@ -153,10 +152,7 @@ pub(crate) async fn cut(
     let (state, shards) = (joined.log.state(), joined.shards.clone());
     let known = state.wait_for(index, left(until)).await;
     known.map_err(|error| refused(Refusal::NotReady, &error.to_string()))?;
-    let view = state.view();
-    let mut ends = cut::ends(&view, joined.node, |partition| port_of(&shards, partition).reader());
-    ends.retain(|(partition, _)| partitions.contains(*partition));
-    confirm(&shards, &view, &cut::to_confirm(&ends)).await?;
+    let ends = confirmed_ends(&shards, (&state.view(), joined.node), &partitions).await?;
     let counted = tokio::task::spawn_blocking(move || {
         ends.into_iter().filter_map(|end| count(&shards, end, &selector)).collect()
     });

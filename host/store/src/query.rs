@@ -7,6 +7,7 @@
 
 use serde::{Deserialize, Serialize};
 use zepto_abi::{Kind, Tick};
+use zepto_core::time_unit::{Contradiction, contradiction};
 
 /// A half-open range of event times: `from_ns <= t < to_ns`; [`TimeRange::NO_END`] includes all.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -37,6 +38,19 @@ impl TimeRange {
     #[inline]
     pub const fn contains(&self, time_ns: u64) -> bool {
         self.from_ns <= time_ns && (time_ns < self.to_ns || self.to_ns == Self::NO_END)
+    }
+
+    /// Compares the unit of the range with that of a series, whose first and last event time
+    /// `bounds` returns.
+    ///
+    /// # Errors
+    /// The units differ, so the range would select all ticks or none.
+    pub fn check_unit(
+        self,
+        bounds: impl FnOnce() -> Option<(u64, u64)>,
+    ) -> Result<(), Contradiction> {
+        let ticks = (self != Self::ALL).then(bounds).flatten();
+        ticks.and_then(|ticks| contradiction((self.from_ns, self.to_ns), ticks)).map_or(Ok(()), Err)
     }
 }
 

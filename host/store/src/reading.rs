@@ -11,7 +11,6 @@ use serde::{Deserialize, Serialize};
 use zepto_abi::{Epoch, PartitionId};
 use zepto_core::defect::Defect;
 use zepto_core::limits::{BLOCK_ROWS_MAX, SCAN_SYMBOLS_MAX};
-use zepto_core::time_unit::contradiction;
 
 use crate::block::BlockBuilder;
 pub use crate::block::{Block, BlockSeries, ColumnSet};
@@ -242,7 +241,10 @@ impl Reading {
                 Some((_, unread)) if series.expired_below() > unread => {
                     return Err(StepError::Overtaken);
                 }
-                None if part.symbols.is_some() => check_unit(&view, self.question.times)?,
+                None if part.symbols.is_some() => {
+                    let checked = self.question.times.check_unit(|| scan::time_bounds(&view));
+                    checked.map_err(|found| StepError::WrongUnit(found.to_string()))?;
+                }
                 _ => {}
             }
             within = self.one_series(&view, within.map(|(after, _)| after), page);
@@ -353,11 +355,4 @@ fn first_unread(view: &ReadView, last: Position, times: TimeRange) -> u64 {
     };
     let moved = segments.find(is_unread).map(|rows| rows.segment.first_sequence);
     moved.or(view.staged().first().map(|tick| tick.sequence)).unwrap_or(u64::MAX)
-}
-
-/// Refuses a range whose unit of time is not that of the ticks: it would select all or none.
-fn check_unit(view: &ReadView, times: TimeRange) -> Result<(), StepError> {
-    let ticks = (times != TimeRange::ALL).then(|| scan::time_bounds(view)).flatten();
-    let found = ticks.and_then(|ticks| contradiction((times.from_ns, times.to_ns), ticks));
-    found.map_or(Ok(()), |found| Err(StepError::WrongUnit(found.to_string())))
 }

@@ -64,7 +64,7 @@ impl Rows<'_> {
         Position { time_ns: self.times[row], sequence: self.sequence(row) }
     }
 
-    /// Number of leading rows whose position `is_before`. The rows must be in order.
+    /// Number of leading rows whose position `is_before`. That must be false for all other rows.
     pub(crate) fn count_while(&self, is_before: impl Fn(Position) -> bool) -> usize {
         let (mut low, mut high) = (0, self.len());
         if high > 0 && is_before(self.position(high - 1)) {

@@ -45,12 +45,7 @@ pub(crate) fn count(view: &ReadView, from: u64) -> u64 {
 
 /// The first row with a sequence of `from` or more.
 pub(crate) fn first_from(rows: Rows<'_>, from: u64) -> usize {
-    let (mut low, mut high) = (0, rows.len());
-    while low < high {
-        let middle = low.midpoint(high);
-        if rows.sequence(middle) < from { low = middle + 1 } else { high = middle }
-    }
-    low
+    rows.count_while(|position| position.sequence < from)
 }
 
 #[cfg(test)]

@@ -9,8 +9,8 @@ use zepto_client::ClientError;
 use zepto_client::admin::{Deleted, Symbols};
 
 use crate::cluster::ClusterArgs;
-use crate::times;
-use zepto_console::argument::{TableArgs, WrittenTime, parse_time, parse_wait, parse_zone};
+use crate::times::{self, TimeArgs};
+use zepto_console::argument::{TableArgs, parse_wait, parse_zone};
 use zepto_console::failure::Failure;
 use zepto_console::format;
 
@@ -36,12 +36,9 @@ pub struct DeleteArgs {
     /// The table
     #[command(flatten)]
     pub table: TableArgs,
-    /// Start of the time range (inclusive)
-    #[arg(long, value_name = "TIME", value_parser = parse_time)]
-    pub from: Option<WrittenTime>,
-    /// End of the time range (exclusive)
-    #[arg(long, value_name = "TIME", value_parser = parse_time)]
-    pub to: Option<WrittenTime>,
+    /// The event times
+    #[command(flatten)]
+    pub times: TimeArgs,
     /// Time zone of times that are written without one, such as America/New_York [default: UTC]
     #[arg(long, value_name = "ZONE", value_parser = parse_zone)]
     pub timezone: Option<TimeZone>,
@@ -62,7 +59,7 @@ pub struct DeleteArgs {
 /// The range is empty, the deletion is refused, or no node answers.
 pub async fn delete(args: DeleteArgs) -> Result<(), Failure> {
     let (cluster, table) = (&args.cluster, args.table.table);
-    let range = times::selected((args.from, args.to), &args.timezone.unwrap_or(TimeZone::UTC));
+    let range = times::selected(args.times, &args.timezone.unwrap_or(TimeZone::UTC));
     let range = range.map_err(|why| Failure::Usage(format!("delete: {why}")))?;
     let range = range.from_ns..range.to_ns;
     let symbols = match args.all_symbols {

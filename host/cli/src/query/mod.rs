@@ -17,11 +17,11 @@ use zepto_client::{Client, ClientError};
 use zepto_store::query::TimeRange;
 
 use crate::cluster::ClusterArgs;
-use crate::{gaps, times};
+use crate::gaps;
+use crate::times::{self, TimeArgs};
 use show::{MissingNodes, Pages};
 use zepto_console::argument::{
-    TableArgs, WrittenTime, parse_interval, parse_kinds, parse_time, parse_wait, parse_zone,
-    show_time_in,
+    TableArgs, parse_interval, parse_kinds, parse_wait, parse_zone, show_time_in,
 };
 use zepto_console::failure::Failure;
 
@@ -50,12 +50,9 @@ pub struct QueryArgs {
     /// The table
     #[command(flatten)]
     pub table: TableArgs,
-    /// Start of the time range (inclusive)
-    #[arg(long, value_name = "TIME", value_parser = parse_time)]
-    pub from: Option<WrittenTime>,
-    /// End of the time range (exclusive)
-    #[arg(long, value_name = "TIME", value_parser = parse_time)]
-    pub to: Option<WrittenTime>,
+    /// The event times
+    #[command(flatten)]
+    pub times: TimeArgs,
     /// Time zone of times that are written without one, of bars, and of times in text output, such
     /// as America/New_York [default: UTC]
     #[arg(long, value_name = "ZONE", value_parser = parse_zone)]
@@ -112,7 +109,7 @@ impl QueryArgs {
     }
 
     fn times(&self) -> Result<TimeRange, Failure> {
-        times::range((self.from, self.to), &self.zone()).map_err(|why| usage(&why))
+        times::range(self.times, &self.zone()).map_err(|why| usage(&why))
     }
 
     fn calendar(&self) -> Result<Calendar, Failure> {
@@ -175,7 +172,7 @@ fn check(args: &QueryArgs) -> Result<(), Failure> {
     if args.symbol.is_none() && !over_all {
         return refuse("this query is about one symbol; add its name");
     }
-    let selects = args.from.is_some() || args.to.is_some() || args.kinds.is_some();
+    let selects = args.times.from.is_some() || args.times.to.is_some() || args.kinds.is_some();
     if args.symbol.is_none() && (selects || args.timezone.is_some()) {
         return refuse(
             "--from, --to, --timezone and --kinds need a SYMBOL; without one, all ticks count",

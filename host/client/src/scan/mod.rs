@@ -34,11 +34,11 @@ pub use zepto_store::reading::{Block, BlockSeries, ColumnSet, Count};
 use crate::ask::if_supported;
 use crate::message::{Request, Response, Retention};
 use crate::query::{check_table, time_range};
+use crate::task::Task;
 use crate::{Client, ClientError};
 use core::ops::RangeBounds;
 use pages::Pages;
 use tokio::sync::mpsc;
-use tokio::task::JoinHandle;
 use zepto_core::Tick;
 use zepto_store::reading::{Question, Wanted};
 
@@ -88,13 +88,7 @@ pub struct Scan {
 #[derive(Debug)]
 struct Reading {
     blocks: mpsc::Receiver<Result<Option<Block>, ClientError>>,
-    task: JoinHandle<()>,
-}
-
-impl Drop for Reading {
-    fn drop(&mut self) {
-        self.task.abort();
-    }
+    _task: Task,
 }
 
 /// These calls fail with [`ClientError::Refused`] for an unknown name, and if an owner has failed;
@@ -213,5 +207,5 @@ fn read_ahead(mut pages: Pages) -> Reading {
             }
         }
     });
-    Reading { blocks, task }
+    Reading { blocks, _task: Task(task) }
 }

@@ -3,33 +3,21 @@
 use super::receiver::{Lanes, WantedLane};
 use crate::ClientError;
 use crate::client::Inner;
+use crate::connect::{RETRY_AFTER, on_new_views};
 use crate::message::SubscribeRequest;
 use crate::real::random_128;
-use core::time::Duration;
+use crate::task::Task;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use tokio::sync::Notify;
-use tokio::task::JoinHandle;
 use zepto_core::view::{Destination, View};
 use zepto_protocol::lane::open_subscriber_lane;
 use zepto_transport::Shm;
 use zepto_transport::mailbox::LaneReceiver;
 use zepto_transport::waiting::Poller;
 
-/// Pause before a lane that has failed is requested again.
-const RETRY_AFTER: Duration = Duration::from_millis(100);
-
 type Answer = (u64, String, Result<LaneReceiver<Shm>, ClientError>);
-
-/// A task that ends with its handle.
-pub(super) struct Task(pub JoinHandle<()>);
-
-impl Drop for Task {
-    fn drop(&mut self) {
-        self.0.abort();
-    }
-}
 
 pub(super) struct Opener {
     client: Arc<Inner>,
@@ -49,15 +37,12 @@ pub(super) struct Opener {
 
 impl Opener {
     pub fn new(client: Arc<Inner>, poller: Arc<Poller>, slots: u32) -> Self {
-        let (woken, mut index) = (Arc::clone(&poller), client.index.subscribe());
         let answered = Arc::<Notify>::default();
-        let notified = Arc::clone(&answered);
-        let views = Task(client.runtime.spawn(async move {
-            while index.changed().await.is_ok() {
-                woken.wake();
-                notified.notify_one();
-            }
-        }));
+        let (woken, notified) = (Arc::clone(&poller), Arc::clone(&answered));
+        let views = on_new_views(&client, move || {
+            woken.wake();
+            notified.notify_one();
+        });
         let (answers, opening) = (channel(), BTreeMap::new());
         Self { client, poller, slots, answers, opening, _views: views, answered, refusal: None }
     }

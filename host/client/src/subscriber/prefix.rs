@@ -1,10 +1,10 @@
 //! A subscription to a prefix. Shards know no names, so they send the symbols that had the prefix
 //! when their lanes opened, and all that were issued later. Those are sorted out here.
 
-use super::opener::Task;
 use super::receiver::{Lanes, Receiver};
 use crate::Client;
 use crate::ask::TRY_PAUSES;
+use crate::task::Task;
 use std::sync::Arc;
 use std::sync::mpsc::{self, sync_channel};
 use zepto_core::symbols::for_cluster;

@@ -7,7 +7,6 @@ use std::sync::Arc;
 use zepto_control::State;
 use zepto_core::limits::{BARS_MAX, RANGE_ROWS_MAX};
 use zepto_core::slot;
-use zepto_core::time_unit::contradiction;
 use zepto_core::view::View;
 use zepto_core::{Epoch, NodeId, PartitionId, Refusal, fence};
 use zepto_protocol::message::{PartialResult, SeriesQuery};
@@ -193,20 +192,14 @@ fn read(
     })
 }
 
-/// Refuses a range whose unit of time is not that of the ticks: it would select all or none.
+/// Refuses a range whose unit of time is not that of the series.
 fn check_units(
     reader: &StoreReader,
     (table, symbol): (u16, u32),
     range: TimeRange,
 ) -> Result<(), (Refusal, String)> {
-    if range == TimeRange::ALL {
-        return Ok(());
-    }
-    let ticks = reader.time_bounds(table, symbol);
-    match ticks.and_then(|ticks| contradiction((range.from_ns, range.to_ns), ticks)) {
-        Some(found) => Err((Refusal::Malformed, found.to_string())),
-        None => Ok(()),
-    }
+    let checked = range.check_unit(|| reader.time_bounds(table, symbol));
+    checked.map_err(|found| (Refusal::Malformed, found.to_string()))
 }
 
 /// The epoch in which the partition was last empty, if the view has the same epoch as the shard.

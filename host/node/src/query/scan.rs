@@ -2,7 +2,7 @@
 
 use super::owner::Owner;
 use crate::refusal::refused;
-use crate::shards::{confirm, port_of};
+use crate::shards::{confirmed_ends, port_of};
 use zepto_core::Refusal;
 use zepto_core::limits::SCAN_SYMBOLS_MAX;
 use zepto_core::partitions::Partitions;
@@ -15,9 +15,7 @@ impl Owner {
     /// The ends of the partitions that this node owns among those that are asked for.
     pub async fn ends(&self, partitions: &Partitions) -> Result<ReadAnswer, HandlerError> {
         let view = self.state.view();
-        let mut ends = cut::ends(&view, self.me, |id| port_of(&self.shards, id).reader());
-        ends.retain(|(partition, _)| partitions.contains(*partition));
-        confirm(&self.shards, &view, &cut::to_confirm(&ends)).await?;
+        let ends = confirmed_ends(&self.shards, (&view, self.me), partitions).await?;
         Ok(ReadAnswer::Ends { index: view.index(), ends: cut::with_lives(&view, &ends) })
     }
 

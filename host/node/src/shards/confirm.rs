@@ -1,10 +1,11 @@
 //! Asks the replicas whether this node is still the owner.
 
-use super::{ShardPort, by_shard};
+use super::{ShardPort, by_shard, port_of};
 use tokio::sync::oneshot;
+use zepto_core::partitions::Partitions;
 use zepto_core::view::View;
-use zepto_core::{PartitionId, Refusal};
-use zepto_shard::{AgentCommand, Reply, ShardCommand};
+use zepto_core::{NodeId, PartitionId, Refusal};
+use zepto_shard::{AgentCommand, Reply, ShardCommand, cut};
 
 impl ShardPort {
     /// Sends a command now, and returns the channel for its answer. That is closed if the shard's
@@ -21,6 +22,22 @@ impl ShardPort {
         })));
         answer
     }
+}
+
+/// How far the partitions are that this node owns among `asked`, once its replicas agree that it
+/// owns them.
+///
+/// # Errors
+/// As for [`confirm`].
+pub async fn confirmed_ends(
+    shards: &[ShardPort],
+    (view, me): (&View, NodeId),
+    asked: &Partitions,
+) -> Result<Vec<(PartitionId, u64)>, (Refusal, String)> {
+    let mut ends = cut::ends(view, me, |partition| port_of(shards, partition).reader());
+    ends.retain(|(partition, _)| asked.contains(*partition));
+    confirm(shards, view, &cut::to_confirm(&ends)).await?;
+    Ok(ends)
 }
 
 /// Checks with the replicas that no other node has become the owner: otherwise a node that was

@@ -5,7 +5,7 @@ mod memory;
 mod port;
 mod runner;
 
-pub use confirm::confirm;
+pub use confirm::{confirm, confirmed_ends};
 pub use port::{ShardPort, by_shard, port_of};
 
 use crate::config::{Config, CoreList, IdleConfig};

@@ -15,7 +15,8 @@ use zepto_snapshot::choice::{Choice, choose};
 use zepto_snapshot::read::Selection;
 
 use crate::cluster::{self, ClusterArgs, DECIDE_WITHIN};
-use crate::{progress, times};
+use crate::progress;
+use crate::times::{self, TimeArgs};
 use zepto_console::argument::{WrittenTime, parse_time};
 use zepto_console::failure::Failure;
 use zepto_console::format;
@@ -66,7 +67,7 @@ pub struct RestoreArgs {
 
 impl RestoreArgs {
     fn selection(&self) -> Result<Selection, Failure> {
-        let range = times::selected((self.from, self.to), &TimeZone::UTC);
+        let range = times::selected(TimeArgs { from: self.from, to: self.to }, &TimeZone::UTC);
         let range = range.map_err(|why| Failure::Usage(format!("snapshot restore: {why}")))?;
         let symbols: BTreeSet<String> = self.symbol.iter().cloned().collect();
         Ok(Selection { table: self.table, symbols, range })
