@@ -10,11 +10,9 @@ use parquet::schema::types::SchemaDescriptor;
 use std::borrow::Cow;
 use std::fs::File;
 use std::sync::Arc;
-use zepto_abi::Tick;
 use zepto_client::scan::Block;
 use zepto_snapshot::column::Column;
 use zepto_snapshot::{runs, schema};
-use zepto_store::query::price_of;
 
 /// The first number with more than 18 digits.
 const LONG: u64 = 10u64.pow(18);
@@ -79,21 +77,6 @@ fn filled<'a, T: Copy + Default>(column: &'a [T], block: &Block) -> Cow<'a, [T]>
     if column.is_empty() { vec![T::default(); block.len()].into() } else { column.into() }
 }
 
-/// The prices that are not missing, and the levels that say which rows have them.
-fn prices(block: &Block) -> (Cow<'_, [i64]>, Vec<i16>) {
-    let mut levels = vec![1; block.len()];
-    for (row, flags) in block.flags.iter().enumerate() {
-        let (price, size) = (block.prices[row], block.sizes[row]);
-        levels[row] =
-            price_of(&Tick { flags: *flags, price, size, ..Tick::default() }).is_some().into();
-    }
-    if !levels.contains(&0) {
-        return (Cow::Borrowed(&block.prices), levels);
-    }
-    let present = block.prices.iter().zip(&levels).filter(|(_, level)| **level == 1);
-    (present.map(|(price, _)| *price).collect(), levels)
-}
-
 /// Writes the columns of a row group, one after the other.
 struct Encoder<'a> {
     group: SerializedRowGroupWriter<'a, Vec<u8>>,
@@ -113,9 +96,8 @@ impl Encoder<'_> {
         self.constant(blocks.first().map_or(0, |block| block.table))?;
         self.column(|column, block| column.int64(&block.event_times_ns, None, u64::cast_signed))?;
         self.column(|column, block| column.int32(&block.kinds))?;
-        self.column(|column, block| match prices(block) {
-            (prices, levels) if is_long => column.long_decimal(&prices, Some(&levels)),
-            (prices, levels) => column.int64(&prices, Some(&levels), |price| price),
+        self.column(|column, block| {
+            column.prices((&block.prices, &block.sizes, &block.flags), is_long)
         })?;
         self.column(|column, block| match is_long {
             true => column.long_decimal(&block.sizes, None),

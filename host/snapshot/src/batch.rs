@@ -4,7 +4,7 @@ use crate::SnapshotError;
 use crate::column::Column;
 use crate::file::ParquetFile;
 use crate::runs;
-use crate::schema::GROUP_ROWS;
+use crate::schema::{GROUP_ROWS, Numbers};
 use parquet::data_type::ByteArray;
 use parquet::errors::Result;
 use zepto_store::{Columns, Run};
@@ -104,11 +104,11 @@ impl Batch {
     pub(crate) fn flush(
         &mut self,
         file: &mut ParquetFile,
-        is_long: bool,
+        numbers: Numbers,
         give_way: &dyn Fn(),
     ) -> core::result::Result<(), SnapshotError> {
         let path = file.path().to_owned();
-        self.write(file, is_long, give_way).map_err(SnapshotError::parquet(&path))?;
+        self.write(file, numbers, give_way).map_err(SnapshotError::parquet(&path))?;
         let Self { symbols, tables, times, kinds, prices, sizes, flags, received, user } = self;
         symbols.clear();
         tables.clear();
@@ -120,7 +120,7 @@ impl Batch {
         Ok(())
     }
 
-    fn write(&self, file: &mut ParquetFile, is_long: bool, give_way: &dyn Fn()) -> Result<()> {
+    fn write(&self, file: &mut ParquetFile, numbers: Numbers, give_way: &dyn Fn()) -> Result<()> {
         let symbols = file.writer.schema_descr().column(0);
         let mut group = file.writer.next_row_group()?;
         let names = self.symbols.iter().map(|(name, rows)| (name.data(), *rows));
@@ -131,13 +131,16 @@ impl Batch {
         next(&|column| column.int32(&self.tables))?;
         next(&|column| column.int64(&self.times, None, |time| time))?;
         next(&|column| column.int32(&self.kinds))?;
-        if is_long {
-            next(&|column| column.long_decimal(&self.prices, None))?;
-            next(&|column| column.long_decimal(&self.sizes, None))?;
-        } else {
-            next(&|column| column.int64(&self.prices, None, |price| price))?;
-            next(&|column| column.int64(&self.sizes, None, u64::cast_signed))?;
-        }
+        let Numbers { is_long, has_nulls } = numbers;
+        next(&|column| match (has_nulls, is_long) {
+            (true, _) => column.prices((&self.prices, &self.sizes, &self.flags), is_long),
+            (false, true) => column.long_decimal(&self.prices, None),
+            (false, false) => column.int64(&self.prices, None, |price| price),
+        })?;
+        next(&|column| match is_long {
+            true => column.long_decimal(&self.sizes, None),
+            false => column.int64(&self.sizes, None, u64::cast_signed),
+        })?;
         next(&|column| column.int32(&self.flags))?;
         for words in [&self.received, &self.user[0], &self.user[1]] {
             next(&|column| column.optional(words))?;

@@ -8,7 +8,10 @@ use bytes::Bytes;
 use parquet::data_type::{ByteArray, DataType, FixedLenByteArrayType, Int32Type, Int64Type};
 use parquet::errors::{ParquetError, Result};
 use parquet::file::writer::{SerializedColumnWriter, SerializedRowGroupWriter};
+use std::borrow::Cow;
 use std::io::Write;
+use zepto_abi::Tick;
+use zepto_store::query::price_of;
 
 /// Values of a chunk.
 const CHUNK: usize = 1024;
@@ -66,6 +69,30 @@ impl<'a> Column<'a> {
             let mut bytes = Bytes::from(bytes);
             cells.resize_with(chunk.len(), || ByteArray::from(bytes.split_to(LONG_BYTES)).into());
         })
+    }
+
+    /// Appends the prices of ticks to a column in which a missing one is null. `flags` may be empty
+    /// if all are zero.
+    pub fn prices(
+        &mut self,
+        (prices, sizes, flags): (&[i64], &[u64], &[u8]),
+        is_long: bool,
+    ) -> Result<()> {
+        let mut levels = vec![1; prices.len()];
+        for (row, flags) in flags.iter().enumerate() {
+            let tick =
+                Tick { flags: *flags, price: prices[row], size: sizes[row], ..Tick::default() };
+            levels[row] = price_of(&tick).is_some().into();
+        }
+        let present = prices.iter().zip(&levels).filter(|(_, level)| **level == 1);
+        let prices: Cow<'_, [i64]> = match levels.contains(&0) {
+            true => present.map(|(price, _)| *price).collect(),
+            false => prices.into(),
+        };
+        match is_long {
+            true => self.long_decimal(&prices, Some(&levels)),
+            false => self.int64(&prices, Some(&levels), |price| price),
+        }
     }
 
     /// Appends words. A zero is a missing value.

@@ -25,12 +25,18 @@ use zepto_core::partitions::Partitions;
 use zepto_core::topology::FeedPosition;
 use zepto_core::topology::returns::FeedNumbers;
 use zepto_core::topology::snapshots::{Snapshot, Stage};
+use zepto_core::version::Version;
 use zepto_core::{NodeId, PartitionId};
 
-/// The format of the manifest and of the files.
-pub const FORMAT: u32 = 1;
+/// The newest format of the manifest and of the files. In format 1, a missing price is 0.
+pub const FORMAT: u32 = 2;
 /// The name of the file.
 pub const FILE: &str = "manifest.json";
+
+/// The format that all members of a cluster can read.
+pub fn format_for(version: Version) -> u32 {
+    if version >= Version::NULL_PRICES { FORMAT } else { 1 }
+}
 
 /// What belongs to a snapshot.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -132,7 +138,7 @@ impl Manifest {
     /// exactly the [`round`] that is `wanted`: a node may have died, written more, or not answered.
     pub fn of(
         snapshot: &Snapshot,
-        cluster: u128,
+        (cluster, version): (u128, Version),
         partitions: u32,
         told: BTreeMap<NodeId, Told>,
         wanted: u64,
@@ -154,7 +160,7 @@ impl Manifest {
             parts.push(part);
         }
         Some(Self {
-            format: FORMAT,
+            format: format_for(version),
             name: snapshot.name.clone(),
             cluster: format!("{cluster:032x}"),
             scheduled: snapshot.asked_by.is_empty(),

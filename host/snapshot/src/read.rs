@@ -4,12 +4,12 @@
 use crate::SnapshotError;
 use crate::file::open_checked;
 use crate::manifest::{FileEntry, Source};
-use crate::schema;
+use crate::schema::{self, Numbers};
 use crate::totals;
 use crate::write::times_of;
 use parquet::column::reader::get_typed_column_reader;
 use parquet::data_type::{
-    ByteArray, ByteArrayType, FixedLenByteArray, FixedLenByteArrayType, Int32Type, Int64Type,
+    ByteArray, ByteArrayType, DataType, FixedLenByteArrayType, Int32Type, Int64Type,
 };
 use parquet::errors::{ParquetError, Result as ParquetResult};
 use parquet::file::metadata::RowGroupMetaData;
@@ -244,8 +244,12 @@ impl OpenFile {
 /// Opens a file of ticks. Returns whether its decimals are long.
 fn open_ticks(file: File) -> ParquetResult<(SerializedFileReader<File>, bool)> {
     let reader = SerializedFileReader::new(file)?;
-    let is_long = schema::check(&reader, &*schema::ticks(true)?).is_ok();
-    schema::check(&reader, &*schema::ticks(is_long)?)?;
+    let is = |is_long, has_nulls| {
+        schema::check(&reader, &*schema::ticks(Numbers { is_long, has_nulls })?)
+    };
+    let has = |is_long| is(is_long, true).or_else(|_| is(is_long, false));
+    let is_long = has(true).is_ok();
+    has(is_long)?;
     Ok((reader, is_long))
 }
 
@@ -278,17 +282,17 @@ impl GroupColumns {
             get_typed_column_reader::<Int32Type>(group.get_column_reader(number)?)
                 .read_records(rows, None, None, values)?;
         }
-        read.times = read_longs(group, 2, rows)?;
+        read.times = read_longs(group, 2, rows, |time| time)?;
         if is_long {
             read.prices = read_decimals(group, 4, rows, |value| i64::try_from(value).ok())?;
             read.sizes = read_decimals(group, 5, rows, |value| u64::try_from(value).ok())?;
         } else {
-            read.prices = read_longs(group, 4, rows)?;
-            read.sizes = read_longs(group, 5, rows)?.into_iter().map(|size| size as u64).collect();
+            read.prices = read_longs(group, 4, rows, |price| price)?;
+            read.sizes = read_longs(group, 5, rows, i64::cast_unsigned)?;
         }
         let [first, second] = &mut read.user;
         for (number, values) in [(7, &mut read.received), (8, first), (9, second)] {
-            *values = read_optional(group, number, rows)?;
+            *values = read_longs(group, number, rows, i64::cast_unsigned)?;
         }
         let Self { names, tables, times, kinds, prices, sizes, flags, received, user } = &read;
         let lengths = [names.len(), tables.len(), times.len(), kinds.len(), prices.len()];
@@ -298,51 +302,44 @@ impl GroupColumns {
     }
 }
 
-fn read_longs(group: &dyn RowGroupReader, number: usize, rows: usize) -> ParquetResult<Vec<i64>> {
-    let mut values = Vec::new();
-    get_typed_column_reader::<Int64Type>(group.get_column_reader(number)?).read_records(
-        rows,
-        None,
-        None,
-        &mut values,
-    )?;
-    Ok(values)
+/// The values of a column. A missing one is a zero.
+fn read_values<D: DataType, T: Default>(
+    group: &dyn RowGroupReader,
+    (number, rows): (usize, usize),
+    convert: impl Fn(D::T) -> ParquetResult<T>,
+) -> ParquetResult<Vec<T>> {
+    let (mut values, mut levels) = (Vec::new(), Vec::new());
+    let mut reader = get_typed_column_reader::<D>(group.get_column_reader(number)?);
+    reader.read_records(rows, Some(&mut levels), None, &mut values)?;
+    let (is_full, mut values) = (values.len() == rows, values.into_iter().map(convert));
+    if is_full {
+        return values.collect();
+    }
+    let value = |level: i16| if level == 0 { Some(Ok(T::default())) } else { values.next() };
+    levels.into_iter().map_while(value).collect()
 }
 
-/// A missing value is a zero.
-fn read_optional(
+fn read_longs<T: Default>(
     group: &dyn RowGroupReader,
     number: usize,
     rows: usize,
-) -> ParquetResult<Vec<u64>> {
-    let (mut values, mut levels) = (Vec::new(), Vec::new());
-    get_typed_column_reader::<Int64Type>(group.get_column_reader(number)?).read_records(
-        rows,
-        Some(&mut levels),
-        None,
-        &mut values,
-    )?;
-    let mut values = values.into_iter();
-    let value = |level: i16| if level == 0 { Some(0) } else { values.next() };
-    Ok(levels.into_iter().map_while(value).map(|value| value as u64).collect())
+    convert: impl Fn(i64) -> T,
+) -> ParquetResult<Vec<T>> {
+    read_values::<Int64Type, T>(group, (number, rows), |value| Ok(convert(value)))
 }
 
-fn read_decimals<T>(
+fn read_decimals<T: Default>(
     group: &dyn RowGroupReader,
     number: usize,
     rows: usize,
     convert: impl Fn(i128) -> Option<T>,
 ) -> ParquetResult<Vec<T>> {
-    let mut values: Vec<FixedLenByteArray> = Vec::new();
-    get_typed_column_reader::<FixedLenByteArrayType>(group.get_column_reader(number)?)
-        .read_records(rows, None, None, &mut values)?;
-    let decoded = values.iter().map(|value| {
+    read_values::<FixedLenByteArrayType, T>(group, (number, rows), |value| {
         let bytes = value.data();
         let is_negative = bytes.first().is_some_and(|first| *first >= 0x80);
         let start = if is_negative { -1i128 } else { 0 };
         let number = bytes.iter().fold(start, |number, byte| number << 8 | i128::from(*byte));
         let wrong = || ParquetError::General("a price or size has too many digits".into());
         convert(number).ok_or_else(wrong)
-    });
-    decoded.collect()
+    })
 }

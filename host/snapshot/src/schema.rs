@@ -34,13 +34,21 @@ pub(crate) fn hint() -> KeyValue {
     KeyValue::new("pandas".to_owned(), PANDAS.to_owned())
 }
 
-/// The columns of ticks, in order.
-pub(crate) fn ticks(is_long: bool) -> Result<Arc<Type>, ParquetError> {
-    columns(is_long, ["required", "optional"], "")
+/// How the files of a snapshot hold prices and sizes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Numbers {
+    /// Whether any has more than 18 digits.
+    pub is_long: bool,
+    /// Whether a missing price is null, as since format 2. Otherwise it is 0.
+    pub has_nulls: bool,
 }
 
-/// The columns of an export: those of a snapshot, and the sequence. A missing price is null, and a
-/// user word never is.
+/// The columns of ticks, in order.
+pub(crate) fn ticks(Numbers { is_long, has_nulls }: Numbers) -> Result<Arc<Type>, ParquetError> {
+    columns(is_long, [if has_nulls { "optional" } else { "required" }, "optional"], "")
+}
+
+/// The columns of an export: those of a snapshot, and the sequence. A user word is never null.
 pub fn exported(is_long: bool) -> Result<Arc<Type>, ParquetError> {
     columns(is_long, ["optional", "required"], "required int64 sequence (INTEGER(64,false));")
 }

@@ -5,7 +5,7 @@ use crate::batch::Batch;
 use crate::disk::sync_directory;
 use crate::file::ParquetFile;
 use crate::manifest::FileEntry;
-use crate::schema::{self, GROUP_ROWS};
+use crate::schema::{self, GROUP_ROWS, Numbers};
 use crate::totals::{self, Total};
 use core::ops::RangeInclusive;
 use jiff::civil::date;
@@ -41,8 +41,8 @@ pub struct Target<'a> {
     /// With what the names of all files begin, unique among the nodes: the id of the node, when it
     /// was started (its incarnation), and a number, with dashes between them.
     pub prefix: &'a str,
-    /// Whether a price or a size in the snapshot has more than 18 digits.
-    pub is_long: bool,
+    /// How all files of the snapshot hold prices and sizes.
+    pub numbers: Numbers,
 }
 
 /// What was written.
@@ -200,8 +200,8 @@ pub(crate) fn started_ms(path: &str) -> Option<u64> {
 impl Writer<'_> {
     /// Creates the next file, for the ticks of a day.
     fn create(&self, day: u64) -> Result<ParquetFile, SnapshotError> {
-        let Target { directory, prefix, is_long } = self.target;
-        let schema = schema::ticks(is_long).map_err(SnapshotError::parquet(directory))?;
+        let Target { directory, prefix, numbers } = self.target;
+        let schema = schema::ticks(numbers).map_err(SnapshotError::parquet(directory))?;
         let name = format!("ticks/date={}/{prefix}-{}.parquet", date_of(day), self.files.len());
         let mut file = ParquetFile::create(directory, name, schema)?;
         file.writer.append_key_value_metadata(schema::hint());
@@ -247,7 +247,7 @@ impl Writer<'_> {
         };
         self.ticks += batch.len() as u64;
         open.rows += batch.len() as u64;
-        batch.flush(open, self.target.is_long, self.give_way)?;
+        batch.flush(open, self.target.numbers, self.give_way)?;
         let bytes = open.bytes();
         (self.step)((self.ticks, self.bytes + bytes)).map_err(SnapshotError::Stopped)?;
         if bytes >= FILE_BYTES_MAX {

@@ -8,10 +8,11 @@ use zepto_abi::{Epoch, Kind, PartitionId, Tick};
 use zepto_core::partitions::Partitions;
 use zepto_snapshot::manifest::{FORMAT, Manifest, Part, choose};
 use zepto_snapshot::read::{Selection, Ticks};
+use zepto_snapshot::schema::Numbers;
 use zepto_snapshot::verify::{check, verify};
 use zepto_snapshot::write::{Source, Target, Written, write};
 use zepto_snapshot::{SnapshotError, choice, directory, totals};
-use zepto_store::query::TimeRange;
+use zepto_store::query::{NO_PRICE, TimeRange};
 use zepto_store::{Retention, Store, StoreConfig, StoreReader};
 
 const DAY_NS: u64 = 86_400_000_000_000;
@@ -63,7 +64,8 @@ fn sources(reader: &StoreReader, partitions: impl IntoIterator<Item = u32>) -> V
 
 fn written(base: &Path, prefix: &str, sources: Vec<Source>, is_long: bool) -> Written {
     let directory = directory::partial(base, "n");
-    let target = Target { directory: &directory, prefix, is_long };
+    let target =
+        Target { directory: &directory, prefix, numbers: Numbers { is_long, has_nulls: true } };
     write(target, sources, &mut |_| Ok(()), &|| ()).expect("a writable directory")
 }
 
@@ -291,6 +293,31 @@ fn times_after_2262_come_back_and_are_counted() {
 }
 
 #[test]
+fn missing_price_is_null_and_both_formats_come_back() {
+    for (is_long, has_nulls) in [(false, false), (false, true), (true, false), (true, true)] {
+        let (base, mut all) = (tempfile::tempdir().unwrap(), ticks(9, 1));
+        // Only the first has no price.
+        (all[0].price, all[0].size, all[0].flags) = (0, 0, NO_PRICE);
+        (all[3].price, all[3].size, all[3].flags) = (0, 0, 0);
+        let (mut store, reader) = store();
+        all.iter().for_each(|tick| append(&mut store, tick));
+        store.publish();
+        let (directory, numbers) =
+            (directory::partial(base.path(), "n"), Numbers { is_long, has_nulls });
+        let target = Target { directory: &directory, prefix: "1-0", numbers };
+        let whole = write(target, sources(&reader, 0..4), &mut |_| Ok(()), &|| ()).unwrap();
+        let nulls = whole.files.iter().filter(|file| file.path.starts_with("ticks/")).map(|file| {
+            let file = fs::File::open(directory.join(&file.path)).unwrap();
+            let file = SerializedFileReader::new(file).unwrap();
+            file.metadata().row_group(0).column(4).statistics().unwrap().null_count_opt().unwrap()
+        });
+        assert_eq!(nulls.sum::<u64>(), u64::from(has_nulls));
+        let directory = complete(base.path(), vec![("a", whole, Partitions::all(4))]);
+        assert_eq!(read(&[directory], Selection::default()), expected(&all));
+    }
+}
+
+#[test]
 fn pandas_is_told_that_user_words_are_integers() {
     let base = tempfile::tempdir().unwrap();
     let (directory, manifest) = snapshot_of(base.path(), &ticks(1, 1));
@@ -307,7 +334,8 @@ fn stopped_write_says_why() {
     ticks(1_000, 1).iter().for_each(|tick| append(&mut store, tick));
     store.publish();
     let base = tempfile::tempdir().unwrap();
-    let target = Target { directory: base.path(), prefix: "1-0", is_long: false };
+    let numbers = Numbers { is_long: false, has_nulls: true };
+    let target = Target { directory: base.path(), prefix: "1-0", numbers };
     let stopped = write(target, sources(&reader, 0..4), &mut |_| Err("cancelled".into()), &|| ());
     assert_eq!(stopped.unwrap_err().to_string(), "cancelled");
 }

@@ -24,7 +24,7 @@ use zepto_core::{NodeId, PartitionId, ProducerId};
 use zepto_shard::{Save, ShardCommand};
 use zepto_snapshot::SnapshotError;
 use zepto_snapshot::directory;
-use zepto_snapshot::manifest::{FORMAT, Manifest};
+use zepto_snapshot::manifest::{Manifest, format_for};
 
 /// Time between two checks of the writer.
 const POLL_EVERY: Duration = Duration::from_millis(20);
@@ -137,7 +137,7 @@ impl Snapshots {
         };
         work.stop().await;
         let manifest = Manifest {
-            format: FORMAT,
+            format: format_for(self.log.state().version()),
             name,
             cluster: format!("{:032x}", self.cluster),
             scheduled: false,

@@ -23,11 +23,13 @@ use zepto_core::lock::Lock;
 use zepto_core::partitions::Partitions;
 use zepto_core::topology::jobs::JobId;
 use zepto_core::topology::snapshots::{Cut, Stage};
+use zepto_core::version::Version;
 use zepto_core::view::shard_of;
 use zepto_protocol::message::SnapshotAnswer;
 use zepto_rpc::HandlerError;
 use zepto_shard::{ShardCommand, cut};
 use zepto_snapshot::manifest::{FileEntry, Manifest, Part, digest_of};
+use zepto_snapshot::schema::Numbers;
 use zepto_snapshot::write::{Progress, Source, Target, write};
 use zepto_snapshot::{SnapshotError, directory};
 use zepto_store::{HeldSeries, StoreReader};
@@ -205,10 +207,10 @@ impl Work {
         number: u32,
         job: WriteJob,
     ) -> Result<zepto_snapshot::write::Written, SnapshotError> {
-        let WriteJob { sources, is_long, node, incarnation, pace, shards, env } = job;
+        let WriteJob { sources, numbers, node, incarnation, pace, shards, env } = job;
         let directory = directory::partial(&self.base, &self.name);
         let prefix = format!("{node}-{incarnation}-{number}");
-        let target = Target { directory: &directory, prefix: &prefix, is_long };
+        let target = Target { directory: &directory, prefix: &prefix, numbers };
         let begun = env.now();
         let expired = |shards: &[ShardPort]| -> u64 {
             let counters = shards.iter().map(|port| port.reader().counters());
@@ -252,7 +254,7 @@ impl Work {
 /// What a writer needs.
 pub(crate) struct WriteJob {
     sources: Vec<Source>,
-    is_long: bool,
+    numbers: Numbers,
     /// This node and its incarnation, for the names of files.
     node: u32,
     incarnation: u64,
@@ -263,9 +265,10 @@ pub(crate) struct WriteJob {
 
 impl WriteJob {
     pub fn new(snapshots: &Snapshots, sources: Vec<Source>, is_long: bool, pace: Pace) -> Self {
+        let has_nulls = snapshots.log.state().version() >= Version::NULL_PRICES;
         Self {
             sources,
-            is_long,
+            numbers: Numbers { is_long, has_nulls },
             node: snapshots.node.0,
             incarnation: snapshots.incarnation.0,
             pace,
