@@ -79,9 +79,98 @@ fn feeding_again_stores_no_row_twice() {
         fs::write(&file, text).expect("a file");
     };
     grow(&format!("{},A,trade,6,1", data::START_NS));
-    feed(&[], &["has no end"], [2, 0, 20]);
-    grow(&format!("{},A,trade,6,1000\n", data::START_NS));
-    feed(&[], &["the row keeps its old values"], [0, 2, 20]);
+    let cut = cluster.feed(&file, &[]).code(1).reports(&["prices.csv:3", "no end", "--complete"]);
+    assert_eq!((cut.acknowledged(), &cut.last_json()["unfinished_line"]), (1, &json!(3)));
+    let writer = fs::File::options().append(true).open(&file).expect("a file");
+    feed(&[], &["a process is writing the file"], [0, 1, 19]);
+    drop(writer);
+    grow(&format!("{},A,trade,6,1000\n{0},A,trade,6,2", data::START_NS));
+    feed(&["--complete"], &["has no end"], [2, 1, 21]);
+    let ticks = exported(&cluster, "A");
+    assert!(ticks.contains(",trade,6,1000,") && !ticks.contains(",trade,6,1,"), "{ticks}");
+    grow(&format!("{},A,trade,6,1000\n{0},A,trade,6,25\n", data::START_NS));
+    feed(&[], &["the row keeps its old values"], [0, 3, 21]);
+}
+
+/// The ticks of a symbol as CSV.
+fn exported(cluster: &Cluster, symbol: &str) -> String {
+    cluster.get("a").run(&["export", symbol]).code(0).stdout
+}
+
+/// Spot and perpetual of one name, in one command or in two.
+#[test]
+fn symbol_keeps_its_exchange() {
+    let _watchdog = Watchdog::new(LONG);
+    let cluster = Cluster::start(&[]);
+    let [spot, perpetual, later] = [("spot", 1), ("swap", 2), ("spot", 3)].map(|(exchange, n)| {
+        let file = cluster.path().join(format!("{n}.csv"));
+        let header = "exchange,symbol,timestamp,local_timestamp,side,price,amount";
+        let text = format!("{header}\n{exchange},X,172316160{n},172316160{n},buy,{n},1\n");
+        fs::write(&file, text).expect("a file");
+        file
+    });
+    let words = ["X is of the exchange `swap`", "--columns symbol=exchange+symbol"];
+    cluster.feed(&spot, &[&perpetual.to_string_lossy()]).code(1).reports(&words);
+    assert_eq!(cluster.get("a").ticks(), 0);
+    cluster.feed(&spot, &[]).code(0);
+    cluster.feed(&perpetual, &[]).code(1).reports(&words).reports(&["no row was sent"]);
+    cluster.feed(&later, &[]).code(0);
+    cluster.feed(&perpetual, &["--columns", "symbol=exchange+symbol"]).code(0);
+    let counts = ["X", "swap:X"].map(|symbol| exported(&cluster, symbol).lines().count() - 1);
+    assert_eq!(counts, [2, 1]);
+}
+
+#[test]
+fn backward_file_has_the_right_close_and_is_stored_once() {
+    let _watchdog = Watchdog::new(LONG);
+    let cluster = Cluster::start(&[]);
+    let file = cluster.path().join("newest-first.csv");
+    let write = |symbol: &str, rows: u64| {
+        let line = |n: u64| format!("{},{symbol},trade,{n},1\n", data::START_NS + n / 3);
+        let lines: String = (0..rows).rev().map(line).collect();
+        fs::write(&file, format!("{}{lines}", data::HEADER)).expect("a file");
+    };
+    for (rows, sent) in [(30, 30), (30, 0), (50, 20)] {
+        write("A", rows);
+        assert_eq!(cluster.feed(&file, &[]).code(0).acknowledged(), sent);
+    }
+    let ticks = exported(&cluster, "A");
+    let prices = ticks.lines().skip(1).map(|line| line.split(',').nth(3).expect("a price"));
+    assert!(prices.eq((0..50).map(|n| n.to_string())), "{ticks}");
+    // As an earlier release has fed it.
+    write("B", 30);
+    assert_eq!(cluster.feed(&file, &["--order", "forward"]).code(0).acknowledged(), 30);
+    assert_eq!(cluster.feed(&file, &[]).code(0).acknowledged(), 0);
+}
+
+/// A folder with an export in each format, fed twice.
+#[test]
+fn exports_in_all_formats_go_back_in_once() {
+    let _watchdog = Watchdog::new(LONG);
+    let cluster = Cluster::start(&[]);
+    let node = cluster.get("a");
+    cluster.feed(&data::make(cluster.path(), 60_000).file, &[]).code(0);
+    // Without the sequences, which are new.
+    let ticks_of = |table: &str| {
+        let all = node.run(&["export", "--table", table]).code(0).stdout;
+        let lines = all.lines().filter_map(|line| line.rsplit_once(','));
+        let mut lines: Vec<_> = lines.map(|(tick, _)| tick.to_owned()).collect();
+        lines.sort();
+        lines
+    };
+    for (table, format) in [("1", "parquet"), ("2", "jsonl")] {
+        let folder = cluster.path().join(format);
+        fs::create_dir(&folder).expect("a folder");
+        for kinds in ["trade", "bid,ask"] {
+            let file = folder.join(format!("{kinds}.{format}"));
+            node.run(&["export", "--kinds", kinds, "-o", &file.to_string_lossy()]).code(0);
+        }
+        for _again in 0..2 {
+            cluster.feed(&folder, &["--table", table]).code(0);
+        }
+        let [expected, found] = ["0", table].map(ticks_of);
+        assert!(found == expected && found.len() == 60_001, "{format}: {} lines", found.len());
+    }
 }
 
 #[test]

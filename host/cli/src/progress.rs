@@ -40,6 +40,7 @@ pub async fn while_sending<T: Send + 'static>(
     signals: &mut Signals,
     send: impl FnOnce(&Gauges) -> T + Send + 'static,
 ) -> Result<T, Failure> {
+    let before = bar.position();
     let gauges = Arc::new(Gauges::default());
     let inside = Arc::clone(&gauges);
     let mut sending = tokio::task::spawn_blocking(move || send(&inside));
@@ -53,7 +54,7 @@ pub async fn while_sending<T: Send + 'static>(
             },
             _ = draw.tick() => {
                 let speed = format::count(format::per_second(gauges.settled(), bar.elapsed()));
-                bar.set_position(gauges.input_done());
+                bar.set_position(before + gauges.input_done());
                 bar.set_message(format!("{}{speed} ticks/s", message(&gauges)));
             }
         }

@@ -3,7 +3,7 @@
 //! For a thread that may block: the one that feeds a file, or restores a snapshot.
 
 use crate::producer::{Account, IngestError};
-use crate::{ClientError, FeedPosition, TickProducer};
+use crate::{Client, ClientError, FeedPosition, TickProducer};
 use core::time::Duration;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -347,6 +347,21 @@ impl<'a> Sending<'a> {
         let client = self.producer.client().within(SYNC_WITHIN);
         self.has_journal = self.wait_for_cluster(async move { client.sync().await })?;
         Ok(self.has_journal)
+    }
+
+    /// Waits for calls of the producer's client. Ticks that were taken are sent meanwhile.
+    ///
+    /// # Errors
+    /// That of the calls. [`Gauges::stop`] cancels them.
+    pub fn ask<T: Send + 'static, F>(
+        &mut self,
+        calls: impl FnOnce(Client) -> F,
+    ) -> Result<T, ClientError>
+    where
+        F: Future<Output = Result<T, ClientError>> + Send + 'static,
+    {
+        let task = calls(self.producer.client().clone());
+        self.producer.wait_unless(task, || self.gauges.is_stopped())
     }
 
     fn wait_for_cluster<T: Send + 'static>(

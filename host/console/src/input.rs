@@ -4,10 +4,12 @@ use std::str::FromStr;
 
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
+use jiff::civil::Date;
+use jiff::tz::TimeZone;
 use zepto_feed::decimal;
-use zepto_feed::{Clock, Column, OnBadRow, Options, Role, Unit, Vendor};
+use zepto_feed::{Clock, Column, Direction, EmptySide, OnBadRow, Options, Role, Unit, Vendor};
 
-use crate::argument::parse_kind;
+use crate::argument::{parse_kind, parse_zone};
 
 /// How a file is read.
 #[derive(Args, Clone, Debug, Default)]
@@ -16,28 +18,51 @@ pub struct InputArgs {
     /// Count and report malformed lines or records instead of stopping at the first
     #[arg(long)]
     pub skip_bad: bool,
-    /// Columns of a CSV file by name or number, such as time=when,price=px,size=3; the others are
-    /// recognised by their names. Values: time, received, symbol, kind, side, price, size,
-    /// bid-price, bid-size, ask-price, ask-size
+    /// Columns by name or number, such as time=when,price=px,size=3; the others are recognised by
+    /// their names. Values: time, received, symbol, kind, side, price, size, bid-price, bid-size,
+    /// ask-price, ask-size, date, nanos, zone, prefix, suffix, exchange, correction. Also
+    /// time=DATE+TIME, symbol=exchange+symbol, size=none, and nested keys such as price=data.p
     #[arg(long, value_name = "VALUE=COLUMN", value_delimiter = ',', value_parser = parse_column)]
     pub columns: Vec<(Role, Column)>,
-    /// Symbol of all rows of a CSV file
+    /// Columns that are not looked at, whatever their names say
+    #[arg(long, value_name = "COLUMN", value_delimiter = ',', value_parser = parse_ignored)]
+    pub ignore: Vec<Column>,
+    /// Symbol of all rows
     #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
     pub symbol: Option<String>,
-    /// Kind of all rows of a CSV file: trade, bid, ask, fill, clear, other, or a number
+    /// Kind of all rows: trade, bid, ask, fill, clear, other, or a number
     #[arg(long, value_name = "KIND", value_parser = parse_kind)]
     pub kind: Option<u8>,
-    /// Unit of the times in a CSV file: s, ms, us, ns, iso, or auto, which reads the unit from the
+    /// Unit of the times: s, ms, us, ns, iso, or auto, which reads the unit from the
     /// size of each number [default: ns for a column ts_ns, auto for others]
     #[arg(long, value_name = "UNIT", value_parser = parse_unit)]
     pub time_unit: Option<Unit>,
-    /// Value of 1 in the price column of a CSV file, such as 1e-9 or 0.01
+    /// Form of the times, as for strptime, such as '%m/%d/%Y %H:%M:%S%.f'; a date in a column of its
+    /// own comes first, with a space behind it
+    #[arg(long, value_name = "FORM", conflicts_with = "time_unit")]
+    #[arg(value_parser = NonEmptyStringValueParser::new())]
+    pub time_format: Option<String>,
+    /// Zone of dates and times of day that have none, such as America/New_York or -05:00; numbers
+    /// since 1970 are always UTC [default: the vendor's, or UTC]
+    #[arg(long, value_name = "ZONE", value_parser = parse_zone, allow_hyphen_values = true)]
+    pub timezone: Option<TimeZone>,
+    /// Date of all rows, for a file that has only times of day
+    #[arg(long, value_name = "YYYY-MM-DD")]
+    pub date: Option<Date>,
+    /// What an empty side of a quote means [default: gone if quotes have sizes, else unchanged]
+    #[arg(long, value_name = "gone|unchanged", value_parser = parse_empty_side)]
+    pub empty_side: Option<EmptySide>,
+    /// Whether the file begins with its oldest or its newest row [default: as its first rows show]
+    #[arg(long, value_name = "forward|backward", value_parser = parse_direction)]
+    pub order: Option<Direction>,
+    /// Value of 1 in the price column, such as 1e-9 or 0.01
     #[arg(long, value_name = "SCALE", value_parser = parse_scale)]
     pub price_scale: Option<u32>,
     /// Round prices and sizes with more than nine decimals instead of refusing them
     #[arg(long)]
     pub round: bool,
-    /// Vendor of a CSV file without a header: binance, tardis, kraken, coinbase, databento, massive
+    /// Vendor of a file whose header does not show it: binance, bitmex, bybit, coinbase, databento,
+    /// dukascopy, histdata, kraken, massive, mt5, okx, tardis, taq
     #[arg(long = "format", value_name = "VENDOR", value_parser = parse_vendor)]
     pub vendor: Option<Vendor>,
     /// Time that orders ticks and bars: event, or recv, as Databento does [default: event]
@@ -53,7 +78,14 @@ impl InputArgs {
             columns: self.columns.clone(),
             symbol: self.symbol.clone(),
             kind: self.kind,
+            ignored: self.ignore.clone(),
             time_unit: self.time_unit,
+            time_format: self.time_format.clone(),
+            zone: self.timezone.clone(),
+            date: self.date,
+            empty_side: self.empty_side,
+            direction: self.order,
+            may_grow: false,
             price_decimals: self.price_scale,
             round: self.round,
             vendor: self.vendor,
@@ -76,6 +108,22 @@ fn parse_column(text: &str) -> Result<(Role, Column), String> {
     let (role, column) =
         text.split_once('=').ok_or("write a value and its column, such as price=px")?;
     Ok((Role::from_str(role)?, Column::from(column)))
+}
+
+fn parse_ignored(text: &str) -> Result<Column, String> {
+    if text.is_empty() {
+        Err("write the name or number of a column".into())
+    } else {
+        Ok(text.into())
+    }
+}
+
+fn parse_empty_side(text: &str) -> Result<EmptySide, String> {
+    named(text, &[(EmptySide::Gone, "gone"), (EmptySide::Unchanged, "unchanged")])
+}
+
+fn parse_direction(text: &str) -> Result<Direction, String> {
+    named(text, &[(Direction::Forward, "forward"), (Direction::Backward, "backward")])
 }
 
 fn parse_unit(text: &str) -> Result<Unit, String> {

@@ -305,12 +305,26 @@ pub const FIRST_SEQUENCE_MAX: u64 = 1 << 62;
 pub const CSV_LINE_BYTES_MAX: usize = 4096;
 /// Bytes that a CSV feed buffers, mostly whole lines.
 pub const CSV_BUFFER_BYTES: usize = 256 << 10;
+/// Lines of text above the header of a CSV feed.
+pub const CSV_TITLE_LINES_MAX: usize = 1000;
+/// Bytes of one line in a feed of JSON Lines.
+pub const JSON_LINE_BYTES_MAX: usize = 1 << 20;
+/// Bytes at the start of such a feed whose keys are its columns.
+pub const JSON_SAMPLE_BYTES: usize = 256 << 10;
+/// Different keys that such a feed tells apart. Later ones are ignored.
+pub const JSON_KEYS_MAX: usize = 4096;
+/// Objects and lists around a value of such a feed. Deeper ones count as text.
+pub const JSON_DEPTH_MAX: usize = 16;
+/// Bytes of the keys that lead to such a value. Values with more are ignored.
+pub const JSON_PATH_BYTES_MAX: usize = 256;
+/// Records at the start of a file that are read before the first one is sent.
+pub const FEED_SAMPLE_ROWS: usize = 16_384;
 /// Bytes that a DBN feed buffers after its metadata.
 pub const DBN_BUFFER_BYTES: usize = 64 << 10;
 /// Bytes of a DBN feed's metadata: enough for almost a million instruments and days.
 pub const DBN_METADATA_BYTES_MAX: usize = 128 << 20;
-/// Base-2 logarithm of the largest window in a .zst feed: 128 MiB, zstd's own default.
-pub const ZSTD_WINDOW_LOG_MAX: u32 = 27;
+/// Base-2 logarithm of the largest window in a .zst feed: 2 GiB, the most that zstd writes.
+pub const ZSTD_WINDOW_LOG_MAX: u32 = 31;
 /// Bytes of a bad field or line that an error about a feed repeats.
 pub const FEED_FIELD_CLIP_BYTES: usize = 48;
 /// Skipped lines that the report on a feed shows. All of them are counted.

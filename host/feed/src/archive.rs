@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom, Take};
+use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 use flate2::CrcReader;
@@ -12,6 +13,10 @@ use super::error::FeedError;
 
 /// Files that macOS adds to an archive.
 const RESOURCE_FORK: &str = "__MACOSX/";
+const FOLDER_VIEW: &str = ".DS_Store";
+/// The start of an entry in the directory of an archive, and its bytes before its name.
+const ENTRY_MAGIC: &[u8] = b"PK\x01\x02";
+const ENTRY_BYTES: usize = 46;
 /// A file that every Excel workbook has.
 const EXCEL: &str = "[Content_Types].xml";
 /// The names that an error lists.
@@ -33,13 +38,19 @@ pub(super) fn find(path: &Path) -> Result<Entry, FeedError> {
     let file = path.display().to_string();
     let refused = |reason: String| FeedError::Archive { file: file.clone(), reason };
     let open = File::open(path).map_err(|source| FeedError::Open { file: file.clone(), source })?;
-    let mut archive = ZipArchive::new(open).map_err(|error| refused(error.to_string()))?;
+    let mut archive = ZipArchive::new(&open).map_err(|error| refused(error.to_string()))?;
+    if entries(&open, archive.central_directory_start()) > archive.len() {
+        return Err(refused("several files in it have the same name: unpack each of them".into()));
+    }
     let mut found = None;
     let mut names = Vec::new();
     for index in 0..archive.len() {
         let entry = archive.by_index_raw(index).map_err(|error| refused(error.to_string()))?;
         let name = String::from_utf8_lossy(entry.name_raw()).escape_debug().to_string();
-        if entry.is_dir() || name.starts_with(RESOURCE_FORK) {
+        if entry.is_dir()
+            || name.starts_with(RESOURCE_FORK)
+            || Path::new(&name).ends_with(FOLDER_VIEW)
+        {
             continue;
         }
         if name == EXCEL {
@@ -66,6 +77,18 @@ pub(super) fn find(path: &Path) -> Result<Entry, FeedError> {
             Err(refused(format!("it has {count} files ({shown}...): unpack it, and feed them")))
         }
     }
+}
+
+/// Counts the entries of the directory. The library keeps only the last one of each name.
+fn entries(archive: &File, mut at: u64) -> usize {
+    let (mut count, mut entry) = (0, [0; ENTRY_BYTES]);
+    while archive.read_exact_at(&mut entry, at).is_ok() && entry.starts_with(ENTRY_MAGIC) {
+        // The lengths of its name, its extra field and its comment.
+        let lengths = entry[28..34].as_chunks().0.iter().map(|two| u16::from_le_bytes(*two));
+        at += ENTRY_BYTES as u64 + lengths.map(u64::from).sum::<u64>();
+        count += 1;
+    }
+    count
 }
 
 impl Entry {

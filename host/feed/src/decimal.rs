@@ -10,7 +10,7 @@ use std::fmt;
 const DECIMALS: usize = 9;
 const UNITS: u64 = 1_000_000_000;
 /// 10 to the power of the decimals that are missing.
-const SCALE: [u64; DECIMALS + 1] =
+pub(crate) const SCALE: [u64; DECIMALS + 1] =
     [UNITS, 100_000_000, 10_000_000, 1_000_000, 100_000, 10_000, 1_000, 100, 10, 1];
 /// Digits of a number with an exponent that are kept: more than any float has.
 const MANTISSA_DIGITS: usize = 36;

@@ -20,10 +20,12 @@ use zepto_core::time_unit::{NotNanoseconds, TimeUnit};
 /// A place in a feed, counted from 1. Zero is before the first line or record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Place {
-    /// A line of a CSV file. The header counts.
+    /// A line of text. The header counts.
     Line(u64),
     /// A record of a DBN file. The metadata does not count.
     Record(u64),
+    /// A row of a Parquet file.
+    Row(u64),
 }
 
 impl fmt::Display for Place {
@@ -31,6 +33,7 @@ impl fmt::Display for Place {
         match self {
             Self::Line(number) => write!(f, "line {number}"),
             Self::Record(number) => write!(f, "record {number}"),
+            Self::Row(number) => write!(f, "row {number}"),
         }
     }
 }
@@ -38,8 +41,9 @@ impl fmt::Display for Place {
 /// A file and a place in it. Editors open `file:3` at that line.
 fn at(file: &str, place: Place) -> String {
     match place {
+        Place::Line(0) => file.to_owned(),
         Place::Line(number) => format!("{file}:{number}"),
-        Place::Record(_) => format!("{file}: {place}"),
+        Place::Record(_) | Place::Row(_) => format!("{file}: {place}"),
     }
 }
 
@@ -70,7 +74,10 @@ pub enum FeedError {
         file: String,
     },
     /// The file is in a format that is recognised but not read. Nothing was read.
-    #[error("{file}: is {what}; expected CSV or DBN, plain or compressed with zstd, gzip or zip")]
+    #[error(
+        "{file}: is {what}; expected CSV, JSON Lines, Parquet or DBN, plain or compressed with \
+         zstd, gzip or zip"
+    )]
     Format {
         /// The file as the user named it.
         file: String,
@@ -84,6 +91,24 @@ pub enum FeedError {
         file: String,
         /// What is missing or has two meanings, and the flag that helps.
         reason: String,
+    },
+    /// A value shows that the file would be misread. Skipping does not help.
+    #[error("{}: {reason}", at(.file, *.place))]
+    Unclear {
+        /// The file as the user named it.
+        file: String,
+        /// Where it shows.
+        place: Place,
+        /// What has two meanings, and the flag that decides.
+        reason: String,
+    },
+    /// A file that runs backward, or Parquet from a pipe, does not fit a temporary file.
+    #[error("{file}: its temporary copy fails: {source}; set TMPDIR to a folder with room")]
+    Temporary {
+        /// The file as the user named it.
+        file: String,
+        /// The error of the operating system.
+        source: io::Error,
     },
     /// A zip archive does not have exactly one file that can be read. Nothing was read.
     #[error("{file}: the zip archive cannot be read: {reason}")]
@@ -215,8 +240,44 @@ pub enum Fault {
     #[error("the time is neither a whole number of nanoseconds since 1970 nor ISO 8601")]
     TimeNotANumber,
     /// The time looks like a date, but is invalid.
-    #[error("the time is not ISO 8601, as in 2024-08-08T23:55:00Z")]
+    #[error(
+        "the time is not ISO 8601, as in 2024-08-08T23:55:00Z; name its form, such as \
+         --time-format '%m/%d/%Y %H:%M:%S%.f'"
+    )]
     TimeNotIso,
+    /// The time does not have the form that the user named.
+    #[error("the time does not have the form of --time-format, which must cover date and time")]
+    TimeForm,
+    /// The date beside a time of day has an unknown form, or two meanings.
+    #[error(
+        "the date is not as in 2024-08-08; name the form of date and time, such as --time-format \
+         '%m/%d/%Y %H:%M:%S%.f'"
+    )]
+    DateUnknown,
+    /// There is only a time of day.
+    #[error("the time of day has no date; add --columns time=DATE+TIME, or --date 2024-08-08")]
+    DateMissing,
+    /// A number beside a date is no time since 1970.
+    #[error(
+        "the time beside the date is a number; if it is the time of day, name its form, such as \
+         --time-format '%Y-%m-%d %H%M%S%f'"
+    )]
+    TimeOfDay,
+    /// The clocks of the zone skip the time.
+    #[error("the time does not exist, because the clocks are put forward; check --timezone")]
+    TimeSkipped,
+    /// A date is beyond those of ticks.
+    #[error("the time is before 1970 or after 2554")]
+    TimeOutOfRange,
+    /// A timestamp is so early that its unit must be wrong.
+    #[error("the timestamp is before 1973; it was probably made of a number in another unit")]
+    TimestampEarly,
+    /// The zone of a time is unknown.
+    #[error("the zone is none such as America/New_York or -05:00; correct it, or add --timezone")]
+    ZoneUnknown,
+    /// The file has local times of an unknown zone.
+    #[error("the time is local; add --timezone")]
+    ZoneMissing,
     /// The time lost its last digits to a spreadsheet or a float.
     #[error("the time was rounded, as spreadsheets and floats do; export it as text again")]
     TimeRounded,
@@ -253,6 +314,24 @@ pub enum Fault {
     /// The side is unknown.
     #[error("side is none of buy, sell, bid, ask")]
     TradeSideUnknown,
+    /// The side shows that `b` may be a bid rather than a buy.
+    #[error(
+        "with this side, b may be a bid or a buy; add --kind trade for trades, or --columns \
+         kind=side for levels of a book"
+    )]
+    SideUnclear,
+    /// A level of a book has a change instead of a size.
+    #[error("the update type is neither snap nor set, so the size is not that of the level")]
+    UpdateType,
+    /// The row is marked as corrected or cancelled, in codes that are unknown.
+    #[error(
+        "the row is marked as corrected or cancelled; add --skip-bad to leave such rows out, \
+         --ignore with the column to keep them, or --format taq for the codes of TAQ"
+    )]
+    Corrected,
+    /// A line is no JSON.
+    #[error("the line is no whole JSON object")]
+    NotJson,
     /// Both commas and points are used as decimal marks.
     #[error("the decimal mark is a comma here and a point elsewhere, or vice versa")]
     DecimalMark,
@@ -271,6 +350,12 @@ pub enum Fault {
          --price-scale 1 if whole numbers are prices, too, else --price-scale 1e-9"
     )]
     PriceScale,
+    /// Databento's whole prices beside dates may have either scale.
+    #[error(
+        "whole prices of Databento may be in units of 1e-9; add --price-scale 1e-9 if they are, \
+         else --price-scale 1"
+    )]
+    PriceScaleUnclear,
     /// The price is finer than 1e-9.
     #[error("price has more than 9 decimals; add --round")]
     PriceTooFine,
@@ -321,6 +406,13 @@ pub enum Fault {
     SizeUndefined,
 }
 
+impl Fault {
+    /// Whether the fault of one row shows that others, which look right, are misread.
+    pub(crate) fn concerns_all_rows(self) -> bool {
+        matches!(self, Self::SideUnclear | Self::PriceScale | Self::PriceScaleUnclear)
+    }
+}
+
 fn unit_hint(reason: NotNanoseconds) -> &'static str {
     if reason == NotNanoseconds::TooEarly { "" } else { ", or add --time-unit auto" }
 }
@@ -338,7 +430,7 @@ pub struct BadRow {
 
 impl BadRow {
     /// The reason and the field.
-    fn what(&self) -> String {
+    pub(crate) fn what(&self) -> String {
         let Self { fault, field, .. } = self;
         if field.is_empty() { fault.to_string() } else { format!("{fault}: `{field}`") }
     }
@@ -387,6 +479,7 @@ impl fmt::Display for Skipped {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let what = match self.first.first().map(|bad| bad.place) {
             Some(Place::Record(_)) => "records",
+            Some(Place::Row(_)) => "rows",
             _ => "lines",
         };
         write!(f, "{} malformed {what} skipped", self.total())?;

@@ -7,9 +7,9 @@ use std::io;
 
 use super::error::{BadRow, Fault, FeedError, Place, Skipped, clip};
 use super::names::{NameError, Names};
-use super::position::Position;
+use super::position::{Position, RowDigest};
 use super::source::Source;
-use super::{Feed, Notes, OnBadRow, Progress, ProgressUnit, Row};
+use super::{Exchanges, Feed, Notes, OnBadRow, Progress, ProgressUnit, Row, Unfinished};
 
 /// How a feed is read: the name of a property and its value.
 pub type Fact = (&'static str, String);
@@ -19,6 +19,8 @@ pub struct FileFeed<F> {
     source: Source,
     failed: bool,
     format: F,
+    /// The rows so far, if the format has no positions.
+    digest: RowDigest,
 }
 
 /// One format's reader.
@@ -28,6 +30,11 @@ pub trait Format: Send {
     /// # Errors
     /// Every error ends the feed.
     fn step(&mut self, out: &mut Vec<Row>) -> Result<Step, FeedError>;
+
+    /// Reads records of the usual form from the buffer, as long as they follow each other and make no
+    /// more than `room` rows. They are those that [`Self::step`] would make.
+    #[inline]
+    fn run(&mut self, _out: &mut Vec<Row>, _room: usize) {}
 
     /// Reads more input into the buffer, with one call of `read`.
     ///
@@ -41,8 +48,18 @@ pub trait Format: Send {
     /// The names in the file, and its skipped records.
     fn account(&self) -> &Account;
 
-    /// The position behind the last record.
-    fn position(&mut self) -> Position;
+    /// The position behind the last record; `None` if rows do not leave in the order of the bytes.
+    fn position(&mut self) -> Option<Position>;
+
+    /// Rows so far, and in all, if the bytes that were read do not show the progress.
+    fn share(&self) -> Option<(u64, u64)> {
+        None
+    }
+
+    /// As [`Feed::unfinished`].
+    fn unfinished(&self) -> Option<Unfinished> {
+        None
+    }
 
     /// How the input is read.
     fn facts(&self) -> Vec<Fact>;
@@ -61,7 +78,7 @@ pub enum Step {
 
 impl<F: Format> FileFeed<F> {
     pub(super) fn new(source: Source, format: F) -> Self {
-        Self { source, failed: false, format }
+        Self { source, failed: false, format, digest: RowDigest::default() }
     }
 
     fn fill(&mut self) -> Result<(), FeedError> {
@@ -75,7 +92,7 @@ impl<F: Format> FileFeed<F> {
         let before = out.len();
         while out.len() - before < max {
             match self.format.step(out)? {
-                Step::Taken => {}
+                Step::Taken => self.format.run(out, max.saturating_sub(out.len() - before)),
                 Step::End => break,
                 // Return the rows so far before waiting for more input.
                 Step::More if out.len() > before => break,
@@ -98,6 +115,9 @@ impl<F: Format> Feed for FileFeed<F> {
         let before = out.len();
         let batch = self.batch(out, max);
         self.failed = batch.is_err();
+        if self.counts_rows() {
+            self.digest.update(&out[before..], self.format.account().names.as_slice());
+        }
         batch.map(|()| out.len() - before)
     }
 
@@ -106,8 +126,15 @@ impl<F: Format> Feed for FileFeed<F> {
     }
 
     fn progress(&self) -> Progress {
-        let done = self.source.bytes();
-        Progress { done, total: self.source.total_bytes, unit: ProgressUnit::Bytes }
+        let total = self.source.total_bytes;
+        let done = match (self.format.share(), total) {
+            (Some((rows, all)), Some(total)) if rows < all => {
+                (u128::from(total) * u128::from(rows) / u128::from(all)) as u64
+            }
+            (Some(_), Some(total)) => total,
+            _ => self.source.bytes(),
+        };
+        Progress { done, total, unit: ProgressUnit::Bytes }
     }
 
     fn skipped(&self) -> &Skipped {
@@ -119,7 +146,19 @@ impl<F: Format> Feed for FileFeed<F> {
     }
 
     fn position(&mut self) -> Option<Position> {
-        Some(self.format.position())
+        self.format.position().or_else(|| Some(self.digest.position()))
+    }
+
+    fn counts_rows(&mut self) -> bool {
+        self.format.position().is_none()
+    }
+
+    fn exchanges(&self) -> Option<&Exchanges> {
+        Some(&self.format.account().exchanges)
+    }
+
+    fn unfinished(&self) -> Option<Unfinished> {
+        self.format.unfinished()
     }
 
     fn facts(&self) -> Vec<Fact> {
@@ -139,6 +178,7 @@ pub struct Account {
     pub(super) file: String,
     on_bad_row: OnBadRow,
     pub(super) names: Names,
+    pub(super) exchanges: Exchanges,
     skipped: Skipped,
     pub(super) notes: Notes,
 }
@@ -146,7 +186,7 @@ pub struct Account {
 impl Account {
     pub(super) fn new(file: String, on_bad_row: OnBadRow) -> Self {
         let (names, skipped, notes) = (Names::new(), Skipped::default(), Notes::default());
-        Self { file, on_bad_row, names, skipped, notes }
+        Self { file, on_bad_row, names, exchanges: Exchanges::default(), skipped, notes }
     }
 
     /// The index of a name; `None` if the row that has it was refused.
@@ -155,10 +195,18 @@ impl Account {
         match self.names.intern(name) {
             Ok(symbol) => Ok(Some(symbol)),
             Err(NameError::Fault(fault)) => self.refuse(place, fault, name).map(|()| None),
-            Err(NameError::TooMany) => {
-                Err(FeedError::TooManySymbols { file: self.file.clone(), place })
-            }
+            Err(NameError::TooMany) => Err(self.too_many(place)),
         }
+    }
+
+    #[cold]
+    pub(super) fn too_many(&self, place: Place) -> FeedError {
+        FeedError::TooManySymbols { file: self.file.clone(), place }
+    }
+
+    #[cold]
+    pub(super) fn unclear(&self, place: Place, reason: String) -> FeedError {
+        FeedError::Unclear { file: self.file.clone(), place, reason }
     }
 
     /// The index of a valid name.

@@ -1,4 +1,4 @@
-//! Reads ticks from files and pipes.
+//! Reads ticks from files and pipes: CSV, JSON Lines, Parquet and DBN.
 //!
 //! The caller reads a feed in batches. A feed uses a bounded amount of memory and skips nothing
 //! silently: a malformed line or record ends it, or is counted by reason if the caller chose that.
@@ -17,27 +17,37 @@ pub mod csv;
 pub mod dbn;
 pub mod decimal;
 pub mod error;
+mod exchanges;
 mod file;
+mod filters;
+mod folder;
 pub mod generate;
+mod growth;
+mod json;
 mod names;
 pub mod notes;
 mod options;
+mod parquet;
 mod position;
 mod quotes;
 mod source;
+mod table;
 
 pub use error::{BadRow, Fault, FeedError, Place, Skipped};
+pub use exchanges::Exchanges;
 pub use file::Fact;
+pub use folder::files;
 pub use generate::GeneratedFeed;
+pub use growth::{SETTLES_AFTER, Unfinished};
 pub use notes::Notes;
-pub use options::{Clock, Column, OnBadRow, Options, Role, Unit, Vendor};
+pub use options::{Clock, Column, Direction, EmptySide, OnBadRow, Options, Role, Unit, Vendor};
 pub use position::{Found, Position};
+pub use table::parse_zone;
 
 use xxhash_rust::xxh3::xxh3_64;
 
-use csv::CsvFeed;
 use dbn::DbnFeed;
-use source::Source;
+use source::{Content, Source};
 
 /// Opens a file; the path `-` is standard input. The first bytes determine format and compression,
 /// not the name.
@@ -45,7 +55,7 @@ use source::Source;
 /// # Errors
 /// Every [`FeedError`] that says "Nothing was read", and those of reading.
 pub fn open(path: &Path, options: &Options) -> Result<Box<dyn Feed>, FeedError> {
-    start(Source::open(path)?, options)
+    start(Source::open(path)?, Some(path), options)
 }
 
 /// Reads from any reader. Errors call it `file`.
@@ -57,26 +67,43 @@ pub fn from_reader(
     reader: impl Read + Send + 'static,
     options: &Options,
 ) -> Result<Box<dyn Feed>, FeedError> {
-    start(Source::new(file, Box::new(reader))?, options)
+    start(Source::new(file, Box::new(reader))?, None, options)
 }
 
-fn start(source: Source, options: &Options) -> Result<Box<dyn Feed>, FeedError> {
-    Ok(match source.is_dbn() {
-        true => Box::new(DbnFeed::start(source, options)?),
-        false => Box::new(CsvFeed::start(source, options)?),
+fn start(
+    source: Source,
+    path: Option<&Path>,
+    options: &Options,
+) -> Result<Box<dyn Feed>, FeedError> {
+    Ok(match source.content {
+        Content::Csv => Box::new(csv::start(source, options)?),
+        Content::Json => Box::new(json::start(source, options)?),
+        Content::Dbn => Box::new(DbnFeed::start(source, options)?),
+        Content::Parquet => Box::new(parquet::start(source, path, options)?),
     })
 }
 
-/// The furthest of some positions whose bytes a file begins with; `None` for a pipe.
+/// The furthest of some positions that a regular file begins with.
 ///
 /// # Errors
 /// Those of [`open`] and of reading.
-pub fn furthest(path: &Path, positions: &[Position]) -> Result<Option<Found>, FeedError> {
-    let mut source = Source::open(path)?;
-    if source.total_bytes.is_none() {
+pub fn furthest(
+    path: &Path,
+    options: &Options,
+    positions: &[Position],
+) -> Result<Option<Found>, FeedError> {
+    if positions.is_empty() {
         return Ok(None);
     }
-    let is_text = !source.is_dbn();
+    let (mut feed, mut rows) = (open(path, options)?, Vec::new());
+    // The first row shows the direction. An error is reported when the file is fed.
+    drop(feed.next_batch(&mut rows, 1));
+    if feed.counts_rows() {
+        return Ok(position::furthest_in_rows(positions, &mut *feed, rows));
+    }
+    let mut source = Source::open(path)?;
+    // A whole object of JSON stays what it is.
+    let is_text = source.content == Content::Csv;
     let found = position::furthest(positions, |room| {
         let read = source.read(room);
         read.map_err(|error| source.error(Place::Line(0), error))
@@ -161,6 +188,21 @@ pub trait Feed: Send {
 
     /// The position behind the last row; `None` if the feed has no bytes.
     fn position(&mut self) -> Option<Position> {
+        None
+    }
+
+    /// Whether positions count rows instead of bytes. That is known with the first row.
+    fn counts_rows(&mut self) -> bool {
+        false
+    }
+
+    /// The exchange of each name, as far as the feed says it.
+    fn exchanges(&self) -> Option<&Exchanges> {
+        None
+    }
+
+    /// The last line, if it was left out; see [`Options::may_grow`].
+    fn unfinished(&self) -> Option<Unfinished> {
         None
     }
 

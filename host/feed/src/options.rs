@@ -3,6 +3,8 @@
 use std::fmt;
 use std::str::FromStr;
 
+use jiff::civil::Date;
+use jiff::tz::TimeZone;
 use zepto_core::time_unit::TimeUnit;
 
 /// How to read a feed. The default recognises everything that it can.
@@ -10,19 +12,33 @@ use zepto_core::time_unit::TimeUnit;
 pub struct Options {
     /// What to do with a malformed line or record.
     pub on_bad_row: OnBadRow,
-    /// The columns of a CSV file that have certain values; others are found by their names.
+    /// The columns that have certain values; others are found by their names.
     pub columns: Vec<(Role, Column)>,
+    /// Columns that are not looked at, whatever their names say.
+    pub ignored: Vec<Column>,
     /// The symbol of every row.
     pub symbol: Option<String>,
     /// The kind of every row.
     pub kind: Option<u8>,
-    /// The unit of times in a CSV file.
+    /// The unit of times.
     pub time_unit: Option<Unit>,
-    /// Prices in a CSV file are whole numbers with so many implied decimals.
+    /// The form of times, as for `strptime`.
+    pub time_format: Option<String>,
+    /// The zone of dates and times of day that have none.
+    pub zone: Option<TimeZone>,
+    /// The date of every row, for a file that has only times of day.
+    pub date: Option<Date>,
+    /// What an empty side of a quote means. Without it, a side is gone if quotes have sizes.
+    pub empty_side: Option<EmptySide>,
+    /// The direction of the rows in time. Without it, the first rows show it.
+    pub direction: Option<Direction>,
+    /// A last line without its end is left out while the file may still be written.
+    pub may_grow: bool,
+    /// Prices are whole numbers with so many implied decimals.
     pub price_decimals: Option<u32>,
     /// Prices and sizes with more than nine decimals are rounded rather than refused.
     pub round: bool,
-    /// The vendor whose format a CSV file has.
+    /// The vendor whose format a file has.
     pub vendor: Option<Vendor>,
     /// The time that becomes the event time of a tick.
     pub clock: Clock,
@@ -32,10 +48,15 @@ pub struct Options {
 
 impl Options {
     /// A flag that was given and has no meaning for DBN files.
-    pub(super) fn for_csv_only(&self) -> Option<&'static str> {
+    pub(super) fn for_columns_only(&self) -> Option<&'static str> {
         let Self { columns, symbol, kind, time_unit, price_decimals, .. } = self;
         let flags = [
             (!columns.is_empty(), "--columns"),
+            (!self.ignored.is_empty(), "--ignore"),
+            (self.time_format.is_some(), "--time-format"),
+            (self.date.is_some(), "--date"),
+            (self.empty_side.is_some(), "--empty-side"),
+            (self.direction == Some(Direction::Backward), "--order"),
             (symbol.is_some(), "--symbol"),
             (kind.is_some(), "--kind"),
             (time_unit.is_some(), "--time-unit"),
@@ -55,6 +76,24 @@ pub enum OnBadRow {
     Skip,
 }
 
+/// What an empty side of a quote means.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum EmptySide {
+    /// The book has no order on this side.
+    Gone,
+    /// The side is as it was.
+    Unchanged,
+}
+
+/// The direction of a file in time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Direction {
+    /// It begins with its oldest row.
+    Forward,
+    /// It begins with its newest row, and is sent from its end.
+    Backward,
+}
+
 /// The time of an event that orders ticks and bars.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Clock {
@@ -65,7 +104,7 @@ pub enum Clock {
     Receive,
 }
 
-/// The unit of the times in a CSV file.
+/// The unit of the times.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unit {
     /// Each time has the unit that its size shows.
@@ -78,15 +117,29 @@ pub enum Unit {
     Iso,
 }
 
-/// What a column of a CSV file has.
+/// What a column has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
     /// When the event happened.
     Time,
+    /// The date, if the time is a time of day.
+    Date,
+    /// Nanoseconds that are added to the time.
+    Nanos,
+    /// The zone of the time.
+    Zone,
     /// When it was received.
     Received,
     /// The name of the symbol.
     Symbol,
+    /// What stands before the name, with a colon.
+    Prefix,
+    /// What stands behind the name, with a point.
+    Suffix,
+    /// The exchange, of which a symbol may have only one.
+    Exchange,
+    /// Whether the row was corrected or cancelled.
+    Correction,
     /// The kind of the tick.
     Kind,
     /// The side: buy or sell of a trade, bid or ask of a quote.
@@ -105,7 +158,8 @@ pub enum Role {
     AskSize,
 }
 
-/// A column by its name in the header, or by its number, counted from 1.
+/// A column by its name in the header, or by its number, counted from 1. For a time and a symbol,
+/// a name may be two of them with a plus between; `none` says that the file lacks the value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Column {
     /// Its name.
@@ -129,11 +183,25 @@ pub enum Vendor {
     Databento,
     /// Massive, formerly Polygon: trades and quotes.
     Massive,
+    /// TAQ, from WRDS or the NYSE: trades and quotes, with the times of day of New York.
+    Taq,
+    /// MetaTrader 5: quotes without sizes, and trades.
+    MetaTrader,
+    /// Dukascopy: quotes, with or without sizes.
+    Dukascopy,
+    /// HistData: quotes without a header, sizes or the symbol.
+    HistData,
+    /// Bybit: trades.
+    Bybit,
+    /// OKX: trades, with or without a header.
+    Okx,
+    /// BitMEX: trades and quotes.
+    Bitmex,
 }
 
 impl Role {
     /// All roles, with their names in `--columns`.
-    pub const ALL: [(Self, &'static str); 11] = [
+    pub const ALL: [(Self, &'static str); 18] = [
         (Self::Time, "time"),
         (Self::Received, "received"),
         (Self::Symbol, "symbol"),
@@ -145,6 +213,13 @@ impl Role {
         (Self::BidSize, "bid-size"),
         (Self::AskPrice, "ask-price"),
         (Self::AskSize, "ask-size"),
+        (Self::Date, "date"),
+        (Self::Nanos, "nanos"),
+        (Self::Zone, "zone"),
+        (Self::Prefix, "prefix"),
+        (Self::Suffix, "suffix"),
+        (Self::Exchange, "exchange"),
+        (Self::Correction, "correction"),
     ];
 }
 
@@ -187,13 +262,20 @@ impl fmt::Display for Column {
 
 impl Vendor {
     /// All vendors, with their names in `--format`.
-    pub const ALL: [(Self, &'static str); 6] = [
+    pub const ALL: [(Self, &'static str); 13] = [
         (Self::Binance, "binance"),
         (Self::Tardis, "tardis"),
         (Self::Kraken, "kraken"),
         (Self::Coinbase, "coinbase"),
         (Self::Databento, "databento"),
         (Self::Massive, "massive"),
+        (Self::Taq, "taq"),
+        (Self::MetaTrader, "mt5"),
+        (Self::Dukascopy, "dukascopy"),
+        (Self::HistData, "histdata"),
+        (Self::Bybit, "bybit"),
+        (Self::Okx, "okx"),
+        (Self::Bitmex, "bitmex"),
     ];
 }
 

@@ -1,15 +1,18 @@
 //! How far a feed got: the bytes behind its rows, and their checksum.
 //!
-//! A file that is fed again continues where it was only if it begins with the same bytes.
+//! A file that is fed again continues where it was only if it begins with the same bytes. Where
+//! rows do not leave in the order of the bytes, as with Parquet, it must begin with the same rows.
 
-use xxhash_rust::xxh3::Xxh3;
+use xxhash_rust::xxh3::{Xxh3, xxh3_64};
+
+use super::{Feed, Row};
 
 /// The end of the last row that a feed gave out, in the decompressed input.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Position {
-    /// Number of bytes before it.
+    /// Number of bytes before it, or of rows; see [`Feed::counts_rows`].
     pub bytes: u64,
-    /// Checksum of these bytes.
+    /// Checksum of these.
     pub checksum: u64,
 }
 
@@ -33,6 +36,75 @@ impl Digest {
     pub(super) fn position(&self) -> Position {
         Position { bytes: self.bytes, checksum: self.hasher.digest() }
     }
+}
+
+/// The running checksum of rows. The cluster keeps it, so it stays the same in later versions.
+#[derive(Default)]
+pub(super) struct RowDigest {
+    position: Position,
+    /// By symbol: the checksum of its name.
+    names: Vec<u64>,
+}
+
+impl RowDigest {
+    pub(super) fn update(&mut self, rows: &[Row], names: &[String]) {
+        const KEYS: [u64; 6] = [
+            0x9e37_79b9_7f4a_7c15,
+            0xbf58_476d_1ce4_e5b9,
+            0x94d0_49bb_1331_11eb,
+            0xd6e8_feb8_6659_fd93,
+            0xc2b2_ae3d_27d4_eb4f,
+            0xff51_afd7_ed55_8ccd,
+        ];
+        let fold = |a: u64, b: u64| {
+            let product = u128::from(a) * u128::from(b);
+            product as u64 ^ (product >> 64) as u64
+        };
+        self.names.extend(names[self.names.len()..].iter().map(|name| xxh3_64(name.as_bytes())));
+        self.position.bytes += rows.len() as u64;
+        self.position.checksum = rows.iter().fold(self.position.checksum, |sum, row| {
+            let series = self.names[row.symbol as usize] ^ u64::from(row.kind) << 8;
+            let row = fold(row.event_time_ns ^ KEYS[0], row.price.cast_unsigned() ^ KEYS[1])
+                ^ fold(row.size ^ KEYS[2], series ^ u64::from(row.flags))
+                ^ fold(row.receive_time_ns ^ KEYS[3], row.word ^ KEYS[4]);
+            fold(sum ^ row, KEYS[5])
+        });
+    }
+
+    pub(super) fn position(&self) -> Position {
+        self.position
+    }
+}
+
+/// Rows that are read at a time to compare a feed with positions.
+const CHUNK_ROWS: usize = 4096;
+
+/// The furthest position whose rows a feed begins with. `rows` are those that it has given out.
+pub(super) fn furthest_in_rows(
+    positions: &[Position],
+    feed: &mut dyn Feed,
+    mut rows: Vec<Row>,
+) -> Option<Found> {
+    let mut positions = positions.to_vec();
+    positions.sort_unstable();
+    let (mut digest, mut found) = (RowDigest::default(), None);
+    for position in positions {
+        while let left @ 1.. = position.bytes - digest.position.bytes {
+            if rows.is_empty() {
+                // The rows end at an error, which is reported when the file is fed.
+                drop(feed.next_batch(&mut rows, CHUNK_ROWS));
+            }
+            if rows.is_empty() {
+                return found;
+            }
+            let count = rows.len().min(left.try_into().unwrap_or(usize::MAX));
+            digest.update(rows.drain(..count).as_slice(), feed.names());
+        }
+        if digest.position() == position {
+            found = Some(Found { position, is_inside_line: false });
+        }
+    }
+    found
 }
 
 /// Bytes that are read at a time to compare an input with positions.

@@ -23,25 +23,23 @@ impl Quotes {
         Self { last: HashMap::with_hasher(FixedState::with_seed(SEED)) }
     }
 
-    /// Appends a tick for each side of a book that changed. `row` has everything but kind, price
-    /// and size; `words` are the user's words of bid and ask.
+    /// Appends a tick for each side of a book that changed; an absent side has not. `row` has
+    /// everything but kind, price and size; `words` are the user's words of bid and ask.
     #[inline]
-    pub(super) fn update(
+    pub(super) fn change(
         &mut self,
         book: u64,
-        levels: [Level; 2],
+        sides: [Option<Level>; 2],
         row: Row,
         words: [u64; 2],
         out: &mut Vec<Row>,
     ) {
         let last = self.last.entry(book).or_insert([None; 2]);
         for (side, kind) in [Kind::BID, Kind::ASK].into_iter().enumerate() {
-            if last[side] == Some(levels[side]) {
-                continue;
-            }
-            last[side] = Some(levels[side]);
-            let (price, size) = levels[side].unwrap_or_default();
-            let empty = if levels[side].is_none() { NO_PRICE } else { 0 };
+            let Some(level) = sides[side].filter(|_| last[side] != sides[side]) else { continue };
+            last[side] = Some(level);
+            let (price, size) = level.unwrap_or_default();
+            let empty = if level.is_none() { NO_PRICE } else { 0 };
             out.push(Row { kind, price, size, flags: row.flags | empty, word: words[side], ..row });
         }
     }
@@ -55,9 +53,9 @@ mod tests {
     fn only_changed_sides_become_ticks() {
         let (mut quotes, mut out) = (Quotes::new(), Vec::new());
         let row = Row { event_time_ns: 7, ..Row::default() };
-        let mut update = |book, levels| {
+        let mut update = |book, levels: [Level; 2]| {
             out.clear();
-            quotes.update(book, levels, row, [0; 2], &mut out);
+            quotes.change(book, levels.map(Some), row, [0; 2], &mut out);
             out.iter().map(|row| (row.kind, row.price, row.size, row.flags)).collect::<Vec<_>>()
         };
         let (bid, ask) = (Some((10, 5)), Some((11, 4)));

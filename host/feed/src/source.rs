@@ -1,22 +1,23 @@
 //! Where a feed's bytes come from: a file, a pipe or standard input, plain or compressed.
 //!
 //! The first bytes decide about the format, before and after decompression, never the name. Bytes
-//! are counted before decompression, so progress is exact. Text in UTF-16 becomes UTF-8. All of it
-//! runs on the caller's thread.
+//! are counted before decompression, so progress is exact. Text in UTF-16 becomes UTF-8, and lines
+//! end with LF. All of it runs on the caller's thread.
 
 use std::fs::{self, File};
-use std::io::{self, BufReader, Cursor, Read};
+use std::io::{self, BufReader, Cursor, Read, Write};
 use std::os::unix::fs::{FileExt, FileTypeExt};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use encoding_rs_io::DecodeReaderBytes;
-use flate2::bufread::MultiGzDecoder;
 use zepto_core::limits::ZSTD_WINDOW_LOG_MAX;
 
 use super::archive;
+use super::csv::BYTE_ORDER_MARK;
 use super::error::{FeedError, Place};
+use super::filters::{LineEnds, Members};
 
 /// Enough to recognise a format.
 const MAGIC_BYTES: usize = 12;
@@ -38,7 +39,18 @@ pub(super) struct Source {
     pub(super) compression: Option<&'static str>,
     /// Whether the text was in UTF-16.
     pub(super) is_utf_16: bool,
-    is_dbn: bool,
+    pub(super) content: Content,
+    /// The file, if it is a regular one and not compressed.
+    pub(super) plain: Option<Arc<File>>,
+}
+
+/// What the decompressed bytes are.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Content {
+    Csv,
+    Json,
+    Dbn,
+    Parquet,
 }
 
 /// Counts what is read before decompression, and remembers whether reading itself failed.
@@ -94,7 +106,10 @@ impl Source {
             return Self::zipped(&file, path, open);
         }
         let total_bytes = meta.is_file().then_some(meta.len());
-        Ok(Self { total_bytes, ..Self::new(&file, Box::new(open))? })
+        let open = Arc::new(open);
+        let source = Self::new(&file, Box::new(Arc::clone(&open)))?;
+        let plain = (meta.is_file() && source.compression.is_none()).then_some(open);
+        Ok(Self { total_bytes, plain, ..source })
     }
 
     fn zipped(file: &str, path: &Path, open: File) -> Result<Self, FeedError> {
@@ -125,7 +140,7 @@ impl Source {
         }
         let compressed = BufReader::with_capacity(COMPRESSED_CHUNK_BYTES, whole);
         if is_gzip {
-            let plain = Box::new(MultiGzDecoder::new(compressed));
+            let plain = Box::new(Members::new(compressed));
             return Self::decoded(file, plain, meter, Some("gzip"));
         }
         let mut plain = zstd::stream::read::Decoder::with_buffer(compressed).map_err(read_error)?;
@@ -147,27 +162,51 @@ impl Source {
             total_bytes: None,
             compression,
             is_utf_16: false,
-            is_dbn: false,
+            content: Content::Csv,
+            plain: None,
         };
-        let magic = peek(&mut source.input);
-        let magic = magic.map_err(|error| source.error(Place::Line(0), error))?;
-        source.is_dbn = magic.starts_with(b"DBN") && magic.len() >= MAGIC_BYTES_MIN;
+        let mut magic = source.look()?;
         source.is_utf_16 = matches!(*magic, [0xff, 0xfe, ..] | [0xfe, 0xff, ..]);
-        if !source.is_utf_16 && is_utf_16_without_mark(&magic) {
+        if source.is_utf_16 {
+            source.input = Box::new(DecodeReaderBytes::new(source.input));
+            magic = source.look()?;
+        } else if is_utf_16_without_mark(&magic) {
             let what = "UTF-16 text without a byte order mark";
             return Err(FeedError::Format { file: file.to_owned(), what });
         }
-        let whole = Cursor::new(magic).chain(source.input);
-        source.input = match source.is_utf_16 {
-            true => Box::new(DecodeReaderBytes::new(whole)),
-            false => Box::new(whole),
-        };
+        source.content = content_of(&magic);
+        if matches!(source.content, Content::Csv | Content::Json) {
+            source.input = Box::new(LineEnds::new(source.input));
+        }
         Ok(source)
     }
 
-    /// Whether the bytes are in Databento Binary Encoding.
-    pub(super) fn is_dbn(&self) -> bool {
-        self.is_dbn
+    /// The first decompressed bytes. They stay in the input.
+    fn look(&mut self) -> Result<Vec<u8>, FeedError> {
+        let magic = peek(&mut self.input).map_err(|error| self.error(Place::Line(0), error))?;
+        let rest = core::mem::replace(&mut self.input, Box::new(io::empty()));
+        self.input = Box::new(Cursor::new(magic.clone()).chain(rest));
+        Ok(magic)
+    }
+
+    /// All bytes in a file, and their number. A pipe or an archive is copied to a temporary one.
+    pub(super) fn stored(&mut self) -> Result<(Arc<File>, u64), FeedError> {
+        if let (Some(file), Some(bytes)) = (&self.plain, self.total_bytes) {
+            return Ok((Arc::clone(file), bytes));
+        }
+        let file = self.file.clone();
+        let no_room = |source| FeedError::Temporary { file: file.clone(), source };
+        let (mut copy, mut bytes) = (tempfile::tempfile().map_err(no_room)?, 0);
+        let mut chunk = vec![0; COMPRESSED_CHUNK_BYTES];
+        loop {
+            match self.read(&mut chunk).map_err(|error| self.error(Place::Row(0), error))? {
+                0 => return Ok((Arc::new(copy), bytes)),
+                read => {
+                    copy.write_all(&chunk[..read]).map_err(no_room)?;
+                    bytes += read as u64;
+                }
+            }
+        }
     }
 
     /// Number of bytes read so far, before decompression.
@@ -221,6 +260,18 @@ fn peek(input: &mut dyn Read) -> io::Result<Vec<u8>> {
     Ok(magic)
 }
 
+fn content_of(magic: &[u8]) -> Content {
+    let text = magic.strip_prefix(BYTE_ORDER_MARK).unwrap_or(magic).trim_ascii_start();
+    match (magic, text) {
+        ([b'D', b'B', b'N', _, ..], _) => Content::Dbn,
+        ([b'P', b'A', b'R', b'1', ..], _) => Content::Parquet,
+        // The header of a CSV file may be `[Date],[Time]`.
+        (_, [b'[', next, ..]) if next.is_ascii_alphabetic() => Content::Csv,
+        (_, [b'{' | b'[', ..]) => Content::Json,
+        _ => Content::Csv,
+    }
+}
+
 /// A data frame, or a skippable frame, with which parallel compressors begin.
 fn is_zstd(magic: &[u8]) -> bool {
     matches!(magic, [0x28, 0xb5, 0x2f, 0xfd, ..] | [0x50..=0x5f, 0x2a, 0x4d, 0x18, ..])
@@ -247,7 +298,8 @@ fn unread_format(magic: &[u8]) -> Option<&'static str> {
         magic if is_zip(magic) => {
             Some("a zip archive, which cannot be read from a pipe; unpack it with unzip -p")
         }
-        [b'P', b'A', b'R', b'1', ..] => Some("a Parquet file"),
+        [b'P', b'A', b'R', b'E', 0..b' ', ..] => Some("an encrypted Parquet file"),
+        [b'A', b'R', b'R', b'O', b'W', b'1', ..] => Some("an Arrow file; save it as Parquet"),
         [0xd0, 0xcf, 0x11, 0xe0, ..] => Some("an Excel workbook; save it as CSV"),
         _ => None,
     }

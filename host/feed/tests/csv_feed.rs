@@ -276,13 +276,14 @@ fn other_formats_are_named() {
             b"PK\x03\x04rest",
             "a zip archive, which cannot be read from a pipe; unpack it with unzip -p",
         ),
-        (b"PAR1rest", "a Parquet file"),
+        (b"ARROW1\0\0", "an Arrow file; save it as Parquet"),
         (b"\xd0\xcf\x11\xe0rest", "an Excel workbook; save it as CSV"),
         (b"t\0s\0_\0", "UTF-16 text without a byte order mark"),
     ];
     for (input, what) in formats {
         let expected = format!(
-            "in.csv: is {what}; expected CSV or DBN, plain or compressed with zstd, gzip or zip"
+            "in.csv: is {what}; expected CSV, JSON Lines, Parquet or DBN, plain or compressed with \
+             zstd, gzip or zip"
         );
         assert_eq!(strict_error(input), expected);
     }
@@ -446,7 +447,8 @@ proptest! {
         }
         let input = if is_zstd { zstd(&text) } else { text.into_bytes() };
         let source = flaky(&input, piece, None);
-        let mut feed = from_reader("in.csv", source, OnBadRow::Fail).unwrap();
+        let options = Options { direction: Some(feed::Direction::Forward), ..Options::default() };
+        let mut feed = feed::from_reader("in.csv", source, &options).unwrap();
         let (read, result) = drain(&mut *feed, max);
         prop_assert!(result.is_ok());
         prop_assert_eq!(read, expected);

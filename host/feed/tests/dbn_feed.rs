@@ -294,7 +294,7 @@ fn time_of_receipt_can_order_ticks() {
 fn flags_for_csv_are_refused() {
     let options = Options { symbol: Some("A".into()), ..Options::default() };
     let refused = feed::from_reader("in.dbn", Cursor::new(plain(TRADES)), &options);
-    let expected = "in.dbn: is a DBN file, and --symbol is for CSV files";
+    let expected = "in.dbn: is a DBN file, and --symbol is for CSV, JSON Lines and Parquet";
     assert_eq!(refused.err().expect("an error").to_string(), expected);
 }
 

@@ -3,6 +3,8 @@
 //! Architecture invariant: reaches the cluster only through the client, and prints nothing.
 #![forbid(unsafe_code)]
 
+mod exchanges;
+pub mod inputs;
 pub mod pump;
 pub mod restore;
 pub mod retention;

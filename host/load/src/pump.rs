@@ -11,7 +11,9 @@ use zepto_client::producer::Account;
 use zepto_client::sending::{STALLED_AFTER, Sending};
 use zepto_client::{ClientError, FeedPosition, Tick, TickProducer};
 use zepto_core::time::Nanos;
-use zepto_feed::{Feed, FeedError, Position, Row};
+use zepto_feed::{Exchanges, Feed, FeedError, Position, Row};
+
+use crate::exchanges;
 
 pub use zepto_client::sending::{Gauges, SendError};
 
@@ -62,6 +64,12 @@ pub enum PumpError {
     /// The cluster issues no symbol ids. Rows before the new names were sent.
     #[error("no ids for new symbols: {0}")]
     Symbols(#[source] ClientError),
+    /// A symbol has ticks of another exchange. Rows before its first one were sent.
+    #[error("{0}")]
+    Exchange(String),
+    /// The cluster does not tell the exchange of a symbol. Rows before its first one were sent.
+    #[error("the exchanges of the stored symbols are unknown: {0}")]
+    LastTicks(#[source] ClientError),
     /// Not all rows were sent or acknowledged.
     #[error(transparent)]
     Send(#[from] SendError),
@@ -104,7 +112,7 @@ pub fn pump(
     let started = producer.now();
     let rows = (target.first_row, target.skip_rows);
     let sending = Sending::new(producer, target.from, rows, gauges);
-    let mut pump = Pump { sending, target, ids: Vec::new() };
+    let mut pump = Pump { sending, target, ids: Vec::new(), tags: Vec::new() };
     let mut first = None;
     let fed = pump.feed(feed, &mut first, &mut sent);
     // After an error, wait for the rows that were sent, unless the user interrupted.
@@ -141,6 +149,8 @@ struct Pump<'a> {
     target: Target,
     /// By index of the feed's names: the cluster's id.
     ids: Vec<u32>,
+    /// By the same index: the tag of the exchange. Empty for most feeds.
+    tags: Vec<u64>,
 }
 
 impl Pump<'_> {
@@ -156,7 +166,7 @@ impl Pump<'_> {
             rows.clear();
             self.await_turn(*first)?;
             let read = feed.next_batch(&mut rows, batch_rows);
-            self.learn(feed.names())?;
+            self.learn(feed)?;
             first.get_or_insert(self.sending.producer.now());
             if !rows.is_empty() && self.sending.is_keep_due() {
                 // Before these rows are sent. After a kill, only the same rows continue the feed.
@@ -198,18 +208,25 @@ impl Pump<'_> {
     }
 
     /// Asks for the ids of names that are new.
-    fn learn(&mut self, names: &[String]) -> Result<(), PumpError> {
-        let new = names.get(self.ids.len()..).unwrap_or_default();
+    fn learn(&mut self, feed: &dyn Feed) -> Result<(), PumpError> {
+        let known = self.ids.len();
+        let new = feed.names().get(known..).unwrap_or_default();
         if new.is_empty() {
             return Ok(());
         }
         let ids = self.sending.producer.symbols(new, INTERN_WITHIN).map_err(PumpError::Symbols)?;
+        let has_exchange = |all: &&Exchanges| (known..known + new.len()).any(|at| all.tag(at) != 0);
+        if let Some(all) = feed.exchanges().filter(has_exchange) {
+            exchanges::check(&mut self.sending, self.target.table, (all, feed.names()), known)?;
+            self.tags.extend((self.tags.len()..feed.names().len()).map(|at| all.tag(at)));
+        }
         self.ids.extend(ids);
         Ok(())
     }
 
     #[inline]
     fn take(&mut self, row: &Row) -> Result<(), SendError> {
+        let tag = self.tags.get(row.symbol as usize).copied().unwrap_or(0);
         let tick = Tick {
             event_time_ns: row.event_time_ns,
             receive_time_ns: row.receive_time_ns,
@@ -219,7 +236,7 @@ impl Pump<'_> {
             flags: row.flags,
             price: row.price,
             size: row.size,
-            user: [row.first_word.unwrap_or(self.sending.row()), row.word],
+            user: [row.first_word.unwrap_or(self.sending.row()), row.word | tag],
             ..Tick::default()
         };
         self.sending.take(&tick)

@@ -3,7 +3,7 @@
 use core::time::Duration;
 use std::path::Path;
 use zepto_client::{Client, ClientError, FeedPosition};
-use zepto_feed::{FeedError, Options, Position};
+use zepto_feed::{Direction, FeedError, Options, Position};
 
 /// Time for the control log to tell the positions of feeds.
 const POSITIONS_WITHIN: Duration = Duration::from_secs(10);
@@ -17,6 +17,8 @@ pub struct Start {
     pub earlier: Earlier,
     /// The last stored row came from a line without an end, which has more characters now.
     pub is_inside_line: bool,
+    /// The direction in which the file is read, if it is not for its rows to show.
+    pub direction: Option<Direction>,
 }
 
 /// What earlier feeds of a file have left.
@@ -44,19 +46,41 @@ pub enum StartError {
 }
 
 /// Finds where the feed of a file into a table starts; with `again`, at its first row.
+///
+/// A feed that was begun from the top of its file goes on that way, even if the file runs backward:
+/// earlier releases knew no other way, and rows are known by their numbers.
 pub async fn find(
     client: &Client,
     (file, options): (&Path, &Options),
     table: u16,
     again: bool,
 ) -> Result<Start, StartError> {
-    let first_row = zepto_feed::first_row(file, options)?;
-    let mut kept = client.feed_positions(POSITIONS_WITHIN).await?;
-    kept.retain(|kept| kept.table == table && Some(kept.first_row) == first_row);
-    if again {
-        forget(client, file, core::mem::take(&mut kept)).await?;
+    let kept = client.feed_positions(POSITIONS_WITHIN).await?;
+    if options.direction.is_none() {
+        let forward = Options { direction: Some(Direction::Forward), ..options.clone() };
+        let start = find_among(client, &kept, (file, &forward), (table, again)).await?;
+        // An interrupted feed may have stored rows beyond its first position, too.
+        if kept.iter().any(|kept| kept.feed == start.from.feed) {
+            return Ok(start);
+        }
     }
-    let found = zepto_feed::furthest(file, &kept.iter().map(as_read).collect::<Vec<_>>())?;
+    find_among(client, &kept, (file, options), (table, again)).await
+}
+
+async fn find_among(
+    client: &Client,
+    kept: &[FeedPosition],
+    (file, options): (&Path, &Options),
+    (table, again): (u16, bool),
+) -> Result<Start, StartError> {
+    let first_row = zepto_feed::first_row(file, options)?;
+    let is_of_file =
+        |kept: &&FeedPosition| kept.table == table && Some(kept.first_row) == first_row;
+    let mut kept: Vec<_> = kept.iter().filter(is_of_file).copied().collect();
+    if again {
+        forget(client, (file, options), core::mem::take(&mut kept)).await?;
+    }
+    let found = zepto_feed::furthest(file, options, &kept.iter().map(as_read).collect::<Vec<_>>())?;
     let is_found = |kept: &&FeedPosition| found.is_some_and(|at| at.position == as_read(kept));
     let from = kept.iter().rev().find(is_found).copied();
     let earlier = match from {
@@ -66,7 +90,8 @@ pub async fn find(
         Some(_) => Earlier::Lost,
     };
     let from = from.unwrap_or_else(|| client.new_feed(table, first_row.unwrap_or_default()));
-    Ok(Start { from, earlier, is_inside_line: found.is_some_and(|at| at.is_inside_line) })
+    let is_inside_line = found.is_some_and(|at| at.is_inside_line);
+    Ok(Start { from, earlier, is_inside_line, direction: options.direction })
 }
 
 fn as_read(kept: &FeedPosition) -> Position {
@@ -77,11 +102,11 @@ fn as_read(kept: &FeedPosition) -> Position {
 /// with `again` would continue behind the rows of an earlier one, which may be deleted.
 async fn forget(
     client: &Client,
-    file: &Path,
+    (file, options): (&Path, &Options),
     mut kept: Vec<FeedPosition>,
 ) -> Result<(), StartError> {
     while let Some(found) =
-        zepto_feed::furthest(file, &kept.iter().map(as_read).collect::<Vec<_>>())?
+        zepto_feed::furthest(file, options, &kept.iter().map(as_read).collect::<Vec<_>>())?
     {
         let fitting: Vec<_> = kept.extract_if(.., |one| as_read(one) == found.position).collect();
         for FeedPosition { feed, table, .. } in fitting {

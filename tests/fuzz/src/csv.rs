@@ -7,7 +7,7 @@ use std::io::{self, Read};
 
 use zepto_feed::csv::{HEADER, exported};
 use zepto_feed::decimal::Units;
-use zepto_feed::{Feed, FeedError, OnBadRow, Options, Row};
+use zepto_feed::{Direction, Feed, FeedError, OnBadRow, Options, Row};
 use zepto_store::query::KIND_NAMES;
 use zepto_store::query::NO_PRICE;
 
@@ -58,7 +58,7 @@ pub(crate) fn drain(feed: &mut dyn Feed) -> Drained {
         let before = rows.len();
         match feed.next_batch(&mut rows, BATCH_ROWS) {
             Ok(0) => break None,
-            Ok(count) => assert!(count <= BATCH_ROWS && rows.len() == before + count),
+            Ok(count) => assert!(count <= BATCH_ROWS + 2 && rows.len() == before + count),
             Err(error) => break Some(error.to_string()),
         }
         if rows.len() > ROWS_ENOUGH {
@@ -105,7 +105,9 @@ pub fn run(input: &[u8]) {
 }
 
 fn open(bytes: Vec<u8>, piece: usize, on_bad_row: OnBadRow) -> Result<Box<dyn Feed>, FeedError> {
-    let options = Options { on_bad_row, ..Options::default() };
+    // Malformed lines could turn the direction. A whole file chooses its own.
+    let direction = bytes.starts_with(HEADER.as_bytes()).then_some(Direction::Forward);
+    let options = Options { on_bad_row, direction, ..Options::default() };
     zepto_feed::from_reader("fuzz.csv", Pieces::new(bytes, piece), &options)
 }
 
@@ -154,7 +156,20 @@ fn seeds() -> Vec<Vec<u8>> {
          A,1970-01-01T00:00:00.000000000Z,bid,,0,1,2554-07-21T23:34:33.709551615Z,0,0,8\n",
         exported::HEADER
     );
-    [(0, rows), (1, &export), (0, malformed), (0, &long), (1, &file), (1, "\u{feff}ts_ns,symbol")]
-        .map(|(choice, text)| [&[choice, 6][..], text.as_bytes()].concat())
-        .to_vec()
+    let taq = "# Time zone: EST\rDATE,TIME_M,EX,SYM_ROOT,SYM_SUFFIX,BID,ASK,TR_CORR\r\
+               20241103,1:30:00.5,Q,A,B,1,,01\r2024/11/03,011000,Q,A,B,1,2,\r";
+    let zoned = "time;tz;symbol;price\n09.08.2024 1:02:03 GMT+0300;EET;A;1,5\n\
+                 2024-08-09T00:00[Asia/Tokyo];-05:00;A;2\n2024.08.08D01:00:00;UTC;A;2\n";
+    [
+        (1, taq),
+        (1, zoned),
+        (0, rows),
+        (1, &export),
+        (0, malformed),
+        (0, &long),
+        (1, &file),
+        (1, "\u{feff}ts_ns,symbol"),
+    ]
+    .map(|(choice, text)| [&[choice, 6][..], text.as_bytes()].concat())
+    .to_vec()
 }

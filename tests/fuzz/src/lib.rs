@@ -22,11 +22,13 @@ pub mod grant;
 pub mod heartbeat;
 pub mod hello;
 pub mod journal;
+pub mod json;
 pub mod lane;
 pub mod mailbox_receiver;
 pub mod mailbox_sender;
 pub mod message;
 pub mod mutate;
+pub mod parquet;
 pub mod plugin_file;
 pub mod plugin_message;
 pub mod reading;
@@ -59,7 +61,7 @@ impl Target {
 }
 
 /// Every target, by name.
-pub const TARGETS: [Target; 20] = [
+pub const TARGETS: [Target; 22] = [
     config::TARGET,
     csv::TARGET,
     dbn::TARGET,
@@ -69,10 +71,12 @@ pub const TARGETS: [Target; 20] = [
     heartbeat::TARGET,
     hello::TARGET,
     journal::TARGET,
+    json::TARGET,
     lane::TARGET,
     mailbox_receiver::TARGET,
     mailbox_sender::TARGET,
     message::TARGET,
+    parquet::TARGET,
     plugin_file::TARGET,
     plugin_message::TARGET,
     reading::TARGET,

@@ -15,8 +15,9 @@ use zepto_fuzz::{TARGETS, Target, runner};
 static ALLOCATOR: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
 
 const EXECUTIONS: u64 = 30_000;
-/// An execution of this target takes a hundred times as long as those of the others.
-const JOURNAL_EXECUTIONS: u64 = 3_000;
+/// An execution of these targets takes up to a hundred times as long as those of the others.
+const SLOW: [&str; 3] = ["journal", "json", "parquet"];
+const SLOW_EXECUTIONS: u64 = 3_000;
 /// Bytes that the test harness, or the text of a panic, may allocate at the same time.
 const ELSEWHERE_BYTES: usize = 256 << 10;
 
@@ -48,7 +49,7 @@ fn check(name: &str) {
     for input in regressions(target) {
         run_within_bounds(target, &input);
     }
-    let executions = if name == "journal" { JOURNAL_EXECUTIONS } else { EXECUTIONS };
+    let executions = if SLOW.contains(&name) { SLOW_EXECUTIONS } else { EXECUTIONS };
     let result =
         runner::run_target(target, 1, executions, |input, _| run_within_bounds(target, input));
     if let Err(failed) = result {
@@ -84,10 +85,12 @@ targets! {
     fn arbitrary_heartbeat_decodes_or_fails() = "heartbeat";
     fn arbitrary_hello_decodes_or_fails() = "hello";
     fn arbitrary_journal_replays_or_is_damaged() = "journal";
+    fn arbitrary_json_lines_are_read_to_their_end() = "json";
     fn arbitrary_lane_payload_breaks_no_rule() = "lane";
     fn mailbox_receiver_survives_hostile_sender() = "mailbox_receiver";
     fn mailbox_sender_survives_hostile_receiver() = "mailbox_sender";
     fn arbitrary_message_decodes_or_fails() = "message";
+    fn arbitrary_parquet_gives_rows_or_fails() = "parquet";
     fn arbitrary_plugin_file_loads_or_fails() = "plugin_file";
     fn arbitrary_plugin_message_reads_or_fails() = "plugin_message";
     fn arbitrary_step_terms_or_page_break_no_rule() = "reading";

@@ -32,6 +32,8 @@ struct File {
     saved: Extent,
     /// Whether each row is deleted.
     deleted: Vec<bool>,
+    /// Whether it begins with its newest row. Its position then counts rows, as with Parquet.
+    is_backward: bool,
 }
 
 impl File {
@@ -77,18 +79,23 @@ impl Account {
         self.directory.join(format!("{file}.csv"))
     }
 
-    /// Appends rows to a file, or begins the next file. From now on, any of them may be stored.
+    /// Adds newer rows to a file, or begins the next file. From now on, any of them may be stored.
     pub fn grow(&mut self, file: usize, rows: u64) {
         if file == self.files.len() {
             let (held, saved) = (vec![0..=0], vec![0..=0]);
-            self.files.push(File { rows: 0, held, saved, deleted: Vec::new() });
+            // A few rows do not show a direction.
+            let is_backward = file % 2 == 1 && rows >= 1000;
+            self.files.push(File { rows: 0, held, saved, deleted: Vec::new(), is_backward });
         }
         let before = self.files[file].rows;
         self.files[file].rows += rows;
         self.files[file].deleted.resize((before + rows) as usize, false);
         self.files[file].held.push(before..=before + rows);
         let trades = (0..before + rows).map(|row| (name(file, row), trade(file, row)));
-        data::write(&self.path(file), trades);
+        match self.files[file].is_backward {
+            true => data::write(&self.path(file), trades.rev()),
+            false => data::write(&self.path(file), trades),
+        }
     }
 
     /// A feed of this file has ended with code 0.

@@ -8,10 +8,6 @@ use std::borrow::Cow;
 
 /// The header of an export.
 pub const HEADER: &str = "symbol,time,kind,price,size,flags,received,user_0,user_1,sequence";
-/// The column with the flags.
-pub(super) const FLAGS: usize = 5;
-/// The columns with the user words.
-pub(super) const USER: [usize; 2] = [7, 8];
 
 /// What begins a formula, also in the wide forms of East Asian scripts.
 const FORMULA: [&str; 8] = ["=", "+", "-", "@", "\u{ff1d}", "\u{ff0b}", "\u{ff0d}", "\u{ff20}"];
@@ -33,6 +29,6 @@ pub fn field(name: &str) -> Cow<'_, str> {
 }
 
 /// The name in a field whose quotation marks are removed.
-pub(super) fn symbol(field: &[u8]) -> &[u8] {
+pub(crate) fn symbol(field: &[u8]) -> &[u8] {
     field.strip_prefix(b"'").filter(|name| needs_apostrophe(name)).unwrap_or(field)
 }

@@ -1,151 +1,150 @@
 //! CSV feeds as people and vendors save them.
 //!
-//! The header says which column has which value (`layout`), and its separators say how fields are
-//! separated: by commas, semicolons, tabs or bars. Lines are read in place in one fixed buffer
-//! (`records`), so nothing is allocated for a row, and a line without an end cannot grow anything.
-//! Empty lines are no rows.
+//! The header says which column has which value, and its separators say how fields are separated
+//! (`head`). Lines are read in place in one fixed buffer (`records`), so nothing is allocated for a
+//! row, and a line without an end cannot grow anything. Empty lines are no rows.
 
 use std::io;
 
-use super::error::{FeedError, Place, clip};
-use super::file::{Account, Fact, FileFeed, Format, Step};
-use super::options::Options;
+use super::error::{FeedError, Place};
+use super::file::{FileFeed, Step};
+use super::growth::{Growth, Unfinished};
+use super::options::{Options, Vendor};
 use super::position::Position;
 use super::source::Source;
+use super::table::{self, Input, Reader, Rows, Table};
 use super::{Fault, Row};
-use layout::Layout;
-use records::{Next, Records};
-use rows::Rows;
+use head::Head;
+use records::{Next, Record, Records};
 
 pub mod exported;
-mod layout;
+mod head;
 mod native;
 mod records;
-mod rows;
-mod times;
 
 /// The header of the CSV files that zepto writes itself.
 pub const HEADER: &str = "ts_ns,symbol,kind,price,size";
 
-const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
-/// The line with which Excel announces a separator.
-const SEPARATOR_LINE: &[u8] = b"sep=";
+pub(crate) const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 /// What can separate fields.
 const SEPARATORS: [(u8, &str); 4] =
     [(b',', "commas"), (b';', "semicolons"), (b'\t', "tabs"), (b'|', "bars")];
 
-/// A CSV feed from a file, a pipe or standard input.
-pub(super) type CsvFeed = FileFeed<Csv>;
+/// Reads the header.
+///
+/// # Errors
+/// Every [`FeedError`] that says "Nothing was read", and those of reading.
+pub(super) fn start(
+    mut source: Source,
+    options: &Options,
+) -> Result<FileFeed<Table<Csv>>, FeedError> {
+    let mut records = Records::new();
+    let Head { layout, separator, line, titles } = head::find(&mut records, &mut source, options)?;
+    let is_native = separator == b',' && layout.is_native();
+    let input = Input {
+        is_pipe: source.total_bytes.is_none(),
+        may_have_commas: separator != b',',
+        has_apostrophes: layout.header.is(exported::HEADER),
+    };
+    let mut rows = Rows::new(source.file.clone(), layout, options, input)?;
+    (0..titles).for_each(|_| rows.account.notes.count("line of text above the header or the rows"));
+    let growth = Growth::of(&source, options);
+    let csv = Csv { records, separator, header: line, is_native, growth };
+    Ok(FileFeed::new(source, Table::new(csv, rows)))
+}
 
-/// The reader of a [`CsvFeed`].
+/// The reader of a CSV file.
 pub(super) struct Csv {
     records: Records,
-    rows: Rows,
+    separator: u8,
+    /// The header as the file has it.
+    header: Option<Vec<u8>>,
     /// Whether the columns are those that zepto writes itself.
     is_native: bool,
+    growth: Growth,
 }
 
-impl CsvFeed {
-    /// Reads the header.
-    ///
-    /// # Errors
-    /// Every [`FeedError`] that says "Nothing was read", and those of reading.
-    pub(super) fn start(mut source: Source, options: &Options) -> Result<Self, FeedError> {
-        let mut records = Records::new();
-        let separator = separator(&mut records, &mut source)?;
-        records.separate_by(separator);
-        let file = source.file.clone();
-        let refused = |reason: String| FeedError::Header { file: file.clone(), reason };
-        let layout = loop {
-            match records.next() {
-                Next::Record(first) if is_binary(first.text()) => {
-                    return Err(refused(format!("binary data: `{}`", clip(first.text()))));
-                }
-                Next::Record(first) => break Layout::of(first, options).map_err(refused)?,
-                Next::Blank => {}
-                Next::TooLong(_, start) => {
-                    return Err(refused(format!(
-                        "no header, but one long line: `{}`",
-                        clip(start)
-                    )));
-                }
-                Next::Unclosed(_) => return Err(refused("an unclosed quotation mark".into())),
-                Next::End => return Err(FeedError::Empty { file }),
-                Next::More => fill(&mut records, &mut source)?,
-            }
-        };
-        if layout.header.is_none() {
-            records.put_back();
-        }
-        let mut account = Account::new(file, options.on_bad_row);
-        account.names.allows_quotes = layout.is_export;
-        let is_native = separator == b',' && layout.is_native();
-        let rows = Rows::new(account, layout, separator, options)?;
-        Ok(Self::new(source, Csv { records, rows, is_native }))
+impl table::Record for Record<'_> {
+    fn place(&self) -> Place {
+        Place::Line(self.line)
     }
-}
 
-fn fill(records: &mut Records, source: &mut Source) -> Result<(), FeedError> {
-    let filled = records.fill(|room| source.read(room));
-    filled.map_err(|error| source.error(Place::Line(0), error))
-}
-
-/// Finds the separator in the first line, and passes everything before the header.
-fn separator(records: &mut Records, source: &mut Source) -> Result<u8, FeedError> {
-    loop {
-        match records.peek() {
-            None => fill(records, source)?,
-            Some(line) if line.starts_with(BYTE_ORDER_MARK) => records.pass(BYTE_ORDER_MARK.len()),
-            Some(line) if line.starts_with(SEPARATOR_LINE) => {
-                let separator = line.get(SEPARATOR_LINE.len()).copied().unwrap_or(b',');
-                records.next();
-                return Ok(separator);
-            }
-            Some(line) => {
-                let count = |separator| line.iter().filter(|byte| **byte == separator).count();
-                let counts = SEPARATORS.map(|(separator, _)| (count(separator), separator));
-                // Of equal counts, the first: a line without any has one column.
-                let most = counts.into_iter().rev().max_by_key(|(count, _)| *count);
-                return Ok(most.map_or(b',', |(_, separator)| separator));
-            }
-        }
-    }
-}
-
-fn is_binary(text: &[u8]) -> bool {
-    text.iter().any(|byte| *byte < b' ' && !byte.is_ascii_whitespace())
-}
-
-impl Format for Csv {
     #[inline]
-    fn step(&mut self, out: &mut Vec<Row>) -> Result<Step, FeedError> {
-        if self.is_native
+    fn text(&self, column: usize) -> &[u8] {
+        self.field(column)
+    }
+}
+
+/// Gives a record to `rows`. Joined files have a header in the middle, which is no row.
+#[inline]
+fn take(
+    record: Record<'_>,
+    header: Option<&[u8]>,
+    rows: &mut Rows,
+    out: &mut Vec<Row>,
+) -> Result<(), FeedError> {
+    let mut bad = None;
+    if record.len() == rows.layout.header.len() {
+        let Err(found) = rows.take(&record, out) else { return Ok(()) };
+        bad = Some(found);
+    }
+    let text = record.text();
+    let note = if header == Some(text.strip_prefix(BYTE_ORDER_MARK).unwrap_or(text)) {
+        "header in the middle of the file, as joined files have it"
+    } else if rows.layout.vendor == Some(Vendor::Taq) && record.field(0) == b"END" {
+        "line that ends a file of TAQ"
+    } else {
+        return match bad {
+            Some(bad) => rows.refuse(&record, bad),
+            None => rows.account.refuse(Place::Line(record.line), Fault::FieldCount, text),
+        };
+    };
+    rows.account.notes.count(note);
+    Ok(())
+}
+
+impl Reader for Csv {
+    #[inline]
+    fn step(&mut self, rows: &mut Rows, out: &mut Vec<Row>) -> Result<Step, FeedError> {
+        let taken = match self.records.next() {
+            Next::Record(Record { is_cut: true, line, .. }) if self.growth.holds_back(line) => {
+                self.records.put_back();
+                return Ok(Step::End);
+            }
+            Next::Record(record) => {
+                if record.is_cut {
+                    rows.account.notes.count(format!(
+                        "line {}, the last one, has no end: the file may have been cut there",
+                        record.line
+                    ));
+                }
+                take(record, self.header.as_deref(), rows, out)
+            }
+            Next::Blank => Ok(()),
+            Next::TooLong(line, start) => {
+                rows.account.refuse(Place::Line(line), Fault::LineTooLong, start)
+            }
+            Next::Unclosed(line) => {
+                return Err(FeedError::Unclosed { file: rows.account.file.clone(), line });
+            }
+            Next::End => return Ok(Step::End),
+            Next::More => return Ok(Step::More),
+        };
+        taken.inspect_err(|_| self.records.put_back()).map(|()| Step::Taken)
+    }
+
+    #[inline]
+    fn run(&mut self, rows: &mut Rows, out: &mut Vec<Row>, mut room: usize) {
+        while self.is_native
+            && room > 0
             && let Some(line) = native::read(self.records.held())
-            && let Some(symbol) = self.rows.account.known(line.symbol)
+            && let Some(symbol) = rows.account.known(line.symbol)
         {
             let native::Line { event_time_ns, kind, price, size, bytes, .. } = line;
             out.push(Row { event_time_ns, symbol, kind, price, size, ..Row::default() });
             self.records.take_line(bytes);
-            return Ok(Step::Taken);
+            room -= 1;
         }
-        match self.records.next() {
-            Next::Record(record) => {
-                let taken = self.rows.take(record, out);
-                taken.inspect_err(|_| self.records.put_back())?;
-            }
-            Next::Blank => {}
-            Next::TooLong(line, start) => {
-                let refused =
-                    self.rows.account.refuse(Place::Line(line), Fault::LineTooLong, start);
-                refused.inspect_err(|_| self.records.put_back())?;
-            }
-            Next::Unclosed(line) => {
-                return Err(FeedError::Unclosed { file: self.rows.account.file.clone(), line });
-            }
-            Next::End => return Ok(Step::End),
-            Next::More => return Ok(Step::More),
-        }
-        Ok(Step::Taken)
     }
 
     fn fill(&mut self, read: &mut dyn FnMut(&mut [u8]) -> io::Result<usize>) -> io::Result<()> {
@@ -156,15 +155,16 @@ impl Format for Csv {
         Place::Line(self.records.lines)
     }
 
-    fn account(&self) -> &Account {
-        &self.rows.account
+    fn position(&mut self) -> Option<Position> {
+        Some(self.records.position())
     }
 
-    fn position(&mut self) -> Position {
-        self.records.position()
+    fn unfinished(&self) -> Option<Unfinished> {
+        self.growth.unfinished()
     }
 
-    fn facts(&self) -> Vec<Fact> {
-        self.rows.facts()
+    fn name(&self) -> (&'static str, String) {
+        let name = SEPARATORS.iter().find(|(separator, _)| *separator == self.separator);
+        ("CSV", format!(", separated by {}", name.map_or("another character", |(_, name)| *name)))
     }
 }

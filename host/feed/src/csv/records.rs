@@ -104,8 +104,9 @@ impl Records {
     }
 
     pub(super) fn separate_by(&mut self, separator: u8) {
-        self.separator = separator;
-        self.quoted = reader(separator);
+        if self.separator != separator {
+            (self.separator, self.quoted) = (separator, reader(separator));
+        }
     }
 
     /// The next line as it is, without taking it; `None` if it has not arrived.

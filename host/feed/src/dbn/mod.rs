@@ -76,8 +76,8 @@ impl DbnFeed {
     /// # Errors
     /// Every [`FeedError`] that says "Nothing was read", and those of reading.
     pub(super) fn start(mut source: Source, options: &Options) -> Result<Self, FeedError> {
-        if let Some(flag) = options.for_csv_only() {
-            let reason = format!("is a DBN file, and {flag} is for CSV files");
+        if let Some(flag) = options.for_columns_only() {
+            let reason = format!("is a DBN file, and {flag} is for CSV, JSON Lines and Parquet");
             return Err(FeedError::Header { file: source.file, reason });
         }
         let account = Account::new(source.file.clone(), options.on_bad_row);
@@ -242,8 +242,8 @@ impl Format for Dbn {
         &self.records.account
     }
 
-    fn position(&mut self) -> Position {
-        self.digest.position()
+    fn position(&mut self) -> Option<Position> {
+        Some(self.digest.position())
     }
 
     fn facts(&self) -> Vec<Fact> {

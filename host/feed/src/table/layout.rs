@@ -1,425 +1,326 @@
-//! Which column of a CSV file has which value: from the header, and from what the user says.
-//!
-//! Columns are recognised by their names in any order, case and spelling (`ts_ns`, `Timestamp`,
-//! `exchange-time`). Whatever has two meanings is refused with the flag that decides.
+//! Which column has which value, and how it is read: from the header, the vendor, and the user.
 
+use jiff::tz::TimeZone;
 use zepto_abi::Kind;
 
-use super::exported;
-use super::records::Record;
-use crate::options::{Clock, Column, Options, Role, Unit, Vendor};
-
-/// Names of the columns with a value, without case, spaces and punctuation.
-struct Names {
-    role: Role,
-    usual: &'static [&'static str],
-    /// Names that count only if no column has a usual one.
-    rare: &'static [&'static str],
-}
-
-const NAMES: &[Names] = &[
-    Names {
-        role: Role::Time,
-        usual: &[
-            "tsns",
-            "ts",
-            "time",
-            "timestamp",
-            "datetime",
-            "eventtime",
-            "exchangetime",
-            "tradetime",
-            "transacttime",
-            "tsevent",
-            "participanttimestamp",
-            "createdat",
-        ],
-        rare: &[
-            "timens",
-            "timeus",
-            "timems",
-            "timestampns",
-            "timestampus",
-            "timestampms",
-            "tsus",
-            "tsms",
-            "unix",
-            "unixtime",
-            "epoch",
-            "date",
-        ],
-    },
-    Names {
-        role: Role::Received,
-        usual: &["received", "receivetime", "tsrecv", "localtimestamp", "siptimestamp"],
-        rare: &[],
-    },
-    Names {
-        role: Role::Symbol,
-        usual: &["symbol", "sym", "ticker", "instrument", "product", "productid", "pair"],
-        rare: &["security", "contract", "ric"],
-    },
-    Names {
-        role: Role::Kind,
-        usual: &["kind"],
-        rare: &["type", "eventtype", "ticktype", "tradetype", "recordtype", "action"],
-    },
-    Names { role: Role::Side, usual: &["side"], rare: &[] },
-    Names {
-        role: Role::Price,
-        usual: &["price", "px"],
-        rare: &["tradeprice", "lastprice", "last", "rate"],
-    },
-    Names {
-        role: Role::Size,
-        usual: &["size", "sz", "qty", "quantity", "volume", "amount"],
-        rare: &["tradesize", "tradeqty", "tradevolume", "lastsize", "lastqty", "vol"],
-    },
-    Names {
-        role: Role::BidPrice,
-        usual: &["bidprice", "bidpx", "bidpx00", "bid"],
-        rare: &["bestbidprice", "bestbid"],
-    },
-    Names {
-        role: Role::BidSize,
-        usual: &["bidsize", "bidsz", "bidsz00", "bidqty", "bidamount", "bidvolume"],
-        rare: &["bestbidqty", "bestbidsize"],
-    },
-    Names {
-        role: Role::AskPrice,
-        usual: &["askprice", "askpx", "askpx00", "ask"],
-        rare: &["bestaskprice", "bestask"],
-    },
-    Names {
-        role: Role::AskSize,
-        usual: &["asksize", "asksz", "asksz00", "askqty", "askamount", "askvolume"],
-        rare: &["bestaskqty", "bestasksize"],
-    },
-];
-
-/// Columns that only one vendor writes.
-const SIGNATURES: &[(Vendor, &[&str])] = &[
-    (Vendor::Databento, &["rtype", "publisherid"]),
-    (Vendor::Massive, &["siptimestamp", "participanttimestamp"]),
-    (Vendor::Tardis, &["exchange", "localtimestamp"]),
-    (Vendor::Binance, &["isbuyermaker"]),
-    (Vendor::Coinbase, &["tradeid", "time"]),
-];
+use super::calendar::Zone;
+use super::header::{self, Header};
+use super::kinds::Kinds;
+use super::numbers::Scale;
+use super::search::Search;
+use super::vendors;
+use crate::error::clip;
+use crate::options::{Clock, EmptySide, Options, Role, Unit, Vendor};
 
 /// The only name that promises a unit.
 const NANOSECONDS: &str = "tsns";
+/// The columns that only exports and snapshots have together.
+const EXPORTED: [&str; 3] = ["flags", "user0", "user1"];
+/// Columns that say how far local time is from UTC, but not whether the times are local.
+const OFFSETS: &str = "utcoffset gmtoffset tzoffset";
+/// Parts of the names of sizes.
+const SIZE_WORDS: [&str; 6] = ["siz", "sz", "vol", "qty", "quant", "amount"];
 
-/// How the kind of a row is found.
+/// The columns of a price and its size.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Kinds {
-    /// In a column.
-    Column(usize),
-    /// All rows have the same.
-    Constant(u8),
-    /// By the side: buy and sell are trades, bid and ask are quotes.
-    Side(usize),
-    /// By Databento's action: T is a trade.
-    Action(usize),
-    /// By Massive's correction: 0 is a trade that was not corrected later.
-    Correction(usize),
+pub(super) struct Pair {
+    pub(super) price: usize,
+    /// Without it, sizes are zero.
+    pub(super) size: Option<usize>,
 }
 
-/// How prices without a decimal point are read.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Scale {
-    /// As they are.
-    Plain,
-    /// With implied decimals, as the user said. Prices with a point are read as they are.
-    Asked(u32),
-    /// Databento writes either kind. The first price decides for the file.
-    Undecided,
-    /// With Databento's implied decimals. No price may have a point.
-    Databento,
+/// The columns that make up a time.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct TimeColumns {
+    /// A whole time, or a time of day.
+    pub(super) time: usize,
+    pub(super) date: Option<usize>,
+    /// Nanoseconds that are added.
+    pub(super) nanos: Option<usize>,
+    pub(super) zone: Option<usize>,
 }
 
 /// The columns of a file.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Layout {
-    /// Number of columns.
-    pub(super) columns: usize,
-    pub(super) time: usize,
+#[derive(Clone, Debug)]
+pub(crate) struct Layout {
+    pub(crate) header: Header,
+    pub(crate) vendor: Option<Vendor>,
+    pub(super) time: TimeColumns,
     pub(super) received: Option<usize>,
     /// `None` if all rows have the same symbol.
     pub(super) symbol: Option<usize>,
+    /// Columns before and behind the name of the symbol.
+    pub(super) prefix: Option<usize>,
+    pub(super) suffix: Option<usize>,
+    /// The exchange, if it is no part of the symbol.
+    pub(super) exchange: Option<usize>,
+    /// The table of a tick that zepto has written.
+    pub(super) table: Option<usize>,
     pub(super) kind: Kinds,
     pub(super) side: Option<usize>,
-    /// Price and size of a trade or of a changed level.
-    pub(super) event: Option<[usize; 2]>,
-    /// Price and size of the best bid and of the best ask.
-    pub(super) quote: Option<[[usize; 2]; 2]>,
+    pub(super) correction: Option<usize>,
+    /// A trade or a changed level.
+    pub(super) event: Option<Pair>,
+    /// The best bid and the best ask.
+    pub(super) quote: Option<[Pair; 2]>,
+    pub(super) empty_side: EmptySide,
+    /// The flags and user words of a tick that zepto has written.
+    pub(super) exported: Option<[usize; 3]>,
     pub(super) unit: Unit,
+    pub(super) zone: Zone,
     pub(super) scale: Scale,
-    /// The first line, if it is a header.
-    pub(super) header: Option<Vec<u8>>,
-    pub(super) vendor: Option<Vendor>,
-    /// Whether the columns are those of [`exported::HEADER`].
-    pub(super) is_export: bool,
-    /// The name of each used column, or its number, for people.
-    pub(super) found: Vec<(Role, String)>,
-}
-
-/// The name of a column as it is compared.
-fn plain(name: &[u8]) -> String {
-    let name = String::from_utf8_lossy(name);
-    name.chars().filter(|c| c.is_alphanumeric()).flat_map(char::to_lowercase).collect()
-}
-
-fn is_number(field: &[u8]) -> bool {
-    field.iter().any(u8::is_ascii_digit)
-        && field.iter().all(|byte| byte.is_ascii_digit() || b"+-.,eE".contains(byte))
+    /// The columns that are used, each with its use.
+    pub(super) used: Vec<(String, usize)>,
+    /// The columns that are neither used nor ignored on purpose.
+    pub(super) left: Vec<usize>,
 }
 
 impl Layout {
-    /// Whether the columns are those of [`HEADER`](super::HEADER), without any option.
-    pub(super) fn is_native(&self) -> bool {
-        let Self { columns, time, symbol, kind, event, unit, scale, .. } = self;
-        (*columns, *time, *symbol, *kind) == (5, 0, Some(1), Kinds::Column(2))
-            && (*event, *unit, *scale) == (Some([3, 4]), Unit::Nanoseconds, Scale::Plain)
-            && (self.received, self.side, self.quote) == (None, None, None)
-    }
-
-    /// Finds the columns in the first line.
+    /// Finds the columns.
     ///
     /// # Errors
     /// What is missing or has two meanings, and the flag that helps.
-    pub(super) fn of(first: Record<'_>, options: &Options) -> Result<Self, String> {
-        let names: Vec<String> = first.iter().map(plain).collect();
-        let has_header = !first.iter().any(is_number);
-        let vendor = vendor_of(first, &names, has_header, options.vendor)?;
-        let mut columns =
-            Columns { first, names: &names, has_header, options, vendor, found: Vec::new() };
-        if !has_header {
-            columns.number(vendor)?;
+    pub(crate) fn of(header: Header, options: &Options) -> Result<Self, String> {
+        let mut search = Search::new(&header, options)?;
+        let vendor = search.vendor;
+        let received = search.find(Role::Received)?;
+        let quote = quote(&mut search)?;
+        let is_databento = vendor == Some(Vendor::Databento);
+        let has_action = header.position("action").is_some();
+        if is_databento && header.position("stattype").is_some() {
+            return Err("has Databento's statistics, which are not ticks".into());
         }
-        let received = columns.find(Role::Received)?;
-        let side = columns.find(Role::Side)?;
-        let quote = columns.quote()?;
-        let special = |name: &str| names.iter().position(|other| has_header && other == name);
         // Databento's quotes at fixed intervals repeat the last trade: that is no event, and the
         // time of the quote is that of its receipt.
-        let is_sampled =
-            vendor == Some(Vendor::Databento) && quote.is_some() && special("action").is_none();
-        let time = received.filter(|_| is_sampled || options.clock == Clock::Receive);
-        let time = match (time, options.clock) {
-            (None, Clock::Receive) => columns.need(Role::Received)?,
-            (time, _) => time.map_or_else(|| columns.need(Role::Time), Ok)?,
-        };
-        let symbol = match options.symbol {
-            Some(_) => None,
-            None => Some(columns.need(Role::Symbol)?),
-        };
-        let event = match quote {
-            Some(_) if is_sampled => None,
-            Some(_) => columns.find(Role::Price)?.zip(columns.find(Role::Size)?),
-            None => Some((columns.need(Role::Price)?, columns.need(Role::Size)?)),
-        };
-        let kind = match (columns.find(Role::Kind)?, options.kind) {
-            (_, Some(kind)) => Kinds::Constant(kind),
-            (Some(column), None) => Kinds::Column(column),
-            (None, None) => match (vendor, side) {
-                (Some(Vendor::Databento), _) => special("action").map(Kinds::Action),
-                (Some(Vendor::Massive), _) => special("correction").map(Kinds::Correction),
-                // The side is that of the order that waited in the book.
-                (Some(Vendor::Coinbase), _) | (_, None) => None,
-                (_, Some(side)) => Some(Kinds::Side(side)),
-            }
-            .unwrap_or(Kinds::Constant(Kind::TRADE)),
-        };
-        let is_nanoseconds = has_header && names[time] == NANOSECONDS;
+        let is_sampled = is_databento && quote.is_some() && !has_action;
+        let time = time(&mut search, options, received, is_sampled)?;
+        let (mut symbol, mut prefix, mut suffix) = (None, None, None);
+        if options.symbol.is_none() {
+            (prefix, symbol) = (search.find(Role::Prefix)?, Some(search.need(Role::Symbol)?));
+            suffix = search.find(Role::Suffix)?;
+        }
+        // The best quotes of all exchanges also name the one that changed them.
+        let is_best = quote.is_some_and(|[bid, _]| header.plain(bid.price).starts_with("best"));
+        let is_exported = EXPORTED.iter().all(|name| header.position(name).is_some());
+        let has_exchange = !(is_exported || is_best && vendor == Some(Vendor::Taq));
+        let exchange = if has_exchange { search.find(Role::Exchange)? } else { None };
+        let exported = is_exported.then(|| EXPORTED.map(|name| search.special(name)));
+        let exported = exported.and_then(|[flags, first, second]| Some([flags?, first?, second?]));
+        let table = exported.and_then(|_| search.special("tableid"));
+        // Coinbase's side is that of the order that waited in the book.
+        let side = if vendor == Some(Vendor::Coinbase) { None } else { search.find(Role::Side)? };
+        let kind = kind(&mut search, options, side)?;
+        let correction = search.find(Role::Correction)?;
+        let event = if is_sampled { None } else { event(&mut search, quote.is_some())? };
+        let zone = zone(&search, options, time.time)?;
+        check_left(&search, quote)?;
+        let is_nanoseconds = header.plain(time.time) == NANOSECONDS;
         let unit = if is_nanoseconds { Unit::Nanoseconds } else { Unit::Auto };
-        let scale = match (options.price_decimals, vendor) {
-            (Some(decimals), _) => Scale::Asked(decimals),
-            (None, Some(Vendor::Databento)) => Scale::Undecided,
-            (None, _) => Scale::Plain,
+        let scale = match options.price_decimals {
+            Some(decimals) => Scale::Asked(decimals),
+            None if is_databento => Scale::Undecided,
+            None => Scale::Plain,
         };
+        let has_sizes = quote.is_some_and(|[bid, _]| bid.size.is_some());
+        let empty_side = if has_sizes { EmptySide::Gone } else { EmptySide::Unchanged };
+        let (left, used) = (search.left().collect(), search.used);
         Ok(Self {
-            columns: first.len(),
+            header,
+            vendor,
             time,
             received,
             symbol,
+            prefix,
+            suffix,
+            exchange,
+            table,
             kind,
-            side: side.filter(|_| vendor != Some(Vendor::Coinbase)),
-            event: event.map(|(price, size)| [price, size]),
+            side,
+            correction,
+            event,
             quote,
+            empty_side: options.empty_side.unwrap_or(empty_side),
+            exported,
             unit: options.time_unit.unwrap_or(unit),
+            zone,
             scale,
-            header: has_header.then(|| first.text().to_vec()),
-            vendor,
-            is_export: first.iter().eq(exported::HEADER.split(',').map(str::as_bytes)),
-            found: columns.found,
-        })
-    }
-}
-
-fn vendor_of(
-    first: Record<'_>,
-    names: &[String],
-    has_header: bool,
-    wanted: Option<Vendor>,
-) -> Result<Option<Vendor>, String> {
-    let has = |name: &&str| names.iter().any(|other| other == name);
-    let found = SIGNATURES.iter().find(|(_, signature)| signature.iter().all(has));
-    let found = found.map(|(vendor, _)| *vendor);
-    match wanted {
-        Some(vendor) if has_header && found != Some(vendor) && vendor != Vendor::Kraken => {
-            let seen = crate::error::clip(first.text());
-            Err(format!("the header is not that of {vendor}: `{seen}`; leave --format out"))
-        }
-        Some(vendor) => Ok(Some(vendor)),
-        None => Ok(found),
-    }
-}
-
-/// The search for columns.
-struct Columns<'a> {
-    first: Record<'a>,
-    names: &'a [String],
-    has_header: bool,
-    options: &'a Options,
-    vendor: Option<Vendor>,
-    found: Vec<(Role, String)>,
-}
-
-impl Columns<'_> {
-    /// Without a header, columns are known by number: from the user or by the vendor.
-    fn number(&mut self, vendor: Option<Vendor>) -> Result<(), String> {
-        let numbers = match vendor {
-            Some(Vendor::Kraken) => vec![(Role::Time, 0), (Role::Price, 1), (Role::Size, 2)],
-            Some(Vendor::Binance) => {
-                // Behind the time, files of all ages say whether the buyer was the maker.
-                let is_flag = |field: &[u8]| {
-                    field.eq_ignore_ascii_case(b"true") || field.eq_ignore_ascii_case(b"false")
-                };
-                let flag = self.first.iter().position(is_flag).filter(|flag| *flag > 2);
-                let flag =
-                    flag.ok_or("this is not a file of Binance: no column is true or false")?;
-                vec![(Role::Time, flag - 1), (Role::Price, 1), (Role::Size, 2)]
-            }
-            _ if self.options.columns.is_empty() => {
-                return Err("the first line has numbers and is no header: name the columns by \
-                            number, such as --columns time=1,price=2,size=3, or the vendor, such \
-                            as --format binance"
-                    .into());
-            }
-            _ => Vec::new(),
-        };
-        for (role, index) in numbers {
-            self.found.push((role, (index + 1).to_string()));
-        }
-        Ok(())
-    }
-
-    fn quote(&mut self) -> Result<Option<[[usize; 2]; 2]>, String> {
-        let roles = [Role::BidPrice, Role::BidSize, Role::AskPrice, Role::AskSize];
-        let mut columns = [None; 4];
-        for (column, role) in columns.iter_mut().zip(roles) {
-            *column = self.find(role)?;
-        }
-        match columns {
-            [Some(bid), Some(bid_size), Some(ask), Some(ask_size)] => {
-                Ok(Some([[bid, bid_size], [ask, ask_size]]))
-            }
-            [None, None, None, None] => Ok(None),
-            _ => {
-                let missing = roles.iter().zip(columns).find(|(_, column)| column.is_none());
-                let role = missing.map_or(Role::BidPrice, |(role, _)| *role);
-                Err(format!("a quote has no {role}: name its column with --columns {role}=NAME"))
-            }
-        }
-    }
-
-    fn need(&mut self, role: Role) -> Result<usize, String> {
-        if let Some(column) = self.find(role)? {
-            return Ok(column);
-        }
-        let value = match role {
-            Role::Received => "time of receipt".to_owned(),
-            role => role.to_string(),
-        };
-        let constant = if role == Role::Symbol { "add --symbol NAME, or " } else { "" };
-        let seen: Vec<String> = self.first.iter().map(crate::error::clip).collect();
-        Err(format!(
-            "no column has the {value}: {constant}name it with --columns {role}=NAME; there are `{}`",
-            seen.join("`, `")
-        ))
-    }
-
-    /// The column of a role, if there is one.
-    fn find(&mut self, role: Role) -> Result<Option<usize>, String> {
-        let said = self.options.columns.iter().find(|(other, _)| *other == role);
-        let column = match said {
-            Some((_, column)) => Some(self.column(column)?),
-            None if self.has_header => self.recognise(role)?,
-            None => {
-                let known = self.found.iter().find(|(other, _)| *other == role);
-                return Ok(known
-                    .and_then(|(_, number)| number.parse::<usize>().ok())
-                    .map(|n| n - 1));
-            }
-        };
-        if let Some(column) = column
-            && !self.found.iter().any(|(other, _)| *other == role)
-        {
-            let name = match self.has_header {
-                true => crate::error::clip(self.first.field(column)),
-                false => (column + 1).to_string(),
-            };
-            self.found.push((role, name));
-        }
-        Ok(column)
-    }
-
-    fn column(&self, column: &Column) -> Result<usize, String> {
-        let index = match column {
-            Column::Number(number) => Some(number - 1).filter(|index| *index < self.names.len()),
-            Column::Named(name) => {
-                let name = plain(name.as_bytes());
-                self.names.iter().position(|other| self.has_header && *other == name)
-            }
-        };
-        index.ok_or_else(|| {
-            let count = self.names.len();
-            format!("there is no column {column}; the first line has {count}: `{}`", self.listed())
+            used,
+            left,
         })
     }
 
-    fn recognise(&self, role: Role) -> Result<Option<usize>, String> {
-        let Some(names) = NAMES.iter().find(|names| names.role == role) else { return Ok(None) };
-        // The files of vendors have such columns with other meanings.
-        let rare = if self.vendor.is_none() { names.rare } else { &[] };
-        match self.only(role, names.usual)? {
-            Some(column) => Ok(Some(column)),
-            None => self.only(role, rare),
+    /// Whether the columns are those of [`HEADER`](crate::csv::HEADER), each with its usual use.
+    pub(crate) fn is_native(&self) -> bool {
+        let Self { time, symbol, kind, event, unit, scale, .. } = self;
+        (self.header.len(), self.used.len()) == (5, 5)
+            && (*time, *symbol, *kind) == (TimeColumns::default(), Some(1), Kinds::Column(2))
+            && *event == Some(Pair { price: 3, size: Some(4) })
+            && (*unit, *scale) == (Unit::Nanoseconds, Scale::Plain)
+    }
+
+    /// Notes what a line above the header says about the zone of the times.
+    pub(crate) fn note_title(&mut self, title: &str) {
+        if self.zone == Zone::Unsaid && header::names_other_zone(title) {
+            self.zone = Zone::Unknown(format!("the line `{}`", clip(title.as_bytes())));
         }
     }
 
-    /// The column with one of these names, unless the user gave it another role.
-    fn only(&self, role: Role, known: &[&str]) -> Result<Option<usize>, String> {
-        let is_known = |name: &str| known.contains(&name);
-        let taken = |index: usize| {
-            self.options.columns.iter().any(|(_, column)| self.column(column) == Ok(index))
-        };
-        let mut matches =
-            (0..self.names.len()).filter(|index| is_known(&self.names[*index]) && !taken(*index));
-        match (matches.next(), matches.next()) {
-            (Some(first), Some(second)) => {
-                let [first, second] =
-                    [first, second].map(|index| crate::error::clip(self.first.field(index)));
-                Err(format!(
-                    "both `{first}` and `{second}` can be the {role}: choose with --columns \
-                     {role}={first}"
-                ))
-            }
-            (first, _) => Ok(first),
+    /// Whether the name of the time is that of a date.
+    pub(crate) fn may_lack_clock(&self) -> bool {
+        let name = self.header.plain(self.time.time);
+        !name.contains("time") && (name.contains("date") || name.contains("day"))
+    }
+
+    /// Whether a column is used.
+    pub(crate) fn uses(&self, column: usize) -> bool {
+        self.used.iter().any(|(_, used)| *used == column)
+    }
+
+    /// Whether every record is one event or one quote, and its amounts change nothing about that.
+    pub(super) fn is_simple(&self) -> bool {
+        match (self.event, self.quote) {
+            (Some(_), None) => !matches!(self.kind, Kinds::Flags(_)),
+            (None, _) => self.correction.is_none(),
+            _ => false,
         }
     }
 
-    fn listed(&self) -> String {
-        crate::error::clip(self.first.text())
+    /// The columns that say what a row is about: all but its times, amounts and user words.
+    pub(super) fn labels(&self) -> impl Iterator<Item = usize> {
+        let Self { symbol, prefix, suffix, exchange, table, side, correction, exported, .. } =
+            *self;
+        let flags = exported.map(|[flags, ..]| flags);
+        [symbol, prefix, suffix, exchange, table, side, correction, flags, self.kind.column()]
+            .into_iter()
+            .flatten()
     }
+
+    /// The columns with prices and sizes.
+    pub(crate) fn numbers(&self) -> impl Iterator<Item = usize> {
+        let pairs = self.event.into_iter().chain(self.quote.into_iter().flatten());
+        pairs.flat_map(|pair| [Some(pair.price), pair.size]).flatten()
+    }
+}
+
+fn time(
+    search: &mut Search<'_>,
+    options: &Options,
+    received: Option<usize>,
+    is_sampled: bool,
+) -> Result<TimeColumns, String> {
+    let time = match (received, options.clock) {
+        (None, Clock::Receive) => return Err(search.missing(Role::Received)),
+        (Some(received), clock) if is_sampled || clock == Clock::Receive => Some(received),
+        _ => search.find(Role::Time)?,
+    };
+    let date = if options.date.is_none() { search.find(Role::Date)? } else { None };
+    let (time, date) = match (time, date) {
+        (Some(time), date) => (time, date),
+        // A column of dates often has whole times.
+        (None, Some(date)) => {
+            search.release(Role::Date);
+            search.used.push((Role::Time.to_string(), date));
+            (date, None)
+        }
+        (None, None) => return Err(search.missing(Role::Time)),
+    };
+    let zone = if options.zone.is_none() { search.find(Role::Zone)? } else { None };
+    Ok(TimeColumns { time, date, nanos: search.find(Role::Nanos)?, zone })
+}
+
+/// The zone of times that have none.
+fn zone(search: &Search<'_>, options: &Options, time: usize) -> Result<Zone, String> {
+    let header = search.header;
+    let is_local = header::has_other_zone(header.plain(time)) || header.plain(time) == "localtime";
+    let offset = search.left().find(|column| header::is_among(header.plain(*column), OFFSETS));
+    let hint = is_local.then_some(time).or(offset);
+    Ok(match (&options.zone, search.vendor.and_then(vendors::zone_of), hint) {
+        (Some(zone), ..) => Zone::Known(zone.clone()),
+        (_, Some(name), _) => Zone::Known(TimeZone::get(name).map_err(|error| error.to_string())?),
+        (.., Some(column)) => Zone::Unknown(format!("the column `{}`", header.shown(column))),
+        (None, None, None) => Zone::Unsaid,
+    })
+}
+
+fn quote(search: &mut Search<'_>) -> Result<Option<[Pair; 2]>, String> {
+    let roles = [Role::BidPrice, Role::BidSize, Role::AskPrice, Role::AskSize];
+    let mut columns = [None; 4];
+    for (column, role) in columns.iter_mut().zip(roles) {
+        *column = search.find(role)?;
+    }
+    let role = match columns {
+        [None, None, None, None] => return Ok(None),
+        [Some(bid), bid_size, Some(ask), ask_size] if bid_size.is_some() == ask_size.is_some() => {
+            let pair = |price, size| Pair { price, size };
+            return Ok(Some([pair(bid, bid_size), pair(ask, ask_size)]));
+        }
+        [None, ..] => Role::BidPrice,
+        [_, _, None, _] => Role::AskPrice,
+        [_, None, ..] => Role::BidSize,
+        _ => Role::AskSize,
+    };
+    Err(format!("a quote has no {role}: name its column with --columns {role}=NAME"))
+}
+
+fn event(search: &mut Search<'_>, has_quote: bool) -> Result<Option<Pair>, String> {
+    let (price, size) = (search.find(Role::Price)?, search.find(Role::Size)?);
+    // An index has no sizes. Any other column could be one with an unusual name.
+    let has_no_size = search.is_denied(Role::Size) || search.left().next().is_none();
+    match (price, size) {
+        (Some(price), Some(_)) => Ok(Some(Pair { price, size })),
+        (Some(price), None) if !has_quote && has_no_size => Ok(Some(Pair { price, size })),
+        // A price beside a quote is the last one, or the middle.
+        _ if has_quote && !search.is_said(Role::Price) => {
+            search.release(Role::Price);
+            search.release(Role::Size);
+            Ok(None)
+        }
+        (Some(price), None) if has_no_size => Ok(Some(Pair { price, size })),
+        (None, _) if has_quote => Ok(None),
+        (None, _) => Err(search.missing(Role::Price)),
+        (_, None) => Err(search.missing(Role::Size)),
+    }
+}
+
+fn kind(search: &mut Search<'_>, options: &Options, side: Option<usize>) -> Result<Kinds, String> {
+    let column = search.find(Role::Kind)?;
+    let update = side.filter(|_| search.vendor == Some(Vendor::Binance));
+    let update = update.and_then(|side| Some((side, search.special("updatetype")?)));
+    let found = match (options.kind, column, search.vendor) {
+        (Some(kind), ..) => {
+            search.release(Role::Kind);
+            Some(Kinds::Constant(kind))
+        }
+        (_, Some(column), _) if search.header.plain(column) == "side" => {
+            Some(Kinds::Levels(column))
+        }
+        (_, Some(column), _) => Some(Kinds::Column(column)),
+        (.., Some(Vendor::Databento)) => search.special("action").map(Kinds::Action),
+        (.., Some(Vendor::MetaTrader)) => Some(Kinds::Flags(search.special("flags"))),
+        _ => update.map(|(side, update)| Kinds::Depth { side, update }).or(side.map(Kinds::Side)),
+    };
+    Ok(found.unwrap_or(Kinds::Constant(Kind::TRADE)))
+}
+
+/// Refuses a column that is not used, and may change what a row means.
+fn check_left(search: &Search<'_>, quote: Option<[Pair; 2]>) -> Result<(), String> {
+    let lacks_sizes =
+        quote.is_some_and(|[bid, _]| bid.size.is_none()) && !search.is_denied(Role::BidSize);
+    for column in search.left() {
+        let (name, shown) = (search.header.plain(column), search.header.shown(column));
+        if let Some(danger) = header::danger_of(name) {
+            return Err(format!(
+                "the column `{shown}` may {danger}, which zepto cannot read; if it changes \
+                 nothing, add --ignore {shown}"
+            ));
+        }
+        let is_of_side = ["bid", "ask", "offer"].iter().any(|side| name.contains(side));
+        if lacks_sizes && is_of_side && SIZE_WORDS.iter().any(|word| name.contains(word)) {
+            return Err(format!(
+                "the column `{shown}` may be the size of a quote: name both sizes with --columns \
+                 bid-size=NAME,ask-size=NAME, or add --columns bid-size=none"
+            ));
+        }
+    }
+    Ok(())
 }

@@ -1,461 +1,364 @@
 //! Records to rows, by the layout of the file.
 
+use std::io;
+
 use zepto_abi::Kind;
+use zepto_store::query::NO_PRICE;
 
-use super::layout::{Kinds, Layout, Scale};
-use super::records::Record;
-use super::{BYTE_ORDER_MARK, SEPARATORS};
-use super::{exported, times};
+use super::calendar::{self, Zone};
+use super::kinds::{self, Kinds};
+use super::layout::{Layout, Pair, TimeColumns};
+use super::numbers::{Numbers, Scale, UNDEFINED, UNDEFINED_SIZE};
+use super::order::{Order, Turn};
+use super::symbols::Symbols;
+use super::times::Times;
+use super::{Bad, Record, facts};
 use crate::Row;
-use crate::decimal::{self, DecimalFault};
-use crate::error::{Fault, FeedError, Place};
+use crate::error::{BadRow, Fault, FeedError, Place, clip};
 use crate::file::{Account, Fact};
-use crate::options::{Options, Unit};
+use crate::options::{EmptySide, Options, Vendor};
 use crate::quotes::{Level, Quotes};
-use zepto_store::query::{KIND_NAMES, NO_PRICE};
 
-/// Other names of a trade: types of orders, which exports of trades have.
-const TRADES: [&str; 3] = ["match", "limit", "market"];
-/// Databento's undefined price and size as whole numbers.
-const UNDEFINED: &[u8] = b"9223372036854775807";
-const UNDEFINED_SIZE: &[u8] = b"4294967295";
-/// Databento's whole numbers are prices in units of 1e-9.
-const DATABENTO_DECIMALS: u32 = 9;
-/// The side of a row is in these bits of its word, below the action.
-const SIDE_SHIFT: u32 = 48;
+/// What a record says. It becomes up to three rows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Entry {
+    /// The times and the symbol, and the trade or level if there is one.
+    pub(super) row: Row,
+    pub(super) has_event: bool,
+    /// The best bid and ask; `None` if the record says nothing about a side.
+    pub(super) sides: [Option<Level>; 2],
+}
 
-/// What is wrong, and the field that is to blame.
-struct Bad<'a> {
-    fault: Fault,
-    field: &'a [u8],
+/// What a reader knows about its input, beside the columns.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Input {
+    /// Whether reading may wait for a writer.
+    pub(crate) is_pipe: bool,
+    /// Whether the decimal mark may be a comma.
+    pub(crate) may_have_commas: bool,
+    /// Whether symbols are spelled as in the CSV of an export.
+    pub(crate) has_apostrophes: bool,
 }
 
 /// Makes rows of records.
-pub(super) struct Rows {
-    pub(super) account: Account,
-    layout: Layout,
-    separator: u8,
-    /// The index of the symbol of all rows.
-    symbol: u32,
-    round: bool,
-    keeps_first_word: bool,
-    /// Without commas between fields, the first decimal mark decides for the file.
-    mark: Option<u8>,
-    scale: Scale,
+pub(crate) struct Rows {
+    pub(crate) account: Account,
+    pub(crate) layout: Layout,
+    pub(crate) order: Order,
+    pub(super) options: Options,
+    pub(super) time: Times,
+    pub(super) received: Option<Times>,
+    pub(super) numbers: Numbers,
+    symbols: Symbols,
     quotes: Quotes,
-}
-
-/// A trade or a changed level.
-struct Event {
-    kind: u8,
-    price: i64,
-    size: u64,
-    flags: u8,
-    word: u64,
+    /// Whether the first record was compared with the layout.
+    is_checked: bool,
 }
 
 impl Rows {
-    pub(super) fn new(
-        mut account: Account,
+    pub(crate) fn new(
+        file: String,
         layout: Layout,
-        separator: u8,
         options: &Options,
+        input: Input,
     ) -> Result<Self, FeedError> {
-        let symbol = match &options.symbol {
-            Some(name) => account.intern(Place::Line(0), name.as_bytes())?.unwrap_or(0),
-            None => 0,
-        };
-        let (round, quotes, scale) = (options.round, Quotes::new(), layout.scale);
-        let keeps_first_word = options.keeps_first_word;
+        let mut account = Account::new(file, options.on_bad_row);
+        account.names.allows_quotes = layout.exported.is_some();
+        let symbols = Symbols::new(&layout, options, input, &mut account)?;
+        if layout.vendor == Some(Vendor::MetaTrader) && options.zone.is_none() {
+            let note = "file with the times of a broker's server, read as UTC; add --timezone";
+            account.notes.count(note);
+        }
+        let received = |time| TimeColumns { time, nanos: None, ..layout.time };
         Ok(Self {
             account,
+            order: Order::new(options.direction, input.is_pipe),
+            options: options.clone(),
+            time: Times::new(layout.time, &layout, options),
+            received: layout.received.map(|time| Times::new(received(time), &layout, options)),
+            numbers: Numbers::new(layout.scale, options.round, input.may_have_commas),
+            symbols,
+            quotes: Quotes::new(),
+            is_checked: false,
             layout,
-            separator,
-            symbol,
-            round,
-            keeps_first_word,
-            mark: None,
-            scale,
-            quotes,
         })
     }
 
-    #[inline]
-    pub(super) fn take(&mut self, record: Record<'_>, out: &mut Vec<Row>) -> Result<(), FeedError> {
-        let place = Place::Line(record.line);
-        if record.is_cut {
-            self.note_cut(record.line);
+    /// Makes the rows of a record, or holds it back until its turn. Returns what its rows share.
+    #[inline(always)]
+    pub(crate) fn take(&mut self, record: &impl Record, out: &mut Vec<Row>) -> Result<Row, Bad> {
+        if !self.is_checked {
+            self.check_first(record)?;
         }
-        if self.scale == Scale::Undecided {
-            self.decide_scale(&record);
+        let mut entry = self.read(record)?;
+        entry.row.symbol = self.symbols.read(record, &mut self.account)?;
+        match self.order.is_passing() {
+            true => self.emit(entry, out),
+            false => self.order.hold(entry).map_err(|error| self.no_room(error))?,
         }
-        let read = self.read(&record).and_then(|(row, event)| {
-            let levels = self.levels(&record, event.is_some())?;
-            Ok((row, event, levels))
-        });
-        let (row, event, levels) = match read {
-            Ok(read) => read,
-            Err(bad) => return self.refuse(record, bad),
+        Ok(entry.row)
+    }
+
+    #[inline(always)]
+    pub(super) fn emit(&mut self, entry: Entry, out: &mut Vec<Row>) {
+        emit(&mut self.quotes, entry, out);
+    }
+
+    /// Ends the feed because of a record, or skips it if the user chose that.
+    #[cold]
+    pub(crate) fn refuse(&mut self, record: &impl Record, bad: Bad) -> Result<(), FeedError> {
+        let (fault, column) = match bad {
+            Bad::Value(fault, column) => (fault, column),
+            Bad::End(error) => return Err(*error),
         };
-        let name = self.layout.symbol.map(|column| match self.layout.is_export {
-            true => exported::symbol(record.field(column)),
-            false => record.field(column),
-        });
-        let symbol = match name {
-            None => self.symbol,
-            Some(name) => match self.account.intern(place, name)? {
-                Some(symbol) => symbol,
-                None => return Ok(()),
-            },
-        };
-        let row = Row { symbol, ..row };
-        if let Some(Event { kind, price, size, flags, word }) = event {
-            out.push(Row { kind, price, size, flags, word, ..row });
-        }
-        if let Some(levels) = levels {
-            self.quotes.update(symbol.into(), levels, row, [0; 2], out);
-        }
-        Ok(())
-    }
-
-    /// Refuses a malformed record. Joined files have a header in the middle, which is no row.
-    #[cold]
-    fn refuse(&mut self, record: Record<'_>, bad: Bad<'_>) -> Result<(), FeedError> {
-        let text = record.text();
-        let text = text.strip_prefix(BYTE_ORDER_MARK).unwrap_or(text);
-        if self.layout.header.as_deref() == Some(text) {
-            self.account.notes.count("header in the middle of the file, as joined files have it");
-            return Ok(());
-        }
-        self.account.refuse(Place::Line(record.line), bad.fault, bad.field)
-    }
-
-    /// Decides how whole prices are read, by the first price of the file. Databento writes decimals
-    /// beside ISO dates, and programs that save such a file again drop the zeros: 3703.00 is 3703.
-    #[cold]
-    fn decide_scale(&mut self, record: &Record<'_>) {
-        let event = self.layout.event.map(|[price, _]| price);
-        let quotes = self.layout.quote.into_iter().flatten().map(|[price, _]| price);
-        let mut prices = event.into_iter().chain(quotes).map(|column| record.field(column));
-        if let Some(price) = prices.find(|price| !matches!(*price, b"" | UNDEFINED)) {
-            let has_date = record.field(self.layout.time).contains(&b':');
-            let has_point = price.contains(&b'.');
-            self.scale = if has_date || has_point { Scale::Plain } else { Scale::Databento };
-        }
-    }
-
-    #[cold]
-    fn note_cut(&mut self, line: u64) {
-        let text =
-            format!("line {line}, the last one, has no end: the file may have been cut there");
-        self.account.notes.count(text);
-    }
-
-    /// The times of a record, and its trade or level.
-    #[inline]
-    fn read<'a>(&mut self, record: &Record<'a>) -> Result<(Row, Option<Event>), Bad<'a>> {
-        if record.len() != self.layout.columns {
-            return Err(Bad { fault: Fault::FieldCount, field: record.text() });
-        }
-        let time = record.field(self.layout.time);
-        let event_time_ns = times::parse(time, self.layout.unit);
-        let event_time_ns = event_time_ns.map_err(|fault| Bad { fault, field: time })?;
-        let mut row = Row { event_time_ns, ..Row::default() };
-        if let Some(column) = self.layout.received {
-            row.receive_time_ns = received(record.field(column), self.layout.unit)?;
-        }
-        let Some([price, size]) = self.layout.event else { return Ok((row, None)) };
-        let (price, size) = (record.field(price), record.field(size));
-        if self.layout.quote.is_some() && price.is_empty() && size.is_empty() {
-            return Ok((row, None));
-        }
-        if self.layout.is_export {
-            return self.read_exported(record, row, [price, size]);
-        }
-        let Some((kind, word)) = self.kind(record)? else { return Ok((row, None)) };
-        if kind == Kind::CLEAR && matches!(price, b"" | UNDEFINED) {
-            let size = if matches!(size, b"" | UNDEFINED_SIZE) { 0 } else { self.size(size)? };
-            return Ok((row, Some(Event { kind, price: 0, size, flags: NO_PRICE, word })));
-        }
-        let (price, size) = (self.price(price)?, self.size(size)?);
-        Ok((row, Some(Event { kind, price, size, flags: 0, word })))
-    }
-
-    /// The rest of a record of an export, which has all fields of a tick.
-    #[inline(never)]
-    fn read_exported<'a>(
-        &mut self,
-        record: &Record<'a>,
-        row: Row,
-        [price, size]: [&'a [u8]; 2],
-    ) -> Result<(Row, Option<Event>), Bad<'a>> {
-        let kind = match self.layout.kind {
-            Kinds::Column(column) => {
-                let field = record.field(column);
-                let number = || whole(field).filter(|kind| *kind != Kind::CONTROL);
-                kind_of(field).or_else(number).ok_or(Bad { fault: Fault::KindUnknown, field })?
+        let (place, field) = (record.place(), record.text(column));
+        match (fault, &self.layout.zone) {
+            (Fault::ZoneMissing, Zone::Unknown(because)) => Err(self.account.unclear(
+                place,
+                format!(
+                    "{because} says that the times are local; name their zone, such as --timezone \
+                     America/New_York, or --timezone UTC"
+                ),
+            )),
+            _ if fault.concerns_all_rows() => {
+                let reason = BadRow { place, fault, field: clip(field) }.what();
+                Err(self.account.unclear(place, reason))
             }
-            _ => self.kind(record)?.map_or(Kind::OTHER, |(kind, _)| kind),
-        };
-        let field = record.field(exported::FLAGS);
-        let flags: u8 = whole(field).ok_or(Bad { fault: Fault::Flags, field })?;
-        let [first_word, word] = exported::USER.map(|column| {
-            let field = record.field(column);
-            whole(field).ok_or(Bad { fault: Fault::UserWord, field })
-        });
-        let size = self.size(size)?;
-        let is_missing = price.is_empty() && size == 0 && flags & NO_PRICE != 0;
-        let price = if is_missing { 0 } else { self.price(price)? };
-        let first_word = Some(first_word?).filter(|_| self.keeps_first_word);
-        Ok((Row { first_word, ..row }, Some(Event { kind, price, size, flags, word: word? })))
+            _ => self.account.refuse(place, fault, field),
+        }
     }
 
-    /// The best bid and ask of a record; `None` if it has only an event.
-    #[inline]
-    fn levels<'a>(
+    /// Refuses a date as the time, if a column that is not used may have the time of day.
+    #[cold]
+    fn check_first(&mut self, record: &impl Record) -> Result<(), FeedError> {
+        let Layout { header, time, left, .. } = &self.layout;
+        let text = |column| str::from_utf8(record.text(column)).unwrap_or_default();
+        let value = text(time.time);
+        self.numbers.has_dates = value.contains(':');
+        self.is_checked = true;
+        let is_midnight = ["00:00", "00:00:00", "00:00:00Z"]
+            .iter()
+            .any(|end| value.strip_suffix(end).is_some_and(|day| day.ends_with([' ', 'T'])));
+        let has_clock = |form: &String| ["%H", "%I", "%T", "%R"].iter().any(|h| form.contains(h));
+        let is_day = match &self.options.time_format {
+            Some(form) => !has_clock(form) && !form.contains("%s"),
+            None => calendar::is_day(value) || is_midnight && self.layout.may_lack_clock(),
+        };
+        let may_be_clock = |column: &&usize| {
+            let name = header.plain(**column);
+            calendar::is_clock(text(**column))
+                || ["time", "hour", "clock", "hhmm"].iter().any(|word| name.contains(word))
+        };
+        let Some(clock) = left.iter().find(may_be_clock).filter(|_| is_day) else { return Ok(()) };
+        let [day, clock] = [time.time, *clock].map(|column| header.shown(column));
+        let reason = format!(
+            "the column `{day}` has only the date, and `{clock}` may be the time of day: add \
+             --columns time={day}+{clock}, or --ignore {clock}"
+        );
+        Err(self.account.unclear(record.place(), reason))
+    }
+
+    #[inline(always)]
+    fn read(&mut self, record: &impl Record) -> Result<Entry, Bad> {
+        let mut entry = Entry { row: self.times(record)?, has_event: false, sides: [None; 2] };
+        let is_valid = match self.layout.correction {
+            Some(column) => self.is_valid(record, column)?,
+            None => true,
+        };
+        if let Some(pair) = self.layout.event {
+            entry.has_event = match self.layout.exported {
+                Some(columns) => self.exported(record, pair, columns, &mut entry.row)?,
+                None => self.event(record, pair, &mut entry.row)?,
+            };
+            if !is_valid {
+                (entry.row.kind, entry.row.word) = (Kind::OTHER, 0);
+            }
+        }
+        if let Some(quote) = self.layout.quote.filter(|_| is_valid) {
+            entry.sides = self.sides(record, quote, entry.has_event)?;
+        }
+        Ok(entry)
+    }
+
+    /// A row with the times of a record.
+    #[inline(always)]
+    fn times(&mut self, record: &impl Record) -> Result<Row, Bad> {
+        let mut row = Row::default();
+        if let (Some(times), Some(column)) = (&mut self.received, self.layout.received)
+            && !record.is_empty(column)
+        {
+            row.receive_time_ns = times.read(record)?;
+        }
+        // Massive's older rows have only the time of the consolidated tape.
+        let lacks_time = self.layout.vendor == Some(Vendor::Massive)
+            && row.receive_time_ns != 0
+            && matches!(record.text(self.layout.time.time), b"" | b"0");
+        row.event_time_ns =
+            if lacks_time { row.receive_time_ns } else { self.time.read(record)? };
+        if self.time.take_twice() {
+            let note = "time that occurs twice in its zone, placed by the order of the rows";
+            self.account.notes.count(note);
+        }
+        Ok(row)
+    }
+
+    /// Whether a record was neither cancelled nor replaced. In the codes of the consolidated tape,
+    /// 1 is a trade that has its corrected values.
+    #[inline(never)]
+    fn is_valid(&mut self, record: &impl Record, column: usize) -> Result<bool, Bad> {
+        let text = record.text(column);
+        let is = |word: &&str| text.eq_ignore_ascii_case(word.as_bytes());
+        let note = match (record.whole(column), self.layout.vendor) {
+            (Some(0), _) | (Some(1), Some(Vendor::Massive | Vendor::Taq)) => return Ok(true),
+            _ if ["", "0.0", "false", "f", "no", "n"].iter().any(is) => return Ok(true),
+            (_, Some(Vendor::Massive | Vendor::Taq)) if self.layout.event.is_some() => {
+                "trade that was corrected or cancelled, kept as other"
+            }
+            (_, Some(Vendor::Taq)) if is(&"b") => "quote that was cancelled, no tick",
+            (_, Some(Vendor::Taq)) => return Ok(true),
+            _ => return Err(Bad::Value(Fault::Corrected, column)),
+        };
+        self.account.notes.count(note);
+        Ok(false)
+    }
+
+    /// Reads the trade or level of a record. Returns whether it has one.
+    #[inline(always)]
+    fn event(&mut self, record: &impl Record, pair: Pair, row: &mut Row) -> Result<bool, Bad> {
+        let Layout { kind, side, quote, .. } = self.layout;
+        let Pair { price, size } = pair;
+        if quote.is_some() && record.is_empty(price) && size.is_none_or(|at| record.is_empty(at)) {
+            return Ok(false);
+        }
+        let Some(found) = kind.read(record, side, quote.is_some())? else { return Ok(false) };
+        (row.kind, row.word) = found;
+        if kinds::may_lack_price(row.kind, row.word)
+            && matches!(record.text(price), b"" | UNDEFINED)
+        {
+            let size = size.filter(|size| !matches!(record.text(*size), b"" | UNDEFINED_SIZE));
+            (row.size, row.flags) = (self.size(record, size)?, NO_PRICE);
+            return Ok(true);
+        }
+        (row.price, row.size) = (self.numbers.price(record, price)?, self.size(record, size)?);
+        // Without flags, MetaTrader's zeros say that there was no trade.
+        Ok(kind != Kinds::Flags(None) || row.price != 0 || row.size != 0)
+    }
+
+    #[inline(always)]
+    fn size(&mut self, record: &impl Record, column: Option<usize>) -> Result<u64, Bad> {
+        column.map_or(Ok(0), |column| self.numbers.size(record, column))
+    }
+
+    /// Reads a record that zepto has written, which has all fields of a tick.
+    #[inline(always)]
+    fn exported(
         &mut self,
-        record: &Record<'a>,
+        record: &impl Record,
+        Pair { price, size }: Pair,
+        [flags, first_word, word]: [usize; 3],
+        row: &mut Row,
+    ) -> Result<bool, Bad> {
+        let byte = |column| record.whole(column).and_then(|number| u8::try_from(number).ok());
+        row.kind = match self.layout.kind {
+            Kinds::Column(column) => {
+                let number = byte(column).filter(|kind| *kind != Kind::CONTROL);
+                let kind = number.or_else(|| kinds::kind_of(record.text(column)));
+                kind.ok_or_else(|| Bad::Value(Fault::KindUnknown, column))?
+            }
+            other => other.read(record, None, false)?.map_or(Kind::OTHER, |(kind, _)| kind),
+        };
+        row.flags = byte(flags).ok_or_else(|| Bad::Value(Fault::Flags, flags))?;
+        let user = |column| match record.whole(column) {
+            None if record.is_empty(column) => Ok(0),
+            found => found.ok_or_else(|| Bad::Value(Fault::UserWord, column)),
+        };
+        row.first_word = Some(user(first_word)?).filter(|_| self.options.keeps_first_word);
+        (row.word, row.size) = (user(word)?, self.size(record, size)?);
+        let is_missing = row.flags & NO_PRICE != 0 && row.size == 0 && record.is_empty(price);
+        row.price = if is_missing { 0 } else { self.numbers.price(record, price)? };
+        Ok(true)
+    }
+
+    /// The best bid and ask of a record.
+    #[inline(always)]
+    fn sides(
+        &mut self,
+        record: &impl Record,
+        [bid, ask]: [Pair; 2],
         has_event: bool,
-    ) -> Result<Option<[Level; 2]>, Bad<'a>> {
-        let Some([bid, ask]) = self.layout.quote else { return Ok(None) };
-        let mut fields = [bid, ask].into_iter().flatten().map(|column| record.field(column));
-        if self.layout.event.is_some() && fields.all(<[u8]>::is_empty) {
-            let bad = Bad { fault: Fault::PriceEmpty, field: b"" };
-            return if has_event { Ok(None) } else { Err(bad) };
+    ) -> Result<[Option<Level>; 2], Bad> {
+        let is_empty = |Pair { price, size }: Pair| {
+            record.is_empty(price) && size.is_none_or(|size| record.is_empty(size))
+        };
+        if let Some(event) = self.layout.event
+            && is_empty(bid)
+            && is_empty(ask)
+        {
+            let is_whole = has_event || matches!(self.layout.kind, Kinds::Flags(_));
+            return is_whole.then_some([None; 2]).ok_or(Bad::Value(Fault::PriceEmpty, event.price));
         }
-        Ok(Some([self.level(record, bid)?, self.level(record, ask)?]))
+        Ok([self.side(record, bid)?, self.side(record, ask)?])
     }
 
-    /// The kind and the word of a record's event; `None` if it only changes the quote.
-    #[inline]
-    fn kind<'a>(&mut self, record: &Record<'a>) -> Result<Option<(u8, u64)>, Bad<'a>> {
-        let word = |action: u8, side: u8| (u64::from(action) << 8 | u64::from(side)) << SIDE_SHIFT;
-        let side = self.layout.side.map(|column| record.field(column));
-        Ok(Some(match self.layout.kind {
-            Kinds::Column(column) => {
-                let field = record.field(column);
-                let Some(kind) = kind_of(field) else {
-                    if self.layout.quote.is_some() && field.eq_ignore_ascii_case(b"quote") {
-                        return Ok(None);
-                    }
-                    return Err(Bad { fault: Fault::KindUnknown, field });
-                };
-                let taker = side.filter(|_| kind == Kind::TRADE).and_then(taker_of);
-                (kind, taker.map_or(0, |taker| word(b'T', taker)))
+    #[inline(always)]
+    fn side(&mut self, record: &impl Record, pair: Pair) -> Result<Option<Level>, Bad> {
+        let is_empty = |text: &[u8]| text.is_empty() || text.eq_ignore_ascii_case(b"nan");
+        if record.units(pair.price).is_none() {
+            match record.is_empty(pair.price) || is_empty(record.text(pair.price)) {
+                true => return Ok(self.empty_side()),
+                false if record.text(pair.price) == UNDEFINED => return Ok(Some(None)),
+                false => {}
             }
-            Kinds::Constant(kind) => (kind, 0),
-            Kinds::Side(column) => {
-                let field = record.field(column);
-                if let Some(taker) = taker_of(field) {
-                    (Kind::TRADE, word(b'T', taker))
-                } else {
-                    let kind = kind_of(field).filter(|kind| matches!(*kind, Kind::BID | Kind::ASK));
-                    (kind.ok_or(Bad { fault: Fault::TradeSideUnknown, field })?, 0)
-                }
-            }
-            Kinds::Action(column) => {
-                let action = record.field(column).first().copied().unwrap_or(b'N');
-                let side = side.and_then(|side| side.first().copied()).unwrap_or(b'N');
-                let kind = match action {
-                    b'T' => Kind::TRADE,
-                    _ if self.layout.quote.is_some() => return Ok(None),
-                    b'F' => Kind::FILL,
-                    b'R' => Kind::CLEAR,
-                    _ => Kind::OTHER,
-                };
-                (kind, word(action, side))
-            }
-            Kinds::Correction(column) => match record.field(column) {
-                b"" | b"0" => (Kind::TRADE, 0),
-                _ => {
-                    self.account
-                        .notes
-                        .count("trade that was corrected or cancelled, kept as other");
-                    (Kind::OTHER, 0)
-                }
-            },
-        }))
-    }
-
-    /// One side of a quote; `None` if it is empty.
-    fn level<'a>(&mut self, record: &Record<'a>, columns: [usize; 2]) -> Result<Level, Bad<'a>> {
-        let [price, size] = columns.map(|column| record.field(column));
-        if matches!(price, b"" | UNDEFINED) || price.eq_ignore_ascii_case(b"nan") {
-            return Ok(None);
         }
-        let size = if size.is_empty() { 0 } else { self.size(size)? };
-        let price = self.price(price)?;
+        let size = self.size(record, pair.size.filter(|size| !record.is_empty(*size)))?;
+        let price = self.numbers.price(record, pair.price)?;
         // Some vendors write zeros for an empty side.
-        Ok((price != 0 || size != 0).then_some((price, size)))
+        Ok(Some((price != 0 || size != 0).then_some((price, size))))
     }
 
-    #[inline]
-    fn price<'a>(&mut self, text: &'a [u8]) -> Result<i64, Bad<'a>> {
-        if self.is_plain()
-            && let Ok(price) = decimal::parse_i64(text)
-        {
-            return Ok(price);
+    fn empty_side(&mut self) -> Option<Level> {
+        if self.layout.empty_side == EmptySide::Unchanged {
+            return None;
         }
-        let parsed = self.parse_price(text);
-        parsed.map_err(|fault| Bad { fault, field: text })
-    }
-
-    #[inline]
-    fn size<'a>(&mut self, text: &'a [u8]) -> Result<u64, Bad<'a>> {
-        if self.separator == b','
-            && let Ok(size) = decimal::parse_u64(text)
-        {
-            return Ok(size);
+        if self.layout.vendor.is_none() && self.options.empty_side.is_none() {
+            let note = "empty side of a quote, read as gone; --empty-side unchanged keeps the last";
+            self.account.notes.count(note);
         }
-        let parsed = self.parse_size(text);
-        parsed.map_err(|fault| Bad { fault, field: text })
+        Some(None)
     }
 
-    /// Whether a price that reads as a plain number is that number.
-    #[inline]
-    fn is_plain(&self) -> bool {
-        self.separator == b',' && self.scale == Scale::Plain
-    }
-
-    #[cold]
-    #[inline(never)]
-    fn parse_price(&mut self, text: &[u8]) -> Result<i64, Fault> {
-        if text.is_empty() {
-            return Err(Fault::PriceEmpty);
+    /// Appends the rows of an entry that was held back, if it is its turn.
+    pub(super) fn release(&mut self, out: &mut Vec<Row>) -> Result<Turn, FeedError> {
+        if !self.order.is_sampling() && self.numbers.scale == Scale::Unproven {
+            let reason = Fault::PriceScaleUnclear.to_string();
+            return Err(self.account.unclear(Place::Line(0), reason));
         }
-        let comma = self.mark(text)?;
-        let price = decimal::parse_any(text, comma, self.round).map_err(price_fault)?;
-        let is_whole = !text.iter().any(|byte| matches!(byte, b'.' | b','));
-        let decimals = match self.scale {
-            Scale::Plain | Scale::Undecided => None,
-            Scale::Asked(decimals) => Some(decimals),
-            Scale::Databento if is_whole => Some(DATABENTO_DECIMALS),
-            Scale::Databento => return Err(Fault::PriceScale),
-        };
-        let price = match decimals {
-            Some(decimals) if is_whole => {
-                let power = 10i128.pow(decimals);
-                if price % power != 0 {
-                    return Err(Fault::PriceTooFine);
-                }
-                price / power
-            }
-            _ => price,
-        };
-        i64::try_from(price).map_err(|_| Fault::PriceOverflow)
+        if self.order.was_wrong() {
+            let reason = "the times run backward, so equal ones are stored in the wrong order; \
+                          delete the rows so far, and add --order backward";
+            return Err(self.account.unclear(Place::Line(0), reason.to_owned()));
+        }
+        let turn = self.order.release(|entry| emit(&mut self.quotes, entry, out));
+        turn.map_err(|error| self.no_room(error))
     }
 
     #[cold]
-    #[inline(never)]
-    fn parse_size(&mut self, text: &[u8]) -> Result<u64, Fault> {
-        if text.is_empty() {
-            return Err(Fault::SizeEmpty);
-        }
-        let comma = self.mark(text)?;
-        let size = decimal::parse_any(text, comma, self.round).map_err(size_fault)?;
-        if size < 0 {
-            return Err(Fault::SizeNegative);
-        }
-        u64::try_from(size).map_err(|_| Fault::SizeOverflow)
-    }
-
-    /// Whether the decimal mark is a comma. Between commas, it is always a point. Elsewhere, the
-    /// first mark decides for the whole file, because 1.234 and 1,234 may be the same number.
-    fn mark(&mut self, text: &[u8]) -> Result<bool, Fault> {
-        let found = text.iter().copied().find(|byte| matches!(byte, b'.' | b','));
-        let Some(found) = found.filter(|_| self.separator != b',') else { return Ok(false) };
-        match *self.mark.get_or_insert(found) {
-            mark if mark == found => Ok(mark == b','),
-            _ => Err(Fault::DecimalMark),
-        }
+    pub(super) fn no_room(&self, source: io::Error) -> FeedError {
+        FeedError::Temporary { file: self.account.file.clone(), source }
     }
 
     /// How the file is read, for people.
-    pub(super) fn facts(&self) -> Vec<Fact> {
-        let name = SEPARATORS.iter().find(|(separator, _)| *separator == self.separator);
-        let separator = name.map_or("another character", |(_, name)| *name);
-        let vendor = match self.layout.vendor {
-            Some(vendor) => format!(" of {vendor}"),
-            None if self.layout.is_export => " of an export, with flags and user words".to_owned(),
-            None => String::new(),
-        };
-        let mut facts = vec![("format", format!("CSV{vendor}, separated by {separator}"))];
-        let columns = self.layout.found.iter().map(|(role, name)| format!("{role} = {name}"));
-        facts.push(("columns", columns.collect::<Vec<_>>().join(", ")));
-        let unit = match self.layout.unit {
-            Unit::Auto => "in the unit that the size of each number shows, or ISO 8601".to_owned(),
-            Unit::Nanoseconds => "nanoseconds since 1970".to_owned(),
-            Unit::Iso => "ISO 8601".to_owned(),
-            Unit::Since1970(unit) => format!("{unit} since 1970"),
-        };
-        facts.push(("times", unit));
-        let kind = match self.layout.kind {
-            _ if self.layout.event.is_none() => "quotes",
-            Kinds::Column(_) => "by the column kind",
-            Kinds::Constant(Kind::TRADE) => "all rows are trades",
-            Kinds::Constant(_) => "all rows have the same",
-            Kinds::Side(_) => "by the side: buy and sell are trades, bid and ask are quotes",
-            Kinds::Action(_) => "by the action: T is a trade",
-            Kinds::Correction(_) => "trades; other, if corrected or cancelled later",
-        };
-        facts.push(("kinds", kind.to_owned()));
-        facts
+    pub(super) fn facts(&self, format: (&str, String)) -> Vec<Fact> {
+        facts::of(format, &self.layout, &self.options, self.numbers.scale, &self.order)
     }
 }
 
-/// A whole number, if it fits the type.
-fn whole<T: TryFrom<u64>>(text: &[u8]) -> Option<T> {
-    decimal::parse_whole(text).ok()?.try_into().ok()
-}
-
-/// The time of receipt; zero if the field is empty.
-#[inline]
-fn received(text: &[u8], unit: Unit) -> Result<u64, Bad<'_>> {
-    if text.is_empty() {
-        return Ok(0);
+#[inline(always)]
+fn emit(quotes: &mut Quotes, Entry { row, has_event, sides }: Entry, out: &mut Vec<Row>) {
+    if has_event {
+        out.push(row);
     }
-    times::parse(text, unit).map_err(|fault| Bad { fault, field: text })
-}
-
-/// The side of the order that caused a trade: buy, sell or unknown, as in DBN.
-#[inline]
-fn taker_of(side: &[u8]) -> Option<u8> {
-    let is = |names: [&str; 3]| names.iter().any(|name| side.eq_ignore_ascii_case(name.as_bytes()));
-    match () {
-        () if is(["buy", "b", "buyer"]) => Some(b'B'),
-        () if is(["sell", "s", "seller"]) => Some(b'A'),
-        () if is(["unknown", "n", ""]) => Some(b'N'),
-        () => None,
-    }
-}
-
-#[inline]
-fn kind_of(text: &[u8]) -> Option<u8> {
-    match text {
-        b"bid" => Some(Kind::BID),
-        b"ask" => Some(Kind::ASK),
-        b"trade" => Some(Kind::TRADE),
-        _ => {
-            let is_it = |name: &&str| text.eq_ignore_ascii_case(name.as_bytes());
-            let named = KIND_NAMES.iter().position(is_it).map(|kind| kind as u8);
-            named.or_else(|| TRADES.iter().any(is_it).then_some(Kind::TRADE))
-        }
-    }
-}
-
-fn price_fault(fault: DecimalFault) -> Fault {
-    match fault {
-        DecimalFault::TooFine => Fault::PriceTooFine,
-        DecimalFault::Overflow => Fault::PriceOverflow,
-        DecimalFault::NotANumber | DecimalFault::Negative => Fault::PriceNotANumber,
-    }
-}
-
-fn size_fault(fault: DecimalFault) -> Fault {
-    match fault {
-        DecimalFault::NotANumber => Fault::SizeNotANumber,
-        DecimalFault::TooFine => Fault::SizeTooFine,
-        DecimalFault::Overflow => Fault::SizeOverflow,
-        DecimalFault::Negative => Fault::SizeNegative,
+    if sides != [None; 2] {
+        quotes.change(row.symbol.into(), sides, Row { flags: 0, ..row }, [0; 2], out);
     }
 }

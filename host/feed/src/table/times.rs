@@ -1,35 +1,216 @@
-//! The times of a CSV file in nanoseconds since 1970.
+//! The times of a file in nanoseconds since 1970.
 //!
 //! Whole numbers reveal their unit by their size, so a file may change it in between, as Binance's
 //! did with 2025. Where a unit was promised, a number of another size is refused: a time that is
 //! wrong by a factor of a thousand never passes.
 
-use jiff::Timestamp;
-use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 use zepto_core::time_unit::{self, NotNanoseconds};
 
+use super::calendar::{self, Instants, Written, Zone};
+use super::column::{Column, Meaning};
+use super::layout::{Layout, TimeColumns};
+use super::{Bad, Record};
 use crate::decimal::{self, DecimalFault};
 use crate::error::Fault;
-use crate::options::Unit;
+use crate::options::{Options, Unit, Vendor};
 
-/// The longest date with time that is read.
-const ISO_BYTES_MAX: usize = 48;
 /// 2200-01-01. A later time is a date without separators, such as 20240808235413, or a mistake.
 const LATEST_NS: u64 = 7_258_118_400_000_000_000;
+/// 1980-01-01. A time of day without colons, such as 235959999, would be before it.
+const CLOCKS_END_NS: u64 = 315_532_800_000_000_000;
 
-/// Reads a time.
-#[inline]
-pub(super) fn parse(text: &[u8], unit: Unit) -> Result<u64, Fault> {
-    match (decimal::parse_whole(text), unit) {
-        (Ok(number), Unit::Nanoseconds) => {
-            time_unit::nanoseconds(number).map_err(Fault::TimeNotNanoseconds)
+/// Stands for a time that only its record can tell.
+pub(super) const UNKNOWN_NS: u64 = u64::MAX;
+
+/// Reads one time of each record.
+pub(super) struct Times {
+    columns: TimeColumns,
+    unit: Unit,
+    /// The form of the times, as for `strptime`.
+    form: Option<String>,
+    /// The date of all records.
+    date: Option<String>,
+    pub(super) zone: Zone,
+    /// The text of the last record's zone.
+    zone_text: Vec<u8>,
+    /// Whether a number is a time of day without colons, as in TAQ.
+    has_compact_clock: bool,
+    /// Whether zepto has written the times, so that any of them is right.
+    is_exported: bool,
+    /// From which time on a whole number in the column is all there is to a time.
+    plain_from_ns: u64,
+    /// Whether a timestamp without a zone is in UTC.
+    is_utc: bool,
+    instants: Instants,
+    /// Room for the text of a time.
+    text: String,
+}
+
+impl Times {
+    pub(super) fn new(columns: TimeColumns, layout: &Layout, options: &Options) -> Self {
+        let TimeColumns { date, nanos, zone, .. } = columns;
+        let has_compact_clock = layout.vendor == Some(Vendor::Taq);
+        let is_utc = [Zone::Unsaid, Zone::Known(TimeZone::UTC)].contains(&layout.zone);
+        let has_date = date.is_some() || options.date.is_some();
+        let has_more = has_compact_clock || nanos.is_some() || options.time_format.is_some();
+        Self {
+            columns,
+            unit: layout.unit,
+            form: options.time_format.clone(),
+            date: options.date.map(|date| date.to_string()),
+            zone: layout.zone.clone(),
+            zone_text: Vec::new(),
+            has_compact_clock,
+            is_exported: layout.exported.is_some(),
+            plain_from_ns: match (has_more, has_date) {
+                (true, _) => UNKNOWN_NS,
+                (_, true) => CLOCKS_END_NS,
+                _ => 0,
+            },
+            is_utc: is_utc && zone.is_none(),
+            instants: Instants::default(),
+            text: String::new(),
         }
-        (Ok(number), unit) => whole(number, unit),
-        (Err(fault), unit) => other(text, fault, unit),
+    }
+
+    /// Whether the last time occurs twice in its zone.
+    #[inline]
+    pub(super) fn take_twice(&mut self) -> bool {
+        self.instants.was_twice && core::mem::take(&mut self.instants.was_twice)
+    }
+
+    #[inline(always)]
+    pub(super) fn read(&mut self, record: &impl Record) -> Result<u64, Bad> {
+        let column = self.columns.time;
+        let plain = match record.timestamp(column) {
+            Some((time_ns, is_utc)) => self.of_timestamp(time_ns, is_utc),
+            None => record.whole(column).and_then(|number| self.of_number(number)),
+        };
+        plain.map_or_else(|| self.read_parts(record), Ok)
+    }
+
+    /// The time of each row, as far as its own column tells it: otherwise [`UNKNOWN_NS`], and zero if
+    /// it is missing.
+    pub(super) fn read_all(&self, columns: &[Column], times: &mut Vec<u64>) {
+        let column = &columns[self.columns.time];
+        let (numbers, or_unknown) =
+            (column.numbers.iter(), |t: Option<u64>| t.unwrap_or(UNKNOWN_NS));
+        times.clear();
+        match column.meaning {
+            Meaning::Timestamp { unit_ns, is_utc } => times.extend(
+                numbers.map(|n| self.of_timestamp(n.checked_mul(unit_ns)?, is_utc)).map(or_unknown),
+            ),
+            Meaning::Signed | Meaning::Unsigned => {
+                times.extend(numbers.map(|n| self.of_number((*n).try_into().ok()?)).map(or_unknown))
+            }
+            _ => times.resize(column.len(), UNKNOWN_NS),
+        }
+        times
+            .iter_mut()
+            .zip(&column.is_null)
+            .filter(|(_, is)| **is)
+            .for_each(|(time, _)| *time = 0);
+    }
+
+    #[inline(always)]
+    fn of_timestamp(&self, time_ns: i64, is_utc: bool) -> Option<u64> {
+        let is_plain = (is_utc || self.is_utc) && self.columns.nanos.is_none();
+        let is_usual = time_ns > 0 && time_unit::is_nanoseconds(time_ns.cast_unsigned());
+        // Snapshots have times after 2262 as negative ones.
+        (self.is_exported || is_plain && is_usual).then_some(time_ns.cast_unsigned())
+    }
+
+    #[inline(always)]
+    fn of_number(&self, number: u64) -> Option<u64> {
+        number_in(number, self.unit).ok().filter(|time_ns| *time_ns >= self.plain_from_ns)
+    }
+
+    #[inline(never)]
+    fn read_parts(&mut self, record: &impl Record) -> Result<u64, Bad> {
+        let TimeColumns { time, date, nanos, zone } = self.columns;
+        let is_early = |time_ns: i64| !time_unit::is_nanoseconds(time_ns.max(0).cast_unsigned());
+        if record.timestamp(time).is_some_and(|(time_ns, _)| is_early(time_ns)) {
+            return Err(Bad::Value(Fault::TimestampEarly, time));
+        }
+        if let Some(column) = zone {
+            self.use_zone(record.text(column)).ok_or(Bad::Value(Fault::ZoneUnknown, column))?;
+        }
+        let blamed = |fault| match (fault, date) {
+            (Fault::DateUnknown, Some(date)) => Bad::Value(fault, date),
+            _ => Bad::Value(fault, time),
+        };
+        let text = |column| str::from_utf8(record.text(column)).map_err(|_| Fault::TimeNotANumber);
+        let day = date.map(text).transpose().map_err(blamed)?;
+        let time_ns = self.parse(day, text(time).map_err(blamed)?).map_err(blamed)?;
+        let Some(column) = nanos.filter(|column| !record.is_empty(*column)) else {
+            return Ok(time_ns);
+        };
+        let sum = record.whole(column).and_then(|nanos| time_ns.checked_add(nanos));
+        sum.ok_or(Bad::Value(Fault::TimeNotANumber, column))
+    }
+
+    /// Takes the zone of a record; `None` if it is unknown.
+    fn use_zone(&mut self, text: &[u8]) -> Option<()> {
+        if text != self.zone_text {
+            self.zone = Zone::Known(calendar::parse_zone(str::from_utf8(text).ok()?)?);
+            text.clone_into(&mut self.zone_text);
+        }
+        Some(())
+    }
+
+    /// Reads a whole time, or a time of day.
+    fn parse(&mut self, day: Option<&str>, text: &str) -> Result<u64, Fault> {
+        let day = day.or(self.date.as_deref());
+        let is_number = !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit() || b == b'.');
+        let written = match (&self.form, day) {
+            (Some(form), day) => {
+                self.text.clear();
+                self.text.extend(day.into_iter().flat_map(|day| [day, " "]).chain([text]));
+                let written = Written::in_form(form, &self.text);
+                written.or_else(|| Written::in_form(form, text)).ok_or(Fault::TimeForm)?
+            }
+            (None, day) if calendar::is_clock(text) || is_number && self.has_compact_clock => {
+                Written::join(day.ok_or(Fault::DateMissing)?, text, &mut self.text)?
+            }
+            (None, _) if is_date(text) => match self.unit {
+                Unit::Since1970(unit) => return Err(Fault::TimeUnit(unit)),
+                _ => Written::read(text, &mut self.text)?,
+            },
+            (None, None) => return number(text.as_bytes(), self.unit),
+            (None, Some(_)) => {
+                return match number(text.as_bytes(), self.unit) {
+                    Ok(..CLOCKS_END_NS)
+                    | Err(Fault::TimeNotNanoseconds(NotNanoseconds::TooEarly)) => {
+                        Err(Fault::TimeOfDay)
+                    }
+                    time => time,
+                };
+            }
+        };
+        // A column with zones may leave them out where the time has one.
+        if self.columns.zone.is_some() && self.zone_text.is_empty() && !written.has_zone() {
+            return Err(Fault::ZoneUnknown);
+        }
+        self.instants.of(&written, &self.zone)
     }
 }
 
+/// Whether a text is meant as a date rather than as a number.
+fn is_date(text: &str) -> bool {
+    let is_repeated = |mark| text.bytes().filter(|byte| *byte == mark).count() >= 2;
+    is_repeated(b'-') || is_repeated(b'.') || text.contains([':', '/', ' ', 'D', 'T'])
+}
+
+#[inline]
+fn number_in(number: u64, unit: Unit) -> Result<u64, Fault> {
+    match unit {
+        Unit::Nanoseconds => time_unit::nanoseconds(number).map_err(Fault::TimeNotNanoseconds),
+        unit => whole(number, unit),
+    }
+}
+
+#[inline]
 fn whole(number: u64, unit: Unit) -> Result<u64, Fault> {
     let found = match time_unit::nanoseconds(number) {
         Ok(time) if matches!(unit, Unit::Auto) && time < LATEST_NS => return Ok(time),
@@ -49,18 +230,12 @@ fn whole(number: u64, unit: Unit) -> Result<u64, Fault> {
     time_ns.filter(|time_ns| *time_ns < LATEST_NS).ok_or(Fault::TimeTooLate)
 }
 
-/// A time that is no whole number: with decimals, or a date.
-#[cold]
-fn other(text: &[u8], fault: DecimalFault, unit: Unit) -> Result<u64, Fault> {
-    if fault == DecimalFault::Overflow {
-        return Err(Fault::TimeOverflow);
-    }
-    let is_date = text.get(4) == Some(&b'-') && text.get(7) == Some(&b'-');
-    if is_date || text.iter().any(|byte| matches!(byte, b':' | b'D')) {
-        return match unit {
-            Unit::Auto | Unit::Iso | Unit::Nanoseconds => iso(text).ok_or(Fault::TimeNotIso),
-            Unit::Since1970(unit) => Err(Fault::TimeUnit(unit)),
-        };
+/// A time that is a number, also with decimals.
+fn number(text: &[u8], unit: Unit) -> Result<u64, Fault> {
+    match decimal::parse_whole(text) {
+        Ok(number) => return number_in(number, unit),
+        Err(DecimalFault::Overflow) => return Err(Fault::TimeOverflow),
+        Err(_) => {}
     }
     let is_rounded = text.first().is_some_and(u8::is_ascii_digit)
         && text.iter().any(|byte| matches!(byte, b'e' | b'E'))
@@ -91,82 +266,4 @@ fn fraction(text: &[u8], point: usize, unit: Unit) -> Result<u64, Fault> {
     };
     let part = u64::try_from(part).unwrap_or(0) / (1_000_000_000 / factor);
     whole(number, unit)?.checked_add(part).ok_or(Fault::TimeOverflow)
-}
-
-/// A date with a time, as ISO 8601, SQL, pandas and kdb+ write it. Without a zone it is UTC.
-fn iso(text: &[u8]) -> Option<u64> {
-    let mut copy = [0; ISO_BYTES_MAX];
-    let copy = copy.get_mut(..text.len())?;
-    copy.copy_from_slice(text);
-    // kdb+: 2024.08.08D23:54:13.9
-    if let [_, _, _, _, first @ b'.', _, _, second @ b'.', _, _, between @ b'D', ..] = copy {
-        (*first, *second, *between) = (b'-', b'-', b'T');
-    }
-    let text = std::str::from_utf8(copy).ok()?;
-    let time = match text.parse::<Timestamp>() {
-        Ok(time) => time,
-        Err(_) => text.parse::<DateTime>().ok()?.to_zoned(TimeZone::UTC).ok()?.timestamp(),
-    };
-    u64::try_from(time.as_nanosecond()).ok()
-}
-
-#[cfg(test)]
-mod tests {
-    use zepto_core::time_unit::TimeUnit;
-
-    use super::*;
-
-    #[test]
-    fn times_are_read_as_written() {
-        let ms = Unit::Since1970(TimeUnit::Milliseconds);
-        let cases = [
-            ("1723161253937085768", Unit::Nanoseconds, 1_723_161_253_937_085_768),
-            ("1735689599999", Unit::Auto, 1_735_689_599_999_000_000),
-            ("1735689600010866", Unit::Auto, 1_735_689_600_010_866_000),
-            ("1735689600", Unit::Auto, 1_735_689_600_000_000_000),
-            ("1735689599999", ms, 1_735_689_599_999_000_000),
-            ("1700000000.1234", Unit::Auto, 1_700_000_000_123_400_000),
-            ("1700000000123.5", Unit::Auto, 1_700_000_000_123_500_000),
-            ("2024-08-08T23:54:13.937085768Z", Unit::Auto, 1_723_161_253_937_085_768),
-            ("2021-09-03T12:00:01.376605+00:00", Unit::Nanoseconds, 1_630_670_401_376_605_000),
-            ("2024-08-09 01:54:13+02:00", Unit::Iso, 1_723_161_253_000_000_000),
-            ("2024-08-08 23:54:13", Unit::Iso, 1_723_161_253_000_000_000),
-            ("2024-08-08", Unit::Auto, 1_723_075_200_000_000_000),
-            ("2024.08.08D23:54:13.937085768", Unit::Auto, 1_723_161_253_937_085_768),
-        ];
-        for (text, unit, time_ns) in cases {
-            assert_eq!(parse(text.as_bytes(), unit), Ok(time_ns), "{text}");
-        }
-    }
-
-    #[test]
-    fn other_times_are_refused_with_their_reason() {
-        let (ms, s) = (Unit::Since1970(TimeUnit::Milliseconds), TimeUnit::Seconds);
-        let cases = [
-            ("", Unit::Auto, Fault::TimeNotANumber),
-            ("yesterday", Unit::Auto, Fault::TimeNotANumber),
-            ("20240808235413", Unit::Auto, Fault::TimeTooLate),
-            ("20240808235413937", Unit::Auto, Fault::TimeTooLate),
-            ("99999999999", Unit::Auto, Fault::TimeTooLate),
-            ("18446744073709551615", Unit::Auto, Fault::TimeTooLate),
-            ("20240808235413", ms, Fault::TimeTooLate),
-            ("08.08.2024 23:54", Unit::Auto, Fault::TimeNotIso),
-            (
-                "1700000000.1234",
-                Unit::Nanoseconds,
-                Fault::TimeNotNanoseconds(NotNanoseconds::In(s)),
-            ),
-            ("1.7231612539370857e+18", Unit::Nanoseconds, Fault::TimeRounded),
-            ("1,72316E+18", Unit::Auto, Fault::TimeRounded),
-            ("1735689600010866", ms, Fault::TimeUnit(TimeUnit::Milliseconds)),
-            ("1735689600010866000", Unit::Since1970(s), Fault::TimeUnit(s)),
-            ("2024-08-08 23:54:13", Unit::Since1970(s), Fault::TimeUnit(s)),
-            ("1735689600", Unit::Iso, Fault::TimeNotIso),
-            ("99999999999999999999", Unit::Auto, Fault::TimeOverflow),
-            ("7", Unit::Auto, Fault::TimeNotNanoseconds(NotNanoseconds::TooEarly)),
-        ];
-        for (text, unit, fault) in cases {
-            assert_eq!(parse(text.as_bytes(), unit), Err(fault), "{text}");
-        }
-    }
 }

@@ -1,52 +1,12 @@
 //! The same rows in every form in which people and vendors save them.
 
-use std::io::{Cursor, Write};
+use std::io::Write;
 
 use zepto_abi::Kind;
-use zepto_feed::{
-    self as feed, Clock, Column, Feed, FeedError, Found, Options, Role, Row, Unit, Vendor,
-};
+use zepto_feed::{self as feed, Clock, Column, Found, Options, Role, Unit, Vendor};
 use zepto_store::query::NO_PRICE;
 
-const UNIT: i64 = 1_000_000_000;
-/// 2024-08-08T23:54:13.937085768Z.
-const TIME_NS: u64 = 1_723_161_253_937_085_768;
-
-/// What a row is about: symbol, kind, price, size and time.
-type Seen = (String, u8, i64, u64, u64);
-
-fn open(input: impl AsRef<[u8]>, options: &Options) -> Result<Box<dyn Feed>, FeedError> {
-    feed::from_reader("in.csv", Cursor::new(input.as_ref().to_vec()), options)
-}
-
-fn rows(feed: &mut dyn Feed) -> Result<Vec<Row>, FeedError> {
-    let mut rows = Vec::new();
-    while feed.next_batch(&mut rows, 100)? > 0 {}
-    Ok(rows)
-}
-
-fn seen_with(input: impl AsRef<[u8]>, options: &Options) -> Vec<Seen> {
-    let mut feed = open(input, options).unwrap_or_else(|error| panic!("{error}"));
-    let rows = rows(&mut *feed).unwrap_or_else(|error| panic!("{error}"));
-    let seen = rows.iter().map(|row| {
-        let symbol = feed.names()[row.symbol as usize].clone();
-        (symbol, row.kind, row.price, row.size, row.event_time_ns)
-    });
-    seen.collect()
-}
-
-fn seen(input: impl AsRef<[u8]>) -> Vec<Seen> {
-    seen_with(input, &Options::default())
-}
-
-fn error_with(input: &str, options: &Options) -> String {
-    let read = open(input, options).and_then(|mut feed| rows(&mut *feed));
-    read.expect_err(input).to_string()
-}
-
-fn trade(symbol: &str, price: i64, size: u64, time_ns: u64) -> Seen {
-    (symbol.to_owned(), Kind::TRADE, price, size, time_ns)
-}
+use crate::{TIME_NS, UNIT, error_with, open, rows, seen, seen_with, trade};
 
 #[test]
 fn spreadsheets_and_editors_change_nothing() {
@@ -91,7 +51,14 @@ fn spreadsheets_and_editors_change_nothing() {
         .into(),
         plain.replace("77.61", "7.761e+01").replace("1.5", "1.5E0").into(),
     ];
-    for (number, variant) in variants.iter().enumerate() {
+    let titled = [
+        plain.replace('\n', "\r"),
+        format!("Trades of ABC, 2024\n\nDesk:,7\n{plain}"),
+        format!("# time, symbol and price of each row, in UTC\n// 2 rows\n{plain}"),
+        format!("\u{feff}Trades;;;;\r\n;;;;\r\n{}", plain.replace(',', ";")),
+        format!("# {plain}"),
+    ];
+    for (number, variant) in variants.iter().chain(&titled.map(Vec::from)).enumerate() {
         assert_eq!(seen(variant), expected, "variant {number}");
     }
 }
@@ -104,6 +71,13 @@ fn gzip_and_zip_are_read() {
     gzip.write_all(plain.as_bytes()).unwrap();
     let gzip = gzip.finish().unwrap();
     assert_eq!(seen(&gzip), expected);
+    assert_eq!(seen([&gzip, &[0; 512][..], &gzip, &[0; 3]].concat()).len(), 2, "zeros are padding");
+    let mut long = zstd::Encoder::new(Vec::new(), 1).unwrap();
+    long.write_all(plain.as_bytes()).unwrap();
+    let mut long = long.finish().unwrap();
+    // The window of `zstd --long=31`.
+    long[5] = (31 - 10) << 3;
+    assert_eq!(seen(long), expected);
     let error = open(&gzip[..gzip.len() - 9], &Options::default())
         .and_then(|mut feed| rows(&mut *feed))
         .unwrap_err();
@@ -120,10 +94,18 @@ fn gzip_and_zip_are_read() {
         archive.finish().unwrap();
         feed::open(&path, &Options::default())
     };
-    let mut feed = archive(&["BTCUSDT-trades-2025-01-01.csv", "__MACOSX/x"]).unwrap();
+    let mut feed =
+        archive(&["BTCUSDT-trades-2025-01-01.csv", "__MACOSX/x", "a/.DS_Store"]).unwrap();
     assert_eq!(rows(&mut *feed).unwrap().len(), 1);
     let error = archive(&["a.csv", "b.csv"]).err().unwrap().to_string();
     assert!(error.contains("it has 2 files (a.csv, b.csv...): unpack it"), "{error}");
+    let mut bytes = std::fs::read(&path).unwrap();
+    while let Some(at) = bytes.windows(5).position(|name| name == b"b.csv") {
+        bytes[at] = b'a';
+    }
+    std::fs::write(&path, bytes).unwrap();
+    let error = feed::open(&path, &Options::default()).err().unwrap().to_string();
+    assert!(error.contains("several files in it have the same name"), "{error}");
     assert!(archive(&[]).is_err());
 }
 
@@ -332,7 +314,10 @@ fn unclear_headers_name_the_flag() {
         ("time,symbol,price,qty,amount\n", "both `qty` and `amount` can be the size"),
         ("date,time,open\n", "no column has the symbol"),
         ("1735689600,1,2\n", "the first line has numbers and is no header: name the columns by"),
-        ("time,symbol,bid,ask\n", "a quote has no bid-size"),
+        ("time,symbol,bid,ask,ask_size\n", "a quote has no bid-size"),
+        ("time,symbol,price,shares\n", "no column has the size: add --columns size=none if"),
+        ("Title\ntime,symbol,cost,size\n1735689600,A,1,2\n", "no column has the price"),
+        ("date,symbol,open,high,low,close,volume\n", "has bars, not ticks"),
     ];
     for (input, expected) in cases {
         let error = error_with(input, &plain);
@@ -368,8 +353,8 @@ fn position_fits_input_with_same_beginning() {
     rows(&mut *first).unwrap();
     let position = first.position().unwrap();
     drop(write(&lines));
-    let found = feed::furthest(&path, &[position]).unwrap();
+    let found = feed::furthest(&path, &Options::default(), &[position]).unwrap();
     assert_eq!(found, Some(Found { position, is_inside_line: false }));
     drop(write(&lines[1..]));
-    assert_eq!(feed::furthest(&path, &[position]).unwrap(), None);
+    assert_eq!(feed::furthest(&path, &Options::default(), &[position]).unwrap(), None);
 }

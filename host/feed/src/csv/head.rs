@@ -1,0 +1,142 @@
+//! The beginning of a CSV file: titles and comments, then the header or the first row.
+
+use zepto_core::limits::CSV_TITLE_LINES_MAX;
+
+use super::records::{Next, Record, Records};
+use super::{BYTE_ORDER_MARK, SEPARATORS};
+use crate::error::{FeedError, Place, clip};
+use crate::options::Options;
+use crate::source::Source;
+use crate::table::{Header, Layout};
+
+/// The line with which Excel announces a separator.
+const SEPARATOR_LINE: &[u8] = b"sep=";
+/// A line with so many known names is the header, even if it does not say enough.
+const NAMES_OF_HEADER: usize = 3;
+
+/// What the beginning says about the rest.
+pub(super) struct Head {
+    pub(super) layout: Layout,
+    pub(super) separator: u8,
+    /// The header as the file has it.
+    pub(super) line: Option<Vec<u8>>,
+    /// Lines of text before it.
+    pub(super) titles: usize,
+}
+
+/// Takes everything before the first row. A line without numbers that does not name the columns is
+/// a title.
+///
+/// # Errors
+/// Why the line that is most like a header is none, and errors of reading.
+pub(super) fn find(
+    records: &mut Records,
+    source: &mut Source,
+    options: &Options,
+) -> Result<Head, FeedError> {
+    let (mut announced, mut titles) = (None, Vec::new());
+    let mut best: Option<((usize, usize), String)> = None;
+    let reason = loop {
+        let separator = match records.peek() {
+            None => {
+                fill(records, source)?;
+                continue;
+            }
+            Some(line) if line.starts_with(BYTE_ORDER_MARK) => {
+                records.pass(BYTE_ORDER_MARK.len());
+                continue;
+            }
+            Some(line) if line.starts_with(SEPARATOR_LINE) => {
+                announced = line.get(SEPARATOR_LINE.len()).copied();
+                records.take_line(line.len());
+                continue;
+            }
+            Some(line) => announced.unwrap_or_else(|| separator_of(line)),
+        };
+        records.separate_by(separator);
+        let first = match records.next() {
+            Next::Record(first) if is_binary(first.text()) => {
+                break format!("binary data: `{}`", clip(first.text()));
+            }
+            Next::Record(first) => first,
+            Next::Blank => continue,
+            Next::TooLong(_, start) => {
+                break format!("no header, but one long line: `{}`", clip(start));
+            }
+            Next::Unclosed(_) => break "an unclosed quotation mark".into(),
+            Next::End if best.is_none() => {
+                return Err(FeedError::Empty { file: source.file.clone() });
+            }
+            Next::End => break String::new(),
+            Next::More => {
+                fill(records, source)?;
+                continue;
+            }
+        };
+        let (header, text) = (header_of(first), first.text().to_vec());
+        let (has_names, likeness) = (header.has_names(), (header.known(), header.len()));
+        let is_comment = is_comment(first);
+        let reason = match Layout::of(header, options) {
+            Ok(_) if is_comment && likeness.0 < 2 => "there are only comments".to_owned(),
+            Ok(mut layout) => {
+                titles.iter().for_each(|title: &String| layout.note_title(title));
+                if !has_names {
+                    records.put_back();
+                }
+                let (line, titles) = (has_names.then_some(text), titles.len());
+                return Ok(Head { layout, separator, line, titles });
+            }
+            Err(reason) if !has_names => {
+                best.take_if(|((known, columns), _)| *known == 0 && *columns != likeness.1);
+                break reason;
+            }
+            Err(reason) => reason,
+        };
+        if best.as_ref().is_none_or(|(most, _)| *most < likeness) {
+            best = Some((likeness, reason));
+        }
+        if likeness.0 >= NAMES_OF_HEADER && !is_comment || titles.len() == CSV_TITLE_LINES_MAX {
+            break String::new();
+        }
+        titles.push(String::from_utf8_lossy(&text).into_owned());
+    };
+    let reason = best.map_or(reason, |(_, reason)| reason);
+    Err(FeedError::Header { file: source.file.clone(), reason })
+}
+
+fn fill(records: &mut Records, source: &mut Source) -> Result<(), FeedError> {
+    let filled = records.fill(|room| source.read(room));
+    filled.map_err(|error| source.error(Place::Line(0), error))
+}
+
+/// The most frequent separator. Of equal counts, the first: a line without any has one column.
+fn separator_of(line: &[u8]) -> u8 {
+    let count = |separator| line.iter().filter(|byte| **byte == separator).count();
+    let counts = SEPARATORS.map(|(separator, _)| (count(separator), separator));
+    let most = counts.into_iter().rev().max_by_key(|(count, _)| *count);
+    most.map_or(b',', |(_, separator)| separator)
+}
+
+/// The fields of a line as names, unless it has numbers as a row has them.
+fn header_of(line: Record<'_>) -> Header {
+    let numbers = line.iter().filter(|field| is_number(field)).count();
+    let begins_with_digit = line.field(0).first().is_some_and(u8::is_ascii_digit);
+    let is_row = !is_comment(line) && numbers + usize::from(begins_with_digit) >= 2;
+    let fields = line.iter().map(|field| String::from_utf8_lossy(field).into_owned()).collect();
+    if is_row { Header::unnamed(fields) } else { Header::named(fields) }
+}
+
+fn is_comment(line: Record<'_>) -> bool {
+    // A symbol may begin like a comment, but then numbers follow.
+    let begins_so = [&b"#"[..], b"//"].iter().any(|start| line.field(0).starts_with(start));
+    begins_so && line.iter().filter(|field| is_number(field)).count() < 2
+}
+
+fn is_number(field: &[u8]) -> bool {
+    field.iter().any(u8::is_ascii_digit)
+        && field.iter().all(|byte| byte.is_ascii_digit() || b"+-.,eE".contains(byte))
+}
+
+fn is_binary(text: &[u8]) -> bool {
+    text.iter().any(|byte| *byte < b' ' && !byte.is_ascii_whitespace())
+}

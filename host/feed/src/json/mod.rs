@@ -1,0 +1,310 @@
+//! JSON Lines: an object on each line, as recorders of websockets write them.
+//!
+//! The keys of the first lines are the columns. A line is one record, or has a list of them, which
+//! share its other keys. A line without any price or size, such as a heartbeat, is counted.
+
+use std::io;
+use std::ops::Range;
+
+use memchr::memchr;
+use zepto_core::limits::{JSON_LINE_BYTES_MAX, JSON_SAMPLE_BYTES};
+
+use super::buffer::Buffer;
+use super::csv::BYTE_ORDER_MARK;
+use super::error::{FeedError, Place, clip};
+use super::file::{FileFeed, Step};
+use super::growth::{Growth, Unfinished};
+use super::options::{Column, Options, Vendor};
+use super::position::Position;
+use super::source::Source;
+use super::table::{Header, Input, Layout, Reader, Record, Rows, Table};
+use super::{Fault, Row};
+use values::{Keys, Values};
+
+mod values;
+
+/// Lines after which a pipe must have shown the keys of a tick.
+const PIPE_LINES_MAX: usize = 100;
+const NOT_LINES: &str = "if the file is one JSON document, convert it with jq -c '.[]'";
+
+/// Finds the columns in the first lines.
+///
+/// # Errors
+/// Every [`FeedError`] that says "Nothing was read", and those of reading.
+pub(super) fn start(
+    mut source: Source,
+    options: &Options,
+) -> Result<FileFeed<Table<Json>>, FeedError> {
+    let is_pipe = source.total_bytes.is_none();
+    let mut buffer = Buffer::new(2 * JSON_LINE_BYTES_MAX);
+    let mut sample = Sample { keys: Keys::new(), values: Values::default(), bytes: 0, lines: 0 };
+    let layout = loop {
+        let filled = buffer.fill(|room| source.read(room));
+        filled.map_err(|error| source.error(Place::Line(0), error))?;
+        let refused = |reason| FeedError::Header { file: source.file.clone(), reason };
+        let is_full = sample.read(&buffer).map_err(refused)?;
+        let is_last = is_full || buffer.has_ended() || is_pipe && sample.lines >= PIPE_LINES_MAX;
+        if is_full {
+            sample.add_named(options);
+        }
+        if is_last || is_pipe && sample.lines > 0 {
+            match Layout::of(Header::nested(sample.keys.paths.clone()), options) {
+                Ok(layout) => break layout,
+                Err(reason) if is_last => return Err(refused(format!("JSON Lines: {reason}"))),
+                Err(_) => {}
+            }
+        }
+    };
+    let mut uses = vec![Use::None; layout.header.len()];
+    (0..uses.len()).filter(|at| layout.uses(*at)).for_each(|at| uses[at] = Use::Other);
+    layout.numbers().for_each(|column| uses[column] = Use::Number);
+    let json = Json {
+        buffer,
+        keys: sample.keys,
+        values: sample.values,
+        cells: vec![0..0; uses.len()],
+        uses,
+        parts: Vec::new(),
+        lines: 0,
+        bytes: 0,
+        ignored: options.ignored.clone(),
+        growth: Growth::of(&source, options),
+    };
+    let rows =
+        Rows::new(source.file.clone(), layout, options, Input { is_pipe, ..Input::default() });
+    Ok(FileFeed::new(source, Table::new(json, rows?)))
+}
+
+/// The line at the start of some input, and its bytes with its end; `None` if it has not arrived.
+fn line_of(held: &[u8], has_ended: bool) -> Option<(&[u8], usize)> {
+    let is_rest = has_ended && !held.is_empty() || held.len() > JSON_LINE_BYTES_MAX;
+    let bytes = memchr(b'\n', held).map(|end| end + 1).or(is_rest.then_some(held.len()))?;
+    let line = &held[..bytes];
+    Some((line.strip_prefix(BYTE_ORDER_MARK).unwrap_or(line).trim_ascii(), bytes))
+}
+
+fn too_long() -> String {
+    format!("a line of JSON is longer than {JSON_LINE_BYTES_MAX} bytes; {NOT_LINES}")
+}
+
+/// The keys of the first lines.
+struct Sample {
+    keys: Keys,
+    values: Values,
+    bytes: usize,
+    lines: usize,
+}
+
+impl Sample {
+    /// Reads the lines that have arrived, without taking them. Returns whether that is enough.
+    fn read(&mut self, buffer: &Buffer) -> Result<bool, String> {
+        while self.bytes < JSON_SAMPLE_BYTES {
+            let held = &buffer.held()[self.bytes..];
+            let Some((line, bytes)) = line_of(held, buffer.has_ended()) else { return Ok(false) };
+            self.bytes += bytes;
+            if line.is_empty() {
+                continue;
+            }
+            let is_read = self.values.read(line, &mut self.keys).is_some();
+            match self.lines {
+                0 if bytes > JSON_LINE_BYTES_MAX => return Err(too_long()),
+                0 if !is_read => {
+                    let line = clip(line);
+                    return Err(format!(
+                        "the first line is no whole JSON object: `{line}`; {NOT_LINES}"
+                    ));
+                }
+                _ => self.lines += 1,
+            }
+        }
+        Ok(true)
+    }
+
+    /// Adds keys that the user has named, and that may still come.
+    fn add_named(&mut self, options: &Options) {
+        let header = Header::nested(self.keys.paths.clone());
+        for (_, column) in &options.columns {
+            if let Column::Named(name) = column
+                && !name.contains('+')
+                && name != "none"
+                && header.find(column).is_empty()
+            {
+                self.keys.column(name);
+            }
+        }
+    }
+}
+
+/// What a key is used for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Use {
+    None,
+    /// A price or a size.
+    Number,
+    Other,
+    /// It has a known name, but came after the columns were found.
+    Late,
+}
+
+/// The reader of JSON Lines.
+pub(super) struct Json {
+    buffer: Buffer,
+    keys: Keys,
+    /// By column.
+    uses: Vec<Use>,
+    /// The values of the last line that are used, sorted by their parts.
+    values: Values,
+    /// The parts of that line that are still to become records, the last one first.
+    parts: Vec<usize>,
+    /// By column: the text of the record.
+    cells: Vec<Range<usize>>,
+    /// Lines that were taken, and the bytes of the one that is being read.
+    lines: u64,
+    bytes: usize,
+    ignored: Vec<Column>,
+    growth: Growth,
+}
+
+struct Cells<'a> {
+    text: &'a str,
+    cells: &'a [Range<usize>],
+    line: u64,
+}
+
+impl Record for Cells<'_> {
+    fn place(&self) -> Place {
+        Place::Line(self.line)
+    }
+
+    #[inline]
+    fn text(&self, column: usize) -> &[u8] {
+        &self.text.as_bytes()[self.cells[column].clone()]
+    }
+}
+
+impl Json {
+    /// Finds the records of the next line. The line is taken when the last of them is.
+    fn next_line(&mut self, rows: &mut Rows) -> Result<Step, FeedError> {
+        let (held, has_ended) = (self.buffer.held(), self.buffer.has_ended());
+        let Some((line, bytes)) = line_of(held, has_ended) else {
+            return Ok(if has_ended { Step::End } else { Step::More });
+        };
+        let (number, is_cut) = (self.lines + 1, held[bytes - 1] != b'\n');
+        let place = Place::Line(number);
+        self.bytes = bytes;
+        if bytes > JSON_LINE_BYTES_MAX {
+            return Err(rows.account.unclear(place, too_long()));
+        }
+        if line.is_empty() {
+            return Ok(Step::Taken);
+        }
+        if self.values.read(line, &mut self.keys).is_none() {
+            if is_cut && self.growth.holds_back(number) {
+                return Ok(Step::End);
+            }
+            return rows.account.refuse(place, Fault::NotJson, line).map(|()| Step::Taken);
+        }
+        self.find_parts(rows.layout.vendor).map_err(|why| rows.account.unclear(place, why))?;
+        if self.parts.is_empty() {
+            rows.account.notes.count("line without a price or size, no tick");
+        }
+        Ok(Step::Taken)
+    }
+
+    fn find_parts(&mut self, vendor: Option<Vendor>) -> Result<(), String> {
+        let Self { keys, uses, values, parts, ignored, .. } = self;
+        for path in &keys.paths[uses.len()..] {
+            let key = Header::nested(vec![path.clone()]);
+            let is_ignored = ignored.iter().any(|column| !key.find(column).is_empty());
+            uses.push(if key.matters(0) && !is_ignored { Use::Late } else { Use::None });
+        }
+        values.all.retain(|value| uses[value.column] != Use::None);
+        values.all.sort_by_key(|value| value.part);
+        let uses = &*uses;
+        let with = |wanted| values.all.iter().filter(move |value| uses[value.column] == wanted);
+        parts.extend(with(Use::Number).map(|value| value.part));
+        parts.dedup();
+        let is_of_tick = |column: usize| {
+            !parts.is_empty() || Header::nested(vec![keys.paths[column].clone()]).has_price()
+        };
+        if let Some(late) = with(Use::Late).find(|late| is_of_tick(late.column)) {
+            let key = clip(keys.paths[late.column].as_bytes());
+            return Err(format!(
+                "the key `{key}` is not in the first lines, and may change what a row means; name \
+                 its value with --columns, or add --ignore {key}"
+            ));
+        }
+        let is_within = |pair: &[usize]| ancestors(&values.parents, pair[1]).any(|p| p == pair[0]);
+        match parts.windows(2).position(is_within) {
+            // Databento has the best quote first in a list beside the trade.
+            Some(0) if parts.len() == 2 || vendor == Some(Vendor::Databento) => {
+                *parts = vec![parts[1]];
+            }
+            Some(_) => {
+                return Err("prices or sizes are both in a list and beside it; name the keys of \
+                            one of them with --columns, and the others with --ignore"
+                    .into());
+            }
+            None => parts.reverse(),
+        }
+        Ok(())
+    }
+
+    /// Gives a part of the line to `rows`, with the values around it.
+    fn take(&mut self, part: usize, rows: &mut Rows, out: &mut Vec<Row>) -> Result<(), FeedError> {
+        let Values { all, parents, text, .. } = &self.values;
+        self.cells.fill(0..0);
+        for part in ancestors(parents, part) {
+            let from = all.partition_point(|value| value.part < part);
+            for value in all[from..].iter().take_while(|value| value.part == part) {
+                self.cells[value.column] = value.text.clone();
+            }
+        }
+        let record = Cells { text, cells: &self.cells, line: self.lines + 1 };
+        rows.take(&record, out).map(drop).or_else(|bad| rows.refuse(&record, bad))
+    }
+}
+
+/// A part, and all that it is in.
+fn ancestors(parents: &[usize], part: usize) -> impl Iterator<Item = usize> {
+    core::iter::successors(Some(part), |part| (*part > 0).then(|| parents[*part]))
+}
+
+impl Reader for Json {
+    fn step(&mut self, rows: &mut Rows, out: &mut Vec<Row>) -> Result<Step, FeedError> {
+        if self.parts.is_empty() {
+            let step = self.next_line(rows)?;
+            if step != Step::Taken {
+                return Ok(step);
+            }
+        }
+        if let Some(part) = self.parts.pop() {
+            self.take(part, rows, out)?;
+        }
+        if self.parts.is_empty() {
+            self.buffer.take(self.bytes);
+            self.lines += 1;
+        }
+        Ok(Step::Taken)
+    }
+
+    fn fill(&mut self, read: &mut dyn FnMut(&mut [u8]) -> io::Result<usize>) -> io::Result<()> {
+        self.buffer.fill(read)
+    }
+
+    fn place(&self) -> Place {
+        Place::Line(self.lines)
+    }
+
+    fn position(&mut self) -> Option<Position> {
+        Some(self.buffer.position())
+    }
+
+    fn unfinished(&self) -> Option<Unfinished> {
+        self.growth.unfinished()
+    }
+
+    fn name(&self) -> (&'static str, String) {
+        ("JSON Lines", String::new())
+    }
+}

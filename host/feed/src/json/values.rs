@@ -1,0 +1,156 @@
+//! The values of one line of JSON, by the paths of their keys.
+//!
+//! A path joins keys with points: `data.price`. Each element of a list of objects or lists is a
+//! *part* of the line, and adds nothing to the path. Other lists are numbered from 0. Numbers keep
+//! their text, so nothing is rounded.
+
+use std::borrow::Cow;
+use std::fmt;
+use std::ops::Range;
+
+use foldhash::fast::FixedState;
+use hashbrown::HashMap;
+use serde::Deserializer;
+use serde::de::{MapAccess, SeqAccess, Visitor};
+use serde_json::value::RawValue;
+use zepto_core::limits::{JSON_DEPTH_MAX, JSON_KEYS_MAX, JSON_PATH_BYTES_MAX};
+
+const SEED: u64 = 0x7a65_7074_6f5f_6a73;
+
+/// The paths so far. Each is a column.
+pub(super) struct Keys {
+    pub(super) paths: Vec<String>,
+    columns: HashMap<String, usize, FixedState>,
+}
+
+impl Keys {
+    pub(super) fn new() -> Self {
+        Self { paths: Vec::new(), columns: HashMap::with_hasher(FixedState::with_seed(SEED)) }
+    }
+
+    /// The column of a path; `None` if there are too many.
+    pub(super) fn column(&mut self, path: &str) -> Option<usize> {
+        let known = self.columns.get(path).copied();
+        if known.is_some() || self.paths.len() == JSON_KEYS_MAX {
+            return known;
+        }
+        self.columns.insert(path.to_owned(), self.paths.len());
+        self.paths.push(path.to_owned());
+        Some(self.paths.len() - 1)
+    }
+}
+
+/// A value that is neither null nor made of others.
+#[derive(Clone, Debug)]
+pub(super) struct Value {
+    pub(super) part: usize,
+    pub(super) column: usize,
+    /// Its place in [`Values::text`].
+    pub(super) text: Range<usize>,
+}
+
+/// The values of a line.
+#[derive(Default)]
+pub(super) struct Values {
+    pub(super) text: String,
+    pub(super) all: Vec<Value>,
+    /// For each part, the one that it is in. Part 0 is the line, and has itself.
+    pub(super) parents: Vec<usize>,
+    path: String,
+}
+
+impl Values {
+    /// Reads a line; `None` if it is neither an object nor a list.
+    pub(super) fn read(&mut self, line: &[u8], keys: &mut Keys) -> Option<()> {
+        self.text.clear();
+        self.all.clear();
+        self.path.clear();
+        self.parents.clear();
+        self.parents.push(0);
+        Walk { values: self, keys, part: 0, depth: 0 }.container(str::from_utf8(line).ok()?).ok()
+    }
+}
+
+/// The visitor of an object or a list.
+struct Walk<'a> {
+    values: &'a mut Values,
+    keys: &'a mut Keys,
+    part: usize,
+    depth: usize,
+}
+
+fn is_container(value: &RawValue) -> bool {
+    value.get().starts_with(['{', '['])
+}
+
+/// The text of a string, a number, or a truth value.
+fn text_of(value: &RawValue) -> serde_json::Result<Cow<'_, str>> {
+    let text = value.get();
+    match text.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')) {
+        Some(inner) if inner.contains('\\') => serde_json::from_str(text).map(Cow::Owned),
+        inner => Ok(inner.unwrap_or(text).into()),
+    }
+}
+
+impl Walk<'_> {
+    fn container(self, text: &str) -> serde_json::Result<()> {
+        let mut reader = serde_json::Deserializer::from_str(text);
+        reader.deserialize_any(self)?;
+        reader.end()
+    }
+
+    fn value(&mut self, value: &RawValue, part: usize) -> serde_json::Result<()> {
+        let Self { values, keys, depth, .. } = self;
+        if values.path.len() > JSON_PATH_BYTES_MAX {
+            return Ok(());
+        }
+        if is_container(value) && *depth < JSON_DEPTH_MAX {
+            return Walk { values, keys, part, depth: *depth + 1 }.container(value.get());
+        }
+        if let Some(column) = keys.column(&values.path).filter(|_| value.get() != "null") {
+            let from = values.text.len();
+            values.text.push_str(text_of(value)?.trim_ascii());
+            values.all.push(Value { part, column, text: from..values.text.len() });
+        }
+        Ok(())
+    }
+
+    fn member(&mut self, key: &str, value: &RawValue) -> serde_json::Result<()> {
+        let before = self.values.path.len();
+        self.values.path.extend([if before > 0 { "." } else { "" }, key]);
+        self.value(value, self.part)?;
+        self.values.path.truncate(before);
+        Ok(())
+    }
+}
+
+impl<'de> Visitor<'de> for Walk<'_> {
+    type Value = ();
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an object or a list")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(mut self, mut map: A) -> Result<(), A::Error> {
+        while let Some((key, value)) = map.next_entry::<&RawValue, &RawValue>()? {
+            let taken = text_of(key).and_then(|key| self.member(&key, value));
+            taken.map_err(serde::de::Error::custom)?;
+        }
+        Ok(())
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(mut self, mut list: A) -> Result<(), A::Error> {
+        let (mut has_parts, mut index) = (None, 0);
+        while let Some(value) = list.next_element::<&RawValue>()? {
+            let taken = if *has_parts.get_or_insert(is_container(value)) {
+                self.values.parents.push(self.part);
+                self.value(value, self.values.parents.len() - 1)
+            } else {
+                self.member(&index.to_string(), value)
+            };
+            taken.map_err(serde::de::Error::custom)?;
+            index += 1;
+        }
+        Ok(())
+    }
+}

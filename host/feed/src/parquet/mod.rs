@@ -1,0 +1,221 @@
+//! Parquet feeds, by any program.
+//!
+//! Only the columns that are used are decoded, a page at a time, so memory does not depend on the
+//! number of rows. Folders such as `symbol=ABC` above the file are columns, too.
+
+use std::io;
+use std::path::Path;
+
+use parquet::basic::Compression;
+use parquet::errors::ParquetError;
+use parquet::file::reader::{FileReader, SerializedFileReader};
+use percent_encoding::percent_decode_str;
+
+use super::Row;
+use super::error::{FeedError, Place, clip};
+use super::file::{FileFeed, Step};
+use super::options::{Options, Role};
+use super::position::Position;
+use super::source::Source;
+use super::table::column::{Column, Meaning};
+use super::table::{Batch, Header, Input, Layout, Reader, Rows, Table};
+use chunk::Chunk;
+use pages::{Stored, guarded};
+
+mod binary;
+mod chunk;
+mod pages;
+mod types;
+
+/// Rows that are decoded at a time. Their columns fit the second-level cache.
+const BATCH_ROWS: usize = 2048;
+/// What pandas calls an index without a name.
+const INDEX: &str = "__index_level_0__";
+/// The folder of rows whose value is missing.
+const NULL_FOLDER: &str = "__HIVE_DEFAULT_PARTITION__";
+
+/// Reads the footer. `path` is where the file is, if anywhere.
+///
+/// # Errors
+/// Every [`FeedError`] that says "Nothing was read", and those of reading.
+pub(super) fn start(
+    mut source: Source,
+    path: Option<&Path>,
+    options: &Options,
+) -> Result<FileFeed<Table<Parquet>>, FeedError> {
+    let (file, bytes) = source.stored()?;
+    let name = source.file.clone();
+    let refused = |reason| FeedError::Header { file: name.clone(), reason };
+    let file = guarded(|| SerializedFileReader::new(Stored { file, from: 0, bytes }));
+    let file = file.map_err(|error| {
+        let reason = reason_of(&error);
+        refused(format!("the Parquet file is cut off, damaged, or still being written: {reason}"))
+    })?;
+    let schema = file.metadata().file_metadata().schema_descr();
+    let meanings: Vec<_> = schema.columns().iter().map(|column| types::meaning(column)).collect();
+    let mut names: Vec<_> = schema.columns().iter().map(|column| column.path().string()).collect();
+    let mut columns: Vec<_> = names.iter().map(|_| Column::default()).collect();
+    for (key, value) in path.into_iter().flat_map(folder_values) {
+        if !names.contains(&key) {
+            names.push(key);
+            columns.push(constant(&value));
+        }
+    }
+    let layout = layout_of(names, &meanings, options).map_err(refused)?;
+    let mut read = Vec::new();
+    for (index, meaning) in meanings.into_iter().enumerate() {
+        let may_be_clock = matches!(meaning, Some(Meaning::Text | Meaning::Clock { .. }));
+        if layout.uses(index) || may_be_clock && layout.may_lack_clock() {
+            let shown = layout.header.shown(index);
+            columns[index].meaning = meaning.ok_or_else(|| {
+                refused(format!(
+                    "the column `{shown}` has lists, or a type that zepto cannot read; name \
+                     another one with --columns, or add --ignore {shown}"
+                ))
+            })?;
+            check_compression(&file, index).map_err(refused)?;
+            read.push(index);
+        }
+    }
+    let rows = Rows::new(name, layout, options, Input::default())?;
+    let batch = Batch::new(columns);
+    let parquet = Parquet { file, read, batch, chunks: Vec::new(), group: 0, left: 0 };
+    Ok(FileFeed::new(source, Table::new(parquet, rows)))
+}
+
+/// Finds the columns. The index of a data frame is its time, if nothing else is.
+fn layout_of(
+    names: Vec<String>,
+    meanings: &[Option<Meaning>],
+    options: &Options,
+) -> Result<Layout, String> {
+    let is_index = |(name, meaning): (&String, &Option<Meaning>)| {
+        name == INDEX && matches!(meaning, Some(Meaning::Timestamp { .. }))
+    };
+    let has_index = names.iter().zip(meanings).any(is_index);
+    let header = Header::nested(names);
+    let mut options = options.clone();
+    if has_index && !header.has_time() {
+        options.columns.push((Role::Time, INDEX.into()));
+    }
+    Layout::of(header, &options)
+}
+
+/// The names and values of the folders `name=value` directly above a file.
+fn folder_values(path: &Path) -> impl Iterator<Item = (String, String)> {
+    let folders = path.ancestors().skip(1);
+    let pairs = folders.map_while(|folder| folder.file_name()?.to_str()?.split_once('='));
+    let decoded = |text| percent_decode_str(text).decode_utf8_lossy().into_owned();
+    pairs.map(move |(name, value)| (decoded(name), decoded(value)))
+}
+
+/// A column that has one value.
+fn constant(value: &str) -> Column {
+    let mut column = Column::default();
+    column.meaning = Meaning::Text;
+    let value = if value == NULL_FOLDER { "" } else { value };
+    column.indexes = vec![column.texts.push(value.as_bytes()); BATCH_ROWS];
+    column
+}
+
+fn check_compression(file: &impl FileReader, column: usize) -> Result<(), String> {
+    let chunks =
+        file.metadata().row_groups().iter().filter_map(|group| group.columns().get(column));
+    let unread =
+        chunks.map(|chunk| chunk.compression()).find_map(|compression| match compression {
+            Compression::BROTLI(_) => Some("Brotli"),
+            Compression::LZO => Some("LZO"),
+            _ => None,
+        });
+    unread.map_or(Ok(()), |name| {
+        Err(format!("is compressed with {name}; write it with zstd, Snappy, LZ4 or gzip"))
+    })
+}
+
+/// The words of the library, which may repeat the file.
+fn reason_of(error: &ParquetError) -> String {
+    let text = error.to_string();
+    let text = text.trim_start_matches("Parquet error: ");
+    clip(text.trim_start_matches("Invalid Parquet file. ").as_bytes())
+}
+
+/// The reader of a Parquet file.
+pub(super) struct Parquet {
+    file: SerializedFileReader<Stored>,
+    /// The columns that are decoded.
+    read: Vec<usize>,
+    batch: Batch,
+    /// For each column that is decoded, its chunk in the current row group.
+    chunks: Vec<Chunk>,
+    /// The next row group, and the rows of the current one that are not decoded yet.
+    group: usize,
+    left: u64,
+}
+
+impl Parquet {
+    /// Decodes the next rows, and returns their number.
+    fn decode(&mut self) -> Result<usize, ParquetError> {
+        while self.left == 0 {
+            if self.group == self.file.num_row_groups() {
+                return Ok(0);
+            }
+            let group = self.file.get_row_group(self.group)?;
+            self.chunks.clear();
+            for index in &self.read {
+                let column = group.metadata().schema_descr().column(*index);
+                self.chunks.push(Chunk::new(column, group.get_column_page_reader(*index)?));
+            }
+            (self.group, self.left) = (self.group + 1, group.metadata().num_rows().try_into()?);
+        }
+        let rows = self.left.min(BATCH_ROWS as u64) as usize;
+        for (chunk, index) in self.chunks.iter_mut().zip(&self.read) {
+            chunk.read(rows, &mut self.batch.columns[*index])?;
+        }
+        self.left -= rows as u64;
+        Ok(rows)
+    }
+}
+
+impl Reader for Parquet {
+    fn step(&mut self, rows: &mut Rows, out: &mut Vec<Row>) -> Result<Step, FeedError> {
+        if !self.batch.is_done() {
+            return self.batch.step(rows, out).map(|()| Step::Taken);
+        }
+        let count = guarded(|| self.decode()).map_err(|error| FeedError::Corrupt {
+            file: rows.account.file.clone(),
+            compression: "Parquet",
+            after: self.place(),
+            source: io::Error::other(reason_of(&error)),
+        })?;
+        if count == 0 {
+            return Ok(Step::End);
+        }
+        self.batch.begin(count, rows);
+        Ok(Step::Taken)
+    }
+
+    fn run(&mut self, rows: &mut Rows, out: &mut Vec<Row>, room: usize) {
+        self.batch.run(rows, out, room);
+    }
+
+    fn fill(&mut self, _: &mut dyn FnMut(&mut [u8]) -> io::Result<usize>) -> io::Result<()> {
+        Ok(())
+    }
+
+    fn place(&self) -> Place {
+        Place::Row(self.batch.taken())
+    }
+
+    fn position(&mut self) -> Option<Position> {
+        None
+    }
+
+    fn share(&self) -> Option<(u64, u64)> {
+        let all = self.file.metadata().file_metadata().num_rows();
+        Some((self.batch.taken(), all.try_into().unwrap_or(0)))
+    }
+
+    fn name(&self) -> (&'static str, String) {
+        ("Parquet", String::new())
+    }
+}

@@ -1,0 +1,217 @@
+//! Rows of typed columns, and the fast path for the usual ones among them.
+//!
+//! Symbol, kind and side come from a few texts that repeat. So the first record with some texts
+//! takes the ordinary path, and the result is remembered. Later ones only add their times and
+//! amounts, which were converted a column at a time. Every other record takes the ordinary path.
+
+use zepto_abi::Kind;
+
+use super::Rows;
+use super::column::{Cells, Column, Meaning, UNKNOWN};
+use super::layout::{Layout, Pair};
+use super::numbers::Scale;
+use super::rows::Entry;
+use super::times::UNKNOWN_NS;
+use crate::Row;
+use crate::error::FeedError;
+
+/// Base-2 logarithm of the number of results that are remembered.
+const KNOWN_BITS: u32 = 14;
+/// The key of a record that is not remembered.
+const NO_KEY: u64 = u64::MAX;
+/// Whole numbers below this count as texts do.
+const CODES: u64 = 256;
+
+/// What the texts of a record mean.
+#[derive(Clone, Copy, Default)]
+struct Known {
+    key: u64,
+    word: u64,
+    /// The [`Batch::edition`] for which the key holds.
+    edition: u64,
+    symbol: u32,
+    kind: u8,
+    flags: u8,
+}
+
+/// Some rows of a file's columns.
+#[derive(Default)]
+pub(crate) struct Batch {
+    pub(crate) columns: Vec<Column>,
+    /// The next row, the number of all, and the rows of the file before them.
+    row: usize,
+    rows: usize,
+    before: u64,
+    /// For each row: its texts as one number. Empty if there is no fast path.
+    keys: Vec<u64>,
+    /// For each row: its time, and that of its receipt if there is one.
+    times: [Vec<u64>; 2],
+    known: Vec<Known>,
+    /// Rises when the texts of a column get other indexes.
+    edition: u64,
+}
+
+fn slot(key: u64) -> usize {
+    (key.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> (u64::BITS - KNOWN_BITS)) as usize
+}
+
+impl Batch {
+    pub(crate) fn new(columns: Vec<Column>) -> Self {
+        Self { columns, ..Self::default() }
+    }
+
+    /// Rows of the file that were taken.
+    pub(crate) fn taken(&self) -> u64 {
+        self.before + self.row as u64
+    }
+
+    pub(crate) fn is_done(&self) -> bool {
+        self.row == self.rows
+    }
+
+    /// Begins with the first of so many new rows in the columns.
+    pub(crate) fn begin(&mut self, count: usize, rows: &Rows) {
+        (self.before, self.row, self.rows) = (self.taken(), 0, count);
+        let layout = &rows.layout;
+        for (index, column) in self.columns.iter_mut().enumerate() {
+            column.prepare(layout.numbers().any(|amount| amount == index));
+        }
+        self.keys.clear();
+        if layout.is_simple() && self.find_keys(layout).is_some() {
+            let [time, received] = &mut self.times;
+            rows.time.read_all(&self.columns, time);
+            rows.received.iter().for_each(|times| times.read_all(&self.columns, received));
+        } else {
+            self.keys.clear();
+        }
+    }
+
+    fn find_keys(&mut self, layout: &Layout) -> Option<()> {
+        self.keys.resize(self.rows, 0);
+        self.known.resize(1 << KNOWN_BITS, Known::default());
+        self.edition = 1 + layout.labels().map(|at| self.columns[at].texts.edition()).sum::<u64>();
+        let mut possible = 1u64;
+        for column in layout.labels().map(|index| &self.columns[index]) {
+            let count =
+                if column.meaning == Meaning::Text { column.texts.len() as u64 } else { CODES };
+            possible = possible.checked_mul(count)?;
+            let add = |(key, code): (&mut u64, u64)| {
+                *key = if *key == NO_KEY || code >= count { NO_KEY } else { *key * count + code };
+            };
+            let keys = self.keys.iter_mut();
+            match column.meaning {
+                Meaning::Text => keys.zip(column.indexes.iter().map(|at| *at as u64)).for_each(add),
+                Meaning::Signed | Meaning::Unsigned if column.is_null.is_empty() => {
+                    keys.zip(column.numbers.iter().map(|code| *code as u64)).for_each(add);
+                }
+                _ => return None,
+            }
+        }
+        Some(())
+    }
+
+    /// Gives the next record to `rows`, on the ordinary path.
+    ///
+    /// # Errors
+    /// Every error ends the feed.
+    #[inline(never)]
+    pub(crate) fn step(&mut self, rows: &mut Rows, out: &mut Vec<Row>) -> Result<(), FeedError> {
+        let record = Cells { columns: &self.columns, row: self.row, before: self.before };
+        match rows.take(&record, out) {
+            Ok(row) => self.remember(&row, &rows.layout),
+            Err(bad) => rows.refuse(&record, bad)?,
+        }
+        self.row += 1;
+        Ok(())
+    }
+
+    fn remember(&mut self, &Row { symbol, kind, flags, word, .. }: &Row, layout: &Layout) {
+        // A corrected trade is counted each time, and the flag of a missing price is not of texts.
+        let is_special = layout.correction.is_some() && kind == Kind::OTHER
+            || layout.exported.is_none() && flags != 0;
+        if let Some(&key) = self.keys.get(self.row).filter(|key| **key != NO_KEY && !is_special) {
+            self.known[slot(key)] = Known { key, word, edition: self.edition, symbol, kind, flags };
+        }
+    }
+
+    /// Makes up to `room` rows on the fast path. It ends before a record that needs the other one.
+    pub(crate) fn run(&mut self, rows: &mut Rows, out: &mut Vec<Row>, room: usize) {
+        if self.keys.is_empty() || rows.numbers.scale != Scale::Plain {
+            return;
+        }
+        let Layout { event, quote, exported, .. } = rows.layout;
+        let Self { columns, keys, times: [times, received], known, edition, .. } = &*self;
+        let received = rows.received.as_ref().map(|_| &**received);
+        let usual = Usual { keys, times, received, known, edition: *edition };
+        let mut at = self.row;
+        if let Some(amounts) = event.map(|pair| Amounts::of(columns, pair)) {
+            let words = exported.map(|[_, first, second]| [&columns[first], &columns[second]]);
+            let (end, keeps_word) = (at.saturating_add(room), rows.options.keeps_first_word);
+            while at < end
+                && let Some(mut row) = usual.get(at)
+                && let Some((price, size)) = amounts.get(at)
+            {
+                if let Some([first, second]) = words {
+                    let Some((first, second)) = first.word(at).zip(second.word(at)) else { break };
+                    (row.first_word, row.word) = (keeps_word.then_some(first), second);
+                }
+                out.push(Row { price, size, ..row });
+                at += 1;
+            }
+        } else if let Some([bid, ask]) = quote.map(|both| both.map(|at| Amounts::of(columns, at))) {
+            let side = |level| Some(Some(level).filter(|level| *level != (0, 0)));
+            let end = at.saturating_add(room / 2);
+            while at < end
+                && let Some(row) = usual.get(at)
+                && let Some((bid, ask)) = bid.get(at).zip(ask.get(at))
+            {
+                rows.emit(Entry { row, has_event: false, sides: [side(bid), side(ask)] }, out);
+                at += 1;
+            }
+        }
+        self.row = at;
+    }
+}
+
+/// What is known about the rows of a batch, apart from their amounts.
+struct Usual<'a> {
+    keys: &'a [u64],
+    times: &'a [u64],
+    received: Option<&'a [u64]>,
+    known: &'a [Known],
+    edition: u64,
+}
+
+impl Usual<'_> {
+    #[inline(always)]
+    fn get(&self, row: usize) -> Option<Row> {
+        let (key, event_time_ns) = (*self.keys.get(row)?, self.times[row]);
+        let receive_time_ns = self.received.map_or(0, |times| times[row]);
+        let known = &self.known[slot(key)];
+        let Known { symbol, kind, flags, word, .. } = *known;
+        let is_usual = (known.key, known.edition) == (key, self.edition)
+            && !matches!(event_time_ns, 0 | UNKNOWN_NS)
+            && receive_time_ns != UNKNOWN_NS;
+        let times = Row { event_time_ns, receive_time_ns, ..Row::default() };
+        is_usual.then_some(Row { symbol, kind, flags, word, ..times })
+    }
+}
+
+/// The prices and sizes of a batch.
+struct Amounts<'a> {
+    prices: &'a [i64],
+    sizes: Option<&'a [i64]>,
+}
+
+impl<'a> Amounts<'a> {
+    fn of(columns: &'a [Column], Pair { price, size }: Pair) -> Self {
+        Self { prices: columns[price].units(), sizes: size.map(|size| columns[size].units()) }
+    }
+
+    #[inline(always)]
+    fn get(&self, row: usize) -> Option<(i64, u64)> {
+        let price = *self.prices.get(row).filter(|price| **price != UNKNOWN)?;
+        let size = self.sizes.map_or(Some(&0), |sizes| sizes.get(row))?;
+        Some((price, (*size).try_into().ok()?))
+    }
+}

@@ -1,0 +1,171 @@
+//! What a record is: a trade, a level of a book, or only a quote.
+
+use zepto_abi::Kind;
+use zepto_store::query::KIND_NAMES;
+
+use super::{Bad, Record};
+use crate::error::Fault;
+
+/// Other names of a trade: types of orders, which exports of trades have.
+const TRADES: [&str; 3] = ["match", "limit", "market"];
+/// The side of a row is in these bits of its word, below the action.
+const SIDE_SHIFT: u32 = 48;
+/// MetaTrader's flags for a new last price or volume, for a buy, and for a sell.
+const TRADED: u64 = 8 | 16;
+const BOUGHT: u64 = 32;
+const SOLD: u64 = 64;
+
+/// How the kind of a row is found.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Kinds {
+    /// In a column.
+    Column(usize),
+    /// In a column of sides, in which `b` is a bid.
+    Levels(usize),
+    /// All rows have the same.
+    Constant(u8),
+    /// By the side: buy and sell are trades, bid and ask are quotes.
+    Side(usize),
+    /// By Databento's action: T is a trade.
+    Action(usize),
+    /// By the side of a level in Binance's books, and by how it is updated.
+    Depth { side: usize, update: usize },
+    /// By MetaTrader's flags, for the last trade may be repeated beside each quote.
+    Flags(Option<usize>),
+}
+
+const fn word(action: u8, side: u8) -> u64 {
+    ((action as u64) << 8 | side as u64) << SIDE_SHIFT
+}
+
+/// Whether a row may lack its price: it clears the book, or Databento's action is N.
+pub(super) fn may_lack_price(kind: u8, row_word: u64) -> bool {
+    kind == Kind::CLEAR || row_word >> (SIDE_SHIFT + 8) == u64::from(b'N')
+}
+
+impl Kinds {
+    /// The kind and the word of a record's event; `None` if it only changes the quote.
+    #[inline(always)]
+    pub(super) fn read(
+        self,
+        record: &impl Record,
+        side: Option<usize>,
+        has_quote: bool,
+    ) -> Result<Option<(u8, u64)>, Bad> {
+        let side = side.map(|column| record.text(column));
+        Ok(Some(match self {
+            Self::Column(column) | Self::Levels(column) => {
+                let field = record.text(column);
+                let level = || level_of(field).filter(|_| self == Self::Levels(column));
+                let Some(kind) = kind_of(field).or_else(level) else {
+                    if has_quote && field.eq_ignore_ascii_case(b"quote") {
+                        return Ok(None);
+                    }
+                    return Err(Bad::Value(Fault::KindUnknown, column));
+                };
+                let taker = side.filter(|_| kind == Kind::TRADE).and_then(taker_of);
+                (kind, taker.map_or(0, |taker| word(b'T', taker)))
+            }
+            Self::Constant(kind) => (kind, 0),
+            Self::Side(column) => {
+                let field = record.text(column);
+                match (taker_of(field), kind_of(field)) {
+                    (Some(taker), _) => (Kind::TRADE, word(b'T', taker)),
+                    (_, Some(kind @ (Kind::BID | Kind::ASK))) => (kind, 0),
+                    _ if level_of(field).is_some() => {
+                        return Err(Bad::Value(Fault::SideUnclear, column));
+                    }
+                    _ => return Err(Bad::Value(Fault::TradeSideUnknown, column)),
+                }
+            }
+            Self::Action(column) => {
+                let action = record.text(column).first().copied().unwrap_or(b'N');
+                let side = side.and_then(|side| side.first().copied()).unwrap_or(b'N');
+                let kind = match action {
+                    b'T' => Kind::TRADE,
+                    _ if has_quote => return Ok(None),
+                    b'F' => Kind::FILL,
+                    b'R' => Kind::CLEAR,
+                    _ => Kind::OTHER,
+                };
+                (kind, word(action, side))
+            }
+            Self::Depth { side, update } => {
+                if !matches!(record.text(update), b"snap" | b"set") {
+                    return Err(Bad::Value(Fault::UpdateType, update));
+                }
+                let kind = level_of(record.text(side));
+                (kind.ok_or(Bad::Value(Fault::TradeSideUnknown, side))?, 0)
+            }
+            Self::Flags(None) => (Kind::TRADE, 0),
+            Self::Flags(Some(column)) => {
+                let flags = record.whole(column).ok_or(Bad::Value(Fault::Flags, column))?;
+                let taker = match flags & (BOUGHT | SOLD) {
+                    _ if flags & TRADED == 0 => return Ok(None),
+                    BOUGHT => b'B',
+                    SOLD => b'A',
+                    _ => b'N',
+                };
+                (Kind::TRADE, word(b'T', taker))
+            }
+        }))
+    }
+
+    /// The column that decides beside that of the side.
+    pub(super) fn column(self) -> Option<usize> {
+        match self {
+            Self::Column(column) | Self::Levels(column) | Self::Action(column) => Some(column),
+            Self::Depth { update, .. } => Some(update),
+            Self::Flags(column) => column,
+            Self::Constant(_) | Self::Side(_) => None,
+        }
+    }
+
+    /// How the kinds are found, for people.
+    pub(super) fn shown(self) -> &'static str {
+        match self {
+            Self::Column(_) | Self::Levels(_) => "by the column kind",
+            Self::Constant(Kind::TRADE) => "all rows are trades",
+            Self::Constant(_) => "all rows have the same",
+            Self::Side(_) => "by the side: buy and sell are trades, bid and ask are quotes",
+            Self::Action(_) => "by the action: T is a trade",
+            Self::Depth { .. } => "levels of the book: b is a bid, a is an ask",
+            Self::Flags(_) => "quotes, and trades where the last price is new",
+        }
+    }
+}
+
+/// The side of the order that caused a trade: buy, sell or unknown, as in DBN.
+#[inline]
+fn taker_of(side: &[u8]) -> Option<u8> {
+    let is = |names: [&str; 3]| names.iter().any(|name| side.eq_ignore_ascii_case(name.as_bytes()));
+    match () {
+        () if is(["buy", "b", "buyer"]) => Some(b'B'),
+        () if is(["sell", "s", "seller"]) => Some(b'A'),
+        () if is(["unknown", "n", ""]) => Some(b'N'),
+        () => None,
+    }
+}
+
+/// The side of a book as one letter.
+fn level_of(text: &[u8]) -> Option<u8> {
+    match text {
+        b"b" | b"B" => Some(Kind::BID),
+        b"a" | b"A" => Some(Kind::ASK),
+        _ => None,
+    }
+}
+
+#[inline]
+pub(super) fn kind_of(text: &[u8]) -> Option<u8> {
+    match text {
+        b"bid" => Some(Kind::BID),
+        b"ask" => Some(Kind::ASK),
+        b"trade" => Some(Kind::TRADE),
+        _ => {
+            let is_it = |name: &&str| text.eq_ignore_ascii_case(name.as_bytes());
+            let named = KIND_NAMES.iter().position(is_it).map(|kind| kind as u8);
+            named.or_else(|| TRADES.iter().any(is_it).then_some(Kind::TRADE))
+        }
+    }
+}

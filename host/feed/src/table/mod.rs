@@ -1,0 +1,217 @@
+//! Feeds whose records have columns: CSV, JSON Lines and Parquet.
+//!
+//! A [`Reader`] knows how its format is stored, and nothing about ticks. Everything that gives a
+//! record its meaning is here, once for all formats: which column has which value (`layout`), how
+//! a record becomes rows (`rows`), and in which order they leave (`order`).
+//!
+//! Invariant: a column or a property of the file that changes what a row means is used, or the feed
+//! ends with the flag that decides.
+
+use std::io;
+
+use crate::decimal;
+use crate::error::{Fault, FeedError, Place};
+use crate::file::{Account, Fact, Format, Step};
+use crate::position::Position;
+use crate::{Row, Unfinished};
+pub(crate) use batch::Batch;
+pub use calendar::parse_zone;
+pub(crate) use header::Header;
+pub(crate) use layout::Layout;
+use order::Turn;
+pub(crate) use rows::{Input, Rows};
+
+mod batch;
+mod calendar;
+pub(crate) mod column;
+mod facts;
+mod header;
+mod kinds;
+mod layout;
+mod numbers;
+mod order;
+mod rows;
+mod search;
+mod spill;
+mod symbols;
+mod times;
+mod vendors;
+
+/// The values of one record, by column.
+///
+/// Every value has a text, as CSV would have it. A format with types also gives the usual values as
+/// numbers, which must be those that the text would give.
+pub(crate) trait Record {
+    /// Where the record is.
+    fn place(&self) -> Place;
+
+    /// A value as text, without spaces around it; empty if it is missing.
+    fn text(&self, column: usize) -> &[u8];
+
+    /// Whether a value is missing.
+    #[inline]
+    fn is_empty(&self, column: usize) -> bool {
+        self.text(column).is_empty()
+    }
+
+    /// A whole number without a sign.
+    #[inline]
+    fn whole(&self, column: usize) -> Option<u64> {
+        decimal::parse_whole(self.text(column)).ok()
+    }
+
+    /// A number in units of 1e-9, if it is exact and known without the text.
+    #[inline]
+    fn units(&self, _column: usize) -> Option<i64> {
+        None
+    }
+
+    /// A timestamp in nanoseconds since 1970, and whether its zone is known to be UTC.
+    #[inline]
+    fn timestamp(&self, _column: usize) -> Option<(i64, bool)> {
+        None
+    }
+
+    /// Whether a number is written with decimals, or has a type with decimals.
+    fn has_point(&self, column: usize) -> bool {
+        self.text(column).contains(&b'.')
+    }
+}
+
+/// Why a record gave no rows.
+#[derive(Debug)]
+pub(crate) enum Bad {
+    /// The value in this column is malformed.
+    Value(Fault, usize),
+    /// The feed ends, also if malformed rows are skipped.
+    End(Box<FeedError>),
+}
+
+impl From<FeedError> for Bad {
+    fn from(error: FeedError) -> Self {
+        Self::End(Box::new(error))
+    }
+}
+
+/// The reader of one format.
+pub(crate) trait Reader: Send {
+    /// Gives the next record to `rows`.
+    ///
+    /// # Errors
+    /// Every error ends the feed.
+    fn step(&mut self, rows: &mut Rows, out: &mut Vec<Row>) -> Result<Step, FeedError>;
+
+    /// As [`Format::run`]. Rows pass in the order of the file.
+    #[inline]
+    fn run(&mut self, _rows: &mut Rows, _out: &mut Vec<Row>, _room: usize) {}
+
+    /// As [`Format::fill`].
+    fn fill(&mut self, read: &mut dyn FnMut(&mut [u8]) -> io::Result<usize>) -> io::Result<()>;
+
+    /// As [`Format::place`].
+    fn place(&self) -> Place;
+
+    /// The position behind the last record; `None` if the records do not follow each other in the
+    /// bytes of the input.
+    fn position(&mut self) -> Option<Position>;
+
+    /// Records so far, and in all, if progress is not measured in the bytes that were read.
+    fn share(&self) -> Option<(u64, u64)> {
+        None
+    }
+
+    /// As [`Feed::unfinished`](crate::Feed::unfinished).
+    fn unfinished(&self) -> Option<Unfinished> {
+        None
+    }
+
+    /// The name of the format, and what follows the name of a vendor.
+    fn name(&self) -> (&'static str, String);
+}
+
+/// The records of a reader as rows.
+pub(crate) struct Table<R> {
+    reader: R,
+    rows: Rows,
+    /// The error that follows the rows that are held.
+    error: Option<FeedError>,
+}
+
+impl<R: Reader> Table<R> {
+    pub(crate) fn new(reader: R, rows: Rows) -> Self {
+        Self { reader, rows, error: None }
+    }
+
+    /// A step while rows are held back, because the direction of the file is unknown or backward.
+    #[inline(never)]
+    fn step_held(&mut self, out: &mut Vec<Row>) -> Result<Step, FeedError> {
+        match self.rows.release(out)? {
+            Turn::Released => return Ok(Step::Taken),
+            Turn::Ended => return Ok(Step::End),
+            Turn::Read => {}
+        }
+        if let Some(error) = self.error.take() {
+            return Err(error);
+        }
+        let step = self.reader.step(&mut self.rows, out);
+        let order = &mut self.rows.order;
+        let goes_on = match step {
+            Ok(Step::Taken) => order.look().map(|()| true),
+            Ok(Step::More) => Ok(order.pause()),
+            Ok(Step::End) => order.end(true),
+            // The rows before it would be misread, too.
+            Err(FeedError::Unclear { .. }) => Ok(false),
+            Err(_) => order.end(false),
+        };
+        if !goes_on.map_err(|error| self.rows.no_room(error))? {
+            return step;
+        }
+        self.error = step.err();
+        Ok(Step::Taken)
+    }
+}
+
+impl<R: Reader> Format for Table<R> {
+    #[inline]
+    fn step(&mut self, out: &mut Vec<Row>) -> Result<Step, FeedError> {
+        match self.rows.order.is_passing() && self.error.is_none() {
+            true => self.reader.step(&mut self.rows, out),
+            false => self.step_held(out),
+        }
+    }
+
+    #[inline]
+    fn run(&mut self, out: &mut Vec<Row>, room: usize) {
+        if self.rows.order.is_passing() && self.error.is_none() {
+            self.reader.run(&mut self.rows, out, room);
+        }
+    }
+
+    fn fill(&mut self, read: &mut dyn FnMut(&mut [u8]) -> io::Result<usize>) -> io::Result<()> {
+        self.reader.fill(read)
+    }
+
+    fn place(&self) -> Place {
+        self.reader.place()
+    }
+
+    fn account(&self) -> &Account {
+        &self.rows.account
+    }
+
+    fn position(&mut self) -> Option<Position> {
+        self.reader.position().filter(|_| !self.rows.order.is_backward())
+    }
+
+    fn share(&self) -> Option<(u64, u64)> {
+        self.rows.order.share().or_else(|| self.reader.share())
+    }
+
+    fn unfinished(&self) -> Option<Unfinished> {
+        self.reader.unfinished()
+    }
+
+    fn facts(&self) -> Vec<Fact> {
+        self.rows.facts(self.reader.name())
+    }
+}

@@ -1,0 +1,190 @@
+//! The direction of a file, and its entries from the oldest to the newest.
+//!
+//! The cluster sorts ticks by time, but keeps equal times in the order of arrival. So a file that
+//! begins with its newest row must be sent from its end. The first entries are held back until they
+//! show the direction. That also lets the feed refuse a file by its values before any row is sent.
+
+use std::collections::VecDeque;
+use std::io;
+
+use zepto_core::limits::FEED_SAMPLE_ROWS;
+
+use super::rows::Entry;
+use super::spill::Spill;
+use crate::options::Direction;
+
+/// Changes of the time that prove a direction before a sample is complete.
+const STEPS_ENOUGH: u32 = 64;
+/// A file runs backward if its times fall more than so many times as often as they rise.
+const FALLS_PER_RISE: u32 = 4;
+
+/// How the times of each symbol have changed from entry to entry.
+#[derive(Default)]
+struct Steps {
+    /// By symbol.
+    last_ns: Vec<Option<u64>>,
+    rises: u32,
+    falls: u32,
+    /// Whether the order changes any answer: there are equal times, or quotes.
+    matters: bool,
+    entries: usize,
+}
+
+impl Steps {
+    fn count(&mut self, entry: &Entry) {
+        let (symbol, time_ns) = (entry.row.symbol as usize, entry.row.event_time_ns);
+        self.last_ns.resize(self.last_ns.len().max(symbol + 1), None);
+        let last_ns = self.last_ns[symbol].replace(time_ns);
+        self.rises += u32::from(last_ns.is_some_and(|last_ns| last_ns < time_ns));
+        self.falls += u32::from(last_ns.is_some_and(|last_ns| last_ns > time_ns));
+        self.matters |= last_ns == Some(time_ns) || entry.sides != [None; 2];
+        self.entries += 1;
+    }
+
+    fn fall(&self) -> bool {
+        self.falls > FALLS_PER_RISE * self.rises
+    }
+
+    /// Whether the times fall too often to be a few late rows.
+    fn fall_clearly(&self) -> bool {
+        self.fall() && self.falls >= STEPS_ENOUGH
+    }
+}
+
+enum State {
+    /// Entries are held.
+    Sampling,
+    /// The held entries leave, and then new ones pass. They are still counted: a pipe has paused
+    /// before the sample was complete.
+    Watching,
+    /// The held entries leave.
+    Releasing,
+    /// Entries pass.
+    Passing,
+    /// The file runs backward, and all of it is read.
+    Collecting(Spill),
+    /// So many entries leave in reverse.
+    Reversing(Spill, u64),
+}
+
+/// What a feed does next.
+pub(super) enum Turn {
+    /// An entry that was held has left.
+    Released,
+    /// It reads a record.
+    Read,
+    /// It has ended.
+    Ended,
+}
+
+/// Puts entries in order.
+pub(crate) struct Order {
+    state: State,
+    /// What the user says.
+    wanted: Option<Direction>,
+    is_pipe: bool,
+    held: VecDeque<Entry>,
+    steps: Steps,
+}
+
+impl Order {
+    pub(super) fn new(wanted: Option<Direction>, is_pipe: bool) -> Self {
+        let (held, steps) = (VecDeque::new(), Steps::default());
+        Self { state: State::Sampling, wanted, is_pipe, held, steps }
+    }
+
+    /// Whether entries pass without being looked at.
+    #[inline]
+    pub(crate) fn is_passing(&self) -> bool {
+        matches!(self.state, State::Passing)
+    }
+
+    pub(super) fn is_sampling(&self) -> bool {
+        matches!(self.state, State::Sampling)
+    }
+
+    pub(super) fn is_backward(&self) -> bool {
+        matches!(self.state, State::Collecting(_) | State::Reversing(..))
+    }
+
+    /// Whether entries have left, and the file has then turned out to run backward.
+    pub(super) fn was_wrong(&self) -> bool {
+        matches!(self.state, State::Watching) && self.wanted.is_none() && self.steps.fall_clearly()
+    }
+
+    /// Entries that have left in reverse, and all of them.
+    pub(super) fn share(&self) -> Option<(u64, u64)> {
+        let State::Reversing(spill, all) = &self.state else { return None };
+        Some((all - spill.len(), *all))
+    }
+
+    /// Holds an entry back.
+    #[inline(never)]
+    pub(super) fn hold(&mut self, entry: Entry) -> io::Result<()> {
+        if let State::Collecting(spill) = &mut self.state {
+            return spill.push(entry);
+        }
+        self.steps.count(&entry);
+        self.held.push_back(entry);
+        Ok(())
+    }
+
+    /// Decides the direction if the sample is complete.
+    pub(super) fn look(&mut self) -> io::Result<()> {
+        match self.state {
+            _ if self.steps.entries < FEED_SAMPLE_ROWS => Ok(()),
+            // Many equal times with a few late ones among them prove nothing.
+            State::Sampling => self.decide(self.steps.fall_clearly()),
+            State::Watching => self.decide(false),
+            _ => Ok(()),
+        }
+    }
+
+    /// The feed would wait for input. Returns whether entries leave first.
+    pub(super) fn pause(&mut self) -> bool {
+        let may_fall = self.wanted.map_or(self.steps.fall(), |to| to == Direction::Backward);
+        let leaves = self.is_pipe && self.is_sampling() && !self.held.is_empty() && !may_fall;
+        if leaves {
+            self.state = State::Watching;
+        }
+        leaves
+    }
+
+    /// No entry will come any more. Returns whether any are still to leave. A file that runs
+    /// backward gives none unless it `is_whole`, because its oldest ones are missing.
+    pub(super) fn end(&mut self, is_whole: bool) -> io::Result<bool> {
+        if self.is_sampling() {
+            self.decide(self.steps.fall_clearly() || self.steps.fall() && self.steps.matters)?;
+        }
+        if let (State::Collecting(spill), true) = (&mut self.state, is_whole) {
+            let all = spill.len();
+            self.state = State::Reversing(core::mem::take(spill), all);
+            return Ok(true);
+        }
+        Ok(!self.held.is_empty())
+    }
+
+    fn decide(&mut self, falls: bool) -> io::Result<()> {
+        self.state = State::Releasing;
+        if self.wanted.map_or(falls, |wanted| wanted == Direction::Backward) {
+            let mut spill = Spill::default();
+            self.held.drain(..).try_for_each(|entry| spill.push(entry))?;
+            self.state = State::Collecting(spill);
+        }
+        Ok(())
+    }
+
+    /// Lets the next entry leave, if it is its turn.
+    pub(super) fn release(&mut self, leave: impl FnOnce(Entry)) -> io::Result<Turn> {
+        let (entry, otherwise) = match &mut self.state {
+            State::Reversing(spill, _) => (spill.pop()?, Turn::Ended),
+            State::Releasing if self.held.is_empty() => {
+                (self.state, self.held, self.steps) = (State::Passing, [].into(), Steps::default());
+                return Ok(Turn::Read);
+            }
+            State::Watching | State::Releasing => (self.held.pop_front(), Turn::Read),
+            _ => return Ok(Turn::Read),
+        };
+        Ok(entry.map(leave).map_or(otherwise, |()| Turn::Released))
+    }
+}

@@ -1,0 +1,185 @@
+//! Finds the column of each value: the one that the user names, the vendor's, or one with a usual
+//! name. Whatever has two meanings is refused with the flag that decides.
+
+use super::header::{self, Header, is_among};
+use super::vendors;
+use crate::options::{Column, Options, Role, Vendor};
+
+/// What `--columns` calls a value that the file does not have.
+const NONE: &str = "none";
+
+/// The search for columns.
+pub(super) struct Search<'a> {
+    pub(super) header: &'a Header,
+    pub(super) vendor: Option<Vendor>,
+    /// What the user says, then the vendor's columns of a file without a header.
+    said: Vec<(Role, Option<usize>)>,
+    /// The columns that the user wants ignored.
+    ignored: Vec<usize>,
+    /// The columns that are used, each with its use.
+    pub(super) used: Vec<(String, usize)>,
+}
+
+impl<'a> Search<'a> {
+    pub(super) fn new(header: &'a Header, options: &Options) -> Result<Self, String> {
+        let vendor = vendors::of(header, options.vendor)?;
+        let mut search =
+            Self { header, vendor, said: Vec::new(), ignored: Vec::new(), used: Vec::new() };
+        // One command may have files with different columns.
+        search.ignored = options.ignored.iter().flat_map(|one| header.find(one)).collect();
+        for (role, column) in &options.columns {
+            search.note(*role, column)?;
+        }
+        if !header.has_names() {
+            let numbered = vendor.map(|vendor| vendors::numbered(vendor, header.fields()));
+            let numbered = numbered.transpose()?.into_iter().flatten();
+            search.said.extend(numbered.map(|(role, column)| (role, Some(column))));
+            if search.said.is_empty() {
+                return Err("the first line has numbers and is no header: name the columns by \
+                            number, such as --columns time=1,price=2,size=3, or the vendor, such \
+                            as --format binance"
+                    .into());
+            }
+        }
+        Ok(search)
+    }
+
+    /// Notes what the user says about a value. A time and a symbol may be made of two columns.
+    fn note(&mut self, role: Role, column: &Column) -> Result<(), String> {
+        let first_part = match role {
+            Role::Time => Some(Role::Date),
+            Role::Symbol => Some(Role::Prefix),
+            _ => None,
+        };
+        let name = match column {
+            Column::Named(name) if !self.header.fields().contains(name) => name.as_str(),
+            _ => "",
+        };
+        match (first_part, name.split_once('+')) {
+            (Some(first_part), Some((first, second))) => {
+                let [first, second] = [first, second].map(|name| self.column(&name.into()));
+                self.said.extend([(first_part, Some(first?)), (role, Some(second?))]);
+            }
+            _ if name == NONE && self.header.find(column).is_empty() => {
+                self.said.push((role, None))
+            }
+            _ => self.said.push((role, Some(self.column(column)?))),
+        }
+        Ok(())
+    }
+
+    fn column(&self, column: &Column) -> Result<usize, String> {
+        match *self.header.find(column) {
+            [only] => Ok(only),
+            [] => Err(format!("there is no column {column}; there are {}", self.header.listed())),
+            [first, second, ..] => {
+                let [first, second] = [first, second].map(|index| self.header.shown(index));
+                Err(format!("{column} can be `{first}` or `{second}`: write one of them"))
+            }
+        }
+    }
+
+    /// Whether the user has said that the file does not have a value.
+    pub(super) fn is_denied(&self, role: Role) -> bool {
+        self.said.contains(&(role, None))
+    }
+
+    /// Whether the user has named the column of a value.
+    pub(super) fn is_said(&self, role: Role) -> bool {
+        self.said.iter().any(|(other, _)| *other == role)
+    }
+
+    /// Whether nothing is decided about a column yet.
+    fn is_open(&self, column: usize) -> bool {
+        !self.ignored.contains(&column) && self.said.iter().all(|(_, said)| *said != Some(column))
+    }
+
+    /// The columns that are neither used nor ignored on purpose.
+    pub(super) fn left(&self) -> impl Iterator<Item = usize> {
+        let is_unused = |column: &usize| self.used.iter().all(|(_, used)| used != column);
+        (0..self.header.len()).filter(is_unused).filter(|column| !self.ignored.contains(column))
+    }
+
+    /// The column of a value, if there is one.
+    pub(super) fn find(&mut self, role: Role) -> Result<Option<usize>, String> {
+        let column = match self.said.iter().find(|(other, _)| *other == role) {
+            Some((_, column)) => *column,
+            None => self.recognise(role)?,
+        };
+        self.used.extend(column.map(|column| (role.to_string(), column)));
+        Ok(column)
+    }
+
+    /// A column that only one vendor or zepto itself writes.
+    pub(super) fn special(&mut self, name: &str) -> Option<usize> {
+        let column = self.header.position(name).filter(|column| self.is_open(*column))?;
+        self.used.push((self.header.shown(column).to_lowercase(), column));
+        Some(column)
+    }
+
+    /// Forgets that a value was found.
+    pub(super) fn release(&mut self, role: Role) {
+        self.used.retain(|(name, _)| *name != role.to_string());
+    }
+
+    pub(super) fn need(&mut self, role: Role) -> Result<usize, String> {
+        self.find(role)?.ok_or_else(|| self.missing(role))
+    }
+
+    /// Says that no column has a value, and what to do.
+    pub(super) fn missing(&self, role: Role) -> String {
+        let has = |name: &str| self.header.position(name).is_some();
+        if ["open", "high", "low", "close"].into_iter().all(has) {
+            return "has bars, not ticks; feed the trades, and zepto makes the bars, or choose one \
+                    price, such as --columns price=close"
+                .into();
+        }
+        let value = match role {
+            Role::Received => "time of receipt".to_owned(),
+            role => role.to_string(),
+        };
+        let other = match role {
+            Role::Symbol => "add --symbol NAME, or ",
+            Role::Size => "add --columns size=none if there is none, or ",
+            _ => "",
+        };
+        let listed = self.header.listed();
+        format!(
+            "no column has the {value}: {other}name it with --columns {role}=NAME; there are {listed}"
+        )
+    }
+
+    fn recognise(&self, role: Role) -> Result<Option<usize>, String> {
+        let mut of_vendor = vendors::names_of(self.vendor, role).split(' ');
+        let open = |name| self.header.position(name).filter(|column| self.is_open(*column));
+        if let Some(column) = of_vendor.find_map(open) {
+            return Ok(Some(column));
+        }
+        let (usual, rare) = header::names_of(role);
+        if let Some(column) = self.only(role, |name| is_among(name, usual))? {
+            return Ok(Some(column));
+        }
+        // The files of vendors have columns with rare names and other meanings.
+        let rare = if self.vendor.is_none() { rare } else { "" };
+        match self.only(role, |name| is_among(name, rare))? {
+            None if role == Role::Time => self.only(role, header::is_zoned_time),
+            found => Ok(found),
+        }
+    }
+
+    /// The only open column with a fitting name.
+    fn only(&self, role: Role, fits: impl Fn(&str) -> bool) -> Result<Option<usize>, String> {
+        let mut found = (0..self.header.len())
+            .filter(|column| fits(self.header.plain(*column)) && self.is_open(*column));
+        match (found.next(), found.next()) {
+            (Some(first), Some(second)) => {
+                let [first, second] = [first, second].map(|column| self.header.shown(column));
+                Err(format!(
+                    "both `{first}` and `{second}` can be the {role}: choose with --columns \
+                     {role}={first}"
+                ))
+            }
+            (first, _) => Ok(first),
+        }
+    }
+}

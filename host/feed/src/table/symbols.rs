@@ -1,0 +1,141 @@
+//! The symbol of a record, and the proof that its rows belong to one series.
+//!
+//! Exchanges give the same name to different things, such as a coin and its perpetual future. So a
+//! symbol must keep its exchange. Only the trades of a consolidated tape, whose exchanges are single
+//! letters or numbers, are one series.
+
+use super::layout::Layout;
+use super::rows::Input;
+use super::{Bad, Record};
+use crate::csv::exported;
+use crate::error::{FeedError, Place, clip};
+use crate::file::Account;
+use crate::names::NameError;
+use crate::options::Options;
+
+/// Finds the symbols of records.
+pub(super) struct Symbols {
+    /// The column, or the index of the symbol of all records.
+    source: Result<usize, u32>,
+    prefix: Option<usize>,
+    suffix: Option<usize>,
+    has_apostrophes: bool,
+    /// Whether a name is the text of its column.
+    is_plain: bool,
+    exchange: Option<usize>,
+    /// Whether the records have quotes, of which each exchange has its own.
+    has_quotes: bool,
+    /// The column with the table of an export, and its first value.
+    table: Option<(usize, Option<u64>)>,
+    /// Room for a name.
+    name: Vec<u8>,
+}
+
+impl Symbols {
+    pub(super) fn new(
+        layout: &Layout,
+        options: &Options,
+        Input { has_apostrophes, .. }: Input,
+        account: &mut Account,
+    ) -> Result<Self, FeedError> {
+        let &Layout { symbol, prefix, suffix, exchange, table, quote, .. } = layout;
+        let constant = match &options.symbol {
+            Some(name) => match account.names.intern(name.as_bytes()) {
+                Err(NameError::Fault(fault)) => {
+                    let reason = format!("--symbol `{}`: {fault}", clip(name.as_bytes()));
+                    return Err(account.unclear(Place::Line(0), reason));
+                }
+                index => index.unwrap_or(0),
+            },
+            None => 0,
+        };
+        let [of_exchange, of_symbol] = [exchange, symbol].map(|column| {
+            column.map_or_else(|| "NAME".to_owned(), |column| layout.header.shown(column))
+        });
+        let apart = match symbol {
+            Some(_) => format!("add --columns symbol={of_exchange}+{of_symbol}"),
+            None => "give each exchange a --symbol of its own".to_owned(),
+        };
+        account.exchanges.advice =
+            format!("{apart} to keep them apart, or --ignore {of_exchange} to merge them");
+        Ok(Self {
+            source: symbol.ok_or(constant),
+            prefix,
+            suffix,
+            has_apostrophes,
+            is_plain: prefix.is_none() && suffix.is_none() && !has_apostrophes,
+            exchange,
+            has_quotes: quote.is_some(),
+            table: table.map(|column| (column, None)),
+            name: Vec::new(),
+        })
+    }
+
+    /// The index of a record's symbol.
+    #[inline(always)]
+    pub(super) fn read(&mut self, record: &impl Record, account: &mut Account) -> Result<u32, Bad> {
+        let symbol = match self.source {
+            Ok(column) => {
+                let name =
+                    if self.is_plain { record.text(column) } else { self.join(record, column) };
+                match account.names.intern(name) {
+                    Ok(symbol) => symbol,
+                    Err(NameError::Fault(fault)) => return Err(Bad::Value(fault, column)),
+                    Err(NameError::TooMany) => return Err(account.too_many(record.place()).into()),
+                }
+            }
+            Err(constant) => constant,
+        };
+        if let Some(column) = self.exchange {
+            self.check_exchange(record, record.text(column), symbol, account)?;
+        }
+        if let Some((column, first)) = &mut self.table
+            && let Some(table) = record.whole(*column)
+            && *first.get_or_insert(table) != table
+        {
+            let reason = "has ticks of several tables; `snapshot restore` keeps them apart, and \
+                          --ignore table_id merges them";
+            return Err(account.unclear(record.place(), reason.to_owned()).into());
+        }
+        Ok(symbol)
+    }
+
+    /// A name of several parts: `binance:BTCUSDT`, `BRK.B`.
+    fn join(&mut self, record: &impl Record, column: usize) -> &[u8] {
+        let part =
+            |column: Option<usize>| column.map(|at| record.text(at)).filter(|t| !t.is_empty());
+        let name = record.text(column);
+        self.name.clear();
+        if name.is_empty() {
+            return b"";
+        }
+        if let Some(prefix) = part(self.prefix) {
+            self.name.extend(prefix.iter().chain(b":"));
+        }
+        self.name.extend(if self.has_apostrophes { exported::symbol(name) } else { name });
+        if let Some(suffix) = part(self.suffix) {
+            self.name.extend(b".".iter().chain(suffix));
+        }
+        &self.name
+    }
+
+    #[inline]
+    fn check_exchange(
+        &self,
+        record: &impl Record,
+        exchange: &[u8],
+        symbol: u32,
+        account: &mut Account,
+    ) -> Result<(), FeedError> {
+        let is_code = exchange.len() <= 1 || exchange.iter().all(u8::is_ascii_digit);
+        if exchange.is_empty() || is_code && !self.has_quotes {
+            return Ok(());
+        }
+        let (Account { exchanges, names, .. }, symbol) = (&mut *account, symbol as usize);
+        if exchanges.keep(symbol, exchange) {
+            return Ok(());
+        }
+        let reason = exchanges.conflict(&names.as_slice()[symbol], exchange, exchanges.of(symbol));
+        Err(account.unclear(record.place(), reason))
+    }
+}

@@ -1,0 +1,69 @@
+//! Files that are still being written, and folders.
+
+use core::time::Duration;
+use std::fs::{self, File};
+use std::path::Path;
+
+use zepto_feed::{self as feed, Options, SETTLES_AFTER, Unfinished};
+
+use crate::{TIME_NS, rows};
+
+/// The sizes that a feed gives, and the line that it leaves out.
+fn sizes(path: &Path, may_grow: bool) -> (Vec<u64>, Option<Unfinished>) {
+    let mut feed = feed::open(path, &Options { may_grow, ..Options::default() }).expect("a file");
+    let rows = rows(&mut *feed).expect("rows");
+    (rows.iter().map(|row| row.size / 1_000_000_000).collect(), feed.unfinished())
+}
+
+#[test]
+fn half_a_line_waits_while_the_file_may_grow() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("live.csv");
+    fs::write(&path, format!("ts_ns,symbol,price,size\n{TIME_NS},A,1,7\n{TIME_NS},A,1,34"))
+        .unwrap();
+    let (found, left) = sizes(&path, true);
+    assert_eq!((found, left.map(|left| left.line)), (vec![7], Some(3)));
+    assert_eq!(sizes(&path, false), (vec![7, 34], None));
+
+    // A writer may pause for long in the middle of a line.
+    let writer = File::options().append(true).open(&path).unwrap();
+    let changed = writer.metadata().unwrap().modified().unwrap();
+    writer.set_modified(changed - SETTLES_AFTER - Duration::from_secs(1)).unwrap();
+    assert_eq!(sizes(&path, true), (vec![7], Some(Unfinished { line: 3, has_writer: true })));
+    drop(writer);
+    assert_eq!(sizes(&path, true), (vec![7, 34], None));
+}
+
+#[test]
+fn every_cut_of_a_growing_file_gives_whole_rows() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("live");
+    let csv = format!("ts_ns,symbol,price,size\r\n{TIME_NS},A,1,7\r\n{TIME_NS},\"A\",1,3400\r\n");
+    let json =
+        [7, 3400].map(|n| format!("{{\"ts\":{TIME_NS},\"sym\":\"A\",\"px\":1,\"sz\":{n}}}\n"));
+    for text in [csv, json.concat()] {
+        for cut in text.len() - 30..=text.len() {
+            fs::write(&path, &text[..cut]).unwrap();
+            let (found, _) = sizes(&path, true);
+            assert!([7, 3400].starts_with(&found), "{found:?} of {}", &text[..cut]);
+            assert!(cut < text.len() || found.len() == 2);
+        }
+    }
+}
+
+#[test]
+fn folder_has_its_files_in_the_order_of_their_numbers() {
+    let folder = tempfile::tempdir().unwrap();
+    let top = folder.path();
+    assert!(feed::files(top).unwrap_err().to_string().ends_with("the folder has no files"));
+    fs::create_dir_all(top.join("day=2/_temporary")).unwrap();
+    let names = ["day=2/part-2", "day=2/part-10", "last"];
+    for name in names.iter().chain(&["_SUCCESS", ".last.crc", "day=2/_temporary/part-1"]) {
+        fs::write(top.join(name), "").unwrap();
+    }
+    assert_eq!(feed::files(top).unwrap(), names.map(|name| top.join(name)));
+    std::os::unix::fs::symlink(top, top.join("loop")).unwrap();
+    assert!(feed::files(top).unwrap_err().to_string().ends_with("a loop of links"));
+    fs::create_dir(top.join("_delta_log")).unwrap();
+    assert!(feed::files(top).unwrap_err().to_string().contains("is a table with a log"));
+}
