@@ -110,7 +110,7 @@ fn symbol_keeps_its_exchange() {
         file
     });
     let words = ["X is of the exchange `swap`", "--columns symbol=exchange+symbol"];
-    cluster.feed(&spot, &[&perpetual.to_string_lossy()]).code(1).reports(&words);
+    cluster.feed(&perpetual, &[&spot.to_string_lossy()]).code(1).reports(&words);
     assert_eq!(cluster.get("a").ticks(), 0);
     cluster.feed(&spot, &[]).code(0);
     cluster.feed(&perpetual, &[]).code(1).reports(&words).reports(&["no row was sent"]);

@@ -37,8 +37,8 @@ pub struct InputArgs {
     /// size of each number [default: ns for a column ts_ns, auto for others]
     #[arg(long, value_name = "UNIT", value_parser = parse_unit)]
     pub time_unit: Option<Unit>,
-    /// Form of the times, as for strptime, such as '%m/%d/%Y %H:%M:%S%.f'; a date in a column of its
-    /// own comes first, with a space behind it
+    /// Form of the times, as for strptime, such as '%m/%d/%Y %H:%M:%S%.f'; a date in a column of
+    /// its own comes first, with a space behind it
     #[arg(long, value_name = "FORM", conflicts_with = "time_unit")]
     #[arg(value_parser = NonEmptyStringValueParser::new())]
     pub time_format: Option<String>,

@@ -31,8 +31,8 @@ pub trait Format: Send {
     /// Every error ends the feed.
     fn step(&mut self, out: &mut Vec<Row>) -> Result<Step, FeedError>;
 
-    /// Reads records of the usual form from the buffer, as long as they follow each other and make no
-    /// more than `room` rows. They are those that [`Self::step`] would make.
+    /// Reads records of the usual form from the buffer, as long as they follow each other and make
+    /// no more than `room` rows. They are those that [`Self::step`] would make.
     #[inline]
     fn run(&mut self, _out: &mut Vec<Row>, _room: usize) {}
 

@@ -1,7 +1,7 @@
 //! JSON Lines: any lines behind a valid one are read to their end, in whatever pieces they arrive.
 //!
-//! The input's first byte chooses whether the rest is a whole file or only further lines. The second
-//! byte is the size of the pieces.
+//! The input's first byte chooses whether the rest is a whole file or only further lines. The
+//! second byte is the size of the pieces.
 
 use zepto_feed::{Direction, OnBadRow, Options};
 

@@ -58,8 +58,8 @@ impl Binary {
         Self { column, pages, numbers: None, entries: 0, page: None }
     }
 
-    /// Appends the index of each value of up to `rows` rows, and returns the number of rows. `texts`
-    /// keeps the dictionary from call to call.
+    /// Appends the index of each value of up to `rows` rows, and returns the number of rows.
+    /// `texts` keeps the dictionary from call to call.
     pub(super) fn read(
         &mut self,
         rows: usize,

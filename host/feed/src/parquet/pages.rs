@@ -20,7 +20,8 @@ thread_local! {
     static IS_GUARDED: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Calls the library, which panics on some damaged pages. That becomes an error, and prints nothing.
+/// Calls the library, which panics on some damaged pages. That becomes an error, and prints
+/// nothing.
 pub(super) fn guarded<T>(call: impl FnOnce() -> Result<T>) -> Result<T> {
     static HOOK: Once = Once::new();
     HOOK.call_once(|| {

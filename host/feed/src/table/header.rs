@@ -52,7 +52,8 @@ const NAMES: &[(Role, &str, &str)] = &[
     ),
 ];
 
-/// Columns that change what a row means, and that zepto cannot use by itself, with what they may be.
+/// Columns that change what a row means, and that zepto cannot use by itself, with what they may
+/// be.
 const UNSAFE: &[(&str, &str)] = &[
     ("updatetype updateaction", "say whether a row is a level of a book, or a change of one"),
     (

@@ -1,8 +1,8 @@
 //! The symbol of a record, and the proof that its rows belong to one series.
 //!
 //! Exchanges give the same name to different things, such as a coin and its perpetual future. So a
-//! symbol must keep its exchange. Only the trades of a consolidated tape, whose exchanges are single
-//! letters or numbers, are one series.
+//! symbol must keep its exchange. Only the trades of a consolidated tape, whose exchanges are
+//! single letters or numbers, are one series.
 
 use super::layout::Layout;
 use super::rows::Input;

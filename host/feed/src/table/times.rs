@@ -90,8 +90,8 @@ impl Times {
         plain.map_or_else(|| self.read_parts(record), Ok)
     }
 
-    /// The time of each row, as far as its own column tells it: otherwise [`UNKNOWN_NS`], and zero if
-    /// it is missing.
+    /// The time of each row, as far as its own column tells it: otherwise [`UNKNOWN_NS`], and zero
+    /// if it is missing.
     pub(super) fn read_all(&self, columns: &[Column], times: &mut Vec<u64>) {
         let column = &columns[self.columns.time];
         let (numbers, or_unknown) =

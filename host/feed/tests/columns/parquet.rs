@@ -9,8 +9,6 @@ use parquet::column::writer::ColumnWriter;
 use parquet::file::properties::{WriterProperties, WriterVersion};
 use parquet::file::writer::SerializedFileWriter;
 use parquet::schema::parser::parse_message_type;
-use proptest::prelude::*;
-use proptest::test_runner::RngSeed;
 use zepto_core::limits::FEED_SAMPLE_ROWS;
 use zepto_feed::decimal::parse_any;
 use zepto_feed::{self as feed, OnBadRow, Options};
@@ -186,29 +184,25 @@ fn cell(name: &str, seed: u64, row: u64) -> (&'static str, String) {
     (field, if chance >> 58 == 0 && !is_rare { String::new() } else { value })
 }
 
-proptest! {
-    #![proptest_config(ProptestConfig { cases: 4, rng_seed: RngSeed::Fixed(41), ..Default::default() })]
-
-    /// The files are longer than their sample, so most rows take the fast path.
-    #[test]
-    fn parquet_equals_csv(seed: u32) {
-        for (seed, layout) in (u64::from(seed)..).zip(LAYOUTS) {
-            let names = || layout.split(' ');
-            let types: Vec<_> = names().map(|name| cell(name, seed, 0).0.replace('@', name)).collect();
-            let row = |row| names().map(|name| cell(name, seed, row).1).collect();
-            let all: Vec<Vec<_>> = (0..5 * FEED_SAMPLE_ROWS as u64 / 2).map(row).collect();
-            let csv: String = all.iter().map(|row| row.join(",") + "\n").collect();
-            let csv = format!("{}\n{csv}", layout.replace(' ', ","));
-            let file = written(&types.iter().map(|field| &**field).collect::<Vec<_>>(), &all, seed);
-            let options =
-                Options { on_bad_row: OnBadRow::Skip, keeps_first_word: true, ..Options::default() };
-            let [of_csv, of_parquet] = [csv.into_bytes(), file].map(|file| {
-                let mut feed = open(file, &options).unwrap();
-                let rows = rows(&mut *feed).unwrap();
-                (rows, feed.names().to_vec(), feed.skipped().by_fault().clone(), feed.notes().clone())
-            });
-            prop_assert!(of_csv.0.len() > FEED_SAMPLE_ROWS + 4000, "{}", layout);
-            prop_assert!(of_csv == of_parquet, "{}: {:?} and {:?}", layout, of_csv.2, of_parquet.2);
-        }
+/// The files are longer than their sample, so most rows take the fast path.
+#[test]
+fn parquet_equals_csv() {
+    for (seed, layout) in (0..20).zip(LAYOUTS.into_iter().cycle()) {
+        let names = || layout.split(' ');
+        let types: Vec<_> = names().map(|name| cell(name, seed, 0).0.replace('@', name)).collect();
+        let row = |row| names().map(|name| cell(name, seed, row).1).collect();
+        let all: Vec<Vec<_>> = (0..5 * FEED_SAMPLE_ROWS as u64 / 2).map(row).collect();
+        let csv: String = all.iter().map(|row| row.join(",") + "\n").collect();
+        let csv = format!("{}\n{csv}", layout.replace(' ', ","));
+        let file = written(&types.iter().map(|field| &**field).collect::<Vec<_>>(), &all, seed);
+        let options =
+            Options { on_bad_row: OnBadRow::Skip, keeps_first_word: true, ..Options::default() };
+        let [of_csv, of_parquet] = [csv.into_bytes(), file].map(|file| {
+            let mut feed = open(file, &options).unwrap();
+            let rows = rows(&mut *feed).unwrap();
+            (rows, feed.names().to_vec(), feed.skipped().by_fault().clone(), feed.notes().clone())
+        });
+        assert!(of_csv.0.len() > FEED_SAMPLE_ROWS + 4000, "seed {seed}");
+        assert!(of_csv == of_parquet, "seed {seed}: {:?} and {:?}", of_csv.2, of_parquet.2);
     }
 }

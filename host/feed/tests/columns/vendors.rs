@@ -97,25 +97,37 @@ fn trades_of_bybit_okx_bitmex_and_kraken_are_read() {
             "timestamp,symbol,side,size,price,{more}\n{time},X,Buy,3,1.5e-05,PlusTick,7,1,2,4\n"
         )
     };
-    let translated =
-        b"trade_id/\xb4\xe9,side/\xbd\xbb,size/\xca\xfd,price/\xbc\xdb,created_time/\xb3\xc9\n";
+    let translated = b"trade_id/\xb4\xe9,side/\xbd\xbb,size/\xca\xfd,\
+                       price/\xbc\xdb,created_time/\xb3\xc9\n";
     let okx = "7,buy,3,0.000015,1723161600250\n";
     let files: [(Vec<u8>, Vendor, &str); 7] = [
         (perpetual("1723161600.25").into(), Vendor::Bybit, ""),
-        ("id,timestamp,price,volume,side\n1,1723161600250,0.000015,3,sell\n".into(), Vendor::Bybit, "X"),
+        (
+            "id,timestamp,price,volume,side\n1,1723161600250,0.000015,3,sell\n".into(),
+            Vendor::Bybit,
+            "X",
+        ),
         (perpetual("2024-08-09D00:00:00.250000000").into(), Vendor::Bitmex, ""),
         ([translated, okx.as_bytes()].concat(), Vendor::Okx, "X"),
         (
-            "instrument_name,trade_id,side,price,size,created_time\nX,7,buy,0.000015,3,1723161600250\n".into(),
+            "instrument_name,trade_id,side,price,size,created_time\n\
+             X,7,buy,0.000015,3,1723161600250\n"
+                .into(),
             Vendor::Okx,
             "",
         ),
         (
-            "timestamp,price,volume,type,order_type,misc,trade_id\n1723161600.25,0.000015,3,b,l,,7\n".into(),
+            "timestamp,price,volume,type,order_type,misc,trade_id\n\
+             1723161600.25,0.000015,3,b,l,,7\n"
+                .into(),
             Vendor::Kraken,
             "X",
         ),
-        ("timestamp,symbol,side,size,price\n1723161600250,X,Sell,3,15e-6\n".into(), Vendor::Bitmex, ""),
+        (
+            "timestamp,symbol,side,size,price\n1723161600250,X,Sell,3,15e-6\n".into(),
+            Vendor::Bitmex,
+            "",
+        ),
     ];
     for (file, vendor, symbol) in files {
         assert_eq!(lines(&file, &named("", symbol)), expected, "{vendor}");
