@@ -51,6 +51,10 @@ pub(super) fn find(
                 records.take_line(line.len());
                 continue;
             }
+            Some(line) if line.starts_with(b"{\"") => {
+                best = None;
+                break "JSON Lines follow other text; remove the lines above them".to_owned();
+            }
             Some(line) => announced.unwrap_or_else(|| separator_of(line)),
         };
         records.separate_by(separator);

@@ -22,8 +22,8 @@ pub(super) struct Chunk {
 }
 
 enum Values {
-    Binary(Binary),
-    Other(ColumnReader),
+    Binary(Box<Binary>),
+    Other(Box<ColumnReader>),
 }
 
 /// Appends the values of some rows. Returns how many rows there were.
@@ -64,9 +64,9 @@ impl Chunk {
         let (present, pages) = (column.max_def_level(), Pages::checked(pages));
         let reader = match column.physical_type() {
             Type::BYTE_ARRAY | Type::FIXED_LEN_BYTE_ARRAY => {
-                Values::Binary(Binary::new(column, pages))
+                Values::Binary(Binary::new(column, pages).into())
             }
-            _ => Values::Other(get_column_reader(column, pages)),
+            _ => Values::Other(get_column_reader(column, pages).into()),
         };
         Self { reader, present, levels: Vec::new(), decimals: Vec::new() }
     }
@@ -83,26 +83,28 @@ impl Chunk {
             Values::Binary(binary) => {
                 binary.read(rows, levels, (texts, indexes), *meaning == Meaning::Text)?
             }
-            Values::Other(ColumnReader::Int64ColumnReader(reader)) => {
-                reader.read_records(rows, Some(levels), None, numbers)?.0
-            }
-            Values::Other(ColumnReader::DoubleColumnReader(reader)) => {
-                reader.read_records(rows, Some(levels), None, floats)?.0
-            }
-            Values::Other(ColumnReader::Int32ColumnReader(reader)) => {
-                let mask = if *meaning == Meaning::Unsigned { u32::MAX.into() } else { -1 };
-                read_as((reader, rows, levels), numbers, |number| i64::from(number) & mask)?
-            }
-            Values::Other(ColumnReader::Int96ColumnReader(reader)) => {
-                read_as((reader, rows, levels), numbers, |time| time.to_nanos())?
-            }
-            Values::Other(ColumnReader::BoolColumnReader(reader)) => {
-                read_as((reader, rows, levels), numbers, i64::from)?
-            }
-            Values::Other(ColumnReader::FloatColumnReader(reader)) => {
-                read_as((reader, rows, levels), floats, f64::from)?
-            }
-            Values::Other(_) => 0,
+            Values::Other(reader) => match &mut **reader {
+                ColumnReader::Int64ColumnReader(reader) => {
+                    reader.read_records(rows, Some(levels), None, numbers)?.0
+                }
+                ColumnReader::DoubleColumnReader(reader) => {
+                    reader.read_records(rows, Some(levels), None, floats)?.0
+                }
+                ColumnReader::Int32ColumnReader(reader) => {
+                    let mask = if *meaning == Meaning::Unsigned { u32::MAX.into() } else { -1 };
+                    read_as((reader, rows, levels), numbers, |number| i64::from(number) & mask)?
+                }
+                ColumnReader::Int96ColumnReader(reader) => {
+                    read_as((reader, rows, levels), numbers, |time| time.to_nanos())?
+                }
+                ColumnReader::BoolColumnReader(reader) => {
+                    read_as((reader, rows, levels), numbers, i64::from)?
+                }
+                ColumnReader::FloatColumnReader(reader) => {
+                    read_as((reader, rows, levels), floats, f64::from)?
+                }
+                _ => 0,
+            },
         };
         let values = numbers.len() + floats.len() + indexes.len();
         is_null.clear();

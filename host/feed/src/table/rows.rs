@@ -263,14 +263,14 @@ impl Rows {
             Kinds::Column(column) => {
                 let number = byte(column).filter(|kind| *kind != Kind::CONTROL);
                 let kind = number.or_else(|| kinds::kind_of(record.text(column)));
-                kind.ok_or_else(|| Bad::Value(Fault::KindUnknown, column))?
+                kind.ok_or(Bad::Value(Fault::KindUnknown, column))?
             }
             other => other.read(record, None, false)?.map_or(Kind::OTHER, |(kind, _)| kind),
         };
-        row.flags = byte(flags).ok_or_else(|| Bad::Value(Fault::Flags, flags))?;
+        row.flags = byte(flags).ok_or(Bad::Value(Fault::Flags, flags))?;
         let user = |column| match record.whole(column) {
             None if record.is_empty(column) => Ok(0),
-            found => found.ok_or_else(|| Bad::Value(Fault::UserWord, column)),
+            found => found.ok_or(Bad::Value(Fault::UserWord, column)),
         };
         row.first_word = Some(user(first_word)?).filter(|_| self.options.keeps_first_word);
         (row.word, row.size) = (user(word)?, self.size(record, size)?);

@@ -145,7 +145,8 @@ impl<'a> Search<'a> {
         };
         let listed = self.header.listed();
         format!(
-            "no column has the {value}: {other}name it with --columns {role}=NAME; there are {listed}"
+            "no column has the {value}: {other}name it with --columns {role}=NAME; there are \
+             {listed}"
         )
     }
 

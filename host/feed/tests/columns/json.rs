@@ -75,6 +75,7 @@ fn malformed_lines_have_their_place() {
 #[test]
 fn one_document_is_refused_with_the_way_out() {
     refused(format!("[\n{TICK},\n{TICK}\n]\n"), &Options::default(), "jq -c");
+    refused(format!("# ticks\n{TICK}\n"), &Options::default(), "remove the lines above them");
     let long = format!("[{}{TICK}]", format!("{TICK},").repeat(JSON_LINE_BYTES_MAX / 20));
     refused(long, &Options::default(), "jq -c");
 }
