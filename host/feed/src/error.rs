@@ -259,10 +259,13 @@ pub enum Fault {
     DateMissing,
     /// A number beside a date is no time since 1970.
     #[error(
-        "the time beside the date is a number; if it is the time of day, name its form, such as \
-         --time-format '%Y-%m-%d %H%M%S%f'"
+        "the time beside the date is a number; if it is the time of day, add --time-unit for a \
+         count since midnight, or name the form of both, such as --time-format '%Y%m%d %H%M%S'"
     )]
     TimeOfDay,
+    /// A time of day without colons may have lost its first zeros.
+    #[error("the time of day has too few or many digits; name those of its fraction, as in %3f")]
+    TimeDigits,
     /// The clocks of the zone skip the time.
     #[error("the time does not exist, because the clocks are put forward; check --timezone")]
     TimeSkipped,
@@ -308,7 +311,8 @@ pub enum Fault {
     /// The kind is unknown.
     #[error(
         "kind is none of trade, bid, ask, fill, clear, other; add --kind trade if all rows are \
-         trades, or --columns side=NAME if it is the side of a trade"
+         trades, --skip-bad if such rows are no ticks, or --columns side=NAME if it is the side of \
+         a trade"
     )]
     KindUnknown,
     /// The side is unknown.

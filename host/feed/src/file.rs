@@ -48,7 +48,7 @@ pub trait Format: Send {
     /// The names in the file, and its skipped records.
     fn account(&self) -> &Account;
 
-    /// The position behind the last record; `None` if rows do not leave in the order of the bytes.
+    /// The position behind the last record; `None` if the bytes do not decide the rows.
     fn position(&mut self) -> Option<Position>;
 
     /// Rows so far, and in all, if the bytes that were read do not show the progress.
@@ -115,7 +115,7 @@ impl<F: Format> Feed for FileFeed<F> {
         let before = out.len();
         let batch = self.batch(out, max);
         self.failed = batch.is_err();
-        if self.counts_rows() {
+        if self.format.position().is_none() {
             self.digest.update(&out[before..], self.format.account().names.as_slice());
         }
         batch.map(|()| out.len() - before)
@@ -147,10 +147,6 @@ impl<F: Format> Feed for FileFeed<F> {
 
     fn position(&mut self) -> Option<Position> {
         self.format.position().or_else(|| Some(self.digest.position()))
-    }
-
-    fn counts_rows(&mut self) -> bool {
-        self.format.position().is_none()
     }
 
     fn exchanges(&self) -> Option<&Exchanges> {

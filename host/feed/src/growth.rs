@@ -26,12 +26,19 @@ pub struct Unfinished {
 pub(crate) struct Growth {
     /// `None` if the input is complete at its end, as pipes and compressed files are.
     file: Option<Arc<File>>,
+    is_cut: bool,
     unfinished: Option<Unfinished>,
 }
 
 impl Growth {
     pub(crate) fn of(source: &Source, options: &Options) -> Self {
-        Self { file: source.plain.clone().filter(|_| options.may_grow), unfinished: None }
+        let file = source.plain.clone().filter(|_| options.may_grow);
+        Self { file, is_cut: false, unfinished: None }
+    }
+
+    /// Whether a file that is not known to be complete has ended within a line.
+    pub(crate) fn is_cut(&self) -> bool {
+        self.is_cut
     }
 
     pub(crate) fn unfinished(&self) -> Option<Unfinished> {
@@ -42,6 +49,7 @@ impl Growth {
     #[cold]
     pub(crate) fn holds_back(&mut self, line: u64) -> bool {
         if let (Some(file), None) = (&self.file, self.unfinished) {
+            self.is_cut = true;
             // The writer first: one that ends meanwhile leaves a new time of change.
             let has_writer = has_writer(file);
             let is_held = has_writer || is_recent(file);

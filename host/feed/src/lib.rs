@@ -83,7 +83,8 @@ fn start(
     })
 }
 
-/// The furthest of some positions that a regular file begins with.
+/// The furthest of some positions that a regular file begins with: one of those that count bytes,
+/// and one of those that count rows.
 ///
 /// # Errors
 /// Those of [`open`] and of reading.
@@ -91,24 +92,20 @@ pub fn furthest(
     path: &Path,
     options: &Options,
     positions: &[Position],
-) -> Result<Option<Found>, FeedError> {
-    if positions.is_empty() {
-        return Ok(None);
-    }
-    let (mut feed, mut rows) = (open(path, options)?, Vec::new());
-    // The first row shows the direction. An error is reported when the file is fed.
-    drop(feed.next_batch(&mut rows, 1));
-    if feed.counts_rows() {
-        return Ok(position::furthest_in_rows(positions, &mut *feed, rows));
+) -> Result<Vec<Found>, FeedError> {
+    let (in_rows, in_bytes): (Vec<_>, Vec<_>) = positions.iter().partition(|at| at.counts_rows());
+    let mut all = Vec::new();
+    if !in_rows.is_empty() {
+        all.extend(position::furthest_in_rows(&in_rows, &mut *open(path, options)?));
     }
     let mut source = Source::open(path)?;
-    // A whole object of JSON stays what it is.
-    let is_text = source.content == Content::Csv;
-    let found = position::furthest(positions, |room| {
+    let found = position::furthest(&in_bytes, |room| {
         let read = source.read(room);
         read.map_err(|error| source.error(Place::Line(0), error))
     })?;
-    Ok(found.map(|found| Found { is_inside_line: is_text && found.is_inside_line, ..found }))
+    let is_text = source.content == Content::Csv;
+    all.extend(found.map(|at| Found { is_inside_line: is_text && at.is_inside_line, ..at }));
+    Ok(all)
 }
 
 /// A checksum of the first row of a file; `None` if there is none, or if it is malformed.
@@ -189,11 +186,6 @@ pub trait Feed: Send {
     /// The position behind the last row; `None` if the feed has no bytes.
     fn position(&mut self) -> Option<Position> {
         None
-    }
-
-    /// Whether positions count rows instead of bytes. That is known with the first row.
-    fn counts_rows(&mut self) -> bool {
-        false
     }
 
     /// The exchange of each name, as far as the feed says it.

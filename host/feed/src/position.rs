@@ -1,7 +1,7 @@
 //! How far a feed got: the bytes behind its rows, and their checksum.
 //!
-//! A file that is fed again continues where it was only if it begins with the same bytes. Where
-//! rows do not leave in the order of the bytes, as with Parquet, it must begin with the same rows.
+//! A file that is fed again continues where it was only if it begins with the same bytes. Where the
+//! bytes do not decide which rows leave in which order, it must begin with the same rows instead.
 
 use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
@@ -10,10 +10,19 @@ use super::{Feed, Row};
 /// The end of the last row that a feed gave out, in the decompressed input.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Position {
-    /// Number of bytes before it, or of rows; see [`Feed::counts_rows`].
+    /// Number of bytes before it; or the number of rows, with the highest bit set.
     pub bytes: u64,
     /// Checksum of these.
     pub checksum: u64,
+}
+
+/// Marks a position that counts rows.
+const IN_ROWS: u64 = 1 << 63;
+
+impl Position {
+    pub(super) fn counts_rows(&self) -> bool {
+        self.bytes & IN_ROWS != 0
+    }
 }
 
 /// The running checksum of an input.
@@ -72,24 +81,20 @@ impl RowDigest {
     }
 
     pub(super) fn position(&self) -> Position {
-        self.position
+        Position { bytes: self.position.bytes | IN_ROWS, ..self.position }
     }
 }
 
 /// Rows that are read at a time to compare a feed with positions.
 const CHUNK_ROWS: usize = 4096;
 
-/// The furthest position whose rows a feed begins with. `rows` are those that it has given out.
-pub(super) fn furthest_in_rows(
-    positions: &[Position],
-    feed: &mut dyn Feed,
-    mut rows: Vec<Row>,
-) -> Option<Found> {
+/// The furthest position whose rows a feed begins with.
+pub(super) fn furthest_in_rows(positions: &[Position], feed: &mut dyn Feed) -> Option<Found> {
     let mut positions = positions.to_vec();
     positions.sort_unstable();
-    let (mut digest, mut found) = (RowDigest::default(), None);
+    let (mut digest, mut found, mut rows) = (RowDigest::default(), None, Vec::new());
     for position in positions {
-        while let left @ 1.. = position.bytes - digest.position.bytes {
+        while let left @ 1.. = position.bytes - digest.position().bytes {
             if rows.is_empty() {
                 // The rows end at an error, which is reported when the file is fed.
                 drop(feed.next_batch(&mut rows, CHUNK_ROWS));

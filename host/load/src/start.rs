@@ -81,8 +81,10 @@ async fn find_among(
         forget(client, (file, options), core::mem::take(&mut kept)).await?;
     }
     let found = zepto_feed::furthest(file, options, &kept.iter().map(as_read).collect::<Vec<_>>())?;
-    let is_found = |kept: &&FeedPosition| found.is_some_and(|at| at.position == as_read(kept));
-    let from = kept.iter().rev().find(is_found).copied();
+    let place = |kept: &FeedPosition| found.iter().find(|at| at.position == as_read(kept));
+    let from =
+        kept.iter().filter(|kept| place(kept).is_some()).max_by_key(|kept| kept.rows).copied();
+    let is_inside_line = from.as_ref().and_then(place).is_some_and(|at| at.is_inside_line);
     let earlier = match from {
         None if !kept.is_empty() => Earlier::Changed,
         None | Some(FeedPosition { rows: 0, .. }) => Earlier::Nothing,
@@ -90,7 +92,6 @@ async fn find_among(
         Some(_) => Earlier::Lost,
     };
     let from = from.unwrap_or_else(|| client.new_feed(table, first_row.unwrap_or_default()));
-    let is_inside_line = found.is_some_and(|at| at.is_inside_line);
     Ok(Start { from, earlier, is_inside_line, direction: options.direction })
 }
 
@@ -106,7 +107,7 @@ async fn forget(
     mut kept: Vec<FeedPosition>,
 ) -> Result<(), StartError> {
     while let Some(found) =
-        zepto_feed::furthest(file, options, &kept.iter().map(as_read).collect::<Vec<_>>())?
+        zepto_feed::furthest(file, options, &kept.iter().map(as_read).collect::<Vec<_>>())?.pop()
     {
         let fitting: Vec<_> = kept.extract_if(.., |one| as_read(one) == found.position).collect();
         for FeedPosition { feed, table, .. } in fitting {

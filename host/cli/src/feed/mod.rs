@@ -203,8 +203,8 @@ async fn start(
     match earlier {
         Earlier::Nothing => {}
         Earlier::Changed => eprintln!(
-            "zepto-host: {name} has changed since it was fed: it is a new feed, and all its rows \
-             are sent, also those that are stored already"
+            "zepto-host: {name} has changed since it was fed, or other flags give other rows: it \
+             is a new feed, and all its rows are sent, also those that are stored already"
         ),
         Earlier::Lost => eprintln!(
             "zepto-host: {name} was fed before; rows that may be lost since are sent again"

@@ -130,6 +130,11 @@ fn header_of(line: Record<'_>) -> Header {
     if is_row { Header::unnamed(fields) } else { Header::named(fields) }
 }
 
+/// Whether a line among the rows is a header.
+pub(super) fn is_header(line: Record<'_>) -> bool {
+    !line.iter().any(is_number) && header_of(line).known() >= NAMES_OF_HEADER
+}
+
 fn is_comment(line: Record<'_>) -> bool {
     // A symbol may begin like a comment, but then numbers follow.
     let begins_so = [&b"#"[..], b"//"].iter().any(|start| line.field(0).starts_with(start));

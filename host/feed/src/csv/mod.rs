@@ -8,7 +8,7 @@ use std::io;
 
 use super::error::{FeedError, Place};
 use super::file::{FileFeed, Step};
-use super::growth::{Growth, Unfinished};
+use super::growth::Growth;
 use super::options::{Options, Vendor};
 use super::position::Position;
 use super::source::Source;
@@ -93,6 +93,9 @@ fn take(
         "header in the middle of the file, as joined files have it"
     } else if rows.layout.vendor == Some(Vendor::Taq) && record.field(0) == b"END" {
         "line that ends a file of TAQ"
+    } else if head::is_header(record) {
+        let reason = "another header follows, so the columns may change; split the file here";
+        return Err(rows.account.unclear(Place::Line(record.line), reason.to_owned()));
     } else {
         return match bad {
             Some(bad) => rows.refuse(&record, bad),
@@ -159,8 +162,8 @@ impl Reader for Csv {
         Some(self.records.position())
     }
 
-    fn unfinished(&self) -> Option<Unfinished> {
-        self.growth.unfinished()
+    fn growth(&self) -> Option<&Growth> {
+        Some(&self.growth)
     }
 
     fn name(&self) -> (&'static str, String) {

@@ -13,9 +13,8 @@ use super::buffer::Buffer;
 use super::csv::BYTE_ORDER_MARK;
 use super::error::{FeedError, Place, clip};
 use super::file::{FileFeed, Step};
-use super::growth::{Growth, Unfinished};
+use super::growth::Growth;
 use super::options::{Column, Options, Vendor};
-use super::position::Position;
 use super::source::Source;
 use super::table::{Header, Input, Layout, Reader, Record, Rows, Table};
 use super::{Fault, Row};
@@ -204,14 +203,14 @@ impl Json {
             }
             return rows.account.refuse(place, Fault::NotJson, line).map(|()| Step::Taken);
         }
-        self.find_parts(rows.layout.vendor).map_err(|why| rows.account.unclear(place, why))?;
+        self.find_parts(&rows.layout).map_err(|why| rows.account.unclear(place, why))?;
         if self.parts.is_empty() {
             rows.account.notes.count("line without a price or size, no tick");
         }
         Ok(Step::Taken)
     }
 
-    fn find_parts(&mut self, vendor: Option<Vendor>) -> Result<(), String> {
+    fn find_parts(&mut self, layout: &Layout) -> Result<(), String> {
         let Self { keys, uses, values, parts, ignored, .. } = self;
         for path in &keys.paths[uses.len()..] {
             let key = Header::nested(vec![path.clone()]);
@@ -234,10 +233,23 @@ impl Json {
                  its value with --columns, or add --ignore {key}"
             ));
         }
+        let list_of = |column: usize| {
+            let value = values.all.iter().find(|value| value.column == column && value.part > 0);
+            value.and(keys.paths[column].rsplit_once('.')).map(|(list, _)| list)
+        };
+        if let Some([Some(bids), Some(asks)]) = layout.best_prices().map(|both| both.map(list_of))
+            && bids != asks
+        {
+            return Err(
+                "bids and asks are in two lists, which are levels of a book and no quote; \
+                        feed each as price and size, with --kind bid or --kind ask"
+                    .into(),
+            );
+        }
         let is_within = |pair: &[usize]| ancestors(&values.parents, pair[1]).any(|p| p == pair[0]);
         match parts.windows(2).position(is_within) {
             // Databento has the best quote first in a list beside the trade.
-            Some(0) if parts.len() == 2 || vendor == Some(Vendor::Databento) => {
+            Some(0) if parts.len() == 2 || layout.vendor == Some(Vendor::Databento) => {
                 *parts = vec![parts[1]];
             }
             Some(_) => {
@@ -296,12 +308,8 @@ impl Reader for Json {
         Place::Line(self.lines)
     }
 
-    fn position(&mut self) -> Option<Position> {
-        Some(self.buffer.position())
-    }
-
-    fn unfinished(&self) -> Option<Unfinished> {
-        self.growth.unfinished()
+    fn growth(&self) -> Option<&Growth> {
+        Some(&self.growth)
     }
 
     fn name(&self) -> (&'static str, String) {

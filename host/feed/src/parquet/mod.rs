@@ -15,7 +15,6 @@ use super::Row;
 use super::error::{FeedError, Place, clip};
 use super::file::{FileFeed, Step};
 use super::options::{Options, Role};
-use super::position::Position;
 use super::source::Source;
 use super::table::column::{Column, Meaning};
 use super::table::{Batch, Header, Input, Layout, Reader, Rows, Table};
@@ -204,10 +203,6 @@ impl Reader for Parquet {
 
     fn place(&self) -> Place {
         Place::Row(self.batch.taken())
-    }
-
-    fn position(&mut self) -> Option<Position> {
-        None
     }
 
     fn share(&self) -> Option<(u64, u64)> {

@@ -115,6 +115,13 @@ pub(super) fn has_other_zone(name: &str) -> bool {
     zone_in(name).is_some_and(|zone| is_among(zone, ZONES))
 }
 
+/// Whether the name of a time has something in brackets that is neither UTC nor a unit.
+pub(super) fn has_zone_in_brackets(name: &str) -> bool {
+    const HARMLESS: &str = "utc gmt z iso iso8601 unix epoch s ms us ns sec seconds";
+    let inner = name.split(['(', '[', ')', ']']).nth(1).filter(|_| !name.starts_with(['(', '[']));
+    inner.is_some_and(|inner| !is_among(&plain(inner), HARMLESS))
+}
+
 /// Whether a title speaks of times in another zone than UTC.
 pub(super) fn names_other_zone(title: &str) -> bool {
     let (text, all) = (title.to_lowercase(), plain(title));
@@ -122,6 +129,8 @@ pub(super) fn names_other_zone(title: &str) -> bool {
     let has_offset = ["utc+", "utc-", "gmt+", "gmt-"].iter().any(|start| text.contains(start));
     let is_utc = !has_offset && (text.contains("utc") || text.contains("gmt"));
     let has_zone = has_offset || all.contains("timezone") || all.contains("localtime");
+    let has_zone = has_zone || words.clone().any(|word| word == "tz");
+    let has_zone = has_zone || all.contains("time") && all.contains("newyork");
     !is_utc && (has_zone || all.contains("time") && words.any(|word| is_among(word, ZONES)))
 }
 
@@ -188,7 +197,7 @@ impl Header {
         self.fields.iter().eq(line.split(','))
     }
 
-    fn has(&self, role: Role) -> bool {
+    pub(super) fn has(&self, role: Role) -> bool {
         let (usual, rare) = names_of(role);
         self.position(usual).or(self.position(rare)).is_some()
     }

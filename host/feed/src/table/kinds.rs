@@ -7,7 +7,7 @@ use super::{Bad, Record};
 use crate::error::Fault;
 
 /// Other names of a trade: types of orders, which exports of trades have.
-const TRADES: [&str; 3] = ["match", "limit", "market"];
+const TRADES: [&str; 4] = ["match", "last_match", "limit", "market"];
 /// The side of a row is in these bits of its word, below the action.
 const SIDE_SHIFT: u32 = 48;
 /// MetaTrader's flags for a new last price or volume, for a buy, and for a sell.

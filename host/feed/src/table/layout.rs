@@ -18,6 +18,9 @@ const NANOSECONDS: &str = "tsns";
 const EXPORTED: [&str; 3] = ["flags", "user0", "user1"];
 /// Columns that say how far local time is from UTC, but not whether the times are local.
 const OFFSETS: &str = "utcoffset gmtoffset tzoffset";
+/// Columns that tell contracts apart, so that a symbol has one value in each.
+const CONTRACT: &str = "strike strikeprice expiry expiration maturity right putcall callput cpflag \
+                        optiontype currency";
 /// Parts of the names of sizes.
 const SIZE_WORDS: [&str; 6] = ["siz", "sz", "vol", "qty", "quant", "amount"];
 
@@ -54,6 +57,8 @@ pub(crate) struct Layout {
     pub(super) suffix: Option<usize>,
     /// The exchange, if it is no part of the symbol.
     pub(super) exchange: Option<usize>,
+    /// Columns in which a symbol has one value, such as the strike of an option.
+    pub(super) contract: Vec<usize>,
     /// The table of a tick that zepto has written.
     pub(super) table: Option<usize>,
     pub(super) kind: Kinds,
@@ -112,6 +117,9 @@ impl Layout {
         let kind = kind(&mut search, options, side)?;
         let correction = search.find(Role::Correction)?;
         let event = if is_sampled { None } else { event(&mut search, quote.is_some())? };
+        let kind = kind.or(event.and_then(|pair| kind_in_path(&header, pair.price)));
+        let kind = kind.unwrap_or(Kinds::Constant(Kind::TRADE));
+        let contract = CONTRACT.split(' ').filter_map(|name| search.special(name)).collect();
         let zone = zone(&search, options, time.time)?;
         check_left(&search, quote)?;
         let is_nanoseconds = header.plain(time.time) == NANOSECONDS;
@@ -133,6 +141,7 @@ impl Layout {
             prefix,
             suffix,
             exchange,
+            contract,
             table,
             kind,
             side,
@@ -193,6 +202,34 @@ impl Layout {
         [symbol, prefix, suffix, exchange, table, side, correction, flags, self.kind.column()]
             .into_iter()
             .flatten()
+            .chain(self.contract.iter().copied())
+    }
+
+    /// The columns with the prices of the best bid and ask.
+    pub(crate) fn best_prices(&self) -> Option<[usize; 2]> {
+        self.quote.map(|both| both.map(|side| side.price))
+    }
+
+    /// Refuses a folder `name=value` above a file, if it is no column and says what the rows are.
+    pub(super) fn check_folders(&self, file: &str, options: &Options) -> Result<(), String> {
+        for (name, value) in file.rsplit('/').skip(1).filter_map(|folder| folder.split_once('=')) {
+            let key = Header::named(vec![name.to_owned()]);
+            let (flag, is_given) = match () {
+                () if key.has(Role::Exchange) => ("--symbol", options.symbol.is_some()),
+                () if key.has(Role::Kind) || key.has(Role::Side) => {
+                    ("--kind", options.kind.is_some())
+                }
+                () => continue,
+            };
+            let is_ignored = options.ignored.iter().any(|column| !key.find(column).is_empty());
+            if !is_given && !is_ignored && self.header.position(key.plain(0)).is_none() {
+                return Err(format!(
+                    "its folder says that the {name} is {value}, and is no column; feed each such \
+                     folder with its own {flag}, or add --ignore {name}"
+                ));
+            }
+        }
+        Ok(())
     }
 
     /// The columns with prices and sizes.
@@ -232,6 +269,9 @@ fn time(
 fn zone(search: &Search<'_>, options: &Options, time: usize) -> Result<Zone, String> {
     let header = search.header;
     let is_local = header::has_other_zone(header.plain(time)) || header.plain(time) == "localtime";
+    let name = header.fields().get(time).filter(|_| header.has_names());
+    let is_local = is_local
+        || name.is_some_and(|it| header::has_zone_in_brackets(it) || header::names_other_zone(it));
     let offset = search.left().find(|column| header::is_among(header.plain(*column), OFFSETS));
     let hint = is_local.then_some(time).or(offset);
     Ok(match (&options.zone, search.vendor.and_then(vendors::zone_of), hint) {
@@ -282,7 +322,11 @@ fn event(search: &mut Search<'_>, has_quote: bool) -> Result<Option<Pair>, Strin
     }
 }
 
-fn kind(search: &mut Search<'_>, options: &Options, side: Option<usize>) -> Result<Kinds, String> {
+fn kind(
+    search: &mut Search<'_>,
+    options: &Options,
+    side: Option<usize>,
+) -> Result<Option<Kinds>, String> {
     let column = search.find(Role::Kind)?;
     let update = side.filter(|_| search.vendor == Some(Vendor::Binance));
     let update = update.and_then(|side| Some((side, search.special("updatetype")?)));
@@ -299,7 +343,16 @@ fn kind(search: &mut Search<'_>, options: &Options, side: Option<usize>) -> Resu
         (.., Some(Vendor::MetaTrader)) => Some(Kinds::Flags(search.special("flags"))),
         _ => update.map(|(side, update)| Kinds::Depth { side, update }).or(side.map(Kinds::Side)),
     };
-    Ok(found.unwrap_or(Kinds::Constant(Kind::TRADE)))
+    Ok(found)
+}
+
+/// The side of a book that the path of a price names, as in `bids.price`.
+fn kind_in_path(header: &Header, price: usize) -> Option<Kinds> {
+    header.fields()[price].split('.').find_map(|key| match key {
+        "bid" | "bids" => Some(Kinds::Constant(Kind::BID)),
+        "ask" | "asks" | "offers" => Some(Kinds::Constant(Kind::ASK)),
+        _ => None,
+    })
 }
 
 /// Refuses a column that is not used, and may change what a row means.

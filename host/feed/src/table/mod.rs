@@ -12,8 +12,9 @@ use std::io;
 use crate::decimal;
 use crate::error::{Fault, FeedError, Place};
 use crate::file::{Account, Fact, Format, Step};
+use crate::growth::Growth;
 use crate::position::Position;
-use crate::{Row, Unfinished};
+use crate::{OnBadRow, Row, Unfinished};
 pub(crate) use batch::Batch;
 pub use calendar::parse_zone;
 pub(crate) use header::Header;
@@ -111,17 +112,18 @@ pub(crate) trait Reader: Send {
     /// As [`Format::place`].
     fn place(&self) -> Place;
 
-    /// The position behind the last record; `None` if the records do not follow each other in the
-    /// bytes of the input.
-    fn position(&mut self) -> Option<Position>;
+    /// As [`Format::position`].
+    fn position(&mut self) -> Option<Position> {
+        None
+    }
 
     /// Records so far, and in all, if progress is not measured in the bytes that were read.
     fn share(&self) -> Option<(u64, u64)> {
         None
     }
 
-    /// As [`Feed::unfinished`](crate::Feed::unfinished).
-    fn unfinished(&self) -> Option<Unfinished> {
+    /// What is known about a last line without its end.
+    fn growth(&self) -> Option<&Growth> {
         None
     }
 
@@ -166,6 +168,11 @@ impl<R: Reader> Table<R> {
         if !goes_on.map_err(|error| self.rows.no_room(error))? {
             return step;
         }
+        if self.rows.order.is_backward() && self.reader.growth().is_some_and(Growth::is_cut) {
+            let reason = "runs backward, and its last line has no end, so its oldest rows may be \
+                          missing; feed it when it is complete, or add --complete if it is";
+            return Err(self.rows.account.unclear(Place::Line(0), reason.to_owned()));
+        }
         self.error = step.err();
         Ok(Step::Taken)
     }
@@ -200,7 +207,11 @@ impl<R: Reader> Format for Table<R> {
     }
 
     fn position(&mut self) -> Option<Position> {
-        self.reader.position().filter(|_| !self.rows.order.is_backward())
+        // Flags decide which rows are malformed and which sides have changed, so a later feed may
+        // have other rows in the same bytes.
+        let Rows { options, layout, order, .. } = &self.rows;
+        let is_certain = options.on_bad_row == OnBadRow::Fail && layout.quote.is_none();
+        self.reader.position().filter(|_| is_certain && !order.is_backward())
     }
 
     fn share(&self) -> Option<(u64, u64)> {
@@ -208,7 +219,7 @@ impl<R: Reader> Format for Table<R> {
     }
 
     fn unfinished(&self) -> Option<Unfinished> {
-        self.reader.unfinished()
+        self.reader.growth()?.unfinished()
     }
 
     fn facts(&self) -> Vec<Fact> {

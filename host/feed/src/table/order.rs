@@ -13,8 +13,10 @@ use super::rows::Entry;
 use super::spill::Spill;
 use crate::options::Direction;
 
-/// Changes of the time that prove a direction before a sample is complete.
+/// Falls of the time that are more than some late rows.
 const STEPS_ENOUGH: u32 = 64;
+/// The same for a file that is shorter than a sample.
+const STEPS_OF_SHORT_FILE: u32 = 3;
 /// A file runs backward if its times fall more than so many times as often as they rise.
 const FALLS_PER_RISE: u32 = 4;
 
@@ -154,7 +156,8 @@ impl Order {
     /// backward gives none unless it `is_whole`, because its oldest ones are missing.
     pub(super) fn end(&mut self, is_whole: bool) -> io::Result<bool> {
         if self.is_sampling() {
-            self.decide(self.steps.fall_clearly() || self.steps.fall() && self.steps.matters)?;
+            let Steps { falls, matters, .. } = self.steps;
+            self.decide(self.steps.fall() && (falls >= STEPS_OF_SHORT_FILE || matters))?;
         }
         if let (State::Collecting(spill), true) = (&mut self.state, is_whole) {
             let all = spill.len();

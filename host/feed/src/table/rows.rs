@@ -62,6 +62,9 @@ impl Rows {
         options: &Options,
         input: Input,
     ) -> Result<Self, FeedError> {
+        if let Err(reason) = layout.check_folders(&file, options) {
+            return Err(FeedError::Header { file, reason });
+        }
         let mut account = Account::new(file, options.on_bad_row);
         account.names.allows_quotes = layout.exported.is_some();
         let symbols = Symbols::new(&layout, options, input, &mut account)?;

@@ -4,6 +4,8 @@
 //! symbol must keep its exchange. Only the trades of a consolidated tape, whose exchanges are
 //! single letters or numbers, are one series.
 
+use xxhash_rust::xxh3::xxh3_64;
+
 use super::layout::Layout;
 use super::rows::Input;
 use super::{Bad, Record};
@@ -25,6 +27,8 @@ pub(super) struct Symbols {
     exchange: Option<usize>,
     /// Whether the records have quotes, of which each exchange has its own.
     has_quotes: bool,
+    /// Columns in which a symbol has one value: each with its name, and by symbol a checksum of it.
+    contract: Vec<(usize, String, Vec<Option<u64>>)>,
     /// The column with the table of an export, and its first value.
     table: Option<(usize, Option<u64>)>,
     /// Room for a name.
@@ -66,6 +70,11 @@ impl Symbols {
             is_plain: prefix.is_none() && suffix.is_none() && !has_apostrophes,
             exchange,
             has_quotes: quote.is_some(),
+            contract: layout
+                .contract
+                .iter()
+                .map(|at| (*at, layout.header.shown(*at), vec![]))
+                .collect(),
             table: table.map(|column| (column, None)),
             name: Vec::new(),
         })
@@ -88,6 +97,9 @@ impl Symbols {
         };
         if let Some(column) = self.exchange {
             self.check_exchange(record, record.text(column), symbol, account)?;
+        }
+        if !self.contract.is_empty() {
+            self.check_contract(record, symbol as usize, account)?;
         }
         if let Some((column, first)) = &mut self.table
             && let Some(table) = record.whole(*column)
@@ -117,6 +129,28 @@ impl Symbols {
             self.name.extend(b".".iter().chain(suffix));
         }
         &self.name
+    }
+
+    #[inline(never)]
+    fn check_contract(
+        &mut self,
+        record: &impl Record,
+        symbol: usize,
+        account: &Account,
+    ) -> Result<(), FeedError> {
+        for (column, name, values) in self.contract.iter_mut().filter(|c| !record.is_empty(c.0)) {
+            let value = xxh3_64(record.text(*column));
+            values.resize(values.len().max(symbol + 1), None);
+            if *values[symbol].get_or_insert(value) != value {
+                let reason = format!(
+                    "{} has several values in the column `{name}`; give each contract a symbol of \
+                     its own, as with --columns suffix={name}, or add --ignore {name} to merge them",
+                    account.names.as_slice()[symbol]
+                );
+                return Err(account.unclear(record.place(), reason));
+            }
+        }
+        Ok(())
     }
 
     #[inline]

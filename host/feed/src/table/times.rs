@@ -4,6 +4,8 @@
 //! did with 2025. Where a unit was promised, a number of another size is refused: a time that is
 //! wrong by a factor of a thousand never passes.
 
+use jiff::SignedDuration;
+use jiff::civil::Time;
 use jiff::tz::TimeZone;
 use zepto_core::time_unit::{self, NotNanoseconds};
 
@@ -166,12 +168,16 @@ impl Times {
         let written = match (&self.form, day) {
             (Some(form), day) => {
                 self.text.clear();
-                self.text.extend(day.into_iter().flat_map(|day| [day, " "]).chain([text]));
+                let zeros = missing_zeros(form, text).ok_or(Fault::TimeDigits)?;
+                self.text.extend(day.into_iter().flat_map(|day| [day, " "]).chain([zeros, text]));
                 let written = Written::in_form(form, &self.text);
                 written.or_else(|| Written::in_form(form, text)).ok_or(Fault::TimeForm)?
             }
             (None, day) if calendar::is_clock(text) || is_number && self.has_compact_clock => {
                 Written::join(day.ok_or(Fault::DateMissing)?, text, &mut self.text)?
+            }
+            (None, Some(day)) if let Some(clock) = since_midnight(text, self.unit) => {
+                Written::join(day, &clock.to_string(), &mut self.text)?
             }
             (None, _) if is_date(text) => match self.unit {
                 Unit::Since1970(unit) => return Err(Fault::TimeUnit(unit)),
@@ -181,6 +187,7 @@ impl Times {
             (None, Some(_)) => {
                 return match number(text.as_bytes(), self.unit) {
                     Ok(..CLOCKS_END_NS)
+                    | Err(Fault::TimeTooLate)
                     | Err(Fault::TimeNotNanoseconds(NotNanoseconds::TooEarly)) => {
                         Err(Fault::TimeOfDay)
                     }
@@ -194,6 +201,32 @@ impl Times {
         }
         self.instants.of(&written, &self.zone)
     }
+}
+
+/// The zeros that a time of day without colons has lost as a number; `None` if that is unclear.
+fn missing_zeros(form: &str, text: &str) -> Option<&'static str> {
+    let digits = text.bytes().take_while(u8::is_ascii_digit).count();
+    let is_number = text.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.');
+    let width =
+        match form.split_once(" %H%M%S").filter(|_| is_number).map(|(_, end)| end.as_bytes()) {
+            None => digits,
+            Some([b'%', count @ b'1'..=b'9', b'f']) => 6 + usize::from(count - b'0'),
+            Some(b"%f") => Some(digits).filter(|digits| *digits >= 9 && digits % 3 == 0)?,
+            Some(_) => 6,
+        };
+    "000000000000000".get(..width.checked_sub(digits)?)
+}
+
+/// A number in a promised unit that is less than a day.
+fn since_midnight(text: &str, unit: Unit) -> Option<Time> {
+    let unit_ns = match unit {
+        Unit::Nanoseconds => 1,
+        Unit::Since1970(unit) => unit.nanoseconds(),
+        Unit::Auto | Unit::Iso => return None,
+    };
+    let number = decimal::parse_any(text.as_bytes(), false, true).ok()?;
+    let time_ns = number.checked_mul(unit_ns.into())? / 1_000_000_000;
+    Time::midnight().checked_add(SignedDuration::from_nanos(time_ns.try_into().ok()?)).ok()
 }
 
 /// Whether a text is meant as a date rather than as a number.

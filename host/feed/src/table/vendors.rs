@@ -53,6 +53,7 @@ const NAMES: &[(Vendor, Role, &str)] = &[
     (Vendor::MetaTrader, Role::Time, "timemsc"),
     (Vendor::MetaTrader, Role::Price, "last"),
     (Vendor::MetaTrader, Role::Size, "volumereal"),
+    (Vendor::Coinbase, Role::Kind, "type"),
     (Vendor::Kraken, Role::Side, "side type"),
     (Vendor::Okx, Role::Time, "createdtime"),
     (Vendor::Okx, Role::Symbol, "instrumentname"),

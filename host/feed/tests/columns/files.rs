@@ -4,9 +4,9 @@ use core::time::Duration;
 use std::fs::{self, File};
 use std::path::Path;
 
-use zepto_feed::{self as feed, Options, SETTLES_AFTER, Unfinished};
+use zepto_feed::{self as feed, EmptySide, OnBadRow, Options, SETTLES_AFTER, Unfinished};
 
-use crate::{TIME_NS, rows};
+use crate::{TIME_NS, ignoring, lines_in, rows};
 
 /// The sizes that a feed gives, and the line that it leaves out.
 fn sizes(path: &Path, may_grow: bool) -> (Vec<u64>, Option<Unfinished>) {
@@ -66,4 +66,37 @@ fn folder_has_its_files_in_the_order_of_their_numbers() {
     assert!(feed::files(top).unwrap_err().to_string().ends_with("a loop of links"));
     fs::create_dir(top.join("_delta_log")).unwrap();
     assert!(feed::files(top).unwrap_err().to_string().contains("is a table with a log"));
+}
+
+#[test]
+fn position_does_not_fit_flags_that_give_other_rows() {
+    let folder = tempfile::tempdir().unwrap();
+    let (path, plain) = (folder.path().join("ticks.csv"), Options::default());
+    let skipping = Options { on_bad_row: OnBadRow::Skip, ..plain.clone() };
+    let rounding = Options { round: true, ..plain.clone() };
+    let unchanged = Options { empty_side: Some(EmptySide::Unchanged), ..plain.clone() };
+    let trades = "time,symbol,price,size\n@,A,1,1\n@,A,0.30000000000000004,1\n@,A,2,1\n";
+    let quotes = "time,symbol,bid,bid_size,ask,ask_size\n@,A,1,1,2,1\n@,A,,,3,1\n";
+    for (text, first, second) in [(trades, &skipping, &rounding), (quotes, &plain, &unchanged)] {
+        fs::write(&path, text.replace('@', &TIME_NS.to_string())).unwrap();
+        let mut feed = feed::open(&path, first).unwrap();
+        rows(&mut *feed).unwrap();
+        let position = [feed.position().unwrap()];
+        let found = [first, second].map(|it| feed::furthest(&path, it, &position).unwrap().len());
+        assert_eq!(found, [1, 0], "{text}");
+    }
+}
+
+#[test]
+fn folder_that_says_what_the_rows_are_is_not_passed_over() {
+    let folder = tempfile::tempdir().unwrap();
+    for (name, flag) in [("exchange", "--symbol"), ("side", "--kind")] {
+        let place = folder.path().join(format!("{name}=bid/2024"));
+        fs::create_dir_all(&place).unwrap();
+        let path = place.join("0.csv");
+        fs::write(&path, format!("time,symbol,price,size\n{TIME_NS},A,1,1\n")).unwrap();
+        let error = feed::open(&path, &Options::default()).err().unwrap().to_string();
+        assert!(error.contains(flag), "{error}");
+        assert_eq!(lines_in(&path, &ignoring(name)).len(), 1);
+    }
 }

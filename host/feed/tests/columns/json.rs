@@ -91,3 +91,19 @@ fn key_with_a_meaning_is_noticed_however_late() {
     assert!(error.contains("the key `kind` is not in the first lines"), "{error}");
     assert_eq!(read(&ignoring("kind")).unwrap().len(), count + 1);
 }
+
+#[test]
+fn orders_and_books_are_no_trades() {
+    let order = TICK.replace('}', r#","type":"received"}"#);
+    let matched = TICK.replace('}', r#","type":"match","trade_id":7}"#);
+    let skipping = Options { on_bad_row: OnBadRow::Skip, ..Options::default() };
+    assert_eq!(lines(format!("{order}\n{matched}\n"), &skipping), [READ]);
+    let book = r#"{"time":1723161600000,"bids":[{"price":1,"size":2}]}"#;
+    assert_eq!(lines(book, &named("", "X")), ["2024-08-09T00:00:00Z X bid 1 2"]);
+    let sides = r#"{"time":1723161600000,"b":[[1,5]],"a":[[2,5]]}"#;
+    refused(
+        sides,
+        &named("bid-price=b.0,bid-size=b.1,ask-price=a.0,ask-size=a.1", "X"),
+        "two lists",
+    );
+}

@@ -78,3 +78,17 @@ fn ignored_columns_and_titles_are_shown() {
     assert!(feed.facts().contains(&("ignored", "id, type, note".into())), "{:?}", feed.facts());
     assert_eq!(feed.notes().to_string(), "1 x line of text above the header or the rows");
 }
+
+#[test]
+fn a_symbol_is_one_contract() {
+    let file = dated("time,symbol,strike,price,size\n@,X,500,5,1\n@,Y,505,5,1\n@,X,510,6,1\n");
+    refused(&file, &Options::default(), "X has several values in the column `strike`");
+    assert_eq!(lines(&file, &named("suffix=strike", ""))[2], dated("@ X.510 trade 6 1"));
+    assert_eq!(lines(&file, &ignoring("strike")).len(), 3);
+}
+
+#[test]
+fn joined_files_must_have_the_same_columns() {
+    let file = dated("time,symbol,price,size\n@,X,5,1\ntime,symbol,size,price\n@,X,1,5\n");
+    refused(file, &Options::default(), "in.csv:3: another header follows");
+}

@@ -80,6 +80,18 @@ fn backward_file_continues_when_newer_rows_are_put_on_top() {
     let position = first.position().unwrap();
     for (lines, is_found) in [(&all[..], true), (&all[1..], false), (&all[..499], false)] {
         fs::write(&path, backward(lines)).unwrap();
-        assert_eq!(feed::furthest(&path, &options, &[position]).unwrap().is_some(), is_found);
+        assert_eq!(feed::furthest(&path, &options, &[position]).unwrap().len() == 1, is_found);
     }
+}
+
+#[test]
+fn short_file_is_turned_and_one_without_its_end_is_refused() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("ticks.csv");
+    let all: Vec<_> = (0..5).map(|n| format!("{},S,{n},1,,,,\n", TIME_NS + n)).collect();
+    fs::write(&path, backward(&all).trim_end()).unwrap();
+    assert!(lines_in(&path, &Options::default())[0].ends_with("trade 0 1"));
+    let mut feed = feed::open(&path, &Options { may_grow: true, ..Options::default() }).unwrap();
+    let error = feed.next_batch(&mut Vec::new(), 1).unwrap_err().to_string();
+    assert!(error.contains("its oldest rows may be missing"), "{error}");
 }

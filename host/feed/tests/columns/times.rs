@@ -182,3 +182,34 @@ fn changes_of_the_clocks_follow_the_rule() {
         pairs.reverse();
     }
 }
+
+#[test]
+fn time_of_day_may_be_a_number() {
+    use zepto_core::time_unit::TimeUnit::{Microseconds, Seconds};
+    let unit =
+        |unit| Options { time_unit: Some(zepto_feed::Unit::Since1970(unit)), ..named("", "") };
+    for (value, options, expected) in [
+        ("13015250", in_form("%Y%m%d %H%M%S%3f"), "01:30:15.25"),
+        ("20530", in_form("%Y%m%d %H%M%S"), "02:05:30"),
+        ("530.5", in_form("%Y%m%d %H%M%S%.f"), "00:05:30.5"),
+        ("34200123000", unit(Microseconds), "09:30:00.123"),
+        ("34200.5", unit(Seconds), "09:30:00.5"),
+    ] {
+        let found = times("date,time", &[&format!("20240809,{value}")], &options);
+        assert_eq!(found, [format!("2024-08-09T{expected}Z")]);
+    }
+    let unclear = file("date,time", &["20240809,13015250"]);
+    assert!(error_with(&unclear, &in_form("%Y%m%d %H%M%S%f")).contains("as in %3f"));
+}
+
+#[test]
+fn zone_in_a_name_or_a_title_is_not_ignored() {
+    let (local, first) = (["2024-08-09 09:30:00"], named("time=1", ""));
+    for name in ["Time (UTC+8)", "Time (Beijing)", "time GMT-5"] {
+        refused(file(name, &local), &first, "--timezone");
+    }
+    for title in ["Times are New York time", "# tz: -0500"] {
+        refused(format!("{title}\n{}", file("time", &local)), &first, "--timezone");
+    }
+    assert_eq!(times("Time (UTC)", &local, &first), ["2024-08-09T09:30:00Z"]);
+}

@@ -354,7 +354,7 @@ fn position_fits_input_with_same_beginning() {
     let position = first.position().unwrap();
     drop(write(&lines));
     let found = feed::furthest(&path, &Options::default(), &[position]).unwrap();
-    assert_eq!(found, Some(Found { position, is_inside_line: false }));
+    assert_eq!(found, [Found { position, is_inside_line: false }]);
     drop(write(&lines[1..]));
-    assert_eq!(feed::furthest(&path, &Options::default(), &[position]).unwrap(), None);
+    assert_eq!(feed::furthest(&path, &Options::default(), &[position]).unwrap(), []);
 }
