@@ -64,7 +64,7 @@ def main(program: str, ticks: str) -> None:
             rounds = [measure(program, file) for _ in range(ROUNDS)]
             speeds = [f"{statistics.median(one) / 1e6:.0f} M" for one in zip(*rounds, strict=True)]
             ratios = [statistics.median(one[0] / one[peer] for one in rounds) for peer in (1, 2)]
-            print("|", file.name, *speeds, *(f"{ratio:.2f}" for ratio in ratios), sep=" | ")
+            print(file.name, *speeds, *(f"{ratio:.2f}" for ratio in ratios), sep=" | ")
 
 
 if __name__ == "__main__":

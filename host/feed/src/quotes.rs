@@ -12,32 +12,38 @@ const SEED: u64 = 0x7a65_7074_6f5f_7175;
 /// The price and size of a side; `None` if the side is empty.
 pub(super) type Level = Option<(i64, u64)>;
 
-/// The quotes that were given out last.
-pub(super) struct Quotes {
-    /// By book: bid and ask. A side that was never given out is absent.
-    last: HashMap<u64, [Option<Level>; 2], FixedState>,
-}
+/// The books of a feed, by any number.
+pub(super) struct Quotes(HashMap<u64, Book, FixedState>);
 
 impl Quotes {
     pub(super) fn new() -> Self {
-        Self { last: HashMap::with_hasher(FixedState::with_seed(SEED)) }
+        Self(HashMap::with_hasher(FixedState::with_seed(SEED)))
     }
 
-    /// Appends a tick for each side of a book that changed; an absent side has not. `row` has
-    /// everything but kind, price and size; `words` are the user's words of bid and ask.
     #[inline]
+    pub(super) fn of(&mut self, book: u64) -> &mut Book {
+        self.0.entry(book).or_default()
+    }
+}
+
+/// The bid and ask that were given out last. A side that was never given out is absent.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Book([Option<Level>; 2]);
+
+impl Book {
+    /// Appends a tick for each side that changed; an absent side has not. `row` has everything but
+    /// kind, price and size; `words` are the user's words of bid and ask.
+    #[inline(always)]
     pub(super) fn change(
         &mut self,
-        book: u64,
         sides: [Option<Level>; 2],
         row: Row,
         words: [u64; 2],
         out: &mut Vec<Row>,
     ) {
-        let last = self.last.entry(book).or_insert([None; 2]);
-        for (side, kind) in [Kind::BID, Kind::ASK].into_iter().enumerate() {
-            let Some(level) = sides[side].filter(|_| last[side] != sides[side]) else { continue };
-            last[side] = Some(level);
+        for (side, kind) in [(0, Kind::BID), (1, Kind::ASK)] {
+            let Some(level) = sides[side].filter(|_| self.0[side] != sides[side]) else { continue };
+            self.0[side] = Some(level);
             let (price, size) = level.unwrap_or_default();
             let empty = if level.is_none() { NO_PRICE } else { 0 };
             out.push(Row { kind, price, size, flags: row.flags | empty, word: words[side], ..row });
@@ -55,7 +61,7 @@ mod tests {
         let row = Row { event_time_ns: 7, ..Row::default() };
         let mut update = |book, levels: [Level; 2]| {
             out.clear();
-            quotes.change(book, levels.map(Some), row, [0; 2], &mut out);
+            quotes.of(book).change(levels.map(Some), row, [0; 2], &mut out);
             out.iter().map(|row| (row.kind, row.price, row.size, row.flags)).collect::<Vec<_>>()
         };
         let (bid, ask) = (Some((10, 5)), Some((11, 4)));

@@ -232,7 +232,7 @@ impl Event {
         if let Some([(bid, bid_venue), (ask, ask_venue)]) = self.best {
             let book = u64::from(self.publisher_id) << 32 | u64::from(self.instrument_id);
             let venues = [bid_venue.into(), ask_venue.into()];
-            quotes.change(book, [Some(bid), Some(ask)], row, venues, out);
+            quotes.of(book).change([Some(bid), Some(ask)], row, venues, out);
         }
     }
 }

@@ -135,6 +135,7 @@ impl Batch {
     }
 
     /// Makes up to `room` rows on the fast path. It ends before a record that needs the other one.
+    #[inline(never)]
     pub(crate) fn run(&mut self, rows: &mut Rows, out: &mut Vec<Row>, room: usize) {
         if self.keys.is_empty() || rows.numbers.scale != Scale::Plain {
             return;

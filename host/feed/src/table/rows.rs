@@ -17,7 +17,7 @@ use crate::Row;
 use crate::error::{BadRow, Fault, FeedError, Place, clip};
 use crate::file::{Account, Fact};
 use crate::options::{EmptySide, Options, Vendor};
-use crate::quotes::{Level, Quotes};
+use crate::quotes::{Book, Level};
 
 /// What a record says. It becomes up to three rows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,7 +50,8 @@ pub(crate) struct Rows {
     pub(super) received: Option<Times>,
     pub(super) numbers: Numbers,
     symbols: Symbols,
-    quotes: Quotes,
+    /// By symbol.
+    books: Vec<Book>,
     /// Whether the first record was compared with the layout.
     is_checked: bool,
 }
@@ -81,7 +82,7 @@ impl Rows {
             received: layout.received.map(|time| Times::new(received(time), &layout, options)),
             numbers: Numbers::new(layout.scale, options.round, input.may_have_commas),
             symbols,
-            quotes: Quotes::new(),
+            books: Vec::new(),
             is_checked: false,
             layout,
         })
@@ -104,7 +105,7 @@ impl Rows {
 
     #[inline(always)]
     pub(super) fn emit(&mut self, entry: Entry, out: &mut Vec<Row>) {
-        emit(&mut self.quotes, entry, out);
+        emit(&mut self.books, entry, out);
     }
 
     /// Ends the feed because of a record, or skips it if the user chose that.
@@ -341,7 +342,7 @@ impl Rows {
                           delete the rows so far, and add --order backward";
             return Err(self.account.unclear(Place::Line(0), reason.to_owned()));
         }
-        let turn = self.order.release(|entry| emit(&mut self.quotes, entry, out));
+        let turn = self.order.release(|entry| emit(&mut self.books, entry, out));
         turn.map_err(|error| self.no_room(error))
     }
 
@@ -357,11 +358,15 @@ impl Rows {
 }
 
 #[inline(always)]
-fn emit(quotes: &mut Quotes, Entry { row, has_event, sides }: Entry, out: &mut Vec<Row>) {
+fn emit(books: &mut Vec<Book>, Entry { row, has_event, sides }: Entry, out: &mut Vec<Row>) {
     if has_event {
         out.push(row);
     }
     if sides != [None; 2] {
-        quotes.change(row.symbol.into(), sides, Row { flags: 0, ..row }, [0; 2], out);
+        let symbol = row.symbol as usize;
+        if books.len() <= symbol {
+            books.resize(symbol + 1, Book::default());
+        }
+        books[symbol].change(sides, Row { flags: 0, ..row }, [0; 2], out);
     }
 }
