@@ -431,11 +431,5 @@ fn gather(
         Reply::Files(part, ticks) => Some((node, (part, ticks))),
         _ => None,
     });
-    Manifest::of(
-        snapshot,
-        (1, zepto_core::version::Version::NEWEST),
-        view.partitions() as u32,
-        told.collect(),
-        round,
-    )
+    Manifest::of(snapshot, 1, view.partitions() as u32, told.collect(), round)
 }

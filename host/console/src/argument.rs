@@ -102,13 +102,13 @@ pub fn parse_time(text: &str) -> Result<WrittenTime, String> {
     }
 }
 
-/// Parses the name of a time zone, such as `America/New_York`, or an offset such as `-05:00`.
+/// Parses the name of a time zone, such as `America/New_York`.
 ///
 /// # Errors
 /// What to write instead.
 pub fn parse_zone(text: &str) -> Result<TimeZone, String> {
     let hint = "is not in the time zone database; write a name such as America/New_York, or UTC";
-    zepto_feed::parse_zone(text).ok_or_else(|| hint.to_owned())
+    TimeZone::get(text).map_err(|_| hint.to_owned())
 }
 
 /// Formats a time as RFC 3339 in UTC, or as a number if it is too late for a calendar date.

@@ -9,7 +9,7 @@ use jiff::tz::TimeZone;
 use zepto_feed::decimal;
 use zepto_feed::{Clock, Column, Direction, EmptySide, OnBadRow, Options, Role, Unit, Vendor};
 
-use crate::argument::{parse_kind, parse_zone};
+use crate::argument::parse_kind;
 
 /// How a file is read.
 #[derive(Args, Clone, Debug, Default)]
@@ -116,6 +116,11 @@ fn parse_ignored(text: &str) -> Result<Column, String> {
     } else {
         Ok(text.into())
     }
+}
+
+fn parse_zone(text: &str) -> Result<TimeZone, String> {
+    let hint = "write a name such as America/New_York or UTC, or an offset such as -05:00";
+    zepto_feed::parse_zone(text).ok_or_else(|| hint.to_owned())
 }
 
 fn parse_empty_side(text: &str) -> Result<EmptySide, String> {

@@ -43,7 +43,7 @@ impl Version {
     pub const PLUGINS: Self = Self(12);
     /// Since this version, nodes answer scans, list symbols, and push ticks to subscribers.
     pub const SCANS: Self = Self(13);
-    /// Since this version, snapshots have format 2, in which a missing price is null.
+    /// Since this version, snapshots may have format 2, in which a missing price is null.
     pub const NULL_PRICES: Self = Self(14);
     /// The newest version that this program knows.
     pub const NEWEST: Self = Self::NULL_PRICES;

@@ -81,7 +81,7 @@ impl ParquetFile {
         let summed = writer.into_inner().map_err(SnapshotError::parquet(&path))?;
         summed.file.sync_all().map_err(SnapshotError::file(&path))?;
         let checksum = format!("{:016x}", summed.sum.digest());
-        Ok(FileEntry { path: name, bytes: summed.bytes, checksum, rows })
+        Ok(FileEntry { path: name, bytes: summed.bytes, checksum, rows, has_nulls: false })
     }
 }
 

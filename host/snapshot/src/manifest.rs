@@ -25,7 +25,6 @@ use zepto_core::partitions::Partitions;
 use zepto_core::topology::FeedPosition;
 use zepto_core::topology::returns::FeedNumbers;
 use zepto_core::topology::snapshots::{Snapshot, Stage};
-use zepto_core::version::Version;
 use zepto_core::{NodeId, PartitionId};
 
 /// The newest format of the manifest and of the files. In format 1, a missing price is 0.
@@ -33,9 +32,9 @@ pub const FORMAT: u32 = 2;
 /// The name of the file.
 pub const FILE: &str = "manifest.json";
 
-/// The format that all members of a cluster can read.
-pub fn format_for(version: Version) -> u32 {
-    if version >= Version::NULL_PRICES { FORMAT } else { 1 }
+/// The oldest format that has these parts, so that earlier releases restore what they can read.
+pub fn format_of(parts: &[Part]) -> u32 {
+    if parts.iter().flat_map(|part| &part.files).any(|file| file.has_nulls) { FORMAT } else { 1 }
 }
 
 /// What belongs to a snapshot.
@@ -99,6 +98,9 @@ pub struct FileEntry {
     pub checksum: String,
     /// Its rows.
     pub rows: u64,
+    /// Whether its prices may be null.
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    pub has_nulls: bool,
 }
 
 impl Part {
@@ -138,7 +140,7 @@ impl Manifest {
     /// exactly the [`round`] that is `wanted`: a node may have died, written more, or not answered.
     pub fn of(
         snapshot: &Snapshot,
-        (cluster, version): (u128, Version),
+        cluster: u128,
         partitions: u32,
         told: BTreeMap<NodeId, Told>,
         wanted: u64,
@@ -160,7 +162,7 @@ impl Manifest {
             parts.push(part);
         }
         Some(Self {
-            format: format_for(version),
+            format: format_of(&parts),
             name: snapshot.name.clone(),
             cluster: format!("{cluster:032x}"),
             scheduled: snapshot.asked_by.is_empty(),

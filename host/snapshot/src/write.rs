@@ -41,7 +41,7 @@ pub struct Target<'a> {
     /// With what the names of all files begin, unique among the nodes: the id of the node, when it
     /// was started (its incarnation), and a number, with dashes between them.
     pub prefix: &'a str,
-    /// How all files of the snapshot hold prices and sizes.
+    /// How the files hold prices and sizes. They have nulls only if a price is missing.
     pub numbers: Numbers,
 }
 
@@ -64,12 +64,15 @@ pub type Progress = (u64, u64);
 /// # Errors
 /// The system refuses a write, or `step` has stopped the work. Files may be left.
 pub fn write(
-    target: Target<'_>,
+    mut target: Target<'_>,
     mut sources: Vec<Source>,
     step: &mut dyn FnMut(Progress) -> Result<(), String>,
     give_way: &dyn Fn(),
 ) -> Result<Written, SnapshotError> {
     sources.sort_by(|a, b| (&a.symbol, a.held.table()).cmp(&(&b.symbol, b.held.table())));
+    // Earlier releases cannot read a column that may have nulls, even if it has none.
+    target.numbers.has_nulls = target.numbers.has_nulls
+        && sources.iter().inspect(|_| give_way()).any(|one| one.held.ticks().lacks_a_price());
     let mut series: Vec<Series> = sources.into_iter().map(Series::new).collect();
     // By day: the series that have ticks on it.
     let mut due: BTreeMap<u64, Vec<usize>> = BTreeMap::new();
@@ -259,7 +262,7 @@ impl Writer<'_> {
     fn finish(&mut self, file: Option<ParquetFile>) -> Result<(), SnapshotError> {
         if let Some(file) = file {
             let directory = file.path().parent().map(Path::to_owned);
-            let entry = file.finish()?;
+            let entry = FileEntry { has_nulls: self.target.numbers.has_nulls, ..file.finish()? };
             self.bytes += entry.bytes;
             self.files.push(entry);
             directory.as_deref().map_or(Ok(()), sync_directory)?;

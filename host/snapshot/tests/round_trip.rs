@@ -6,7 +6,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use zepto_abi::{Epoch, Kind, PartitionId, Tick};
 use zepto_core::partitions::Partitions;
-use zepto_snapshot::manifest::{FORMAT, Manifest, Part, choose};
+use zepto_snapshot::manifest::{FORMAT, Manifest, Part, choose, format_of};
 use zepto_snapshot::read::{Selection, Ticks};
 use zepto_snapshot::schema::Numbers;
 use zepto_snapshot::verify::{check, verify};
@@ -312,6 +312,8 @@ fn missing_price_is_null_and_both_formats_come_back() {
             file.metadata().row_group(0).column(4).statistics().unwrap().null_count_opt().unwrap()
         });
         assert_eq!(nulls.sum::<u64>(), u64::from(has_nulls));
+        let part = Part { files: whole.files.clone(), ..Part::default() };
+        assert_eq!(format_of(&[part]), if has_nulls { 2 } else { 1 });
         let directory = complete(base.path(), vec![("a", whole, Partitions::all(4))]);
         assert_eq!(read(&[directory], Selection::default()), expected(&all));
     }
@@ -324,6 +326,7 @@ fn pandas_is_told_that_user_words_are_integers() {
     let file = fs::File::open(directory.join(&manifest.parts[0].files[0].path)).unwrap();
     let file = SerializedFileReader::new(file).unwrap();
     let hint = &file.metadata().file_metadata().key_value_metadata().unwrap()[0];
+    assert_eq!(format_of(&manifest.parts), 1, "no price is missing");
     let told: serde_json::Value = serde_json::from_str(hint.value.as_ref().unwrap()).unwrap();
     assert!(hint.key == "pandas" && told["columns"][1]["numpy_type"] == "UInt64");
 }

@@ -6,7 +6,7 @@
 use zepto_abi::Tick;
 use zepto_core::limits::RANGE_ROWS_MAX;
 
-use crate::query::{Position, Summary, TimeRange};
+use crate::query::{Position, Summary, TimeRange, price_of};
 use crate::row::is_long;
 use crate::series::{KeptView, ReadView, Series};
 use crate::{range, scan};
@@ -87,6 +87,20 @@ impl HeldTicks {
         let moved = marked.flat_map(|rows| rows.prices.iter().zip(rows.sizes));
         let staged = self.0.staged().iter().map(|tick| (&tick.price, &tick.size));
         moved.chain(staged).any(|(price, size)| is_long(*price, *size))
+    }
+
+    /// Whether a tick has no price. Reads only segments with flags.
+    pub fn lacks_a_price(&self) -> bool {
+        let lacks = |tick: &Tick| price_of(tick).is_none();
+        let mut moved = self.0.segments(0, u64::MAX);
+        self.0.staged().iter().any(lacks)
+            || moved.any(|rows| {
+                let Columns { flags, prices, sizes, .. } = rows.columns();
+                let mut ticks = flags.unwrap_or_default().iter().zip(prices).zip(sizes);
+                ticks.any(|((&flags, &price), &size)| {
+                    lacks(&Tick { flags, price, size, ..Tick::default() })
+                })
+            })
     }
 
     /// Gives the ticks in a range of event time, in order of (event time, sequence).

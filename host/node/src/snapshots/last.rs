@@ -24,7 +24,7 @@ use zepto_core::{NodeId, PartitionId, ProducerId};
 use zepto_shard::{Save, ShardCommand};
 use zepto_snapshot::SnapshotError;
 use zepto_snapshot::directory;
-use zepto_snapshot::manifest::{Manifest, format_for};
+use zepto_snapshot::manifest::{Manifest, format_of};
 
 /// Time between two checks of the writer.
 const POLL_EVERY: Duration = Duration::from_millis(20);
@@ -136,8 +136,9 @@ impl Snapshots {
             () = interrupt => Err("a second signal ended the wait".to_owned()),
         };
         work.stop().await;
+        let parts = vec![work.part(&self.name)];
         let manifest = Manifest {
-            format: format_for(self.log.state().version()),
+            format: format_of(&parts),
             name,
             cluster: format!("{:032x}", self.cluster),
             scheduled: false,
@@ -147,7 +148,7 @@ impl Snapshots {
             partitions: view.placement().assignments.len() as u32,
             ticks: work.report().ticks,
             folder,
-            parts: vec![work.part(&self.name)],
+            parts,
             feeds,
             writer: Some(writer),
             numbers,

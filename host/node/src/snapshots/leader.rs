@@ -244,9 +244,7 @@ async fn gather(
         }
     }
     let partitions = placement.assignments.len() as u32;
-    // No part has a newer format: its node has seen no entry that the leader lacks.
-    let cluster = (snapshots.cluster, snapshots.log.state().version());
-    Manifest::of(snapshot, cluster, partitions, all, round)
+    Manifest::of(snapshot, snapshots.cluster, partitions, all, round)
 }
 
 #[cfg(test)]

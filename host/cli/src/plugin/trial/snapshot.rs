@@ -33,6 +33,7 @@ impl Snapshot {
             bytes: content.len() as u64,
             checksum: format!("{:016x}", xxh3_64(content)),
             rows: 0,
+            has_nulls: false,
         };
         let directory = base.join(&name);
         fs::create_dir_all(directory.join("ticks"))?;
