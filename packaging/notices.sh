@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Prints the licenses and notices of the crates in zepto-host, libzepto and the stock plugins.
-#   packaging/notices.sh
+# Prints the licenses and notices of the crates in zepto-host, libzepto and the stock plugins, or of
+# those in one crate.
+#   packaging/notices.sh [CRATE]
 # A text that several crates have is printed once.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -8,6 +9,7 @@ export LC_ALL=C
 
 packages=(-p zepto-host -p zepto-capi)
 for module in plugins/*/*.wasm; do packages+=(-p "zepto-$(basename "$module" .wasm)"); done
+[ $# -eq 0 ] || packages=(-p "$1")
 crates=$(cargo tree --locked "${packages[@]}" --edges normal,no-proc-macro --prefix none \
     --format '{p}|{l}' | sed '/^zepto-/d; /^$/d; s/ (\*)$//' | sort -u)
 sources=$(cargo metadata --locked --format-version 1 --filter-platform "$(rustc --print host-tuple)" |

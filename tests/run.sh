@@ -5,11 +5,13 @@
 # Besides Rust, it needs C compilers (gcc; clang and lld for wasm32), Rust for wasm32, and iproute2
 # and iptables for the tests with network namespaces. As root on a machine with apt, it installs
 # missing packages; elsewhere it lists them in one line. Some checks need cargo-deny, SeaweedFS or Go,
-# or micromamba to install them, and one needs Python with pip.
+# or micromamba to install them, and those of Python need version 3.11 or later with venv.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 export CARGO_INCREMENTAL=0
+# Otherwise PyO3 looks for a Python, and is compiled again whenever PATH changes.
+export PYO3_NO_PYTHON=1
 export CARGO_TERM_COLOR=never
 log=$(mktemp)
 trap 'rm -f "$log"' EXIT
@@ -120,20 +122,6 @@ dependencies() {
     fi
 }
 
-# Checks the Python of the benchmarks, with tools in an environment below the target directory.
-python_checks() {
-    local tools
-    tools=$(realpath -m "${CARGO_TARGET_DIR:-target}/tools/python")
-    if [ ! -x "$tools/bin/mypy" ] &&
-        ! { python3 -m venv "$tools" && timeout 240 "$tools/bin/pip" install -q ruff==0.17.8 mypy==2.5.0; }; then
-        echo 'SKIPPED checks of Python: ruff and mypy cannot be installed (install: python3-venv)'
-        return
-    fi
-    cd benches/peers
-    "$tools/bin/ruff" check --no-cache && "$tools/bin/ruff" format --check --no-cache &&
-        "$tools/bin/mypy" --cache-dir "$tools/cache"
-}
-
 # Repeats what each failed test has printed, for logs that keep only their end: failures OUTPUT
 # Of a long text it shows the lines from the first panic on.
 failures() {
@@ -180,7 +168,6 @@ borrow cargo-deny cargo-deny=0.19
 borrow weed seaweedfs=4
 borrow go go-nocgo
 step dependencies dependencies
-step python python_checks
 step packages packaging/test.sh
 # The committed .wasm files of the stock plugins match their sources.
 step plugins plugins/build.sh --check
@@ -191,6 +178,7 @@ beside loom env RUSTFLAGS="--cfg loom" cargo test --profile ci -p zepto-transpor
     --target-dir "${CARGO_TARGET_DIR:-target}/loom" "${quick[@]}" --lib loom_
 step test cargo test --profile ci --workspace "${targets[@]}" --locked --no-fail-fast
 join
+step python tests/python.sh
 step examples cargo test --profile ci --workspace --doc --locked
 # The simulator must find every planted defect. Only this build has defects; it makes no zepto-host.
 unoptimised zepto-{client,console,core,feed,journal,load,protocol,rpc,shard,snapshot,store,tests,transport}
@@ -201,5 +189,6 @@ grep -o 'SKIPPED.*' "$log.all" | sort -u || true
 failures "$log.all"
 [ ${#broken[@]} -eq 0 ] || echo "failed steps: ${broken[*]}"
 awk '/^test result:/ { passed += $4; failed += $6 }
+     /^([0-9]+ failed, )?[0-9]+ passed.* in [0-9.]+s/ { passed += $2 == "failed," ? $3 : $1 }
      END { printf "%d passed, %d failed\n", passed, failed }' "$log.all"
 [ ${#broken[@]} -eq 0 ]

@@ -36,7 +36,7 @@ const EVENT: &str = r#"{"nodes": [{"id": "a", "state": "active"}, {"id": "b", "s
 /// Programs that the pages use and that this test replaces.
 const STAND_INS: &[&str] = &[
     "apt-get", "c++", "cargo", "cc", "clang", "cmake", "curl", "docker", "kubectl", "openssl",
-    "sudo",
+    "pip", "sudo",
 ];
 /// Runs `zepto-host` and notes the exit code, arguments and output.
 const ZEPTO_HOST: &str = r#"#!/bin/sh

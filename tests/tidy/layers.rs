@@ -41,6 +41,7 @@ const ORDER: &[&str] = &[
     "zepto-demo",
     "zepto-host",
     "zepto-capi",
+    "zepto-python",
     "zepto-fuzz",
     "zepto-tests",
     "zepto-benches",
@@ -150,8 +151,8 @@ fn an_edge_that_goes_up_or_sideways_or_nowhere_is_a_violation() {
 }
 
 /// The programs and libraries that only parse, call the client and format.
-const FRONT_ENDS: [&str; 4] =
-    ["host/cli/src/", "host/capi/src/", "host/console/src/", "host/demo/src/"];
+const FRONT_ENDS: [&str; 5] =
+    ["host/cli/src/", "host/capi/src/", "host/console/src/", "host/demo/src/", "host/python/src/"];
 /// What a file has that builds messages, or takes them apart.
 const MESSAGES: [&str; 7] = [
     "Request::",

@@ -14,10 +14,10 @@ use zepto_client::scan::{Block, ColumnSet};
 use zepto_client::{Kind, Tick};
 
 /// The type of prices: every `i64` fits.
-const PRICE: DataType = DataType::Decimal128(19, 9);
+pub(crate) const PRICE: DataType = DataType::Decimal128(19, 9);
 /// The type of sizes: every `u64` fits.
 const SIZE: DataType = DataType::Decimal128(20, 9);
-const ZONE: &str = "UTC";
+pub(crate) const ZONE: &str = "UTC";
 
 /// Zeros for a column of a full block, which all batches share.
 static ZEROS: LazyLock<Buffer> = LazyLock::new(|| vec![0u64; 1 << 16].into());
@@ -31,7 +31,7 @@ static KINDS: LazyLock<StringArray> = LazyLock::new(|| {
 type Convert = fn(&mut Block, usize) -> Result<ArrayRef, ArrowError>;
 
 /// The chosen columns, in order. The price comes before the flags, which it needs.
-fn chosen(columns: ColumnSet) -> impl Iterator<Item = (Field, Convert)> {
+fn chosen(columns: ColumnSet) -> impl Iterator<Item = (ColumnSet, Field, Convert)> {
     let time = || DataType::Timestamp(TimeUnit::Nanosecond, Some(ZONE.into()));
     let names = |key| DataType::Dictionary(Box::new(key), Box::new(DataType::Utf8));
     let required = |name, data_type| Field::new(name, data_type, false);
@@ -53,13 +53,18 @@ fn chosen(columns: ColumnSet) -> impl Iterator<Item = (Field, Convert)> {
             Ok(Arc::new(UInt64Array::from(take(&mut block.sequences))))
         }),
     ];
-    let all = all.into_iter().filter(move |(column, ..)| columns.contains(*column));
-    all.map(|(_, field, convert)| (field, convert))
+    all.into_iter().filter(move |(column, ..)| columns.contains(*column))
+}
+
+/// The smallest set whose batches have the columns with these names. Other names add nothing.
+pub fn columns_named(names: &[String]) -> ColumnSet {
+    let named = chosen(ColumnSet::ALL).filter(|(_, field, _)| names.contains(field.name()));
+    named.fold(ColumnSet::NONE, |set, (column, ..)| set | column)
 }
 
 /// The schema of batches with these columns.
 pub fn schema(columns: ColumnSet) -> SchemaRef {
-    Arc::new(Schema::new(chosen(columns).map(|(field, _)| field).collect::<Vec<_>>()))
+    Arc::new(Schema::new(chosen(columns).map(|(_, field, _)| field).collect::<Vec<_>>()))
 }
 
 /// These columns of a block as a batch.
@@ -68,7 +73,7 @@ pub fn schema(columns: ColumnSet) -> SchemaRef {
 /// The block lacks one of the columns, or has a time after 2262, where Arrow's timestamps end.
 pub fn batch(mut block: Block, columns: ColumnSet) -> Result<RecordBatch, ArrowError> {
     let rows = block.len();
-    let arrays = chosen(columns).map(|(_, convert)| convert(&mut block, rows));
+    let arrays = chosen(columns).map(|(.., convert)| convert(&mut block, rows));
     RecordBatch::try_new(schema(columns), arrays.collect::<Result<_, _>>()?)
 }
 
@@ -136,7 +141,7 @@ fn decimals<T: Copy + Into<i128>>(
 }
 
 fn event_times(block: &mut Block, _rows: usize) -> Result<ArrayRef, ArrowError> {
-    timestamps(take(&mut block.event_times_ns).into(), None)
+    timestamps(take(&mut block.event_times_ns).into(), None, ZONE)
 }
 
 fn receive_times(block: &mut Block, rows: usize) -> Result<ArrayRef, ArrowError> {
@@ -145,10 +150,14 @@ fn receive_times(block: &mut Block, rows: usize) -> Result<ArrayRef, ArrowError>
         0 => Some(NullBuffer::new_null(rows)),
         rows => nulls(rows, |row| times[row] != 0),
     };
-    timestamps(or_zeros(times, rows), nulls)
+    timestamps(or_zeros(times, rows), nulls, ZONE)
 }
 
-fn timestamps(times: ScalarBuffer<u64>, nulls: Option<NullBuffer>) -> Result<ArrayRef, ArrowError> {
+pub(crate) fn timestamps(
+    times: ScalarBuffer<u64>,
+    nulls: Option<NullBuffer>,
+    zone: &str,
+) -> Result<ArrayRef, ArrowError> {
     if i64::try_from(times.iter().fold(0, |bits, time| bits | time)).is_err() {
         let latest = times.iter().max().unwrap_or(&0);
         return Err(ArrowError::CastError(format!(
@@ -157,7 +166,7 @@ fn timestamps(times: ScalarBuffer<u64>, nulls: Option<NullBuffer>) -> Result<Arr
         )));
     }
     let times = TimestampNanosecondArray::try_new(times.into_inner().into(), nulls)?;
-    Ok(Arc::new(times.with_timezone(ZONE)))
+    Ok(Arc::new(times.with_timezone(zone)))
 }
 
 fn user<const WORD: usize>(block: &mut Block, rows: usize) -> Result<ArrayRef, ArrowError> {

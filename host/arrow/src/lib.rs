@@ -40,10 +40,13 @@
 //! Architecture invariant: only converts; starts no thread, and sends no request of its own.
 #![forbid(unsafe_code)]
 
+pub mod answers;
 mod batches;
 mod columns;
+mod floats;
 
 pub use arrow_array::{RecordBatch, RecordBatchReader};
 pub use arrow_schema::{ArrowError, SchemaRef};
 pub use batches::Batches;
-pub use columns::{batch, schema};
+pub use columns::{batch, columns_named, schema};
+pub use floats::floats;

@@ -7,23 +7,19 @@ use clap::Args;
 use serde_json::{Value, json};
 use zepto_client::admin::{Operation, Problem};
 use zepto_client::message::Status;
-use zepto_client::producer::Account;
 use zepto_client::{Client, ClientError, ClientOptions, Refusal};
+use zepto_console::argument::addresses;
 use zepto_console::failure::Failure;
 use zepto_console::format;
 use zepto_console::secret::SecretArgs;
 use zepto_console::signal::Signals;
 
-/// Where a node listens unless it is told otherwise.
-const ADDRESS_DEFAULT: &str = "127.0.0.1:9000";
 /// Time for a node to answer with what it knows.
 pub const ANSWER_WITHIN: Duration = Duration::from_secs(5);
 /// Time for the control log to commit an operation.
 pub const DECIDE_WITHIN: Duration = Duration::from_secs(15);
 /// Time for the first node to answer [`connect`].
 const CONNECT_WITHIN: Duration = Duration::from_secs(10);
-/// Time for a node to tell how full it is.
-const ROOM_WITHIN: Duration = Duration::from_secs(2);
 
 /// The nodes to ask, and the format of the answer.
 #[derive(Args, Clone, Debug)]
@@ -40,16 +36,6 @@ pub struct ClusterArgs {
     pub secret: SecretArgs,
     #[arg(skip)]
     client: OnceLock<Client>,
-}
-
-/// The addresses of a command that names none: those in `$ZEPTO_AT`, between commas.
-pub fn addresses() -> Vec<String> {
-    addresses_in(&std::env::var_os("ZEPTO_AT").unwrap_or_default().to_string_lossy())
-}
-
-fn addresses_in(list: &str) -> Vec<String> {
-    let list = if list.trim().is_empty() { ADDRESS_DEFAULT } else { list };
-    list.split(',').map(|address| address.trim().to_owned()).collect()
 }
 
 /// Connects for a command that sends ticks to their owners, or reads many from them.
@@ -74,21 +60,6 @@ pub async fn wait_for_return(
         Problem::of_gaps(gaps).iter().for_each(|why| eprintln!("zepto-host: waiting: {why}"));
     });
     signals.unless_interrupted(waiting).await?.map_err(|error| Failure::of_client(doing, &error))
-}
-
-/// The result of sending ticks. If nodes were overloaded, a failure says what is full.
-pub async fn explain_refusals(
-    client: &Client,
-    account: &Account,
-    sent: Result<(), Failure>,
-) -> Result<(), Failure> {
-    match sent {
-        Err(Failure::Failed(text)) if account.refused.contains_key(&Refusal::Overloaded) => {
-            let full = client.within(ROOM_WITHIN).explain_overload().await;
-            Err(Failure::Failed(format!("{text}; {full}")))
-        }
-        sent => sent,
-    }
 }
 
 impl ClusterArgs {
@@ -154,7 +125,7 @@ impl ClusterArgs {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use zepto_console::argument::addresses_in;
 
     #[test]
     fn default_address_is_that_of_a_node_without_flags() {

@@ -9,6 +9,7 @@ use jiff::tz::TimeZone;
 use serde_json::json;
 use zepto_client::Client;
 use zepto_client::query::KindSet;
+use zepto_client::query::Series;
 use zepto_client::scan::{Cut, Selection, Symbols};
 use zepto_console::argument::{TableArgs, parse_kinds, parse_wait, parse_zone};
 use zepto_console::failure::Failure;
@@ -19,7 +20,7 @@ use zepto_store::query::TimeRange;
 
 use crate::cluster::{self, ClusterArgs};
 use crate::times::{self, TimeArgs};
-use crate::{gaps, progress, selection};
+use crate::{gaps, progress};
 
 /// Write ticks to a CSV, JSON Lines or Parquet file
 #[derive(Args, Clone, Debug)]
@@ -168,9 +169,8 @@ async fn export(
     (mut output, format): (Output, Format),
 ) -> Result<u64, Failure> {
     let (table, kinds) = (args.table.table, args.kinds.unwrap_or(KindSet::ALL));
-    let symbols =
-        args.cluster.explain("export", selection::resolve(client, &args.symbols).await)?;
-    let series = selection::only_series(table, &symbols);
+    let symbols = args.cluster.explain("export", client.resolve_symbols(&args.symbols).await)?;
+    let series = Series::only(table, &symbols);
     let of = |symbols| Selection { table, times, kinds, ..Selection::of(symbols) };
     let selections: Vec<Selection> = symbols.into_iter().map(of).collect();
     let work = async {

@@ -13,8 +13,6 @@ mod operate;
 pub mod plugin;
 mod progress;
 mod query;
-mod retention;
-mod selection;
 mod status;
 mod symbols;
 mod times;

@@ -37,10 +37,8 @@ pub struct SymbolsArgs {
 /// # Errors
 /// No node answers.
 pub async fn run(args: SymbolsArgs) -> Result<(), Failure> {
-    let prefix = args.pattern.split(['*', '?']).next().unwrap_or_default();
-    let listed = args.cluster.client()?.within(args.timeout).list_symbols(prefix).await;
-    let mut symbols = args.cluster.explain("symbols", listed)?;
-    symbols.retain(|(_, name)| matches(&args.pattern, name));
+    let listed = args.cluster.client()?.within(args.timeout).match_symbols(&args.pattern).await;
+    let symbols = args.cluster.explain("symbols", listed)?;
     let mut out = BufWriter::with_capacity(64 << 10, stdout().lock());
     if args.cluster.json {
         write!(out, "{{\"symbols\":[")?;
@@ -55,42 +53,4 @@ pub async fn run(args: SymbolsArgs) -> Result<(), Failure> {
         symbols.iter().try_for_each(|(_, name)| writeln!(out, "{name}"))?;
     }
     Ok(out.flush()?)
-}
-
-/// Whether the whole name matches. After a mismatch, only the last `*` takes one more character, so
-/// the time is at most the product of the lengths.
-fn matches(pattern: &str, name: &str) -> bool {
-    let (mut pattern, mut name) = (pattern.chars(), name.chars());
-    let mut star = None;
-    loop {
-        let wanted = pattern.next();
-        if wanted == Some('*') {
-            star = Some((pattern.clone(), name.clone()));
-            continue;
-        }
-        match (wanted, name.next(), &mut star) {
-            (None, None, _) => return true,
-            (Some(wanted), Some(found), _) if wanted == '?' || wanted == found => {}
-            (_, Some(_), Some((after, rest))) => {
-                rest.next();
-                (pattern, name) = (after.clone(), rest.clone());
-            }
-            _ => return false,
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::matches;
-
-    #[test]
-    fn pattern_matches_the_whole_name() {
-        for pattern in ["*", "a\u{20ac}bab", "a?bab", "*ab", "a*b", "**b*?", "a\u{20ac}bab*"] {
-            assert!(matches(pattern, "a\u{20ac}bab"), "{pattern}");
-        }
-        for pattern in ["", "a", "A*", "*a", "a???bab", "*ab?", "*c*"] {
-            assert!(!matches(pattern, "a\u{20ac}bab"), "{pattern}");
-        }
-    }
 }

@@ -41,6 +41,7 @@ mod durability;
 mod feeds;
 mod follow;
 pub mod message;
+mod patterns;
 mod placement;
 pub mod producer;
 pub mod query;

@@ -53,6 +53,11 @@ impl Gauges {
         self.input_done.load(Ordering::Relaxed)
     }
 
+    /// Notes that nothing of the next input was read yet.
+    pub fn next_input(&self) {
+        self.input_done.store(0, Ordering::Relaxed);
+    }
+
     /// Tells the sender to end as soon as it can.
     pub fn stop(&self) {
         self.stop.store(true, Ordering::Release);

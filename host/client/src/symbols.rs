@@ -14,7 +14,7 @@ use zepto_core::symbols::{for_cluster, for_programs};
 const ONE_TRY: Duration = LOG_TRY.saturating_mul(3);
 
 /// Some symbols. One name or a list of names converts to it.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum Symbols {
     /// Every symbol.
     All,

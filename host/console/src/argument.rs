@@ -1,4 +1,4 @@
-//! Parsers for command-line values: times, durations, kinds and tables.
+//! Parsers for command-line values: addresses, times, durations, kinds and tables.
 //!
 //! Times and durations are whole nanoseconds. A value that is finer or too large is an error that
 //! says what to write instead.
@@ -15,6 +15,20 @@ use zepto_core::limits::TABLES_MAX;
 use zepto_store::query::{KIND_NAMES, KindSet};
 
 use zepto_core::time_unit;
+
+/// Where a node listens unless it is told otherwise.
+const ADDRESS_DEFAULT: &str = "127.0.0.1:9000";
+
+/// The addresses of a command that names none: those in `$ZEPTO_AT`, between commas.
+pub fn addresses() -> Vec<String> {
+    addresses_in(&std::env::var_os("ZEPTO_AT").unwrap_or_default().to_string_lossy())
+}
+
+/// The addresses between the commas of a list; if it is empty, that of a node without flags.
+pub fn addresses_in(list: &str) -> Vec<String> {
+    let list = if list.trim().is_empty() { ADDRESS_DEFAULT } else { list };
+    list.split(',').map(|address| address.trim().to_owned()).collect()
+}
 
 /// The table of the symbols.
 #[derive(Args, Clone, Copy, Debug)]

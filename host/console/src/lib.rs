@@ -1,9 +1,11 @@
-//! Code that the commands of `zepto-host` share: command-line values, errors with their exit codes,
-//! tables, signals, and nodes as child processes.
+//! Code that the commands of `zepto-host` and the Python package share: values as people write
+//! them, the steps of a feed, errors with their exit codes, tables, signals, and nodes as child
+//! processes.
 #![forbid(unsafe_code)]
 
 pub mod argument;
 pub mod failure;
+pub mod feed;
 pub mod format;
 pub mod input;
 pub mod launch;

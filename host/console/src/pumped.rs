@@ -1,17 +1,40 @@
 //! Messages about rows that were skipped or not acknowledged.
 
+use crate::failure::Failure;
 use crate::format;
+use core::time::Duration;
+use zepto_client::producer::Account;
+use zepto_client::{Client, Refusal};
 use zepto_feed::Feed;
 use zepto_load::pump::Pumped;
 
-/// Prints how many lines or records were skipped, and the notes of the feed, if there are any.
+/// Time for a node to tell how full it is.
+const ROOM_WITHIN: Duration = Duration::from_secs(2);
+
+/// The result of sending ticks. If nodes were overloaded, a failure says what is full.
+pub async fn explain_refusals(
+    client: &Client,
+    account: &Account,
+    sent: Result<(), Failure>,
+) -> Result<(), Failure> {
+    match sent {
+        Err(Failure::Failed(text)) if account.refused.contains_key(&Refusal::Overloaded) => {
+            let full = client.within(ROOM_WITHIN).explain_overload().await;
+            Err(Failure::Failed(format!("{text}; {full}")))
+        }
+        sent => sent,
+    }
+}
+
+/// How many lines or records were skipped, and the notes of the feed, if there are any.
+pub fn skipped(feed: &dyn Feed) -> impl Iterator<Item = String> {
+    let skipped = (feed.skipped().total() > 0).then(|| feed.skipped().to_string());
+    skipped.into_iter().chain((!feed.notes().is_empty()).then(|| feed.notes().to_string()))
+}
+
+/// Prints what [`skipped`] says.
 pub fn report_skipped(feed: &dyn Feed) {
-    if feed.skipped().total() > 0 {
-        eprintln!("{}", feed.skipped());
-    }
-    if !feed.notes().is_empty() {
-        eprintln!("{}", feed.notes());
-    }
+    skipped(feed).for_each(|text| eprintln!("{text}"));
 }
 
 /// The rows that were not acknowledged, with the reasons. `None` if all were acknowledged.
@@ -31,4 +54,39 @@ pub fn unacknowledged(pumped: &Pumped) -> Option<String> {
         None => ": no lane".to_owned(),
     };
     (!parts.is_empty()).then(|| parts.join(", ") + &why)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use super::*;
+
+    fn pumped(account: Account, not_sent: u64) -> Pumped {
+        Pumped {
+            account,
+            not_sent,
+            ids: Vec::new(),
+            rows: 0,
+            elapsed: Duration::from_secs(1),
+            end: Ok(()),
+        }
+    }
+
+    #[test]
+    fn unacknowledged_rows_have_a_reason() {
+        let all = Account { accepted: 5, settled: 5, ..Account::default() };
+        assert_eq!(unacknowledged(&pumped(all, 0)), None);
+        let some = Account {
+            accepted: 2010,
+            refused: BTreeMap::from([(Refusal::Overloaded, 2000)]),
+            in_flight: 5,
+            parked: 5,
+            parked_for: Some(Refusal::NotOwner),
+            settled: 0,
+        };
+        let text = unacknowledged(&pumped(some, 3)).unwrap();
+        assert!(text.starts_with("2,000 refused: overloaded, 7 unknown"), "{text}");
+        assert!(text.ends_with("3 not sent: not the owner of the partition"), "{text}");
+    }
 }

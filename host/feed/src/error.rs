@@ -24,7 +24,7 @@ pub enum Place {
     Line(u64),
     /// A record of a DBN file. The metadata does not count.
     Record(u64),
-    /// A row of a Parquet file.
+    /// A row of a Parquet file or a data frame.
     Row(u64),
 }
 
@@ -273,7 +273,10 @@ pub enum Fault {
     #[error("the time is before 1970 or after 2554")]
     TimeOutOfRange,
     /// A timestamp is so early that its unit must be wrong.
-    #[error("the timestamp is before 1973; it was probably made of a number in another unit")]
+    #[error(
+        "the timestamp is before 1973; it was probably made of a number in another unit, so give \
+         the numbers themselves, with --time-unit"
+    )]
     TimestampEarly,
     /// The zone of a time is unknown.
     #[error("the zone is none such as America/New_York or -05:00; correct it, or add --timezone")]
@@ -342,6 +345,9 @@ pub enum Fault {
     /// There is no price.
     #[error("price is empty")]
     PriceEmpty,
+    /// A side of a quote in a data frame has no price.
+    #[error("a side of the quote is empty; add --empty-side gone, or --empty-side unchanged")]
+    SideEmpty,
     /// There is no size.
     #[error("size is empty")]
     SizeEmpty,

@@ -16,7 +16,8 @@ pub type Fact = (&'static str, String);
 
 /// A feed whose input is in one format.
 pub struct FileFeed<F> {
-    source: Source,
+    /// `None` if the rows are in memory.
+    source: Option<Source>,
     failed: bool,
     format: F,
     /// The rows so far, if the format has no positions.
@@ -77,12 +78,12 @@ pub enum Step {
 }
 
 impl<F: Format> FileFeed<F> {
-    pub(super) fn new(source: Source, format: F) -> Self {
-        Self { source, failed: false, format, digest: RowDigest::default() }
+    pub(super) fn new(source: impl Into<Option<Source>>, format: F) -> Self {
+        Self { source: source.into(), failed: false, format, digest: RowDigest::default() }
     }
 
     fn fill(&mut self) -> Result<(), FeedError> {
-        let Self { source, format, .. } = self;
+        let Self { source: Some(source), format, .. } = self else { return Ok(()) };
         let filled = format.fill(&mut |room| source.read(room));
         filled.map_err(|error| source.error(format.place(), error))
     }
@@ -126,13 +127,17 @@ impl<F: Format> Feed for FileFeed<F> {
     }
 
     fn progress(&self) -> Progress {
-        let total = self.source.total_bytes;
+        let Some(source) = &self.source else {
+            let (done, all) = self.format.share().unwrap_or_default();
+            return Progress { done, total: Some(all), unit: ProgressUnit::Rows };
+        };
+        let total = source.total_bytes;
         let done = match (self.format.share(), total) {
             (Some((rows, all)), Some(total)) if rows < all => {
                 (u128::from(total) * u128::from(rows) / u128::from(all)) as u64
             }
             (Some(_), Some(total)) => total,
-            _ => self.source.bytes(),
+            _ => source.bytes(),
         };
         Progress { done, total, unit: ProgressUnit::Bytes }
     }
@@ -159,10 +164,11 @@ impl<F: Format> Feed for FileFeed<F> {
 
     fn facts(&self) -> Vec<Fact> {
         let mut facts = self.format.facts();
-        if let Some(compression) = self.source.compression {
+        let Some(source) = &self.source else { return facts };
+        if let Some(compression) = source.compression {
             facts.push(("compression", compression.to_owned()));
         }
-        if self.source.is_utf_16 {
+        if source.is_utf_16 {
             facts.push(("encoding", "UTF-16".to_owned()));
         }
         facts

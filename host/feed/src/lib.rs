@@ -1,4 +1,4 @@
-//! Reads ticks from files and pipes: CSV, JSON Lines, Parquet and DBN.
+//! Reads ticks from files and pipes (CSV, JSON Lines, Parquet and DBN), and from data frames.
 //!
 //! The caller reads a feed in batches. A feed uses a bounded amount of memory and skips nothing
 //! silently: a malformed line or record ends it, or is counted by reason if the caller chose that.
@@ -21,12 +21,15 @@ mod exchanges;
 mod file;
 mod filters;
 mod folder;
+#[cfg(feature = "frames")]
+mod frame;
 pub mod generate;
 mod growth;
 mod json;
 mod names;
 pub mod notes;
 mod options;
+mod origin;
 mod parquet;
 mod position;
 mod quotes;
@@ -37,10 +40,13 @@ pub use error::{BadRow, Fault, FeedError, Place, Skipped};
 pub use exchanges::Exchanges;
 pub use file::Fact;
 pub use folder::files;
+#[cfg(feature = "frames")]
+pub use frame::Frame;
 pub use generate::GeneratedFeed;
 pub use growth::{SETTLES_AFTER, Unfinished};
 pub use notes::Notes;
 pub use options::{Clock, Column, Direction, EmptySide, OnBadRow, Options, Role, Unit, Vendor};
+pub use origin::Origin;
 pub use position::{Found, Position};
 pub use table::parse_zone;
 
@@ -81,43 +87,6 @@ fn start(
         Content::Dbn => Box::new(DbnFeed::start(source, options)?),
         Content::Parquet => Box::new(parquet::start(source, path, options)?),
     })
-}
-
-/// The furthest of some positions that a regular file begins with: one of those that count bytes,
-/// and one of those that count rows.
-///
-/// # Errors
-/// Those of [`open`] and of reading.
-pub fn furthest(
-    path: &Path,
-    options: &Options,
-    positions: &[Position],
-) -> Result<Vec<Found>, FeedError> {
-    let (in_rows, in_bytes): (Vec<_>, Vec<_>) = positions.iter().partition(|at| at.counts_rows());
-    let mut all = Vec::new();
-    if !in_rows.is_empty() {
-        all.extend(position::furthest_in_rows(&in_rows, &mut *open(path, options)?));
-    }
-    let mut source = Source::open(path)?;
-    let found = position::furthest(&in_bytes, |room| {
-        let read = source.read(room);
-        read.map_err(|error| source.error(Place::Line(0), error))
-    })?;
-    let is_text = source.content == Content::Csv;
-    all.extend(found.map(|at| Found { is_inside_line: is_text && at.is_inside_line, ..at }));
-    Ok(all)
-}
-
-/// A checksum of the first row of a file; `None` if there is none, or if it is malformed.
-///
-/// # Errors
-/// Those of [`open`].
-pub fn first_row(path: &Path, options: &Options) -> Result<Option<u64>, FeedError> {
-    let (mut feed, mut rows) = (open(path, options)?, Vec::new());
-    if feed.next_batch(&mut rows, 1).is_err() {
-        return Ok(None);
-    }
-    Ok(rows.first().map(|row| row.checksum(feed.names())))
 }
 
 /// One market event of a feed.

@@ -3,25 +3,39 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use zepto_feed::{Direction, Feed, FeedError, Options, Place};
+use zepto_feed::{Direction, Feed, FeedError, Options, Origin, Place};
 
-/// A file or a pipe that can be fed.
+use crate::pump::BATCH_ROWS;
+
+/// A file, a pipe or a data frame that can be fed.
 pub struct Input {
-    /// Its path; `-` is standard input.
-    pub path: PathBuf,
-    /// Its length; `None` for a pipe.
-    pub bytes: Option<u64>,
-    /// The feed of a pipe, which can be opened only once. Files are closed until their turn.
-    pipe: Option<Box<dyn Feed>>,
+    /// What messages call it; `-` is standard input.
+    pub name: String,
+    /// Its length in the unit of its progress; `None` for a pipe.
+    pub length: Option<u64>,
+    /// Its rows.
+    pub rows: Rows,
 }
 
-impl Input {
-    /// Opens it. A pipe keeps the options with which it was found.
+/// The rows of an input.
+pub enum Rows {
+    /// The cluster remembers how far they got, so each is stored once. Files are closed until their
+    /// turn.
+    Remembered(Box<dyn Origin>),
+    /// All are sent, as those of a pipe, which can be opened only once.
+    Open(Box<dyn Feed>),
+}
+
+impl Rows {
+    /// Their feed. One that is open keeps its options.
     ///
     /// # Errors
     /// Those of [`zepto_feed::open`].
     pub fn open(self, options: &Options) -> Result<Box<dyn Feed>, FeedError> {
-        self.pipe.map_or_else(|| zepto_feed::open(&self.path, options), Ok)
+        match self {
+            Self::Remembered(origin) => origin.open(options),
+            Self::Open(feed) => Ok(feed),
+        }
     }
 }
 
@@ -44,8 +58,7 @@ pub fn check(
     options: &Options,
     mut empty: impl FnMut(FeedError),
 ) -> Result<Vec<Input>, FeedError> {
-    // The first row of a file that runs backward is known only when all of it was read.
-    let forward = Options { direction: Some(Direction::Forward), ..options.clone() };
+    let forward = forward(options);
     let (mut inputs, mut exchanges, is_alone) = (Vec::new(), BTreeMap::new(), files.len() == 1);
     for path in files {
         let is_file = path.as_os_str() != "-" && path.is_file();
@@ -66,10 +79,34 @@ pub fn check(
                 FeedError::Unclear { file, place: Place::Line(0), reason }
             })?;
         }
-        let bytes = feed.progress().total;
-        inputs.push(Input { path, bytes, pipe: (!is_file).then_some(feed) });
+        let (name, length) = (path.display().to_string(), feed.progress().total);
+        let rows = if is_file { Rows::Remembered(Box::new(path)) } else { Rows::Open(feed) };
+        inputs.push(Input { name, length, rows });
     }
     Ok(inputs)
+}
+
+/// Reads all rows and keeps none, unless `is_stopped` ends that early.
+///
+/// # Errors
+/// That which would end the feed.
+pub fn check_whole(
+    origin: &dyn Origin,
+    options: &Options,
+    is_stopped: impl Fn() -> bool,
+) -> Result<(), FeedError> {
+    let mut feed = origin.open(&forward(options))?;
+    let mut rows = Vec::new();
+    while !is_stopped() && feed.next_batch(&mut rows, BATCH_ROWS)? > 0 {
+        rows.clear();
+    }
+    Ok(())
+}
+
+/// The options to read from the top. The first row of a file that runs backward is known only when
+/// all of it was read.
+pub(crate) fn forward(options: &Options) -> Options {
+    Options { direction: Some(Direction::Forward), ..options.clone() }
 }
 
 /// Adds the exchanges of a feed's symbols to those of earlier feeds.

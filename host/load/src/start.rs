@@ -1,9 +1,8 @@
 //! Where the feed of a file starts: behind the rows that an earlier feed of the same bytes stored.
 
 use core::time::Duration;
-use std::path::Path;
 use zepto_client::{Client, ClientError, FeedPosition};
-use zepto_feed::{Direction, FeedError, Options, Position};
+use zepto_feed::{Direction, FeedError, Options, Origin, Position};
 
 /// Time for the control log to tell the positions of feeds.
 const POSITIONS_WITHIN: Duration = Duration::from_secs(10);
@@ -51,13 +50,13 @@ pub enum StartError {
 /// earlier releases knew no other way, and rows are known by their numbers.
 pub async fn find(
     client: &Client,
-    (file, options): (&Path, &Options),
+    (file, options): (&dyn Origin, &Options),
     table: u16,
     again: bool,
 ) -> Result<Start, StartError> {
     let kept = client.feed_positions(POSITIONS_WITHIN).await?;
     if options.direction.is_none() {
-        let forward = Options { direction: Some(Direction::Forward), ..options.clone() };
+        let forward = crate::inputs::forward(options);
         let start = find_among(client, &kept, (file, &forward), (table, again)).await?;
         // An interrupted feed may have stored rows beyond its first position, too.
         if kept.iter().any(|kept| kept.feed == start.from.feed) {
@@ -70,17 +69,17 @@ pub async fn find(
 async fn find_among(
     client: &Client,
     kept: &[FeedPosition],
-    (file, options): (&Path, &Options),
+    (file, options): (&dyn Origin, &Options),
     (table, again): (u16, bool),
 ) -> Result<Start, StartError> {
-    let first_row = zepto_feed::first_row(file, options)?;
+    let first_row = file.first_row(options)?;
     let is_of_file =
         |kept: &&FeedPosition| kept.table == table && Some(kept.first_row) == first_row;
     let mut kept: Vec<_> = kept.iter().filter(is_of_file).copied().collect();
     if again {
         forget(client, (file, options), core::mem::take(&mut kept)).await?;
     }
-    let found = zepto_feed::furthest(file, options, &kept.iter().map(as_read).collect::<Vec<_>>())?;
+    let found = file.furthest(options, &kept.iter().map(as_read).collect::<Vec<_>>())?;
     let place = |kept: &FeedPosition| found.iter().find(|at| at.position == as_read(kept));
     let from =
         kept.iter().filter(|kept| place(kept).is_some()).max_by_key(|kept| kept.rows).copied();
@@ -103,11 +102,11 @@ fn as_read(kept: &FeedPosition) -> Position {
 /// with `again` would continue behind the rows of an earlier one, which may be deleted.
 async fn forget(
     client: &Client,
-    (file, options): (&Path, &Options),
+    (file, options): (&dyn Origin, &Options),
     mut kept: Vec<FeedPosition>,
 ) -> Result<(), StartError> {
     while let Some(found) =
-        zepto_feed::furthest(file, options, &kept.iter().map(as_read).collect::<Vec<_>>())?.pop()
+        file.furthest(options, &kept.iter().map(as_read).collect::<Vec<_>>())?.pop()
     {
         let fitting: Vec<_> = kept.extract_if(.., |one| as_read(one) == found.position).collect();
         for FeedPosition { feed, table, .. } in fitting {

@@ -3,28 +3,25 @@
 //! Ticks go through shared memory to nodes on the same machine, and over RPC to others. Each tick
 //! carries its row number in the first user word, so that a range query shows which rows arrived.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
-use indicatif::ProgressBar;
-use zepto_client::{Client, ClientError, Durability, FeedPosition, ProducerOptions};
+use zepto_client::Durability;
 
-use crate::{cluster, progress, retention};
-use zepto_console::argument::TableArgs;
+use crate::{cluster, progress};
+use zepto_console::argument::{TableArgs, addresses};
 use zepto_console::failure::Failure;
+use zepto_console::feed::{Plan, check_lines, unfinished, unreadable};
 use zepto_console::format;
 use zepto_console::input::InputArgs;
+use zepto_console::pumped::report_skipped;
 use zepto_console::secret::SecretArgs;
 use zepto_console::signal::Signals;
-use zepto_core::limits::FEED_POSITIONS_MAX;
-use zepto_feed::{Feed, FeedError, Options};
-use zepto_load::inputs::{self, Input};
-use zepto_load::pump::{self, Gauges, Target};
-use zepto_load::retention::Watch;
-use zepto_load::start::{self, Earlier, Start, StartError};
+use zepto_feed::Options;
+use zepto_load::inputs::Input;
+use zepto_load::pump::Gauges;
 
 mod preview;
-mod report;
 
 /// Send files of ticks to a running cluster
 #[derive(Args, Clone, Debug)]
@@ -48,7 +45,7 @@ pub struct FeedArgs {
     pub files: Vec<PathBuf>,
     /// Address of a node, host:port; may be repeated, and one answer is enough [default: $ZEPTO_AT,
     /// or 127.0.0.1:9000]
-    #[arg(long, value_name = "ADDR", default_values_t = cluster::addresses())]
+    #[arg(long, value_name = "ADDR", default_values_t = addresses())]
     #[arg(hide_default_value = true)]
     pub to: Vec<String>,
     /// Show the first rows as they would be stored, and how the file is read; send nothing
@@ -100,18 +97,21 @@ pub enum Level {
 }
 
 impl FeedArgs {
-    fn options(&self) -> Options {
-        Options { keeps_first_word: true, may_grow: !self.complete, ..self.reading.options() }
-    }
-
-    async fn durability(&self, client: &Client) -> Result<Durability, ClientError> {
-        Ok(match if self.memory_only { Level::Memory } else { self.durability } {
-            // A row that is lost with its owner is never sent again, and no sync would notice it.
-            Level::Memory if client.has_journal().await? => Durability::Replicated,
-            Level::Memory => Durability::Memory,
-            Level::Replicated => Durability::Replicated,
-            Level::Synced => Durability::Synced,
-        })
+    fn plan(&self) -> Plan {
+        let may_grow = !self.complete;
+        Plan {
+            options: Options { keeps_first_word: true, may_grow, ..self.reading.options() },
+            table: self.table.table,
+            // A dry run leaves no positions, so it takes any number of files.
+            again: self.again || self.dry_run,
+            durability: match if self.memory_only { Level::Memory } else { self.durability } {
+                Level::Memory => Durability::Memory,
+                Level::Replicated => Durability::Replicated,
+                Level::Synced => Durability::Synced,
+            },
+            first_row: self.rows_from,
+            skip_rows: self.skip_rows,
+        }
     }
 }
 
@@ -120,36 +120,23 @@ impl FeedArgs {
 /// # Errors
 /// Some rows were not acknowledged, or no node answers.
 pub async fn run(args: FeedArgs) -> Result<(), Failure> {
-    let files = inputs::files(&args.files).map_err(unreadable)?;
-    if files.len() > FEED_POSITIONS_MAX && !args.again && !args.dry_run {
-        let [files, most] = [files.len(), FEED_POSITIONS_MAX].map(|n| format::count(n as u64));
-        let why = format!(
-            "there are {files} files, and the cluster remembers {most}, so a repetition would \
-             store rows twice; feed a part of them at a time, or add --again to send all rows"
-        );
-        return Err(Failure::failed("feed", why));
-    }
-    let empty = |error| eprintln!("zepto-host: {error}; going on with the other files");
-    let inputs = inputs::check(files, &args.options(), empty).map_err(unreadable)?;
-    let lacks_line =
-        if args.dry_run { show_all(inputs, &args)? } else { send_all(inputs, &args).await? };
-    match lacks_line {
-        true => Err(Failure::failed("feed", "a last line is left out; --complete sends it")),
-        false => Ok(()),
-    }
+    let inputs = args.plan().inputs(&args.files, &say)?;
+    check_lines(match args.dry_run {
+        true => show_all(inputs, &args)?,
+        false => send_all(inputs, &args).await?,
+    })
 }
 
-fn unreadable(error: FeedError) -> Failure {
-    Failure::failed("feed", error)
+fn say(message: String) {
+    eprintln!("zepto-host: {message}");
 }
 
 /// Shows the files. Returns whether a line would be left out of one that may be complete.
 fn show_all(inputs: Vec<Input>, args: &FeedArgs) -> Result<bool, Failure> {
-    inputs.into_iter().try_fold(false, |lacks_line, input| {
-        let path = input.path.clone();
-        let mut feed = input.open(&args.options()).map_err(unreadable)?;
-        preview::show(&path, &mut *feed, args)?;
-        Ok(report::unfinished(&path, &*feed) || lacks_line)
+    inputs.into_iter().try_fold(false, |lacks_line, Input { name, rows, .. }| {
+        let mut feed = rows.open(&args.plan().options).map_err(unreadable)?;
+        preview::show(&name, &mut *feed, args)?;
+        Ok(unfinished(&name, &*feed, &say) || lacks_line)
     })
 }
 
@@ -158,112 +145,31 @@ async fn send_all(inputs: Vec<Input>, args: &FeedArgs) -> Result<bool, Failure> 
     let mut signals = Signals::listen()?;
     let doing = format!("feed to {}", args.to.join(", "));
     let client = cluster::connect(("feed", &doing), (&args.to, &args.secret), &mut signals).await?;
-    let (count, total) = (inputs.len(), inputs.iter().map(|input| input.bytes).sum());
-    let (mut first_row, mut skip_rows) = (args.rows_from, args.skip_rows);
-    let (mut done, mut lacks_line) = (0, false);
-    for (index, input) in inputs.into_iter().enumerate() {
+    let (count, total) = (inputs.len(), inputs.iter().map(|input| input.length).sum());
+    let (mut plan, mut done, mut lacks_line) = (args.plan(), 0, false);
+    for (input, number) in inputs.into_iter().zip(1..) {
         cluster::wait_for_return(&client, &doing, &mut signals).await?;
-        let (path, bytes, mut options) = (input.path.clone(), input.bytes, args.options());
-        let from = match bytes {
-            Some(_) if skip_rows == 0 => start(args, &client, &path, &mut options).await?,
-            _ => None,
-        };
-        let feed = input.open(&options).map_err(unreadable)?;
-        let table = args.table.table;
-        let target = Target { table, first_row, skip_rows, from, rows_per_s: None };
+        let bytes = input.length.unwrap_or(0);
+        let ready = plan.prepare(&client, input, &say).await?;
         // The bar goes on where that of the last file has ended.
         let bar = progress::bar(total, progress::BYTES).with_position(done);
-        let turn = Turn { path: &path, number: index + 1, count, bar };
-        let (rows, lacks) = send(args, &client, (feed, turn), target, &mut signals).await?;
-        (first_row, skip_rows) = (first_row + rows, 0);
-        (done, lacks_line) = (done + bytes.unwrap_or(0), lacks_line || lacks);
+        let file = if count > 1 { format!("file {number} of {count}: ") } else { String::new() };
+        let message = |gauges: &Gauges| {
+            let [sent, acked] = [gauges.sent(), gauges.settled()].map(format::count);
+            format!("{file}{sent} rows sent, {acked} acknowledged, ")
+        };
+        let shown = bar.clone();
+        let send = move |gauges: &Gauges| ready.send(gauges, &|text| shown.suspend(|| say(text)));
+        let sent = progress::while_sending((&bar, message), &mut signals, send).await?;
+        report_skipped(&*sent.feed);
+        format::print(&match (args.json, count) {
+            (true, _) => format!("{}\n", sent.json()),
+            (_, 1) => format!("{}\n", sent.sentence()),
+            _ => format!("{}: {}\n", sent.name, sent.sentence()),
+        })?;
+        sent.check(&client).await?;
+        plan.advance(&sent);
+        (done, lacks_line) = (done + bytes, lacks_line || sent.lacks_line);
     }
     Ok(lacks_line)
-}
-
-/// Says where the feed of a file starts, and sets its direction. `None` if a node of the cluster
-/// runs a program that keeps no positions.
-async fn start(
-    args: &FeedArgs,
-    client: &Client,
-    file: &Path,
-    options: &mut Options,
-) -> Result<Option<FeedPosition>, Failure> {
-    let name = file.display();
-    let found = start::find(client, (file, options), args.table.table, args.again).await;
-    let Start { from, earlier, is_inside_line, direction } = match found {
-        Ok(start) => start,
-        Err(StartError::Cluster(ClientError::Unsupported(_))) => return Ok(None),
-        Err(StartError::Cluster(error)) => {
-            return Err(Failure::of_client("feed: positions of earlier feeds", &error));
-        }
-        Err(StartError::Feed(error)) => return Err(unreadable(error)),
-    };
-    options.direction = direction;
-    match earlier {
-        Earlier::Nothing => {}
-        Earlier::Changed => eprintln!(
-            "zepto-host: {name} has changed since it was fed, or other flags give other rows: it \
-             is a new feed, and all its rows are sent, also those that are stored already"
-        ),
-        Earlier::Lost => eprintln!(
-            "zepto-host: {name} was fed before; rows that may be lost since are sent again"
-        ),
-        Earlier::Stored => eprintln!(
-            "zepto-host: {name} continues after row {}, the last one that was stored; use --again \
-             to send all rows",
-            format::count(from.rows),
-        ),
-    }
-    if is_inside_line {
-        eprintln!(
-            "zepto-host: {name}: the last stored row came from a line without an end, which has \
-             more characters now; the row keeps its old values: delete the rows of the file, and \
-             feed it with --again"
-        );
-    }
-    Ok(Some(from))
-}
-
-/// The place of a file among those of the command.
-struct Turn<'a> {
-    path: &'a Path,
-    /// Counted from 1.
-    number: usize,
-    count: usize,
-    bar: ProgressBar,
-}
-
-/// Sends one file. Returns the number of its rows, and whether it may lack its last one.
-async fn send(
-    args: &FeedArgs,
-    client: &Client,
-    (mut feed, Turn { path, number, count, bar }): (Box<dyn Feed>, Turn<'_>),
-    target: Target,
-    signals: &mut Signals,
-) -> Result<(u64, bool), Failure> {
-    let options = ProducerOptions { feed: target.from, ..Default::default() };
-    let producer = async { client.producer_for(args.durability(client).await?, options).await };
-    let producer = producer.await.map_err(|error| Failure::of_client("feed", &error))?;
-    let mut watch = Watch::begin(client, &target).await;
-    // A pipe may never end.
-    let reports_early = feed.progress().total.is_none();
-    let send = move |gauges: &Gauges| {
-        let pumped = pump::pump(producer, &mut *feed, target, gauges, |sent| {
-            if watch.note(sent.rows) && reports_early {
-                retention::report(&watch);
-            }
-        });
-        (pumped, feed, watch)
-    };
-    let message = |gauges: &Gauges| {
-        let [sent, acked] = [gauges.sent(), gauges.settled()].map(format::count);
-        let file = if count > 1 { format!("file {number} of {count}: ") } else { String::new() };
-        format!("{file}{sent} rows sent, {acked} acknowledged, ")
-    };
-    let (pumped, feed, watch) = progress::while_sending((&bar, message), signals, send).await?;
-    let lacks_line = report::unfinished(path, &*feed);
-    let reported = report::result((args, path, count == 1), &pumped, &*feed, target.from, &watch);
-    cluster::explain_refusals(client, &pumped.account, reported).await?;
-    Ok((pumped.rows, lacks_line))
 }

@@ -1,7 +1,5 @@
 //! `feed --dry-run`: how a file is read, and its first rows.
 
-use std::path::Path;
-
 use serde_json::json;
 use zepto_console::argument::{show_kind, show_time};
 use zepto_console::failure::Failure;
@@ -18,7 +16,7 @@ use super::FeedArgs;
 const ROWS_SHOWN: usize = 10;
 
 /// Shows how a file is read, and its first rows.
-pub(super) fn show(file: &Path, feed: &mut dyn Feed, args: &FeedArgs) -> Result<(), Failure> {
+pub(super) fn show(file: &str, feed: &mut dyn Feed, args: &FeedArgs) -> Result<(), Failure> {
     let mut rows = Vec::new();
     let mut end = Ok(1);
     while rows.len() < ROWS_SHOWN && matches!(end, Ok(1..)) {
@@ -40,10 +38,10 @@ pub(super) fn show(file: &Path, feed: &mut dyn Feed, args: &FeedArgs) -> Result<
             })
         };
         let rows: Vec<_> = rows.iter().map(shown).collect();
-        let object = json!({"file": file.display().to_string(), "read": facts, "rows": rows});
+        let object = json!({"file": file, "read": facts, "rows": rows});
         format::print(&format!("{object}\n"))?;
     } else {
-        let mut text = format!("{}\n", file.display());
+        let mut text = format!("{file}\n");
         for (name, fact) in feed.facts() {
             text += &format!("  {name}: {fact}\n");
         }

@@ -8,8 +8,8 @@ use clap::Args;
 use futures_util::future::select_all;
 use jiff::tz::TimeZone;
 use zepto_abi::Tick;
-use zepto_client::query::KindSet;
-use zepto_client::subscriber::{Event, Gap};
+use zepto_client::query::{KindSet, Series};
+use zepto_client::subscriber::Event;
 use zepto_client::{Client, ClientError, Refusal, Subscriber, SubscriberOptions};
 use zepto_console::argument::{
     TableArgs, WrittenTime, parse_kinds, parse_time, parse_zone, show_kind, show_time_in,
@@ -23,8 +23,8 @@ use zepto_feed::decimal::Units;
 use zepto_store::query::price_of;
 
 use crate::cluster::{self, ClusterArgs};
+use crate::gaps;
 use crate::query::show::price;
-use crate::{gaps, selection};
 use missed::Missed;
 
 /// Print the ticks of symbols as they arrive
@@ -94,9 +94,8 @@ async fn watch(
 ) -> Result<(), Failure> {
     let (table, kinds) = (args.table.table, args.kinds.unwrap_or(KindSet::ALL));
     let mut subscribers: Vec<Subscriber> = Vec::new();
-    let selected =
-        args.cluster.explain("watch", selection::resolve(client, &args.symbols).await)?;
-    let series = selection::only_series(table, &selected);
+    let selected = args.cluster.explain("watch", client.resolve_symbols(&args.symbols).await)?;
+    let series = Series::only(table, &selected);
     for symbols in selected {
         let all = SubscriberOptions::of(symbols);
         let options = SubscriberOptions { table, kinds, from_ns, issues_symbols: false, ..all };
@@ -156,7 +155,7 @@ async fn show(
             Event::Gap(gap) if missed.shows(&gap) => {
                 // The warning does not depend on the name.
                 drop(shown.learn_names(client, gap.symbol.into_iter()).await);
-                eprintln!("zepto-host: warning: {}", shown.gap(&gap));
+                eprintln!("zepto-host: warning: {}", gap.describe(&shown.names));
             }
             Event::Interrupted(why) => eprintln!("zepto-host: waiting: {why}"),
             Event::Resumed => eprintln!("zepto-host: ticks arrive again"),
@@ -197,11 +196,6 @@ impl Shown {
             }
         }
         Ok(())
-    }
-
-    fn gap(&self, gap: &Gap) -> String {
-        let name = gap.symbol.and_then(|id| self.names.get(&id));
-        name.map_or_else(|| gap.to_string(), |name| format!("symbol {name:?}: {}", gap.reason))
     }
 
     fn text(&mut self, ticks: &[Tick]) -> String {

@@ -11,7 +11,42 @@ use core::time::Duration;
 /// Time between two questions whether ticks are still returning.
 const ASK_EVERY: Duration = Duration::from_millis(100);
 
+/// Finds out whether the answers between [`Client::check_gaps`] and [`GapCheck::end`] may lack
+/// ticks.
+#[derive(Clone, Debug)]
+pub struct GapCheck {
+    client: Client,
+    series: Option<Series>,
+    before: Gaps,
+    /// What they lack for a reason that was known at the beginning.
+    pub known: Option<String>,
+}
+
+impl GapCheck {
+    /// What the answers may lack because partitions came back empty meanwhile, or that the check
+    /// has failed. `None` if a gap was [`known`](Self::known) anyway.
+    pub async fn end(&self) -> Option<String> {
+        if self.known.is_some() {
+            return None;
+        }
+        match self.client.known_gaps(self.series.as_ref()).await {
+            Ok(after) => {
+                let gap = self.client.explain_gaps(&after).await;
+                gap.or_else(|| Problem::between(&self.before, &after)).map(|gap| gap.text)
+            }
+            Err(error) => Some(format!("the check for lost ticks failed: {error}")),
+        }
+    }
+}
+
 impl Client {
+    /// Begins a check for answers about one series, or about any.
+    pub async fn check_gaps(&self, series: Option<&Series>) -> Result<GapCheck, ClientError> {
+        let before = self.known_gaps(series).await?;
+        let known = self.explain_gaps(&before).await.map(|gap| gap.text);
+        Ok(GapCheck { client: self.clone(), series: series.cloned(), before, known })
+    }
+
     /// The acknowledged ticks that answers about a symbol of a table may lack, or answers about all
     /// symbols. Ask before and after a query; see [`Gaps::generation`].
     ///

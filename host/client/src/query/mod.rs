@@ -12,6 +12,7 @@ mod route;
 
 pub use bars::Bars;
 pub use calendar::{BarLength, Calendar, CalendarError};
+pub use gaps::GapCheck;
 pub use pages::{TickPage, Ticks};
 pub(crate) use route::SymbolIds;
 pub use zepto_store::query::{

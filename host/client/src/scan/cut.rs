@@ -1,6 +1,7 @@
 //! Cuts: how far partitions were when their owners were asked.
 
 use super::owners::{Failed, Owners, running_owner};
+use crate::ask::impossible;
 use crate::message::{Missing, ReadAnswer, ReadRequest};
 use crate::query::mismatch;
 use crate::{Client, ClientError};
@@ -10,6 +11,7 @@ use std::collections::BTreeMap;
 use tokio::time::Instant;
 use zepto_core::partitions::Partitions;
 use zepto_core::topology::Member;
+use zepto_core::view::View;
 use zepto_core::{NodeId, PartitionId};
 use zepto_store::reading::End;
 
@@ -25,6 +27,19 @@ pub struct Cut {
     pub index: u64,
     /// The ends, in order of partition.
     pub ends: Vec<End>,
+}
+
+impl Cut {
+    /// Whether it has partitions of this cluster, in order and each once.
+    pub(super) fn fits(&self, view: &View) -> bool {
+        self.cluster == view.placement().cluster
+            && self.ends.is_sorted_by(|a, b| a.partition < b.partition)
+            && self.ends.last().is_none_or(|end| (end.partition.0 as usize) < view.partitions())
+    }
+}
+
+pub(super) fn foreign() -> ClientError {
+    impossible("the cut is not one of this cluster".into())
 }
 
 impl Client {

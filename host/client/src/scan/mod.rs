@@ -21,6 +21,7 @@ mod overview;
 mod owners;
 mod pages;
 mod progress;
+mod split;
 
 pub use crate::symbols::Symbols;
 pub use cut::Cut;
@@ -28,6 +29,7 @@ pub use overview::Totals;
 pub(crate) use owners::Owners;
 pub use progress::Progress;
 pub(crate) use progress::by_partition;
+pub use split::Split;
 pub use zepto_store::query::{KindSet, TimeRange};
 pub use zepto_store::reading::{Block, BlockSeries, ColumnSet, Count};
 
@@ -38,12 +40,13 @@ use crate::task::Task;
 use crate::{Client, ClientError};
 use core::ops::RangeBounds;
 use pages::Pages;
+use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 use zepto_core::Tick;
 use zepto_store::reading::{Question, Wanted};
 
 /// Which ticks a scan reads, and which of their columns.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Selection {
     /// The table, 0 to 255.
     pub table: u16,
@@ -120,8 +123,11 @@ impl Client {
 
     async fn new_scan(&self, cut: Option<&Cut>, selection: Selection) -> Result<Scan, ClientError> {
         let start = self.begin(cut, &selection, Wanted::Ticks(selection.columns)).await?;
-        let (reading, counted) = (None, None);
-        let mut scan = Scan { selection, start, reading, is_over: false, counted, returned: 0 };
+        // Only the cut of a split may lack partitions.
+        if cut.is_some_and(|cut| cut.ends.len() != start.owners.view.partitions()) {
+            return Err(cut::foreign());
+        }
+        let mut scan = Scan::new(selection, start, None);
         let limits = if_supported(self.ask(Request::Retention).await)?;
         if limits != Some(Response::Retention(Retention::default())) {
             scan.counted = Some(scan.count().await?);
@@ -153,6 +159,10 @@ impl Client {
 }
 
 impl Scan {
+    fn new(selection: Selection, start: Pages, counted: Option<u64>) -> Self {
+        Self { selection, start, reading: None, is_over: false, counted, returned: 0 }
+    }
+
     /// The next block, which is not empty; `None` after the last one. The ticks of a symbol are
     /// together, also across blocks. Symbols come in no particular order. Dropping the future loses
     /// no block.

@@ -40,21 +40,13 @@ impl Client {
 
     /// The summary of every symbol in every table.
     pub async fn summaries(&self) -> Result<Summaries, ClientError> {
+        let paged = async { self.pages_of_all(Wanted::Summaries).await?.summaries().await };
         if self.has_many_symbols().await?
-            && let Some(summaries) = if_supported(self.summaries_in_pages().await)?
+            && let Some(summaries) = if_supported(paged.await)?
         {
             return Ok(summaries);
         }
         self.summaries_at_once().await
-    }
-
-    async fn summaries_in_pages(&self) -> Result<Summaries, ClientError> {
-        let (mut pages, mut rows) = (self.pages_of_all(Wanted::Summaries).await?, Vec::new());
-        while let Some(page) = pages.next().await? {
-            rows.extend(page.summaries.into_iter().map(|(table, _, name, of)| (table, name, of)));
-        }
-        rows.sort_unstable_by(|a, b| (a.0, &a.1).cmp(&(b.0, &b.1)));
-        Ok(Summaries { rows, missing: pages.missing })
     }
 
     async fn pages_of_all(&self, wanted: Wanted) -> Result<Pages, ClientError> {

@@ -1,12 +1,13 @@
 //! Asks owners for the pages of a scan, and goes on with other owners after moves and failures.
 
 use super::owners::{Failed, Owners, running_owner};
-use super::{Cut, Progress, Totals};
+use super::{Cut, Progress, Totals, cut};
 use crate::ClientError;
 use crate::ask::impossible;
 use crate::message::{Missing, ReadAnswer, ReadRequest};
-use crate::query::mismatch;
+use crate::query::{Summaries, mismatch};
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use tokio::runtime::Handle;
 use tokio::time::Instant;
 use zepto_core::partitions::Partitions;
@@ -19,7 +20,8 @@ const TIMEOUTS: u32 = 3;
 /// The pages of a scan that are left.
 #[derive(Clone, Debug)]
 pub(super) struct Pages {
-    owners: Owners,
+    pub owners: Owners,
+    pub cut: Arc<Cut>,
     progress: Progress,
     /// The owners that a partial client has given up.
     pub missing: Vec<Missing>,
@@ -34,20 +36,17 @@ impl Pages {
         ids: Option<&[u32]>,
     ) -> Result<Self, ClientError> {
         let (view, table) = (owners.view.clone(), question.table.unwrap_or(0));
-        let is_whole = |cut: &Cut| {
-            let partitions = cut.ends.iter().map(|end| end.partition.0 as usize);
-            cut.cluster == view.placement().cluster && partitions.eq(0..view.partitions())
-        };
         let (taken, missing) = match (cut, ids) {
-            (Some(cut), _) if is_whole(cut) => (cut.clone(), Vec::new()),
-            (Some(_), _) => return Err(impossible("the cut is not one of this cluster".into())),
+            (Some(cut), _) if cut.fits(&view) => (cut.clone(), Vec::new()),
+            (Some(_), _) => return Err(cut::foreign()),
             (None, None) => owners.cut(Partitions::all(view.partitions() as u32)).await?,
             (None, Some(ids)) => {
                 let all: BTreeSet<_> = ids.iter().map(|id| view.partition(table, *id)).collect();
                 owners.cut(all.into_iter().collect()).await?
             }
         };
-        Ok(Self { progress: Progress::new(question, &taken, &view, ids), owners, missing })
+        let progress = Progress::new(question, &taken, &view, ids);
+        Ok(Self { owners, cut: Arc::new(taken), progress, missing })
     }
 
     pub fn runtime(&self) -> Handle {
@@ -107,6 +106,17 @@ impl Pages {
             *name = found.unwrap_or_else(|| format!("#{symbol}"));
         }
         Ok(Ok(page))
+    }
+
+    /// Sums up what is left instead of reading it.
+    pub async fn summaries(mut self) -> Result<Summaries, ClientError> {
+        self.progress.question.wanted = Wanted::Summaries;
+        let mut rows = Vec::new();
+        while let Some(page) = self.next().await? {
+            rows.extend(page.summaries.into_iter().map(|(table, _, name, of)| (table, name, of)));
+        }
+        rows.sort_unstable_by(|a, b| (a.0, &a.1).cmp(&(b.0, &b.1)));
+        Ok(Summaries { rows, missing: self.missing })
     }
 
     /// Counts what is left instead of reading it.

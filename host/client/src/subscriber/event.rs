@@ -1,6 +1,7 @@
 //! What a subscriber is told.
 
 use core::fmt;
+use std::collections::BTreeMap;
 
 /// What a [`Subscriber`](super::Subscriber) has next.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,6 +30,14 @@ pub struct Gap {
     pub partition: u32,
     /// The symbol; `None` if it may be any of the partition.
     pub symbol: Option<u32>,
+}
+
+impl Gap {
+    /// The gap in words, with the name of its symbol if that is among these.
+    pub fn describe(&self, names: &BTreeMap<u32, String>) -> String {
+        let name = self.symbol.and_then(|id| names.get(&id));
+        name.map_or_else(|| self.to_string(), |name| format!("symbol {name:?}: {}", self.reason))
+    }
 }
 
 /// Why a subscriber does not get some ticks.

@@ -14,10 +14,11 @@ use percent_encoding::percent_decode_str;
 use super::Row;
 use super::error::{FeedError, Place, clip};
 use super::file::{FileFeed, Step};
-use super::options::{Options, Role};
+use super::options::Options;
 use super::source::Source;
 use super::table::column::{Column, Meaning};
-use super::table::{Batch, Header, Input, Layout, Reader, Rows, Table};
+use super::table::typed::{self, BATCH_ROWS};
+use super::table::{Batch, Input, Reader, Rows, Table};
 use chunk::Chunk;
 use pages::{Stored, guarded};
 
@@ -26,10 +27,6 @@ mod chunk;
 mod pages;
 mod types;
 
-/// Rows that are decoded at a time. Their columns fit the second-level cache.
-const BATCH_ROWS: usize = 2048;
-/// What pandas calls an index without a name.
-const INDEX: &str = "__index_level_0__";
 /// The folder of rows whose value is missing.
 const NULL_FOLDER: &str = "__HIVE_DEFAULT_PARTITION__";
 
@@ -60,44 +57,13 @@ pub(super) fn start(
             columns.push(constant(&value));
         }
     }
-    let layout = layout_of(names, &meanings, options).map_err(refused)?;
-    let mut read = Vec::new();
-    for (index, meaning) in meanings.into_iter().enumerate() {
-        let may_be_clock = matches!(meaning, Some(Meaning::Text | Meaning::Clock { .. }));
-        if layout.uses(index) || may_be_clock && layout.may_lack_clock() {
-            let shown = layout.header.shown(index);
-            columns[index].meaning = meaning.ok_or_else(|| {
-                refused(format!(
-                    "the column `{shown}` has lists, or a type that zepto cannot read; name \
-                     another one with --columns, or add --ignore {shown}"
-                ))
-            })?;
-            check_compression(&file, index).map_err(refused)?;
-            read.push(index);
-        }
-    }
+    let layout = typed::layout(names, &meanings, options).map_err(refused)?;
+    let read = typed::choose(&layout, &meanings, &mut columns).map_err(refused)?;
+    read.iter().try_for_each(|index| check_compression(&file, *index)).map_err(refused)?;
     let rows = Rows::new(name, layout, options, Input::default())?;
     let batch = Batch::new(columns);
     let parquet = Parquet { file, read, batch, chunks: Vec::new(), group: 0, left: 0 };
     Ok(FileFeed::new(source, Table::new(parquet, rows)))
-}
-
-/// Finds the columns. The index of a data frame is its time, if nothing else is.
-fn layout_of(
-    names: Vec<String>,
-    meanings: &[Option<Meaning>],
-    options: &Options,
-) -> Result<Layout, String> {
-    let is_index = |(name, meaning): (&String, &Option<Meaning>)| {
-        name == INDEX && matches!(meaning, Some(Meaning::Timestamp { .. }))
-    };
-    let has_index = names.iter().zip(meanings).any(is_index);
-    let header = Header::nested(names);
-    let mut options = options.clone();
-    if has_index && !header.has_time() {
-        options.columns.push((Role::Time, INDEX.into()));
-    }
-    Layout::of(header, &options)
 }
 
 /// The names and values of the folders `name=value` directly above a file.
@@ -195,10 +161,6 @@ impl Reader for Parquet {
 
     fn run(&mut self, rows: &mut Rows, out: &mut Vec<Row>, room: usize) {
         self.batch.run(rows, out, room);
-    }
-
-    fn fill(&mut self, _: &mut dyn FnMut(&mut [u8]) -> io::Result<usize>) -> io::Result<()> {
-        Ok(())
     }
 
     fn place(&self) -> Place {

@@ -74,6 +74,8 @@ pub(crate) struct Layout {
     pub(super) unit: Unit,
     pub(super) zone: Zone,
     pub(super) scale: Scale,
+    /// Whether a missing part of a quote is malformed, unless the user says what it means.
+    pub(super) is_strict: bool,
     /// The columns that are used, each with its use.
     pub(super) used: Vec<(String, usize)>,
     /// The columns that are neither used nor ignored on purpose.
@@ -153,9 +155,25 @@ impl Layout {
             unit: options.time_unit.unwrap_or(unit),
             zone,
             scale,
+            is_strict: false,
             used,
             left,
         })
+    }
+
+    /// The same without the defaults that would be guesses about a data frame. What the user or a
+    /// vendor says still holds.
+    #[cfg(feature = "frames")]
+    pub(crate) fn strict(mut self, options: &Options) -> Self {
+        if self.zone == Zone::Unsaid {
+            self.zone = Zone::Unknown("the lack of a zone".into());
+        }
+        self.is_strict = self.vendor.is_none();
+        // Beside a date, a unit would turn a small number into a time since midnight.
+        if self.is_strict && self.time.date.is_none() && options.date.is_none() {
+            self.unit = options.time_unit.unwrap_or(Unit::Nanoseconds);
+        }
+        self
     }
 
     /// Whether the columns are those of [`HEADER`](crate::csv::HEADER), each with its usual use.

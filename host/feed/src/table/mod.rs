@@ -1,4 +1,4 @@
-//! Feeds whose records have columns: CSV, JSON Lines and Parquet.
+//! Feeds whose records have columns: CSV, JSON Lines, Parquet and data frames.
 //!
 //! A [`Reader`] knows how its format is stored, and nothing about ticks. Everything that gives a
 //! record its meaning is here, once for all formats: which column has which value (`layout`), how
@@ -36,6 +36,7 @@ mod search;
 mod spill;
 mod symbols;
 mod times;
+pub(crate) mod typed;
 mod vendors;
 
 /// The values of one record, by column.
@@ -106,8 +107,10 @@ pub(crate) trait Reader: Send {
     #[inline]
     fn run(&mut self, _rows: &mut Rows, _out: &mut Vec<Row>, _room: usize) {}
 
-    /// As [`Format::fill`].
-    fn fill(&mut self, read: &mut dyn FnMut(&mut [u8]) -> io::Result<usize>) -> io::Result<()>;
+    /// As [`Format::fill`], for a reader that asks for [`Step::More`].
+    fn fill(&mut self, _read: &mut dyn FnMut(&mut [u8]) -> io::Result<usize>) -> io::Result<()> {
+        Ok(())
+    }
 
     /// As [`Format::place`].
     fn place(&self) -> Place;

@@ -309,12 +309,16 @@ impl Rows {
         let is_empty = |text: &[u8]| text.is_empty() || text.eq_ignore_ascii_case(b"nan");
         if record.units(pair.price).is_none() {
             match record.is_empty(pair.price) || is_empty(record.text(pair.price)) {
+                true if self.layout.is_strict && self.options.empty_side.is_none() => {
+                    return Err(Bad::Value(Fault::SideEmpty, pair.price));
+                }
                 true => return Ok(self.empty_side()),
                 false if record.text(pair.price) == UNDEFINED => return Ok(Some(None)),
                 false => {}
             }
         }
-        let size = self.size(record, pair.size.filter(|size| !record.is_empty(*size)))?;
+        let size = pair.size.filter(|size| !record.is_empty(*size) || self.layout.is_strict);
+        let size = self.size(record, size)?;
         let price = self.numbers.price(record, pair.price)?;
         // Some vendors write zeros for an empty side.
         Ok(Some((price != 0 || size != 0).then_some((price, size))))

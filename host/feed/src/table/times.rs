@@ -117,10 +117,11 @@ impl Times {
 
     #[inline(always)]
     fn of_timestamp(&self, time_ns: i64, is_utc: bool) -> Option<u64> {
-        let is_plain = (is_utc || self.is_utc) && self.columns.nanos.is_none();
+        let is_plain = self.columns.nanos.is_none();
         let is_usual = time_ns > 0 && time_unit::is_nanoseconds(time_ns.cast_unsigned());
         // Snapshots have times after 2262 as negative ones.
-        (self.is_exported || is_plain && is_usual).then_some(time_ns.cast_unsigned())
+        let is_whole = self.is_exported || is_plain && is_usual;
+        (is_whole && (is_utc || self.is_utc)).then_some(time_ns.cast_unsigned())
     }
 
     #[inline(always)]

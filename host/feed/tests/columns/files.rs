@@ -82,7 +82,8 @@ fn position_does_not_fit_flags_that_give_other_rows() {
         let mut feed = feed::open(&path, first).unwrap();
         rows(&mut *feed).unwrap();
         let position = [feed.position().unwrap()];
-        let found = [first, second].map(|it| feed::furthest(&path, it, &position).unwrap().len());
+        let found =
+            [first, second].map(|it| feed::Origin::furthest(&path, it, &position).unwrap().len());
         assert_eq!(found, [1, 0], "{text}");
     }
 }

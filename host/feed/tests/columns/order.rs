@@ -80,7 +80,10 @@ fn backward_file_continues_when_newer_rows_are_put_on_top() {
     let position = first.position().unwrap();
     for (lines, is_found) in [(&all[..], true), (&all[1..], false), (&all[..499], false)] {
         fs::write(&path, backward(lines)).unwrap();
-        assert_eq!(feed::furthest(&path, &options, &[position]).unwrap().len() == 1, is_found);
+        assert_eq!(
+            feed::Origin::furthest(&path, &options, &[position]).unwrap().len() == 1,
+            is_found
+        );
     }
 }
 

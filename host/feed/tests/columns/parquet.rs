@@ -141,7 +141,7 @@ fn position_fits_a_file_that_begins_with_the_same_rows() {
         [(&["1", "2", "3", "4"][..], true), (&["2", "1", "3"], false), (&["1"], false)]
     {
         fs::write(&path, trades(prices)).unwrap();
-        assert_eq!(feed::furthest(&path, &options, &[position]).unwrap().len() == 1, fits);
+        assert_eq!(feed::Origin::furthest(&path, &options, &[position]).unwrap().len() == 1, fits);
     }
     // Clusters keep it, so it must never change.
     assert_eq!((position.bytes, position.checksum), (1 << 63 | 2, 7_291_585_369_650_141_194));

@@ -353,8 +353,8 @@ fn position_fits_input_with_same_beginning() {
     rows(&mut *first).unwrap();
     let position = first.position().unwrap();
     drop(write(&lines));
-    let found = feed::furthest(&path, &Options::default(), &[position]).unwrap();
+    let found = feed::Origin::furthest(&path, &Options::default(), &[position]).unwrap();
     assert_eq!(found, [Found { position, is_inside_line: false }]);
     drop(write(&lines[1..]));
-    assert_eq!(feed::furthest(&path, &Options::default(), &[position]).unwrap(), []);
+    assert_eq!(feed::Origin::furthest(&path, &Options::default(), &[position]).unwrap(), []);
 }

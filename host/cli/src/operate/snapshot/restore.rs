@@ -20,6 +20,7 @@ use crate::times::{self, TimeArgs};
 use zepto_console::argument::{WrittenTime, parse_time};
 use zepto_console::failure::Failure;
 use zepto_console::format;
+use zepto_console::pumped::explain_refusals;
 use zepto_console::signal::Signals;
 
 /// What to restore, and where.
@@ -119,7 +120,7 @@ pub(super) async fn restore(args: RestoreArgs) -> Result<(), Failure> {
     let send = move |gauges: &Gauges| inside.restore.run(&sender, from, gauges);
     let restored = progress::while_sending((&bar, |_| String::new()), &mut signals, send).await?;
     let reported = report(&args, &import.choice, &restored, bar.elapsed());
-    cluster::explain_refusals(&client, &restored.account, reported).await?;
+    explain_refusals(&client, &restored.account, reported).await?;
     let kept = import.restore.keep_feeds(&client, DECIDE_WITHIN).await;
     kept.map_err(|error| Failure::of_client(&doing, &error))
 }

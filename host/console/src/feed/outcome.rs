@@ -1,56 +1,65 @@
 //! What became of the rows of a file.
 
-use std::path::Path;
-
-use serde_json::json;
-use zepto_client::FeedPosition;
-use zepto_console::failure::Failure;
-use zepto_console::format;
-use zepto_console::pumped::{report_skipped, unacknowledged};
+use serde_json::{Value, json};
+use zepto_client::{Client, FeedPosition};
 use zepto_feed::{Feed, SETTLES_AFTER, Unfinished};
 use zepto_load::pump::{PumpError, Pumped, SendError};
 use zepto_load::retention::Watch;
 
-use super::FeedArgs;
-use crate::retention;
+use super::retention;
+use crate::failure::Failure;
+use crate::format;
+use crate::pumped::{explain_refusals, unacknowledged};
 
 /// Says that the last line of a file was left out. Returns whether the file may be complete as it
 /// is, so that a row is missing.
-pub(super) fn unfinished(file: &Path, feed: &dyn Feed) -> bool {
+pub fn unfinished(file: &str, feed: &dyn Feed, say: &impl Fn(String)) -> bool {
     let Some(Unfinished { line, has_writer }) = feed.unfinished() else { return false };
     let why = match has_writer {
         true => "a process is writing the file".to_owned(),
         false => format!("the file was changed in the last {} s", SETTLES_AFTER.as_secs()),
     };
-    eprintln!(
-        "zepto-host: {}:{line}: the last line has no end, and {why}, so the line is left out; feed \
-         the file again when it has grown, or add --complete if it is complete",
-        file.display()
-    );
+    say(format!(
+        "{file}:{line}: the last line has no end, and {why}, so the line is left out; feed \
+         the file again when it has grown, or add --complete if it is complete"
+    ));
     !has_writer
 }
 
-/// Prints the result. Fails unless every row was acknowledged.
-pub(super) fn result(
-    (args, file, is_alone): (&FeedArgs, &Path, bool),
-    pumped: &Pumped,
-    feed: &dyn Feed,
-    from: Option<FeedPosition>,
-    watch: &Watch,
-) -> Result<(), Failure> {
-    let account = &pumped.account;
-    let sent = account.accepted;
-    let unknown = account.in_flight + account.parked;
-    let speed = format::per_second(account.settled, pumped.elapsed);
-    report_skipped(feed);
-    retention::report(watch);
-    if args.json {
+/// Fails if a last line was left out of a file that may be complete.
+pub fn check_lines(lacks_line: bool) -> Result<(), Failure> {
+    match lacks_line {
+        true => Err(Failure::failed("feed", "a last line is left out; --complete sends it")),
+        false => Ok(()),
+    }
+}
+
+/// An input that was sent.
+pub struct Outcome {
+    /// What messages call it.
+    pub name: String,
+    /// The outcome of every row.
+    pub pumped: Pumped,
+    /// The feed at its end.
+    pub feed: Box<dyn Feed>,
+    /// As [`unfinished`] returns.
+    pub lacks_line: bool,
+    pub(super) from: Option<FeedPosition>,
+    pub(super) watch: Watch,
+    pub(super) again: bool,
+}
+
+impl Outcome {
+    /// The counts, as `feed --json` prints them.
+    pub fn json(&self) -> Value {
+        let Self { name, pumped, feed, from, watch, .. } = self;
+        let account = &pumped.account;
         let refused: serde_json::Map<_, _> =
             account.refused.iter().map(|(why, n)| (why.to_string(), json!(n))).collect();
-        let object = json!({
-            "file": file.display().to_string(),
+        json!({
+            "file": name,
             "stored_before": from.map_or(0, |from| from.rows),
-            "sent": sent,
+            "sent": account.accepted,
             "acked": account.settled,
             "refused": refused,
             "unknown": pumped.unknown(),
@@ -59,22 +68,32 @@ pub(super) fn result(
             "unfinished_line": feed.unfinished().map(|last| last.line),
             "notes": feed.notes().counts(),
             "beyond_retention": retention::json(watch),
-            "ticks_per_s": speed,
+            "ticks_per_s": format::per_second(account.settled, pumped.elapsed),
             "seconds": pumped.elapsed.as_millis() as f64 / 1e3,
-        });
-        format::print(&format!("{object}\n"))?;
-    } else {
-        let name = if is_alone { String::new() } else { format!("{}: ", file.display()) };
-        format::print(&format!(
-            "{name}{} rows sent, {} acknowledged, {} refused, {} unknown in {} ({} ticks/s)\n",
-            format::count(sent),
+        })
+    }
+
+    /// The counts in a line.
+    pub fn sentence(&self) -> String {
+        let Pumped { account, elapsed, .. } = &self.pumped;
+        format!(
+            "{} rows sent, {} acknowledged, {} refused, {} unknown in {} ({} ticks/s)",
+            format::count(account.accepted),
             format::count(account.settled),
             format::count(account.refused_total()),
-            format::count(unknown),
-            format::seconds(pumped.elapsed),
-            format::count(speed),
-        ))?;
+            format::count(account.in_flight + account.parked),
+            format::seconds(*elapsed),
+            format::count(format::per_second(account.settled, *elapsed)),
+        )
     }
+
+    /// Fails unless every row was acknowledged, and says what to do.
+    pub async fn check(&self, client: &Client) -> Result<(), Failure> {
+        explain_refusals(client, &self.pumped.account, check(self)).await
+    }
+}
+
+fn check(Outcome { pumped, feed, from, again, .. }: &Outcome) -> Result<(), Failure> {
     match &pumped.end {
         Err(PumpError::Send(SendError::Stopped)) => Err(Failure::Interrupted),
         Err(error @ (PumpError::Feed(_) | PumpError::Exchange(_))) if pumped.rows == 0 => {
@@ -93,7 +112,7 @@ pub(super) fn result(
         }
         Err(PumpError::Send(error @ (SendError::NotSynced(_) | SendError::Lost { .. }))) => {
             let advice = match from {
-                Some(_) if args.again => "run the command without --again to complete this file",
+                Some(_) if *again => "run the command without --again to complete this file",
                 Some(_) => "run the same command again to complete the rows",
                 None => {
                     "this input cannot continue by itself, so count its rows with `zepto-host \
@@ -118,43 +137,4 @@ fn with_counts(error: &PumpError, pumped: &Pumped) -> String {
     let unacknowledged = unacknowledged(pumped)
         .map_or_else(String::new, |unacknowledged| format!(", {unacknowledged}"));
     format!("{error}; {acked} rows before it were acknowledged{unacknowledged}")
-}
-
-#[cfg(test)]
-mod tests {
-    use core::time::Duration;
-    use std::collections::BTreeMap;
-
-    use zepto_client::producer::Account;
-    use zepto_core::Refusal;
-
-    use super::*;
-
-    fn pumped(account: Account, not_sent: u64) -> Pumped {
-        Pumped {
-            account,
-            not_sent,
-            ids: Vec::new(),
-            rows: 0,
-            elapsed: Duration::from_secs(1),
-            end: Ok(()),
-        }
-    }
-
-    #[test]
-    fn unacknowledged_rows_have_a_reason() {
-        let all = Account { accepted: 5, settled: 5, ..Account::default() };
-        assert_eq!(unacknowledged(&pumped(all, 0)), None);
-        let some = Account {
-            accepted: 2010,
-            refused: BTreeMap::from([(Refusal::Overloaded, 2000)]),
-            in_flight: 5,
-            parked: 5,
-            parked_for: Some(Refusal::NotOwner),
-            settled: 0,
-        };
-        let text = unacknowledged(&pumped(some, 3)).unwrap();
-        assert!(text.starts_with("2,000 refused: overloaded, 7 unknown"), "{text}");
-        assert!(text.ends_with("3 not sent: not the owner of the partition"), "{text}");
-    }
 }

@@ -2,24 +2,24 @@
 
 use core::time::Duration;
 
+use crate::format;
 use serde_json::{Value, json};
-use zepto_console::format;
 use zepto_load::retention::Watch;
 
 /// The rows that are dropped, by the limit that drops them.
-pub fn json(watch: &Watch) -> Value {
+pub(super) fn json(watch: &Watch) -> Value {
     json!({"age": watch.too_old, "ticks_per_symbol": watch.too_many(), "bytes": watch.too_large()})
 }
 
-/// Prints a line for each limit that drops rows.
-pub fn report(watch: &Watch) {
+/// Says a line for each limit that drops rows.
+pub(super) fn report(watch: &Watch, say: &impl Fn(String)) {
     let say = |rows: u64, least: &str, why: String, key: &str| {
         if rows > 0 {
             let rows = format::counted(rows, "row");
-            eprintln!(
-                "zepto-host: retention drops {least}{rows} of this feed at once: {why}; to keep \
+            say(format!(
+                "retention drops {least}{rows} of this feed at once: {why}; to keep \
                  them, raise {key} under [retention]"
-            );
+            ));
         }
     };
     if let Some((age_ns, node)) = &watch.age_ns {

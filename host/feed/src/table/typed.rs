@@ -1,0 +1,51 @@
+//! Finds the columns of formats that have types: Parquet and data frames.
+
+use super::column::{Column, Meaning};
+use super::{Header, Layout};
+use crate::options::{Options, Role};
+
+/// Rows that are decoded at a time. Their columns fit the second-level cache.
+pub(crate) const BATCH_ROWS: usize = 2048;
+/// What pandas calls an index without a name.
+const INDEX: &str = "__index_level_0__";
+
+/// Finds the columns. The index of a data frame is its time, if nothing else is.
+pub(crate) fn layout(
+    names: Vec<String>,
+    meanings: &[Option<Meaning>],
+    options: &Options,
+) -> Result<Layout, String> {
+    let is_index = |(name, meaning): (&String, &Option<Meaning>)| {
+        name == INDEX && matches!(meaning, Some(Meaning::Timestamp { .. }))
+    };
+    let has_index = names.iter().zip(meanings).any(is_index);
+    let header = Header::nested(names);
+    let mut options = options.clone();
+    if has_index && !header.has_time() {
+        options.columns.push((Role::Time, INDEX.into()));
+    }
+    Layout::of(header, &options)
+}
+
+/// Gives the columns that must be read their meanings, and returns their indexes.
+pub(crate) fn choose(
+    layout: &Layout,
+    meanings: &[Option<Meaning>],
+    columns: &mut [Column],
+) -> Result<Vec<usize>, String> {
+    let mut read = Vec::new();
+    for (index, meaning) in meanings.iter().enumerate() {
+        let may_be_clock = matches!(meaning, Some(Meaning::Text | Meaning::Clock { .. }));
+        if layout.uses(index) || may_be_clock && layout.may_lack_clock() {
+            let shown = layout.header.shown(index);
+            columns[index].meaning = meaning.ok_or_else(|| {
+                format!(
+                    "the column `{shown}` has lists, or a type that zepto cannot read; name \
+                     another one with --columns, or add --ignore {shown}"
+                )
+            })?;
+            read.push(index);
+        }
+    }
+    Ok(read)
+}

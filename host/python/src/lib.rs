@@ -1,0 +1,26 @@
+//! `zepto_client._native`: the calls of the client for Python. Users see only the package around
+//! it, and `zepto_client/_native.pyi` has its types.
+//!
+//! Architecture invariant: parses, calls the client and converts. It never waits with the GIL, and
+//! none of its own threads calls Python.
+#![forbid(unsafe_code)]
+
+mod connection;
+mod errors;
+mod runtime;
+mod scan;
+mod subscriber;
+mod values;
+mod writing;
+
+#[pyo3::pymodule]
+mod _native {
+    #[pymodule_export]
+    use crate::{
+        connection::Connection,
+        scan::Reader,
+        subscriber::Subscriber,
+        values::{addresses, floats, kinds, schema, time_ns},
+        writing::Writing,
+    };
+}

@@ -1,0 +1,81 @@
+//! The threads of a process, waits that Ctrl-C ends, and what a forked child must not touch.
+
+use crate::errors::{self, ForkError};
+use core::pin::pin;
+use core::time::Duration;
+use pyo3::prelude::*;
+use std::process;
+use std::sync::Mutex;
+use tokio::runtime::{Builder, Runtime};
+use zepto_client::ClientError;
+use zepto_core::lock::Lock;
+
+/// Python only notes a signal, and wakes nobody. So a wait looks for one this often.
+const SIGNALS_EVERY: Duration = Duration::from_millis(50);
+/// They only move bytes; the calling threads convert.
+const WORKERS: usize = 2;
+
+/// The runtime of this process. A forked child gets its own.
+pub(crate) fn runtime(_: Python<'_>) -> PyResult<&'static Runtime> {
+    // Locked only with the GIL, so no other thread has it during a fork.
+    static CURRENT: Mutex<Option<(u32, &Runtime)>> = Mutex::new(None);
+    let mut current = CURRENT.locked();
+    if let Some((_, runtime)) = current.filter(|(owner, _)| *owner == process::id()) {
+        return Ok(runtime);
+    }
+    let mut builder = Builder::new_multi_thread();
+    let runtime = builder.worker_threads(WORKERS).thread_name("zepto").enable_all().build()?;
+    Ok(current.insert((process::id(), Box::leak(Box::new(runtime)))).1)
+}
+
+/// Waits without the GIL. A signal whose handler raises drops the future.
+pub(crate) fn wait<T: Send>(py: Python<'_>, future: impl Future<Output = T> + Send) -> PyResult<T> {
+    let (runtime, mut future) = (runtime(py)?, pin!(future));
+    loop {
+        let turn = async { tokio::time::timeout(SIGNALS_EVERY, &mut future).await };
+        match py.detach(|| runtime.block_on(turn)) {
+            Ok(done) => return Ok(done),
+            Err(_) => py.check_signals()?,
+        }
+    }
+}
+
+/// The same for a call of the client.
+pub(crate) fn call<T: Send>(
+    py: Python<'_>,
+    future: impl Future<Output = Result<T, ClientError>> + Send,
+) -> PyResult<T> {
+    wait(py, future)?.map_err(errors::of_client)
+}
+
+/// A value that needs the threads of the process that made it. A forked child cannot use it, and
+/// never drops it: that would close lanes of the parent.
+pub(crate) struct Local<T> {
+    owner: u32,
+    /// `None` only during the drop.
+    value: Option<T>,
+}
+
+impl<T> Local<T> {
+    pub(crate) fn new(value: T) -> Self {
+        Self { owner: process::id(), value: Some(value) }
+    }
+
+    pub(crate) fn get(&self) -> PyResult<&T> {
+        self.value.as_ref().filter(|_| self.owner == process::id()).ok_or_else(|| {
+            ForkError::new_err(format!(
+                "this connection belongs to process {}, and a forked child cannot use it; call \
+                 connect() in the child",
+                self.owner
+            ))
+        })
+    }
+}
+
+impl<T> Drop for Local<T> {
+    fn drop(&mut self) {
+        if self.owner != process::id() {
+            core::mem::forget(self.value.take());
+        }
+    }
+}

@@ -1,0 +1,58 @@
+//! Reads splits. Python has them as bytes, which it can pickle.
+
+use crate::connection::Connection;
+use crate::errors::{failed, invalid};
+use crate::runtime::{Local, call};
+use crate::values::{Batch, batch};
+use pyo3::prelude::*;
+use tokio::sync::Mutex;
+use zepto_client::scan::{Scan, Split};
+
+pub(crate) fn encode(split: &Split) -> PyResult<Vec<u8>> {
+    postcard::to_stdvec(split).map_err(failed)
+}
+
+/// One pass over a split.
+#[pyclass(frozen)]
+pub(crate) struct Reader(Local<Mutex<Scan>>);
+
+#[pymethods]
+impl Reader {
+    #[new]
+    fn new(
+        py: Python<'_>,
+        connection: &Connection,
+        split: &[u8],
+        columns: Vec<String>,
+    ) -> PyResult<Self> {
+        let split: Split = postcard::from_bytes(split).map_err(invalid("the pickled ticks"))?;
+        let split = split.with_columns(zepto_arrow::columns_named(&columns));
+        Ok(Self(Local::new(Mutex::new(call(py, connection.client()?.scan_split(split))?))))
+    }
+
+    /// The next batch, which may have more columns than were named.
+    fn next(&self, py: Python<'_>) -> PyResult<Option<Batch>> {
+        let scan = self.0.get()?;
+        let next = async {
+            let mut scan = scan.lock().await;
+            let block = scan.next_block().await?;
+            Ok(block.map(|block| zepto_arrow::batch(block, scan.selection().columns)))
+        };
+        call(py, next)?.map(batch).transpose()
+    }
+
+    fn count(&self, py: Python<'_>) -> PyResult<u64> {
+        let scan = self.0.get()?;
+        call(py, async { scan.lock().await.count().await })
+    }
+
+    fn missed(&self, py: Python<'_>) -> PyResult<u64> {
+        let scan = self.0.get()?;
+        call(py, async { Ok(scan.lock().await.missed()) })
+    }
+
+    fn splits(&self, py: Python<'_>, ticks_max: u64) -> PyResult<Vec<Vec<u8>>> {
+        let scan = self.0.get()?;
+        call(py, async { scan.lock().await.splits(ticks_max).await })?.iter().map(encode).collect()
+    }
+}

@@ -1,0 +1,134 @@
+//! Subscribers that Python polls when their descriptors are readable.
+//!
+//! Only the constructor waits. Ticks stay here until they are taken, so an interrupted or cancelled
+//! wait loses none.
+
+use crate::connection::Connection;
+use crate::runtime::{Local, call, runtime};
+use crate::values::{Batch, Filter, batch};
+use pyo3::prelude::*;
+use std::collections::{BTreeMap, BTreeSet};
+use std::os::fd::AsRawFd as _;
+use std::sync::{Mutex, MutexGuard};
+use zepto_client::query::KindSet;
+use zepto_client::scan::ColumnSet;
+use zepto_client::subscriber::{Event, Gap};
+use zepto_client::{SubscriberOptions, Tick};
+use zepto_core::lock::Lock;
+
+/// Ticks or gaps after which a poll ends. It holds the GIL, for about a millisecond.
+const HELD_MAX: usize = 16_384;
+/// Gaps of a poll that are told one by one. The loss of a node makes thousands.
+const GAPS_SHOWN: usize = 5;
+
+#[pyclass(frozen)]
+pub(crate) struct Subscriber(Local<Mutex<State>>);
+
+#[derive(Default)]
+struct State {
+    /// One for all names, and one for each prefix.
+    subscribers: Vec<zepto_client::Subscriber>,
+    /// How many of them have stored ticks left.
+    behind: usize,
+    names: BTreeMap<u32, String>,
+    ticks: Vec<Tick>,
+    gaps: Vec<Gap>,
+    interruption: Option<String>,
+}
+
+impl Subscriber {
+    fn state(&self) -> PyResult<MutexGuard<'_, State>> {
+        Ok(self.0.get()?.locked())
+    }
+}
+
+#[pymethods]
+impl Subscriber {
+    #[new]
+    fn new(
+        py: Python<'_>,
+        connection: &Connection,
+        filter: Filter,
+        issues_symbols: bool,
+    ) -> PyResult<Self> {
+        let (client, mut subscribers) = (connection.client()?, Vec::new());
+        let Filter { symbols, start_ns: from_ns, kinds, table, .. } = filter;
+        for symbols in call(py, client.resolve_symbols(&symbols.unwrap_or_default()))? {
+            let (all, kinds) = (SubscriberOptions::of(symbols), kinds.unwrap_or(KindSet::ALL));
+            let options = SubscriberOptions { table, kinds, from_ns, issues_symbols, ..all };
+            subscribers.push(call(py, client.subscriber(options))?);
+        }
+        let behind = from_ns.map_or(0, |_| subscribers.len());
+        Ok(Self(Local::new(Mutex::new(State { subscribers, behind, ..State::default() }))))
+    }
+
+    fn descriptors(&self) -> PyResult<Vec<i32>> {
+        Ok(self.state()?.subscribers.iter().map(|one| one.descriptor().as_raw_fd()).collect())
+    }
+
+    /// Makes the descriptors readable. In a forked child, nothing waits for them.
+    fn wake(&self) {
+        if let Ok(state) = self.state() {
+            state.subscribers.iter().for_each(|one| one.waker().wake());
+        }
+    }
+
+    /// Collects what has arrived. Returns the ids whose names it must [`learn`](Self::learn).
+    fn poll(&self, py: Python<'_>) -> PyResult<Vec<u32>> {
+        let State { subscribers, behind, names, ticks, gaps, interruption } = &mut *self.state()?;
+        let _entered = runtime(py)?.enter();
+        // Each is first in turn, so that a busy one does not starve the others.
+        subscribers.rotate_left(1);
+        for subscriber in subscribers {
+            loop {
+                if ticks.len().max(gaps.len()) >= HELD_MAX {
+                    subscriber.waker().wake();
+                    break;
+                }
+                match subscriber.poll() {
+                    Some(Event::Ticks) => ticks.extend(subscriber.ticks()),
+                    Some(Event::Gap(gap)) => gaps.push(gap),
+                    Some(Event::CaughtUp) => *behind = behind.saturating_sub(1),
+                    Some(Event::Interrupted(why)) => *interruption = Some(why),
+                    Some(_) => {}
+                    None => break,
+                }
+            }
+        }
+        // The sort is stable, and there is no order between symbols.
+        ticks.sort_by_key(|tick| tick.symbol);
+        let ids = ticks.chunk_by(|a, b| a.symbol == b.symbol).map(|same| same[0].symbol);
+        let ids = ids.chain(gaps.iter().take(GAPS_SHOWN).filter_map(|gap| gap.symbol));
+        let unnamed: BTreeSet<_> = ids.filter(|id| !names.contains_key(id)).collect();
+        Ok(unnamed.into_iter().collect())
+    }
+
+    fn learn(&self, names: Vec<(u32, String)>) -> PyResult<()> {
+        self.state()?.names.extend(names);
+        Ok(())
+    }
+
+    fn is_caught_up(&self) -> PyResult<bool> {
+        self.state().map(|state| state.behind == 0 && state.ticks.is_empty())
+    }
+
+    fn take_interruption(&self) -> PyResult<Option<String>> {
+        Ok(self.state()?.interruption.take())
+    }
+
+    fn take_gaps(&self) -> PyResult<Option<String>> {
+        let State { names, gaps, .. } = &mut *self.state()?;
+        let more = gaps.len().saturating_sub(GAPS_SHOWN);
+        let shown = gaps.drain(..).take(GAPS_SHOWN).map(|gap| gap.describe(names));
+        let all: Vec<_> = shown.chain((more > 0).then(|| format!("and {more} more"))).collect();
+        Ok((!all.is_empty()).then(|| all.join("\n")))
+    }
+
+    fn take_ticks(&self) -> PyResult<Option<Batch>> {
+        let State { names, ticks, .. } = &mut *self.state()?;
+        let ticks = Some(core::mem::take(ticks)).filter(|ticks| !ticks.is_empty());
+        let name = |id| names[&id].clone();
+        let made = ticks.map(|ticks| zepto_arrow::answers::ticks(&ticks, name, ColumnSet::ALL));
+        made.map(batch).transpose()
+    }
+}

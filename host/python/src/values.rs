@@ -1,0 +1,100 @@
+//! Arguments and results that need no cluster.
+
+use crate::errors::{failed, invalid};
+use arrow_array::cast::AsArray as _;
+use arrow_array::{Array as _, make_array};
+use arrow_pyarrow::{FromPyArrow, PyArrowType, ToPyArrow as _};
+use core::ops::Range;
+use pyo3::prelude::*;
+use zepto_arrow::{ArrowError, RecordBatch};
+use zepto_client::query::{KindSet, Series};
+use zepto_client::scan::{ColumnSet, Selection, Symbols, TimeRange};
+use zepto_client::{Client, ClientError, Kind};
+use zepto_console::argument::{self, parse_kinds, parse_time, parse_zone};
+
+/// A batch that becomes one of pyarrow.
+pub(crate) type Batch = PyArrowType<RecordBatch>;
+
+pub(crate) fn batch(made: Result<RecordBatch, ArrowError>) -> PyResult<Batch> {
+    made.map(PyArrowType).map_err(failed)
+}
+
+/// Which ticks a call is about: `zepto_client._arguments.Filter`.
+pub(crate) struct Filter {
+    /// Names and prefixes; `None` for all symbols.
+    pub symbols: Option<Vec<String>>,
+    pub start_ns: Option<u64>,
+    end_ns: Option<u64>,
+    pub kinds: Option<KindSet>,
+    pub table: u16,
+}
+
+// Not derived, because that would turn the error about a kind into a `TypeError`.
+impl FromPyObject<'_, '_> for Filter {
+    type Error = PyErr;
+
+    fn extract(value: Borrowed<'_, '_, PyAny>) -> PyResult<Self> {
+        let (symbols, start_ns, end_ns, kinds, table): (_, _, _, Option<String>, _) =
+            value.extract()?;
+        let kinds = kinds.as_deref().map(parse_kinds).transpose().map_err(invalid("kinds"))?;
+        Ok(Self { symbols, start_ns, end_ns, kinds, table })
+    }
+}
+
+impl Filter {
+    pub(crate) fn times(&self) -> Range<u64> {
+        self.start_ns.unwrap_or(0)..self.end_ns.unwrap_or(TimeRange::NO_END)
+    }
+
+    /// The series, if there is exactly one name.
+    pub(crate) fn series(&self) -> PyResult<Series> {
+        let Some([symbol]) = self.symbols.as_deref() else {
+            return Err(invalid("symbol")("name exactly one"));
+        };
+        Ok(Series { table: self.table, symbol: symbol.clone(), kinds: self.kinds })
+    }
+
+    pub(crate) async fn selection(&self, client: &Client) -> Result<Selection, ClientError> {
+        let symbols = match self.symbols.as_deref() {
+            None => Symbols::All,
+            Some([]) => Symbols::Named(Vec::new()),
+            Some(words) => client.select_symbols(words).await?,
+        };
+        let (table, kinds) = (self.table, self.kinds.unwrap_or(KindSet::ALL));
+        Ok(Selection { table, kinds, ..Selection::of(symbols) }.during(self.times()))
+    }
+}
+
+/// The addresses of a client that names none.
+#[pyfunction]
+pub(crate) fn addresses() -> Vec<String> {
+    argument::addresses()
+}
+
+/// Reads the time of the argument `name` as the command line does.
+#[pyfunction]
+pub(crate) fn time_ns(name: &str, text: &str, zone: &str) -> PyResult<u64> {
+    let zone = parse_zone(zone).map_err(invalid(&format!("timezone={zone:?}")))?;
+    let time = parse_time(text).and_then(|time| time.nanoseconds(&zone));
+    time.map_err(invalid(&format!("{name}={text:?}")))
+}
+
+/// The kinds that a tick can have, as its column shows them.
+#[pyfunction]
+pub(crate) fn kinds() -> Vec<String> {
+    (0..Kind::CONTROL).map(argument::show_kind).collect()
+}
+
+/// The schema of ticks with all columns.
+#[pyfunction]
+pub(crate) fn schema(py: Python<'_>) -> PyResult<Bound<'_, PyAny>> {
+    zepto_arrow::schema(ColumnSet::ALL).to_pyarrow(py)
+}
+
+/// An array of decimals as the nearest floats.
+#[pyfunction]
+pub(crate) fn floats<'py>(array: &Bound<'py, PyAny>) -> PyResult<Bound<'py, PyAny>> {
+    let (py, array) = (array.py(), make_array(FromPyArrow::from_pyarrow_bound(array)?));
+    let decimals = array.as_primitive_opt().ok_or_else(|| failed("the array has no decimals"))?;
+    py.detach(|| zepto_arrow::floats(decimals)).into_data().to_pyarrow(py)
+}

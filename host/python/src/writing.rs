@@ -1,0 +1,252 @@
+//! Sends a data frame or files on a thread of their own, while Python shows the progress.
+
+use crate::connection::Connection;
+use crate::errors::{InputError, failed, invalid};
+use crate::runtime::{Local, runtime, wait};
+use arrow_array::ffi_stream::RecordBatchStreamReader;
+use arrow_pyarrow::PyArrowType;
+use clap::Parser;
+use core::time::Duration;
+use pyo3::prelude::*;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex};
+use tokio::runtime::Handle;
+use tokio::sync::{Notify, watch};
+use zepto_arrow::RecordBatchReader as _;
+use zepto_client::admin::Problem;
+use zepto_client::sending::Gauges;
+use zepto_client::{Client, Durability};
+use zepto_console::failure::Failure;
+use zepto_console::feed::{Plan, check_lines};
+use zepto_console::input::InputArgs;
+use zepto_console::pumped::skipped;
+use zepto_core::lock::Lock;
+use zepto_feed::{Fault, FeedError, Frame, Origin as _};
+use zepto_load::inputs::{self, Input, Rows};
+
+/// `zepto_client._writing.Settings`.
+#[derive(FromPyObject)]
+pub(crate) struct Settings {
+    /// The flags of `feed` that say how rows are read, apart from the next two.
+    flags: Vec<String>,
+    columns: Vec<(String, String)>,
+    ignore: Vec<String>,
+    table: u16,
+    once: bool,
+    again: bool,
+    complete: bool,
+}
+
+#[derive(Parser)]
+#[command(no_binary_name = true)]
+struct Flags {
+    #[command(flatten)]
+    reading: InputArgs,
+}
+
+impl Settings {
+    fn plan(&self) -> PyResult<Plan> {
+        let flags = Flags::try_parse_from(&self.flags).map_err(|error| {
+            let line = error.to_string().lines().next().unwrap_or_default().to_owned();
+            InputError::new_err(line.trim_start_matches("error: ").to_owned())
+        })?;
+        let mut options = flags.reading.options();
+        (options.keeps_first_word, options.may_grow) = (true, !self.complete);
+        options.ignored = self.ignore.iter().map(|column| column.as_str().into()).collect();
+        for (role, column) in &self.columns {
+            let role = role.parse().map_err(invalid::<String>("columns"))?;
+            options.columns.push((role, column.as_str().into()));
+        }
+        let (table, again, durability) = (self.table, self.again, Durability::Replicated);
+        Ok(Plan { options, table, again, durability, ..Plan::default() })
+    }
+}
+
+/// What has happened so far: `zepto_client._native.Report`.
+#[derive(Clone, Default, IntoPyObject)]
+pub(crate) struct Report {
+    /// The counts of each input that was sent, as JSON.
+    outcomes: Vec<String>,
+    /// Why it has ended early: "input", "unavailable" or "failed", and the message.
+    error: Option<(&'static str, String)>,
+}
+
+/// What the sending thread shares with Python.
+#[derive(Default)]
+struct Shared {
+    gauges: Gauges,
+    stopped: Notify,
+    /// The length of the inputs that were sent, and of all.
+    lengths: Mutex<(u64, Option<u64>)>,
+    messages: Mutex<Vec<String>>,
+    report: Mutex<Report>,
+}
+
+impl Shared {
+    fn say(&self) -> impl Fn(String) {
+        |message| self.messages.locked().push(message)
+    }
+
+    fn unless_stopped<T>(
+        &self,
+        work: impl Future<Output = Result<T, Failure>>,
+    ) -> Result<T, Failure> {
+        Handle::current().block_on(async {
+            tokio::select! {
+                biased;
+                () = self.stopped.notified() => Err(Failure::Interrupted),
+                done = work => done,
+            }
+        })
+    }
+
+    fn send(&self, client: &Client, mut plan: Plan, inputs: Vec<Input>) -> Result<(), Failure> {
+        self.lengths.locked().1 = inputs.iter().map(|input| input.length).sum();
+        let (say, mut lacks_line) = (self.say(), false);
+        for input in inputs {
+            let length = input.length.unwrap_or(0);
+            let ready = self.unless_stopped(async {
+                let waiting = client.wait_for_return(|gaps| {
+                    Problem::of_gaps(gaps).iter().for_each(|why| say(format!("waiting: {why}")));
+                });
+                waiting.await.map_err(|error| Failure::of_client("feed", &error))?;
+                plan.prepare(client, input, &say).await
+            })?;
+            if self.gauges.is_stopped() {
+                return Err(Failure::Interrupted);
+            }
+            let sent = ready.send(&self.gauges, &say);
+            self.report.locked().outcomes.push(sent.json().to_string());
+            skipped(&*sent.feed).for_each(&say);
+            self.unless_stopped(sent.check(client))?;
+            plan.advance(&sent);
+            self.gauges.next_input();
+            self.lengths.locked().0 += length;
+            lacks_line |= sent.lacks_line;
+        }
+        check_lines(lacks_line)
+    }
+}
+
+/// A frame as an input, if all its rows can be read.
+fn checked(frame: Frame, plan: &Plan, once: bool, gauges: &Gauges) -> Result<Input, FeedError> {
+    inputs::check_whole(&frame, &plan.options, || gauges.is_stopped())?;
+    let (name, length) = (Frame::NAME.into(), Some(frame.rows()));
+    let rows = if once {
+        Rows::Remembered(Box::new(frame))
+    } else {
+        Rows::Open(frame.open(&plan.options)?)
+    };
+    Ok(Input { name, length, rows })
+}
+
+fn refusal(error: &FeedError) -> String {
+    match error {
+        FeedError::Row { bad, .. } if matches!(bad.fault, Fault::PriceEmpty | Fault::SizeEmpty) => {
+            format!("{error} (NaN or null); add --skip-bad to leave such rows out")
+        }
+        FeedError::Row { bad, .. } if !bad.fault.to_string().contains("--") => {
+            format!("{error}; add --skip-bad to leave such rows out")
+        }
+        _ => error.to_string(),
+    }
+}
+
+/// A write in progress. Dropping it stops it.
+#[pyclass(frozen)]
+pub(crate) struct Writing {
+    shared: Local<Arc<Shared>>,
+    /// Becomes true at the end; only a panic closes it before.
+    is_done: watch::Receiver<bool>,
+}
+
+impl Writing {
+    fn begin(
+        py: Python<'_>,
+        connection: &Connection,
+        plan: Plan,
+        inputs: impl FnOnce(&Plan, &Shared) -> Result<Vec<Input>, String> + Send + 'static,
+    ) -> PyResult<Self> {
+        let (client, shared) = (connection.client()?.clone(), Arc::<Shared>::default());
+        let (done, is_done) = watch::channel(false);
+        let writing = Self { shared: Local::new(Arc::clone(&shared)), is_done };
+        runtime(py)?.spawn_blocking(move || {
+            let error = match inputs(&plan, &shared).map(|all| shared.send(&client, plan, all)) {
+                Ok(Ok(())) => None,
+                Err(why) => Some(("input", why)),
+                Ok(Err(Failure::Unreachable(why))) => Some(("unavailable", why)),
+                Ok(Err(failure)) => Some(("failed", failure.to_string())),
+            };
+            shared.report.locked().error = error;
+            done.send_replace(true);
+        });
+        Ok(writing)
+    }
+}
+
+#[pymethods]
+impl Writing {
+    #[staticmethod]
+    fn of_frame(
+        py: Python<'_>,
+        connection: &Connection,
+        table: PyArrowType<RecordBatchStreamReader>,
+        settings: Settings,
+    ) -> PyResult<Self> {
+        Self::begin(py, connection, settings.plan()?, move |plan, shared| {
+            let (schema, batches) = (table.0.schema(), table.0.collect::<Result<_, _>>());
+            let frame = Frame::new(schema, batches.map_err(|error| error.to_string())?);
+            let input = checked(frame, plan, settings.once, &shared.gauges);
+            Ok(vec![input.map_err(|error| refusal(&error))?])
+        })
+    }
+
+    #[staticmethod]
+    fn of_files(
+        py: Python<'_>,
+        connection: &Connection,
+        paths: Vec<PathBuf>,
+        settings: Settings,
+    ) -> PyResult<Self> {
+        Self::begin(py, connection, settings.plan()?, move |plan, shared| {
+            plan.inputs(&paths, &shared.say()).map_err(|failure| failure.to_string())
+        })
+    }
+
+    /// Waits for the end for some time. Returns the report if it has come.
+    fn wait(&self, py: Python<'_>, within_ms: u64) -> PyResult<Option<Report>> {
+        let (shared, mut is_done) = (self.shared.get()?, self.is_done.clone());
+        let end = async { is_done.wait_for(|is_done| *is_done).await.is_ok() };
+        match wait(py, async { tokio::time::timeout(Duration::from_millis(within_ms), end).await })?
+        {
+            Ok(true) => Ok(Some(shared.report.locked().clone())),
+            Ok(false) => Err(failed("the write has panicked; some of its rows may be stored")),
+            Err(_) => Ok(None),
+        }
+    }
+
+    /// How much was read, and the length of all inputs.
+    fn progress(&self) -> PyResult<(u64, Option<u64>)> {
+        let shared = self.shared.get()?;
+        let (before, total) = *shared.lengths.locked();
+        Ok((before + shared.gauges.input_done(), total))
+    }
+
+    fn take_messages(&self) -> PyResult<Vec<String>> {
+        Ok(core::mem::take(&mut self.shared.get()?.messages.locked()))
+    }
+
+    fn stop(&self) {
+        // A forked child has no thread to stop.
+        if let Ok(shared) = self.shared.get() {
+            shared.stopped.notify_one();
+            shared.gauges.stop();
+        }
+    }
+}
+
+impl Drop for Writing {
+    fn drop(&mut self) {
+        self.stop();
+    }
+}

@@ -1,0 +1,119 @@
+"""Nodes die, fill up and lose ticks, and the caller knows."""
+
+import pickle
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+import distributed
+import pyarrow as pa
+import pytest
+import zepto_client
+from support import assert_same, generate, one, shared, until
+from zepto_client import GapWarning, WriteError, WriteWarning
+
+MANY = [f"S{number}" for number in range(24)]
+
+
+def test_dask_reads_one_cut_while_a_node_dies(cluster, tmp_path):
+    db = cluster.start("--profile", "fast", nodes=3)
+    db.write(table := generate(120_000, MANY))
+    frame = db.ticks().to_dask(rows=4000)
+    db.write(generate(1000, MANY))
+    begun, killed = tmp_path / "begun", tmp_path / "killed"
+
+    def hold(part):
+        begun.touch()
+        while not killed.exists():
+            time.sleep(0.01)
+        return part
+
+    local = {"host": "127.0.0.1", "dashboard_address": "127.0.0.1:0", "local_directory": tmp_path}
+    with distributed.Client(n_workers=2, threads_per_worker=1, processes=True, **local) as dask:
+        result = dask.compute(frame.map_partitions(hold, meta=frame._meta))
+        until(begun.exists)
+        # The only node whose address the client was given.
+        cluster.nodes[0].kill()
+        killed.touch()
+        assert_same(result.result(), table)
+        sums = frame.groupby("symbol")["size"].sum().compute().to_dict()
+        assert sums == table.to_pandas().groupby("symbol")["size"].sum().to_dict()
+        assert len(frame) == len(table) and frame.npartitions > 30
+
+
+def test_write_survives_the_death_of_a_node(cluster):
+    db, table = cluster.start("--profile", "fast", nodes=3), generate(600_000, MANY)
+    with ThreadPoolExecutor() as pool:
+        writing = pool.submit(db.write, table)
+        until(lambda: len(db.ticks()))
+        cluster.nodes[1].kill()
+    assert writing.result().stored == len(table)
+    assert_same(db.ticks(), table)
+
+
+@pytest.mark.filterwarnings("ignore:the frame continues")
+def test_full_node_refuses_rows_and_the_same_call_completes_them(cluster):
+    db, table = cluster.start(config='memory = "8MiB"'), generate(400_000)
+    with pytest.raises(WriteError, match="memory") as error:
+        db.write(table, once=True)
+    written = error.value.written
+    assert 0 < written.stored == len(db.ticks()) and written.refused["overloaded"] > 0
+    (node,) = cluster.nodes
+    node.kill()
+    node.command += ["--memory", "1GiB"]
+    node.start()
+    until(lambda: not db.status()["problem"])
+    db.write(table, once=True)
+    assert_same(db.ticks(), table)
+
+
+def test_lost_ticks_become_warnings(cluster):
+    db = cluster.start("--journal", "off")
+    db.write(one())
+    earlier, subscription = db.ticks("ES"), db.subscribe("ES")
+    cluster.nodes[0].kill()
+    cluster.nodes[0].start()
+    with pytest.warns(zepto_client.ZeptoWarning) as seen:
+        until(lambda: subscription.get(0.1) or GapWarning in [it.category for it in seen])
+    assert "begun again" in str(seen.pop(GapWarning).message)
+    for call in (db.ticks, db.vwap, db.last, db.ohlcv, db.summary, lambda _: db.sql("from ticks")):
+        with pytest.warns(GapWarning, match="may be incomplete"):
+            call("ES")
+    with pytest.raises(zepto_client.Error, match="has lost ticks"):
+        earlier.to_arrow()
+
+
+def test_retention_becomes_warnings(cluster):
+    db = cluster.start(config="[retention]\nticks_per_symbol = 3000")
+    db.write(generate(2000, ["ES"]))
+    ticks = db.ticks()
+    part = ticks.splits(500)[0]
+    with pytest.warns(WriteWarning, match="retention drops"):
+        db.write(generate(20_000, ["ES"]))
+    until(lambda: db.summary().to_polars()["ticks"].item() < 10_000)
+    for rows in (ticks, part, *ticks.splits()):
+        with pytest.warns(GapWarning, match=f"retention has dropped {len(rows):,} ticks"):
+            assert len(rows.to_arrow()) == 0
+
+
+def test_secret_is_needed_and_never_pickled(cluster, tmp_path):
+    (secret := tmp_path / "secret").touch(0o600)
+    secret.write_text("0123456789abcdef" * 3)
+    node = cluster.add("--secret-file", secret)
+    with pytest.raises(zepto_client.DeniedError, match="secret_file"):
+        zepto_client.connect(node.address)
+    copy = pickle.dumps(zepto_client.connect(node.address, secret_file=secret))
+    assert b"0123456789abcdef" not in copy and pickle.loads(copy).symbols() == []
+    node.kill()
+    with pytest.raises(zepto_client.UnavailableError):
+        zepto_client.connect(node.address, timeout=0.2)
+
+
+@pytest.mark.parametrize("release", ["eb433a1", "f45f639"])
+def test_released_node_takes_frames_and_names_what_it_lacks(cluster, tmp_path, release):
+    (program := tmp_path / "zepto-host").touch(0o700)
+    program.write_bytes(pa.input_stream(shared(f"released/{release}/zepto-host.zst")).read())
+    db = zepto_client.connect(cluster.add("--copies", "1", program=program).address)
+    db.write(one())
+    assert (db.vwap("ES"), db.last("ES").size, len(db.ohlcv("ES"))) == (1.5, 2, 1)
+    with pytest.raises(zepto_client.UnsupportedError):
+        db.ticks("ES")

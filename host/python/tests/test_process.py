@@ -1,0 +1,103 @@
+"""Threads, Ctrl-C, forks and progress."""
+
+import os
+import signal
+import subprocess
+import sys
+import threading
+
+import pytest
+import zepto_client
+from support import assert_same, generate, one, until
+from zepto_client import _messages
+
+CALLS = {
+    "connect": lambda db, ticks, subscription, node: zepto_client.connect(
+        node.address, timeout=900
+    ),
+    "vwap": lambda db, *_: db.vwap("ES"),
+    "write": lambda db, *_: db.write(one(), table=1),
+    "read": lambda db, ticks, *_: ticks.to_arrow(),
+    "subscribe": lambda db, ticks, subscription, _: next(subscription),
+}
+
+
+@pytest.fixture
+def ctrl_c():
+    """Works only if the main thread lets go of the GIL."""
+    # A shell starts a job in the background with the signal ignored.
+    before = signal.signal(signal.SIGINT, signal.default_int_handler)
+    yield lambda: os.kill(os.getpid(), signal.SIGINT)
+    signal.signal(signal.SIGINT, before)
+
+
+@pytest.mark.parametrize("call", CALLS)
+def test_ctrl_c_ends_a_call_that_waits(db, node, ctrl_c, call):
+    db.write(one())
+    patient = zepto_client.connect(node.address, timeout=900)
+    ticks, subscription = patient.ticks(), patient.subscribe("ES")
+    with node.frozen(), pytest.raises(KeyboardInterrupt):
+        threading.Timer(0.2, ctrl_c).start()
+        CALLS[call](patient, ticks, subscription, node)
+    patient.write(one())
+    assert len(next(subscription)) == len(ticks.to_arrow()) == 1
+
+
+def test_ctrl_c_ends_a_statement(db, ctrl_c):
+    db.sql("select 1")
+    for delay in (0.001, 0.02, 0.04, 0.5):
+        with pytest.raises(KeyboardInterrupt):
+            threading.Timer(delay, ctrl_c).start()
+            db.sql("select max(hash(range)) from range(1e14::bigint)")
+    until(lambda: not any("zepto-sql" in thread.name for thread in threading.enumerate()))
+
+
+@pytest.mark.filterwarnings("ignore:the frame continues")
+def test_write_that_is_interrupted_twice_stores_each_row_once(db, ctrl_c, monkeypatch):
+    table, stored = generate(600_000), [0]
+
+    def interrupt_after_some_rows(*_):
+        if len(stored) < 3 and (count := len(db.ticks())) > stored[-1]:
+            stored.append(count)
+            ctrl_c()
+
+    monkeypatch.setattr("zepto_client._writing.PROGRESS_EVERY_MS", 1)
+    monkeypatch.setattr(_messages.Progress, "show", interrupt_after_some_rows)
+    for _ in range(2):
+        with pytest.raises(KeyboardInterrupt, match="The write has ended here"):
+            db.write(table, once=True)
+    db.write(table, once=True)
+    assert_same(db.ticks(), table)
+
+
+FORK = """
+import os, sys, pytest, zepto_client
+db = zepto_client.connect(sys.argv[1])
+ticks, subscription = db.ticks(), db.subscribe("ES")
+if os.fork() == 0:
+    for call in (db.symbols, ticks.to_arrow, subscription.get):
+        with pytest.raises(zepto_client.ForkError, match="connect"):
+            call()
+    db.close()
+    del call, db, ticks, subscription
+    own = zepto_client.connect(sys.argv[1])
+    own.write(own.ticks())
+    sys.exit()
+assert os.wait()[1] == 0
+print(len(subscription.get()), len(db.ticks()))
+"""
+
+
+def test_forked_child_gets_an_error_and_leaves_its_parent_alone(db, node):
+    db.write(one())
+    assert subprocess.check_output([sys.executable, "-Ic", FORK, node.address]) == b"1 2\n"
+
+
+@pytest.mark.parametrize("wanted", [True, None])
+def test_long_calls_show_progress_but_not_in_a_log(db, node, capsys, monkeypatch, wanted):
+    monkeypatch.setattr(_messages, "PROGRESS_AFTER_S", 0)
+    client = zepto_client.connect(node.address, progress=wanted)
+    client.write(generate(1000))
+    client.ticks().to_arrow()
+    shown = capsys.readouterr().err
+    assert all(word in shown for word in ("writing", "reading", "/1.00k")) if wanted else not shown

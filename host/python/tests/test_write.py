@@ -1,0 +1,195 @@
+"""Frames and files go in as they are meant, or not at all."""
+
+import datetime as dt
+import gzip
+import pickle
+import re
+from decimal import Decimal
+
+import duckdb
+import numpy as np
+import pandas as pd
+import polars as pl
+import pyarrow as pa
+import pyarrow.parquet as pq
+import pytest
+from support import START_NS, TIME, TOP, assert_same, generate, one
+from zepto_client import InputError, ReadOptions, WriteError, WriteWarning
+from zepto_client._messages import with_arguments
+
+FRAMES = {
+    "pyarrow": lambda table: table,
+    "slices": lambda table: pa.Table.from_batches(table.to_batches(777)),
+    "stream": lambda table: table.to_reader(5000),
+    "pandas": lambda table: table.to_pandas(),
+    "objects": lambda table: table.to_pandas().astype(object),
+    "categories": lambda table: table.to_pandas().astype(
+        {"symbol": "category", "price": "category"}
+    ),
+    "indexes": lambda table: table.to_pandas().set_index(["time", "symbol"]),
+    "unnamed index": lambda table: table.to_pandas().set_index("time").rename_axis(None),
+    "other columns": lambda table: table.to_pandas().assign(note=object(), z=1j),
+    "polars": pl.DataFrame,
+    "lazy": lambda table: pl.LazyFrame(table).cast({"kind": pl.Categorical, "size": pl.Int32}),
+    "struct": lambda table: pl.DataFrame(table).select(data=pl.struct(pl.all())),
+    "backward": lambda table: pl.DataFrame(table).reverse(),
+    "duckdb": duckdb.from_arrow,
+}
+
+
+@pytest.mark.parametrize("kind", FRAMES)
+def test_every_kind_of_frame_comes_back_equal(db, kind):
+    table = generate(30_000)
+    assert db.write(FRAMES[kind](table)).stored == len(table)
+    assert_same(db.ticks(), table)
+
+
+def test_many_different_texts_keep_their_rows(db):
+    table = generate(80_000, [f"S{number}" for number in range(3000)])
+    db.write(table.to_pandas().astype({"symbol": "category", "size": str}))
+    assert_same(db.ticks(), table)
+
+
+@pytest.mark.parametrize("seed", range(8))
+def test_frame_with_any_types_and_holes_is_read_as_its_parquet_file(db, tmp_path, seed):
+    random, table = np.random.default_rng(seed), generate(25_000, step_ns=10**6, seed=seed)
+    texts = [pa.large_string(), pa.string_view(), pa.dictionary(pa.int8(), pa.string())]
+    types = {
+        "symbol": texts,
+        "kind": texts,
+        "time": [pa.timestamp("ms", "Asia/Tokyo"), pa.int64(), pa.string()],
+        "price": [pa.float32(), pa.decimal64(12, 4), pa.decimal128(38, 18), pa.decimal256(40, 4)],
+        "size": [pa.int16(), pa.uint16(), pa.uint32(), pa.uint64(), pa.decimal32(9, 1)],
+    }
+
+    def changed(name):
+        rows = pa.array(np.arange(len(table)), mask=random.random(len(table)) < 0.01)
+        return table[name].take(rows).cast(types[name][random.integers(len(types[name]))])
+
+    frame = pa.table({name: changed(name) for name in types}).slice(seed)
+    pq.write_table(frame, tmp_path / "same.parquet")
+    with pytest.warns(WriteWarning, match="malformed rows skipped"):
+        written = db.write(frame, skip_bad=True, round=True)
+    with pytest.warns(WriteWarning):
+        fed = db.feed(tmp_path / "same.parquet", skip_bad=True, round=True, table=10 + seed)
+    assert written == fed and written.stored > 23_000
+    assert_same(db.ticks(), db.ticks(table=10 + seed))
+
+
+CHICAGO = {"timezone": "America/Chicago"}
+LOCAL = np.array(["2024-07-01T08:30"], "datetime64[s]")
+QUOTE = {"price": None, "size": None, "bid": [1.5], "ask": [np.nan]}
+
+
+@pytest.mark.parametrize(
+    ("changes", "advice", "options"),
+    [
+        ({"price": [1.5000000001]}, "round=True", {"round": True}),
+        ({"time": LOCAL}, "timezone='UTC'", CHICAGO),
+        ({"time": LOCAL, "flags": [0], "user_0": [0], "user_1": [0]}, "timezone=", CHICAGO),
+        ({"time": ["2024-07-01 08:30"]}, "timezone=", CHICAGO),
+        ({"date": [dt.date(2024, 7, 1)], "time": [dt.time(8, 30)]}, "timezone=", CHICAGO),
+        ({"time": [START_NS // 10**6]}, "time_unit=", {"time_unit": "ms"}),
+        ({"time": [START_NS / 10**9]}, "time_unit=", {"time_unit": "s"}),
+        ({"symbol": None}, "symbol='NAME'", {"symbol": "ES"}),
+        ({"price": None, "a,b": [1.5]}, "columns={'price': 'NAME'}", {"columns": {"price": "a,b"}}),
+        ({"ms": [0]}, "ignore='ms'", {"ignore": "ms"}),
+        (QUOTE, "empty_side='unchanged'", {"empty_side": "unchanged"}),
+    ],
+)
+def test_guess_is_refused_with_the_argument_that_helps(db, changes, advice, options):
+    with pytest.raises(InputError, match=re.escape(advice)):
+        db.write(one(**changes))
+    db.write(one(**changes), **options)
+    tick = db.last("ES", kinds="all")
+    assert (len(db.ticks()), tick.time_ns, tick.price) == (1, START_NS, Decimal("1.5"))
+
+
+@pytest.mark.parametrize(
+    ("changes", "options", "cause"),
+    [
+        ({"time": pa.array([START_NS // 10**6], TIME)}, {}, "before 1973.*time_unit"),
+        ({"time": pa.array([None], TIME)}, {}, "the time"),
+        ({"time": [float(START_NS)]}, {}, "rounded"),
+        ({"price": [np.inf]}, {}, "not a decimal number"),
+        ({"price": [[1]]}, {}, "has lists"),
+        ({"size": [-1]}, {}, "negative"),
+        ({"symbol": [None]}, {}, "symbol is empty"),
+        ({"size": [1, 2]}, {}, "no table"),
+        (QUOTE | {"ask": [2], "bid_size": [1], "ask_size": [np.nan]}, {}, "size is empty"),
+        ({}, {"time_unit": "h"}, "for time_unit: write one of"),
+        ({}, {"columns": {"cost": "price"}}, "not one of time"),
+        ({}, {"table": -1}, "0 to 255"),
+    ],
+)
+def test_wrong_input_is_named(db, changes, options, cause):
+    with pytest.raises(InputError, match=cause):
+        db.write(one(**changes), **options)
+
+
+def test_bad_last_row_keeps_all_rows_out(db):
+    frame = generate(50_000).to_pandas()
+    frame.loc[49_999, "price"] = np.nan
+    with pytest.raises(InputError, match="row 50000: .*NaN.*skip_bad=True.*nothing was written"):
+        db.write(frame)
+    assert len(db.ticks()) == 0
+    with pytest.warns(WriteWarning, match="1 malformed") as warnings:
+        assert db.write(frame, skip_bad=True).skipped == 1
+    assert warnings[0].filename == __file__
+    assert_same(db.ticks(), frame[:-1])
+
+
+@pytest.mark.parametrize("make", [dict, pd.DataFrame])
+def test_time_without_a_zone_is_refused_among_others(db, make):
+    times = [pd.Timestamp(START_NS + 1, tz="UTC"), pd.Timestamp(START_NS + 2)]
+    frame = make({"time": times, "price": [1, Decimal("1.5")], "size": [1, 1]})
+    with pytest.raises(InputError, match="row 2.*timezone="):
+        db.write(frame, symbol="ES")
+    db.write(frame, symbol="ES", timezone="UTC")
+    assert db.last("ES").time_ns == START_NS + 2
+
+
+def test_write_appends_unless_the_frame_is_remembered(db):
+    table = generate(100, seed=77)
+    assert [db.write(rows).stored for rows in (table, table[:0], table)] == [100, 0, 100]
+    db.delete(all_symbols=True)
+    db.write(table[:60], once=True)
+    with pytest.warns(WriteWarning, match="continues after row 60.*again=True"):
+        assert db.write(table, once=True).stored_before == 60
+    assert_same(db.ticks(), table)
+    assert db.write(table, once=True, again=True).stored == 100
+
+
+def test_all_columns_survive_pandas(db):
+    words = {"flags": [4], "user_0": np.uint64([2**64 - 1]), "user_1": [2**53 + 1], "kind": [200]}
+    db.write(one(received=[START_NS + 1], price=[Decimal("9223372036.854775807")], **words))
+    db.write(db.ticks(columns="all").to_pandas(decimals=True), table=1)
+    first, copy = (
+        db.ticks(columns="all", table=it).to_polars().drop("table_id", "sequence") for it in (0, 1)
+    )
+    assert copy.equals(first) and copy["user_0", "user_1"].row(0) == (2**64 - 1, 2**53 + 1)
+
+
+def test_feed_continues_after_a_bad_line(db, tmp_path):
+    def save(price):
+        lines = f"time,price,size\n2024-07-01 08:30,1,1\n2024-07-01 08:31,{price},1\n"
+        (tmp_path / "ticks.gz").write_bytes(gzip.compress(lines.encode()))
+
+    save("x")
+    with pytest.raises(WriteError, match="ticks.gz:3: price") as error:
+        db.feed(tmp_path, symbol="ES", **CHICAGO)
+    assert pickle.loads(pickle.dumps(error.value)).written.stored == 1
+    save(3)
+    with pytest.warns(WriteWarning, match="continues after row 1"):
+        db.feed(tmp_path, symbol="ES", **CHICAGO)
+    assert db.vwap("ES", start=START_NS) == 2
+    with pytest.raises(InputError, match="cannot open"):
+        db.feed(tmp_path / "none.csv")
+
+
+def test_every_flag_in_a_message_of_the_reader_is_an_argument():
+    sources = "".join(file.read_text() for file in (TOP / "host/feed/src").rglob("*.rs"))
+    flags = set(re.findall(r"(?<= )--[a-z][a-z-]+", sources))
+    arguments = {with_arguments(flag).removesuffix("=True") for flag in flags}
+    assert len(flags) > 10 and arguments <= {*ReadOptions.__annotations__, "complete"}
+    assert with_arguments("`a --round`; leave --format out") == "`a --round`; leave format out"

@@ -1,0 +1,65 @@
+"""Data frames into a zepto cluster and back.
+
+>>> import zepto_client
+>>> db = zepto_client.connect()
+>>> db.write({"time": ["2024-07-01T14:00Z"], "symbol": ["CL"], "price": [81.5], "size": [2]}).stored
+1
+>>> db.ticks("CL").to_pandas()["price"].tolist()
+[81.5]
+"""
+
+from importlib.metadata import version as _version
+
+from ._client import Client, connect
+from ._results import Tick, Written
+from ._rows import Rows, SqlResult
+from ._subscription import Subscription
+from ._ticks import Ticks
+from ._writing import ReadOptions
+from .errors import (
+    ClosedError,
+    DeniedError,
+    Error,
+    ForkError,
+    GapWarning,
+    InputError,
+    InterruptionWarning,
+    RefusedError,
+    SqlError,
+    UnavailableError,
+    UnknownOutcomeError,
+    UnknownSymbolError,
+    UnsupportedError,
+    WriteError,
+    WriteWarning,
+    ZeptoWarning,
+)
+
+__version__ = _version("zepto-client")
+__all__ = [
+    "Client",
+    "ClosedError",
+    "DeniedError",
+    "Error",
+    "ForkError",
+    "GapWarning",
+    "InputError",
+    "InterruptionWarning",
+    "ReadOptions",
+    "RefusedError",
+    "Rows",
+    "SqlError",
+    "SqlResult",
+    "Subscription",
+    "Tick",
+    "Ticks",
+    "UnavailableError",
+    "UnknownOutcomeError",
+    "UnknownSymbolError",
+    "UnsupportedError",
+    "WriteError",
+    "WriteWarning",
+    "Written",
+    "ZeptoWarning",
+    "connect",
+]

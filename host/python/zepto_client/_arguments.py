@@ -1,0 +1,107 @@
+"""Python's values as the texts that the command line reads, so both follow the same rules."""
+
+import operator
+import sys
+from collections.abc import Iterable
+from datetime import date, timedelta, tzinfo
+from numbers import Integral
+from typing import TYPE_CHECKING, NamedTuple, TypeAlias
+
+from . import _native
+from .errors import InputError
+
+if TYPE_CHECKING:
+    import numpy as np
+
+Names: TypeAlias = str | Iterable[str]
+Kinds: TypeAlias = str | int | Iterable[str | int]
+Zone: TypeAlias = str | tzinfo
+Time: TypeAlias = "str | int | date | np.datetime64 | np.integer | None"
+Length: TypeAlias = "str | timedelta | np.timedelta64"
+
+SCHEMA = _native.schema()
+USUAL_COLUMNS = ["symbol", "time", "kind", "price", "size", "sequence"]
+TABLES = 256
+
+
+class Filter(NamedTuple):
+    """Which ticks a call is about. None sets no condition."""
+
+    symbols: list[str] | None = None
+    start_ns: int | None = None
+    end_ns: int | None = None
+    kinds: str | None = None
+    table: int = 0
+
+
+def filter_of(
+    symbols: Names | None, start: Time, end: Time, kinds: Kinds | None, zone: Zone, table: int
+) -> Filter:
+    """Checks the arguments that most calls have."""
+    start_ns, end_ns = time_ns("start", start, zone), time_ns("end", end, zone)
+    if end_ns is not None and (start_ns or 0) >= end_ns:
+        raise InputError(f"start={start!r} is not before end={end!r}; the end is not included")
+    if isinstance(kinds, Iterable) and not isinstance(kinds, str):
+        kinds = ",".join(map(str, kinds))
+    return Filter(
+        None if symbols is None else names("symbols", symbols),
+        start_ns,
+        end_ns,
+        None if kinds is None else str(kinds),
+        table_of(table),
+    )
+
+
+def names(argument: str, value: Names) -> list[str]:
+    """One text or several as a list."""
+    found = list(value) if isinstance(value, Iterable) and not isinstance(value, str) else [value]
+    for name in found:
+        if not isinstance(name, str):
+            raise TypeError(f"{argument}: {name!r} is no text; give a name or a list of names")
+    return found
+
+
+def table_of(table: int) -> int:
+    """Checks the number of a table."""
+    if table not in range(TABLES):
+        raise InputError(f"table={table!r}: give a number from 0 to {TABLES - 1}")
+    return operator.index(table)
+
+
+def columns_of(columns: Names | None) -> list[str]:
+    """Checks a choice of the columns of ticks."""
+    chosen = USUAL_COLUMNS if columns is None else names("columns", columns)
+    if chosen == ["all"]:
+        return list(SCHEMA.names)
+    if not chosen or len(set(chosen) & set(SCHEMA.names)) < len(chosen):
+        raise InputError(f'columns={chosen}: give "all", or some of {SCHEMA.names}, each once')
+    return chosen
+
+
+def time_ns(argument: str, time: Time, zone: Zone) -> int | None:
+    """Nanoseconds since 1970. `zone` counts if the time has none."""
+    numpy = sys.modules.get("numpy")
+    if time is None:
+        return None
+    if isinstance(time, date):
+        text = time.isoformat()
+    elif numpy and isinstance(time, numpy.datetime64):
+        text = str(numpy.datetime_as_string(time, unit="auto"))
+    elif isinstance(time, str | Integral):
+        text = str(time)
+    else:
+        raise TypeError(f"{argument}={time!r}: give a text, a datetime, or whole nanoseconds")
+    return _native.time_ns(argument, text, str(zone))
+
+
+def length_text(length: Length) -> str:
+    """A length with its unit. A day and a week are those of the calendar."""
+    numpy = sys.modules.get("numpy")
+    if isinstance(length, timedelta):
+        ns = length // timedelta(microseconds=1) * 1000 + getattr(length, "nanoseconds", 0)
+    elif numpy and isinstance(length, numpy.timedelta64):
+        ns = length // numpy.timedelta64(1, "ns")
+    else:
+        return str(length)
+    day_ns = 86_400 * 10**9
+    return {day_ns: "1d", 7 * day_ns: "1w"}.get(ns, f"{ns}ns")

@@ -1,0 +1,397 @@
+"""The calls of a cluster."""
+
+import json
+import os
+import weakref
+from collections.abc import Iterable, Mapping, Sequence
+from contextlib import nullcontext
+from datetime import timedelta
+from decimal import Decimal
+from functools import partial
+from typing import Any, Self, TypeAlias, Unpack
+
+from . import _frames, _native, _writing
+from ._arguments import (
+    Filter,
+    Kinds,
+    Length,
+    Names,
+    Time,
+    Zone,
+    columns_of,
+    filter_of,
+    length_text,
+    names,
+    table_of,
+)
+from ._messages import require
+from ._results import Tick, Written
+from ._rows import HeldRows, Rows, SqlResult
+from ._session import Session
+from ._subscription import Subscription
+from ._ticks import Ticks
+from ._writing import ReadOptions, settings_of
+from .errors import InputError
+
+Path: TypeAlias = str | os.PathLike[str]
+
+
+def connect(
+    addresses: Names | None = None,
+    *,
+    secret_file: Path | None = None,
+    timeout: float = 10.0,
+    progress: bool | None = None,
+) -> "Client":
+    """Connects to a cluster.
+
+    Args:
+        addresses: `host:port` of one or more nodes. The default is `$ZEPTO_AT`, or 127.0.0.1:9000.
+        secret_file: the file with the cluster secret. The default is `$ZEPTO_CLUSTER_SECRET_FILE`.
+        timeout: seconds for each answer of a node. A whole call may take longer.
+        progress: whether long calls show a bar. By default they do in terminals and notebooks.
+
+    >>> with connect() as db:
+    ...     db.symbols()
+    ['ES', 'NQ']
+    """
+    given = _native.addresses() if addresses is None else names("addresses", addresses)
+    seeds = [address.strip() for text in given for address in text.split(",")]
+    if not seeds or not all(seed.rpartition(":")[2].isdigit() and ":" in seed for seed in seeds):
+        raise InputError(f"addresses={given!r}: give host:port, such as '127.0.0.1:9000'")
+    if not timeout > 0:
+        raise InputError(f"timeout={timeout!r}: give more than 0 seconds")
+    secret = os.environ.get("ZEPTO_CLUSTER_SECRET_FILE") if secret_file is None else secret_file
+    session = Session(seeds, None if secret is None else os.path.abspath(secret), timeout, progress)
+    session.connection()
+    return Client(session)
+
+
+class Client:
+    """A cluster; see `connect`. Threads may share it, and a pickled copy connects again.
+
+    The calls have these arguments in common:
+
+    * `symbols`: a name, a prefix such as `"spot:*"`, or a list of both. None means all.
+    * `start`, `end`: event times; the end is not included. Each is a text such as `"2024-07-01"`, a
+      value of datetime, pandas or numpy, or nanoseconds since 1970.
+    * `timezone`: the zone of such a time if it has none.
+    * `kinds`: `"trade"`, `"bid"`, `"ask"`, `"fill"`, `"clear"`, `"other"`, a number, a list of
+      these, or `"all"`.
+    * `table`: one of the tables 0 to 255.
+    """
+
+    def __init__(self, session: Session) -> None:
+        self._session = session
+        self._subscriptions: weakref.WeakSet[Subscription] = weakref.WeakSet()
+
+    def write(
+        self,
+        frame: object,
+        *,
+        table: int = 0,
+        once: bool = False,
+        again: bool = False,
+        **options: Unpack[ReadOptions],
+    ) -> Written:
+        """Appends the rows of a frame. Returns when all copies and their journals have them.
+
+        Args:
+            frame: one of pandas, polars or Arrow, or a dict of columns.
+            once: have the cluster remember the frame, as it does a file. The same call then stores
+                only what is missing, as after an interruption.
+            again: with `once`, send all rows nevertheless, as after their deletion.
+            options: how the rows are read; see `ReadOptions`. Columns are found by their names.
+
+        Raises:
+            InputError: a row is malformed or would need a guess. No row was written.
+            WriteError: the cluster has not taken all rows; its `written` has the counts.
+
+        >>> frame = pandas.DataFrame({"when": ["2024-07-01 09:30"], "px": [0.1 + 0.2], "qty": [5]})
+        >>> db.write(frame, symbol="X", columns={"time": "when"}, timezone="UTC", round=True).stored
+        1
+        """
+        settings = settings_of(options, table, once=once, again=again, complete=True)
+        rows = _frames.plain(_frames.to_arrow(frame))
+        begin = partial(_native.Writing.of_frame, self._session.connection(), rows, settings)
+        return _writing.run(begin, self._session.progress, " rows")
+
+    def feed(
+        self,
+        path: Path | Iterable[Path],
+        *,
+        table: int = 0,
+        again: bool = False,
+        complete: bool = False,
+        **options: Unpack[ReadOptions],
+    ) -> Written:
+        """Sends files or folders of CSV, JSON Lines, Parquet or DBN, as `zepto-host feed` does.
+
+        A file that was fed before continues after its last stored row, unless `again` is set.
+        `complete` sends a last line without its end. For `options`, see `ReadOptions`.
+
+        >>> db.ticks().to_polars().write_parquet("ticks.parquet")
+        >>> db.feed("ticks.parquet", table=1).stored
+        4
+        """
+        given = [path] if isinstance(path, str | os.PathLike) else path
+        paths = [os.path.expanduser(one) for one in given]
+        if not paths:
+            raise InputError("path: the list is empty; name a file or a folder")
+        settings = settings_of(options, table, once=True, again=again, complete=complete)
+        begin = partial(_native.Writing.of_files, self._session.connection(), paths, settings)
+        return _writing.run(begin, self._session.progress, "B")
+
+    def ticks(
+        self,
+        symbols: Names | None = None,
+        start: Time = None,
+        end: Time = None,
+        *,
+        kinds: Kinds | None = None,
+        columns: Names | None = None,
+        timezone: Zone = "UTC",
+        table: int = 0,
+    ) -> Ticks:
+        """The ticks that are stored now: those of a symbol together, by time and sequence.
+
+        `columns` are symbol, time, kind, price, size and sequence by default. `"all"` adds
+        table_id, flags, received, user_0 and user_1.
+
+        >>> db.ticks("ES", start="2024-07-01", kinds="trade", columns=["time", "price"]).to_pandas()
+                               time    price
+        0 2024-07-01 13:30:01+00:00  5500.25
+        1 2024-07-01 13:31:00+00:00  5501.25
+        """
+        selected = filter_of(symbols, start, end, kinds, timezone, table)
+        with self._session.reading(selected) as connection:
+            return Ticks(self._session, connection.select(selected, None), columns_of(columns))
+
+    def ohlcv(
+        self,
+        symbol: str,
+        interval: Length = "1m",
+        start: Time = None,
+        end: Time = None,
+        *,
+        kinds: Kinds = "trade",
+        offset: "Length | None" = None,
+        timezone: Zone = "UTC",
+        table: int = 0,
+    ) -> Rows:
+        """Bars with symbol, start, open, high, low, close, volume, vwap and ticks.
+
+        `interval` is a length such as `"500ms"`, `"1m"`, `"1d"` or `"1w"`. Bars follow the clocks
+        of `timezone`, and begin `offset` later. An interval without volume has no bar.
+
+        >>> db.ohlcv("ES", "1m", timezone="America/Chicago").to_pandas()[["start", "close"]]
+                              start    close
+        0 2024-07-01 08:30:00-05:00  5500.25
+        1 2024-07-01 08:31:00-05:00  5501.25
+        """
+        selected = filter_of(symbol, start, end, kinds, timezone, table)
+        shift = None if offset is None or offset == timedelta() else length_text(offset)
+        with self._session.reading(selected) as connection:
+            return HeldRows(connection.bars(selected, length_text(interval), shift, str(timezone)))
+
+    def vwap(
+        self,
+        symbol: str,
+        start: Time = None,
+        end: Time = None,
+        *,
+        kinds: Kinds = "trade",
+        timezone: Zone = "UTC",
+        table: int = 0,
+    ) -> Decimal | None:
+        """The volume-weighted average price, rounded down to nine decimals; None without volume.
+
+        >>> db.vwap("ES")
+        Decimal('5500.500000000')
+        """
+        selected = filter_of(symbol, start, end, kinds, timezone, table)
+        with self._session.reading(selected) as connection:
+            units = connection.vwap(selected)
+        return None if units is None else Decimal(f"{units}e-9")
+
+    def last(
+        self,
+        symbol: str,
+        start: Time = None,
+        end: Time = None,
+        *,
+        kinds: Kinds = "trade",
+        timezone: Zone = "UTC",
+        table: int = 0,
+    ) -> Tick | None:
+        """The last tick of a symbol, if it has one.
+
+        >>> db.last("ES", end="2024-07-01 13:31").price
+        Decimal('5500.250000000')
+        """
+        selected = filter_of(symbol, start, end, kinds, timezone, table)
+        with self._session.reading(selected) as connection:
+            found = connection.last(selected)
+        rows = found.select(["symbol", "kind", "price", "size", "sequence"]).to_pylist()
+        return Tick(time_ns=found["time"][0].value, **rows[0]) if rows else None
+
+    def last_ticks(
+        self,
+        symbols: Names | None = None,
+        start: Time = None,
+        end: Time = None,
+        *,
+        kinds: Kinds = "trade",
+        columns: Names | None = None,
+        timezone: Zone = "UTC",
+        table: int = 0,
+    ) -> Rows:
+        """The last tick of each symbol that has one, sorted by name.
+
+        >>> db.last_ticks(columns=["symbol", "price"])
+        symbol    price
+            ES  5501.25
+            NQ  19900.5
+        (2 rows)
+        """
+        selected = filter_of(symbols, start, end, kinds, timezone, table)
+        with self._session.reading(selected) as connection:
+            return HeldRows(connection.last_ticks(selected).select(columns_of(columns)))
+
+    def summary(
+        self,
+        symbols: Names | None = None,
+        start: Time = None,
+        end: Time = None,
+        *,
+        timezone: Zone = "UTC",
+        table: int = 0,
+    ) -> Rows:
+        """A row for each symbol, sorted by name: counts, the prices of its trades, and its times.
+
+        >>> db.summary().to_pandas()[["symbol", "ticks", "trades", "high"]]
+          symbol  ticks  trades      high
+        0     ES      3       2   5501.25
+        1     NQ      1       1  19900.50
+        """
+        selected = filter_of(symbols, start, end, None, timezone, table)
+        with self._session.reading(selected) as connection:
+            return HeldRows(connection.summary(selected))
+
+    def symbols(self, pattern: str = "*") -> list[str]:
+        """The sorted names in all tables, also those without ticks. `*` and `?` are wildcards.
+
+        >>> db.symbols("E?")
+        ['ES']
+        """
+        return self._session.connection().symbols(pattern)
+
+    def sql(
+        self,
+        query: str,
+        parameters: Sequence[object] | Mapping[str, object] | None = None,
+        *,
+        frames: Mapping[str, object] | None = None,
+        timezone: Zone = "UTC",
+        table: int = 0,
+    ) -> SqlResult:
+        """Has DuckDB run one statement on the views `ticks`, `trades`, `bids` and `asks`.
+
+        The views show the same moment. Conditions on symbol, time and kind reach the nodes.
+        `parameters` are the values of `?` or `$name`, and `frames` are more tables, by name.
+
+        >>> db.sql("select sum(size) as volume from trades where symbol = ?", ["ES"])
+        volume
+             4
+        (1 row)
+        """
+        require("duckdb", "sql")
+        from ._sql import Statement
+
+        tables = {name: _frames.to_arrow(frame) for name, frame in (frames or {}).items()}
+        statement = Statement(query, parameters, tables, str(timezone), table_of(table))
+        with self._session.reading(Filter()):
+            return statement.run(self._session)
+
+    def subscribe(
+        self,
+        symbols: Names | None = None,
+        start: Time = None,
+        *,
+        kinds: Kinds | None = None,
+        columns: Names | None = None,
+        create: bool = False,
+        timezone: Zone = "UTC",
+        table: int = 0,
+    ) -> Subscription:
+        """Batches of the ticks that arrive from now on; with `start`, the stored ones come first.
+
+        A symbol's ticks come once, in the order of their arrival. A prefix also covers symbols that
+        appear later. An unknown name is refused, unless `create` adds it to the cluster for good.
+
+        >>> for batch in db.subscribe("NQ", start="2024-07-01"):
+        ...     print(batch.to_pandas()["price"].tolist())
+        ...     break
+        [19900.5]
+        """
+        selected, chosen = (
+            filter_of(symbols, start, None, kinds, timezone, table),
+            columns_of(columns),
+        )
+        if selected.symbols == []:
+            raise InputError("symbols: the list is empty; name a symbol, or give None for all")
+        connection = self._session.connection()
+        with nullcontext() if start is None else self._session.reading(selected):
+            subscriber = _native.Subscriber(connection, selected, create)
+        subscription = Subscription(connection, subscriber, chosen)
+        self._subscriptions.add(subscription)
+        return subscription
+
+    def delete(
+        self,
+        symbols: Names | None = None,
+        start: Time = None,
+        end: Time = None,
+        *,
+        all_symbols: bool = False,
+        dry_run: bool = False,
+        timezone: Zone = "UTC",
+        table: int = 0,
+    ) -> int:
+        """Deletes ticks for good, and returns their number. `dry_run` only counts them.
+
+        It takes whole names, or `all_symbols`, and no prefixes.
+
+        >>> db.delete("ES", start="2024-07-01 13:31")
+        1
+        """
+        if all_symbols is not (symbols is None):
+            raise InputError("name the symbols to delete, or give all_symbols=True, but not both")
+        selected = filter_of(symbols, start, end, None, timezone, table)
+        return self._session.connection().delete(selected, dry_run)
+
+    def status(self) -> dict[str, Any]:
+        """What `zepto-host status --json` prints. `problem` is None if nothing is wrong.
+
+        >>> [member["name"] for member in db.status()["members"]]
+        ['a']
+        """
+        return dict(json.loads(self._session.connection().status()))
+
+    def close(self) -> None:
+        """Ends the connection and its subscriptions. Its `Ticks` can no longer be read."""
+        self._session.close()
+        for subscription in list(self._subscriptions):
+            subscription.close()
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def __reduce__(self) -> tuple[object, ...]:
+        return Client, (self._session,)
+
+    def __repr__(self) -> str:
+        return f"<Client of {', '.join(self._session.addresses)}>"

@@ -1,0 +1,120 @@
+"""Data frames as Arrow tables, and back."""
+
+import sys
+from collections.abc import Mapping, Sized
+from contextlib import suppress
+from typing import TYPE_CHECKING, Any
+
+import pyarrow as pa
+
+from . import _native
+from .errors import InputError
+
+if TYPE_CHECKING:
+    import pandas as pd
+
+_MISSING = ("None", "nan", "NaT", "<NA>")
+
+
+def to_arrow(frame: Any) -> pa.Table:
+    """Any kind of frame as a table. Numbers are not copied."""
+    pandas, polars = sys.modules.get("pandas"), sys.modules.get("polars")
+    if polars and isinstance(frame, polars.LazyFrame):
+        frame = frame.collect()
+    try:
+        if pandas and isinstance(frame, pandas.DataFrame):
+            return _of_pandas(frame)
+        if isinstance(frame, Mapping):
+            return _of_columns(list(frame.items()))
+        if hasattr(frame, "__arrow_c_stream__"):
+            return pa.table(frame)
+    except (pa.ArrowInvalid, pa.ArrowTypeError) as error:
+        raise InputError(f"the frame is no table of columns: {error}") from error
+    raise TypeError(
+        f"a {type(frame).__module__}.{type(frame).__name__} is no frame; give one of pandas, "
+        "polars or Arrow, or a dict of columns. feed() takes files"
+    )
+
+
+def _of_pandas(frame: "pd.DataFrame") -> pa.Table:
+    columns = list(frame.items())
+    for level, name in enumerate(frame.index.names):
+        values = frame.index.get_level_values(level)
+        if name is None and values.dtype.kind == "M":
+            # As in a Parquet file, where it is the time if no other column is.
+            name = "__index_level_0__"
+        if name is not None and name not in frame.columns:
+            columns.append((name, values))
+    return _of_columns(columns)
+
+
+def _of_columns(columns: list[tuple[object, Any]]) -> pa.Table:
+    return pa.table([_array(*column) for column in columns], [str(name) for name, _ in columns])
+
+
+def _array(name: object, values: Any) -> pa.Array | pa.ChunkedArray:
+    if isinstance(values, str | bytes) or not isinstance(values, Sized):
+        raise InputError(
+            f"the column {name!r} is {values!r}; give a list with a value for each row"
+        )
+    if isinstance(values, pa.Array | pa.ChunkedArray):
+        return values
+    if hasattr(values, "to_arrow"):
+        return values.to_arrow()
+    with suppress(pa.ArrowInvalid, pa.ArrowNotImplementedError, TypeError, OverflowError):
+        array = pa.array(values, from_pandas=True)
+        # Of objects, Arrow drops nanoseconds, and gives all the type and zone of the first.
+        if not (pa.types.is_temporal(array.type) and getattr(values, "dtype", object) == object):
+            return array
+    # Mixed values are read as their texts, and matter only if the column is used.
+    return pa.array([None if text in _MISSING else text for text in map(str, values)])
+
+
+def plain(table: pa.Table) -> pa.Table:
+    """The table with the fields of structs as columns, and without rare encodings."""
+    while any(pa.types.is_struct(field.type) for field in table.schema):
+        table = table.flatten()
+    return pa.table([_plain(column) for column in table.columns], table.column_names)
+
+
+def _plain(column: pa.ChunkedArray) -> pa.ChunkedArray:
+    if pa.types.is_dictionary(column.type) and not _is_text(column.type.value_type):
+        column = column.cast(column.type.value_type)
+    if pa.types.is_decimal256(column.type) or pa.types.is_date64(column.type):
+        return column.cast(pa.string())
+    return column
+
+
+def _is_text(of: pa.DataType) -> bool:
+    return of in (pa.string(), pa.large_string(), pa.string_view())
+
+
+def to_pandas(table: pa.Table, decimals: bool) -> "pd.DataFrame":
+    """A table as a frame of pandas, in which no integer has become a float."""
+    import pandas as pd
+
+    columns = [_series(column, decimals) for column in table.columns]
+    frame = pd.DataFrame(dict(enumerate(columns)), copy=False)
+    frame.columns = table.column_names
+    return frame
+
+
+def _series(column: pa.ChunkedArray, decimals: bool) -> "pd.Series":
+    import pandas as pd
+
+    if pa.types.is_decimal(column.type) and column.type.scale == 0:
+        # DuckDB's sums of integers.
+        try:
+            column = column.cast(pa.int64())
+        except pa.ArrowInvalid:
+            return column.to_pandas()
+    elif pa.types.is_decimal128(column.type) and not decimals:
+        column = pa.chunked_array(map(_native.floats, column.chunks), pa.float64())
+    if pa.types.is_nested(column.type) or pa.types.is_integer(column.type) and column.null_count:
+        return column.to_pandas(types_mapper=pd.ArrowDtype)
+    series = column.to_pandas()
+    if pa.types.is_dictionary(column.type):
+        # Sorting a frame follows the order of the categories.
+        return series.cat.reorder_categories(series.cat.categories.sort_values())
+    # pandas cannot assign to the memory of Arrow, which it shares with a single chunk.
+    return series.copy() if column.num_chunks == 1 else series

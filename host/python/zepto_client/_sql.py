@@ -1,0 +1,158 @@
+"""Runs a statement in a DuckDB of its own, whose views read one cut."""
+
+import threading
+from collections.abc import Iterator, Mapping
+from concurrent import futures
+from dataclasses import dataclass
+
+import duckdb
+import pyarrow as pa
+import pyarrow.dataset as ds
+
+from ._arguments import SCHEMA, Filter
+from ._messages import PROGRESS_EVERY_MS, Progress
+from ._pushdown import KINDS, Bounds, Planner, all_of, among, any_of
+from ._rows import SqlResult
+from ._session import Session
+from ._ticks import Ticks
+from .errors import InputError, SqlError
+
+_SETUP = """
+    create view ticks as from zepto_cut;
+    create view trades as from ticks where kind = 'trade';
+    create view bids as from ticks where kind = 'bid';
+    create view asks as from ticks where kind = 'ask';
+    -- DuckDB takes a source of unknown length for one row, and would join in quadratic time.
+    set asof_loop_join_threshold = 0;
+    set nested_loop_join_threshold = 0;
+    set merge_join_threshold = 0;
+    set enable_progress_bar = false;
+    set python_enable_replacements = false;
+    -- So now() is the same for the plan and the statement.
+    begin;
+"""
+_VIEWS = ("zepto_cut", "ticks", "trades", "bids", "asks")
+
+
+@dataclass
+class _Scanner:
+    """What DuckDB uses of pyarrow's scanner, which would read ahead without a limit."""
+
+    reader: pa.RecordBatchReader
+
+    def to_reader(self) -> pa.RecordBatchReader:
+        return self.reader
+
+
+class _Source(ds.Dataset):  # type: ignore[misc]
+    """The ticks of a cut. DuckDB passes columns and conditions only to this class of pyarrow."""
+
+    schema = SCHEMA
+
+    def __init__(self, session: Session, table: int) -> None:
+        self.session, self.table, self.cut = session, table, session.connection().cut()
+        self.scans = [Bounds()]
+        self.ticks_read, self.counting = 0, threading.Lock()
+        # DuckDB keeps only the text of an exception.
+        self.error: Exception | None = None
+
+    def scanner(
+        self, columns: list[str] | None = None, filter: ds.Expression | None = None
+    ) -> _Scanner:
+        schema = pa.schema(map(SCHEMA.field, SCHEMA.names if columns is None else columns))
+        return _Scanner(pa.RecordBatchReader.from_batches(schema, self._read(schema.names, filter)))
+
+    def _read(
+        self, columns: list[str], condition: ds.Expression | None
+    ) -> Iterator[pa.RecordBatch]:
+        text = str(condition)
+        needed = [name for name in SCHEMA.names if name in columns or name in text]
+        try:
+            for batch in self._select(condition, needed):
+                with self.counting:
+                    self.ticks_read += len(batch)
+                rows = pa.Table.from_batches([batch])
+                rows = rows if condition is None else rows.filter(condition)
+                yield from rows.select(columns).to_batches()
+        except Exception as error:
+            self.error = error
+            raise
+
+    def _select(
+        self, condition: ds.Expression | None, columns: list[str]
+    ) -> Iterator[pa.RecordBatch]:
+        # DuckDB does not say which scan of the plan this is: any that agrees with the condition.
+        equal = {} if condition is None else ds.get_partition_keys(condition)
+        known = all_of(among(column, [value]) for column, value in equal.items())
+        if not (bounds := any_of(known & scan for scan in self.scans)):
+            return
+        connection, symbols = self.session.connection(), None
+        if bounds.symbols is not None:
+            # In SQL, an unknown symbol has no rows.
+            names = list(bounds.symbols)
+            ids = connection.ids(names)
+            symbols = [name for name, id in zip(names, ids, strict=True) if id is not None]
+        kinds = None if bounds.kinds == KINDS else ",".join(bounds.kinds)
+        selected = Filter(symbols, bounds.start_ns, bounds.end_ns, kinds, self.table)
+        yield from Ticks(self.session, connection.select(selected, self.cut), columns).to_reader()
+
+
+@dataclass
+class Statement:
+    """A statement with all that it is given."""
+
+    query: str
+    parameters: object
+    frames: Mapping[str, pa.Table]
+    zone: str
+    table: int
+
+    def run(self, session: Session) -> SqlResult:
+        """DuckDB works on another thread, so Ctrl-C does not wait for a scan that waits."""
+        source, database = _Source(session, self.table), duckdb.connect()
+        result: futures.Future[pa.Table] = futures.Future()
+
+        def work() -> None:
+            if result.set_running_or_notify_cancel():
+                try:
+                    result.set_result(self._execute(database, source))
+                except Exception as error:  # noqa: BLE001 - the caller raises it
+                    result.set_exception(error)
+
+        def stop() -> None:
+            # An interrupt between two statements does not end the next one.
+            while result.running():
+                database.interrupt()
+                futures.wait([result], PROGRESS_EVERY_MS / 1000)
+            database.close()
+
+        try:
+            threading.Thread(target=work, name="zepto-sql").start()
+            with Progress(session.progress, "sql", " ticks", lambda: None) as progress:
+                while futures.wait([result], PROGRESS_EVERY_MS / 1000).not_done:
+                    progress.show(source.ticks_read)
+            return SqlResult(result.result(), source.ticks_read)
+        except (duckdb.Error, OSError) as error:
+            raise source.error or SqlError(str(error)) from None
+        finally:
+            if result.cancel() or result.done():
+                stop()
+            else:
+                threading.Thread(target=stop, name="zepto-sql").start()
+
+    def _execute(self, database: duckdb.DuckDBPyConnection, source: _Source) -> pa.Table:
+        statements = database.extract_statements(self.query)
+        if len(statements) != 1:
+            raise InputError(f"the query has {len(statements)} statements; give exactly one")
+        database.execute("set timezone = ?", [self.zone])
+        for name, frame in self.frames.items():
+            if name.lower() in _VIEWS:
+                raise InputError(f"frames: {name!r} is the name of a view; choose another one")
+            # As a copy, so that the plan has no Arrow scans but those of ticks.
+            database.from_arrow(frame).create('"' + name.replace('"', '""') + '"')
+        database.register("zepto_cut", source).execute(_SETUP)
+        if statements[0].type in (duckdb.StatementType.SELECT, duckdb.StatementType.COPY):
+            planner = Planner(database, self.zone, source.session.connection().symbols)
+            source.scans = planner.scans(statements[0].query, self.parameters) or source.scans
+        rows = database.sql(self.query, params=self.parameters)
+        return pa.table({}) if rows is None else rows.to_arrow_table()

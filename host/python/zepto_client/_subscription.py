@@ -1,0 +1,136 @@
+"""Ticks as they arrive, for loops with and without asyncio."""
+
+import asyncio
+import select
+import threading
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import Self
+
+from . import _native
+from ._messages import warn
+from ._rows import HeldRows, Rows
+from .errors import ClosedError, Error, GapWarning, InterruptionWarning
+
+# The system takes a timeout of 32 bits.
+_WAIT_MAX_S = 86_400.0
+
+
+class Subscription:
+    """Batches of ticks, for `for` and `async for`. See `Client.subscribe`.
+
+    One thread or task reads it at a time. A wait that is interrupted or cancelled loses no tick.
+    """
+
+    def __init__(
+        self, connection: _native.Connection, subscriber: _native.Subscriber, columns: list[str]
+    ) -> None:
+        self._open: tuple[_native.Connection, _native.Subscriber] | None = connection, subscriber
+        self._descriptors = subscriber.descriptors()
+        self._columns = columns
+        self._in_use = threading.Lock()
+
+    @property
+    def caught_up(self) -> bool:
+        """Whether all ticks that were stored at the beginning are known to be delivered."""
+        return self._parts()[1].is_caught_up()
+
+    def get(self, timeout: float | None = None) -> Rows | None:
+        """The next batch, which is not empty; None if none comes within `timeout` seconds.
+
+        >>> print(db.subscribe("ES").get(timeout=0.01))
+        None
+        """
+        until = time.monotonic() + (float("inf") if timeout is None else timeout)
+        poller = select.poll()
+        for descriptor in self._descriptors:
+            poller.register(descriptor, select.POLLIN)
+        with self._reading() as (connection, subscriber):
+            while True:
+                if ids := subscriber.poll():
+                    subscriber.learn(connection.names(ids))
+                batch, left = self._take(), until - time.monotonic()
+                if batch is not None or not left > 0:
+                    return batch
+                poller.poll(min(left, _WAIT_MAX_S) * 1000)
+
+    def close(self) -> None:
+        """Ends the subscription, and a loop that waits for it in any thread or task."""
+        parts, self._open = self._open, None
+        if parts:
+            parts[1].wake()
+
+    def __iter__(self) -> Self:
+        return self
+
+    def __next__(self) -> Rows:
+        try:
+            batch = self.get()
+        except ClosedError:
+            raise StopIteration from None
+        assert batch is not None, "there was no timeout"
+        return batch
+
+    def __aiter__(self) -> Self:
+        return self
+
+    async def __anext__(self) -> Rows:
+        # Other tasks run also while ticks never pause.
+        await asyncio.sleep(0)
+        try:
+            with self._reading() as (connection, subscriber):
+                while True:
+                    if ids := subscriber.poll():
+                        subscriber.learn(await asyncio.to_thread(connection.names, ids))
+                    if (batch := self._take()) is not None:
+                        return batch
+                    await self._readable()
+        except ClosedError:
+            raise StopAsyncIteration from None
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        self.close()
+
+    def _parts(self) -> tuple[_native.Connection, _native.Subscriber]:
+        if (parts := self._open) is None:
+            raise ClosedError("the subscription is closed; subscribe again")
+        return parts
+
+    @contextmanager
+    def _reading(self) -> Iterator[tuple[_native.Connection, _native.Subscriber]]:
+        """The caller holds the subscriber, so its descriptors outlive a `close` during the wait."""
+        if not self._in_use.acquire(blocking=False):
+            raise Error("another thread or task reads this subscription; give each its own")
+        try:
+            yield self._parts()
+        finally:
+            self._in_use.release()
+
+    def _take(self) -> Rows | None:
+        _, subscriber = self._parts()
+        if gaps := subscriber.take_gaps():
+            warn(GapWarning, f"the subscription misses ticks: {gaps}")
+        if why := subscriber.take_interruption():
+            warn(InterruptionWarning, f"the subscription waits: {why}")
+        batch = subscriber.take_ticks()
+        return None if batch is None else HeldRows(batch.select(self._columns))
+
+    async def _readable(self) -> None:
+        loop, readable = asyncio.get_running_loop(), asyncio.Event()
+        for descriptor in self._descriptors:
+            loop.add_reader(descriptor, readable.set)
+        try:
+            await readable.wait()
+        finally:
+            for descriptor in self._descriptors:
+                loop.remove_reader(descriptor)

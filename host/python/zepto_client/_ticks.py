@@ -1,0 +1,117 @@
+"""Ticks of one cut, which stay in the cluster until they are read."""
+
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING
+
+import pyarrow as pa
+
+from . import _native
+from ._arguments import SCHEMA
+from ._messages import Progress, require, warn
+from ._rows import HeldRows, Rows
+from ._session import Session
+from .errors import GapWarning, InputError
+
+if TYPE_CHECKING:
+    import dask.dataframe as dd
+    import pandas as pd
+
+SPLIT_ROWS = 1_000_000
+
+
+@dataclass(frozen=True, eq=False, repr=False)
+class Ticks(Rows):
+    """The ticks that `Client.ticks` has selected. Each conversion reads the same ones again.
+
+    The nodes count them for `len`. A loop gets them in batches, and holds only a few at a time:
+
+    >>> sum(len(batch.to_pandas()) for batch in db.ticks("ES"))
+    3
+    """
+
+    _session: Session
+    _split: bytes
+    _columns: list[str]
+
+    @property
+    def schema(self) -> pa.Schema:
+        return pa.schema(map(SCHEMA.field, self._columns))
+
+    def __len__(self) -> int:
+        return self._reader().count()
+
+    def __iter__(self) -> Iterator[Rows]:
+        return (HeldRows(batch) for batch in self._shown_batches())
+
+    def __repr__(self) -> str:
+        return f"<Ticks with {', '.join(self._columns)}; read them with to_pandas() or the like>"
+
+    def to_arrow(self) -> pa.Table:
+        return pa.Table.from_batches(self._shown_batches(), self.schema)
+
+    def to_reader(self) -> pa.RecordBatchReader:
+        return pa.RecordBatchReader.from_batches(self.schema, self._batches())
+
+    def splits(self, rows: int = SPLIT_ROWS) -> list["Ticks"]:
+        """Parts of up to `rows` ticks that together have each tick once. They can be pickled.
+
+        Short symbols share a part, and a long one is divided by time, in order. Ticks of a symbol
+        that have the same time stay together, even if they are more.
+
+        >>> [len(part) for part in db.ticks().splits(rows=3)]
+        [3, 1]
+        """
+        if not 1 <= rows < 2**64:
+            raise InputError(f"rows={rows!r}: give the number of ticks in a part, at least 1")
+        return [replace(self, _split=split) for split in self._reader().splits(int(rows))]
+
+    def to_dask(self, rows: int = SPLIT_ROWS) -> "dd.DataFrame":
+        """A frame of Dask with a partition for each of the `splits`, which a worker reads itself.
+
+        Prices and sizes are floats, and symbols and kinds are strings.
+
+        >>> float(db.ticks(kinds="trade").to_dask()["size"].sum().compute())
+        5.0
+        """
+        require("dask", "dask")
+        import dask.dataframe as dd
+
+        meta = _with_strings(self.schema.empty_table())
+        return dd.from_map(_partition, self.splits(rows) or [self], meta=meta, label="ticks")
+
+    def __dask_tokenize__(self) -> object:
+        return self._split, self._columns
+
+    def _reader(self) -> _native.Reader:
+        return _native.Reader(self._session.connection(), self._split, self._columns)
+
+    def _batches(self) -> Iterator[pa.RecordBatch]:
+        reader = self._reader()
+        while (batch := reader.next()) is not None:
+            yield batch.select(self._columns)
+        if missed := reader.missed():
+            warn(GapWarning, f"retention has dropped {missed:,} ticks before they were read")
+
+    def _shown_batches(self) -> Iterator[pa.RecordBatch]:
+        with Progress(self._session.progress, "reading", " ticks", self.__len__) as progress:
+            done = 0
+            for batch in self._batches():
+                done += len(batch)
+                progress.show(done)
+                yield batch
+
+
+def _partition(part: Ticks, columns: list[str] | None = None) -> "pd.DataFrame":
+    """Dask passes the columns that a computation needs, which may be none."""
+    columns = part._columns if columns is None else columns
+    table = replace(part, _columns=columns or ["table_id"]).to_reader().read_all()
+    return _with_strings(table)[columns]
+
+
+def _with_strings(table: pa.Table) -> "pd.DataFrame":
+    """Categories would differ from partition to partition."""
+    fields = [
+        it.with_type(pa.string()) if pa.types.is_dictionary(it.type) else it for it in table.schema
+    ]
+    return HeldRows(table.cast(pa.schema(fields))).to_pandas()

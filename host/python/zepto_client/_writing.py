@@ -1,0 +1,145 @@
+"""The arguments of `write` and `feed`, and the wait for their end."""
+
+import datetime
+import json
+from collections import Counter
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from typing import Literal, TypedDict
+
+from . import _native
+from ._arguments import Names, Zone, names, table_of
+from ._messages import PROGRESS_EVERY_MS, Progress, warn, with_arguments
+from ._results import Written
+from .errors import InputError, UnavailableError, WriteError, WriteWarning
+
+# Time for an interrupted write to count its ticks. It cannot while it waits for input.
+_STOP_WITHIN_MS = 1000
+
+
+class ReadOptions(TypedDict, total=False):
+    """How `write` and `feed` read rows: the flags of `zepto-host feed`."""
+
+    columns: Mapping[str, str | int | None]
+    """Columns whose names are not recognised: `{"time": "when", "size": None}`."""
+    ignore: Names
+    """Columns that are not looked at, whatever their names say."""
+    symbol: str
+    """The symbol of all rows."""
+    kind: str | int
+    """The kind of all rows."""
+    timezone: Zone
+    """The zone of times that have none."""
+    time_unit: Literal["s", "ms", "us", "ns", "iso", "auto"]
+    """The unit of times that are numbers."""
+    time_format: str
+    """The form of times that are texts, as for `strptime`."""
+    date: str | datetime.date
+    """The date of times of day."""
+    time: Literal["event", "recv"]
+    """The time that orders ticks and bars."""
+    round: bool
+    """Round prices and sizes to nine decimals."""
+    price_scale: str | float
+    """The value of 1 in whole prices, such as 1e-4."""
+    skip_bad: bool
+    """Leave out malformed rows, such as those with NaN, and count them."""
+    empty_side: Literal["gone", "unchanged"]
+    """What a missing side of a quote means."""
+    order: Literal["forward", "backward"]
+    """Whether the oldest or the newest row is first."""
+    format: str
+    """The vendor, if the columns do not show it."""
+
+
+@dataclass
+class Settings:
+    """What the native part needs to know about a write."""
+
+    flags: list[str]
+    columns: list[tuple[str, str]]
+    ignore: list[str]
+    table: int
+    once: bool
+    again: bool
+    complete: bool
+
+
+def settings_of(
+    options: ReadOptions, table: int, *, once: bool, again: bool, complete: bool
+) -> Settings:
+    """Checks the names of the options. The native part checks their values."""
+    known, flags = ReadOptions.__annotations__, []
+    for name, value in options.items():
+        flag = "--" + name.replace("_", "-")
+        if name not in known:
+            raise TypeError(f"there is no argument {name!r}; rows are read by {', '.join(known)}")
+        if known[name] is bool:
+            if value not in (True, False, None):
+                raise TypeError(f"{name}={value!r}: give True or False")
+            flags += [flag] if value else []
+        elif value is not None and name not in ("columns", "ignore"):
+            flags.append(f"{flag}={value}")
+    named = options.get("columns") or {}
+    if not isinstance(named, Mapping):
+        raise TypeError(f"columns={named!r}: give a dict such as {{'time': 'when'}}")
+    columns = [
+        (role.replace("_", "-"), "none" if it is None else str(it)) for role, it in named.items()
+    ]
+    ignored = options.get("ignore")
+    ignore = [] if ignored is None else names("ignore", ignored)
+    return Settings(
+        flags, columns, ignore, table_of(table), bool(once), bool(again), bool(complete)
+    )
+
+
+def run(begin: Callable[[], _native.Writing], shows_progress: bool | None, unit: str) -> Written:
+    """Carries out a write. It is stopped if anything interrupts the wait."""
+    try:
+        writing = begin()
+    except InputError as error:
+        raise InputError(with_arguments(str(error))) from None
+    report = None
+    try:
+        with Progress(shows_progress, "writing", unit, lambda: writing.progress()[1]) as progress:
+            while report is None:
+                report = writing.wait(PROGRESS_EVERY_MS)
+                progress.show(writing.progress()[0])
+                for message in writing.take_messages():
+                    warn(WriteWarning, with_arguments(message))
+    except BaseException as error:
+        writing.stop()
+        report = writing.wait(_STOP_WITHIN_MS)
+        so_far = _written(report) if report else "some of its rows may be stored"
+        error.add_note(f"The write has ended here: {so_far}")
+        raise
+    if report["error"] is None:
+        return _written(report)
+    raise _error(*report["error"], report)
+
+
+def _error(kind: str, text: str, report: "_native.Report") -> Exception:
+    text = with_arguments(text.removeprefix("feed: "))
+    if kind == "input":
+        return InputError(f"{text}; nothing was written")
+    if kind == "unavailable" and not report["outcomes"]:
+        return UnavailableError(f"{text}; nothing was written")
+    error = WriteError(text)
+    error.written = _written(report)
+    return error
+
+
+def _written(report: "_native.Report") -> Written:
+    outcomes = [json.loads(outcome) for outcome in report["outcomes"]]
+
+    def total(key: str) -> int:
+        return sum(outcome[key] for outcome in outcomes)
+
+    return Written(
+        stored=total("acked"),
+        stored_before=total("stored_before"),
+        skipped=total("skipped"),
+        refused=dict(sum((Counter(outcome["refused"]) for outcome in outcomes), Counter[str]())),
+        unknown=total("unknown"),
+        not_sent=total("not_sent"),
+    )

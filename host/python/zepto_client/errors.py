@@ -1,0 +1,70 @@
+"""The exceptions and warnings of the package."""
+
+from ._results import Written
+
+
+class Error(Exception):
+    """Any error of zepto."""
+
+
+class InputError(Error, ValueError):
+    """An argument, a frame or the beginning of a file cannot be used. Nothing was done."""
+
+
+class UnavailableError(Error, ConnectionError):
+    """No node answers, or not the one that is needed. The call may succeed later."""
+
+
+class DeniedError(Error):
+    """The client and the cluster have different secrets."""
+
+
+class RefusedError(Error):
+    """The cluster has refused the call, and says why. Nothing was done."""
+
+
+class UnknownSymbolError(RefusedError, LookupError):
+    """The cluster has no symbol of this name."""
+
+
+class UnsupportedError(Error):
+    """A node runs a release that is too old for the call."""
+
+
+class UnknownOutcomeError(Error):
+    """The ticks may have been deleted, or not."""
+
+
+class WriteError(Error):
+    """Not all rows are known to be stored."""
+
+    written: Written
+    """What became of the ticks that were read before the error."""
+
+
+class SqlError(Error):
+    """DuckDB has refused or failed a statement."""
+
+
+class ClosedError(Error):
+    """The client or the subscription was closed."""
+
+
+class ForkError(Error):
+    """A forked child has used a connection of its parent."""
+
+
+class ZeptoWarning(UserWarning):
+    """Any warning of zepto."""
+
+
+class GapWarning(ZeptoWarning):
+    """An answer or a subscription may lack acknowledged ticks."""
+
+
+class InterruptionWarning(ZeptoWarning):
+    """A subscription gets no ticks of some symbols for now. It keeps trying, and skips none."""
+
+
+class WriteWarning(ZeptoWarning):
+    """Rows were skipped, stored before, read in a special way, or dropped by retention."""

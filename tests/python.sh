@@ -1,0 +1,38 @@
+#!/usr/bin/env bash
+# Checks all Python, and tests the wheel of the package against real nodes.
+#   tests/python.sh [ARGUMENTS OF PYTEST]
+# The node is $ZEPTO_HOST, or that of the profile `ci`. Tools go below the target directory.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+top=$PWD target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
+tools=$target/tools/python pinned=$top/host/python/tests/requirements.txt
+ZEPTO_HOST=$(realpath -m "${ZEPTO_HOST:-$target/ci/zepto-host}")
+export ZEPTO_HOST PIP_DISABLE_PIP_VERSION_CHECK=1 RUFF_NO_CACHE=true MYPY_CACHE_DIR=$tools/cache
+if [ ! -x "$ZEPTO_HOST" ]; then
+    echo "$0: there is no $ZEPTO_HOST; build it with: cargo build --profile ci --workspace" >&2
+    exit 1
+fi
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+
+if ! { python3 -c 'import sys; sys.exit(sys.version_info < (3, 11))' && python3 -m venv "$work/clean"; }; then
+    echo 'SKIPPED checks of Python: they need Python 3.11 or later (install: python3-venv)'
+    exit
+fi
+[ -x "$tools/bin/pip" ] || python3 -m venv "$tools"
+PATH=$tools/bin:$PATH
+pip install -q --no-compile -r "$pinned"
+
+ruff check
+ruff format --check
+for folder in benches/peers host/python; do (cd "$folder" && mypy); done
+
+# Unoptimised, which takes less time to build than the tests lose.
+CARGO_PROFILE_DEV_DEBUG=0 packaging/wheel.sh --profile dev --to "$work"
+pip install -q --force-reinstall --no-deps "$work"/*-abi3-manylinux*.whl
+# A test uses the wheel as a user gets it: without Rust, the checkout and the extras.
+PATH=$work/clean/bin pip install -q --no-compile -c "$pinned" "$work"/*.whl
+
+cd "$work"
+ZEPTO_CLEAN_PYTHON=$work/clean/bin/python pytest -q -rfEs -p no:cacheprovider --basetemp tests \
+    "$top/host/python/tests" "$@"
