@@ -296,6 +296,9 @@ pub enum Fault {
     /// The time is after 2200.
     #[error("the time is after 2200; write a date as ISO 8601, as in 2024-08-08T23:55:00Z")]
     TimeTooLate,
+    /// The time of a row in a data frame could not be read as one again.
+    #[error("the time is after 2262-04-11, where the times of data frames end")]
+    TimeBeyondFrames,
     /// The time is in another unit, or before 1973.
     #[error("the time {0}{hint}", hint = unit_hint(*.0))]
     TimeNotNanoseconds(NotNanoseconds),

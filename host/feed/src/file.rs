@@ -20,8 +20,8 @@ pub struct FileFeed<F> {
     source: Option<Source>,
     failed: bool,
     format: F,
-    /// The rows so far, if the format has no positions.
-    digest: RowDigest,
+    /// The rows so far, if the format has no positions and the caller wants some.
+    digest: Option<RowDigest>,
 }
 
 /// One format's reader.
@@ -79,7 +79,7 @@ pub enum Step {
 
 impl<F: Format> FileFeed<F> {
     pub(super) fn new(source: impl Into<Option<Source>>, format: F) -> Self {
-        Self { source: source.into(), failed: false, format, digest: RowDigest::default() }
+        Self { source: source.into(), failed: false, format, digest: Some(RowDigest::default()) }
     }
 
     fn fill(&mut self) -> Result<(), FeedError> {
@@ -116,8 +116,10 @@ impl<F: Format> Feed for FileFeed<F> {
         let before = out.len();
         let batch = self.batch(out, max);
         self.failed = batch.is_err();
-        if self.format.position().is_none() {
-            self.digest.update(&out[before..], self.format.account().names.as_slice());
+        if let Some(digest) = &mut self.digest
+            && self.format.position().is_none()
+        {
+            digest.update(&out[before..], self.format.account().names.as_slice());
         }
         batch.map(|()| out.len() - before)
     }
@@ -151,7 +153,11 @@ impl<F: Format> Feed for FileFeed<F> {
     }
 
     fn position(&mut self) -> Option<Position> {
-        self.format.position().or_else(|| Some(self.digest.position()))
+        self.format.position().or_else(|| self.digest.as_ref().map(RowDigest::position))
+    }
+
+    fn forgo_positions(&mut self) {
+        self.digest = None;
     }
 
     fn exchanges(&self) -> Option<&Exchanges> {

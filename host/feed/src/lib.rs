@@ -157,6 +157,9 @@ pub trait Feed: Send {
         None
     }
 
+    /// Says that nobody will ask for a [`position`](Self::position), which saves its checksum.
+    fn forgo_positions(&mut self) {}
+
     /// The exchange of each name, as far as the feed says it.
     fn exchanges(&self) -> Option<&Exchanges> {
         None

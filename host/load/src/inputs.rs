@@ -96,6 +96,7 @@ pub fn check_whole(
     is_stopped: impl Fn() -> bool,
 ) -> Result<(), FeedError> {
     let mut feed = origin.open(&forward(options))?;
+    feed.forgo_positions();
     let mut rows = Vec::new();
     while !is_stopped() && feed.next_batch(&mut rows, BATCH_ROWS)? > 0 {
         rows.clear();

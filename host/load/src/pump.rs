@@ -109,6 +109,9 @@ pub fn pump(
     gauges: &Gauges,
     mut sent: impl FnMut(Sent<'_>),
 ) -> Pumped {
+    if target.from.is_none() {
+        feed.forgo_positions();
+    }
     let started = producer.now();
     let rows = (target.first_row, target.skip_rows);
     let sending = Sending::new(producer, target.from, rows, gauges);

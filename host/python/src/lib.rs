@@ -7,8 +7,10 @@
 
 mod connection;
 mod errors;
+mod frame;
 mod runtime;
 mod scan;
+mod settings;
 mod subscriber;
 mod values;
 mod writing;

@@ -1,11 +1,12 @@
 //! Sends a data frame or files on a thread of their own, while Python shows the progress.
 
 use crate::connection::Connection;
-use crate::errors::{InputError, failed, invalid};
+use crate::errors::failed;
+use crate::frame;
 use crate::runtime::{Local, runtime, wait};
+use crate::settings::Settings;
 use arrow_array::ffi_stream::RecordBatchStreamReader;
 use arrow_pyarrow::PyArrowType;
-use clap::Parser;
 use core::time::Duration;
 use pyo3::prelude::*;
 use std::path::PathBuf;
@@ -13,54 +14,15 @@ use std::sync::{Arc, Mutex};
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, watch};
 use zepto_arrow::RecordBatchReader as _;
+use zepto_client::Client;
 use zepto_client::admin::Problem;
 use zepto_client::sending::Gauges;
-use zepto_client::{Client, Durability};
 use zepto_console::failure::Failure;
 use zepto_console::feed::{Plan, check_lines};
-use zepto_console::input::InputArgs;
 use zepto_console::pumped::skipped;
 use zepto_core::lock::Lock;
-use zepto_feed::{Fault, FeedError, Frame, Origin as _};
-use zepto_load::inputs::{self, Input, Rows};
-
-/// `zepto_client._writing.Settings`.
-#[derive(FromPyObject)]
-pub(crate) struct Settings {
-    /// The flags of `feed` that say how rows are read, apart from the next two.
-    flags: Vec<String>,
-    columns: Vec<(String, String)>,
-    ignore: Vec<String>,
-    table: u16,
-    once: bool,
-    again: bool,
-    complete: bool,
-}
-
-#[derive(Parser)]
-#[command(no_binary_name = true)]
-struct Flags {
-    #[command(flatten)]
-    reading: InputArgs,
-}
-
-impl Settings {
-    fn plan(&self) -> PyResult<Plan> {
-        let flags = Flags::try_parse_from(&self.flags).map_err(|error| {
-            let line = error.to_string().lines().next().unwrap_or_default().to_owned();
-            InputError::new_err(line.trim_start_matches("error: ").to_owned())
-        })?;
-        let mut options = flags.reading.options();
-        (options.keeps_first_word, options.may_grow) = (true, !self.complete);
-        options.ignored = self.ignore.iter().map(|column| column.as_str().into()).collect();
-        for (role, column) in &self.columns {
-            let role = role.parse().map_err(invalid::<String>("columns"))?;
-            options.columns.push((role, column.as_str().into()));
-        }
-        let (table, again, durability) = (self.table, self.again, Durability::Replicated);
-        Ok(Plan { options, table, again, durability, ..Plan::default() })
-    }
-}
+use zepto_feed::Frame;
+use zepto_load::inputs::Input;
 
 /// What has happened so far: `zepto_client._native.Report`.
 #[derive(Clone, Default, IntoPyObject)]
@@ -118,6 +80,14 @@ impl Shared {
             let sent = ready.send(&self.gauges, &say);
             self.report.locked().outcomes.push(sent.json().to_string());
             skipped(&*sent.feed).for_each(&say);
+            let is_reversed = sent.feed.facts().iter().any(|(name, _)| *name == "order");
+            if is_reversed && plan.options.direction.is_none() {
+                say(format!(
+                    "{} seems to begin with its newest row, so rows with equal times were sent in \
+                     reverse; to decide that, add --order forward or --order backward",
+                    sent.name
+                ));
+            }
             self.unless_stopped(sent.check(client))?;
             plan.advance(&sent);
             self.gauges.next_input();
@@ -125,30 +95,6 @@ impl Shared {
             lacks_line |= sent.lacks_line;
         }
         check_lines(lacks_line)
-    }
-}
-
-/// A frame as an input, if all its rows can be read.
-fn checked(frame: Frame, plan: &Plan, once: bool, gauges: &Gauges) -> Result<Input, FeedError> {
-    inputs::check_whole(&frame, &plan.options, || gauges.is_stopped())?;
-    let (name, length) = (Frame::NAME.into(), Some(frame.rows()));
-    let rows = if once {
-        Rows::Remembered(Box::new(frame))
-    } else {
-        Rows::Open(frame.open(&plan.options)?)
-    };
-    Ok(Input { name, length, rows })
-}
-
-fn refusal(error: &FeedError) -> String {
-    match error {
-        FeedError::Row { bad, .. } if matches!(bad.fault, Fault::PriceEmpty | Fault::SizeEmpty) => {
-            format!("{error} (NaN or null); add --skip-bad to leave such rows out")
-        }
-        FeedError::Row { bad, .. } if !bad.fault.to_string().contains("--") => {
-            format!("{error}; add --skip-bad to leave such rows out")
-        }
-        _ => error.to_string(),
     }
 }
 
@@ -173,7 +119,7 @@ impl Writing {
         runtime(py)?.spawn_blocking(move || {
             let error = match inputs(&plan, &shared).map(|all| shared.send(&client, plan, all)) {
                 Ok(Ok(())) => None,
-                Err(why) => Some(("input", why)),
+                Err(why) | Ok(Err(Failure::Usage(why))) => Some(("input", why)),
                 Ok(Err(Failure::Unreachable(why))) => Some(("unavailable", why)),
                 Ok(Err(failure)) => Some(("failed", failure.to_string())),
             };
@@ -193,11 +139,11 @@ impl Writing {
         table: PyArrowType<RecordBatchStreamReader>,
         settings: Settings,
     ) -> PyResult<Self> {
-        Self::begin(py, connection, settings.plan()?, move |plan, shared| {
+        let plan = Plan { refuses_changed: true, ..settings.plan()? };
+        Self::begin(py, connection, plan, move |plan, shared| {
             let (schema, batches) = (table.0.schema(), table.0.collect::<Result<_, _>>());
             let frame = Frame::new(schema, batches.map_err(|error| error.to_string())?);
-            let input = checked(frame, plan, settings.once, &shared.gauges);
-            Ok(vec![input.map_err(|error| refusal(&error))?])
+            Ok(vec![frame::input(frame, &plan.options, settings.once, &shared.gauges)?])
         })
     }
 

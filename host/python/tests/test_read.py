@@ -84,11 +84,10 @@ def test_ticks_are_one_cut_for_every_reader(db):
     assert duckdb.sql("select sum(size) from ticks").fetchall() == [(500_500,)]
 
 
-def test_frame_of_pandas_sorts_by_name_and_can_be_changed(db):
+def test_frame_of_pandas_can_be_joined_and_changed(db):
     db.write(generate(100, ["z", "y", "x", "w"]))
-    frame = db.ticks().to_pandas().sort_values("symbol")
-    assert list(frame.symbol.unique()) == ["w", "x", "y", "z"]
-    frame = db.ticks("z").to_pandas()
+    frame, others = db.ticks("z").to_pandas(), db.ticks().to_pandas().sort_values("time")
+    assert pd.merge_asof(frame, others, on="time", by="symbol").price_y.notna().all()
     frame.iloc[0] = frame.iloc[1]
     assert frame.duplicated().sum() == 1
 

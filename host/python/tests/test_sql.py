@@ -4,6 +4,8 @@ import datetime as dt
 import random
 
 import duckdb
+import numpy as np
+import pandas as pd
 import pyarrow as pa
 import pytest
 from support import START_NS, generate, one
@@ -96,6 +98,17 @@ def test_parameters_reach_the_nodes(check):
     values = {"names": ["ES", "o'clock"], "since": dt.datetime(2024, 7, 3, tzinfo=dt.UTC)}
     result = check("from asks where symbol in $names and time >= $since order by size", values)
     assert result.ticks_read == len(result) > 0
+
+
+def test_parameters_of_numpy_and_pandas_are_exact(db):
+    for time in (pd.Timestamp(MIDNIGHT_NS + 1, tz=ZONE), np.datetime64(MIDNIGHT_NS + 1, "ns")):
+        query = "select epoch_ns(time) from ticks where time = ? and size = ? and symbol in ?"
+        result = db.sql(query, [time, np.int64(2), pd.Series(["ES"])])
+        assert (result.to_polars().item(), result.ticks_read) == (MIDNIGHT_NS + 1, 1)
+
+
+def test_repeated_names_get_numbers(db):
+    assert db.sql("select 1 a, 2 a, 3 a_1").to_polars().columns == ["a", "a_2", "a_1"]
 
 
 def test_each_side_of_a_join_reads_its_own_rows(db, check):

@@ -32,7 +32,6 @@ FRAMES = {
     "polars": pl.DataFrame,
     "lazy": lambda table: pl.LazyFrame(table).cast({"kind": pl.Categorical, "size": pl.Int32}),
     "struct": lambda table: pl.DataFrame(table).select(data=pl.struct(pl.all())),
-    "backward": lambda table: pl.DataFrame(table).reverse(),
     "duckdb": duckdb.from_arrow,
 }
 
@@ -41,6 +40,13 @@ FRAMES = {
 def test_every_kind_of_frame_comes_back_equal(db, kind):
     table = generate(30_000)
     assert db.write(FRAMES[kind](table)).stored == len(table)
+    assert_same(db.ticks(), table)
+
+
+def test_frame_that_runs_backward_is_turned_with_a_warning(db):
+    table = generate(30_000)
+    with pytest.warns(WriteWarning, match="order='forward' or order='backward'"):
+        db.write(pl.DataFrame(table).reverse())
     assert_same(db.ticks(), table)
 
 
@@ -111,6 +117,7 @@ def test_guess_is_refused_with_the_argument_that_helps(db, changes, advice, opti
         ({"time": pa.array([START_NS // 10**6], TIME)}, {}, "before 1973.*time_unit"),
         ({"time": pa.array([None], TIME)}, {}, "the time"),
         ({"time": [float(START_NS)]}, {}, "rounded"),
+        ({"time": ["2300-01-01T00:00Z"]}, {}, "after 2262"),
         ({"price": [np.inf]}, {}, "not a decimal number"),
         ({"price": [[1]]}, {}, "has lists"),
         ({"size": [-1]}, {}, "negative"),
@@ -128,15 +135,22 @@ def test_wrong_input_is_named(db, changes, options, cause):
 
 
 def test_bad_last_row_keeps_all_rows_out(db):
-    frame = generate(50_000).to_pandas()
-    frame.loc[49_999, "price"] = np.nan
-    with pytest.raises(InputError, match="row 50000: .*NaN.*skip_bad=True.*nothing was written"):
+    frame = generate(150_000).to_pandas()
+    frame.loc[149_999, "price"] = np.nan
+    with pytest.raises(InputError, match="row 150000: .*NaN.*skip_bad=True.*nothing was written"):
         db.write(frame)
     assert len(db.ticks()) == 0
     with pytest.warns(WriteWarning, match="1 malformed") as warnings:
         assert db.write(frame, skip_bad=True).skipped == 1
     assert warnings[0].filename == __file__
     assert_same(db.ticks(), frame[:-1])
+
+
+def test_halves_of_two_exchanges_keep_all_rows_out(db):
+    halves = [generate(70_000).append_column("exchange", [[it] * 70_000]) for it in ("cme", "ice")]
+    with pytest.raises(InputError, match="ignore='exchange'"):
+        db.write(pa.concat_tables(halves))
+    assert len(db.ticks()) == 0
 
 
 @pytest.mark.parametrize("make", [dict, pd.DataFrame])
@@ -156,6 +170,8 @@ def test_write_appends_unless_the_frame_is_remembered(db):
     db.write(table[:60], once=True)
     with pytest.warns(WriteWarning, match="continues after row 60.*again=True"):
         assert db.write(table, once=True).stored_before == 60
+    with pytest.raises(InputError, match="stored twice.*again=True"):
+        db.write(table[:60], once=True)
     assert_same(db.ticks(), table)
     assert db.write(table, once=True, again=True).stored == 100
 

@@ -102,6 +102,7 @@ def length_text(length: Length) -> str:
     elif numpy and isinstance(length, numpy.timedelta64):
         ns = length // numpy.timedelta64(1, "ns")
     else:
-        return str(length)
+        # pandas writes days and weeks with capitals.
+        return {"1D": "1d", "1W": "1w"}.get(str(length), str(length))
     day_ns = 86_400 * 10**9
     return {day_ns: "1d", 7 * day_ns: "1w"}.get(ns, f"{ns}ns")

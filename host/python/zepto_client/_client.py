@@ -59,7 +59,7 @@ def connect(
     seeds = [address.strip() for text in given for address in text.split(",")]
     if not seeds or not all(seed.rpartition(":")[2].isdigit() and ":" in seed for seed in seeds):
         raise InputError(f"addresses={given!r}: give host:port, such as '127.0.0.1:9000'")
-    if not timeout > 0:
+    if timeout is None or not timeout > 0:
         raise InputError(f"timeout={timeout!r}: give more than 0 seconds")
     secret = os.environ.get("ZEPTO_CLUSTER_SECRET_FILE") if secret_file is None else secret_file
     session = Session(seeds, None if secret is None else os.path.abspath(secret), timeout, progress)

@@ -26,7 +26,7 @@ def to_arrow(frame: Any) -> pa.Table:
             return _of_pandas(frame)
         if isinstance(frame, Mapping):
             return _of_columns(list(frame.items()))
-        if hasattr(frame, "__arrow_c_stream__"):
+        if hasattr(frame, "__arrow_c_stream__") and type(frame).__name__ != "Series":
             return pa.table(frame)
     except (pa.ArrowInvalid, pa.ArrowTypeError) as error:
         raise InputError(f"the frame is no table of columns: {error}") from error
@@ -72,6 +72,8 @@ def _array(name: object, values: Any) -> pa.Array | pa.ChunkedArray:
 
 def plain(table: pa.Table) -> pa.Table:
     """The table with the fields of structs as columns, and without rare encodings."""
+    if not table.num_columns:
+        raise InputError("the frame has no columns")
     while any(pa.types.is_struct(field.type) for field in table.schema):
         table = table.flatten()
     return pa.table([_plain(column) for column in table.columns], table.column_names)
@@ -112,9 +114,9 @@ def _series(column: pa.ChunkedArray, decimals: bool) -> "pd.Series":
         column = pa.chunked_array(map(_native.floats, column.chunks), pa.float64())
     if pa.types.is_nested(column.type) or pa.types.is_integer(column.type) and column.null_count:
         return column.to_pandas(types_mapper=pd.ArrowDtype)
-    series = column.to_pandas()
     if pa.types.is_dictionary(column.type):
-        # Sorting a frame follows the order of the categories.
-        return series.cat.reorder_categories(series.cat.categories.sort_values())
+        # Categories would differ from frame to frame, and merge_asof and Dask refuse that.
+        column = column.cast(column.type.value_type)
+    series = column.to_pandas()
     # pandas cannot assign to the memory of Arrow, which it shares with a single chunk.
     return series.copy() if column.num_chunks == 1 else series

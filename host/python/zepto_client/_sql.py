@@ -1,9 +1,11 @@
 """Runs a statement in a DuckDB of its own, whose views read one cut."""
 
+import itertools
 import threading
 from collections.abc import Iterator, Mapping
 from concurrent import futures
 from dataclasses import dataclass
+from typing import Any
 
 import duckdb
 import pyarrow as pa
@@ -31,6 +33,7 @@ _SETUP = """
     -- So now() is the same for the plan and the statement.
     begin;
 """
+_NANOSECONDS_HINT = "\nTimes have nanoseconds; use epoch_ns(time), or time::timestamptz."
 _VIEWS = ("zepto_cut", "ticks", "trades", "bids", "asks")
 
 
@@ -133,7 +136,8 @@ class Statement:
                     progress.show(source.ticks_read)
             return SqlResult(result.result(), source.ticks_read)
         except (duckdb.Error, OSError) as error:
-            raise source.error or SqlError(str(error)) from None
+            hint = _NANOSECONDS_HINT if "TIMESTAMPTZ_NS" in str(error).partition("\n")[0] else ""
+            raise source.error or SqlError(f"{error}{hint}") from None
         finally:
             if result.cancel() or result.done():
                 stop()
@@ -151,8 +155,33 @@ class Statement:
             # As a copy, so that the plan has no Arrow scans but those of ticks.
             database.from_arrow(frame).create('"' + name.replace('"', '""') + '"')
         database.register("zepto_cut", source).execute(_SETUP)
+        parameters = _plain(self.parameters)
         if statements[0].type in (duckdb.StatementType.SELECT, duckdb.StatementType.COPY):
             planner = Planner(database, self.zone, source.session.connection().symbols)
-            source.scans = planner.scans(statements[0].query, self.parameters) or source.scans
-        rows = database.sql(self.query, params=self.parameters)
-        return pa.table({}) if rows is None else rows.to_arrow_table()
+            source.scans = planner.scans(statements[0].query, parameters) or source.scans
+        rows = database.sql(self.query, params=parameters)
+        return pa.table({}) if rows is None else _with_unique_names(rows.to_arrow_table())
+
+
+def _plain(value: Any) -> object:
+    """Parameters without the types of numpy and pandas, which DuckDB refuses or rounds."""
+    if isinstance(value, Mapping):
+        return {name: _plain(it) for name, it in value.items()}
+    if isinstance(value, list | tuple) or getattr(value, "ndim", 0):
+        return [_plain(it) for it in value]
+    if type(value).__name__ == "datetime64":
+        coarse = value.astype("datetime64[us]")
+        return coarse.item() if coarse == value else str(value)
+    if getattr(value, "nanosecond", 0) > 0:
+        return value.isoformat()
+    return value.item() if hasattr(value, "dtype") and value.dtype.kind in "biuf" else value
+
+
+def _with_unique_names(table: pa.Table) -> pa.Table:
+    """A join repeats names, which polars refuses. The second `price` becomes `price_1`."""
+    names: list[str] = []
+    for name in table.column_names:
+        others = (f"{name}_{number}" for number in itertools.count(1))
+        free = (it for it in others if it not in names and it not in table.column_names)
+        names.append(next(free) if name in names else name)
+    return table.rename_columns(names)

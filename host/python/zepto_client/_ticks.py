@@ -24,10 +24,7 @@ SPLIT_ROWS = 1_000_000
 class Ticks(Rows):
     """The ticks that `Client.ticks` has selected. Each conversion reads the same ones again.
 
-    The nodes count them for `len`. A loop gets them in batches, and holds only a few at a time:
-
-    >>> sum(len(batch.to_pandas()) for batch in db.ticks("ES"))
-    3
+    The nodes count them for `len`.
     """
 
     _session: Session
@@ -41,9 +38,6 @@ class Ticks(Rows):
     def __len__(self) -> int:
         return self._reader().count()
 
-    def __iter__(self) -> Iterator[Rows]:
-        return (HeldRows(batch) for batch in self._shown_batches())
-
     def __repr__(self) -> str:
         return f"<Ticks with {', '.join(self._columns)}; read them with to_pandas() or the like>"
 
@@ -52,6 +46,14 @@ class Ticks(Rows):
 
     def to_reader(self) -> pa.RecordBatchReader:
         return pa.RecordBatchReader.from_batches(self.schema, self._batches())
+
+    def batches(self) -> Iterator[Rows]:
+        """The ticks in batches, of which only a few are in memory at a time.
+
+        >>> sum(len(batch.to_pandas()) for batch in db.ticks("ES").batches())
+        3
+        """
+        return (HeldRows(batch) for batch in self._shown_batches())
 
     def splits(self, rows: int = SPLIT_ROWS) -> list["Ticks"]:
         """Parts of up to `rows` ticks that together have each tick once. They can be pickled.
@@ -69,7 +71,7 @@ class Ticks(Rows):
     def to_dask(self, rows: int = SPLIT_ROWS) -> "dd.DataFrame":
         """A frame of Dask with a partition for each of the `splits`, which a worker reads itself.
 
-        Prices and sizes are floats, and symbols and kinds are strings.
+        The columns have the types of `to_pandas`.
 
         >>> float(db.ticks(kinds="trade").to_dask()["size"].sum().compute())
         5.0
@@ -77,7 +79,7 @@ class Ticks(Rows):
         require("dask", "dask")
         import dask.dataframe as dd
 
-        meta = _with_strings(self.schema.empty_table())
+        meta = HeldRows(self.schema.empty_table()).to_pandas()
         return dd.from_map(_partition, self.splits(rows) or [self], meta=meta, label="ticks")
 
     def __dask_tokenize__(self) -> object:
@@ -106,12 +108,4 @@ def _partition(part: Ticks, columns: list[str] | None = None) -> "pd.DataFrame":
     """Dask passes the columns that a computation needs, which may be none."""
     columns = part._columns if columns is None else columns
     table = replace(part, _columns=columns or ["table_id"]).to_reader().read_all()
-    return _with_strings(table)[columns]
-
-
-def _with_strings(table: pa.Table) -> "pd.DataFrame":
-    """Categories would differ from partition to partition."""
-    fields = [
-        it.with_type(pa.string()) if pa.types.is_dictionary(it.type) else it for it in table.schema
-    ]
-    return HeldRows(table.cast(pa.schema(fields))).to_pandas()
+    return HeldRows(table).to_pandas()[columns]

@@ -296,6 +296,8 @@ impl<'a> Operator<'a> {
         // The summary was right, so there is nothing to wait for.
         assert_eq!(self.account.compare_ticks(&exported), Ok(()), "the export is wrong");
         let Some(subscriber) = &self.subscriber else { return Ok(()) };
+        let split = subscriber.ticks_of_splits().map_err(|why| format!("splits: {why}"))?;
+        assert_eq!(account::same(&split, &exported), Ok(()), "the splits are wrong");
         let received = subscriber.ticks().map(|ticks| self.account.without_deleted(ticks));
         let same = received.and_then(|received| account::same(&received, &exported));
         same.map_err(|difference| format!("subscriber: {difference}"))?;

@@ -4,9 +4,9 @@ use super::account::Ticks;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use tokio::runtime::{Builder, Runtime};
-use zepto_client::scan::Symbols;
+use zepto_client::scan::{Selection, Symbols};
 use zepto_client::subscriber::{Event, GapReason};
-use zepto_client::{Client, ClientOptions, SubscriberOptions};
+use zepto_client::{Client, ClientError, ClientOptions, SubscriberOptions};
 use zepto_core::Tick;
 use zepto_core::hash::partition_of;
 use zepto_tests::harness::data::{Trade, UNIT};
@@ -45,8 +45,12 @@ impl Received {
         if let Some((last_ns, ..)) = trades.last().filter(|last| last.0 >= tick.event_time_ns) {
             self.fault.get_or_insert_with(|| format!("{tick:?} after the time {last_ns}"));
         }
-        trades.push((tick.event_time_ns, tick.price.cast_unsigned() / UNIT, tick.size / UNIT));
+        trades.push(trade(tick));
     }
+}
+
+fn trade(tick: &Tick) -> Trade {
+    (tick.event_time_ns, tick.price.cast_unsigned() / UNIT, tick.size / UNIT)
 }
 
 /// The program. Dropping it ends it.
@@ -91,6 +95,23 @@ impl Subscriber {
         let names = self.runtime.block_on(self.client.symbol_names(&ids));
         let names = names.map_err(|error| error.to_string())?.into_iter();
         Ok(names.map(|name| name.expect("an issued id")).zip(ticks.into_values()).collect())
+    }
+
+    /// The stored ticks, which its client reads in about twenty splits.
+    pub fn ticks_of_splits(&self) -> Result<Ticks, ClientError> {
+        self.runtime.block_on(async {
+            let whole = self.client.scan(Selection::of(Symbols::All)).await?;
+            let mut ticks = Ticks::new();
+            for split in whole.splits(whole.count().await? / 16).await? {
+                let mut scan = self.client.scan_split(split).await?;
+                while let Some(block) = scan.next_block().await? {
+                    for (name, tick) in block.ticks() {
+                        ticks.entry(name.into()).or_default().push(trade(&tick));
+                    }
+                }
+            }
+            Ok(ticks)
+        })
     }
 
     /// A loss that was reported since the last call.

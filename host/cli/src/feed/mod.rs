@@ -104,6 +104,7 @@ impl FeedArgs {
             table: self.table.table,
             // A dry run leaves no positions, so it takes any number of files.
             again: self.again || self.dry_run,
+            refuses_changed: false,
             durability: match if self.memory_only { Level::Memory } else { self.durability } {
                 Level::Memory => Durability::Memory,
                 Level::Replicated => Durability::Replicated,

@@ -28,6 +28,8 @@ pub struct Plan {
     pub table: u16,
     /// Whether rows are sent that an earlier feed has stored.
     pub again: bool,
+    /// Whether an input that has changed since it was fed is refused, instead of sent as a new one.
+    pub refuses_changed: bool,
     /// When a row is acknowledged.
     pub durability: Durability,
     /// The number of the next input's first row.
@@ -146,6 +148,12 @@ async fn start(
     options.direction = direction;
     match earlier {
         Earlier::Nothing => {}
+        Earlier::Changed if plan.refuses_changed => {
+            return Err(Failure::Usage(format!(
+                "{name} begins like one that is stored, but is shorter or has other rows, so some \
+                 would be stored twice; delete the earlier rows, and add --again"
+            )));
+        }
         Earlier::Changed => say(format!(
             "{name} has changed since it was fed, or other flags give other rows: it \
              is a new feed, and all its rows are sent, also those that are stored already"

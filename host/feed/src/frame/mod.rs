@@ -10,14 +10,17 @@ use arrow_schema::SchemaRef;
 
 use crate::error::{FeedError, Place};
 use crate::file::{FileFeed, Step};
-use crate::table::column::Column;
+use crate::table::column::{Column, Meaning};
 use crate::table::typed::{self, BATCH_ROWS};
-use crate::table::{Batch, Input, Reader, Rows, Table};
+use crate::table::{Batch, Input, Layout, Reader, Rows, Table};
 use crate::{Feed, Options, Origin, Row};
 use texts::Dictionary;
 
 mod texts;
 mod values;
+
+/// The parts of a frame are made of slices with so many rows. Fewer are not worth a thread.
+const SLICE_ROWS: usize = 1 << 16;
 
 /// Rows in memory. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -39,15 +42,35 @@ impl Frame {
     pub fn rows(&self) -> u64 {
         self.batches.iter().map(|batch| batch.num_rows() as u64).sum()
     }
+
+    /// Up to `count` consecutive parts for as many threads: if each can be read, the frame can. It
+    /// stays whole if it is short, or if a row can contradict an earlier one.
+    pub fn parts(&self, options: &Options, count: usize) -> Vec<Self> {
+        if !self.layout(options).is_ok_and(|(layout, _)| layout.has_independent_rows()) {
+            return vec![self.clone()];
+        }
+        let slices = self.batches.iter().flat_map(|batch| {
+            let rows = batch.num_rows();
+            (0..rows).step_by(SLICE_ROWS).map(move |at| batch.slice(at, SLICE_ROWS.min(rows - at)))
+        });
+        let slices: Vec<_> = slices.collect();
+        let count = count.min(self.rows() as usize / SLICE_ROWS).max(1);
+        let part = |slices: &[_]| Self { schema: Arc::clone(&self.schema), batches: slices.into() };
+        slices.chunks(slices.len().div_ceil(count).max(1)).map(part).collect()
+    }
+
+    fn layout(&self, options: &Options) -> Result<(Layout, Vec<Option<Meaning>>), String> {
+        let fields = self.schema.fields().iter();
+        let (names, meanings): (Vec<_>, Vec<_>) =
+            fields.map(|field| (field.name().clone(), values::meaning(field.data_type()))).unzip();
+        Ok((typed::layout(names, &meanings, options)?.strict(options), meanings))
+    }
 }
 
 impl Origin for Frame {
     fn open(&self, options: &Options) -> Result<Box<dyn Feed>, FeedError> {
         let refused = |reason| FeedError::Header { file: Self::NAME.into(), reason };
-        let fields = self.schema.fields().iter();
-        let (names, meanings): (Vec<_>, Vec<_>) =
-            fields.map(|field| (field.name().clone(), values::meaning(field.data_type()))).unzip();
-        let layout = typed::layout(names, &meanings, options).map_err(refused)?.strict(options);
+        let (layout, meanings) = self.layout(options).map_err(refused)?;
         let mut columns: Vec<_> = meanings.iter().map(|_| Column::default()).collect();
         let read = typed::choose(&layout, &meanings, &mut columns).map_err(refused)?;
         let reader = FrameReader {

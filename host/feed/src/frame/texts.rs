@@ -34,6 +34,20 @@ fn hash(text: &[u8]) -> u64 {
     hasher.finish()
 }
 
+/// The first and the last bytes of a text, which are all of up to 16. Most rows repeat the text
+/// before them, and comparing these takes no call.
+#[inline(always)]
+fn ends(text: &[u8]) -> (u64, u64) {
+    if let Some((first, last)) = text.first_chunk().zip(text.last_chunk()) {
+        (u64::from_ne_bytes(*first), u64::from_ne_bytes(*last))
+    } else if let Some((first, last)) = text.first_chunk().zip(text.last_chunk()) {
+        (u32::from_ne_bytes(*first).into(), u32::from_ne_bytes(*last).into())
+    } else {
+        let first = text.first_chunk().map_or(0, |two| u16::from_ne_bytes(*two));
+        (first.into(), text.last().map_or(0, |last| (*last).into()))
+    }
+}
+
 impl Dictionary {
     /// Replaces `out` with the index of each row's text. That of a missing one is arbitrary.
     pub(super) fn encode(&mut self, array: &dyn Array, texts: &mut Texts, out: &mut Vec<i32>) {
@@ -63,7 +77,7 @@ impl Dictionary {
     fn add(
         &mut self,
         array: &dyn Array,
-        rows: impl Iterator<Item = usize>,
+        rows: impl ExactSizeIterator<Item = usize>,
         texts: &mut Texts,
         out: &mut Vec<i32>,
     ) {
@@ -81,20 +95,23 @@ impl Dictionary {
 
     fn add_texts<'a>(
         &mut self,
-        rows: impl Iterator<Item = &'a str>,
+        rows: impl ExactSizeIterator<Item = &'a str>,
         texts: &mut Texts,
         out: &mut Vec<i32>,
     ) {
-        let mut last = ("", 0);
-        out.extend(rows.map(|text| {
-            if text != last.0 {
-                last = (text, self.index(text.as_bytes().trim_ascii(), texts));
+        let from = out.len();
+        out.resize(from + rows.len(), 0);
+        let (mut last, mut last_ends, mut index) = (&b""[..], ends(b""), 0);
+        for (out, text) in out[from..].iter_mut().zip(rows.map(str::as_bytes)) {
+            let ends = ends(text);
+            if text.len() != last.len() || ends != last_ends || text.len() > 16 && text != last {
+                (last, last_ends, index) = (text, ends, self.index(text.trim_ascii(), texts));
             }
-            last.1
-        }));
+            *out = index;
+        }
     }
 
-    #[inline]
+    #[inline(never)]
     fn index(&mut self, text: &[u8], texts: &mut Texts) -> i32 {
         let is_same = |index: &i32| texts.get(*index as usize) == text;
         if let Some(index) = self.indexes.find(hash(text), is_same) {
@@ -103,5 +120,24 @@ impl Dictionary {
         let index = texts.push(text);
         self.indexes.insert_unique(hash(text), index, |index| hash(texts.get(*index as usize)));
         index
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use arrow_array::StringArray;
+
+    use super::*;
+
+    #[test]
+    fn texts_that_differ_in_one_byte_stay_apart() {
+        let pair = |length, at| ["a".repeat(length), format!("{:a<length$}", "a".repeat(at) + "b")];
+        let all: Vec<_> =
+            (1..40).flat_map(|length| (0..length).flat_map(move |at| pair(length, at))).collect();
+        let (mut texts, mut indexes) = (Texts::default(), Vec::new());
+        Dictionary::default().encode(&StringArray::from(all.clone()), &mut texts, &mut indexes);
+        assert!(
+            indexes.iter().map(|at| texts.get(*at as usize)).eq(all.iter().map(String::as_bytes))
+        );
     }
 }

@@ -74,7 +74,7 @@ pub(crate) struct Layout {
     pub(super) unit: Unit,
     pub(super) zone: Zone,
     pub(super) scale: Scale,
-    /// Whether a missing part of a quote is malformed, unless the user says what it means.
+    /// Whether missing parts of quotes, and times that no data frame should have, are malformed.
     pub(super) is_strict: bool,
     /// The columns that are used, each with its use.
     pub(super) used: Vec<(String, usize)>,
@@ -174,6 +174,13 @@ impl Layout {
             self.unit = options.time_unit.unwrap_or(Unit::Nanoseconds);
         }
         self
+    }
+
+    /// Whether no typed row is refused because of an earlier one.
+    #[cfg(feature = "frames")]
+    pub(crate) fn has_independent_rows(&self) -> bool {
+        let Self { exchange, table, contract, scale, .. } = self;
+        exchange.or(*table).is_none() && contract.is_empty() && *scale != Scale::Undecided
     }
 
     /// Whether the columns are those of [`HEADER`](crate::csv::HEADER), each with its usual use.

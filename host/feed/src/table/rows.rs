@@ -199,6 +199,14 @@ impl Rows {
             && matches!(record.text(self.layout.time.time), b"" | b"0");
         row.event_time_ns =
             if lacks_time { row.receive_time_ns } else { self.time.read(record)? };
+        if self.layout.is_strict && i64::try_from(row.event_time_ns | row.receive_time_ns).is_err()
+        {
+            let received = self.layout.received.filter(|_| row.receive_time_ns > row.event_time_ns);
+            return Err(Bad::Value(
+                Fault::TimeBeyondFrames,
+                received.unwrap_or(self.layout.time.time),
+            ));
+        }
         if self.time.take_twice() {
             let note = "time that occurs twice in its zone, placed by the order of the rows";
             self.account.notes.count(note);

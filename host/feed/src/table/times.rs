@@ -64,7 +64,7 @@ impl Times {
             zone: layout.zone.clone(),
             zone_text: Vec::new(),
             has_compact_clock,
-            is_exported: layout.exported.is_some(),
+            is_exported: layout.exported.is_some() && !layout.is_strict,
             plain_from_ns: match (has_more, has_date) {
                 (true, _) => UNKNOWN_NS,
                 (_, true) => CLOCKS_END_NS,

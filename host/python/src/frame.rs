@@ -1,0 +1,46 @@
+//! Checks all rows of a data frame before the first one is sent.
+
+use std::thread;
+use zepto_client::sending::Gauges;
+use zepto_feed::{Fault, FeedError, Frame, Options, Origin as _};
+use zepto_load::inputs::{Input, Rows, check_whole};
+
+/// The frame as an input, or why it cannot be read. With `once`, the cluster will remember it.
+pub(crate) fn input(
+    frame: Frame,
+    options: &Options,
+    once: bool,
+    gauges: &Gauges,
+) -> Result<Input, String> {
+    let check = |part: &Frame| check_whole(part, options, || gauges.is_stopped());
+    let parts = frame.parts(options, thread::available_parallelism().map_or(1, usize::from));
+    let is_right = parts.len() > 1
+        && thread::scope(|scope| {
+            let begin =
+                |part| thread::Builder::new().spawn_scoped(scope, move || check(part).is_ok());
+            let threads: Vec<_> = parts.iter().map(begin).collect();
+            threads.into_iter().all(|begun| begun.is_ok_and(|it| matches!(it.join(), Ok(true))))
+        });
+    if !is_right {
+        // Only the whole frame knows the numbers of its rows.
+        check(&frame).map_err(refusal)?;
+    }
+    let (name, length) = (Frame::NAME.into(), Some(frame.rows()));
+    let rows = match once {
+        true => Rows::Remembered(Box::new(frame)),
+        false => Rows::Open(frame.open(options).map_err(refusal)?),
+    };
+    Ok(Input { name, length, rows })
+}
+
+/// The error, with advice if it has none.
+fn refusal(error: FeedError) -> String {
+    let FeedError::Row { bad, .. } = &error else { return error.to_string() };
+    let cause = match bad.fault {
+        Fault::PriceEmpty | Fault::SizeEmpty => " (NaN or null)",
+        Fault::TimeNotANumber if bad.field.is_empty() => " (NaT or null)",
+        fault if fault.to_string().contains("--") => return error.to_string(),
+        _ => "",
+    };
+    format!("{error}{cause}; add --skip-bad to leave such rows out")
+}
