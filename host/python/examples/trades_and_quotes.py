@@ -70,7 +70,7 @@ def main(picture: str = "bars.png") -> None:
             db.delete(SYMBOL)
         written = db.write(make_ticks(), symbol=SYMBOL)
         bars = db.ohlcv(SYMBOL, "1m", timezone=ZONE).to_pandas()
-        flow = db.sql(FLOW, [SYMBOL], timezone=ZONE).to_pandas()
+        flow = db.sql(FLOW, [SYMBOL]).to_pandas()
     plot(bars, flow, picture)
     print(f"{written.stored:,} ticks, {len(bars)} bars in {picture}")
 

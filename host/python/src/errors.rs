@@ -9,6 +9,7 @@ import_exception!(zepto_client.errors, DeniedError);
 import_exception!(zepto_client.errors, ForkError);
 import_exception!(zepto_client.errors, InputError);
 import_exception!(zepto_client.errors, RefusedError);
+import_exception!(zepto_client.errors, TicksGoneError);
 import_exception!(zepto_client.errors, UnavailableError);
 import_exception!(zepto_client.errors, UnknownOutcomeError);
 import_exception!(zepto_client.errors, UnknownSymbolError);
@@ -34,6 +35,14 @@ pub(crate) fn of_client(error: ClientError) -> PyErr {
         Denied(_) => DeniedError::new_err(format!("{text}; check secret_file of connect()")),
         Unsupported(_) => UnsupportedError::new_err(text),
         _ => Error::new_err(text),
+    }
+}
+
+/// The error of a scan that has its cut.
+pub(crate) fn of_scan(error: ClientError) -> PyErr {
+    match error {
+        ClientError::Failed(text) => TicksGoneError::new_err(format!("{text}, with a new call")),
+        error => of_client(error),
     }
 }
 

@@ -39,6 +39,7 @@ fn refusal(error: FeedError) -> String {
     let cause = match bad.fault {
         Fault::PriceEmpty | Fault::SizeEmpty => " (NaN or null)",
         Fault::TimeNotANumber if bad.field.is_empty() => " (NaT or null)",
+        Fault::TradeSideUnknown => return format!("{error}; add --ignore side to do without it"),
         fault if fault.to_string().contains("--") => return error.to_string(),
         _ => "",
     };

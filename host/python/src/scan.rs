@@ -1,8 +1,8 @@
 //! Reads splits. Python has them as bytes, which it can pickle.
 
 use crate::connection::Connection;
-use crate::errors::{failed, invalid};
-use crate::runtime::{Local, call};
+use crate::errors::{failed, invalid, of_scan};
+use crate::runtime::{Local, call, wait};
 use crate::values::{Batch, batch};
 use pyo3::prelude::*;
 use tokio::sync::Mutex;
@@ -38,21 +38,22 @@ impl Reader {
             let block = scan.next_block().await?;
             Ok(block.map(|block| zepto_arrow::batch(block, scan.selection().columns)))
         };
-        call(py, next)?.map(batch).transpose()
+        wait(py, next)?.map_err(of_scan)?.map(batch).transpose()
     }
 
     fn count(&self, py: Python<'_>) -> PyResult<u64> {
         let scan = self.0.get()?;
-        call(py, async { scan.lock().await.count().await })
+        wait(py, async { scan.lock().await.count().await })?.map_err(of_scan)
     }
 
     fn missed(&self, py: Python<'_>) -> PyResult<u64> {
         let scan = self.0.get()?;
-        call(py, async { Ok(scan.lock().await.missed()) })
+        wait(py, async { scan.lock().await.missed() })
     }
 
     fn splits(&self, py: Python<'_>, ticks_max: u64) -> PyResult<Vec<Vec<u8>>> {
         let scan = self.0.get()?;
-        call(py, async { scan.lock().await.splits(ticks_max).await })?.iter().map(encode).collect()
+        let splits = wait(py, async { scan.lock().await.splits(ticks_max).await })?;
+        splits.map_err(of_scan)?.iter().map(encode).collect()
     }
 }

@@ -5,6 +5,7 @@ use clap::Parser;
 use pyo3::prelude::*;
 use zepto_console::feed::Plan;
 use zepto_console::input::InputArgs;
+use zepto_feed::Column;
 
 /// `zepto_client._writing.Settings`.
 #[derive(FromPyObject)]
@@ -27,17 +28,18 @@ struct Flags {
 }
 
 impl Settings {
-    pub(crate) fn plan(&self) -> PyResult<Plan> {
+    /// `column` reads what the user calls a column.
+    pub(crate) fn plan(&self, column: fn(&str) -> Column) -> PyResult<Plan> {
         let flags = Flags::try_parse_from(&self.flags).map_err(|error| {
             let line = error.to_string().lines().next().unwrap_or_default().to_owned();
             InputError::new_err(line.trim_start_matches("error: ").to_owned())
         })?;
         let mut options = flags.reading.options();
         (options.keeps_first_word, options.may_grow) = (true, !self.complete);
-        options.ignored = self.ignore.iter().map(|column| column.as_str().into()).collect();
-        for (role, column) in &self.columns {
+        options.ignored = self.ignore.iter().map(|text| column(text)).collect();
+        for (role, text) in &self.columns {
             let role = role.parse().map_err(invalid::<String>("columns"))?;
-            options.columns.push((role, column.as_str().into()));
+            options.columns.push((role, column(text)));
         }
         Ok(Plan { options, table: self.table, again: self.again, ..Plan::default() })
     }

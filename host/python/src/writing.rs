@@ -21,7 +21,7 @@ use zepto_console::failure::Failure;
 use zepto_console::feed::{Plan, check_lines};
 use zepto_console::pumped::skipped;
 use zepto_core::lock::Lock;
-use zepto_feed::Frame;
+use zepto_feed::{Column, Frame};
 use zepto_load::inputs::Input;
 
 /// What has happened so far: `zepto_client._native.Report`.
@@ -139,7 +139,9 @@ impl Writing {
         table: PyArrowType<RecordBatchStreamReader>,
         settings: Settings,
     ) -> PyResult<Self> {
-        let plan = Plan { refuses_changed: true, ..settings.plan()? };
+        // The labels of a frame may be numbers, so a number is no position.
+        let plan = settings.plan(|label| Column::Named(label.into()))?;
+        let plan = Plan { refuses_changed: true, ..plan };
         Self::begin(py, connection, plan, move |plan, shared| {
             let (schema, batches) = (table.0.schema(), table.0.collect::<Result<_, _>>());
             let frame = Frame::new(schema, batches.map_err(|error| error.to_string())?);
@@ -154,7 +156,7 @@ impl Writing {
         paths: Vec<PathBuf>,
         settings: Settings,
     ) -> PyResult<Self> {
-        Self::begin(py, connection, settings.plan()?, move |plan, shared| {
+        Self::begin(py, connection, settings.plan(|text| text.into())?, move |plan, shared| {
             plan.inputs(&paths, &shared.say()).map_err(|failure| failure.to_string())
         })
     }

@@ -78,7 +78,7 @@ def test_lost_ticks_become_warnings(cluster):
     for call in (db.ticks, db.vwap, db.last, db.ohlcv, db.summary, lambda _: db.sql("from ticks")):
         with pytest.warns(GapWarning, match="may be incomplete"):
             call("ES")
-    with pytest.raises(zepto_client.Error, match="has lost ticks"):
+    with pytest.raises(zepto_client.TicksGoneError, match="has lost ticks"):
         earlier.to_arrow()
 
 

@@ -11,8 +11,8 @@ import pytest
 from support import START_NS, generate, one
 from zepto_client import InputError, SqlError, _sql
 
-ROWS, ZONE = 20_000, "America/Chicago"
-MIDNIGHT_NS = START_NS + 15 * 3600 * 10**9 + 1800 * 10**9
+ROWS = 20_000
+MIDNIGHT_NS = START_NS + 10 * 3600 * 10**9 + 1800 * 10**9
 EXACT = [
     "symbol = 'ES'",
     "symbol in ('NQ', 'o''clock', 'unknown')",
@@ -28,7 +28,7 @@ EXACT = [
     "time < '2024-07-02 00:00:00.000000001'",
     "time <= timestamp '2024-07-02'",
     "time > date '2024-07-02'",
-    "time = '2024-07-02 04:59:59.999999999+00'",
+    "time = '2024-07-01 23:59:59.999999999+00'",
     "time between '2024-07-02' and timestamptz '2024-07-02' + interval 1 hour",
     "'2024-07-03' > time",
     "time::date = '2024-07-02'",
@@ -65,13 +65,13 @@ def db(node):
 @pytest.fixture(scope="module")
 def check(db):
     """Runs a query, and compares its rows with those from a table of DuckDB."""
-    copy = duckdb.connect().execute(f"set timezone = '{ZONE}'")
+    copy = duckdb.connect().execute("set timezone = 'UTC'")
     copy.from_arrow(db.ticks(columns="all").to_arrow()).create("ticks")
     for kind in ("trade", "bid", "ask"):
         copy.execute(f"create view {kind}s as from ticks where kind = '{kind}'")
 
     def compare(query, parameters=None):
-        result = db.sql(query, parameters, timezone=ZONE)
+        result = db.sql(query, parameters)
         assert result.to_arrow() == copy.sql(query, params=parameters).to_arrow_table(), query
         return result
 
@@ -101,10 +101,20 @@ def test_parameters_reach_the_nodes(check):
 
 
 def test_parameters_of_numpy_and_pandas_are_exact(db):
-    for time in (pd.Timestamp(MIDNIGHT_NS + 1, tz=ZONE), np.datetime64(MIDNIGHT_NS + 1, "ns")):
+    for time in (
+        pd.Timestamp(MIDNIGHT_NS + 1, tz="Asia/Tokyo"),
+        np.datetime64(MIDNIGHT_NS + 1, "ns"),
+    ):
         query = "select epoch_ns(time) from ticks where time = ? and size = ? and symbol in ?"
         result = db.sql(query, [time, np.int64(2), pd.Series(["ES"])])
         assert (result.to_polars().item(), result.ticks_read) == (MIDNIGHT_NS + 1, 1)
+
+
+def test_local_times_need_their_zone(db):
+    query = """select hour(time at time zone 'America/Chicago') from ticks
+               where time = timestamptz '2024-07-01 19:00:00 America/Chicago'"""
+    result = db.sql(query)
+    assert (result.to_polars().item(), result.ticks_read) == (19, 1)
 
 
 def test_repeated_names_get_numbers(db):
@@ -112,10 +122,10 @@ def test_repeated_names_get_numbers(db):
 
 
 def test_each_side_of_a_join_reads_its_own_rows(db, check):
-    query = """select t.size, b.size from trades t asof join bids b
+    query = """select t.size, b.size as bid from trades t asof join bids b
                on t.symbol = b.symbol and (t.time, t.sequence) >= (b.time, b.sequence)
                where t.symbol = 'ES' and t.time >= '2024-07-03' order by all"""
-    trades = db.ticks("ES", "2024-07-03", kinds="trade", timezone=ZONE)
+    trades = db.ticks("ES", "2024-07-03", kinds="trade")
     assert check(query).ticks_read == len(trades) + len(db.ticks("ES", kinds="bid"))
     plan = db.sql("explain from trades asof join bids using (symbol, time)").to_polars()
     assert "asof" in plan[0, 1].lower()
@@ -178,9 +188,7 @@ def test_copy_writes_the_selected_rows(db, tmp_path):
 
 
 def test_frames_are_tables(db):
-    query = (
-        """select fee from ticks join "my ""fees" using (symbol) where time = '2024-07-02 05:00'"""
-    )
+    query = """select fee from ticks join "my ""fees" using (symbol) where time = '2024-07-02'"""
     result = db.sql(query, frames={'my "fees': pa.table({"symbol": ["ES"], "fee": [3]})})
     assert (result.to_polars().item(), result.ticks_read) == (3, 1)
 

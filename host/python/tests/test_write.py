@@ -30,6 +30,9 @@ FRAMES = {
     "unnamed index": lambda table: table.to_pandas().set_index("time").rename_axis(None),
     "other columns": lambda table: table.to_pandas().assign(note=object(), z=1j),
     "polars": pl.DataFrame,
+    "polars objects": lambda table: pl.DataFrame(table).with_columns(
+        note=pl.Series([object()] * len(table))
+    ),
     "lazy": lambda table: pl.LazyFrame(table).cast({"kind": pl.Categorical, "size": pl.Int32}),
     "struct": lambda table: pl.DataFrame(table).select(data=pl.struct(pl.all())),
     "duckdb": duckdb.from_arrow,
@@ -48,6 +51,12 @@ def test_frame_that_runs_backward_is_turned_with_a_warning(db):
     with pytest.warns(WriteWarning, match="order='forward' or order='backward'"):
         db.write(pl.DataFrame(table).reverse())
     assert_same(db.ticks(), table)
+
+
+def test_numbers_are_labels_and_no_positions(db):
+    frame = pd.DataFrame([[START_NS, 77, 5, 3]])
+    db.write(frame, symbol="ES", columns={"time": 0, "price": 2, "size": 3})
+    assert (db.last("ES").price, db.last("ES").size) == (5, 3)
 
 
 def test_many_different_texts_keep_their_rows(db):
@@ -99,6 +108,8 @@ QUOTE = {"price": None, "size": None, "bid": [1.5], "ask": [np.nan]}
         ({"time": [START_NS / 10**9]}, "time_unit=", {"time_unit": "s"}),
         ({"symbol": None}, "symbol='NAME'", {"symbol": "ES"}),
         ({"price": None, "a,b": [1.5]}, "columns={'price': 'NAME'}", {"columns": {"price": "a,b"}}),
+        ({"time": pd.PeriodIndex(LOCAL, freq="ns")}, "timezone=", CHICAGO),
+        ({"side": [-1]}, "ignore='side'", {"ignore": "side"}),
         ({"ms": [0]}, "ignore='ms'", {"ignore": "ms"}),
         (QUOTE, "empty_side='unchanged'", {"empty_side": "unchanged"}),
     ],

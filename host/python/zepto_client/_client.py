@@ -292,12 +292,11 @@ class Client:
         parameters: Sequence[object] | Mapping[str, object] | None = None,
         *,
         frames: Mapping[str, object] | None = None,
-        timezone: Zone = "UTC",
         table: int = 0,
     ) -> SqlResult:
         """Has DuckDB run one statement on the views `ticks`, `trades`, `bids` and `asks`.
 
-        The views show the same moment. Conditions on symbol, time and kind reach the nodes.
+        The views show one moment, in UTC. Conditions on symbol, time and kind reach the nodes.
         `parameters` are the values of `?` or `$name`, and `frames` are more tables, by name.
 
         >>> db.sql("select sum(size) as volume from trades where symbol = ?", ["ES"])
@@ -309,7 +308,7 @@ class Client:
         from ._sql import Statement
 
         tables = {name: _frames.to_arrow(frame) for name, frame in (frames or {}).items()}
-        statement = Statement(query, parameters, tables, str(timezone), table_of(table))
+        statement = Statement(query, parameters, tables, table_of(table))
         with self._session.reading(Filter()):
             return statement.run(self._session)
 

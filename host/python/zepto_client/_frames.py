@@ -21,6 +21,8 @@ def to_arrow(frame: Any) -> pa.Table:
     pandas, polars = sys.modules.get("pandas"), sys.modules.get("polars")
     if polars and isinstance(frame, polars.LazyFrame):
         frame = frame.collect()
+    if polars and isinstance(frame, polars.DataFrame) and polars.Object in frame.dtypes:
+        frame = {it.name: it.to_list() if it.dtype == polars.Object else it for it in frame}
     try:
         if pandas and isinstance(frame, pandas.DataFrame):
             return _of_pandas(frame)
@@ -64,7 +66,9 @@ def _array(name: object, values: Any) -> pa.Array | pa.ChunkedArray:
     with suppress(pa.ArrowInvalid, pa.ArrowNotImplementedError, TypeError, OverflowError):
         array = pa.array(values, from_pandas=True)
         # Of objects, Arrow drops nanoseconds, and gives all the type and zone of the first.
-        if not (pa.types.is_temporal(array.type) and getattr(values, "dtype", object) == object):
+        is_guess = pa.types.is_temporal(array.type) and getattr(values, "dtype", object) == object
+        # The numbers behind a period of pandas are no times.
+        if not is_guess and not isinstance(array.type, pa.ExtensionType):
             return array
     # Mixed values are read as their texts, and matter only if the column is used.
     return pa.array([None if text in _MISSING else text for text in map(str, values)])

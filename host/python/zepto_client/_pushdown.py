@@ -80,7 +80,6 @@ class Planner:
     """Reads the plans of one database, in which every Arrow scan is one of ticks."""
 
     database: duckdb.DuckDBPyConnection
-    zone: str
     matching: Callable[[str], list[str]]
     """The symbols that match a pattern."""
 
@@ -118,19 +117,19 @@ class Planner:
             case {"type": "CONJUNCTION_OR", "children": parts}:
                 return any_of(map(self._bounds, parts))
             case {"type": "COMPARE_IN", "children": [left, *values]}:
-                times = any_of(self._times("EQUAL", left, value) for value in values)
+                times = any_of(_times("EQUAL", left, value) for value in values)
                 return times & among(_column(left), map(_text, values))
             case {"type": "COMPARE_NOTEQUAL", "left": left, "right": value} if (
                 _column(left) == "kind"
             ):
                 return Bounds(kinds=KINDS - {_text(value)})
             case {"type": "COMPARE_EQUAL", "left": left, "right": value}:
-                return self._times("EQUAL", left, value) & among(_column(left), [_text(value)])
+                return _times("EQUAL", left, value) & among(_column(left), [_text(value)])
             case {"class": "COMPARISON", "type": how, "left": left, "right": value}:
-                return self._times(how.removeprefix("COMPARE_"), left, value)
+                return _times(how.removeprefix("COMPARE_"), left, value)
             case {"type": "COMPARE_BETWEEN", "input": left, "lower": first, "upper": last}:
-                later = self._times("GREATERTHANOREQUALTO", left, first)
-                return later & self._times("LESSTHANOREQUALTO", left, last)
+                later = _times("GREATERTHANOREQUALTO", left, first)
+                return later & _times("LESSTHANOREQUALTO", left, last)
             case {
                 "function_name": "prefix",
                 "arguments": [{"expression": left}, {"expression": value}],
@@ -138,33 +137,36 @@ class Planner:
                 return among("symbol", self.matching(f"{_text(value)}*"))
         return Bounds()
 
-    def _times(self, how: str, left: Node, value: Node) -> Bounds:
-        if (equal := self._equal_times(left, value)) is None or equal[0] < _EARLIEST_NS:
-            return Bounds()
-        start_ns, end_ns = equal
-        return {
-            "EQUAL": Bounds(start_ns=start_ns, end_ns=end_ns),
-            "GREATERTHAN": Bounds(start_ns=end_ns),
-            "GREATERTHANOREQUALTO": Bounds(start_ns=start_ns),
-            "LESSTHAN": Bounds(end_ns=start_ns),
-            "LESSTHANOREQUALTO": Bounds(end_ns=end_ns),
-        }.get(how, Bounds())
 
-    def _equal_times(self, left: Node, value: Node) -> tuple[int, int] | None:
-        """The range of the times for which `left` equals a constant."""
-        time, day = _text(_cast(value, "TIMESTAMPTZ_NS")), _text(_cast(value, "DATE"))
-        try:
-            if time and _column(left) == "time":
-                return self._ns(time), self._ns(time) + 1
-            if day and _column(_cast(left, "DATE")) == "time":
-                return self._ns(day), self._ns(str(date.fromisoformat(day) + timedelta(days=1)))
-        except (ValueError, OverflowError):
-            # No tick can have such a time, so DuckDB alone compares with it.
-            return None
+def _times(how: str, left: Node, value: Node) -> Bounds:
+    if (equal := _equal_times(left, value)) is None or equal[0] < _EARLIEST_NS:
+        return Bounds()
+    start_ns, end_ns = equal
+    return {
+        "EQUAL": Bounds(start_ns=start_ns, end_ns=end_ns),
+        "GREATERTHAN": Bounds(start_ns=end_ns),
+        "GREATERTHANOREQUALTO": Bounds(start_ns=start_ns),
+        "LESSTHAN": Bounds(end_ns=start_ns),
+        "LESSTHANOREQUALTO": Bounds(end_ns=end_ns),
+    }.get(how, Bounds())
+
+
+def _equal_times(left: Node, value: Node) -> tuple[int, int] | None:
+    """The range of the times for which `left` equals a constant."""
+    time, day = _text(_cast(value, "TIMESTAMPTZ_NS")), _text(_cast(value, "DATE"))
+    try:
+        if time and _column(left) == "time":
+            return _ns(time), _ns(time) + 1
+        if day and _column(_cast(left, "DATE")) == "time":
+            return _ns(day), _ns(str(date.fromisoformat(day) + timedelta(days=1)))
+    except (ValueError, OverflowError):
+        # No tick can have such a time, so DuckDB alone compares with it.
         return None
+    return None
 
-    def _ns(self, text: str) -> int:
-        return _native.time_ns("time", text, self.zone)
+
+def _ns(text: str) -> int:
+    return _native.time_ns("time", text, "UTC")
 
 
 def _column(node: Node) -> str | None:

@@ -28,12 +28,14 @@ _SETUP = """
     set asof_loop_join_threshold = 0;
     set nested_loop_join_threshold = 0;
     set merge_join_threshold = 0;
+    -- In any zone, DuckDB takes a date for UTC when it compares it with nanoseconds.
+    set timezone = 'UTC';
     set enable_progress_bar = false;
     set python_enable_replacements = false;
     -- So now() is the same for the plan and the statement.
     begin;
 """
-_NANOSECONDS_HINT = "\nTimes have nanoseconds; use epoch_ns(time), or time::timestamptz."
+_NANOSECONDS_HINT = "\nTimes have nanoseconds; use epoch_ns(time), or time::timestamp."
 _VIEWS = ("zepto_cut", "ticks", "trades", "bids", "asks")
 
 
@@ -107,7 +109,6 @@ class Statement:
     query: str
     parameters: object
     frames: Mapping[str, pa.Table]
-    zone: str
     table: int
 
     def run(self, session: Session) -> SqlResult:
@@ -130,7 +131,7 @@ class Statement:
             database.close()
 
         try:
-            threading.Thread(target=work, name="zepto-sql").start()
+            threading.Thread(target=work, name="zepto-sql", daemon=False).start()
             with Progress(session.progress, "sql", " ticks", lambda: None) as progress:
                 while futures.wait([result], PROGRESS_EVERY_MS / 1000).not_done:
                     progress.show(source.ticks_read)
@@ -142,13 +143,12 @@ class Statement:
             if result.cancel() or result.done():
                 stop()
             else:
-                threading.Thread(target=stop, name="zepto-sql").start()
+                threading.Thread(target=stop, name="zepto-sql", daemon=False).start()
 
     def _execute(self, database: duckdb.DuckDBPyConnection, source: _Source) -> pa.Table:
         statements = database.extract_statements(self.query)
         if len(statements) != 1:
             raise InputError(f"the query has {len(statements)} statements; give exactly one")
-        database.execute("set timezone = ?", [self.zone])
         for name, frame in self.frames.items():
             if name.lower() in _VIEWS:
                 raise InputError(f"frames: {name!r} is the name of a view; choose another one")
@@ -157,7 +157,7 @@ class Statement:
         database.register("zepto_cut", source).execute(_SETUP)
         parameters = _plain(self.parameters)
         if statements[0].type in (duckdb.StatementType.SELECT, duckdb.StatementType.COPY):
-            planner = Planner(database, self.zone, source.session.connection().symbols)
+            planner = Planner(database, source.session.connection().symbols)
             source.scans = planner.scans(statements[0].query, parameters) or source.scans
         rows = database.sql(self.query, params=parameters)
         return pa.table({}) if rows is None else _with_unique_names(rows.to_arrow_table())

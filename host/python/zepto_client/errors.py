@@ -31,6 +31,10 @@ class UnsupportedError(Error):
     """A node runs a release that is too old for the call."""
 
 
+class TicksGoneError(Error):
+    """Ticks were deleted or lost between their cut and their reading."""
+
+
 class UnknownOutcomeError(Error):
     """The ticks may have been deleted, or not."""
 
@@ -39,7 +43,7 @@ class WriteError(Error):
     """Not all rows are known to be stored."""
 
     written: Written
-    """What became of the ticks that were read before the error."""
+    """What became of the ticks that were read before the error. Later rows are not stored."""
 
 
 class SqlError(Error):
