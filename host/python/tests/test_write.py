@@ -59,6 +59,14 @@ def test_numbers_are_labels_and_no_positions(db):
     assert (db.last("ES").price, db.last("ES").size) == (5, 3)
 
 
+def test_local_times_pass_both_changes_of_the_clocks(db):
+    frame = generate(80_000, step_ns=600 * 10**9 + 1).to_pandas()
+    local = frame.assign(time=frame.time.dt.tz_convert("America/Chicago").dt.tz_localize(None))
+    with pytest.warns(WriteWarning, match="occurs twice"):
+        db.write(local, timezone="America/Chicago")
+    assert_same(db.ticks(), frame)
+
+
 def test_many_different_texts_keep_their_rows(db):
     table = generate(80_000, [f"S{number}" for number in range(3000)])
     db.write(table.to_pandas().astype({"symbol": "category", "size": str}))

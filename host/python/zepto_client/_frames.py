@@ -1,7 +1,7 @@
 """Data frames as Arrow tables, and back."""
 
 import sys
-from collections.abc import Mapping, Sized
+from collections.abc import Mapping
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
@@ -55,7 +55,7 @@ def _of_columns(columns: list[tuple[object, Any]]) -> pa.Table:
 
 
 def _array(name: object, values: Any) -> pa.Array | pa.ChunkedArray:
-    if isinstance(values, str | bytes) or not isinstance(values, Sized):
+    if isinstance(values, str | bytes) or not hasattr(values, "__len__"):
         raise InputError(
             f"the column {name!r} is {values!r}; give a list with a value for each row"
         )

@@ -167,7 +167,7 @@ def _plain(value: Any) -> object:
     """Parameters without the types of numpy and pandas, which DuckDB refuses or rounds."""
     if isinstance(value, Mapping):
         return {name: _plain(it) for name, it in value.items()}
-    if isinstance(value, list | tuple) or getattr(value, "ndim", 0):
+    if isinstance(value, list | tuple) or getattr(value, "ndim", 0) > 0:
         return [_plain(it) for it in value]
     if type(value).__name__ == "datetime64":
         coarse = value.astype("datetime64[us]")

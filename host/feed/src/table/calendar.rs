@@ -128,6 +128,12 @@ fn clock(text: &str, iso: &mut String) -> Option<()> {
 }
 
 impl Written {
+    /// What a clock shows so many nanoseconds after its own beginning of 1970.
+    pub(super) fn local(time_ns: i64) -> Self {
+        let time = Timestamp::UNIX_EPOCH + SignedDuration::from_nanos(time_ns);
+        Self { time: Offset::UTC.to_datetime(time), offset: None, zone: None }
+    }
+
     /// Reads a date, with or without a time of day. `iso` is room for the work.
     pub(super) fn read(text: &str, iso: &mut String) -> Result<Self, Fault> {
         if let Ok(pieces) = Pieces::parse(text) {

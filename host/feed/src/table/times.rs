@@ -136,6 +136,11 @@ impl Times {
         if record.timestamp(time).is_some_and(|(time_ns, _)| is_early(time_ns)) {
             return Err(Bad::Value(Fault::TimestampEarly, time));
         }
+        if let (Some((time_ns, false)), None) = (record.timestamp(time), zone.or(nanos)) {
+            // Its text would say the same, and take several times as long.
+            let found = self.instants.of(&Written::local(time_ns), &self.zone);
+            return found.map_err(|fault| Bad::Value(fault, time));
+        }
         if let Some(column) = zone {
             self.use_zone(record.text(column)).ok_or(Bad::Value(Fault::ZoneUnknown, column))?;
         }
