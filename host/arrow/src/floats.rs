@@ -29,8 +29,9 @@ mod tests {
 
     proptest! {
         #[test]
-        fn float_is_that_of_the_text(bits: i64, shift in 0..64, zeros in 0..19u32, scale in 0..30i8) {
-            let decimals = Decimal128Array::from(vec![i128::from(bits >> shift) * 10i128.pow(zeros)]);
+        fn float_equals_text(bits: i64, shift in 0..64, zeros in 0..19u32, scale in 0..30i8) {
+            let units = i128::from(bits >> shift) * 10i128.pow(zeros);
+            let decimals = Decimal128Array::from(vec![units]);
             let decimals = decimals.with_precision_and_scale(38, scale).unwrap();
             prop_assert_eq!(Ok(floats(&decimals).value(0)), decimals.value_as_string(0).parse());
         }
