@@ -28,7 +28,8 @@ QUERY_RUNS = 3
 READ = f"select symbol, time, kind, price, size from ticks where symbol = '{SYMBOL}'"
 TRADES = f"from ticks where symbol = '{SYMBOL}' and kind = 'trade' and size > 0"
 VWAP = f"select sum(price * size) / sum(size) {TRADES}"
-BARS = f"select {{}}, {{}}, max(price) as high, min(price), {{}}, sum(size) {TRADES} group by 1 order by 1"
+BAR = "{}, {}, max(price) as high, min(price), {}, sum(size)"
+BARS = f"select {BAR} {TRADES} group by 1 order by 1"
 
 
 @dataclass

@@ -32,14 +32,10 @@ def make_ticks(rows: int = 100_000) -> pd.DataFrame:
     time = pd.Timestamp("2024-07-01 08:30", tz=ZONE) + seconds
     step = random.choice([-0.25, 0, 0.25], rows, p=[0.02, 0.96, 0.02])
     bid = 5500 + step.cumsum()
-    trades = pd.DataFrame(
-        {
-            "time": time,
-            "kind": "trade",
-            "price": bid + 0.25 * (random.random(rows) < 0.5 + 2 * np.roll(step, -1)),
-        }
-    )
-    trades = trades[(np.roll(step, -1) != 0) | (random.random(rows) < 0.05)]
+    next_step = np.roll(step, -1)
+    is_buy = random.random(rows) < 0.5 + 2 * next_step
+    trades = pd.DataFrame({"time": time, "kind": "trade", "price": bid + 0.25 * is_buy})
+    trades = trades[(next_step != 0) | (random.random(rows) < 0.05)]
     bids = pd.DataFrame({"time": time, "kind": "bid", "price": bid})
     asks = bids.assign(kind="ask", price=bid + 0.25)
     ticks = pd.concat([bids, asks, trades]).sort_values("time", kind="stable")

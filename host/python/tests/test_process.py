@@ -43,12 +43,12 @@ def test_ctrl_c_ends_a_call_that_waits(db, node, ctrl_c, call):
     assert len(next(subscription)) == len(ticks.to_arrow()) == 1
 
 
-def test_ctrl_c_ends_a_statement(db, ctrl_c):
-    db.sql("select 1")
-    for delay in (0.001, 0.02, 0.04, 0.5):
-        with pytest.raises(KeyboardInterrupt):
-            threading.Timer(delay, ctrl_c).start()
-            db.sql("select max(hash(range)) from range(1e14::bigint)")
+@pytest.mark.parametrize("after_ms", [1, 20, 500])
+def test_ctrl_c_ends_a_statement(db, ctrl_c, monkeypatch, after_ms):
+    monkeypatch.setattr("zepto_client._sql.PROGRESS_EVERY_MS", after_ms)
+    monkeypatch.setattr(_messages.Progress, "show", lambda *_: ctrl_c())
+    with pytest.raises(KeyboardInterrupt):
+        db.sql("select max(hash(range)) from range(1e14::bigint)")
     until(lambda: not any("zepto-sql" in thread.name for thread in threading.enumerate()))
 
 

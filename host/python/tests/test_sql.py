@@ -6,10 +6,9 @@ import random
 import duckdb
 import numpy as np
 import pandas as pd
-import pyarrow as pa
 import pytest
 from support import START_NS, generate, one
-from zepto_client import InputError, SqlError, _sql
+from zepto_client import InputError, SqlError, TicksGoneError, _sql
 
 ROWS = 20_000
 MIDNIGHT_NS = START_NS + 10 * 3600 * 10**9 + 1800 * 10**9
@@ -158,7 +157,7 @@ def test_any_conditions_give_the_right_rows(check, seed):
     [
         "from (select kind as symbol, size from ticks) where symbol like 'b%' order by all",
         "select size from ticks t(kind, a, b, symbol) where symbol like 'b%' order by all",
-        "from (select time + interval 1 day as time from ticks) where time > '2024-07-03' order by 1",
+        "from (select time + to_days(1) as time from ticks) where time > '2024-07-03' order by 1",
         "pivot ticks on kind using count(*) group by symbol order by symbol",
         "(select count(*) from (from ticks limit 3)); -- and a comment",
         "select column_name from (describe trades)",
@@ -181,6 +180,19 @@ def test_views_show_one_cut(db, monkeypatch):
     assert len(db.ticks(table=1)) == 3
 
 
+def test_scan_that_fails_ends_the_statement(db, monkeypatch):
+    scanner = _sql._Source.scanner
+
+    def after_a_deletion(*arguments, **options):
+        db.delete("ES", table=2)
+        return scanner(*arguments, **options)
+
+    db.write(one(), table=2)
+    monkeypatch.setattr(_sql._Source, "scanner", after_a_deletion)
+    with pytest.raises(TicksGoneError):
+        db.sql("select count(*) from ticks", table=2)
+
+
 def test_copy_writes_the_selected_rows(db, tmp_path):
     result = db.sql(f"copy (from ticks where time >= '2024-07-03') to '{tmp_path}/x.csv'")
     lines = (tmp_path / "x.csv").read_text().splitlines()
@@ -188,9 +200,9 @@ def test_copy_writes_the_selected_rows(db, tmp_path):
 
 
 def test_frames_are_tables(db):
-    query = """select fee from ticks join "my ""fees" using (symbol) where time = '2024-07-02'"""
-    result = db.sql(query, frames={'my "fees': pa.table({"symbol": ["ES"], "fee": [3]})})
-    assert (result.to_polars().item(), result.ticks_read) == (3, 1)
+    query = """select expiry from ticks join "my ""days" using (symbol) where time = '2024-07-02'"""
+    result = db.sql(query, frames={'my "days': {"symbol": ["ES"], "expiry": [dt.date.min]}})
+    assert (result.to_polars().item(), result.ticks_read) == (dt.date.min, 1)
 
 
 def test_pandas_changes_no_integer(db):

@@ -3,6 +3,7 @@
 import sys
 from collections.abc import Mapping
 from contextlib import suppress
+from datetime import date, datetime, time, timedelta
 from typing import TYPE_CHECKING, Any
 
 import pyarrow as pa
@@ -65,13 +66,20 @@ def _array(name: object, values: Any) -> pa.Array | pa.ChunkedArray:
         return values.to_arrow()
     with suppress(pa.ArrowInvalid, pa.ArrowNotImplementedError, TypeError, OverflowError):
         array = pa.array(values, from_pandas=True)
-        # Of objects, Arrow drops nanoseconds, and gives all the type and zone of the first.
-        is_guess = pa.types.is_temporal(array.type) and getattr(values, "dtype", object) == object
+        is_guess = pa.types.is_temporal(array.type) and not _are_alike(values)
         # The numbers behind a period of pandas are no times.
         if not is_guess and not isinstance(array.type, pa.ExtensionType):
             return array
     # Mixed values are read as their texts, and matter only if the column is used.
     return pa.array([None if text in _MISSING else text for text in map(str, values)])
+
+
+def _are_alike(times: Any) -> bool:
+    """Of objects, Arrow drops nanoseconds, and gives all the type and zone of the first."""
+    if getattr(times, "dtype", object) != object:
+        return True
+    sorts = {(type(it), getattr(it, "tzinfo", None) is None) for it in times if it is not None}
+    return len(sorts) == 1 and sorts.pop()[0] in (date, datetime, time, timedelta)
 
 
 def plain(table: pa.Table) -> pa.Table:

@@ -120,7 +120,7 @@ class Statement:
             if result.set_running_or_notify_cancel():
                 try:
                     result.set_result(self._execute(database, source))
-                except Exception as error:  # noqa: BLE001 - the caller raises it
+                except BaseException as error:  # noqa: BLE001 - the caller raises it
                     result.set_exception(error)
 
         def stop() -> None:
