@@ -175,7 +175,8 @@ mod tests {
     proptest! {
         #[test]
         fn pieces_have_each_time_once_and_part_the_ticks(
-            first_ns in 0..u64::MAX / 2, length in 0..u64::MAX / 2, shift in 0..64, count in 2..50u64,
+            first_ns in 0..u64::MAX / 2, length in 0..u64::MAX / 2,
+            shift in 0..64, count in 2..50u64,
         ) {
             let last_ns = first_ns + 1 + (length >> shift);
             let all = pieces(TimeRange::ALL, (first_ns, last_ns), count);
