@@ -30,11 +30,6 @@ impl Split {
         self.selection.columns = columns;
         self
     }
-
-    /// What the split has.
-    pub fn selection(&self) -> &Selection {
-        &self.selection
-    }
 }
 
 impl Client {
