@@ -114,7 +114,7 @@ spec:
               app.kubernetes.io/name: zepto
       containers:
         - name: zepto
-          image: zepto:0.1.0
+          image: zepto:0.2.0
           command: ["zepto-host"]
           args:
             # With the host network, the host name is that of the machine.
