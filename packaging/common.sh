@@ -23,7 +23,8 @@ elif [ ! -x "$from/zepto-host" ]; then
     exit 1
 fi
 built=$("$from/zepto-host" --version)
-version=${version:-${built#* }}
+# That is the name, the version, and perhaps the commit.
+version=${version:-$(cut -d " " -f 2 <<<"$built")}
 export SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct 2>/dev/null || stat -c %Y Cargo.lock)}
 umask 022
 mkdir -p "$to"

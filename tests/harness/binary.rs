@@ -43,5 +43,11 @@ fn sources(binary: &Path) -> impl Iterator<Item = PathBuf> {
     let text = std::fs::read_to_string(binary.with_extension("d")).unwrap_or_default();
     let files = text.split_once(": ").map_or(String::new(), |(_, files)| files.to_owned());
     let files: Vec<PathBuf> = files.split_whitespace().map(PathBuf::from).collect();
-    files.into_iter()
+    files.into_iter().filter(|file| !belongs_to_git(file))
+}
+
+/// Whether this is one of git's own files. A commit changes them, but none of the code under test.
+fn belongs_to_git(file: &Path) -> bool {
+    let is_rust = file.extension().is_some_and(|ending| ending == "rs");
+    !is_rust && file.iter().any(|part| part.to_string_lossy().ends_with(".git"))
 }

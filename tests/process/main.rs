@@ -35,4 +35,5 @@ mod storm;
 mod threads;
 mod ucx;
 mod upgrade;
+mod version;
 mod wakeups;

@@ -17,7 +17,7 @@ use zepto_node::plugins::preset::{self, Place};
 #[derive(Debug, Parser)]
 #[command(
     name = "zepto-host",
-    version,
+    version = env!("BUILT_VERSION"),
     args_conflicts_with_subcommands = true,
     // It has no list of flags: those of a node would fill three screens.
     help_template = "\

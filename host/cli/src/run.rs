@@ -13,7 +13,8 @@ use zepto_node::{CoreSet, Node, StartError, StopReport};
 
 /// Runs a node until it is stopped or fails.
 pub fn run(args: RunArgs) -> Result<(), Failure> {
-    let config = args.clone().into_config()?;
+    let mut config = args.clone().into_config()?;
+    config.commit = Some(env!("BUILT_COMMIT").to_owned()).filter(|commit| !commit.is_empty());
     if args.print_config {
         // A comment, so that the file suits other machines too.
         let chosen = format!("# Without `shards`, a new node here has {}.\n", config.shard_count());

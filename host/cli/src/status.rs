@@ -120,6 +120,7 @@ fn text(report: &Report, version: Version, snapshots: &str) -> String {
     let status = &report.status;
     let log = if status.leader { ", leads the control log" } else { "" };
     let (store, log_counters) = (&status.store, &status.log);
+    let commit = report.commit.as_ref().map(|commit| format!(" ({commit})")).unwrap_or_default();
     let mut text = problem_line(report);
     text += &format!(
         "node       {} (id {}, incarnation {}){log}\n\
@@ -127,7 +128,7 @@ fn text(report: &Report, version: Version, snapshots: &str) -> String {
          partitions {} offline, {} short of copies, {} moving\n\
          topology   index {}, hash {:016x}\n\
          log        term {}, {}, {}\n\
-         program    {} over {}, up {}\n\
+         program    {}{commit} over {}, up {}\n\
          store      {}, {}, {} series in {}; {} appended, {} expired, {} refused\n",
         status.name,
         status.node,

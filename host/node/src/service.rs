@@ -97,6 +97,9 @@ impl Service {
                 Response::Version { cluster: log()?.state().version(), program: Version::NEWEST }
             }
             Request::Status => Response::Status(Box::new(self.observer.status(joined()?))),
+            Request::Commit => {
+                Response::Commit { node: joined()?.node, commit: self.observer.commit.clone() }
+            }
             Request::Placement { after, wait_ms } => {
                 placement::wait(log()?.state(), after, wait_ms, deadline).await;
                 return Ok(self.placements.whole(log()?.state()));

@@ -570,11 +570,13 @@ fn examples() -> Vec<(Vec<Request>, Vec<Response>)> {
     let retention =
         Retention { rows_per_series_max: Some(300), bytes_max: Some(301), age_max_ns: Some(302) };
     let of_retention = (vec![Request::Retention], vec![Response::Retention(retention)]);
+    let commit = Response::Commit { node: NodeId(1), commit: Some("a".into()) };
+    let of_commit = (vec![Request::Commit], vec![commit]);
     let later = [newer(), of_jobs(), of_snapshots(), of_recovery, of_gaps, of_news, of_retention];
     [(requests(), responses())]
         .into_iter()
         .chain(later)
-        .chain([of_returns(), of_journals(), of_plugins(), of_scans()])
+        .chain([of_returns(), of_journals(), of_plugins(), of_scans(), of_commit])
         .collect()
 }
 
@@ -613,8 +615,9 @@ fn requests_keep_their_access() {
     };
     assert_eq!(
         group(Access::Read),
-        "Balance DeployReport Emptied FeedPositions Gaps Jobs Journal Leader Loads Outlook Ping \
-         Placement PlacementNews Plugins Query Read ReadAt Retention SnapshotList Status Version"
+        "Balance Commit DeployReport Emptied FeedPositions Gaps Jobs Journal Leader Loads Outlook \
+         Ping Placement PlacementNews Plugins Query Read ReadAt Retention SnapshotList Status \
+         Version"
     );
     assert_eq!(
         group(Access::Write),

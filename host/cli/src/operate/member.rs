@@ -2,7 +2,8 @@
 
 use clap::{Args, Subcommand};
 use serde_json::json;
-use zepto_client::message::{MemberStatus, Operation, Status};
+use zepto_client::admin::ListedMember;
+use zepto_client::message::{Operation, Status};
 
 use crate::cluster::{ClusterArgs, DECIDE_WITHIN};
 use crate::status::problem_line;
@@ -37,7 +38,8 @@ Examples:
   zepto-host member list --at localhost:9000 --json | jq '.[].name'
 
 COPIES counts the complete copies of a member, including the partitions that it owns; FILLING counts
-the copies that it is still receiving; VOTES shows whether it is a voter of the control log.")]
+the copies that it is still receiving; VOTES shows whether it is a voter of the control log;
+VERSION is that of its program, or - if it does not answer within a second.")]
     List(ClusterArgs),
     /// Remove a member that is DEAD
     #[command(after_help = "\
@@ -102,8 +104,9 @@ fn has_old_voter(status: &Status) -> bool {
 async fn list(cluster: &ClusterArgs) -> Result<(), Failure> {
     let report = cluster.explain("member list", cluster.client()?.report().await)?;
     let status = &report.status;
+    let members = cluster.client()?.list_members(status).await;
     if cluster.json {
-        let members = serde_json::to_string(&status.members);
+        let members = serde_json::to_string(&members);
         let members = members.map_err(|e| Failure::failed(&cluster.doing("member list"), e))?;
         return format::print(&format!("{members}\n"));
     }
@@ -111,7 +114,7 @@ async fn list(cluster: &ClusterArgs) -> Result<(), Failure> {
     format::print(&format!(
         "{}{}{}",
         problem_line(&report),
-        table(&status.members),
+        table(&members),
         summary(status, leader.as_deref())
     ))
 }
@@ -143,25 +146,27 @@ fn summary(status: &Status, leader: Option<&str>) -> String {
     )
 }
 
-fn table(members: &[MemberStatus]) -> String {
+fn table(members: &[ListedMember]) -> String {
     Table::of(members)
-        .left("MEMBER", |member| &*member.name)
-        .right("ID", |member| member.node)
-        .right("INCARNATION", |member| member.incarnation)
-        .left("STATE", |member| show_state(member.state, member.suspect))
-        .left("ZONE", |member| or_dash(Some(&member.zone)))
-        .right("WEIGHT", |member| member.weight)
-        .left("VOTES", |member| if member.votes { "yes" } else { "no" })
-        .right("PARTITIONS", |member| member.partitions)
-        .right("COPIES", |member| member.copies)
-        .right("FILLING", |member| member.filling)
-        .right("SILENT", |member| or_dash(member.silent_ms.map(|ms| format!("{ms} ms"))))
-        .left("ADDRESS", |member| &*member.address)
+        .left("MEMBER", |row| &*row.member.name)
+        .right("ID", |row| row.member.node)
+        .right("INCARNATION", |row| row.member.incarnation)
+        .left("STATE", |row| show_state(row.member.state, row.member.suspect))
+        .left("ZONE", |row| or_dash(Some(&row.member.zone)))
+        .right("WEIGHT", |row| row.member.weight)
+        .left("VOTES", |row| if row.member.votes { "yes" } else { "no" })
+        .right("PARTITIONS", |row| row.member.partitions)
+        .right("COPIES", |row| row.member.copies)
+        .right("FILLING", |row| row.member.filling)
+        .right("SILENT", |row| or_dash(row.member.silent_ms.map(|ms| format!("{ms} ms"))))
+        .left("VERSION", |row| or_dash(row.version.as_ref()))
+        .left("ADDRESS", |row| &*row.member.address)
         .text()
 }
 
 #[cfg(test)]
 mod tests {
+    use zepto_client::message::MemberStatus;
     use zepto_core::topology::MemberState;
     use zepto_core::{Incarnation, NodeId};
 
@@ -192,11 +197,9 @@ mod tests {
             zone: String::new(),
             votes: true,
         };
-        let text = table(&[member]);
+        let text = table(&[ListedMember::new(member, Some("1.2.3".into()))]);
         let line: Vec<&str> = text.lines().nth(1).unwrap().split_whitespace().collect();
-        let expected =
-            ["c", "3", "7", "LEAVING", "-", "200", "yes", "12", "30", "4", "90", "ms", "h:1"];
-        assert_eq!(line, expected);
+        assert_eq!(line.join(" "), "c 3 7 LEAVING - 200 yes 12 30 4 90 ms 1.2.3 h:1");
     }
 
     #[test]

@@ -40,7 +40,7 @@ pub use offline::Offline;
 pub use plan::{Cost, Goal, Loads, Plan};
 pub use problem::{Problem, ProblemKind};
 pub use room::Shortage;
-pub use status::Report;
+pub use status::{ListedMember, Report};
 pub use zepto_core::topology::deploys::{Answer as NodeAnswer, Module, Stage as DeployStage};
 
 use crate::ask::answer;

@@ -3,17 +3,41 @@
 use super::Problem;
 use crate::ask::{TRY_PAUSES, answer, if_supported};
 use crate::message::{
-    Emptied, Gaps, JournalStatus, Request, Response, RestoreReport, Retention, Status,
+    Emptied, Gaps, JournalStatus, MemberStatus, Request, Response, RestoreReport, Retention, Status,
 };
 use crate::placement::ANSWER_WITHIN;
 use crate::{Client, ClientError};
 use core::time::Duration;
+use futures_util::future::join_all;
 use tokio::time::Instant;
-use zepto_core::topology::{Balancing, Placement};
+use zepto_core::topology::{Balancing, MemberState, Placement};
 use zepto_core::version::Version;
 
 /// Time for a cluster whose programs all know a version to raise its own.
 const RAISED_WITHIN: Duration = Duration::from_secs(5);
+/// Time for a member to tell its version or its commit, which a report can do without.
+const PROGRAM_WITHIN: Duration = Duration::from_secs(1);
+/// The version of all programs that do not know [`Request::Commit`].
+const WITHOUT_COMMIT: &str = "0.1.0";
+
+/// A member with the version of its program. As JSON, it is an element of what
+/// `zepto-host member list --json` gives.
+#[derive(Clone, Debug, serde::Serialize)]
+#[non_exhaustive]
+pub struct ListedMember {
+    /// The member.
+    #[serde(flatten)]
+    pub member: MemberStatus,
+    /// The version of its program; `None` if it is dead or does not answer.
+    pub version: Option<String>,
+}
+
+impl ListedMember {
+    /// A member that runs this version.
+    pub fn new(member: MemberStatus, version: Option<String>) -> Self {
+        Self { member, version }
+    }
+}
 
 /// The status of a member with its diagnosis. As JSON, it is what `zepto-host status --json` and
 /// the route `/status` give.
@@ -31,6 +55,8 @@ pub struct Report {
     pub journal: Option<JournalStatus>,
     /// The worst problem that the member sees, if it sees one.
     pub problem: Option<Problem>,
+    /// The commit that the member's program was built from, if it is known.
+    pub commit: Option<String>,
 }
 
 impl Report {
@@ -54,7 +80,7 @@ impl Report {
     ) -> Self {
         let none = JournalStatus::default();
         let problem = Problem::worst(&status, &gaps, restores, journal.as_ref().unwrap_or(&none));
-        Self { status, emptied, gaps, journal, problem }
+        Self { status, emptied, gaps, journal, problem, commit: None }
     }
 }
 
@@ -70,7 +96,38 @@ impl Client {
         // The list only adds what a return waits for, and it makes all members read their folders.
         let list = if gaps.returning > 0 { self.snapshots(self.timeout).await.ok() } else { None };
         let (restores, journal) = (list.unwrap_or_default().restores, self.journal().await?);
-        Ok(Report::with_journal(status, emptied, gaps, &restores, journal))
+        let commit = self.commit_of(&status).await;
+        Ok(Report { commit, ..Report::with_journal(status, emptied, gaps, &restores, journal) })
+    }
+
+    /// The commit of a member's program, if that member is the one that answers, and knows it.
+    async fn commit_of(&self, status: &Status) -> Option<String> {
+        if status.version == WITHOUT_COMMIT {
+            return None;
+        }
+        match self.within(PROGRAM_WITHIN).ask(Request::Commit).await {
+            Ok(Response::Commit { node, commit }) if node == status.node => commit,
+            _ => None,
+        }
+    }
+
+    /// The members of a status with the versions of their programs. All are asked at once, and have
+    /// a second to answer.
+    pub async fn list_members(&self, status: &Status) -> Vec<ListedMember> {
+        join_all(status.members.iter().map(|member| self.list_member(status, member))).await
+    }
+
+    async fn list_member(&self, status: &Status, member: &MemberStatus) -> ListedMember {
+        let version = if member.node == status.node {
+            Some(status.version.clone())
+        } else if member.state == MemberState::Dead {
+            None
+        } else {
+            let own = self.status_at(&member.address, PROGRAM_WITHIN).await.ok();
+            // Another node may have the address by now.
+            own.filter(|own| own.name == member.name).map(|own| own.version)
+        };
+        ListedMember::new(member.clone(), version)
     }
 
     /// The status of any member.

@@ -94,6 +94,9 @@ pub struct Config {
     /// so, the node sends no heartbeats and is declared dead.
     #[serde(skip)]
     pub polled: bool,
+    /// The commit that the program was built from, if it is known. The node only reports it.
+    #[serde(skip)]
+    pub commit: Option<String>,
     /// Policy plugins, `.wasm` or `.so`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub plugins: Vec<PluginConfig>,
@@ -193,6 +196,7 @@ impl Default for Config {
             idle: IdleConfig::default(),
             embedded: false,
             polled: false,
+            commit: None,
             plugins: Vec::new(),
         }
     }

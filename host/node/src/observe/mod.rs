@@ -45,6 +45,8 @@ pub(crate) struct Observer {
     pub emptied: Arc<EmptiedPartitions>,
     /// The journal of the node.
     pub journal: Arc<NodeJournal>,
+    /// The commit that the program was built from, if it is known.
+    pub commit: Option<String>,
     /// Set once the node is a member.
     member: OnceLock<(Joined, Arc<Snapshots>)>,
 }
@@ -60,6 +62,7 @@ impl Observer {
             switches: metrics::switch_times(),
             condition: Condition::default(),
             emptied: Arc::default(),
+            commit: config.commit.clone(),
             member: OnceLock::new(),
         }
     }

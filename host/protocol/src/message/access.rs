@@ -26,6 +26,7 @@ impl Request {
             | Self::Leader
             | Self::Version
             | Self::Status
+            | Self::Commit
             | Self::Placement { .. }
             | Self::PlacementNews { .. }
             | Self::Query(_)

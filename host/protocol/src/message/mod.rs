@@ -180,6 +180,9 @@ pub enum Request {
     Read(ReadRequest),
     /// The same, which this node passes on to another one.
     ReadAt(NodeId, ReadRequest),
+    /// The commit that the node's program was built from. Programs of release 0.1.0 refuse it as
+    /// malformed, even those that know the version of [`Request::since`].
+    Commit,
 }
 
 impl Request {
@@ -201,6 +204,7 @@ impl Request {
             Self::Retention => Version::RETURNS,
             Self::Outlook | Self::Plugins | Self::Deploy(_) => Version::PLUGINS,
             Self::Read(_) | Self::ReadAt(..) => Version::SCANS,
+            Self::Commit => Version::NULL_PRICES,
             Self::Journal | Self::Sync | Self::SyncNode { .. } | Self::Delete(_) | Self::Cut(_) => {
                 Version::JOURNAL
             }
@@ -367,6 +371,13 @@ pub enum Response {
     Deploy(DeployAnswer),
     /// To [`Request::Read`] and [`Request::ReadAt`].
     Read(ReadAnswer),
+    /// To [`Request::Commit`].
+    Commit {
+        /// The node that answers.
+        node: NodeId,
+        /// The commit, if it is known.
+        commit: Option<String>,
+    },
 }
 
 /// A command of an operator about plugins.

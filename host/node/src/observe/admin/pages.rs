@@ -70,7 +70,8 @@ async fn status(State(observer): State<Arc<Observer>>) -> Response {
     let (status, emptied) = (observer.status(joined), observer.emptied.last());
     let (gaps, restores) = (snapshots.gaps(None), snapshots.list_restores());
     let journal = Some(observer.journal_status());
-    let report = Report::with_journal(status, emptied, gaps, &restores, journal);
+    let mut report = Report::with_journal(status, emptied, gaps, &restores, journal);
+    report.commit.clone_from(&observer.commit);
     match serde_json::to_string(&report) {
         Ok(object) => answer(StatusCode::OK, JSON, object + "\n"),
         Err(error) => answer(StatusCode::INTERNAL_SERVER_ERROR, PLAIN, format!("{error}\n")),
