@@ -5,7 +5,7 @@ mod released;
 
 use crate::journal;
 use core::time::Duration;
-use released::{FIRST, Release, SECOND};
+use released::{FIRST, Release, SECOND, THIRD};
 use rustix::process::Signal;
 use std::path::Path;
 use std::process::Command;
@@ -61,7 +61,8 @@ fn check_symbol(node: &str, name: &str, number: u32) {
 fn start(program: &Path, directory: &Path, name: &str, others: &[Host]) -> Host {
     let seeds: Vec<&str> = others.iter().map(|node| node.address.as_str()).collect();
     let mut command = Command::new(program);
-    command.args(arguments(name, &directory.join(name), &seeds, &["--profile", "fast"]));
+    let more = ["--profile", "fast", "--partition-bits", "4"];
+    command.args(arguments(name, &directory.join(name), &seeds, &more));
     Host::serving(name, Process::spawn(command))
 }
 
@@ -122,6 +123,15 @@ fn keeps_feed_positions(node: &Host) -> bool {
     }
 }
 
+/// The sorted lines of an export of all ticks.
+#[track_caller]
+fn export(site: &Site) -> Vec<String> {
+    let text = site.run(0, &["export"]).code(0).stdout;
+    let mut lines: Vec<String> = text.lines().map(Into::into).collect();
+    lines.sort();
+    lines
+}
+
 /// Replaces the program of a release node by node under a feed, with one step back.
 fn upgrade_from(release: Release) {
     let _watchdog = Watchdog::new(2 * LONG);
@@ -151,8 +161,14 @@ fn upgrade_from(release: Release) {
     assert!(keeps_feed_positions(&nodes[2]));
     let (fed, given) = feed.finish();
     assert_eq!(fed.code(0).acknowledged(), given);
+    // An upgrade neither gives a cluster a journal nor takes it away.
+    let state = if release.version >= Version::JOURNAL { "on" } else { "off" };
     for node in &nodes {
         assert_eq!(node.ticks(), given, "asked through {}", node.name);
+        assert_eq!(node.status()["journal"]["state"], state, "at {}", node.name);
+    }
+    if release.version == Version::NEWEST {
+        return;
     }
     // The old program does not know the new cluster version, so it is refused.
     let node = nodes.remove(0);
@@ -174,6 +190,40 @@ fn rolling_upgrade_and_downgrade_lose_nothing() {
 #[test]
 fn rolling_upgrade_from_second_release_loses_nothing() {
     upgrade_from(SECOND);
+}
+
+#[test]
+fn rolling_upgrade_from_third_release_loses_nothing() {
+    upgrade_from(THIRD);
+}
+
+/// A small cluster with journals on ordinary disks. It does not run yet.
+fn with_journals(nodes: usize) -> Site {
+    let mut site = journal::small(nodes);
+    for node in &mut site.nodes {
+        node.more.extend(["--journal", "on"].map(String::from));
+    }
+    site
+}
+
+#[test]
+fn journals_of_an_upgraded_cluster_survive_a_crash() {
+    let mut site = with_journals(3);
+    let Some(old) = THIRD.program(site.path()) else { return };
+    site.program = old;
+    let mut site = journal::found(site, "");
+    let mut rows = 10_000;
+    journal::feed(&site, rows);
+    site.program = binary::path();
+    for node in site.all() {
+        assert!(site.end([node], Signal::TERM));
+        site.start([node]);
+        site.wait_calm();
+        rows += 1_000;
+        assert_eq!(journal::feed(&site, rows), 1_000);
+    }
+    journal::crash(&mut site);
+    journal::assert_rows(&mut site, rows);
 }
 
 #[test]
@@ -205,20 +255,33 @@ fn upgraded_cluster_gets_a_journal_by_command() {
     assert_eq!(journal::feed(&site, 11_000), 1_000);
 }
 
-#[test]
-fn second_release_works_as_a_client() {
-    let (mut site, mut other) = (Site::new(3, false), Site::new(1, false));
-    let Some(old) = SECOND.program(site.path()) else { return };
+/// The commands of one program work with the nodes of another. One of the two is of the release.
+fn check_client(release: Release, is_client_old: bool) {
+    let new_site = if release.version >= Version::JOURNAL { with_journals } else { journal::small };
+    let (mut site, mut other) = (new_site(3), new_site(1));
+    let Some(old) = release.program(site.path()) else { return };
+    let (client, nodes, version) = match is_client_old {
+        true => (old, binary::path(), NEWEST),
+        false => (binary::path(), old, u32::from(release.version.0)),
+    };
     for site in [&mut site, &mut other] {
+        site.program = nodes.clone();
         site.found();
         site.wait_calm();
-        site.program = old.clone();
+        site.program = client.clone();
     }
     let made = data::make(site.path(), 10_000);
     assert_eq!(site.feed(&made.file).wait(LONG).code(0).acknowledged(), 10_000);
     assert_eq!(site.feed(&made.file).wait(LONG).code(0).acknowledged(), 0);
     assert_eq!(site.summary(1).as_ref(), Some(&made.expected));
-    assert!(site.run(2, &["status"]).code(0).stdout.contains(&format!(", version {NEWEST},")));
+    assert!(site.run(2, &["status"]).code(0).stdout.contains(&format!(", version {version},")));
+    if release.version >= Version::SCANS {
+        site.program = nodes.clone();
+        let own = export(&site);
+        assert_eq!(own.len(), 10_001, "a header and the ticks");
+        site.program = client.clone();
+        assert_eq!(export(&site), own);
+    }
     let done = site.run(0, &["snapshot", "create", "--label", "old", "--json"]).code(0).json();
     let stored = done["stored"].as_array().expect("the nodes that have it").iter();
     let mut restore = vec!["snapshot", "restore"];
@@ -228,13 +291,28 @@ fn second_release_works_as_a_client() {
 
     // It also understands what the nodes say about a night.
     assert!(site.end(site.all(), Signal::TERM));
-    site.program = binary::path();
+    site.program = nodes;
     site.start(site.all());
-    site.program = old;
+    site.program = client;
     site.wait_calm();
     assert_eq!(site.summary(0), Some(made.expected));
     assert!(site.run(1, &["snapshot", "list"]).code(0).stdout.contains("-old"));
     assert_eq!(site.feed(&made.file).wait(LONG).code(0).acknowledged(), 0);
+}
+
+#[test]
+fn second_release_works_as_a_client() {
+    check_client(SECOND, true);
+}
+
+#[test]
+fn third_release_works_as_a_client() {
+    check_client(THIRD, true);
+}
+
+#[test]
+fn client_works_with_nodes_of_third_release() {
+    check_client(THIRD, false);
 }
 
 #[test]

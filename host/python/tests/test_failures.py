@@ -108,12 +108,15 @@ def test_secret_is_needed_and_never_pickled(cluster, tmp_path):
         zepto_client.connect(node.address, timeout=0.2)
 
 
-@pytest.mark.parametrize("release", ["eb433a1", "f45f639"])
+@pytest.mark.parametrize("release", ["eb433a1", "f45f639", "b4bf8ba"])
 def test_released_node_takes_frames_and_names_what_it_lacks(cluster, tmp_path, release):
     (program := tmp_path / "zepto-host").touch(0o700)
     program.write_bytes(pa.input_stream(shared(f"released/{release}/zepto-host.zst")).read())
     db = zepto_client.connect(cluster.add("--copies", "1", program=program).address)
     db.write(one())
     assert (db.vwap("ES"), db.last("ES").size, len(db.ohlcv("ES"))) == (1.5, 2, 1)
-    with pytest.raises(zepto_client.UnsupportedError):
-        db.ticks("ES")
+    if release in ("eb433a1", "f45f639"):
+        with pytest.raises(zepto_client.UnsupportedError):
+            db.ticks("ES")
+    else:
+        assert len(db.ticks("ES")) == 1

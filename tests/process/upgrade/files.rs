@@ -1,7 +1,8 @@
 //! What earlier releases have left on disk: the new program opens it, and has every tick of it.
 
-use super::released::{FIRST, Release, SECOND};
-use super::{NEWEST, check_symbol};
+use super::released::{FIRST, Release, SECOND, THIRD};
+use super::{NEWEST, check_symbol, export};
+use crate::journal;
 use rustix::process::Signal;
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -63,10 +64,32 @@ fn second_release_data_can_be_opened() {
     check_symbol(&site.nodes[1].address, "spot:BTCUSDT", 1);
 }
 
-/// What the second release answered before its night.
-fn summary_of_the_night() -> Value {
-    let text = std::fs::read(SECOND.file("summary.json")).expect("a file");
-    serde_json::from_slice(&text).expect("JSON")
+/// The journals have checkpoints and a deletion. They are from another boot, so the nodes warn as
+/// after a power cut.
+#[test]
+fn journals_of_third_release_are_replayed() {
+    let mut site = unpack(THIRD, "datadirs");
+    open(&mut site);
+    for node in site.all() {
+        let status = site.status(node).expect("an answer");
+        assert_eq!(status["cluster"], "92a480cb125bcf9931ef49f61b29f749");
+        assert_eq!(status["journal"]["state"], "on");
+        assert_eq!(status["journal"]["damage"].as_array().map(Vec::len), Some(0), "{status}");
+    }
+    check_export(&site, THIRD);
+    // Now the journals are the work of both programs.
+    journal::crash(&mut site);
+    site.wait_calm();
+    journal::assert_summary(&mut site, &THIRD.summary());
+    check_export(&site, THIRD);
+}
+
+/// The cluster has every field of every tick that a release exported, and no other tick.
+#[track_caller]
+fn check_export(site: &Site, release: Release) {
+    let (lines, expected) = (export(site), release.export());
+    assert_eq!(lines.iter().zip(&expected).find(|(line, expected)| line != expected), None);
+    assert_eq!(lines.len(), expected.len());
 }
 
 /// The nodes start and have these ticks. Then they keep them, and new ones, over another night.
@@ -89,13 +112,23 @@ fn check_mornings(site: &mut Site, expected: &Value) {
     assert_eq!(site.summary(2), Some(evening));
 }
 
-#[test]
-fn night_of_second_release_returns() {
-    let mut site = unpack(SECOND, "night");
-    check_mornings(&mut site, &summary_of_the_night());
+#[track_caller]
+fn check_night(release: Release) {
+    let mut site = unpack(release, "night");
+    check_mornings(&mut site, &release.summary());
     for node in &site.nodes {
         assert!(!node.log().contains("DATA LOST"), "{}", node.log());
     }
+}
+
+#[test]
+fn night_of_second_release_returns() {
+    check_night(SECOND);
+}
+
+#[test]
+fn night_of_third_release_returns() {
+    check_night(THIRD);
 }
 
 /// Without one node, the cluster keeps its version. A node that restarts has not seen the
@@ -109,7 +142,7 @@ fn night_of_second_release_is_reported_as_returning_before_the_upgrade() {
     site.end([0], Signal::KILL);
     site.start([0]);
     site.until("returning ticks again", returning);
-    check_mornings(&mut site, &summary_of_the_night());
+    check_mornings(&mut site, &SECOND.summary());
 }
 
 /// The snapshots in all folders.
@@ -118,20 +151,31 @@ fn snapshots(site: &Site) -> Vec<PathBuf> {
     folders.flat_map(|folder| system::entries(folder).into_iter().map(|n| folder.join(n))).collect()
 }
 
-#[test]
-fn snapshot_of_second_release_is_restored() {
-    let old = unpack(SECOND, "night");
+/// Verifies the snapshots of a night, and restores the one named `close` into a new cluster.
+#[track_caller]
+fn check_restore(release: Release) {
+    let old = unpack(release, "night");
     let snapshots = snapshots(&old);
     let snapshots = snapshots.iter().map(|path| path.to_str().expect("a path"));
-    let close: Vec<&str> = snapshots.filter(|path| path.ends_with("-close")).collect();
-    assert_eq!(close.len(), 3);
-    for directory in &close {
+    for directory in snapshots.clone() {
         old.spawn(&["snapshot", "verify", directory]).wait(SOON).code(0);
     }
-    let mut site = Site::new(1, false);
+    let close: Vec<&str> = snapshots.filter(|path| path.ends_with("-close")).collect();
+    assert_eq!(close.len(), 3);
+    let mut site = journal::small(1);
     site.found();
     site.run(0, &[&["snapshot", "restore"], &close[..]].concat()).code(0);
-    assert_eq!(site.summary(0), Some(summary_of_the_night()));
+    assert_eq!(site.summary(0), Some(release.summary()));
+}
+
+#[test]
+fn snapshot_of_second_release_is_restored() {
+    check_restore(SECOND);
+}
+
+#[test]
+fn snapshot_of_third_release_is_restored() {
+    check_restore(THIRD);
 }
 
 /// A cluster got a made file of 30,000 rows, was stopped, and was started with too little memory.

@@ -1,6 +1,7 @@
 //! Earlier releases: what their programs wrote, which is in `tests/released/`, and the programs
 //! themselves, if this machine has them.
 
+use serde_json::Value;
 use std::fs;
 use std::io::Write;
 use std::os::unix::fs::PermissionsExt;
@@ -22,11 +23,25 @@ pub struct Release {
 pub const FIRST: Release = Release { commit: "eb433a1", version: Version::FIRST };
 /// The second release, which is the first with snapshots.
 pub const SECOND: Release = Release { commit: "f45f639", version: Version::PLACEMENT_NEWS };
+/// The third release, which is the first with journals and exports.
+pub const THIRD: Release = Release { commit: "b4bf8ba", version: Version::NULL_PRICES };
 
 impl Release {
     /// The path of a file that this release wrote.
     pub fn file(self, name: &str) -> PathBuf {
         Path::new(env!("CARGO_MANIFEST_DIR")).join("released").join(self.commit).join(name)
+    }
+
+    /// What this release answered to `query summary` before its night.
+    pub fn summary(self) -> Value {
+        let text = fs::read(self.file("summary.json")).expect("a file");
+        serde_json::from_slice(&text).expect("JSON")
+    }
+
+    /// The sorted lines of what this release exported from its data directories.
+    pub fn export(self) -> Vec<String> {
+        let text = String::from_utf8(decompress(&self.file("export.csv.zst"))).expect("text");
+        text.lines().map(Into::into).collect()
     }
 
     /// Unpacks the archive `NAME.tar.zst` into a directory.
