@@ -4,7 +4,7 @@
 //! finish, report, close. Requests that do not finish in time are answered as unknown.
 
 use std::fmt;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering, fence};
 use std::time::Duration;
 
 use tokio::sync::Notify;
@@ -12,12 +12,34 @@ use tokio::sync::Notify;
 /// Requests in flight and open lanes of a server.
 #[derive(Debug, Default)]
 pub(crate) struct Load {
+    arrivals: AtomicUsize,
     requests: AtomicUsize,
     lanes: AtomicUsize,
     reached_zero: Notify,
 }
 
+/// A request or a lane that is about to be admitted or refused.
+#[must_use]
+pub(crate) struct Arrival<'a>(&'a Load);
+
+impl Drop for Arrival<'_> {
+    fn drop(&mut self) {
+        if self.0.arrivals.fetch_sub(1, Ordering::AcqRel) == 1 {
+            self.0.reached_zero.notify_waiters();
+        }
+    }
+}
+
 impl Load {
+    /// Counts an arrival. Call it before reading the stage, and keep the result until the request
+    /// or lane has begun: then either it finds the server draining, or the server waits for it.
+    pub(crate) fn arrival(&self) -> Arrival<'_> {
+        self.arrivals.fetch_add(1, Ordering::AcqRel);
+        // With the fence in `idle`: at least one side sees what the other has written before.
+        fence(Ordering::SeqCst);
+        Arrival(self)
+    }
+
     pub(crate) fn request_began(&self) {
         self.requests.fetch_add(1, Ordering::AcqRel);
     }
@@ -42,14 +64,18 @@ impl Load {
         self.requests.load(Ordering::Acquire)
     }
 
-    /// Waits until no request is in flight and no lane is open.
+    /// Waits until no request is in flight and no lane is open. Raise the stage before.
     pub(crate) async fn idle(&self) {
+        // See `arrival`.
+        fence(Ordering::SeqCst);
         loop {
             let reached_zero = self.reached_zero.notified();
             tokio::pin!(reached_zero);
             // Registered before the check, so that a change in between is not missed.
             reached_zero.as_mut().enable();
-            if self.requests() == 0 && self.lanes.load(Ordering::Acquire) == 0 {
+            // Arrivals are read first, because they turn into requests and lanes.
+            let is_decided = self.arrivals.load(Ordering::Acquire) == 0;
+            if is_decided && self.requests() == 0 && self.lanes.load(Ordering::Acquire) == 0 {
                 return;
             }
             reached_zero.await;
@@ -96,5 +122,28 @@ impl fmt::Display for DrainReport {
             write!(f, ", {} lanes unfinished", self.lanes_left)?;
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::pin::pin;
+    use std::task::{Context, Waker};
+
+    #[test]
+    fn drain_waits_for_a_request_from_its_arrival() {
+        let load = Load::default();
+        let mut idle = pin!(load.idle());
+        let mut is_idle = || idle.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_ready();
+        let (admitted, refused) = (load.arrival(), load.arrival());
+        assert!(!is_idle(), "nothing is decided");
+        load.request_began();
+        drop(admitted);
+        assert!(!is_idle(), "one is in flight");
+        load.request_ended();
+        assert!(!is_idle(), "the other is not decided");
+        drop(refused);
+        assert!(is_idle());
     }
 }

@@ -80,6 +80,7 @@ impl<H: Handler> ServerRole<H> {
                 return Ok(());
             }
         };
+        let _arrival = self.session.server.tally.load.arrival();
         if let Some((reason, text)) = self.refusal() {
             self.session.refuse(id, reason, text);
             return Ok(());
@@ -102,6 +103,7 @@ impl<H: Handler> ServerRole<H> {
         }
         self.last_lane = id;
         let (session, credit) = (Arc::clone(&self.session), Arc::default());
+        let _arrival = self.session.server.tally.load.arrival();
         let receiving = match self.admit_lane(open, &credit) {
             Ok(receiving) => receiving,
             Err((reason, text)) => {
