@@ -247,6 +247,10 @@ pub fn awaited(placement: &Placement, node: NodeId, guide: &Guide<'_>) -> usize 
     if coming > 0 {
         return coming;
     }
+    let is_given = |change: &&AssignmentChange| match change.what {
+        ChangeKind::Move(to) | ChangeKind::Fill(to) => to == node,
+        _ => false,
+    };
     if let (Some(jobs), Balancing::Running) = (guide.jobs, guide.balancing) {
         let due = jobs.open().filter(|(_, one)| !one.waits(guide.now_ms));
         let to_node = due.filter(|(_, one)| one.planned.to == node).count();
@@ -254,12 +258,12 @@ pub fn awaited(placement: &Placement, node: NodeId, guide: &Guide<'_>) -> usize 
         if to_node > 0 || waits || !jobs.is_due() {
             return to_node;
         }
-        return wave(placement, Scope::All).iter().filter(|one| one.to == node).count();
+        return match wave(placement, Scope::All).iter().filter(|one| one.to == node).count() {
+            // Copies are planned only after the moves and backfills of other members.
+            0 => copy_moves(placement, Givers::Staying).iter().filter(is_given).count(),
+            moves => moves,
+        };
     }
-    let is_given = |change: &&AssignmentChange| match change.what {
-        ChangeKind::Move(to) | ChangeKind::Fill(to) => to == node,
-        _ => false,
-    };
     let moves = owner_moves(placement, guide.givers()).iter().filter(is_given).count();
     if moves > 0 {
         return moves;

@@ -246,6 +246,24 @@ fn rolling_restart_loses_no_copy() {
 }
 
 #[test]
+fn member_awaits_its_copies_while_others_move() {
+    let mut log = Log::new(6, 2);
+    let [a, b] = ["a", "b"].map(|name| log.join(name, 1));
+    log.balance();
+    // With these pins, a new member gets nothing but copies.
+    for partition in (0..64).map(PartitionId) {
+        let node = owner_of(&log.0.placement, partition).unwrap();
+        log.run(&Command::Pin { partition, node });
+    }
+    let c = log.join("c", 1);
+    let mut placement = log.0.placement.clone();
+    let first = &mut placement.assignments[0];
+    first.target = if first.owner() == Some(a) { b } else { a };
+    assert!(wave(&placement, Scope::All).is_empty(), "the copies come after this move");
+    assert!(awaited(&placement, c, &log.guide()) > 0);
+}
+
+#[test]
 fn last_members_stop_without_waiting() {
     let mut log = Log::new(4, 2);
     let nodes: Vec<NodeId> = ["a", "b"].map(|name| log.join(name, 1)).into();

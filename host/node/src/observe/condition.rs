@@ -51,7 +51,7 @@ impl Condition {
             return 0;
         }
         let awaited = count();
-        self.has_share.store(awaited == 0, Ordering::Release);
+        self.has_share.fetch_or(awaited == 0, Ordering::AcqRel);
         awaited
     }
 

@@ -3,10 +3,12 @@
 use super::Observer;
 use crate::context::Joined;
 use core::time::Duration;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use zepto_control::ControlLog;
 use zepto_core::balance::{self, Guide};
 use zepto_core::topology::MemberState;
+use zepto_core::version::Version;
 
 /// Longest time without a leader in which a node stays ready. An election takes less.
 const LEADERLESS_MAX: Duration = Duration::from_secs(5);
@@ -67,13 +69,23 @@ impl Observer {
             return Some(format!("shard {shard} has not installed the view yet"));
         }
         // An operator who restarts all nodes continues with the next one when this one is ready.
-        let state = joined.log.state();
-        let (balancing, jobs) = (state.balancing(), state.jobs());
-        let guide = Guide { balancing, jobs: jobs.as_deref(), now_ms: self.local.env.wall_ms() };
-        let awaited = || balance::awaited(view.placement(), joined.node, &guide);
-        match self.condition.awaited(awaited) {
+        match self.condition.awaited(|| self.awaited(joined)) {
             0 => None,
             left => Some(format!("this node still waits for {left} partitions")),
         }
+    }
+
+    /// How many partitions the node still has to receive. Placement and jobs must be those of one
+    /// entry: the view lags behind the jobs, and a move could be in neither of them.
+    fn awaited(&self, joined: &Joined) -> usize {
+        let (placement, balancing, jobs) = joined.log.state().with_topology(|topology| {
+            let jobs = (topology.version >= Version::JOBS).then(|| Arc::clone(&topology.jobs));
+            (topology.placement.clone(), topology.balancing, jobs)
+        });
+        let view = joined.log.state().view();
+        let guide = Guide { balancing, jobs: jobs.as_deref(), now_ms: self.local.env.wall_ms() };
+        let left = |placement| balance::awaited(placement, joined.node, &guide);
+        // What has arrived counts only once the view shows it, too.
+        left(&placement).max(left(view.placement()))
     }
 }
