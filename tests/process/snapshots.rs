@@ -385,7 +385,11 @@ fn newest_snapshot_returns_after_a_crash() {
     cluster.nodes.drain(..).for_each(|node| drop(node.kill()));
     start_again(&mut cluster, &places, config);
     data::assert_exact(&cluster.nodes, &made);
-    let status = cluster.get("b").run(&["status"]).code(0).stdout;
+    // The log learns that a return has ended only after its last tick is stored.
+    let status = eventually("the return has ended", SOON, || {
+        let status = cluster.get("b").run(&["status"]).code(0).stdout;
+        (!status.contains("returning")).then_some(status)
+    });
     assert!(status.contains("missing    ticks after"), "{status}");
     // A new cluster begins with it, too.
     let new = Cluster::pair(&["--profile", "fast", "--config", config]);
