@@ -13,6 +13,7 @@ pub mod membership;
 pub mod part;
 pub mod replication;
 pub mod restore;
+pub mod rotation;
 pub mod snapshot;
 pub mod stop;
 pub mod strategy;

@@ -24,6 +24,8 @@ const FILE: &str = "snapshots.json";
 pub(super) struct Kept {
     /// When it first ran with scheduled snapshots: milliseconds since 1970, UTC.
     pub scheduled_since_ms: Option<u64>,
+    /// Index of the first stop that a program has written which rotates them.
+    pub rotating_since: Option<u64>,
     pub receipts: Receipts,
 }
 

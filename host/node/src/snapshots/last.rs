@@ -4,7 +4,7 @@
 //! returns from where it has the most ticks ([`zepto_core::controllers::restore`]).
 
 use super::Snapshots;
-use super::folder::{name_for, saved};
+use super::folder::{Kept, name_for, saved};
 use super::pace::Pace;
 use super::part::{SHARD_WITHIN, Work, WriteJob, blocking, hold, raise_watermarks};
 use crate::shards::{ShardPort, by_shard};
@@ -87,7 +87,11 @@ impl Snapshots {
             return if returning > 0 { Ok(saved) } else { Err("the shards do not answer".into()) };
         }
         let manifest = self.write_last(&view, plan, interrupt).await?;
-        notes.change(|kept| kept.receipts.add(saved(self.node, &manifest))).await;
+        let note = |kept: &mut Kept| {
+            kept.rotating_since.get_or_insert(manifest.index);
+            kept.receipts.add(saved(self.node, &manifest));
+        };
+        notes.change(note).await;
         let (ticks, path) = (manifest.ticks, base.join(&manifest.name));
         self.hooks.tell_stop(&manifest, &self.base, false).await;
         let name = manifest.name.clone();

@@ -167,6 +167,7 @@ impl Snapshots {
         tasks.spawn(losses::log(Arc::clone(self)));
         tasks.spawn(leader::run(Arc::clone(self)));
         tasks.spawn(follow::run(Arc::clone(self)));
+        tasks.spawn(tidy::after_start(Arc::clone(self)));
         for hook in &self.hooks.all {
             tasks.spawn(kept::run(Arc::clone(self), Arc::clone(hook)));
         }

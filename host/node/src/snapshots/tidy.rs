@@ -1,19 +1,26 @@
 //! Deletes snapshots: those that an operator names, and those whose ticks the log shows to be in
-//! newer ones ([`zepto_core::controllers::files`]).
+//! newer ones ([`zepto_core::controllers::files`], [`zepto_core::controllers::rotation`]).
 
 use super::Snapshots;
 use super::folder::saved;
 use super::part::blocking;
+use crate::log::wait;
 use crate::refusal::refused;
+use core::time::Duration;
 use std::path::PathBuf;
+use std::sync::Arc;
 use zepto_control::ControlLog;
 use zepto_core::Refusal;
 use zepto_core::controllers::files::{Saved, replaced, rotated};
+use zepto_core::controllers::rotation::{Rotation, Stops};
 use zepto_core::lock::Lock;
 use zepto_protocol::message::SnapshotAnswer;
 use zepto_rpc::HandlerError;
 use zepto_snapshot::manifest::Manifest;
-use zepto_snapshot::{SnapshotError, directory};
+use zepto_snapshot::{SnapshotError, directory, verify};
+
+/// Longest time between two checks of the log.
+const CHECK_EVERY: Duration = Duration::from_secs(60);
 
 /// Removes a snapshot from a folder. Returns whether it was there.
 async fn remove(snapshots: &Snapshots, base: PathBuf, name: &str) -> Result<bool, String> {
@@ -75,6 +82,42 @@ pub(super) async fn after_release(snapshots: &Snapshots) {
     rotate(snapshots, &complete(snapshots).await).await;
     if !snapshots.log.state().view().placement().returns.is_running() {
         after_return(snapshots).await;
+    }
+    rotate_stops(snapshots, &mut own_stops(snapshots).await).await;
+}
+
+/// Removes the snapshots of earlier stops, as soon as the journals have brought their ticks back.
+pub(super) async fn after_start(snapshots: Arc<Snapshots>) {
+    let state = snapshots.log.state();
+    let mut stops = own_stops(&snapshots).await;
+    while stops.has_earlier() {
+        let index = state.index();
+        rotate_stops(&snapshots, &mut stops).await;
+        wait::for_change(state, index, CHECK_EVERY).await;
+    }
+}
+
+async fn own_stops(snapshots: &Snapshots) -> Stops {
+    let found = complete(snapshots).await;
+    let since = snapshots.notes.kept.locked().rotating_since;
+    Stops::new(snapshots.cluster, snapshots.node, snapshots.incarnation, found, since)
+}
+
+async fn rotate_stops(snapshots: &Snapshots, stops: &mut Stops) {
+    let rotation = stops.rotate(snapshots.log.state().view().placement());
+    let Some(Rotation { newest, old }) = rotation else { return };
+    let directory = snapshots.base.join(&newest);
+    let checked = blocking(move || {
+        Manifest::read(&directory)?.sources(&directory, |_| true).iter().try_for_each(verify::check)
+    });
+    if let Err(error) = checked.await {
+        return tracing::warn!(
+            error,
+            "earlier stops stay, because snapshot {newest} is not intact"
+        );
+    }
+    for name in old {
+        remove_old(snapshots, &name).await;
     }
 }
 
