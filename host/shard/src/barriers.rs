@@ -170,8 +170,11 @@ impl Pending {
             true => replica_lanes.consumed(lane),
             false => replica_lanes.acknowledged(lane),
         };
-        let is_waiting = self.waits.iter().any(|(lane, index)| reached(*lane) < *index)
-            || !(is_read || ledger.is_written(self.block));
+        // A journal that has failed never writes the block. Then the partition is handed over as
+        // after a crash: the next owner settles the ticks that this one could not.
+        let is_recorded = is_read || ledger.is_written(self.block) || ledger.disk_refuses();
+        let is_waiting =
+            !is_recorded || self.waits.iter().any(|(lane, index)| reached(*lane) < *index);
         if is_waiting || !self.remaining.is_empty() {
             return Some(self);
         }

@@ -9,7 +9,7 @@ use zepto_core::defect::Defect;
 use zepto_core::limits::FIRST_SEQUENCE_MAX;
 use zepto_core::slot::{self, Expired, Slot};
 use zepto_core::{Incarnation, NodeId, PartitionId, Refusal};
-use zepto_journal::{Record, Recorder};
+use zepto_journal::Record;
 
 impl Ledger {
     /// A lane begins to fill a copy. The old ticks from sequence `from` on are dropped.
@@ -161,7 +161,7 @@ impl Ledger {
 
     /// Stores an earlier tick. A new copy may be of any size, so a full store takes none of it.
     fn backfill(&mut self, row: &Slot, is_new_copy: bool) -> Result<(), Refusal> {
-        if is_new_copy && self.journal.as_ref().is_some_and(Recorder::refuses) {
+        if is_new_copy && self.disk_refuses() {
             return Err(Refusal::Overloaded);
         }
         let room = if is_new_copy { self.store.check_room() } else { Ok(()) };

@@ -51,7 +51,13 @@ impl Ledger {
     /// Whether the store or the disk has no room for new ticks.
     #[inline]
     pub fn is_full(&self) -> bool {
-        self.store.is_full() || self.journal.as_ref().is_some_and(Recorder::refuses)
+        self.store.is_full() || self.disk_refuses()
+    }
+
+    /// Whether the disk of the journal is full or has failed.
+    #[inline]
+    pub fn disk_refuses(&self) -> bool {
+        self.journal.as_ref().is_some_and(Recorder::refuses)
     }
 
     /// Whether lanes have to wait for the writer of the journal. They do not once new ticks are
