@@ -41,10 +41,9 @@ declared DEAD, and other nodes took over its partitions.
   refilled_ms   from the restart until every partition has all its copies again, nothing moves, and
                 the node owns its share
 
-With --kill=all, the nodes keep a journal in the temporary directory; otherwise they have none. All
-of them are killed with SIGKILL after half of the rows, and restart at once. No acknowledged tick is
-sent again, so the checks prove that the journals had them. Of the three times, only refilled_ms
-is measured.")]
+The nodes keep their journals in the temporary directory. With --kill=all, all of them are killed
+with SIGKILL after half of the rows, and restart at once. No acknowledged tick is sent again, so the
+checks prove that the journals had them. Of the three times, only refilled_ms is measured.")]
 pub struct DemoArgs {
     /// Number of nodes
     #[arg(
@@ -151,7 +150,7 @@ impl DemoArgs {
         self.copies.unwrap_or(if self.nodes > 1 { 2 } else { 1 })
     }
 
-    /// Whether all nodes are killed. Only then do they keep a journal.
+    /// Whether all nodes are killed.
     pub(super) fn kills_all(&self) -> bool {
         self.kill == Some(Kill::All)
     }

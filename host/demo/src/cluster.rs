@@ -48,7 +48,6 @@ pub(super) struct Cluster {
     transport: Option<String>,
     secret_file: Option<PathBuf>,
     copies: u8,
-    has_journal: bool,
 }
 
 /// Name and address of a node.
@@ -71,7 +70,6 @@ impl Cluster {
             transport: args.transport.clone(),
             secret_file: args.secret.secret_file.clone(),
             copies: args.copies(),
-            has_journal: args.kills_all(),
         })
     }
 
@@ -216,7 +214,7 @@ impl Cluster {
         command.args(["--profile", "fast", "--log", "info", "--copies", &self.copies.to_string()]);
         // The nodes share this machine, and each would choose shards for all of its cores.
         command.args(["--shards", "1"]);
-        command.args(["--journal", if self.has_journal { "on" } else { "off" }]);
+        command.args(["--journal", "on"]);
         if let Some(memory) = &self.memory {
             command.args(["--memory", memory]);
         }
