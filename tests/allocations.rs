@@ -210,7 +210,6 @@ fn allocations(lane: fn(Destination) -> Lane, journals: Option<&Path>) -> usize 
 
 #[test]
 fn replicated_batches_allocate_nothing() {
-    let _watchdog = zepto_tests::harness::Watchdog::new(zepto_tests::harness::LONG);
     assert_eq!([allocations(shared_lane, None), allocations(tcp_lane, None)], [0, 0]);
     let journals = tempfile::tempdir().expect("a folder");
     assert_eq!(allocations(shared_lane, Some(journals.path())), 0);

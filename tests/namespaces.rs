@@ -14,7 +14,7 @@ use std::time::Duration;
 use tempfile::TempDir;
 use zepto_tests::harness::process::zepto_host;
 use zepto_tests::harness::{
-    Ended, Host, LONG, Process, SOON, Watchdog, data, dns, eventually, skipped, system,
+    Ended, Host, LONG, Process, SOON, data, dns, eventually, skipped, system,
 };
 
 /// The names of all namespaces begin with this prefix.
@@ -251,7 +251,6 @@ impl World {
 
 #[test]
 fn queries_are_exact_across_machines() {
-    let _watchdog = Watchdog::new(3 * LONG);
     let Some(world) = World::new() else { return };
     let (file, expected) = data::real().unwrap_or_else(|| {
         let made = data::make(world.directory.path(), 200_000);
@@ -271,7 +270,6 @@ fn queries_are_exact_across_machines() {
 /// Only the majority acknowledges ticks meanwhile.
 #[test]
 fn failover_replaces_isolated_machine() {
-    let _watchdog = Watchdog::new(2 * LONG);
     let Some(mut world) = World::new() else { return };
     let made = data::make(world.directory.path(), 10_000);
     world.feed(&made.file).code(0);
@@ -317,7 +315,6 @@ fn failover_replaces_isolated_machine() {
 
 #[test]
 fn ucx_failover_across_machines() {
-    let _watchdog = Watchdog::new(2 * LONG);
     let Some(mut world) = Net::new(true).map(World::of) else { return };
     let made = data::make(world.directory.path(), 100_000);
     world.feed(&made.file).code(0);
@@ -338,7 +335,6 @@ fn ucx_failover_across_machines() {
 /// Copies go over RPC, and no member is suspected.
 #[test]
 fn ucx_falls_back_behind_firewall() {
-    let _watchdog = Watchdog::new(2 * LONG);
     let Some(net) = Net::new(true) else { return };
     if !system::works("iptables", &["-V"]) {
         skipped("a firewall, which needs iptables");
@@ -364,7 +360,6 @@ fn ucx_falls_back_behind_firewall() {
 
 #[test]
 fn short_outage_causes_no_failover() {
-    let _watchdog = Watchdog::new(LONG);
     let Some(world) = World::new() else { return };
     let made = data::make(world.directory.path(), 10_000);
     world.feed(&made.file).code(0);
@@ -394,7 +389,6 @@ const OWN_RESOLVER: &str = "set -e; for file in resolv.conf hosts nsswitch.conf;
 /// has only IPv4 and looks up SRV records. The name server is beside the first.
 #[test]
 fn system_resolver_finds_one_cluster() {
-    let _watchdog = Watchdog::new(LONG);
     let Some(net) = dns::is_installed().then(|| Net::new(false)).flatten() else { return };
     if !Path::new("/proc/net/if_inet6").exists() {
         skipped("names with addresses of two families: this machine has no IPv6");

@@ -1,7 +1,6 @@
 #!/usr/bin/env bash
 # Tests the crates with `unsafe` and the fuzz targets under AddressSanitizer, and the crates with
-# threads under ThreadSanitizer: `tests/sanitize.sh`. It is not part of tests/run.sh, because it
-# compiles everything again.
+# threads under ThreadSanitizer: `tests/run.sh long sanitizers`. It compiles everything again.
 #
 # Sanitizers are options of nightly compilers; RUSTC_BOOTSTRAP=1 allows them on any compiler.
 # ThreadSanitizer needs an instrumented standard library, whose locks and counters would look like

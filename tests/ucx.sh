@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
 # Repeats the tests of real nodes over UCX, for each value of UCX_TLS. Takes a quarter of an hour,
-# so run.sh does not include it.   tests/ucx.sh [FILTER...]   (filters of cargo test: failover::)
+# so only `run.sh long` has it.   tests/ucx.sh [FILTER...]   (filters of cargo test: failover::)
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 export CARGO_INCREMENTAL=0 CARGO_TERM_COLOR=never ZEPTO_TRANSPORT=ucx
-cargo build --profile ci --workspace --locked
+cargo build --profile ci --workspace --lib --bins --tests --locked
 failed=()
 for lanes in shm tcp tcp,shm; do
     echo "== over $lanes"

@@ -7,6 +7,9 @@ use serde_json::Value;
 use std::path::{Path, PathBuf};
 use tempfile::TempDir;
 
+/// The arguments for as many partitions as a cluster has by default.
+pub const ALL_PARTITIONS: [&str; 2] = ["--partition-bits", "12"];
+
 /// A cluster. Dropping it kills its nodes and removes their data directories.
 #[derive(Debug)]
 pub struct Cluster {
@@ -30,11 +33,14 @@ impl Cluster {
         Self::of(&["a", "b"], more)
     }
 
-    /// Nodes with these names; the first founds the cluster.
+    /// Nodes with these names; the first founds the cluster. It has 16 partitions, which cost a
+    /// third of the time, unless `more` has another number, such as [`ALL_PARTITIONS`].
     #[track_caller]
     pub fn of(names: &[&str], more: &[&str]) -> Self {
         let directory = tempfile::tempdir().expect("a directory");
-        let more = more.iter().map(|&argument| argument.to_owned()).collect();
+        let few = ["--partition-bits", "4"];
+        let few = few.iter().filter(|_| !more.contains(&ALL_PARTITIONS[0]));
+        let more = more.iter().chain(few).map(|&argument| argument.to_owned()).collect();
         let mut cluster = Self { nodes: Vec::new(), directory, more };
         for name in names {
             let host = cluster.node(name);
@@ -48,6 +54,12 @@ impl Cluster {
     #[track_caller]
     pub fn fast() -> Self {
         Self::start(&["--profile", "fast"])
+    }
+
+    /// The same with [`ALL_PARTITIONS`].
+    #[track_caller]
+    pub fn wide() -> Self {
+        Self::start(&[["--profile", "fast"], ALL_PARTITIONS].concat())
     }
 
     /// Three nodes with one copy of each partition that detect a failure within seconds.

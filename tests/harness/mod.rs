@@ -15,14 +15,12 @@ pub mod process;
 pub mod s3;
 pub mod site;
 pub mod system;
-pub mod watchdog;
 
 pub use cluster::Cluster;
 pub use feeder::Feeder;
 pub use host::Host;
 pub use process::{Ended, Process, run};
 pub use site::Site;
-pub use watchdog::Watchdog;
 
 use core::time::Duration;
 use std::io::Write;

@@ -11,9 +11,6 @@ use std::process::{Child, ChildStdin, Command, ExitStatus, Stdio};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::Builder;
 
-/// The variable that says whether a new cluster has a journal.
-pub const JOURNAL: &str = "ZEPTO_JOURNAL";
-
 /// The bytes that a process has written to one of its outputs.
 #[derive(Debug, Default)]
 struct Captured {
@@ -61,9 +58,6 @@ pub fn run<S: AsRef<OsStr>>(arguments: impl IntoIterator<Item = S>, limit: Durat
 
 impl Process {
     /// Starts a command. Its standard input is a pipe that stays open until the drop.
-    ///
-    /// A cluster that it founds has no journal, unless it has `--journal on`, or sets or removes
-    /// the variable [`JOURNAL`].
     #[track_caller]
     pub fn spawn(mut command: Command) -> Self {
         let arguments = command.get_args().map(|argument| argument.to_string_lossy());
@@ -71,10 +65,6 @@ impl Process {
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         // No colours, whatever terminal the tests run in.
         command.env("NO_COLOR", "1");
-        let has_chosen = command.get_envs().any(|(name, _)| name == JOURNAL);
-        if !has_chosen && !command.get_args().any(|argument| argument == "--print-config") {
-            command.env(JOURNAL, "off");
-        }
         let mut child = command.spawn().unwrap_or_else(|error| panic!("{command:?}: {error}"));
         let stdout = capture(child.stdout.take().expect("a pipe"));
         let stderr = capture(child.stderr.take().expect("a pipe"));

@@ -3,7 +3,7 @@
 //! Node `a` has the data directory `a` and the folder `snap-a`, unless all share the folder `snap`.
 
 use super::disk::Disk;
-use super::process::{Ended, JOURNAL, Process};
+use super::process::{Ended, Process};
 use super::{LONG, SOON, binary, now, pause};
 use core::time::Duration;
 use rustix::process::Signal;
@@ -89,6 +89,8 @@ pub struct Site {
     pub restore: &'static str,
     /// Whether the nodes share no memory, like those on different machines.
     pub is_apart: bool,
+    /// Whether a cluster that the nodes found has a journal.
+    pub has_journal: bool,
     /// Declared after the nodes, so that it is dropped after them.
     pub directory: TempDir,
 }
@@ -118,10 +120,11 @@ impl Site {
             }
         };
         let nodes = ('a'..).take(nodes).enumerate().map(node).collect();
-        Self { nodes, program: binary::path(), restore: "stopped", is_apart: false, directory }
+        let program = binary::path();
+        Self { nodes, program, restore: "stopped", is_apart: false, has_journal: true, directory }
     }
 
-    /// Lets the nodes found a cluster with journals, each on a [`Disk`].
+    /// Puts the journal of each node on a [`Disk`].
     pub fn add_journals(&mut self) {
         for node in &mut self.nodes {
             let data_dir = self.directory.path().join(&node.name);
@@ -174,9 +177,13 @@ impl Site {
             let mut command = node_command(&self.program, name, address, &data_dir, &seeds);
             command.arg("--config").arg(config).args(more);
             match &node.disk {
-                Some(disk) => disk.apply(command.env(JOURNAL, "on")),
+                Some(disk) => disk.apply(&mut command),
                 None if self.is_apart => command = super::system::apart(&command),
                 None => {}
+            }
+            // Earlier releases ignore the variable, and would refuse the flag.
+            if !self.has_journal {
+                command.env("ZEPTO_JOURNAL", "off");
             }
             self.nodes[place].process = Some(Process::spawn(command));
         }

@@ -3,33 +3,46 @@
 use core::hash::BuildHasher;
 use core::time::Duration;
 use rustix::process::Signal;
-use std::fs;
+use std::fs::{self, File};
 use std::hash::RandomState;
+use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::OnceLock;
 use zepto_client::producer::Refused;
 use zepto_client::{Client, ClientOptions, Kind, ProducerOptions, Refusal, Tick};
 use zepto_tests::harness::{
-    Cluster, Ended, Host, LONG, Process, SOON, Watchdog, binary, data, eventually, now, run,
-    skipped, system,
+    Cluster, Ended, Host, LONG, Process, SOON, binary, data, eventually, now, run, skipped, system,
 };
 
 pub(crate) fn top() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("a workspace").to_owned()
 }
 
-/// Installs libzepto with its script, in the target directory because it is large.
+/// Installs libzepto with its script, in the target directory because it is large. Tests in
+/// other processes share it, until a file that it is made of changes.
 fn prefix() -> &'static Path {
     static PREFIX: OnceLock<PathBuf> = OnceLock::new();
     PREFIX.get_or_init(|| {
         let library = binary::built("libzepto.so", "zepto-capi");
         let target = library.parent().expect("target/ci");
         let prefix = target.join("capi-prefix");
+        let mut stamp = File::options().create(true).append(true).open(target.join("capi-stamp"));
+        let stamp = stamp.as_mut().expect("a writable directory");
+        stamp.lock().expect("a lock");
+        let changed = |path: &Path| path.metadata().and_then(|it| it.modified()).expect("a file");
+        let folders = ["include", "host/capi", "c-examples"].map(|folder| top().join(folder));
+        let files = folders.iter().flat_map(|folder| folder.read_dir().expect("a folder"));
+        let sources = files.map(|file| file.expect("a file").path()).chain([library.clone()]);
+        let installed = stamp.metadata().ok().filter(|it| it.len() > 0 && prefix.exists());
+        if installed.and_then(|it| it.modified().ok()) > sources.map(|one| changed(&one)).max() {
+            return prefix;
+        }
         let mut command = Command::new(top().join("host/capi/install.sh"));
         command.arg("--prefix").arg(&prefix).arg("--from").arg(target);
         let output = command.output().expect("bash");
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        stamp.write_all(b"installed\n").expect("a writable file");
         prefix
     })
 }
@@ -86,7 +99,6 @@ fn compilers() -> Vec<(&'static str, &'static str, &'static [&'static str])> {
 
 #[test]
 fn examples_work_with_every_compiler() {
-    let _watchdog = Watchdog::new(LONG * 3);
     for (c, cpp, flags) in compilers() {
         let directory = tempfile::tempdir().expect("a directory");
         let built = |source: &str| {
@@ -128,7 +140,6 @@ fn examples_work_with_every_compiler() {
 
 #[test]
 fn cpp_feed_equals_feed_command() {
-    let _watchdog = Watchdog::new(LONG);
     let directory = tempfile::tempdir().expect("a directory");
     let cluster = Cluster::start(&[]);
     let made = data::make(cluster.path(), 100_000);
@@ -154,7 +165,6 @@ fn cpp_feed_equals_feed_command() {
 /// Also with invalid arguments, other struct sizes, threads, callbacks, forks and closed handles.
 #[test]
 fn every_call_returns_a_status() {
-    let _watchdog = Watchdog::new(LONG);
     for (c, _, flags) in compilers() {
         let directory = tempfile::tempdir().expect("a directory");
         let abi = build(directory.path(), c, "host/capi/tests/c/abi.c", flags);
@@ -166,7 +176,6 @@ fn every_call_returns_a_status() {
 
 #[test]
 fn ten_thousand_handles_leak_nothing() {
-    let _watchdog = Watchdog::new(LONG);
     let directory = tempfile::tempdir().expect("a directory");
     let abi = build(directory.path(), "cc", "host/capi/tests/c/abi.c", &[]);
     let data = directory.path().join("node").to_string_lossy().into_owned();
@@ -176,7 +185,6 @@ fn ten_thousand_handles_leak_nothing() {
 
 #[test]
 fn ucx_keeps_signals_of_cpp_program() {
-    let _watchdog = Watchdog::new(LONG * 3);
     let directory = tempfile::tempdir().expect("a directory");
     let nodes = build(directory.path(), "c++", "host/capi/tests/c/ucx.cpp", &[]);
     let run = |directory: PathBuf, more: &[&str], tls: &str| {
@@ -196,7 +204,6 @@ fn ucx_keeps_signals_of_cpp_program() {
 
 #[test]
 fn valgrind_finds_no_error_in_feed() {
-    let _watchdog = Watchdog::new(LONG);
     if !system::works("valgrind", &["--version"]) {
         skipped("libzepto under valgrind: it is not installed");
         return;
@@ -214,7 +221,6 @@ fn valgrind_finds_no_error_in_feed() {
 
 #[test]
 fn cmake_package_builds_examples() {
-    let _watchdog = Watchdog::new(LONG);
     if !system::works("cmake", &["--version"]) {
         skipped("the CMake package: cmake is not installed");
         return;
@@ -280,7 +286,6 @@ fn pkg_config(arguments: &[&str]) -> Option<Vec<String>> {
 
 #[test]
 fn pkg_config_links_shared_and_static() {
-    let _watchdog = Watchdog::new(LONG);
     for is_static in [false, true] {
         let package = if is_static { "zepto-static >= 1.0" } else { "zepto >= 1.0" };
         let Some(flags) = pkg_config(&["--cflags", "--libs", package]) else { return };
@@ -304,7 +309,6 @@ fn pkg_config_links_shared_and_static() {
 
 #[test]
 fn watch_shows_dead_and_new_members() {
-    let _watchdog = Watchdog::new(LONG);
     let directory = tempfile::tempdir().expect("a directory");
     let mut cluster = Cluster::fast();
     let watch = build(directory.path(), "cc", "c-examples/watch.c", &[]);
@@ -342,7 +346,6 @@ fn watch_shows_dead_and_new_members() {
 /// It gets each trade once, stored or new, also of a later symbol and when a node dies.
 #[test]
 fn strategy_publishes_a_signal_for_each_crossing() {
-    let _watchdog = Watchdog::new(LONG);
     let mut cluster = Cluster::fast();
     let strategy = build(cluster.path(), "c++", "c-examples/strategy.cpp", &["-O0", "-g0"]);
     // Each trade but the first of its symbol crosses the average.
@@ -381,7 +384,6 @@ fn strategy_publishes_a_signal_for_each_crossing() {
 /// The node is paused, so it cannot tell which ids it has issued.
 #[test]
 fn ticks_with_unheard_ids_wait_for_a_slow_node() {
-    let _watchdog = Watchdog::new(LONG);
     let directory = tempfile::tempdir().expect("a directory");
     let node = Host::start("a", directory.path(), &[], &["--copies", "1"]);
     node.wait_ready();
@@ -416,7 +418,6 @@ fn ticks_with_unheard_ids_wait_for_a_slow_node() {
 /// The producer is killed at 100 random moments. Each acknowledged tick is there, and only once.
 #[test]
 fn killed_producer_loses_no_acknowledged_tick() {
-    let _watchdog = Watchdog::new(LONG * 2);
     let directory = tempfile::tempdir().expect("a directory");
     let killed = build(directory.path(), "c++", "host/capi/tests/c/killed.cpp", &["-O2"]);
     let cluster = Cluster::start(&["--memory", "512MiB"]);

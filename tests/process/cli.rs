@@ -2,7 +2,7 @@
 
 use std::net::TcpListener;
 use zepto_tests::harness::process::zepto_host;
-use zepto_tests::harness::{Host, LONG, Process, SOON, Watchdog, data, run};
+use zepto_tests::harness::{Host, LONG, Process, SOON, data, run};
 
 const COMMANDS: [&str; 19] = [
     "run",
@@ -28,7 +28,6 @@ const COMMANDS: [&str; 19] = [
 
 #[test]
 fn every_command_has_help() {
-    let _watchdog = Watchdog::new(LONG);
     let help = run(["--help"], SOON).code(0).stdout;
     for command in COMMANDS {
         assert!(help.contains(command), "{command} is not in the help:\n{help}");
@@ -41,7 +40,6 @@ fn every_command_has_help() {
 
 #[test]
 fn help_fits_a_screen_and_run_has_the_flags_of_a_node() {
-    let _watchdog = Watchdog::new(LONG);
     let help = |arguments: &[&str]| {
         let mut command = zepto_host(arguments);
         command.env("COLUMNS", "80");
@@ -60,7 +58,6 @@ fn help_fits_a_screen_and_run_has_the_flags_of_a_node() {
 
 #[test]
 fn address_comes_from_the_flag_or_else_the_environment() {
-    let _watchdog = Watchdog::new(LONG);
     let directory = tempfile::tempdir().expect("a directory");
     let node = Host::start("a", &directory.path().join("a"), &[], &[]);
     node.wait_ready();
@@ -83,7 +80,6 @@ fn address_comes_from_the_flag_or_else_the_environment() {
 
 #[test]
 fn journal_is_switched_on_and_ticks_are_deleted_only_with_yes() {
-    let _watchdog = Watchdog::new(LONG);
     let directory = tempfile::tempdir().expect("a directory");
     let node = Host::start("a", &directory.path().join("a"), &[], &["--journal", "off"]);
     node.wait_ready();
@@ -116,7 +112,6 @@ fn journal_is_switched_on_and_ticks_are_deleted_only_with_yes() {
 
 #[test]
 fn completions_exist_for_common_shells() {
-    let _watchdog = Watchdog::new(LONG);
     for shell in ["bash", "zsh", "fish"] {
         let script = run(["completions", shell], SOON).code(0).stdout;
         assert!(script.contains("zepto-host") && script.contains("node-id"), "{shell}");
@@ -126,7 +121,6 @@ fn completions_exist_for_common_shells() {
 
 #[test]
 fn unreachable_node_has_own_exit_code() {
-    let _watchdog = Watchdog::new(LONG);
     let gone = TcpListener::bind("127.0.0.1:0").expect("a port").local_addr().expect("its address");
     let gone = gone.to_string();
     let directory = tempfile::tempdir().expect("a directory");
@@ -145,7 +139,6 @@ fn unreachable_node_has_own_exit_code() {
 
 #[test]
 fn foreign_protocol_is_an_error() {
-    let _watchdog = Watchdog::new(LONG);
     let other = TcpListener::bind("127.0.0.1:0").expect("a port");
     let at = other.local_addr().expect("its address").to_string();
     let server = std::thread::Builder::new().spawn(move || {

@@ -2,11 +2,10 @@
 
 use std::fs;
 use zepto_tests::harness::process::zepto_host;
-use zepto_tests::harness::{Host, LONG, Process, SOON, Watchdog, run};
+use zepto_tests::harness::{Host, Process, SOON, run};
 
 #[test]
 fn config_file_starts_a_node() {
-    let _watchdog = Watchdog::new(LONG);
     let directory = tempfile::tempdir().expect("a directory");
     let file = directory.path().join("zepto.toml");
     let data_dir = directory.path().join("data");
@@ -24,7 +23,6 @@ fn config_file_starts_a_node() {
 
 #[test]
 fn printed_config_can_be_read_back() {
-    let _watchdog = Watchdog::new(LONG);
     let directory = tempfile::tempdir().expect("a directory");
     let data_dir = directory.path().join("data").to_string_lossy().into_owned();
     let flags = ["--node-id", "n1", "--listen", "127.0.0.1:0", "--memory", "64MiB"];
@@ -47,7 +45,6 @@ fn printed_config_can_be_read_back() {
 
 #[test]
 fn config_typo_is_named_with_line() {
-    let _watchdog = Watchdog::new(LONG);
     let directory = tempfile::tempdir().expect("a directory");
     let file = directory.path().join("zepto.toml");
     let path = file.to_string_lossy().into_owned();

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 use zepto_tests::harness::process::zepto_host;
-use zepto_tests::harness::{Ended, LONG, Process, SOON, Watchdog, run};
+use zepto_tests::harness::{Ended, Process, SOON, run};
 
 /// The value of a required key. The only one is the file of a plugin.
 const REQUIRED_VALUE: &str = "\"static.wasm\"";
@@ -99,7 +99,6 @@ fn words<'a>(text: &'a str, prefix: &str) -> BTreeSet<&'a str> {
 
 #[test]
 fn page_has_exactly_the_keys_of_the_program() {
-    let _watchdog = Watchdog::new(LONG);
     let program = keys_of_program("", keys_under(""));
     let rows = rows(&page());
     let page: BTreeSet<_> = rows.iter().map(|row| format!("{} {}", row.table, row.key)).collect();
@@ -112,7 +111,6 @@ fn page_has_exactly_the_keys_of_the_program() {
 
 #[test]
 fn documented_default_changes_nothing() {
-    let _watchdog = Watchdog::new(LONG);
     let rows = rows(&page());
     for table in rows.chunk_by(|a, b| a.table == b.table) {
         let required = |except: &str| -> String {
@@ -141,7 +139,6 @@ fn documented_default_changes_nothing() {
 
 #[test]
 fn page_has_the_flags_and_variables_of_the_program() {
-    let _watchdog = Watchdog::new(LONG);
     let page = page();
     let help = |command| run([command, "--help"], SOON).code(0).stdout;
     let (node, commands) = (help("run"), help("status") + &help("feed"));
@@ -161,7 +158,6 @@ fn page_has_the_flags_and_variables_of_the_program() {
 
 #[test]
 fn example_of_page_is_valid() {
-    let _watchdog = Watchdog::new(LONG);
     let page = page();
     let example = page.split("```toml\n").nth(1).and_then(|rest| rest.split("```").next());
     print_config(example.expect("an example")).code(0);

@@ -197,6 +197,8 @@ fn node_that_has_missed_a_deletion_brings_no_tick_back() {
 #[test]
 fn deleted_ticks_do_not_return_from_an_earlier_snapshot() {
     let mut site = small(2);
+    // No journal: it would bring the ticks back before the snapshot does.
+    site.has_journal = false;
     site.restore = "latest";
     let mut site = found(site, "");
     feed(&site, ROWS);

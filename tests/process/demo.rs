@@ -8,7 +8,7 @@ use std::process::Command;
 use tempfile::TempDir;
 use zepto_tests::harness::process::zepto_host;
 use zepto_tests::harness::system::{Running, children, entries, is_running, segments_left};
-use zepto_tests::harness::{Ended, LONG, Process, SOON, Watchdog, data, eventually};
+use zepto_tests::harness::{Ended, LONG, Process, SOON, data, eventually};
 
 /// The documented keys of the report of `--json`.
 const KEYS: [&str; 16] = [
@@ -76,7 +76,6 @@ fn assert_clean(report: &Value, ticks: u64) {
 
 #[test]
 fn real_csv_file_loses_nothing() {
-    let _watchdog = Watchdog::new(2 * LONG);
     let Some((file, expected)) = data::real() else { return };
     let file = file.to_string_lossy();
     let report = run(&["--input", &file, "--json"]).code(0).last_json();
@@ -88,7 +87,6 @@ fn real_csv_file_loses_nothing() {
 
 #[test]
 fn real_dbn_files_lose_nothing() {
-    let _watchdog = Watchdog::new(2 * LONG);
     let files = [
         ("es-trades-2024-07-01.dbn.zst", 120),
         ("es-mbp1-2024-07-01.dbn.zst", 2_297),
@@ -104,7 +102,6 @@ fn real_dbn_files_lose_nothing() {
 
 #[test]
 fn truncated_dbn_file_ends_demo() {
-    let _watchdog = Watchdog::new(LONG);
     let Some(file) = data::real_dbn("es-trades-2024-07-01.dbn.zst") else { return };
     let directory = tempfile::tempdir().expect("a directory");
     let cut = directory.path().join("cut.dbn");
@@ -119,7 +116,6 @@ fn truncated_dbn_file_ends_demo() {
 
 #[test]
 fn json_report_has_documented_keys() {
-    let _watchdog = Watchdog::new(LONG);
     let report = run(&["--ticks", "20000", "--symbols", "100", "--json"]).code(0).last_json();
     let keys = report.as_object().expect("an object").keys().map(String::as_str);
     let (mut keys, mut promised) = (keys.collect::<Vec<_>>(), KEYS.to_vec());
@@ -154,21 +150,18 @@ fn assert_failover(arguments: &[&str], kill: &str, victim: &str) -> Ended {
 
 #[test]
 fn failover_after_kill_loses_nothing() {
-    let _watchdog = Watchdog::new(LONG);
     let ended = assert_failover(&["--kill"], "sigkill", "");
     ended.reports(&["killed after", "declared DEAD after", "serves again at", "lost by sigkill"]);
 }
 
 #[test]
 fn failover_after_pause_loses_nothing() {
-    let _watchdog = Watchdog::new(LONG);
     let ended = assert_failover(&["--kill=pause", "--victim", "node-2"], "pause", "node-2");
     ended.reports(&["stopped after", "found itself declared DEAD, and ended by itself"]);
 }
 
 #[test]
 fn demo_that_kills_all_nodes_loses_nothing() {
-    let _watchdog = Watchdog::new(LONG);
     let ended = run(&["--kill=all", "--ticks", "40000", "--symbols", "300", "--json"]).code(0);
     let report = ended.reports(&["all nodes killed after", "in their journals"]).last_json();
     assert_clean(&report, 40_000);
@@ -190,7 +183,6 @@ fn paused() -> (Process, Vec<Running>, TempDir) {
 
 #[test]
 fn paused_node_ends_with_demo() {
-    let _watchdog = Watchdog::new(LONG);
     let (demo, nodes, directory) = paused();
     demo.signal(Signal::INT);
     demo.wait(SOON).code(130);
@@ -206,7 +198,6 @@ fn paused_node_ends_with_demo() {
 
 #[test]
 fn kill_without_failover_is_refused() {
-    let _watchdog = Watchdog::new(LONG);
     let refused = |arguments: &[&str], reason: &str| {
         run(arguments).code(2).reports(&[reason]);
     };
@@ -219,7 +210,6 @@ fn kill_without_failover_is_refused() {
 
 #[test]
 fn seed_determines_the_ticks() {
-    let _watchdog = Watchdog::new(LONG);
     let answers = |seed: &str| {
         let ended = run(&["--ticks", "20000", "--symbols", "2000", "--seed", seed, "--json"]);
         let report = ended.code(0).last_json();
@@ -234,7 +224,6 @@ fn seed_determines_the_ticks() {
 
 #[test]
 fn one_and_five_nodes_work() {
-    let _watchdog = Watchdog::new(LONG);
     for nodes in ["1", "5"] {
         let report = run(&["--nodes", nodes, "--ticks", "20000", "--json"]).code(0).last_json();
         assert_clean(&report, 20_000);
@@ -244,7 +233,6 @@ fn one_and_five_nodes_work() {
 
 #[test]
 fn malformed_line_ends_demo() {
-    let _watchdog = Watchdog::new(LONG);
     let directory = tempfile::tempdir().expect("a directory");
     let file = directory.path().join("bad.csv");
     let at = data::START_NS;
@@ -259,7 +247,6 @@ fn malformed_line_ends_demo() {
 
 #[test]
 fn killed_node_fails_the_demo() {
-    let _watchdog = Watchdog::new(LONG);
     let (demo, nodes, directory) = running();
     assert!(nodes.iter().all(|node| node.option("--journal") == Some("off")), "{nodes:?}");
     let victim = &nodes[1];
@@ -273,7 +260,6 @@ fn killed_node_fails_the_demo() {
 
 #[test]
 fn ctrl_c_leaves_nothing_behind() {
-    let _watchdog = Watchdog::new(LONG);
     for signal in [Signal::INT, Signal::TERM] {
         let (demo, nodes, directory) = running();
         demo.signal(signal);
@@ -285,7 +271,6 @@ fn ctrl_c_leaves_nothing_behind() {
 
 #[test]
 fn nodes_end_with_killed_demo() {
-    let _watchdog = Watchdog::new(LONG);
     let (demo, nodes, _directory) = running();
     demo.signal(Signal::KILL);
     drop(demo);

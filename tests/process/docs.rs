@@ -10,7 +10,7 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use zepto_tests::harness::{Cluster, LONG, Process, Watchdog, binary};
+use zepto_tests::harness::{Cluster, LONG, Process, binary};
 
 /// Commands that this cluster refuses, and the reason that it prints.
 const REFUSED: &[(&str, &str)] = &[
@@ -71,7 +71,6 @@ fn program(directory: &Path, name: &str, text: &str) {
 
 #[test]
 fn every_documented_command_works() {
-    let _watchdog = Watchdog::new(2 * LONG);
     let cluster = Cluster::start(&["--journal", "on"]);
     let place = cluster.path().join("docs");
     let (programs, notes) = (place.join("programs"), place.join("notes"));

@@ -8,9 +8,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 use tempfile::TempDir;
-use zepto_tests::harness::{
-    Cluster, Ended, Host, LONG, Process, SOON, Watchdog, binary, data, eventually,
-};
+use zepto_tests::harness::{Cluster, Ended, Host, LONG, Process, SOON, binary, data, eventually};
 
 const HEADER: &str = "symbol,time,kind,price,size,flags,received,user_0,user_1,sequence";
 /// Lines of an export without their sequences: every field at its limits, and odd names.
@@ -93,7 +91,6 @@ fn parquet_rows(file: &Path) -> Vec<Value> {
 
 #[test]
 fn every_field_is_exported_and_fed_back() {
-    let _watchdog = Watchdog::new(LONG);
     let (directory, node) = node_with(data::SYMBOLS);
     let shell = Shell(directory.path(), &node);
     let odd = format!("{HEADER}\n{}", ODD.replace('\n', ",0\n"));
@@ -157,7 +154,6 @@ fn every_field_is_exported_and_fed_back() {
 
 #[test]
 fn file_is_complete_or_unchanged_and_streams_are_written_directly() {
-    let _watchdog = Watchdog::new(LONG);
     let (directory, node) = node_with(20_000);
     let shell = Shell(directory.path(), &node);
     shell.output("echo earlier | tee t.csv > t.parquet; chmod 640 t.csv; ln -s t.csv link.csv");
@@ -194,7 +190,6 @@ fn file_is_complete_or_unchanged_and_streams_are_written_directly() {
 
 #[test]
 fn symbols_are_listed_and_answers_are_csv() {
-    let _watchdog = Watchdog::new(LONG);
     let (directory, node) = node_with(100);
     let shell = Shell(directory.path(), &node);
     assert_eq!(shell.output("zepto-host symbols | wc -l"), "50\n");
@@ -220,7 +215,6 @@ fn symbols_are_listed_and_answers_are_csv() {
 
 #[test]
 fn watch_prints_stored_and_new_ticks() {
-    let _watchdog = Watchdog::new(LONG);
     let (directory, node) = node_with(100);
     let shell = Shell(directory.path(), &node);
     let stored = shell.output("zepto-host watch S7 --from 0 --csv --limit 2");
@@ -248,7 +242,6 @@ fn watch_prints_stored_and_new_ticks() {
 #[test]
 fn export_continues_when_a_node_is_killed() {
     const ROWS: usize = 600_000;
-    let _watchdog = Watchdog::new(2 * LONG);
     let mut cluster = Cluster::fast();
     let directory = tempfile::tempdir().expect("a directory");
     cluster.feed(&data::make(directory.path(), ROWS as u64).file, &[]).code(0);
@@ -268,7 +261,6 @@ fn export_continues_when_a_node_is_killed() {
 
 #[test]
 fn real_file_comes_back_from_its_export() {
-    let _watchdog = Watchdog::new(2 * LONG);
     let Some((file, expected)) = data::real() else { return };
     let (directory, node) = node_with(data::SYMBOLS);
     let shell = Shell(directory.path(), &node);

@@ -8,7 +8,7 @@ mod system;
 use core::time::Duration;
 use rustix::process::Signal;
 use std::collections::BTreeMap;
-use zepto_tests::harness::{Cluster, Feeder, Host, LONG, SOON, Watchdog, data, eventually, pause};
+use zepto_tests::harness::{Cluster, Feeder, Host, SOON, data, eventually, pause};
 
 /// The number of rows of each symbol, as a node reports it.
 #[track_caller]
@@ -31,7 +31,6 @@ fn assert_complete(cluster: &Cluster, given: u64) {
 
 #[test]
 fn killed_node_loses_no_row() {
-    let _watchdog = Watchdog::new(2 * LONG);
     let mut cluster = Cluster::fast();
     let feed = Feeder::start(cluster.get("a"));
     cluster.take("b").kill();
@@ -51,7 +50,6 @@ fn killed_node_loses_no_row() {
 
 #[test]
 fn killed_leader_loses_no_row() {
-    let _watchdog = Watchdog::new(2 * LONG);
     let mut cluster = Cluster::fast();
     let leads = |node: &&Host| node.status()["leader"] == true;
     let leader = cluster.nodes.iter().find(leads).expect("a leader").name.clone();
@@ -66,7 +64,6 @@ fn killed_leader_loses_no_row() {
 
 #[test]
 fn paused_node_is_replaced_and_fenced() {
-    let _watchdog = Watchdog::new(2 * LONG);
     let mut cluster = Cluster::fast();
     let feed = Feeder::start(cluster.get("a"));
     let paused = cluster.take("c");
@@ -82,7 +79,6 @@ fn paused_node_is_replaced_and_fenced() {
 
 #[test]
 fn paused_node_is_suspect_before_dead() {
-    let _watchdog = Watchdog::new(LONG);
     let cluster = Cluster::one_copy_fast();
     cluster.get("b").process.signal(Signal::STOP);
     cluster.wait_state("a", "b", "DEAD", SOON);
@@ -95,7 +91,6 @@ fn paused_node_is_suspect_before_dead() {
 
 #[test]
 fn paused_node_ends_once_declared_dead() {
-    let _watchdog = Watchdog::new(LONG);
     let mut cluster = Cluster::fast();
     let paused = cluster.take("c");
     paused.process.signal(Signal::STOP);
@@ -106,7 +101,6 @@ fn paused_node_ends_once_declared_dead() {
 
 #[test]
 fn short_pause_causes_no_failover() {
-    let _watchdog = Watchdog::new(LONG);
     let cluster = Cluster::start(&[]);
     let made = data::make(cluster.path(), 1_000);
     cluster.feed(&made.file, &[]).code(0);
@@ -120,7 +114,6 @@ fn short_pause_causes_no_failover() {
 
 #[test]
 fn queries_recover_without_an_operator() {
-    let _watchdog = Watchdog::new(LONG);
     let mut cluster = Cluster::fast();
     let made = data::make(cluster.path(), 10_000);
     cluster.feed(&made.file, &[]).code(0);
@@ -136,7 +129,6 @@ fn queries_recover_without_an_operator() {
 /// Rows that wait for a new owner may be at the replica of the old owner already.
 #[test]
 fn stored_rows_never_count_as_not_sent() {
-    let _watchdog = Watchdog::new(LONG);
     let mut cluster = Cluster::pair(&["--profile", "fast"]);
     let feed = Feeder::start(cluster.get("a"));
     cluster.get("b").process.signal(Signal::STOP);
@@ -151,7 +143,6 @@ fn stored_rows_never_count_as_not_sent() {
 
 #[test]
 fn minority_acknowledges_no_tick() {
-    let _watchdog = Watchdog::new(LONG);
     let mut cluster = Cluster::fast();
     let made = data::make(cluster.path(), 1_000);
     cluster.feed(&made.file, &[]).code(0);
@@ -169,7 +160,6 @@ fn minority_acknowledges_no_tick() {
 
 #[test]
 fn no_election_without_a_failure() {
-    let _watchdog = Watchdog::new(LONG);
     let cluster = Cluster::fast();
     let term = |node: &Host| node.status()["log"]["term"].as_u64().expect("a term");
     let before: Vec<u64> = cluster.nodes.iter().map(term).collect();

@@ -3,12 +3,11 @@
 use rustix::process::Signal;
 use serde_json::json;
 use std::fs;
-use zepto_tests::harness::{Cluster, Ended, Feeder, LONG, SOON, Watchdog, data, eventually};
+use zepto_tests::harness::{Cluster, Ended, Feeder, LONG, SOON, data, eventually};
 
 /// The error has the file, the line and the reason. `--skip-bad` skips the line and counts it.
 #[test]
 fn malformed_line_ends_feed() {
-    let _watchdog = Watchdog::new(LONG);
     let cluster = Cluster::start(&[]);
     let file = cluster.path().join("bad.csv");
     let at = data::START_NS;
@@ -41,7 +40,6 @@ fn malformed_line_ends_feed() {
 
 #[test]
 fn feeding_again_stores_no_row_twice() {
-    let _watchdog = Watchdog::new(LONG);
     let cluster = Cluster::start(&[]);
     let file = cluster.path().join("prices.csv");
     let write = |prices: &[&str]| {
@@ -100,7 +98,6 @@ fn exported(cluster: &Cluster, symbol: &str) -> String {
 /// Spot and perpetual of one name, in one command or in two.
 #[test]
 fn symbol_keeps_its_exchange() {
-    let _watchdog = Watchdog::new(LONG);
     let cluster = Cluster::start(&[]);
     let [spot, perpetual, later] = [("spot", 1), ("swap", 2), ("spot", 3)].map(|(exchange, n)| {
         let file = cluster.path().join(format!("{n}.csv"));
@@ -122,7 +119,6 @@ fn symbol_keeps_its_exchange() {
 
 #[test]
 fn backward_file_has_the_right_close_and_is_stored_once() {
-    let _watchdog = Watchdog::new(LONG);
     let cluster = Cluster::start(&[]);
     let file = cluster.path().join("newest-first.csv");
     let write = |symbol: &str, rows: u64| {
@@ -146,7 +142,6 @@ fn backward_file_has_the_right_close_and_is_stored_once() {
 /// A folder with an export in each format, fed twice.
 #[test]
 fn exports_in_all_formats_go_back_in_once() {
-    let _watchdog = Watchdog::new(LONG);
     let cluster = Cluster::start(&[]);
     let node = cluster.get("a");
     cluster.feed(&data::make(cluster.path(), 60_000).file, &[]).code(0);
@@ -175,7 +170,6 @@ fn exports_in_all_formats_go_back_in_once() {
 
 #[test]
 fn empty_file_among_others_is_passed() {
-    let _watchdog = Watchdog::new(LONG);
     let cluster = Cluster::start(&[]);
     let made = data::make(cluster.path(), 100);
     let empty = cluster.path().join("holiday.csv");
@@ -187,7 +181,6 @@ fn empty_file_among_others_is_passed() {
 
 #[test]
 fn killed_feed_continues_exactly() {
-    let _watchdog = Watchdog::new(LONG);
     let cluster = Cluster::start(&[]);
     let made = data::make(cluster.path(), 3_000_000);
     for kill in 1..=3 {
@@ -206,7 +199,6 @@ fn killed_feed_continues_exactly() {
 
 #[test]
 fn stopped_node_leaves_every_row_counted() {
-    let _watchdog = Watchdog::new(LONG);
     let mut cluster = Cluster::start(&[]);
     let feed = Feeder::start(cluster.get("a"));
     cluster.take("c").stop(SOON).code(0);
@@ -216,7 +208,6 @@ fn stopped_node_leaves_every_row_counted() {
 
 #[test]
 fn interrupted_feed_reports_acknowledged_rows() {
-    let _watchdog = Watchdog::new(LONG);
     let cluster = Cluster::start(&[]);
     let feed = Feeder::start(cluster.get("a"));
     let fed = feed.interrupt(Signal::INT).code(130);
@@ -228,7 +219,6 @@ fn interrupted_feed_reports_acknowledged_rows() {
 
 #[test]
 fn ticks_beyond_memory_are_refused() {
-    let _watchdog = Watchdog::new(LONG);
     let cluster = Cluster::start(&["--memory", "2MiB", "--copies", "1"]);
     let made = data::make(cluster.path(), 500_000);
     let fed = cluster.feed(&made.file, &[]).code(1);
@@ -241,7 +231,6 @@ fn ticks_beyond_memory_are_refused() {
 #[test]
 fn overload_stays_within_memory_limit() {
     const MEMORY: u64 = 16 << 20;
-    let _watchdog = Watchdog::new(LONG);
     let cluster = Cluster::start(&["--memory", "16MiB", "--copies", "1"]);
     // A row takes 32 bytes or more; three nodes hold less than a tenth of these.
     let made = data::make(cluster.path(), 3_000_000);
@@ -265,7 +254,6 @@ fn overload_stays_within_memory_limit() {
 
 #[test]
 fn three_parallel_feeds_lose_nothing() {
-    let _watchdog = Watchdog::new(LONG);
     let cluster = Cluster::start(&[]);
     let made = data::make(cluster.path(), 100_000);
     let feeds = [0; 3].map(|_| cluster.start_feed(&made.file, &["--again"]));

@@ -10,7 +10,7 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::Command;
-use zepto_tests::harness::{Host, LONG, Process, Watchdog};
+use zepto_tests::harness::{Host, LONG, Process};
 
 /// The year 2000. An earlier time was not set, or is not in nanoseconds.
 const EARLIEST_NS: u64 = 946_684_800_000_000_000;
@@ -68,7 +68,6 @@ fn ticks(node: &Host) -> Vec<Value> {
 
 #[test]
 fn documented_programs_work() {
-    let _watchdog = Watchdog::new(LONG);
     let directory = tempfile::tempdir().expect("a directory");
     let directory = directory.path();
     let secret = directory.join("zepto.secret");

@@ -11,7 +11,7 @@ use tokio::runtime::Runtime;
 use zepto_apiserver::{Double, Pod, Resource, Slice};
 use zepto_tests::harness::process::zepto_host;
 use zepto_tests::harness::{
-    Host, LONG, Process, SOON, Watchdog, cluster, eventually, run, skipped, system,
+    Host, LONG, Process, SOON, cluster, data, eventually, run, skipped, system,
 };
 
 const TOKEN: &str = "eyJhbGciOiJSUzI1NiJ9.pod";
@@ -119,7 +119,6 @@ fn pod(i: usize, port: u16) -> Slice {
 
 /// Three pods form a cluster, and a fourth one joins it. An old Kubernetes has no EndpointSlices.
 fn form_cluster(is_old: bool) {
-    let _watchdog = Watchdog::new(LONG);
     let Some(pods) = Cluster::new(4) else { return };
     // The fourth pod starts later.
     pods.double.remove("zepto-3abcd");
@@ -178,7 +177,6 @@ fn pods_form_cluster_without_endpoint_slices() {
 /// What an operator sets lasts; the rest comes from Kubernetes.
 #[test]
 fn manifest_works_with_host_network_and_new_volumes() {
-    let _watchdog = Watchdog::new(LONG);
     let Some(pods) = Cluster::new(3) else { return };
     let starting: Vec<Process> = (0..3).map(|i| pods.start_by_manifest(i)).collect();
     let mut nodes: Vec<Host> =
@@ -207,6 +205,30 @@ fn manifest_works_with_host_network_and_new_volumes() {
     is(&nodes[0], "zepto-2", 100, "eu-central-1a");
 }
 
+/// All pods are stopped in the evening, or killed, and their volumes keep the ticks.
+#[test]
+fn manifest_keeps_its_ticks_over_several_nights() {
+    let Some(pods) = Cluster::new(3) else { return };
+    let (file, mut rows) = (pods.data.path().join("ticks.csv"), 0);
+    for signal in [Signal::TERM, Signal::KILL, Signal::TERM, Signal::TERM] {
+        let starting: Vec<Process> = (0..3).map(|i| pods.start_by_manifest(i)).collect();
+        let nodes: Vec<Host> =
+            starting.into_iter().enumerate().map(|(i, process)| pods.serving(i, process)).collect();
+        nodes.iter().for_each(|node| cluster::wait_balanced(node, 3));
+        assert_eq!(nodes[0].summary(), data::made_summary(0..rows));
+        rows += 5_000;
+        data::write_made(&file, 0..rows);
+        let feed = ["feed", file.to_str().expect("a path"), "--json", "--to", &nodes[0].address];
+        assert_eq!(run(feed, LONG).code(0).acknowledged(), 5_000);
+        nodes.iter().for_each(|node| node.process.signal(signal));
+        for node in nodes {
+            let ended = node.process.wait(LONG);
+            assert_eq!(ended.status.success(), signal == Signal::TERM, "{ended:?}");
+            assert!(!ended.stderr.contains("DATA LOST"), "{}", ended.stderr);
+        }
+    }
+}
+
 /// `kubectl apply` fails if a cluster does not know a version of the API.
 #[test]
 fn manifests_need_only_versions_that_clusters_have() {
@@ -223,7 +245,6 @@ fn manifests_need_only_versions_that_clusters_have() {
 
 #[test]
 fn missing_service_account_is_named() {
-    let _watchdog = Watchdog::new(LONG);
     let directory = tempfile::tempdir().expect("a directory");
     let mut command = zepto_host(["--plugin", "k8s.wasm", "--node-id", "zepto-0"]);
     command.arg("--data-dir").arg(directory.path().join("data"));

@@ -3,7 +3,8 @@
 use core::time::Duration;
 use std::fs;
 use std::path::{Path, PathBuf};
-use zepto_tests::harness::{Cluster, Ended, Host, LONG, SOON, Watchdog, data, eventually, pause};
+use zepto_tests::harness::cluster::ALL_PARTITIONS;
+use zepto_tests::harness::{Cluster, Ended, Host, LONG, SOON, data, eventually, pause};
 
 /// Rows that take about 16 MiB in each copy.
 const ROWS: u64 = 400_000;
@@ -18,7 +19,7 @@ fn add(cluster: &mut Cluster, name: &str, memory: &str, more: &[&str]) {
 
 /// Nodes a, b and so on, with these memories.
 fn cluster_with(memories: &[&str], copies: &str) -> Cluster {
-    let mut cluster = Cluster::of(&[], &[]);
+    let mut cluster = Cluster::of(&[], &ALL_PARTITIONS);
     for (name, memory) in ["a", "b", "c", "d"].into_iter().zip(memories) {
         add(&mut cluster, name, memory, &["--copies", copies]);
     }
@@ -60,7 +61,6 @@ fn assert_no_fills(cluster: &Cluster) {
 
 #[test]
 fn full_replica_refuses_ticks_and_nothing_else() {
-    let _watchdog = Watchdog::new(2 * LONG);
     for (memories, copies) in [(&["64MiB", "6MiB"][..], "2"), (&["64MiB", "6MiB", "8MiB"], "3")] {
         let cluster = cluster_with(memories, copies);
         let made = data::make(cluster.path(), ROWS);
@@ -83,7 +83,6 @@ fn full_replica_refuses_ticks_and_nothing_else() {
 
 #[test]
 fn ticks_are_taken_again_once_there_is_memory() {
-    let _watchdog = Watchdog::new(2 * LONG);
     let mut cluster = cluster_with(&["64MiB", "6MiB"], "2");
     let made = data::make(cluster.path(), ROWS);
     assert_refused(cluster.feed(&made.file, &[]), "b");
@@ -96,7 +95,6 @@ fn ticks_are_taken_again_once_there_is_memory() {
 
 #[test]
 fn lost_copies_wait_for_room() {
-    let _watchdog = Watchdog::new(3 * LONG);
     let mut cluster = cluster_with(&["14MiB"; 3], "2");
     let made = data::make(cluster.path(), ROWS);
     cluster.feed(&made.file, &[]).code(0);
@@ -119,7 +117,6 @@ fn lost_copies_wait_for_room() {
 
 #[test]
 fn drain_passes_over_full_node() {
-    let _watchdog = Watchdog::new(3 * LONG);
     for copies in ["1", "2"] {
         let cluster = cluster_with(&["64MiB", "6MiB", "64MiB", "64MiB"], copies);
         let made = data::make(cluster.path(), 4 * ROWS);
@@ -133,7 +130,6 @@ fn drain_passes_over_full_node() {
 
 #[test]
 fn operators_learn_beforehand_what_does_not_fit() {
-    let _watchdog = Watchdog::new(2 * LONG);
     let cluster = cluster_with(&["14MiB"; 3], "2");
     let made = data::make(cluster.path(), ROWS);
     cluster.feed(&made.file, &[]).code(0);
@@ -162,7 +158,6 @@ fn operators_learn_beforehand_what_does_not_fit() {
 
 #[test]
 fn stop_without_room_keeps_the_ticks() {
-    let _watchdog = Watchdog::new(3 * LONG);
     let mut cluster = cluster_with(&["12MiB"; 2], "1");
     let made = data::make(cluster.path(), ROWS);
     cluster.feed(&made.file, &[]).code(0);
@@ -177,7 +172,6 @@ fn stop_without_room_keeps_the_ticks() {
 
 #[test]
 fn full_nodes_restart_one_after_another() {
-    let _watchdog = Watchdog::new(3 * LONG);
     let mut cluster = cluster_with(&["8MiB"; 3], "2");
     let made = data::make(cluster.path(), 2 * ROWS);
     let stored = cluster.feed(&made.file, &[]).code(1).acknowledged();

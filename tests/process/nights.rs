@@ -11,9 +11,16 @@ use zepto_tests::harness::{LONG, Site, system};
 const ROWS: u64 = 60_000;
 const LITTLE: &str = "1MiB";
 
+fn site(nodes: usize) -> Site {
+    let mut site = Site::new(nodes, false);
+    // No journal: only then do ticks return from the snapshots of a stop.
+    site.has_journal = false;
+    site
+}
+
 /// A cluster with few partitions that has a made file.
 fn fed(nodes: usize, restore: &'static str) -> (Site, Made) {
-    let mut site = Site::new(nodes, false);
+    let mut site = site(nodes);
     site.restore = restore;
     set_memory(&mut site, "64MiB");
     site.found();
@@ -60,7 +67,7 @@ fn assert_not_logged(site: &Site, word: &str) {
     }
 }
 
-fn saved(site: &Site, node: usize) -> Vec<String> {
+pub fn saved(site: &Site, node: usize) -> Vec<String> {
     // A node that has handed over all its partitions has written nothing.
     let folder = &site.nodes[node].folder;
     let mut names = if folder.exists() { system::entries(folder) } else { Vec::new() };
@@ -69,7 +76,7 @@ fn saved(site: &Site, node: usize) -> Vec<String> {
 }
 
 /// Flips a bit in the ticks of a node's newest snapshot, and returns the file.
-fn damage(site: &Site, node: usize) -> PathBuf {
+pub fn damage(site: &Site, node: usize) -> PathBuf {
     let mut path =
         site.nodes[node].folder.join(saved(site, node).iter().max().expect("a snapshot"));
     path.push("ticks");
@@ -181,7 +188,7 @@ fn one_node_goes_on_after_the_others_were_lost_overnight() {
 /// Full memory ends a feed far behind its last position, and at another row in each partition.
 #[test]
 fn feed_that_ended_half_way_continues_after_a_night_with_each_row_once() {
-    let mut site = Site::new(1, false);
+    let mut site = site(1);
     set_memory(&mut site, LITTLE);
     site.found();
     site.wait_calm();

@@ -4,10 +4,11 @@ use core::time::Duration;
 use rustix::process::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
+use zepto_tests::harness::cluster::ALL_PARTITIONS;
 use zepto_tests::harness::data::assert_exact;
 use zepto_tests::harness::process::zepto_host;
 use zepto_tests::harness::{
-    Cluster, Feeder, Host, LONG, Process, SOON, Watchdog, data, eventually, pause, run,
+    Cluster, Feeder, Host, LONG, Process, SOON, data, eventually, pause, run,
 };
 
 /// A number in the status of a member, as node `at` reports it.
@@ -18,7 +19,6 @@ fn held(at: &Host, name: &str, key: &str) -> u64 {
 
 #[test]
 fn drained_node_stops_without_loss() {
-    let _watchdog = Watchdog::new(2 * LONG);
     let mut cluster = Cluster::fast();
     let made = data::make(cluster.path(), 50_000);
     cluster.feed(&made.file, &[]).code(0);
@@ -56,7 +56,6 @@ fn operate_in_time(at: &Host, command: &[&str]) {
 
 #[test]
 fn paused_balancing_leaves_new_node_empty() {
-    let _watchdog = Watchdog::new(2 * LONG);
     let mut cluster = Cluster::fast();
     let made = data::make(cluster.path(), 50_000);
     cluster.feed(&made.file, &[]).code(0);
@@ -82,7 +81,6 @@ fn paused_balancing_leaves_new_node_empty() {
 
 #[test]
 fn cancelled_drain_returns_node_to_service() {
-    let _watchdog = Watchdog::new(2 * LONG);
     let cluster = Cluster::fast();
     let made = data::make(cluster.path(), 50_000);
     cluster.feed(&made.file, &[]).code(0);
@@ -96,7 +94,6 @@ fn cancelled_drain_returns_node_to_service() {
 
 #[test]
 fn drain_under_load_refuses_no_tick() {
-    let _watchdog = Watchdog::new(2 * LONG);
     // With the default profile, a silent node is declared dead after ten seconds.
     let mut cluster = Cluster::start(&[]);
     let feed = Feeder::start(cluster.get("a"));
@@ -126,7 +123,6 @@ fn drain_under_load_refuses_no_tick() {
 
 #[test]
 fn drain_needs_members_for_all_copies() {
-    let _watchdog = Watchdog::new(LONG);
     let directory = TempDir::new().expect("a directory");
     let a = Host::start("a", &directory.path().join("a"), &[], &[]);
     let b = Host::start("b", &directory.path().join("b"), &[&a.address], &[]);
@@ -137,7 +133,6 @@ fn drain_needs_members_for_all_copies() {
 
 #[test]
 fn cluster_begins_with_one_node() {
-    let _watchdog = Watchdog::new(2 * LONG);
     let mut cluster = Cluster::of(&["a"], &["--profile", "fast"]);
     let made = data::make(cluster.path(), 50_000);
     cluster.feed(&made.file, &[]).code(0);
@@ -157,7 +152,6 @@ fn cluster_begins_with_one_node() {
 
 #[test]
 fn copies_change_under_load() {
-    let _watchdog = Watchdog::new(3 * LONG);
     let cluster = Cluster::fast();
     let feeder = Feeder::start(cluster.get("a"));
     for copies in [3, 1, 2] {
@@ -175,7 +169,6 @@ fn copies_change_under_load() {
 
 #[test]
 fn drain_continues_after_ctrl_c() {
-    let _watchdog = Watchdog::new(LONG);
     let cluster = Cluster::start(&[]);
     let c = cluster.get("c");
     // A paused member takes no copies, so the drain cannot end before the signal.
@@ -194,7 +187,6 @@ fn drain_continues_after_ctrl_c() {
 
 #[test]
 fn member_list_shows_cluster_state() {
-    let _watchdog = Watchdog::new(LONG);
     let cluster = Cluster::fast();
     let leads = |node: &&Host| node.status()["leader"] == true;
     let leader = &cluster.nodes.iter().find(leads).expect("a leader").name;
@@ -211,7 +203,6 @@ fn member_list_shows_cluster_state() {
 
 #[test]
 fn drain_no_wait_returns_at_once() {
-    let _watchdog = Watchdog::new(LONG);
     let cluster = Cluster::fast();
     let (a, c) = (cluster.get("a"), cluster.get("c"));
     let drained = a.run(&["drain", "b", "--no-wait", "--json"]).code(0).json();
@@ -221,8 +212,7 @@ fn drain_no_wait_returns_at_once() {
 
 #[test]
 fn pin_moves_partition_until_unpin() {
-    let _watchdog = Watchdog::new(2 * LONG);
-    let cluster = Cluster::start(&["--profile", "fast", "--partition-bits", "4"]);
+    let cluster = Cluster::fast();
     let made = data::make(cluster.path(), 1_000);
     cluster.feed(&made.file, &[]).code(0);
     let a = cluster.get("a");
@@ -248,7 +238,6 @@ fn pin_moves_partition_until_unpin() {
 
 #[test]
 fn weight_and_zone_take_effect() {
-    let _watchdog = Watchdog::new(2 * LONG);
     let cluster = Cluster::fast();
     let made = data::make(cluster.path(), 10_000);
     cluster.feed(&made.file, &[]).code(0);
@@ -272,8 +261,8 @@ fn weight_and_zone_take_effect() {
 
 #[test]
 fn recover_starts_lost_partitions_empty() {
-    let _watchdog = Watchdog::new(2 * LONG);
-    let mut cluster = Cluster::one_copy_fast();
+    let mut cluster =
+        Cluster::start(&[["--profile", "fast"], ["--copies", "1"], ALL_PARTITIONS].concat());
     let made = data::make(cluster.path(), 1_000);
     cluster.feed(&made.file, &[]).code(0);
     let kept = ["a", "c"].map(|name| held(cluster.get("a"), name, "partitions"));
@@ -303,7 +292,6 @@ fn recover_starts_lost_partitions_empty() {
 
 #[test]
 fn refused_commands_give_advice() {
-    let _watchdog = Watchdog::new(LONG);
     let directory = TempDir::new().expect("a directory");
     let only = Host::start("a", &directory.path().join("a"), &[], &["--copies", "1"]);
     only.run(&["drain", "a"]).code(1).reports(&["add a node first", "without draining"]);

@@ -15,7 +15,7 @@ use std::net::{TcpListener, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use zepto_tests::harness::{
-    Cluster, Host, LONG, SOON, Watchdog, cluster, data, eventually, run, skipped, system,
+    Cluster, Host, LONG, SOON, cluster, data, eventually, run, skipped, system,
 };
 
 /// A migration strategy that sets a timer when it starts and never returns from it.
@@ -101,7 +101,6 @@ fn static_module(note: u8) -> Vec<u8> {
 
 #[test]
 fn discovery_founds_one_cluster() {
-    let _watchdog = Watchdog::new(LONG);
     let directory = tempfile::tempdir().expect("a directory");
     let ports = free_ports::<3>();
     let all = ports.iter().enumerate();
@@ -157,7 +156,6 @@ fn built(directory: &Path, compiler: &str, source: &str, target: &[&str]) -> Opt
 
 #[test]
 fn c_and_cpp_examples_discover_nodes() {
-    let _watchdog = Watchdog::new(LONG);
     let directory = tempfile::tempdir().expect("a directory");
     for (c, cpp) in [("cc", "c++"), ("clang", "clang++")] {
         let build = |compiler, source| built(directory.path(), compiler, source, &NATIVE);
@@ -189,7 +187,6 @@ fn c_and_cpp_examples_discover_nodes() {
 /// One node has the hooks as native code, the other one as a module.
 #[test]
 fn snapshot_hooks_name_times_and_get_files() {
-    let _watchdog = Watchdog::new(LONG);
     let directory = tempfile::tempdir().expect("a directory");
     let build = |compiler, target| built(directory.path(), compiler, "snapshot_hook.c", target);
     let (Some(native), Some(module)) = (build("cc", &NATIVE), build("clang", &WASM)) else {
@@ -249,7 +246,6 @@ fn snapshot_hooks_name_times_and_get_files() {
 
 #[test]
 fn gossip_needs_only_a_seed() {
-    let _watchdog = Watchdog::new(LONG);
     let directory = tempfile::tempdir().expect("a directory");
     let ports = free_ports::<3>();
     let seed = format!("127.0.0.1:{}", ports[0]);
@@ -269,7 +265,6 @@ fn gossip_needs_only_a_seed() {
 
 #[test]
 fn endless_plugin_loses_no_tick() {
-    let _watchdog = Watchdog::new(LONG);
     let directory = tempfile::tempdir().expect("a directory");
     let path =
         write(&directory.path().join("endless.wasm"), &wat::parse_str(ENDLESS).expect("a module"));
@@ -290,7 +285,6 @@ fn endless_plugin_loses_no_tick() {
 /// The `reload` command and SIGHUP load a good version.
 #[test]
 fn reload_ignores_a_bad_version() {
-    let _watchdog = Watchdog::new(LONG);
     let directory = tempfile::tempdir().expect("a directory");
     let file = write(&directory.path().join("own.wasm"), &static_module(1));
     let path = file.to_string_lossy().into_owned();
@@ -333,7 +327,6 @@ fn reload_ignores_a_bad_version() {
 
 #[test]
 fn reload_ignores_a_bad_configuration() {
-    let _watchdog = Watchdog::new(LONG);
     let directory = tempfile::tempdir().expect("a directory");
     let file = directory.path().join("zepto.toml");
     let configure = |text: &str| {
@@ -364,7 +357,6 @@ fn reload_ignores_a_bad_configuration() {
 
 #[test]
 fn bad_plugin_prevents_the_start() {
-    let _watchdog = Watchdog::new(LONG);
     let directory = tempfile::tempdir().expect("a directory");
     let module = write(&directory.path().join("own.wasm"), &static_module(1));
     let module = module.to_string_lossy().into_owned();
@@ -396,7 +388,6 @@ fn bad_plugin_prevents_the_start() {
 
 #[test]
 fn native_plugin_needs_allow_native() {
-    let _watchdog = Watchdog::new(LONG);
     let directory = tempfile::tempdir().expect("a directory");
     let exe = std::env::current_exe().expect("a path");
     let library = exe.ancestors().nth(2).expect("target/ci").join("libzepto_static.so");

@@ -1,11 +1,10 @@
 //! Queries: exact answers from every node, and errors that name the node that does not answer.
 
 use serde_json::{Value, json};
-use zepto_tests::harness::{Cluster, LONG, SOON, Watchdog, data, run};
+use zepto_tests::harness::{Cluster, SOON, data, run};
 
 #[test]
 fn real_file_is_answered_exactly() {
-    let _watchdog = Watchdog::new(2 * LONG);
     let Some((file, expected)) = data::real() else { return };
     let cluster = Cluster::start(&[]);
     let account = cluster.feed(&file, &[]).code(0).last_json();
@@ -17,7 +16,6 @@ fn real_file_is_answered_exactly() {
 
 #[test]
 fn every_node_gives_same_answers() {
-    let _watchdog = Watchdog::new(LONG);
     let cluster = Cluster::start(&[]);
     let made = data::make(cluster.path(), 10_000);
     cluster.feed(&made.file, &[]).code(0);
@@ -48,7 +46,6 @@ fn every_node_gives_same_answers() {
 
 #[test]
 fn empty_cluster_has_no_ticks() {
-    let _watchdog = Watchdog::new(LONG);
     let cluster = Cluster::start(&[]);
     for node in &cluster.nodes {
         assert_eq!(node.summary(), json!({"total_ticks": 0, "symbols": {}}));
@@ -60,7 +57,6 @@ fn empty_cluster_has_no_ticks() {
 /// With `--partial`, the other nodes answer, and the answer is marked as partial.
 #[test]
 fn dead_owner_is_named() {
-    let _watchdog = Watchdog::new(LONG);
     let mut cluster = Cluster::one_copy_fast();
     let made = data::make(cluster.path(), 10_000);
     cluster.feed(&made.file, &[]).code(0);
@@ -92,7 +88,6 @@ fn dead_owner_is_named() {
 /// The owner was killed, but is not declared dead yet.
 #[test]
 fn silent_owner_is_named() {
-    let _watchdog = Watchdog::new(LONG);
     let mut cluster = Cluster::start(&["--copies", "1"]);
     let made = data::make(cluster.path(), 1_000);
     cluster.feed(&made.file, &[]).code(0);

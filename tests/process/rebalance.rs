@@ -3,10 +3,9 @@
 use core::time::Duration;
 use serde_json::Value;
 use std::fs;
+use zepto_tests::harness::cluster::ALL_PARTITIONS;
 use zepto_tests::harness::data::{Made, assert_exact};
-use zepto_tests::harness::{
-    Cluster, Ended, Host, LONG, SOON, Watchdog, data, eventually, now, pause,
-};
+use zepto_tests::harness::{Cluster, Ended, Host, LONG, SOON, data, eventually, now, pause};
 
 /// Ticks of a cluster whose moves take some seconds with [`SLOW`].
 const TICKS: u64 = 100_000;
@@ -40,7 +39,7 @@ fn running_job(at: &Host) -> Value {
 
 /// Three nodes with ticks, and a fourth that slowly gets its share.
 fn growing() -> (Cluster, Made) {
-    let mut cluster = Cluster::fast();
+    let mut cluster = Cluster::wide();
     let made = data::make(cluster.path(), TICKS);
     cluster.feed(&made.file, &[]).code(0);
     eventually("the cluster has jobs", SOON, || {
@@ -53,7 +52,6 @@ fn growing() -> (Cluster, Made) {
 
 #[test]
 fn operator_pauses_cancels_and_undoes_moves() {
-    let _watchdog = Watchdog::new(3 * LONG);
     let (cluster, made) = growing();
     let a = cluster.get("a");
     // The job must not end before it is cancelled, on a slow machine either.
@@ -92,7 +90,6 @@ fn operator_pauses_cancels_and_undoes_moves() {
 
 #[test]
 fn limit_holds_in_every_second() {
-    let _watchdog = Watchdog::new(2 * LONG);
     let (cluster, made) = growing();
     running_job(cluster.get("a"));
     let sent = || -> Vec<u64> {
@@ -118,7 +115,6 @@ fn limit_holds_in_every_second() {
 /// The log has the job, so the next leader goes on with it.
 #[test]
 fn job_survives_death_of_leader() {
-    let _watchdog = Watchdog::new(3 * LONG);
     let (mut cluster, made) = growing();
     let job = running_job(cluster.get("a"));
     let leads = |node: &&Host| node.status()["leader"] == true;
@@ -137,8 +133,7 @@ fn job_survives_death_of_leader() {
 
 #[test]
 fn plan_is_carried_out_once() {
-    let _watchdog = Watchdog::new(2 * LONG);
-    let mut cluster = Cluster::fast();
+    let mut cluster = Cluster::wide();
     let made = data::make(cluster.path(), 50_000);
     cluster.feed(&made.file, &[]).code(0);
     cluster.nodes.push(cluster.node("d"));
@@ -165,8 +160,9 @@ fn plan_is_carried_out_once() {
 /// Every node has the plugin, and the one that leads asks it.
 #[test]
 fn strategy_plugin_decides_what_moves() {
-    let _watchdog = Watchdog::new(2 * LONG);
-    let mut cluster = Cluster::start(&["--profile", "fast", "--plugin", "migrate-load.wasm"]);
+    let mut cluster = Cluster::start(
+        &[["--profile", "fast"], ["--plugin", "migrate-load.wasm"], ALL_PARTITIONS].concat(),
+    );
     let made = data::make(cluster.path(), 50_000);
     cluster.feed(&made.file, &[]).code(0);
     cluster.nodes.push(cluster.node("d"));
@@ -188,8 +184,7 @@ fn strategy_plugin_decides_what_moves() {
 
 #[test]
 fn busiest_partitions_are_shown() {
-    let _watchdog = Watchdog::new(LONG);
-    let cluster = Cluster::fast();
+    let cluster = Cluster::wide();
     let made = data::make(cluster.path(), 50_000);
     cluster.feed(&made.file, &[]).code(0);
     let at = cluster.get("b");

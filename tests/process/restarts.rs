@@ -5,13 +5,13 @@ use rustix::process::Signal;
 use std::net::TcpListener;
 use zepto_tests::harness::process::zepto_host;
 use zepto_tests::harness::{
-    Cluster, Feeder, Host, LONG, Process, SOON, Watchdog, data, eventually, pause, system,
+    Cluster, Feeder, Host, LONG, Process, SOON, data, eventually, pause, system,
 };
 
 #[test]
 fn restarted_only_copy_is_empty() {
-    let _watchdog = Watchdog::new(LONG);
-    let mut cluster = Cluster::one_copy_fast();
+    // No journal: it would keep the ticks.
+    let mut cluster = Cluster::start(&["--profile", "fast", "--copies", "1", "--journal", "off"]);
     let made = data::make(cluster.path(), 10_000);
     cluster.feed(&made.file, &[]).code(0);
     let old = cluster.take("b");
@@ -60,7 +60,6 @@ fn restarted_only_copy_is_empty() {
 
 #[test]
 fn cluster_decides_without_its_founder() {
-    let _watchdog = Watchdog::new(LONG);
     let mut cluster = Cluster::fast();
     let made = data::make(cluster.path(), 10_000);
     cluster.feed(&made.file, &[]).code(0);
@@ -84,7 +83,6 @@ fn cluster_decides_without_its_founder() {
 
 #[test]
 fn killed_node_returns_during_feed() {
-    let _watchdog = Watchdog::new(LONG);
     let mut cluster = Cluster::fast();
     let feed = Feeder::start(cluster.get("a"));
     let old = cluster.take("b");
@@ -104,7 +102,6 @@ fn killed_node_returns_during_feed() {
 
 #[test]
 fn stopped_node_returns_without_loss() {
-    let _watchdog = Watchdog::new(LONG);
     let mut cluster = Cluster::start(&[]);
     let made = data::make(cluster.path(), 1_000);
     cluster.feed(&made.file, &[]).code(0);
@@ -119,8 +116,8 @@ fn stopped_node_returns_without_loss() {
 
 #[test]
 fn killed_cluster_returns_without_ticks() {
-    let _watchdog = Watchdog::new(LONG);
-    let mut cluster = Cluster::fast();
+    // No journal: it would keep the ticks.
+    let mut cluster = Cluster::start(&["--profile", "fast", "--journal", "off"]);
     let made = data::make(cluster.path(), 1_000);
     cluster.feed(&made.file, &[]).code(0);
     let cluster_id = cluster.get("a").status()["cluster"].clone();
@@ -148,7 +145,6 @@ fn killed_cluster_returns_without_ticks() {
 /// All nodes end in the order of `ends`, and start in the order of `starts` at new addresses. The
 /// others know only the address of `hub`.
 fn restart_at_new_addresses(signal: Signal, ends: [&str; 3], starts: [&str; 3], hub: &str) {
-    let _watchdog = Watchdog::new(2 * LONG);
     let mut cluster = Cluster::fast();
     let made = data::make(cluster.path(), 1_000);
     cluster.feed(&made.file, &[]).code(0);
@@ -217,7 +213,6 @@ fn restart_all(cluster: &mut Cluster) {
 
 #[test]
 fn rolling_restart_keeps_every_tick() {
-    let _watchdog = Watchdog::new(2 * LONG);
     let mut cluster = Cluster::fast();
     let made = data::make(cluster.path(), 1_000_000);
     cluster.feed(&made.file, &[]).code(0);
@@ -229,7 +224,6 @@ fn rolling_restart_keeps_every_tick() {
 
 #[test]
 fn rolling_restart_under_load_loses_nothing() {
-    let _watchdog = Watchdog::new(2 * LONG);
     let mut cluster = Cluster::fast();
     // The feed learns the addresses of all nodes, so it also works while node a restarts.
     let feed = Feeder::start(cluster.get("a"));
@@ -243,8 +237,7 @@ fn rolling_restart_under_load_loses_nothing() {
 
 #[test]
 fn ready_node_has_its_share() {
-    let _watchdog = Watchdog::new(LONG);
-    let mut cluster = Cluster::fast();
+    let mut cluster = Cluster::wide();
     let made = data::make(cluster.path(), 300_000);
     cluster.feed(&made.file, &[]).code(0);
     cluster.take("c").kill();

@@ -2,21 +2,21 @@
 
 use std::fs;
 use tempfile::NamedTempFile;
-use zepto_tests::harness::{Cluster, Feeder, LONG, SOON, Watchdog, data, eventually};
+use zepto_tests::harness::cluster::ALL_PARTITIONS;
+use zepto_tests::harness::{Cluster, Feeder, LONG, SOON, data, eventually};
 
 /// Three nodes with little memory, and their configuration file.
 fn small_cluster() -> (Cluster, NamedTempFile) {
     let config = NamedTempFile::new().expect("a file");
     fs::write(&config, "[retention]\nbytes = \"25MiB\"\n").expect("a temporary file");
     let path = config.path().to_str().expect("a path");
-    (Cluster::start(&["--memory", "32MiB", "--config", path]), config)
+    (Cluster::start(&[["--memory", "32MiB"], ["--config", path], ALL_PARTITIONS].concat()), config)
 }
 
 /// Owners and replicas drop old ticks in time, also when ticks come at full speed.
 #[test]
 fn retention_makes_room_for_every_tick() {
     const TICKS: u64 = 3_000_000;
-    let _watchdog = Watchdog::new(2 * LONG);
     let (cluster, _config) = small_cluster();
     let made = data::make(cluster.path(), TICKS);
     assert_eq!(cluster.feed(&made.file, &[]).code(0).acknowledged(), TICKS);
@@ -32,7 +32,6 @@ fn retention_makes_room_for_every_tick() {
 
 #[test]
 fn retention_goes_on_while_nodes_come_and_go() {
-    let _watchdog = Watchdog::new(4 * LONG);
     let (mut cluster, _config) = small_cluster();
     let feed = Feeder::start(cluster.get("a"));
     eventually("all nodes drop ticks", LONG, || {
@@ -70,7 +69,6 @@ fn node_with(retention: &str) -> (Cluster, NamedTempFile) {
 
 #[test]
 fn feed_says_what_retention_drops_at_once() {
-    let _watchdog = Watchdog::new(LONG);
     let limits = [
         ("age_ms = 86400000", "age", 100_000, "older than 24 h"),
         ("ticks_per_symbol = 1000", "ticks_per_symbol", 50_000, "1,000 ticks of a symbol"),
@@ -88,7 +86,6 @@ fn feed_says_what_retention_drops_at_once() {
 
 #[test]
 fn tick_from_future_does_not_stop_retention() {
-    let _watchdog = Watchdog::new(LONG);
     let (cluster, _config) = node_with("age_ms = 86400000");
     let made = data::make(cluster.path(), 100_000);
     let future = cluster.path().join("future.csv");

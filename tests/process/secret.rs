@@ -6,7 +6,7 @@ use tempfile::TempDir;
 use zepto_tests::harness::host::arguments;
 use zepto_tests::harness::process::zepto_host;
 use zepto_tests::harness::{
-    Ended, Host, LONG, Process, SOON, Watchdog, data, eventually, run, skipped, system,
+    Ended, Host, LONG, Process, SOON, data, eventually, run, skipped, system,
 };
 
 const VARIABLE: &str = "ZEPTO_CLUSTER_SECRET_FILE";
@@ -29,7 +29,6 @@ fn status(address: &str, more: &[&str]) -> Ended {
 
 #[test]
 fn peers_without_secret_are_refused() {
-    let _watchdog = Watchdog::new(LONG);
     let directory = tempfile::tempdir().expect("a directory");
     let ours = secret("ours", KEY, &directory);
     let theirs = secret("theirs", "another-key-of-32-characters-----", &directory);
@@ -73,7 +72,6 @@ fn peers_without_secret_are_refused() {
 
 #[test]
 fn bad_secret_file_ends_every_command() {
-    let _watchdog = Watchdog::new(LONG);
     let directory = tempfile::tempdir().expect("a directory");
     let short = secret("short", "hunter2-hunter2", &directory);
     let absent = directory.path().join("absent").to_string_lossy().into_owned();
@@ -102,7 +100,6 @@ fn bad_secret_file_ends_every_command() {
 /// A warning names a secret file that other users can read.
 #[test]
 fn secret_allows_a_public_address() {
-    let _watchdog = Watchdog::new(LONG);
     if system::is_over_ucx() {
         skipped("a public address with a secret: UCX is insecure there even with a secret");
         return;
@@ -119,7 +116,6 @@ fn secret_allows_a_public_address() {
 
 #[test]
 fn demo_works_with_secret() {
-    let _watchdog = Watchdog::new(LONG);
     let directory = tempfile::tempdir().expect("a directory");
     let file = secret("secret", KEY, &directory);
     let size = ["--nodes", "2", "--ticks", "20000", "--symbols", "50"];

@@ -1,11 +1,10 @@
 //! Shutdown: a node hands over its partitions before it ends, or names those that remain.
 
 use rustix::process::Signal;
-use zepto_tests::harness::{Cluster, Host, LONG, SOON, Watchdog, data, run};
+use zepto_tests::harness::{Cluster, Host, LONG, SOON, data, run};
 
 #[test]
 fn only_copies_are_handed_over() {
-    let _watchdog = Watchdog::new(LONG);
     let mut cluster = Cluster::one_copy_fast();
     let made = data::make(cluster.path(), 100_000);
     cluster.feed(&made.file, &[]).code(0);
@@ -15,7 +14,6 @@ fn only_copies_are_handed_over() {
 
 #[test]
 fn whole_cluster_stops_at_once() {
-    let _watchdog = Watchdog::new(LONG);
     let mut cluster = Cluster::start(&[]);
     let made = data::make(cluster.path(), 1_000);
     cluster.feed(&made.file, &[]).code(0);
@@ -29,7 +27,6 @@ fn whole_cluster_stops_at_once() {
 
 #[test]
 fn nodes_that_stop_together_lose_nothing() {
-    let _watchdog = Watchdog::new(2 * LONG);
     let mut cluster = Cluster::of(&["a", "b", "c", "d", "e"], &["--profile", "fast"]);
     let made = data::make(cluster.path(), 100_000);
     cluster.feed(&made.file, &[]).code(0);
@@ -56,7 +53,6 @@ fn pair_with_paused_node(more: &[&str]) -> (Cluster, Host) {
 
 #[test]
 fn second_signal_ends_the_wait() {
-    let _watchdog = Watchdog::new(LONG);
     let (_cluster, node) = pair_with_paused_node(&[]);
     node.process.signal(Signal::TERM);
     node.process.wait_for("handing over", SOON);
@@ -65,14 +61,12 @@ fn second_signal_ends_the_wait() {
 
 #[test]
 fn stop_timeout_ends_the_wait() {
-    let _watchdog = Watchdog::new(LONG);
     let (_cluster, node) = pair_with_paused_node(&["--stop-timeout", "1s"]);
     node.stop(SOON).code(1).reports(&["--stop-timeout", "partitions were not handed over"]);
 }
 
 #[test]
 fn single_node_stops_at_once() {
-    let _watchdog = Watchdog::new(LONG);
     let directory = tempfile::tempdir().expect("a directory");
     let node = Host::start("a", directory.path(), &[], &["--copies", "1"]);
     let file = data::make(directory.path(), 100).file;
@@ -83,7 +77,6 @@ fn single_node_stops_at_once() {
 
 #[test]
 fn closed_stdin_stops_node() {
-    let _watchdog = Watchdog::new(LONG);
     let mut cluster = Cluster::start(&[]);
     let mut node = cluster.take("c");
     node.process.close_stdin();

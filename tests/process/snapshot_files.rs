@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use zepto_snapshot::manifest::Manifest;
 use zepto_tests::harness::process::zepto_host;
 use zepto_tests::harness::{
-    Cluster, Ended, Host, LONG, Process, SOON, Watchdog, data, eventually, run, system,
+    Cluster, Ended, Host, LONG, Process, SOON, data, eventually, run, system,
 };
 
 fn text(path: &Path) -> &str {
@@ -39,7 +39,6 @@ fn flip(directory: &Path) -> PathBuf {
 
 #[test]
 fn damaged_file_is_named_and_another_copy_is_restored_once() {
-    let _watchdog = Watchdog::new(2 * LONG);
     let cluster = Cluster::start(&[]);
     let made = data::make(cluster.path(), 20_000);
     cluster.feed(&made.file, &[]).code(0);
@@ -66,7 +65,6 @@ fn damaged_file_is_named_and_another_copy_is_restored_once() {
 
 #[test]
 fn stops_of_different_nights_are_not_mixed() {
-    let _watchdog = Watchdog::new(2 * LONG);
     let directory = tempfile::tempdir().expect("a directory");
     let (config, folder) = (directory.path().join("zepto.toml"), directory.path().join("shared"));
     fs::write(&config, format!("[snapshots]\ndir = {:?}\n", text(&folder))).expect("a file");
@@ -95,7 +93,6 @@ fn stops_of_different_nights_are_not_mixed() {
 
 #[test]
 fn create_ends_when_its_snapshot_is_deleted() {
-    let _watchdog = Watchdog::new(2 * LONG);
     let directory = tempfile::tempdir().expect("a directory");
     let config = directory.path().join("slow.toml");
     fs::write(&config, "[snapshots]\nbytes_per_s = \"1MiB\"\n").expect("a file");
@@ -115,7 +112,6 @@ fn create_ends_when_its_snapshot_is_deleted() {
 
 #[test]
 fn clients_name_only_allowed_directories() {
-    let _watchdog = Watchdog::new(LONG);
     let top = tempfile::tempdir().expect("a directory");
     let at = |path: &str| top.path().join(path);
     let create_in = |node: &Host, path| node.run(&["snapshot", "create", "--dir", text(&at(path))]);

@@ -9,12 +9,12 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use zepto_core::Tick;
 use zepto_snapshot::manifest::choose;
-use zepto_tests::harness::cluster::wait_balanced;
+use zepto_tests::harness::cluster::{ALL_PARTITIONS, wait_balanced};
 use zepto_tests::harness::host::arguments;
 use zepto_tests::harness::process::zepto_host;
 use zepto_tests::harness::{
-    Cluster, Ended, Feeder, Host, LONG, Process, SOON, Watchdog, data, eventually, pause, run,
-    skipped, system,
+    Cluster, Ended, Feeder, Host, LONG, Process, SOON, data, eventually, pause, run, skipped,
+    system,
 };
 
 /// When ticks were lost that do not return; zero without a loss.
@@ -88,7 +88,6 @@ fn addresses(cluster: &Cluster) -> Vec<(String, String)> {
 
 #[test]
 fn snapshot_under_load_has_every_acknowledged_tick() {
-    let _watchdog = Watchdog::new(2 * LONG);
     let cluster = Cluster::fast();
     let made = data::make(cluster.path(), 100_000);
     cluster.feed(&made.file, &[]).code(0);
@@ -111,8 +110,7 @@ fn snapshot_under_load_has_every_acknowledged_tick() {
 #[test]
 fn real_ticks_return_to_other_numbers_of_nodes() {
     let Some((file, expected)) = data::real() else { return };
-    let _watchdog = Watchdog::new(4 * LONG);
-    let cluster = Cluster::start(&[]);
+    let cluster = Cluster::start(&ALL_PARTITIONS);
     cluster.feed(&file, &[]).code(0);
     let folders = create(cluster.get("c"), &[]);
     let before = rows(&folders);
@@ -128,7 +126,6 @@ fn real_ticks_return_to_other_numbers_of_nodes() {
 
 #[test]
 fn interrupted_restore_continues() {
-    let _watchdog = Watchdog::new(2 * LONG);
     let cluster = Cluster::pair(&[]);
     let made = data::make(cluster.path(), 2_000_000);
     cluster.feed(&made.file, &[]).code(0);
@@ -152,7 +149,6 @@ fn interrupted_restore_continues() {
 
 /// A node is killed while the snapshot is written.
 fn kill_during_snapshot(victim: &str) {
-    let _watchdog = Watchdog::new(2 * LONG);
     let directory = tempfile::tempdir().expect("a directory");
     let config = directory.path().join("slow.toml");
     fs::write(&config, "[snapshots]\nbytes_per_s = \"1MiB\"\n").expect("a file");
@@ -187,7 +183,6 @@ fn snapshot_survives_the_death_of_a_writer() {
 
 #[test]
 fn cancelled_snapshot_leaves_nothing() {
-    let _watchdog = Watchdog::new(LONG);
     let directory = tempfile::tempdir().expect("a directory");
     let config = directory.path().join("slow.toml");
     fs::write(&config, "[snapshots]\nbytes_per_s = \"1MiB\"\n").expect("a file");
@@ -207,7 +202,6 @@ fn cancelled_snapshot_leaves_nothing() {
 
 #[test]
 fn folder_that_cannot_be_written_is_explained() {
-    let _watchdog = Watchdog::new(LONG);
     let cluster = Cluster::pair(&[]);
     let made = data::make(cluster.path(), 1_000);
     cluster.feed(&made.file, &[]).code(0);
@@ -230,7 +224,9 @@ const LEFT: u64 = 66 << 20;
 /// Starts a node on a small disk. Returns it with the path to its data directory from outside.
 fn start_on_small_disk(name: &str, directory: &Path, seeds: &[&str]) -> (Host, PathBuf) {
     let data_dir = directory.join(name);
-    let node = zepto_host(arguments(name, &data_dir, seeds, &["--profile", "fast"]));
+    // No journal: it would refuse ticks on so small a disk.
+    let more = ["--profile", "fast", "--journal", "off"];
+    let node = zepto_host(arguments(name, &data_dir, seeds, &more));
     let mut command = Command::new("unshare");
     command.args(["--mount", "sh", "-c", ON_SMALL_DISK]).arg(&data_dir);
     command.arg(node.get_program()).args(node.get_args());
@@ -246,7 +242,6 @@ fn full_disk_ends_only_the_snapshot() {
         skipped("a small disk: it needs root and mount namespaces");
         return;
     }
-    let _watchdog = Watchdog::new(LONG);
     let directory = tempfile::tempdir().expect("a directory");
     let (first, first_dir) = start_on_small_disk("a", directory.path(), &[]);
     let (second, second_dir) = start_on_small_disk("b", directory.path(), &[&first.address]);
@@ -280,7 +275,6 @@ fn full_disk_ends_only_the_snapshot() {
 
 #[test]
 fn snapshot_in_a_named_folder_is_listed_and_deleted() {
-    let _watchdog = Watchdog::new(LONG);
     let cluster = Cluster::pair(&[]);
     let made = data::make(cluster.path(), 1_000);
     cluster.feed(&made.file, &[]).code(0);
@@ -296,7 +290,6 @@ fn snapshot_in_a_named_folder_is_listed_and_deleted() {
 
 #[test]
 fn changed_file_is_found() {
-    let _watchdog = Watchdog::new(LONG);
     let cluster = Cluster::pair(&[]);
     let made = data::make(cluster.path(), 1_000);
     cluster.feed(&made.file, &[]).code(0);
@@ -314,7 +307,6 @@ fn changed_file_is_found() {
 
 #[test]
 fn hook_can_refuse_a_snapshot() {
-    let _watchdog = Watchdog::new(LONG);
     let plugin =
         concat!(env!("CARGO_MANIFEST_DIR"), "/../plugins/snapshot-veto/snapshot-veto.wasm");
     let config = r#"snapshot-veto={"windows": [{"from": "00:00", "to": "00:00"}]}"#;
@@ -329,11 +321,12 @@ fn hook_can_refuse_a_snapshot() {
 
 #[test]
 fn ticks_return_after_a_night_switched_off() {
-    let _watchdog = Watchdog::new(4 * LONG);
     let directory = tempfile::tempdir().expect("a directory");
     let (config, _) = shared_folder(directory.path(), "");
     let config = config.to_str().expect("a path");
-    let mut cluster = Cluster::start(&["--profile", "fast", "--config", config]);
+    // No journal: it would bring the ticks back before the snapshot does.
+    let mut cluster =
+        Cluster::start(&["--profile", "fast", "--journal", "off", "--config", config]);
     let made = data::make(cluster.path(), 100_000);
     cluster.feed(&made.file, &[]).code(0);
     let places = addresses(&cluster);
@@ -373,11 +366,12 @@ fn ticks_return_after_a_night_switched_off() {
 
 #[test]
 fn newest_snapshot_returns_after_a_crash() {
-    let _watchdog = Watchdog::new(4 * LONG);
     let directory = tempfile::tempdir().expect("a directory");
     let (config, _) = shared_folder(directory.path(), "restore = \"latest\"\n");
     let config = config.to_str().expect("a path");
-    let mut cluster = Cluster::start(&["--profile", "fast", "--config", config]);
+    // No journal: it would bring the ticks back before the snapshot does.
+    let mut cluster =
+        Cluster::start(&["--profile", "fast", "--journal", "off", "--config", config]);
     let made = data::make(cluster.path(), 100_000);
     cluster.feed(&made.file, &[]).code(0);
     create(cluster.get("a"), &[]);

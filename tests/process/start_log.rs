@@ -3,7 +3,7 @@
 use core::time::Duration;
 use rustix::process::Signal;
 use zepto_tests::harness::cluster::wait_balanced;
-use zepto_tests::harness::{Host, LONG, SOON, Watchdog, pause};
+use zepto_tests::harness::{Host, SOON, pause};
 
 /// Stops all nodes at once, and checks their logs.
 #[track_caller]
@@ -19,7 +19,6 @@ fn stop_without_errors(nodes: Vec<Host>) {
 
 #[test]
 fn start_and_restart_of_three_nodes_log_no_error() {
-    let _watchdog = Watchdog::new(LONG);
     let directory = tempfile::tempdir().expect("a directory");
     let data_dir = |name: &str| directory.path().join(name);
     let first = Host::start("a", &data_dir("a"), &[], &[]);
@@ -48,6 +47,7 @@ fn start_and_restart_of_three_nodes_log_no_error() {
 #[test]
 fn node_without_a_folder_for_snapshots_says_so_at_its_start() {
     let directory = tempfile::tempdir().expect("a directory");
-    let node = Host::start("a", directory.path(), &[], &["--log", "info"]);
+    // No journal: with one, the node needs no such folder.
+    let node = Host::start("a", directory.path(), &[], &["--log", "info", "--journal", "off"]);
     node.process.wait_for("set `dir` under [snapshots]", SOON);
 }

@@ -10,7 +10,7 @@ use zepto_tests::harness::cluster::wait_balanced;
 use zepto_tests::harness::host::arguments;
 use zepto_tests::harness::process::zepto_host;
 use zepto_tests::harness::{
-    Cluster, Ended, Host, LONG, Process, SOON, Watchdog, data, now, run, skipped, system,
+    Cluster, Ended, Host, LONG, Process, SOON, data, now, run, skipped, system,
 };
 
 fn directory() -> TempDir {
@@ -30,7 +30,6 @@ fn start_and_stop(name: &str, data_dir: &Path) {
 
 #[test]
 fn port_in_use_is_named() {
-    let _watchdog = Watchdog::new(LONG);
     let directory = directory();
     // No other test uses this address, so the port stays in use.
     let tcp = TcpListener::bind("127.77.0.1:0").expect("a port");
@@ -46,7 +45,6 @@ fn port_in_use_is_named() {
 /// As a script or a supervisor starts them. The founder may not have founded the cluster yet.
 #[test]
 fn nodes_started_together_form_one_cluster() {
-    let _watchdog = Watchdog::new(2 * LONG);
     for _ in 0..5 {
         let directory = directory();
         // No other test uses this address, so the port stays free.
@@ -68,7 +66,6 @@ fn nodes_started_together_form_one_cluster() {
 
 #[test]
 fn node_id_in_use_is_refused() {
-    let _watchdog = Watchdog::new(LONG);
     let cluster = Cluster::start(&[]);
     let other = directory();
     for name in ["a", "b"] {
@@ -81,7 +78,6 @@ fn node_id_in_use_is_refused() {
 
 #[test]
 fn silent_seeds_end_start_in_time() {
-    let _watchdog = Watchdog::new(LONG);
     let directory = directory();
     // The port is free again, so no process listens there.
     let gone = TcpListener::bind("127.0.0.1:0").expect("a port").local_addr().expect("its address");
@@ -104,7 +100,6 @@ fn silent_seeds_end_start_in_time() {
 
 #[test]
 fn one_reachable_seed_is_enough() {
-    let _watchdog = Watchdog::new(LONG);
     let directory = directory();
     let first = Host::start("a", &directory.path().join("a"), &[], &[]);
     let gone = TcpListener::bind("127.0.0.1:0").expect("a port").local_addr().expect("its address");
@@ -116,7 +111,6 @@ fn one_reachable_seed_is_enough() {
 
 #[test]
 fn data_dir_needs_same_node() {
-    let _watchdog = Watchdog::new(LONG);
     let directory = directory();
     start_and_stop("other", directory.path());
     let before = fs::read(directory.path().join("identity.toml")).expect("an identity");
@@ -128,7 +122,6 @@ fn data_dir_needs_same_node() {
 
 #[test]
 fn data_dir_needs_same_cluster() {
-    let _watchdog = Watchdog::new(LONG);
     let (ours, theirs) = (directory(), directory());
     let first = Host::start("x", &ours.path().join("x"), &[], &[]);
     Host::start("a", &ours.path().join("a"), &[&first.address], &[]).stop(SOON).code(0);
@@ -147,7 +140,6 @@ fn data_dir_needs_same_cluster() {
 
 #[test]
 fn data_dir_needs_known_version() {
-    let _watchdog = Watchdog::new(LONG);
     let directory = directory();
     start_and_stop("a", directory.path());
     let file = directory.path().join("identity.toml");
@@ -160,7 +152,6 @@ fn data_dir_needs_known_version() {
 
 #[test]
 fn data_dir_without_identity_is_untouched() {
-    let _watchdog = Watchdog::new(LONG);
     let directory = directory();
     fs::write(directory.path().join("thesis.txt"), "years of work").expect("a file");
     refused(directory.path(), &[], &[]).code(1).reports(&["not a zepto data directory"]);
@@ -172,7 +163,6 @@ fn data_dir_without_identity_is_untouched() {
 
 #[test]
 fn damaged_log_is_named_and_advice_helps() {
-    let _watchdog = Watchdog::new(LONG);
     let mut cluster = Cluster::fast();
     cluster.take("b").kill();
     let directory = cluster.data_dir("b");
@@ -186,7 +176,6 @@ fn damaged_log_is_named_and_advice_helps() {
 
 #[test]
 fn data_dir_in_use_is_refused() {
-    let _watchdog = Watchdog::new(LONG);
     let directory = directory();
     let _first = Host::start("a", directory.path(), &[], &[]);
     refused(directory.path(), &[], &[]).code(1).reports(&["in use"]);
@@ -194,7 +183,6 @@ fn data_dir_in_use_is_refused() {
 
 #[test]
 fn unknown_options_are_named() {
-    let _watchdog = Watchdog::new(LONG);
     let directory = directory();
     refused(directory.path(), &[], &["--transport", "rdma"]).code(2).reports(&["rdma"]);
     refused(directory.path(), &[], &["--plugin", "k8s.wasm"]).code(2).reports(&["plugin"]);
@@ -203,7 +191,6 @@ fn unknown_options_are_named() {
 
 #[test]
 fn public_address_needs_insecure_bind() {
-    let _watchdog = Watchdog::new(LONG);
     let directory = directory();
     let open = ["--listen", "0.0.0.0:0"];
     refused(directory.path(), &[], &open).code(2).reports(&["--insecure-bind"]);
@@ -224,7 +211,6 @@ fn public_address_needs_insecure_bind() {
 
 #[test]
 fn host_names_and_ipv6_work() {
-    let _watchdog = Watchdog::new(LONG);
     let mut listens = vec!["localhost:0"];
     match std::net::UdpSocket::bind("[::1]:0") {
         Ok(_) => listens.push("[::1]:0"),
@@ -246,7 +232,6 @@ fn host_names_and_ipv6_work() {
 
 #[test]
 fn full_dev_shm_changes_nothing() {
-    let _watchdog = Watchdog::new(LONG);
     // Each node has a mount namespace, where /dev/shm has one page, which is full.
     let fill = "mount -t tmpfs -o size=4k none /dev/shm && head -c 4096 /dev/zero >/dev/shm/full \
                 && ! head -c 1 /dev/zero >/dev/shm/more 2>/dev/null";

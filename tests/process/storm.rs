@@ -6,16 +6,17 @@ use std::process::Command;
 use zepto_client::{Client, ClientOptions};
 use zepto_core::limits::CLIENTS_MAX;
 use zepto_core::topology::Placement;
+use zepto_tests::harness::cluster::ALL_PARTITIONS;
 use zepto_tests::harness::host::arguments;
 use zepto_tests::harness::process::zepto_host;
-use zepto_tests::harness::{Cluster, Feeder, Host, LONG, Process, SOON, Watchdog, data, skipped};
+use zepto_tests::harness::{Cluster, Feeder, Host, LONG, Process, SOON, data, skipped};
 
 /// Clients at once. Each is a process.
 const CLIENTS: usize = 120;
 
 /// A cluster that has ticks, and gets more.
 fn fed_cluster() -> (Cluster, data::Made, Feeder) {
-    let cluster = Cluster::fast();
+    let cluster = Cluster::wide();
     let made = data::make(cluster.path(), 100_000);
     cluster.feed(&made.file, &[]).code(0);
     let feed = Feeder::start(cluster.get("a"));
@@ -25,7 +26,6 @@ fn fed_cluster() -> (Cluster, data::Made, Feeder) {
 /// Each query gets the whole answer in turn, and each tick its acknowledgement.
 #[test]
 fn storm_of_summaries_delays_no_tick() {
-    let _watchdog = Watchdog::new(2 * LONG);
     let (cluster, made, feed) = fed_cluster();
     let ask = |number: usize| {
         let at = &cluster.nodes[number % cluster.nodes.len()].address;
@@ -44,7 +44,6 @@ fn storm_of_summaries_delays_no_tick() {
 /// Long scans wait in line. A client gets its ticks, or learns when to come back.
 #[test]
 fn storm_of_scans_is_answered_or_told_to_come_back() {
-    let _watchdog = Watchdog::new(2 * LONG);
     let (cluster, _, feed) = fed_cluster();
     let ask = |number: usize| {
         let (at, symbol) = (&cluster.nodes[number % 3].address, format!("S{}", number % 50));
@@ -69,7 +68,6 @@ fn storm_of_pages_stays_within_memory_limit() {
     const PAGE: u64 = 4 << 20;
     // On busy cores, each client may leave its page unread for a while.
     const AT_ONCE: usize = 8;
-    let _watchdog = Watchdog::new(2 * LONG);
     let cluster = Cluster::of(&["a"], &["--memory", "256MiB"]);
     let made = data::make(cluster.path(), 3_000_000);
     cluster.feed(&made.file, &[]).code(0);
@@ -94,14 +92,13 @@ fn storm_of_pages_stays_within_memory_limit() {
 /// The node has the usual soft limit of open files, and every client that it allows.
 #[test]
 fn node_joins_through_a_node_that_is_full_of_clients() {
-    let _watchdog = Watchdog::new(2 * LONG);
     let maximum = getrlimit(Resource::Nofile).maximum;
     if maximum.is_some_and(|maximum| maximum < 4 * CLIENTS_MAX as u64) {
         return skipped(&format!("the hard limit of open files is below {}", 4 * CLIENTS_MAX));
     }
     setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum })
         .expect("below the hard limit");
-    let mut cluster = Cluster::of(&[], &[]);
+    let mut cluster = Cluster::of(&[], &ALL_PARTITIONS);
     let node = zepto_host(arguments("a", &cluster.data_dir("a"), &[], &[]));
     let mut shell = Command::new("sh");
     shell.args(["-c", r#"ulimit -Sn 1024; exec "$0" "$@""#]);
@@ -126,7 +123,6 @@ fn node_joins_through_a_node_that_is_full_of_clients() {
 /// Clients share no failure: each gets a partial answer or an error, as it has asked.
 #[test]
 fn storm_of_summaries_names_silent_owner() {
-    let _watchdog = Watchdog::new(LONG);
     let cluster = Cluster::start(&["--copies", "1"]);
     let made = data::make(cluster.path(), 1_000);
     cluster.feed(&made.file, &[]).code(0);

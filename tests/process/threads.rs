@@ -4,9 +4,7 @@ use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
 use std::collections::BTreeMap;
 use std::fs;
 use std::time::Duration;
-use zepto_tests::harness::{
-    Cluster, Host, LONG, SOON, Watchdog, eventually, now, pause, run, skipped,
-};
+use zepto_tests::harness::{Cluster, Host, SOON, eventually, now, pause, run, skipped};
 
 /// The most wakeups of three idle nodes in a second.
 const WAKEUPS_MAX: u64 = 300;
@@ -39,7 +37,6 @@ fn keep_cores(count: usize) -> Vec<String> {
 
 #[test]
 fn shard_has_its_core_alone() {
-    let _watchdog = Watchdog::new(LONG);
     let [other, pinned] = &keep_cores(2)[..] else { return skipped("--cores needs two cores") };
     let directory = tempfile::tempdir().expect("a directory");
     let plugin = ["--plugin", "static.wasm", "--plugin-config", r#"static={"nodes":[]}"#];
@@ -58,7 +55,6 @@ fn shard_has_its_core_alone() {
 
 #[test]
 fn wrong_cores_are_refused() {
-    let _watchdog = Watchdog::new(LONG);
     let only = &keep_cores(1)[0];
     let directory = tempfile::tempdir().expect("a directory");
     let data_dir = directory.path().join("data");
@@ -78,7 +74,6 @@ fn wrong_cores_are_refused() {
 
 #[test]
 fn node_on_two_cores_has_one_shard() {
-    let _watchdog = Watchdog::new(LONG);
     keep_cores(2);
     let printed = run(["run", "--memory", "64GiB", "--print-config"], SOON).code(0).stdout;
     assert!(printed.starts_with("# Without `shards`, a new node here has 1.\n"), "{printed}");
@@ -86,7 +81,6 @@ fn node_on_two_cores_has_one_shard() {
 
 #[test]
 fn idle_nodes_seldom_wake() {
-    let _watchdog = Watchdog::new(LONG);
     keep_cores(2);
     let cluster = Cluster::start(&[]);
     let sleeps = || -> BTreeMap<_, u64> {

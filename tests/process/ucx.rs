@@ -8,7 +8,7 @@ use std::path::Path;
 use zepto_tests::harness::cluster::wait_balanced;
 use zepto_tests::harness::host::{Host, arguments};
 use zepto_tests::harness::process::zepto_host;
-use zepto_tests::harness::{Feeder, LONG, Process, SOON, Watchdog, data, run};
+use zepto_tests::harness::{Feeder, LONG, Process, SOON, data, run};
 
 /// Values of `UCX_TLS`, the transports that UCX may use.
 const UCX_TLS: [&str; 3] = ["shm", "tcp", "tcp,shm"];
@@ -28,7 +28,6 @@ fn demo(tls: &str, more: &[&str]) -> Value {
 
 #[test]
 fn demo_over_ucx_loses_nothing() {
-    let _watchdog = Watchdog::new(UCX_TLS.len() as u32 * LONG);
     for tls in UCX_TLS {
         assert_eq!(demo(tls, &["--ticks", "300000"])["acked"], json!(300_000), "over {tls}");
     }
@@ -36,7 +35,6 @@ fn demo_over_ucx_loses_nothing() {
 
 #[test]
 fn failover_over_ucx_loses_nothing() {
-    let _watchdog = Watchdog::new(UCX_TLS.len() as u32 * LONG);
     for tls in UCX_TLS {
         let report = demo(tls, &["--kill"]);
         assert!(report["failover_ms"].is_number(), "over {tls}: {report}");
@@ -45,7 +43,6 @@ fn failover_over_ucx_loses_nothing() {
 
 #[test]
 fn status_shows_ucx_settings() {
-    let _watchdog = Watchdog::new(LONG);
     let directory = tempfile::tempdir().expect("a directory");
     // 127.1 is another name of 127.0.0.1.
     let more = ["--listen", "127.1:0", "--transport", "ucx", "--copies", "1"];
@@ -95,7 +92,6 @@ fn ends_of_lanes(node: &Host) -> [u32; 2] {
 /// Operators change the transport node by node, so both kinds have to work together.
 #[test]
 fn ucx_and_shm_nodes_replicate() {
-    let _watchdog = Watchdog::new(LONG);
     let directory = tempfile::tempdir().expect("a directory");
     let start = |name: &str, transport: &str, seeds: &[&str]| {
         let more = ["--transport", transport, "--copies", "2"];
@@ -109,7 +105,6 @@ fn ucx_and_shm_nodes_replicate() {
 /// Copies use the transport in `UCX_TLS`, and do not fall back to RPC.
 #[test]
 fn copies_use_chosen_ucx_transport() {
-    let _watchdog = Watchdog::new(UCX_TLS.len() as u32 * LONG);
     for tls in UCX_TLS {
         let directory = tempfile::tempdir().expect("a directory");
         let a = start("a", tls, directory.path(), &[]);
@@ -127,7 +122,6 @@ fn copies_use_chosen_ucx_transport() {
 
 #[test]
 fn shared_memory_needs_both_ends() {
-    let _watchdog = Watchdog::new(LONG);
     let directory = tempfile::tempdir().expect("a directory");
     let a = start("a", "tcp", directory.path(), &[]);
     let b = start("b", "tcp,shm", directory.path(), &[&a.address]);
@@ -142,7 +136,6 @@ fn shared_memory_needs_both_ends() {
 /// that was tried is removed, even if only one of the nodes reaches the other.
 #[test]
 fn copies_fall_back_to_rpc() {
-    let _watchdog = Watchdog::new(2 * LONG);
     for tls in ["tcp", "tcp,shm"] {
         let directory = tempfile::tempdir().expect("a directory");
         let a = start("a", tls, directory.path(), &[]);
@@ -158,7 +151,6 @@ fn copies_fall_back_to_rpc() {
 
 #[test]
 fn local_producer_shares_memory() {
-    let _watchdog = Watchdog::new(LONG);
     let directory = tempfile::tempdir().expect("a directory");
     let more = ["--transport", "ucx", "--copies", "1"];
     let node = Host::start("a", &directory.path().join("a"), &[], &more);
@@ -175,7 +167,6 @@ fn local_producer_shares_memory() {
 
 #[test]
 fn impossible_ucx_options_are_refused() {
-    let _watchdog = Watchdog::new(LONG);
     let directory = tempfile::tempdir().expect("a directory");
     let more = ["--transport", "ucx", "--ucx-library", "libucp-of-nowhere.so.0"];
     let command = zepto_host(arguments("a", directory.path(), &[], &more));

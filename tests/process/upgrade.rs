@@ -1,7 +1,7 @@
 //! Upgrades from earlier releases: the new program opens their data and runs beside their programs.
 
 mod files;
-mod released;
+pub mod released;
 
 use crate::journal;
 use core::time::Duration;
@@ -17,7 +17,7 @@ use zepto_core::{Kind, Tick, slot};
 use zepto_store::query::{KindSet, TimeRange};
 use zepto_tests::harness::host::arguments;
 use zepto_tests::harness::{
-    Cluster, Feeder, Host, LONG, Process, SOON, Site, Watchdog, binary, data, eventually, system,
+    Cluster, Feeder, Host, LONG, Process, SOON, Site, binary, data, eventually, system,
 };
 
 /// The newest cluster version.
@@ -134,7 +134,6 @@ fn export(site: &Site) -> Vec<String> {
 
 /// Replaces the program of a release node by node under a feed, with one step back.
 fn upgrade_from(release: Release) {
-    let _watchdog = Watchdog::new(2 * LONG);
     let directory = tempfile::tempdir().expect("a directory");
     let directory = directory.path();
     let Some(old) = release.program(directory) else { return };
@@ -197,18 +196,9 @@ fn rolling_upgrade_from_third_release_loses_nothing() {
     upgrade_from(THIRD);
 }
 
-/// A small cluster with journals on ordinary disks. It does not run yet.
-fn with_journals(nodes: usize) -> Site {
-    let mut site = journal::small(nodes);
-    for node in &mut site.nodes {
-        node.more.extend(["--journal", "on"].map(String::from));
-    }
-    site
-}
-
 #[test]
 fn journals_of_an_upgraded_cluster_survive_a_crash() {
-    let mut site = with_journals(3);
+    let mut site = journal::small(3);
     let Some(old) = THIRD.program(site.path()) else { return };
     site.program = old;
     let mut site = journal::found(site, "");
@@ -257,8 +247,7 @@ fn upgraded_cluster_gets_a_journal_by_command() {
 
 /// The commands of one program work with the nodes of another. One of the two is of the release.
 fn check_client(release: Release, is_client_old: bool) {
-    let new_site = if release.version >= Version::JOURNAL { with_journals } else { journal::small };
-    let (mut site, mut other) = (new_site(3), new_site(1));
+    let (mut site, mut other) = (journal::small(3), journal::small(1));
     let Some(old) = release.program(site.path()) else { return };
     let (client, nodes, version) = match is_client_old {
         true => (old, binary::path(), NEWEST),
@@ -317,7 +306,6 @@ fn client_works_with_nodes_of_third_release() {
 
 #[test]
 fn new_cluster_has_newest_version() {
-    let _watchdog = Watchdog::new(LONG);
     let cluster = Cluster::fast();
     let made = data::make(cluster.path(), 1_000);
     cluster.feed(&made.file, &[]).code(0);
@@ -327,7 +315,6 @@ fn new_cluster_has_newest_version() {
 
 #[test]
 fn new_cluster_issues_symbol_ids_from_one() {
-    let _watchdog = Watchdog::new(LONG);
     let cluster = Cluster::fast();
     check_symbol(&cluster.get("b").address, "first", 1);
 }
@@ -335,7 +322,6 @@ fn new_cluster_issues_symbol_ids_from_one() {
 /// Earlier releases send lanes over their connections for requests, and expect the same.
 #[test]
 fn lanes_over_tcp_work_with_earlier_release() {
-    let _watchdog = Watchdog::new(LONG);
     let directory = tempfile::tempdir().expect("a directory");
     let directory = directory.path();
     let Some(old) = SECOND.program(directory).filter(|_| system::can_run_apart()) else { return };

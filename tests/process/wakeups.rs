@@ -11,7 +11,7 @@ use zepto_client::{Client, ClientOptions, ClusterSecret, ProducerOptions, TickPr
 use zepto_core::{Kind, Tick};
 use zepto_tests::harness::host::arguments;
 use zepto_tests::harness::process::zepto_host;
-use zepto_tests::harness::{Host, LONG, Process, SOON, Watchdog, system};
+use zepto_tests::harness::{Host, LONG, Process, SOON, system};
 
 const SLEEPY: &str = "[idle]\nspin_us = 0\nyield_us = 0\npark_us = 900000\n";
 /// A sender may lose its core between handing over and waking, just when a sleep ends.
@@ -56,7 +56,6 @@ fn wait_in_event_loop(producer: &mut TickProducer) {
 }
 
 fn nothing_waits_for_a_timer(is_apart: bool) {
-    let _watchdog = Watchdog::new(LONG);
     let directory = tempfile::tempdir().expect("a directory");
     let (mut nodes, options) = start(directory.path(), is_apart);
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");

@@ -45,6 +45,7 @@ const ORDER: &[&str] = &[
     "zepto-fuzz",
     "zepto-tests",
     "zepto-benches",
+    "zepto-tidy",
 ];
 
 /// The only crates with `unsafe` code; each block of it says why it is sound.

@@ -1,11 +1,10 @@
 //! A cluster loses one node after another, until a single node is left.
 
 use serde_json::Value;
-use zepto_tests::harness::{Cluster, LONG, SOON, Watchdog, data, eventually};
+use zepto_tests::harness::{Cluster, SOON, data, eventually};
 
 #[test]
 fn five_nodes_shrink_to_two_without_an_operator() {
-    let _watchdog = Watchdog::new(3 * LONG);
     let mut cluster = Cluster::of(&["a", "b", "c", "d", "e"], &["--profile", "fast"]);
     let made = data::make(cluster.path(), 10_000);
     cluster.feed(&made.file, &[]).code(0);
@@ -24,7 +23,6 @@ fn five_nodes_shrink_to_two_without_an_operator() {
 
 #[test]
 fn last_node_goes_on_alone() {
-    let _watchdog = Watchdog::new(2 * LONG);
     let mut cluster = Cluster::fast();
     let made = data::make(cluster.path(), 10_000);
     cluster.feed(&made.file, &[]).code(0);

@@ -13,7 +13,7 @@ use zepto_client::message::Request;
 use zepto_tests::harness::cluster::wait_balanced;
 use zepto_tests::harness::host::arguments;
 use zepto_tests::harness::process::zepto_host;
-use zepto_tests::harness::{Feeder, Host, LONG, Process, Watchdog};
+use zepto_tests::harness::{Feeder, Host, LONG, Process};
 
 /// Without this trap, the kernel kills a process that writes beyond the limit.
 const IGNORE_SIGNAL: &str = r#"trap "" XFSZ; exec "$@""#;
@@ -25,7 +25,9 @@ const END_WITHIN: Duration = Duration::from_secs(10);
 
 fn start(script: &str, name: &str, directory: &Path, others: &[Host]) -> Host {
     let seeds: Vec<&str> = others.iter().map(|node| node.address.as_str()).collect();
-    let node = arguments(name, &directory.join(name), &seeds, &["--profile", "fast"]);
+    // No journal: it could fail before the control log does. `journal::disks` lets it fail.
+    let more = ["--profile", "fast", "--journal", "off", "--partition-bits", "4"];
+    let node = arguments(name, &directory.join(name), &seeds, &more);
     let node = zepto_host(node);
     let mut command = Command::new("sh");
     command.args(["-c", script]).arg(directory.join(format!("{name}.log")));
@@ -40,7 +42,6 @@ fn fill_disk(node: &Host) {
 }
 
 fn replace_node_with_full_disk(leads: bool) {
-    let _watchdog = Watchdog::new(LONG);
     let directory = tempfile::tempdir().expect("a directory");
     let mut nodes = Vec::new();
     for name in ["a", "b", "c"] {
@@ -76,7 +77,6 @@ fn node_with_full_disk_is_replaced() {
 
 #[test]
 fn node_with_full_log_file_ends() {
-    let _watchdog = Watchdog::new(LONG);
     let directory = tempfile::tempdir().expect("a directory");
     let node = start(WITH_LOG_FILE, "a", directory.path(), &[]);
     fill_disk(&node);

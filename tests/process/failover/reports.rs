@@ -3,7 +3,8 @@
 use core::time::Duration;
 use rustix::process::Signal;
 use serde_json::Value;
-use zepto_tests::harness::{Cluster, Host, LONG, SOON, Watchdog, data, eventually, pause};
+use zepto_tests::harness::cluster::ALL_PARTITIONS;
+use zepto_tests::harness::{Cluster, Host, SOON, data, eventually, pause};
 
 const ADMIN: [&str; 2] = ["--admin", "127.0.0.1:0"];
 const FAST: [&str; 2] = ["--profile", "fast"];
@@ -49,8 +50,7 @@ pub fn assert_trouble(node: &Host, words: &[&str], is_ready: bool) -> Value {
 
 #[test]
 fn reports_agree_when_two_nodes_die_at_once() {
-    let _watchdog = Watchdog::new(3 * LONG);
-    let mut cluster = Cluster::start(&[ADMIN, FAST].concat());
+    let mut cluster = Cluster::start(&[ADMIN, FAST, ALL_PARTITIONS].concat());
     let made = data::make(cluster.path(), 10_000);
     cluster.feed(&made.file, &[]).code(0);
     assert_trouble(cluster.get("a"), &[], true);
@@ -86,7 +86,6 @@ fn reports_agree_when_two_nodes_die_at_once() {
 
 #[test]
 fn reports_agree_while_a_node_is_silent() {
-    let _watchdog = Watchdog::new(LONG);
     let cluster = Cluster::start(&ADMIN);
     let leads = |node: &&Host| node.status()["leader"] == true;
     let (leaders, others): (Vec<&Host>, Vec<&Host>) = cluster.nodes.iter().partition(leads);
@@ -98,7 +97,6 @@ fn reports_agree_while_a_node_is_silent() {
 
 #[test]
 fn reports_agree_when_memory_is_full() {
-    let _watchdog = Watchdog::new(LONG);
     let cluster = Cluster::of(&["a"], &[ADMIN, ["--memory", "4MiB"]].concat());
     let made = data::make(cluster.path(), 500_000);
     let fed = cluster.feed(&made.file, &[]).code(1).reports(&["overloaded"]);

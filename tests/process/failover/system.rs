@@ -6,12 +6,11 @@ use core::time::Duration;
 use rustix::io::Errno;
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
 use std::fs;
+use zepto_tests::harness::cluster::ALL_PARTITIONS;
 use zepto_tests::harness::faults::{Fault, Faults};
 use zepto_tests::harness::host::arguments;
 use zepto_tests::harness::process::zepto_host;
-use zepto_tests::harness::{
-    Cluster, Feeder, Host, LONG, SOON, Watchdog, data, eventually, now, pause,
-};
+use zepto_tests::harness::{Cluster, Feeder, Host, LONG, SOON, data, eventually, now, pause};
 
 /// Time for a node to notice that a part of it has failed, and to end.
 const END_WITHIN: Duration = Duration::from_secs(20);
@@ -20,7 +19,16 @@ const A_WHILE: Duration = Duration::from_secs(5);
 
 /// Three nodes. The first one, which leads the control log, has a system that can fail.
 fn cluster() -> (Cluster, Faults) {
-    let more = ["--profile", "fast"];
+    cluster_with("on")
+}
+
+/// No journal: it could fail before the control log does. `journal::disks` lets it fail.
+fn cluster_with_only_the_control_log() -> (Cluster, Faults) {
+    cluster_with("off")
+}
+
+fn cluster_with(journal: &str) -> (Cluster, Faults) {
+    let more = ["--profile", "fast", "--journal", journal, "--partition-bits", "4"];
     let mut cluster = Cluster::of(&[], &more);
     let node = zepto_host(arguments("a", &cluster.data_dir("a"), &[], &more));
     let (process, faults) = Faults::spawn(node, cluster.path());
@@ -62,8 +70,7 @@ fn assert_unharmed(cluster: &Cluster, feed: Feeder) {
 
 #[test]
 fn failed_sync_ends_node() {
-    let _watchdog = Watchdog::new(LONG);
-    let (cluster, faults) = cluster();
+    let (cluster, faults) = cluster_with_only_the_control_log();
     let feed = Feeder::start(cluster.get("b"));
     faults.set(Fault::SyncError, Errno::IO.raw_os_error().into());
     write_log(&cluster);
@@ -72,8 +79,7 @@ fn failed_sync_ends_node() {
 
 #[test]
 fn read_only_disk_ends_node() {
-    let _watchdog = Watchdog::new(LONG);
-    let (cluster, faults) = cluster();
+    let (cluster, faults) = cluster_with_only_the_control_log();
     let feed = Feeder::start(cluster.get("b"));
     faults.set(Fault::WriteError, Errno::ROFS.raw_os_error().into());
     write_log(&cluster);
@@ -82,11 +88,12 @@ fn read_only_disk_ends_node() {
 
 #[test]
 fn only_node_keeps_its_ticks_on_a_full_disk() {
-    let _watchdog = Watchdog::new(2 * LONG);
     let cluster = Cluster::of(&[], &[]);
     let (config, folder) = (cluster.path().join("node.toml"), cluster.path().join("snapshots"));
     fs::write(&config, format!("[snapshots]\ndir = {folder:?}\n")).expect("a temporary file");
-    let more = ["--admin", "127.0.0.1:0", "--config", config.to_str().expect("a path")];
+    // No journal: with one, a full disk refuses ticks, as `journal::disks` shows.
+    let config = config.to_str().expect("a path");
+    let more = ["--admin", "127.0.0.1:0", "--journal", "off", "--config", config];
     let node = zepto_host(arguments("a", &cluster.data_dir("a"), &[], &more));
     let (process, faults) = Faults::spawn(node, cluster.path());
     let a = Host::serving("a", process);
@@ -108,7 +115,6 @@ fn only_node_keeps_its_ticks_on_a_full_disk() {
 
 #[test]
 fn shard_that_panics_ends_node() {
-    let _watchdog = Watchdog::new(LONG);
     let (cluster, faults) = cluster();
     let feed = Feeder::start(cluster.get("b"));
     faults.set(Fault::ShardClockError, Errno::INVAL.raw_os_error().into());
@@ -117,7 +123,6 @@ fn shard_that_panics_ends_node() {
 
 #[test]
 fn only_node_reports_its_stuck_shard() {
-    let _watchdog = Watchdog::new(LONG);
     let cluster = Cluster::of(&[], &[]);
     let node = zepto_host(arguments("a", &cluster.data_dir("a"), &[], &["--admin", "127.0.0.1:0"]));
     let (process, faults) = Faults::spawn(node, cluster.path());
@@ -132,7 +137,6 @@ fn only_node_reports_its_stuck_shard() {
 
 #[test]
 fn removed_data_directory_ends_node() {
-    let _watchdog = Watchdog::new(LONG);
     let (cluster, _faults) = cluster();
     let feed = Feeder::start(cluster.get("b"));
     let directory = cluster.data_dir("a");
@@ -142,8 +146,8 @@ fn removed_data_directory_ends_node() {
 
 #[test]
 fn node_without_directory_hands_over_its_ticks() {
-    let _watchdog = Watchdog::new(LONG);
-    let mut cluster = Cluster::one_copy_fast();
+    let mut cluster =
+        Cluster::start(&[["--profile", "fast"], ["--copies", "1"], ALL_PARTITIONS].concat());
     let made = data::make(cluster.path(), 100_000);
     cluster.feed(&made.file, &[]).code(0);
     fs::remove_dir_all(cluster.data_dir("b")).expect("it exists");
@@ -153,7 +157,6 @@ fn node_without_directory_hands_over_its_ticks() {
 
 #[test]
 fn only_node_goes_on_without_its_directory() {
-    let _watchdog = Watchdog::new(LONG);
     let cluster = Cluster::of(&["a"], &[]);
     let made = data::make(cluster.path(), 1_000);
     cluster.feed(&made.file, &[]).code(0);
@@ -165,7 +168,6 @@ fn only_node_goes_on_without_its_directory() {
 
 #[test]
 fn node_with_stuck_threads_is_replaced() {
-    let _watchdog = Watchdog::new(LONG);
     let (cluster, faults) = cluster();
     let feed = Feeder::start(cluster.get("b"));
     faults.set(Fault::ShardsHang, 1);
@@ -174,7 +176,6 @@ fn node_with_stuck_threads_is_replaced() {
 
 #[test]
 fn slow_disk_delays_no_tick() {
-    let _watchdog = Watchdog::new(LONG);
     let (cluster, faults) = cluster();
     let feed = Feeder::start(cluster.get("b"));
     faults.set(Fault::SyncHangs, 1);
@@ -191,7 +192,6 @@ fn slow_disk_delays_no_tick() {
 
 #[test]
 fn node_goes_on_without_new_threads() {
-    let _watchdog = Watchdog::new(LONG);
     let (cluster, faults) = cluster();
     let feed = Feeder::start(cluster.get("b"));
     faults.set(Fault::ThreadError, Errno::AGAIN.raw_os_error().into());
@@ -206,7 +206,6 @@ fn node_goes_on_without_new_threads() {
 
 #[test]
 fn node_goes_on_without_new_descriptors() {
-    let _watchdog = Watchdog::new(LONG);
     let (cluster, _faults) = cluster();
     let a = cluster.get("a");
     let feed = Feeder::start(cluster.get("b"));
@@ -226,7 +225,6 @@ fn node_goes_on_without_new_descriptors() {
 
 #[test]
 fn jumps_of_the_clock_change_nothing() {
-    let _watchdog = Watchdog::new(LONG);
     let (cluster, faults) = cluster();
     let feed = Feeder::start(cluster.get("b"));
     for hours in [1, -1, 24 * 365, 0] {

@@ -1,8 +1,8 @@
 //! The disk of a journal is full, slow or broken.
 
 use super::{
-    SHORT_LOG, assert_no_loss, assert_rows, crash, feed, file, first_rows, interrupt, journal,
-    journaled, kill_all, stalled_feed,
+    SHORT_LOG, assert_no_loss, assert_rows, crash, feed, file, first_rows, found, interrupt,
+    journal, journaled, kill_all, small, stalled_feed,
 };
 use rustix::io::Errno;
 use rustix::process::Signal;
@@ -23,7 +23,7 @@ fn full_disk_refuses_ticks_until_there_is_room() {
     if !system::is_root() || !system::works("unshare", &["--mount", "true"]) {
         return skipped("a small disk: it needs root and mount namespaces");
     }
-    let mut cluster = Cluster::of(&["a"], &["--journal", "on", "--partition-bits", "4"]);
+    let mut cluster = Cluster::of(&["a"], &[]);
     let data_dir = cluster.data_dir("b");
     let mut command = Command::new("unshare");
     command.args(["--mount", "sh", "-c", ON_SMALL_DISK]).arg(&data_dir).arg(binary::path());
@@ -100,6 +100,25 @@ fn node_whose_journal_cannot_be_synced_is_replaced() {
 #[test]
 fn node_whose_journal_cannot_be_written_is_replaced() {
     replace_node_whose_disk_fails(Fault::JournalWriteError);
+}
+
+#[test]
+fn only_copies_are_handed_over_after_their_disk_has_failed() {
+    let mut site = small(2);
+    site.nodes[0].more.extend(["--copies".into(), "1".into()]);
+    site.add_journals();
+    let mut site = found(site, "");
+    feed(&site, 1_000);
+    site.nodes[1].disk().faults.set(Fault::JournalWriteError, Errno::IO.raw_os_error().into());
+    let running = site.feed(&file(&site, 2_000));
+    site.until("a failed journal", |site| {
+        site.status(1).filter(|status| status["journal"]["state"] == "failed")
+    });
+    site.end([1], Signal::TERM);
+    running.wait(LONG);
+    feed(&site, 2_000);
+    assert_rows(&mut site, 2_000);
+    assert_no_loss(&mut site);
 }
 
 #[test]

@@ -5,18 +5,19 @@ use core::time::Duration;
 use rustix::process::Signal;
 use std::fs;
 use std::io::Write;
-use zepto_tests::harness::host::arguments;
-use zepto_tests::harness::process::{JOURNAL, zepto_host};
-use zepto_tests::harness::{Host, LONG, Process, SOON, data, pause, run};
+use zepto_tests::harness::{Host, LONG, SOON, Site, data, pause, run};
+
+fn without_journal(nodes: usize) -> Site {
+    let mut site = small(nodes);
+    // No journal: these tests are about clusters that have none yet.
+    site.has_journal = false;
+    found(site, "")
+}
 
 #[test]
 fn new_cluster_keeps_its_ticks_without_any_setting() {
     let directory = tempfile::tempdir().expect("a directory");
-    let start = || {
-        let mut command = zepto_host(arguments("a", &directory.path().join("a"), &[], &[]));
-        command.env_remove(JOURNAL);
-        Host::serving("a", Process::spawn(command))
-    };
+    let start = || Host::start("a", &directory.path().join("a"), &[], &[]);
     let (mut node, made) = (start(), data::make(directory.path(), 10_000));
     assert_eq!(node.status()["journal"]["state"], "on");
     run(["feed", made.file.to_str().expect("a path"), "--to", &node.address], LONG).code(0);
@@ -34,7 +35,7 @@ fn new_cluster_keeps_its_ticks_without_any_setting() {
 
 #[test]
 fn synced_ticks_are_refused_without_a_journal() {
-    let mut site = found(small(1), "");
+    let mut site = without_journal(1);
     assert_eq!(journal(&mut site, 0)["state"], "off");
     let synced = site.feed_with(&file(&site, 100), &["--durability", "synced"]);
     synced.wait(SOON).code(1).reports(&["journal on"]);
@@ -43,7 +44,7 @@ fn synced_ticks_are_refused_without_a_journal() {
 
 #[test]
 fn journal_is_switched_on_under_load() {
-    let mut site = found(small(3), "");
+    let mut site = without_journal(3);
     let mut rows = 50_000;
     feed(&site, rows);
     let mut live = site.feed("-".as_ref());
@@ -74,9 +75,8 @@ fn journal_is_switched_on_under_load() {
 
 #[test]
 fn node_does_not_start_without_its_configured_folder() {
-    let mut site = small(1);
+    let site = small(1);
     let [folder, away] = ["mounted", "away"].map(|name| site.path().join(name));
-    site.nodes[0].more.extend(["--journal".into(), "on".into()]);
     let mut site = found(site, &format!("[journal]\ndir = {folder:?}\n"));
     feed(&site, 1_000);
     site.end([0], Signal::KILL);

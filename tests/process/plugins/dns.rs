@@ -4,7 +4,7 @@ use super::{form, free_ports, plugin, write};
 use serde_json::{Value, json};
 use std::path::Path;
 use zepto_apiserver::{Double, Pod, Slice};
-use zepto_tests::harness::{Host, LONG, Process, SOON, Watchdog, dns, eventually};
+use zepto_tests::harness::{Host, Process, SOON, dns, eventually};
 
 /// The arguments for a discovery plugin, in a small cluster.
 fn discovery(plugin: &str, config: &Value) -> Vec<String> {
@@ -33,7 +33,6 @@ fn listing(entries: &[(&str, &str, u16)], expect: &str) -> Vec<String> {
 
 #[test]
 fn other_ids_found_one_cluster() {
-    let _watchdog = Watchdog::new(LONG);
     let directory = tempfile::tempdir().expect("a directory");
     // Ids above those of the nodes, and the ids of the nodes at each other's addresses.
     for ids in [&["x2", "x1", "x0"][..], &["n1", "n0"]] {
@@ -48,7 +47,6 @@ fn other_ids_found_one_cluster() {
 
 #[test]
 fn founder_counts_nodes_and_not_entries() {
-    let _watchdog = Watchdog::new(LONG);
     let directory = tempfile::tempdir().expect("a directory");
     let [a, b] = free_ports();
     let entries = [
@@ -70,7 +68,6 @@ fn founder_counts_nodes_and_not_entries() {
 
 #[test]
 fn srv_records_found_a_cluster_that_outlasts_the_name_server() {
-    let _watchdog = Watchdog::new(LONG);
     if !dns::is_installed() {
         return;
     }
@@ -118,7 +115,6 @@ fn srv_records_found_a_cluster_that_outlasts_the_name_server() {
 /// Kubernetes lists the node under the name of its pod, and not at the address that it advertises.
 #[test]
 fn node_takes_the_zone_of_its_entry_under_another_id() {
-    let _watchdog = Watchdog::new(LONG);
     let directory = tempfile::tempdir().expect("a directory");
     let [port] = free_ports();
     let slice = Slice::of([Pod::new("zepto-0", "127.0.0.1")]).on(port);

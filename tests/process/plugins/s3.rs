@@ -7,7 +7,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use zepto_core::hash::digest;
 use zepto_tests::harness::s3::{BUCKET, S3, SECRET};
-use zepto_tests::harness::{Host, LONG, SOON, Watchdog, cluster, data, eventually, run, system};
+use zepto_tests::harness::{Host, LONG, SOON, cluster, data, eventually, run, system};
 
 /// The nodes of one cluster, which uploads below a prefix of its own.
 struct Desk<'a> {
@@ -93,7 +93,6 @@ fn feed(node: &Host, file: &Path) {
 /// The parts share one server, which takes seconds to start.
 #[test]
 fn every_snapshot_reaches_the_bucket() {
-    let _watchdog = Watchdog::new(3 * LONG);
     let top = tempfile::tempdir().expect("a directory");
     let Some(s3) = S3::start(top.path()) else { return };
     of_a_cluster_and_of_its_stop(&Desk::new(&s3, top.path(), "apart"), ["one", "two"]);
@@ -186,7 +185,6 @@ fn before_it_is_deleted(desk: &Desk<'_>) {
 /// The hook is one for hosts from 1.3 on, and not the first one of its node.
 #[test]
 fn hook_hears_of_the_snapshot_of_a_stop() {
-    let _watchdog = Watchdog::new(LONG);
     let top = tempfile::tempdir().expect("a directory");
     let Some(hook) = built(top.path(), "clang", "snapshot_hook.c", &WASM) else { return };
     let (hook, config) = (format!("upload={hook}"), saving_in(top.path(), "saved"));

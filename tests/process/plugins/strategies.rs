@@ -7,9 +7,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 use tempfile::TempDir;
-use zepto_tests::harness::{
-    Cluster, Host, LONG, SOON, Watchdog, data, eventually, skipped, system,
-};
+use zepto_tests::harness::{Cluster, Host, LONG, SOON, data, eventually, skipped, system};
 
 /// The files of scripted_strategy.c.
 struct Script(TempDir);
@@ -89,7 +87,6 @@ fn wait_for(cluster: &Cluster, words: &str) {
 
 #[test]
 fn strategy_is_asked_again() {
-    let _watchdog = Watchdog::new(3 * LONG);
     let Some((script, cluster)) = Script::cluster(&["a"]) else { return };
     let a = cluster.get("a");
     script.say("timer");
@@ -109,7 +106,6 @@ fn strategy_is_asked_again() {
 
 #[test]
 fn only_what_the_strategy_says_moves() {
-    let _watchdog = Watchdog::new(4 * LONG);
     let Some((script, mut cluster)) = Script::cluster(&["a", "b"]) else { return };
     // Only S7 has ticks.
     let (file, ticks) = (cluster.path().join("S7.csv"), 20);
@@ -154,7 +150,6 @@ fn only_what_the_strategy_says_moves() {
 
 #[test]
 fn native_strategy_ends_a_new_node_only_once() {
-    let _watchdog = Watchdog::new(LONG);
     let Some(script) = Script::new("crash") else { return };
     let (data_dir, config) = (script.0.path().join("a"), script.path("zepto.toml"));
     let more = ["--profile", "fast", "--allow-native", "--config", &config];
@@ -165,7 +160,6 @@ fn native_strategy_ends_a_new_node_only_once() {
 
 #[test]
 fn native_strategy_ends_only_one_leader() {
-    let _watchdog = Watchdog::new(4 * LONG);
     let Some((script, mut cluster)) = Script::cluster(&["a", "b", "c"]) else { return };
     for word in ["crash", "crash-at-result"] {
         script.say(word);

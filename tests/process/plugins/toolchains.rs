@@ -6,9 +6,7 @@ use core::time::Duration;
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use zepto_tests::harness::{
-    Host, LONG, SOON, Watchdog, cluster, eventually, pause, run, skipped, system,
-};
+use zepto_tests::harness::{Host, LONG, SOON, cluster, eventually, pause, run, skipped, system};
 
 /// What each example prints when an instance begins.
 const GREETING: &str = "no labels yet";
@@ -55,7 +53,6 @@ fn by_clang(example: &str, compiler: &str, flags: &[&str]) -> PathBuf {
 
 /// Runs an example with the default limits and no grant. Its fault must contain `fault`.
 fn serve(module: &Path, fault: &str) {
-    let _watchdog = Watchdog::new(2 * LONG);
     let directory = tempfile::tempdir().expect("a directory");
     let named = format!("labels={}", module.display());
     // Only the time for an event is longer, for a busy machine.
@@ -162,7 +159,6 @@ fn go_runs() {
 #[test]
 fn fault_is_one_line_with_its_cause_first() {
     const FAULT: &str = "trap: wasm `unreachable` instruction executed; in plan";
-    let _watchdog = Watchdog::new(LONG);
     let directory = tempfile::tempdir().expect("a directory");
     let traps = ENDLESS
         .replace(

@@ -55,6 +55,8 @@ impl<'a> Operator<'a> {
         site.is_apart = seed % 4 >= 2 && zepto_tests::harness::system::can_run_apart();
         site.program = settings.program.clone().unwrap_or(site.program);
         let has_journal = seed.is_multiple_of(2) && settings.has("journal");
+        // No journal: odd seeds have the nights in which ticks return from snapshots.
+        site.has_journal = has_journal;
         if has_journal {
             site.add_journals();
             for node in &mut site.nodes {

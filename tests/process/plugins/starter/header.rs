@@ -6,7 +6,7 @@ use serde_json::Value;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use zepto_tests::harness::{LONG, Watchdog, skipped};
+use zepto_tests::harness::skipped;
 use zepto_tests::sim::rng::Rng;
 
 const CASES: u64 = 30_000;
@@ -66,7 +66,6 @@ fn compiler(program: &str) -> Command {
 
 #[test]
 fn helpers_compile_for_every_version() {
-    let _watchdog = Watchdog::new(LONG);
     let header = fs::read_to_string(top().join("include/zepto_plugin.h")).expect("the header");
     let newest = header.lines().find_map(|line| line.strip_prefix("#define ZP_ABI_MINOR "));
     for minor in 0..=newest.expect("a version").parse::<u32>().expect("a number") {
@@ -180,7 +179,6 @@ fn check(line: &str, expected: &Result<Value, &str>, case: &str) {
 
 #[test]
 fn json_helpers_agree_with_serde_json() {
-    let _watchdog = Watchdog::new(LONG);
     let directory = tempfile::tempdir().expect("a directory");
     let (program, input) = (directory.path().join("json"), directory.path().join("cases"));
     let build = |flags: &[&str]| {

@@ -9,9 +9,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use zepto_tests::harness::process::zepto_host;
-use zepto_tests::harness::{
-    Ended, LONG, Process, SOON, Watchdog, eventually, run, skipped, system,
-};
+use zepto_tests::harness::{Ended, LONG, Process, SOON, eventually, run, skipped, system};
 
 const KINDS: [&str; 3] = ["discovery", "strategy", "hook"];
 const WASM: &str = "wasm32-unknown-unknown";
@@ -119,7 +117,6 @@ fn follows_configuration(kind: &str, file: &Path) {
 }
 
 fn builds_with_make(language: &str, has_wasm: bool) {
-    let _watchdog = Watchdog::new(3 * LONG);
     let directory = tempfile::tempdir().expect("a directory");
     if !has_wasm {
         skipped(&format!("new plugins in {language} for Wasm: its toolchain is not installed"));
@@ -193,7 +190,6 @@ fn wasm_environment(sysroot: &Path) -> Option<Vec<(&'static str, String)>> {
 
 #[test]
 fn new_plugins_in_rust_work() {
-    let _watchdog = Watchdog::new(5 * LONG);
     let directory = tempfile::tempdir().expect("a directory");
     // A workspace above the folder does not claim the plugin.
     fs::write(directory.path().join("Cargo.toml"), "[workspace]\n").expect("a file");

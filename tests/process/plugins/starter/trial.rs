@@ -6,9 +6,7 @@ use rustix::process::Signal;
 use serde_json::json;
 use std::path::Path;
 use zepto_tests::harness::process::zepto_host;
-use zepto_tests::harness::{
-    Ended, Host, LONG, Process, SOON, Site, Watchdog, data, eventually, run, system,
-};
+use zepto_tests::harness::{Ended, Host, LONG, Process, SOON, Site, data, eventually, run, system};
 
 fn tried(arguments: &[&str]) -> Ended {
     run([&["plugin", "try"], arguments].concat(), LONG)
@@ -20,7 +18,6 @@ fn text(path: &Path) -> &str {
 
 #[test]
 fn strategy_is_asked_about_an_example_or_a_file() {
-    let _watchdog = Watchdog::new(LONG);
     let directory = tempfile::tempdir().expect("a directory");
     let strategy = ["migrate-steady.wasm", "--limit", "migrate-steady:event=10s"];
     let shown = tried(&strategy).code(0).stdout;
@@ -49,7 +46,6 @@ fn strategy_is_asked_about_an_example_or_a_file() {
 
 #[test]
 fn hook_is_told_about_a_real_snapshot() {
-    let _watchdog = Watchdog::new(LONG);
     let directory = tempfile::tempdir().expect("a directory");
     let node = Host::start("a", &directory.path().join("a"), &[], &["--copies", "1"]);
     let made = data::make(directory.path(), 100);
@@ -78,7 +74,6 @@ fn hook_is_told_about_a_real_snapshot() {
 
 #[test]
 fn fault_ends_the_trial() {
-    let _watchdog = Watchdog::new(LONG);
     let directory = tempfile::tempdir().expect("a directory");
     let module = wat::parse_str(ENDLESS).expect("a module");
     let file = write(&directory.path().join("endless.wasm"), &module);
@@ -87,7 +82,6 @@ fn fault_ends_the_trial() {
 
 #[test]
 fn interrupted_trial_leaves_nothing() {
-    let _watchdog = Watchdog::new(LONG);
     let directory = tempfile::tempdir().expect("a directory");
     let mut command = zepto_host(["plugin", "try", "static.wasm", "--wait", "1h"]);
     command.args(["--limit", "event=10s", "--log", "info"]).env("TMPDIR", directory.path());

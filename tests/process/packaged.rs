@@ -1,0 +1,124 @@
+//! The configuration of the Debian package over several nights: the journal keeps the ticks, and
+//! the snapshots of stops do not fill the disk.
+
+use super::journal::{assert_rows, feed, found, small};
+use super::nights::{damage, saved};
+use super::upgrade::released::THIRD;
+use rustix::process::Signal;
+use std::fs;
+use zepto_tests::harness::{Host, LONG, Site, binary, data, eventually, run, system};
+
+/// Rows that each day adds.
+const DAY: u64 = 5_000;
+
+#[test]
+fn packaged_configuration_keeps_two_stops() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let home = directory.path();
+    let packaged = include_str!("../../packaging/deb/node.toml");
+    let text = packaged.replace("/var/lib/zepto", home.to_str().expect("a path"));
+    let (config, file) = (home.join("node.toml"), home.join("ticks.csv"));
+    fs::write(&config, text.replace(":9900", ":0")).expect("a file");
+    let stops = || system::entries(&home.join("snapshots")).len();
+    for day in 0..6 {
+        let more = ["--config", config.to_str().expect("a path")];
+        let node = Host::start("a", &home.join("node"), &[], &more);
+        node.wait_ready();
+        assert_eq!(node.summary(), data::made_summary(0..day * DAY));
+        if day > 0 {
+            eventually("earlier stops are deleted", LONG, || (stops() == 1).then_some(()));
+        }
+        data::write_made(&file, 0..(day + 1) * DAY);
+        run(["feed", file.to_str().expect("a path"), "--to", &node.address], LONG).code(0);
+        node.stop(LONG).code(0);
+        assert_eq!(stops(), if day == 0 { 1 } else { 2 });
+    }
+}
+
+/// Feeds the rows of a day, and stops all nodes.
+#[track_caller]
+fn end_day(site: &mut Site, day: u64) {
+    feed(site, day * DAY);
+    assert!(site.end(site.all(), Signal::TERM));
+}
+
+#[track_caller]
+fn morning(site: &mut Site) {
+    site.start(site.all());
+    site.wait_calm();
+}
+
+#[track_caller]
+fn wait_stops(site: &mut Site, most: usize) {
+    site.until("earlier stops are deleted", |site| {
+        site.all().all(|node| saved(site, node).len() <= most).then_some(())
+    });
+}
+
+#[test]
+fn stops_of_three_nodes_rotate() {
+    let mut site = found(small(3), "");
+    for day in 1..=4 {
+        end_day(&mut site, day);
+        morning(&mut site);
+        wait_stops(&mut site, 1);
+        assert_rows(&mut site, day * DAY);
+    }
+}
+
+#[test]
+fn stops_stay_while_the_newest_is_damaged() {
+    let mut site = found(small(1), "");
+    end_day(&mut site, 1);
+    morning(&mut site);
+    end_day(&mut site, 2);
+    damage(&site, 0);
+    morning(&mut site);
+    site.until("a warning", |site| site.nodes[0].log().contains("is not intact").then_some(()));
+    assert_eq!(saved(&site, 0).len(), 2);
+    end_day(&mut site, 3);
+    morning(&mut site);
+    wait_stops(&mut site, 1);
+}
+
+/// The stops that the last release without rotation collects in three days. On the third one,
+/// `third_day` runs.
+fn collected(third_day: impl Fn(&Site)) -> Option<(Site, Vec<String>)> {
+    let mut site = small(1);
+    site.program = THIRD.program(site.path())?;
+    let mut site = found(site, "");
+    for day in 1..=3 {
+        morning(&mut site);
+        if day == 3 {
+            third_day(&site);
+        }
+        end_day(&mut site, day);
+    }
+    let stops = saved(&site, 0);
+    assert_eq!(stops.len(), 3);
+    site.program = binary::path();
+    Some((site, stops))
+}
+
+#[test]
+fn collected_stops_are_deleted_if_the_newest_has_their_ticks() {
+    let Some((mut site, stops)) = collected(|_| ()) else { return };
+    morning(&mut site);
+    wait_stops(&mut site, 1);
+    assert_eq!(saved(&site, 0), stops[2..]);
+    assert_rows(&mut site, 3 * DAY);
+}
+
+#[test]
+fn collected_stops_stay_if_only_they_have_some_ticks() {
+    let delete = |site: &Site| drop(site.run(0, &["delete", "S1", "--yes"]).code(0));
+    let Some((mut site, stops)) = collected(delete) else { return };
+    for day in 4..=5 {
+        morning(&mut site);
+        end_day(&mut site, day);
+    }
+    morning(&mut site);
+    // The stop of the fourth day goes.
+    wait_stops(&mut site, stops.len() + 1);
+    assert_eq!(saved(&site, 0)[..stops.len()], stops);
+}
