@@ -248,7 +248,7 @@ fn malformed_line_ends_demo() {
 #[test]
 fn killed_node_fails_the_demo() {
     let (demo, nodes, directory) = running();
-    assert!(nodes.iter().all(|node| node.option("--journal") == Some("off")), "{nodes:?}");
+    assert!(nodes.iter().all(|node| node.option("--journal") == Some("on")), "{nodes:?}");
     let victim = &nodes[1];
     let name = victim.option("--node-id").expect("its name").to_owned();
     let pid = rustix::process::Pid::from_raw(victim.pid.cast_signed()).expect("an id");

@@ -187,7 +187,7 @@ fn drain_continues_after_ctrl_c() {
 
 #[test]
 fn member_list_shows_cluster_state() {
-    let cluster = Cluster::fast();
+    let cluster = Cluster::wide();
     let leads = |node: &&Host| node.status()["leader"] == true;
     let leader = &cluster.nodes.iter().find(leads).expect("a leader").name;
     for node in &cluster.nodes {
@@ -238,7 +238,7 @@ fn pin_moves_partition_until_unpin() {
 
 #[test]
 fn weight_and_zone_take_effect() {
-    let cluster = Cluster::fast();
+    let cluster = Cluster::wide();
     let made = data::make(cluster.path(), 10_000);
     cluster.feed(&made.file, &[]).code(0);
     let a = cluster.get("a");

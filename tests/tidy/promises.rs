@@ -52,6 +52,8 @@ fn every_test_and_place_that_a_promise_names_exists() {
         let text = text_of(&files, path);
         violations.extend(missing(text, exists).iter().map(|found| format!("{path}:{found}")));
         let places = quoted(text).filter(|(_, word)| is_place(word));
+        // A script may be followed by its arguments.
+        let places = places.filter_map(|(line, words)| Some((line, words.split(' ').next()?)));
         let absent = places.filter(|(_, place)| !top().join(place).exists());
         violations.extend(absent.map(|(line, place)| format!("{path}:{line}: no {place}")));
     }
