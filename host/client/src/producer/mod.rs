@@ -14,7 +14,7 @@
 //! * *an owner dies*: the unsettled ticks of its lane wait for the next owner of their partition.
 //! * *a tick is refused for good*: it is counted with its reason, and so are the ticks that were
 //!   sent after it in its partition. Numbering continues from there.
-//! * *numbering cannot continue*, because an owner lost ticks that it had acknowledged from memory,
+//! * *numbering cannot continue*, because an owner has lost acknowledged ticks or their numbers,
 //!   or a lane broke before it had settled numbers that would be used again: the partition
 //!   continues under a new producer id, from one. So no number ever means two ticks.
 //! * *a symbol id is newer than all that the producer knows*: see `unconfirmed`.

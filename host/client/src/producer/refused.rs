@@ -109,8 +109,10 @@ impl<L: Lanes> Producer<L> {
         // An owner that does not know this producer expects the first number to be one.
         let unknown = reason == Refusal::UnknownProducer;
         let rewind = if unknown { 0 } else { number.saturating_sub(1) };
-        // A gap without an earlier refusal: the owner lost ticks that it had acknowledged.
-        parked.new_id |= reason == Refusal::OutOfOrder && parked.rewind.is_none();
+        // A gap without an earlier refusal: the owner lacks numbers that were acknowledged. A copy
+        // that still has them may lead again, and would take other ticks for duplicates.
+        let is_gap = reason == Refusal::OutOfOrder || unknown && number > 1;
+        parked.new_id |= is_gap && parked.rewind.is_none();
         parked.rewind = Some(parked.rewind.map_or(rewind, |earlier| earlier.min(rewind)));
         parked.until = Some((lane, window.head()));
         self.refuse(&tick, cause);

@@ -6,9 +6,6 @@ use zepto_core::limits::PRODUCERS_PER_LANE_MAX;
 use zepto_core::slot::Control;
 use zepto_core::{PartitionId, ProducerId, Refusal};
 
-/// Most ids of one producer: a lane introduces all of them. Beyond it, a partition keeps its id.
-const IDS_MAX: usize = PRODUCERS_PER_LANE_MAX as usize;
-
 impl<L: Lanes> Producer<L> {
     /// Sends waiting ticks, as far as there are owners and room.
     pub(super) fn send_parked(&mut self) -> u64 {
@@ -107,10 +104,13 @@ impl<L: Lanes> Producer<L> {
         }
         (parked.rewind, parked.cause) = (None, None);
         self.streams[slot].sequence = rewind;
-        if core::mem::take(&mut parked.new_id) && self.ids.len() < IDS_MAX {
-            let number = self.ids.len() as u64;
-            let producer = self.ids.len() as u32;
-            self.ids.push(ProducerId(mix(self.ids[0].0 ^ mix(number))));
+        // Numbers count by partition, so all partitions go through the same ids. A lane introduces
+        // all of them, which limits how often a partition can change its id.
+        let producer = self.streams[slot].producer + 1;
+        if core::mem::take(&mut parked.new_id) && producer < PRODUCERS_PER_LANE_MAX {
+            if producer as usize == self.ids.len() {
+                self.ids.push(ProducerId(mix(self.ids[0].0 ^ mix(producer.into()))));
+            }
             self.streams[slot] = Stream { sequence: 0, producer, ..self.streams[slot] };
         }
         dropped
