@@ -28,6 +28,9 @@ pub(super) struct ProducerLane<X: Transport> {
     bound: Vec<Option<Bound>>,
     settling: Settling,
     recheck: Option<Recheck>,
+    /// Partitions whose copies changed while acknowledged ticks of the level `memory` waited for
+    /// them. Nobody sends these ticks again, so the lane itself has to make them readable.
+    hidden: BTreeSet<PartitionId>,
 }
 
 /// Slots to check again before anything settles: this shard may no longer own their partitions, or
@@ -48,7 +51,7 @@ enum Step {
 impl<X: Transport> ProducerLane<X> {
     pub fn new(number: u32, lane: LaneReceiver<X>, terms: ProducerLaneTerms) -> Self {
         let (bound, settling) = (Vec::new(), Settling::default());
-        Self { number, lane, terms, bound, settling, recheck: None }
+        Self { number, lane, terms, bound, settling, recheck: None, hidden: BTreeSet::new() }
     }
 
     pub fn set_parked(&mut self, parked: bool) {
@@ -77,13 +80,16 @@ impl<X: Transport> ProducerLane<X> {
         replica_lanes: &mut ReplicaLanes<T>,
         now: Nanos,
     ) -> Result<usize, LaneEnd> {
+        if !self.hidden.is_empty() && self.confirm_hidden(ledger, replica_lanes) {
+            return Ok(1);
+        }
         let available = self.lane.poll().map_err(LaneEnd::Corrupt)?;
         if available == 0 {
             let hung_up = self.lane.is_left();
             // Everything that the sender published is visible now, so poll once more. Ticks that
             // wait for replicas still have to become readable.
             let is_drained = hung_up && self.lane.poll().map_err(LaneEnd::Corrupt)? == 0;
-            return if is_drained && self.settling.is_empty() {
+            return if is_drained && self.settling.is_empty() && self.hidden.is_empty() {
                 Err(LaneEnd::HungUp)
             } else {
                 Ok(0)
@@ -164,17 +170,45 @@ impl<X: Transport> ProducerLane<X> {
             }
             Ok(Taken::Duplicate(partition)) => {
                 ledger.counters.duplicates += 1;
-                // The tick is stored, but its replicas may lack it, and readers may not see it yet.
-                if ledger.role(partition) == PartitionRole::Owner {
-                    replica_lanes.confirm(partition, ledger);
-                }
-                if ledger.role(partition) == PartitionRole::Owner || ledger.journal.is_some() {
-                    ledger.mark(partition);
-                }
+                confirm_stored(partition, ledger, replica_lanes);
                 Step::Done
             }
             Err(reason) => self.refuse(at, reason, ledger),
         })
+    }
+
+    /// Adds a batch without slots for the hidden partitions that could take a tick now. Returns
+    /// whether there were any.
+    #[cold]
+    fn confirm_hidden<T: Transport>(
+        &mut self,
+        ledger: &mut Ledger,
+        replica_lanes: &mut ReplicaLanes<T>,
+    ) -> bool {
+        if !self.continue_recheck(ledger) {
+            return false;
+        }
+        let mut has_batch = false;
+        self.hidden.retain(|&partition| {
+            let is_ready = match ledger.role(partition) {
+                _ if ledger.is_unreleased(partition) => false,
+                PartitionRole::SoleOwner => true,
+                PartitionRole::Owner => {
+                    replica_lanes.admits(partition, true).is_ok()
+                        && replica_lanes.has_room(partition, false)
+                }
+                _ => false,
+            };
+            if is_ready {
+                confirm_stored(partition, ledger, replica_lanes);
+                has_batch = true;
+            }
+            !is_ready && may_stay_owner(partition, ledger)
+        });
+        if has_batch {
+            self.finish(self.lane.consumed(), true, ledger, replica_lanes);
+        }
+        has_batch
     }
 
     /// If the list of refusals is full, the lane waits until the sender has read some.
@@ -304,8 +338,13 @@ impl<X: Transport> ProducerLane<X> {
     pub fn recheck(&mut self, ledger: &Ledger, uncommitted: &BTreeSet<PartitionId>) {
         let earlier = self.recheck.take().map(|recheck| recheck.uncommitted).unwrap_or_default();
         let uncommitted = &earlier | uncommitted;
-        self.settling
-            .forget(|partition| !ledger.owns(partition) || uncommitted.contains(&partition));
+        self.settling.forget(|partition| {
+            let is_void = !ledger.owns(partition) || uncommitted.contains(&partition);
+            if is_void && self.terms.memory_only {
+                self.hidden.insert(partition);
+            }
+            is_void
+        });
         self.recheck = Some(Recheck { from: self.lane.settled(), uncommitted });
         self.continue_recheck(ledger);
     }
@@ -343,4 +382,25 @@ impl<X: Transport> ProducerLane<X> {
         self.lane.publish();
         self.recheck.is_none()
     }
+}
+
+/// Lets the next batch wait for the stored ticks of a partition: its replicas may lack them, and
+/// readers may not see them yet.
+fn confirm_stored<T: Transport>(
+    partition: PartitionId,
+    ledger: &mut Ledger,
+    replica_lanes: &mut ReplicaLanes<T>,
+) {
+    let has_replicas = ledger.role(partition) == PartitionRole::Owner;
+    if has_replicas {
+        replica_lanes.confirm(partition, ledger);
+    }
+    if has_replicas || ledger.journal.is_some() {
+        ledger.mark(partition);
+    }
+}
+
+/// Whether the view still gives a partition to this shard. Another owner shows all that it has.
+fn may_stay_owner(partition: PartitionId, ledger: &Ledger) -> bool {
+    ledger.owns(partition) || ledger.role(partition) == PartitionRole::Fenced
 }
