@@ -10,7 +10,7 @@ use std::process::Command;
 use zepto_core::detect::Profile;
 use zepto_tests::sim::detection::{self, Conditions};
 use zepto_tests::sim::focus::Focus;
-use zepto_tests::sim::run;
+use zepto_tests::sim::{Schedule, run};
 
 /// A number from an environment variable.
 fn setting(name: &str, default: u64) -> u64 {
@@ -18,18 +18,25 @@ fn setting(name: &str, default: u64) -> u64 {
     text.map_or(default, |text| text.parse().unwrap_or_else(|_| panic!("{name} must be a number")))
 }
 
-/// Runs schedules of a focus. A failure names the command that replays the schedule.
+/// Runs schedules of a focus.
 fn check_schedules(focus: Focus) {
     let first = setting("ZEPTO_SIM_SEED", 0);
     for seed in first..first + setting("ZEPTO_SIM_SCHEDULES", 120) {
-        let outcome = run(seed, Some(focus));
-        if let Some(failure) = outcome.failure {
-            let name = focus.name();
-            panic!(
-                "{failure}\nreplay: cargo run -p zepto-tests --bin sim -- \
-                 --focus {name} --replay {seed}"
-            );
-        }
+        // No journal: such clusters exist, also with older programs. And only there do the oracles
+        // see the view under which a replica takes a tick.
+        check(Schedule { focus, seed, has_journal: seed % 3 != 2 });
+    }
+}
+
+/// Runs a schedule. A failure names the command that replays it.
+fn check(schedule: Schedule) {
+    if let Some(failure) = run(schedule).failure {
+        let flag = if schedule.has_journal { "" } else { " --no-journal" };
+        panic!(
+            "{failure}\nreplay: target/ci/sim --focus {} --replay {}{flag}",
+            schedule.focus.name(),
+            schedule.seed
+        );
     }
 }
 
@@ -69,14 +76,12 @@ schedule_tests! {
     scans_and_subscribers_get_each_tick_once: Subscribers,
 }
 
-/// Reads a focus and a seed.
-fn schedule(text: &str) -> (Focus, u64) {
-    let (focus, seed) = text.split_once(' ').expect("a focus and a seed");
-    (Focus::named(focus).expect("a focus"), seed.parse().expect("a seed"))
+fn schedule(text: &str) -> Schedule {
+    Schedule::parse(text).unwrap_or_else(|| panic!("{text:?} is no focus with a seed"))
 }
 
-/// Schedules that once failed: the description of their file, the focus and the seed.
-fn corpus() -> Vec<(String, Focus, u64)> {
+/// Schedules that once failed, with the description of their file.
+fn corpus() -> Vec<(String, Schedule)> {
     let corpus = Path::new(env!("CARGO_MANIFEST_DIR")).join("corpus");
     let entries = corpus.read_dir().expect("the corpus");
     let mut files: Vec<_> = entries.map(|entry| entry.expect("an entry").path()).collect();
@@ -87,8 +92,7 @@ fn corpus() -> Vec<(String, Focus, u64)> {
         let (description, rest) = text.split_once('\n').expect("a description in the first line");
         let description = format!("{}: {description}", file.display());
         for line in rest.lines().filter(|line| !line.is_empty()) {
-            let (focus, seed) = schedule(line);
-            seeds.push((description.clone(), focus, seed));
+            seeds.push((description.clone(), schedule(line)));
         }
     }
     seeds
@@ -98,8 +102,8 @@ fn corpus() -> Vec<(String, Focus, u64)> {
 fn corpus_seeds_still_pass() {
     let corpus = corpus();
     assert!(!corpus.is_empty());
-    for (description, focus, seed) in corpus {
-        assert_eq!(run(seed, Some(focus)).failure, None, "{description}");
+    for (description, schedule) in corpus {
+        assert_eq!(run(schedule).failure, None, "{schedule} of {description}");
     }
 }
 
@@ -111,10 +115,11 @@ fn same_seed_gives_same_trace() {
     let other = Command::new(env!("CARGO_BIN_EXE_sim")).args(arguments).output().unwrap();
     let other = String::from_utf8(other.stdout).unwrap();
     for seed in 0..seeds {
-        let (first, second) = (run(seed, None), run(seed, None));
+        let schedule = Schedule::new(seed, None);
+        let (first, second) = (run(schedule), run(schedule));
         assert_eq!((first.hash, first.events), (second.hash, second.events), "seed {seed}");
         let hash = format!("hash {:016x}", first.hash);
-        let line = other.lines().find(|line| line.starts_with(&format!("seed {seed} ")));
+        let line = other.lines().find(|line| line.starts_with(&format!("{schedule}: ")));
         assert!(line.is_some_and(|line| line.ends_with(&hash)), "seed {seed}: {hash}, {line:?}");
     }
 }
@@ -122,7 +127,7 @@ fn same_seed_gives_same_trace() {
 #[test]
 fn different_seeds_give_different_traces() {
     let hashes: std::collections::BTreeSet<u64> =
-        (0..100).map(|seed| run(seed, None).hash).collect();
+        (0..100).map(|seed| run(Schedule::new(seed, None)).hash).collect();
     assert_eq!(hashes.len(), 100);
 }
 
@@ -188,25 +193,27 @@ fn every_planted_defect_is_caught() {
     for &defect in Defect::ALL {
         let mut lines = include_str!("sim/defects.txt").lines();
         let known = lines.find_map(|line| line.strip_prefix(&format!("{defect:?} ")));
-        let known = known.map(schedule).map(|(focus, seed)| (Some(focus), seed));
-        let alike = known.into_iter().flat_map(|(focus, _)| (0..budget).map(move |n| (focus, n)));
-        let failed_once = corpus.iter().map(|(_, focus, seed)| (Some(*focus), *seed));
-        let any = (0..budget).map(|seed| (None, seed));
+        let known = known.map(schedule);
+        let alike = known
+            .into_iter()
+            .flat_map(|known| (0..budget).map(move |seed| Schedule { seed, ..known }));
+        let failed_once = corpus.iter().map(|(_, schedule)| *schedule);
+        let any = (0..budget).map(|seed| Schedule::new(seed, None));
+        let any = any.flat_map(|with| [with, Schedule { has_journal: false, ..with }]);
         let mut schedules = known.into_iter().chain(alike).chain(failed_once).chain(any);
         plant(Some(defect));
-        let found = schedules.find_map(|(focus, seed)| {
-            let outcome = run(seed, focus);
-            let paused = || detection::paused_observer(seed, Profile::FAST).err();
-            Some((outcome.focus, seed, outcome.failure.or_else(paused)?))
+        let found = schedules.find_map(|schedule| {
+            let paused = || detection::paused_observer(schedule.seed, Profile::FAST).err();
+            Some((schedule, run(schedule).failure.or_else(paused)?))
         });
         plant(None);
-        let Some((focus, seed, failure)) = found else {
+        let Some((schedule, failure)) = found else {
             missed.push(defect);
             continue;
         };
         println!("{defect:?}: {failure}");
-        if known != Some((Some(focus), seed)) {
-            println!("new line for tests/sim/defects.txt: {defect:?} {} {seed}", focus.name());
+        if known != Some(schedule) {
+            println!("new line for tests/sim/defects.txt: {defect:?} {schedule}");
         }
     }
     drop(std::panic::take_hook());

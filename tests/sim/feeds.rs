@@ -11,7 +11,7 @@ impl World {
     pub(super) fn refeed(&mut self, producer: usize) {
         if self.feeders[producer].plan.is_feed {
             self.reconnect(producer);
-            if self.plan.journals.is_some() {
+            if self.plan.has_journal_faults() {
                 return self.continue_from_log(producer);
             }
             let newest = Arc::clone(self.log.view(self.log.index()));

@@ -46,9 +46,10 @@ pub enum Focus {
     Disks,
     /// Retention drops ticks while copies are filled, repaired and compared.
     Retention,
-    /// Nodes save their ticks when they stop, and the ticks return.
+    /// Nodes save their ticks when they stop, and the ticks return. They have no journal, which
+    /// would take the place of the return.
     Nights,
-    /// Nodes keep journals. All of them are killed or lose power, and their disks fail.
+    /// All nodes are killed or lose power, and their disks fail.
     Journals,
     /// Programs subscribe and scan in the schedules of other focuses.
     Subscribers,

@@ -129,6 +129,8 @@ pub struct Machine {
     pub idle: u32,
     /// A restart is scheduled.
     pub restarting: bool,
+    /// The node never starts again.
+    pub is_lost: bool,
 }
 
 impl Machine {
@@ -147,6 +149,7 @@ impl Machine {
             clock,
             idle: 0,
             restarting: false,
+            is_lost: false,
         }
     }
 

@@ -5,7 +5,7 @@ use clap::Parser;
 use std::process::ExitCode;
 use std::time::Instant;
 use zepto_tests::sim::focus::Focus;
-use zepto_tests::sim::{Outcome, run, run_traced};
+use zepto_tests::sim::{Outcome, Schedule, run, run_traced};
 
 /// Runs schedules of a simulated cluster and reports broken guarantees.
 #[derive(Parser)]
@@ -19,6 +19,9 @@ struct Args {
     /// Mechanism to test; by default each seed picks one.
     #[arg(long, value_parser = focus)]
     focus: Option<Focus>,
+    /// Give the nodes no journal. The focus `journals` always has one, and `nights` never.
+    #[arg(long)]
+    no_journal: bool,
     /// Run every schedule twice and compare the hashes.
     #[arg(long)]
     twice: bool,
@@ -35,6 +38,12 @@ struct Args {
     /// Stop after this many failures.
     #[arg(long, default_value_t = 10)]
     failures: usize,
+}
+
+impl Args {
+    fn schedule(&self, seed: u64) -> Schedule {
+        Schedule { has_journal: !self.no_journal, ..Schedule::new(seed, self.focus) }
+    }
 }
 
 fn focus(name: &str) -> Result<Focus, String> {
@@ -56,18 +65,19 @@ fn main() -> ExitCode {
     // `report` prints a failed assertion with its seed. The default output would repeat it.
     std::panic::set_hook(Box::new(|_| {}));
     if let Some(seed) = args.replay {
-        let outcome = run_traced(seed, args.focus, true);
+        let schedule = args.schedule(seed);
+        let outcome = run_traced(schedule, true);
         for line in &outcome.lines {
             println!("{line}");
         }
-        return report(&outcome);
+        return report(schedule, &outcome);
     }
     run_all(&args)
 }
 
-fn report(outcome: &Outcome) -> ExitCode {
-    let Outcome { seed, focus, hash, events, failure, .. } = outcome;
-    println!("seed {seed} ({}): {events} events, hash {hash:016x}", focus.name());
+fn report(schedule: Schedule, outcome: &Outcome) -> ExitCode {
+    let Outcome { hash, events, failure, .. } = outcome;
+    println!("{schedule}: {events} events, hash {hash:016x}");
     match failure {
         None => ExitCode::SUCCESS,
         Some(failure) => {
@@ -85,15 +95,16 @@ fn run_all(args: &Args) -> ExitCode {
     let begun = Instant::now();
     let (mut ran, mut failed, mut events) = (0u64, 0, 0);
     for seed in args.seed..args.seed + args.schedules {
-        let outcome = run(seed, args.focus);
+        let schedule = args.schedule(seed);
+        let outcome = run(schedule);
         ran += 1;
         events += outcome.events;
-        let same = !args.twice || run(seed, args.focus).hash == outcome.hash;
+        let same = !args.twice || run(schedule).hash == outcome.hash;
         if outcome.failure.is_some() || args.trace {
-            report(&outcome);
+            report(schedule, &outcome);
         }
         if !same {
-            println!("seed {seed}: two runs gave different hashes");
+            println!("{schedule}: two runs gave different hashes");
         }
         failed += usize::from(outcome.failure.is_some() || !same);
         if failed >= args.failures {

@@ -61,4 +61,4 @@ mod versions;
 mod watch;
 mod world;
 
-pub use run::{Outcome, run, run_traced};
+pub use run::{Outcome, Schedule, run, run_traced};

@@ -175,14 +175,19 @@ impl World {
         self.plan.store_bytes < 1 << 20
     }
 
-    /// Whether each partition of a node has another healthy in-sync copy.
+    /// Whether the guarantees cover the end of a node's process now.
     pub(super) fn may_lose(&self, node: usize) -> bool {
+        let loses_anyway = self.plan.copies == 1 && self.plan.journals.is_none();
+        loses_anyway
+            || self.plan.has_nights
+            || self.journals.are_complete
+            || self.has_other_copies(node)
+    }
+
+    /// Whether each partition of a node has another healthy in-sync copy.
+    pub(super) fn has_other_copies(&self, node: usize) -> bool {
         let id = self.machines[node].id;
         let incarnation = self.machines[node].incarnation;
-        let loses_anyway = self.plan.copies == 1 && self.plan.journals.is_none();
-        if loses_anyway || self.plan.has_nights || self.journals.are_complete {
-            return true;
-        }
         // By then, all messages that a node sent before a crash have arrived.
         let quiet = self.now() > self.plan.heal_ns + QUIET_NS;
         let current = self.log.placement().member(id).is_some_and(|m| m.incarnation == incarnation);

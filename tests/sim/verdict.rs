@@ -36,15 +36,17 @@ impl World {
                     }
                     if self.plan.journals.is_some() {
                         self.note_level(producer, &slot, (partition, by.index()));
-                    } else if !memory_only {
+                    }
+                    if !memory_only && !self.plan.has_journal_faults() {
                         self.durability.settled(&slot, partition, by.placement())?;
                     }
                 }
-                // With a journal, a replica acknowledges later, when it may have another view.
-                Seen::Replicated { .. } if self.plan.journals.is_some() => {}
                 Seen::Replicated { node, incarnation, from, epoch, slot } => {
                     let partition = partition_of(&slot, self.plan.bits);
-                    fence::replicated(node, &slot, partition, epoch, by.placement())?;
+                    // With a journal, a replica acknowledges later, when it may have another view.
+                    if self.plan.journals.is_none() {
+                        fence::replicated(node, &slot, partition, epoch, by.placement())?;
+                    }
                     self.durability.replicated(node, incarnation, &slot);
                     self.durability.replicated(from.0, from.1, &slot);
                 }
@@ -114,7 +116,7 @@ impl World {
         }
         duplicates::check(content)?;
         match self.has_retention() {
-            _ if self.plan.journals.is_some() => levels::check_order(content),
+            _ if self.plan.has_journal_faults() => levels::check_order(content),
             true => retention::check(content, &self.feeders[0].series),
             false => order::check(content),
         }
@@ -195,7 +197,9 @@ impl World {
         }
         self.check_snapshots()?;
         for feeder in self.feeders.iter().filter(|feeder| feeder.is_done()) {
-            let lost = self.lost_data || (feeder.plan.memory_only && self.plan.copies > 1);
+            // A partition that outlives its owner's process reports no loss.
+            let survives = self.plan.copies > 1 || self.plan.journals.is_some();
+            let lost = self.lost_data || (feeder.plan.memory_only && survives);
             let excused = lost || self.has_small_stores();
             let account = feeder.producer.account();
             if feeder.plan.is_feed {

@@ -1,11 +1,12 @@
 //! One schedule: nodes, producers and the log, run event by event in virtual time on one thread.
-//! It has three phases:
+//! It has four phases:
 //! 1. Faults happen as planned.
 //! 2. The faults are over, and producers send a few more ticks. Within a bounded time, every tick
 //!    must be settled and every partition must have all its copies.
-//! 3. One more node is lost for good. The remaining copies must have every tick.
+//! 3. Nodes with journals all end, and must return with the same ticks.
+//! 4. One more node is lost for good. The remaining copies must have every tick.
 //!
-//! Oracles check every step, and the stores after phases 2 and 3. Lanes over RPC are not
+//! Oracles check every step, and the stores after phases 2 to 4. Lanes over RPC are not
 //! simulated: nodes and producers see the same mailbox either way.
 
 use super::feeder::{Exchange, Feeder};
@@ -202,7 +203,7 @@ impl World {
             healed: false,
             lost_data: false,
             sever_next_backfill: false,
-            durability: Durability::default(),
+            durability: Durability::new(plan.journals.is_some()),
             writer: OneWriter::default(),
             conservation: Conservation::default(),
             exactness: Exactness::default(),
@@ -282,20 +283,29 @@ impl World {
         if self.plan.has_nights {
             return self.run_nights();
         }
+        self.recover_from(self.plan.heal_ns)?;
         if self.plan.journals.is_some() {
-            return self.run_journals();
+            self.end_all()?;
+            self.recover_from(self.now())?;
         }
-        self.run_until_rest(self.plan.heal_ns + RECOVER_WITHIN_NS)?;
-        self.at_end()?;
-        self.check_memory()?;
-        self.check_programs()?;
-        if self.plan.copies > 1 && self.lose_node() {
-            self.run_until_rest(self.now() + RECOVER_WITHIN_NS)?;
-            self.at_end()?;
-            self.check_memory()?;
-            self.check_programs()?;
+        if self.plan.copies > 1 && !self.plan.has_journal_faults() && self.lose_node() {
+            self.recover_from(self.now())?;
         }
         Ok(())
+    }
+
+    /// Lets the cluster come to rest after faults that end at this time, and checks it.
+    fn recover_from(&mut self, healed_ns: u64) -> Verdict {
+        self.run_until_rest(healed_ns + RECOVER_WITHIN_NS)?;
+        // Stores that are too small may never get all copies.
+        if self.plan.journals.is_some() && !self.has_small_stores() {
+            self.check_copies()?;
+        }
+        if !self.plan.has_journal_faults() {
+            self.at_end()?;
+        }
+        self.check_memory()?;
+        self.check_programs()
     }
 
     /// Handles the events of some time.
@@ -334,8 +344,9 @@ impl World {
     /// Loses a node for good, unless that would lose data.
     fn lose_node(&mut self) -> bool {
         let node = self.rng.below(self.machines.len() as u64) as usize;
-        let is_lost = self.machines[node].process.is_some() && self.crash(node, u64::MAX / 4);
+        let is_lost = self.has_other_copies(node) && self.crash(node, u64::MAX / 4);
         if is_lost {
+            self.machines[node].is_lost = true;
             self.snapshots.lose(node);
         }
         is_lost

@@ -64,7 +64,7 @@ impl World {
     }
 
     /// Checks all copies of a cluster that is at rest.
-    pub(super) fn check_at_rest(&mut self) -> Verdict {
+    pub(in crate::sim) fn check_copies(&mut self) -> Verdict {
         let mut contents = self.agreed_contents();
         for _ in 0..AGREE_WITHIN_MS {
             if contents.is_ok() {

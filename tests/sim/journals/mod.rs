@@ -21,7 +21,7 @@ pub use workers::Workers;
 use super::oracle::Verdict;
 use super::oracle::levels::{Cause, Levels};
 use super::plan::{Fault, MS};
-use super::world::{Event, RECOVER_WITHIN_NS, World};
+use super::world::{Event, World};
 use disk::{Mishap, SimDisk};
 use plan::{JournalFault, JournalPlan, ends_of_all};
 use requests::Requests;
@@ -93,23 +93,19 @@ impl World {
             self.found(node);
         }
         self.journals.are_complete = plan.is_on;
-        self.begin_feeds();
-        self.at(0, Event::Journal(Step::Serve));
+        if plan.has_faults {
+            self.begin_feeds();
+            self.at(0, Event::Journal(Step::Serve));
+        }
     }
 
-    /// Runs a schedule with journals.
-    pub(super) fn run_journals(&mut self) -> Verdict {
-        self.run_until_rest(self.plan.heal_ns + RECOVER_WITHIN_NS)?;
-        self.check_at_rest()?;
-        self.check_programs()?;
+    /// Syncs a cluster that is at rest, and ends all its nodes. They start again.
+    pub(super) fn end_all(&mut self) -> Verdict {
         let cuts_power = self.journal_plan().cuts_power;
         self.sync_now()?;
         let ends = ends_of_all(self.plan.nodes, cuts_power, &mut self.rng);
         self.schedule(ends);
-        self.run_for(12 * MS)?;
-        self.run_until_rest(self.now() + RECOVER_WITHIN_NS)?;
-        self.check_at_rest()?;
-        self.check_programs()
+        self.run_for(12 * MS)
     }
 
     fn schedule(&mut self, faults: Vec<(u64, JournalFault)>) {
@@ -118,12 +114,15 @@ impl World {
         }
     }
 
-    /// Whether all nodes run, with complete journals, and no deletion is on its way.
+    /// Whether all nodes that are left run, with complete journals, and no deletion is on its way.
     pub(super) fn have_journals_rested(&self) -> bool {
         self.plan.journals.is_none()
             || self.journals.are_complete
                 && !self.journals.requests.is_deleting()
-                && self.machines.iter().all(|machine| self.is_healthy(machine.id))
+                && self
+                    .machines
+                    .iter()
+                    .all(|machine| machine.is_lost || self.is_healthy(machine.id))
     }
 
     pub(super) fn step_journals(&mut self, step: Step) {

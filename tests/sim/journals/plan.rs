@@ -22,6 +22,8 @@ pub struct JournalPlan {
     pub admission_ppm: u64,
     /// Whether machines lose power.
     pub cuts_power: bool,
+    /// Whether the schedule has a [`JournalFault`], and so may lose or delete ticks.
+    pub has_faults: bool,
 }
 
 /// A fault that only nodes with journals survive, or an action of an operator.
@@ -80,7 +82,35 @@ pub enum JournalFault {
 }
 
 impl Plan {
-    /// Draws cluster, load and faults of a schedule with journals.
+    /// Gives the nodes journals on good disks, unless the focus has decided about them.
+    pub(in crate::sim) fn add_journals(&mut self, rng: &mut Rng) {
+        if self.journals.is_some() || self.has_nights {
+            return;
+        }
+        self.version = Version::NEWEST;
+        self.upgrades = false;
+        let has_whole_seconds = self.heal_ns > 1_000 * MS;
+        self.journals = Some(JournalPlan {
+            is_on: true,
+            interval: rng.log_within(8_000, 256_000),
+            speed: if has_whole_seconds { 1 } else { *rng.pick(&[1, 10, 50]) },
+            diligence_ppm: draw_diligence(rng),
+            admission_ppm: 0,
+            cuts_power: false,
+            has_faults: false,
+        });
+        for producer in &mut self.producers {
+            producer.is_synced = !producer.memory_only && rng.chance(200_000);
+        }
+    }
+
+    /// Whether journals may lose or delete ticks. Then only the oracle of levels knows which ticks
+    /// must be there.
+    pub(in crate::sim) fn has_journal_faults(&self) -> bool {
+        self.journals.is_some_and(|journals| journals.has_faults)
+    }
+
+    /// Draws cluster, load and faults of the focus `journals`.
     pub(in crate::sim) fn draw_journals(&mut self, rng: &mut Rng) {
         self.copies = *rng.pick(&[1, 2, 2, 2, 3]);
         self.nodes = (self.copies as u32 + *rng.pick(&[0, 1, 1, 2])).max(2);
@@ -97,9 +127,10 @@ impl Plan {
             is_on: rng.chance(800_000),
             interval: rng.log_within(2_000, 64_000) << (2 * u32::from(has_retention)),
             speed: *rng.pick(&[10, 50, 100, 100]),
-            diligence_ppm: [300_000, 100_000, 20_000].map(|low| rng.log_within(low, 1_000_000)),
+            diligence_ppm: draw_diligence(rng),
             admission_ppm: *rng.pick(&[0, 0, 200_000]),
             cuts_power: rng.chance(650_000),
+            has_faults: true,
         };
         self.journals = Some(journals);
         for producer in &mut self.producers {
@@ -163,6 +194,10 @@ impl Plan {
         };
         self.faults.extend(faults.into_iter().map(|(ns, fault)| (at + ns, Fault::Journal(fault))));
     }
+}
+
+fn draw_diligence(rng: &mut Rng) -> [u64; 3] {
+    [300_000, 100_000, 20_000].map(|low| rng.log_within(low, 1_000_000))
 }
 
 fn end(node: u32, cuts_power: bool, rng: &mut Rng) -> JournalFault {

@@ -15,6 +15,8 @@ use zepto_journal::{Journal, Parts, Recorder, Worker};
 
 /// Longest time for which a node goes on after its journal has failed.
 const FAILED_NS_MAX: u64 = 5_000_000;
+/// A pause of a node that is skipped in one step.
+const LONG_PAUSE_NS: u64 = 100_000_000;
 
 /// The journal of a running process.
 pub struct Workers {
@@ -79,6 +81,10 @@ impl World {
         else {
             return;
         };
+        if machine.paused_until > now + LONG_PAUSE_NS {
+            let until = machine.paused_until;
+            return self.at(until, Event::Journal(Step::Work(node, incarnation)));
+        }
         let is_on = machine.view.load().placement().journals.is_on();
         match &mut process.workers {
             _ if machine.paused_until.max(site.stalled_until) > now => {}

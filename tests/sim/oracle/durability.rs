@@ -15,6 +15,8 @@ use zepto_core::{Incarnation, NodeId, PartitionId, Tick, hash};
 /// Which nodes have which ticks, and which ticks were acknowledged.
 #[derive(Default)]
 pub struct Durability {
+    /// Whether a node may have ticks from its earlier incarnations.
+    has_journals: bool,
     held: BTreeSet<(u64, NodeId, Incarnation)>,
     owners: BTreeSet<(NodeId, Incarnation, PartitionId)>,
     /// The acknowledged ticks, with their partitions.
@@ -22,6 +24,11 @@ pub struct Durability {
 }
 
 impl Durability {
+    /// An oracle that knows of no tick yet.
+    pub fn new(has_journals: bool) -> Self {
+        Self { has_journals, ..Self::default() }
+    }
+
     /// Records that a node has a tick, because it accepted or sent the tick.
     pub fn replicated(&mut self, node: NodeId, incarnation: Incarnation, slot: &Slot) {
         self.held.insert((slot[6], node, incarnation));
@@ -101,8 +108,11 @@ impl Durability {
     /// Whether the incarnation of a node that a placement names has a tick of a partition.
     fn has(&self, id: u64, (node, partition): (NodeId, PartitionId), by: &Placement) -> bool {
         let incarnation = by.member(node).map_or(Incarnation(0), |m| m.incarnation);
-        self.held.contains(&(id, node, incarnation))
-            || self.owners.contains(&(node, incarnation, partition))
+        let first = if self.has_journals { 0 } else { incarnation.0 };
+        (first..=incarnation.0).map(Incarnation).any(|incarnation| {
+            self.held.contains(&(id, node, incarnation))
+                || self.owners.contains(&(node, incarnation, partition))
+        })
     }
 
     /// Checks that all readable ticks are unchanged and no acknowledged tick is missing.

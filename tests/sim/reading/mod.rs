@@ -85,9 +85,6 @@ impl Plan {
         plan.bits = plan.bits.min(2);
         for producer in &mut plan.producers {
             producer.has_kinds = true;
-            // A known fault: if such a tick waits for the journal when a copy is added, readers see
-            // it only with the next tick of its partition.
-            producer.memory_only &= focus != Focus::Journals;
             if !matches!(focus, Focus::Laggards | Focus::Retention | Focus::Journals) {
                 // Ticks come in during the whole schedule.
                 producer.burst_max = rng.log_within(2, 16);
@@ -221,7 +218,7 @@ impl World {
             is_whole: !self.has_retention(),
             deleted: self.journals.levels.deleted_ids().collect(),
         };
-        if self.has_retention() && self.plan.journals.is_none() {
+        if self.has_retention() && !self.plan.has_journal_faults() {
             stored.restore(&self.feeders[0].series, self.plan.bits);
         }
         Some(stored)
