@@ -2,13 +2,13 @@
 
 node=
 
-# start_node ZEPTO_HOST DIRECTORY [FLAG...]: starts a node without a journal, and sets `at` to its address.
+# start_node ZEPTO_HOST DIRECTORY [FLAG...]: starts a node, and sets `at` to its address.
 start_node() {
     local host=$1 directory=$2
     shift 2
     mkdir -p "$directory"
     rm -f "$directory/announced"
-    ZEPTO_JOURNAL=off "$host" --node-id a --listen 127.0.0.1:0 --copies 1 --data-dir "$directory/data" \
+    "$host" --node-id a --listen 127.0.0.1:0 --copies 1 --data-dir "$directory/data" \
         --announce "$@" >"$directory/announced" 2>"$directory/log" &
     node=$!
     until [ -s "$directory/announced" ]; do

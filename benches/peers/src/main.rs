@@ -42,6 +42,7 @@ use std::process::ExitCode;
 
 /// Compare zepto with other products
 #[derive(Parser)]
+#[command(after_help = "Nodes keep a journal in TMPDIR. ZEPTO_JOURNAL=off measures them without.")]
 struct Arguments {
     #[command(subcommand)]
     what: Command,

@@ -53,6 +53,11 @@ impl NodesArgs {
     }
 }
 
+/// Whether nodes keep a journal unless a flag decides. They inherit the variable `ZEPTO_JOURNAL`.
+pub fn keep_journals() -> bool {
+    std::env::var_os("ZEPTO_JOURNAL").is_none_or(|value| value != "off")
+}
+
 /// The configuration that all nodes share.
 #[derive(Clone, Debug)]
 pub struct Setup {
@@ -74,7 +79,7 @@ pub struct Setup {
 }
 
 impl Setup {
-    /// Nodes that share memory, keep no journal, and otherwise have their default settings.
+    /// Nodes that share memory, and have their default settings.
     pub fn new(program: PathBuf, copies: u8, profile: &'static str, memory: u64) -> Self {
         let (config, flags) = Default::default();
         Self { program, copies, profile, memory, config, flags, is_apart: false }

@@ -68,14 +68,14 @@ pub fn run(settings: Settings, args: &ReplayArgs) -> Result<()> {
     args.input.as_ref().map_or(Ok(()), |input| checkpoint(settings, &program, input))
 }
 
-fn one_node(program: &Path, flags: &[&str]) -> Result<Nodes> {
+fn one_node(program: &Path, journal: &str) -> Result<Nodes> {
     let mut setup = Setup::new(program.to_owned(), 1, "fast", MEMORY);
-    setup.flags.extend(["--shards=1"].iter().chain(flags).map(|flag| (*flag).to_owned()));
+    setup.flags.extend(["--shards=1".into(), format!("--journal={journal}")]);
     Nodes::start(setup, 1)
 }
 
 fn start(program: &Path, ticks: u64) -> Result<Start> {
-    let mut nodes = one_node(program, &["--journal=on"])?;
+    let mut nodes = one_node(program, "on")?;
     drop(Load::new(&nodes, ticks)?);
     let log_bytes = total(&nodes, "zepto_journal_log_bytes")?;
     let checkpoint_bytes = total(&nodes, CHECKPOINT_BYTES)?;
@@ -94,7 +94,7 @@ fn start(program: &Path, ticks: u64) -> Result<Start> {
 
 /// Switches the journal on after the feed, so that one checkpoint has the whole file.
 fn checkpoint(settings: Settings, program: &Path, input: &Path) -> Result<()> {
-    let (nodes, input) = (one_node(program, &[])?, input.display().to_string());
+    let (nodes, input) = (one_node(program, "off")?, input.display().to_string());
     nodes.command(&["feed", &input])?;
     nodes.command(&["journal", "on"])?;
     let mut bytes = 0.0;

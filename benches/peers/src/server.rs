@@ -47,9 +47,6 @@ impl Server {
         let mut command = Command::new(std::env::current_exe().doing(&doing)?);
         command.arg("exec").arg(program).args(arguments);
         command.stdin(Stdio::null()).process_group(0).current_dir(dir);
-        // A node has a journal only with `--journal=on`. Earlier releases would refuse the flag,
-        // but ignore the variable.
-        command.env("ZEPTO_JOURNAL", "off");
         match output {
             Output::Log => command.stdout(file.try_clone().doing(&doing)?),
             Output::Pipe => command.stdout(Stdio::piped()),

@@ -2,7 +2,7 @@
 
 use super::nats::{Nats, Storage};
 use super::ours::{Ours, Shape};
-use super::redis::Redis;
+use super::redis::{Fsync, Redis};
 use super::system::System;
 use crate::failure::{Result, fail};
 use crate::nodes::{self, Setup};
@@ -41,7 +41,8 @@ impl Choice {
     ) -> Result<Vec<Box<dyn System>>> {
         let mut systems = self.ours(shapes, ticks)?;
         if let Some(program) = peer("redis-server") {
-            systems.push(Box::new(Redis { program, fsync: None }));
+            let fsync = nodes::keep_journals().then_some(Fsync::EverySecond);
+            systems.push(Box::new(Redis { program, fsync }));
         }
         if let Some(program) = peer("nats-server") {
             systems.push(Box::new(Nats { program: program.clone(), storage: Storage::Memory }));
@@ -65,7 +66,12 @@ impl Choice {
                 let mut setup = Setup::new(program.clone(), shape.copies, "fast", memory);
                 (setup.config, setup.is_apart) = (self.config.clone(), shape.is_apart);
                 setup.flags.extend(shape.shards.map(|shards| format!("--shards={shards}")));
-                setup.flags.extend(shape.journal.map(|_| "--journal=on".into()));
+                // A release that has no journal refuses the flag, so no row gets a wrong name.
+                match shape.journal {
+                    Some(_) => setup.flags.push("--journal=on".into()),
+                    None if nodes::keep_journals() => setup.flags.push("--journal=off".into()),
+                    None => {}
+                }
                 let build = (programs.len() > 1).then_some(number);
                 systems.push(Box::new(Ours { setup, shape, build }));
             }

@@ -7,7 +7,7 @@ use super::engine::{Flow, Idle, Ledger, Load, Pace, Publisher, flat_out, paced};
 use super::system::{Role, Running, SYMBOLS, System, tick};
 use super::wire::wait_for;
 use crate::failure::{Context as _, Result, fail};
-use crate::nodes::{ANSWER_WITHIN, Nodes, Setup};
+use crate::nodes::{ANSWER_WITHIN, Nodes, Setup, keep_journals};
 use crate::percentiles::Percentiles;
 use crate::server::wait_until;
 use rustix::event::PollFlags;
@@ -38,9 +38,10 @@ pub struct Shape {
 }
 
 impl Shape {
-    /// Nodes without a journal, and otherwise with their default settings.
+    /// Nodes with their default settings.
     pub fn of(nodes: usize, copies: u8) -> Self {
-        Self { nodes, copies, shards: None, is_apart: false, journal: None }
+        let journal = keep_journals().then_some(Durability::Replicated);
+        Self { nodes, copies, shards: None, is_apart: false, journal }
     }
 }
 

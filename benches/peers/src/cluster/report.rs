@@ -78,8 +78,10 @@ fn is_compared(ours: Role, other: Role) -> bool {
     let plain = Shape { journal: None, ..shape };
     match other {
         // One copy promises less than any peer.
-        Role::Peer => plain == Shape::of(3, 2),
-        Role::Ours { shape: other, build: same } if same == build && shape != plain => {
+        Role::Peer => shape == Shape { journal: shape.journal, ..Shape::of(3, 2) },
+        Role::Ours { shape: other, build: same }
+            if same == build && shape.journal != other.journal =>
+        {
             other == plain
         }
         Role::Ours { shape: other, build: same } if same == build => [
