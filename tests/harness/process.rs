@@ -11,6 +11,9 @@ use std::process::{Child, ChildStdin, Command, ExitStatus, Stdio};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::Builder;
 
+/// Lines of each log that a failed test prints.
+const LOG_LINES: usize = 40;
+
 /// The bytes that a process has written to one of its outputs.
 #[derive(Debug, Default)]
 struct Captured {
@@ -136,15 +139,17 @@ impl Process {
     /// Like [`Self::wait`], but the process may have panicked.
     #[track_caller]
     pub fn wait_for_any_end(mut self, limit: Duration) -> Ended {
-        let until = super::now() + limit;
+        let begun = super::now();
         let status = loop {
             if let Some(status) = self.child.try_wait().expect("a child") {
                 break status;
             }
-            let (label, stdout, stderr) = (&self.label, self.stdout(), self.stderr());
             assert!(
-                super::now() < until,
-                "still running after {limit:?}: {label}\nstdout: {stdout}\nstderr: {stderr}"
+                super::now() - begun < limit,
+                "still running after {limit:?}: {}\nstdout: {}\nstderr: {}",
+                self.label,
+                self.stdout(),
+                self.stderr()
             );
             super::pause(super::POLL_INTERVAL);
         };
@@ -226,6 +231,12 @@ impl Ended {
         let last = self.stdout.trim_end().lines().last().unwrap_or_default();
         parse(last).unwrap_or_else(|| panic!("{}: no JSON at the end: {last}", self.label))
     }
+}
+
+/// The end of a log, for the report of a failure.
+pub(super) fn last_lines(log: &str) -> String {
+    let lines: Vec<&str> = log.lines().collect();
+    lines[lines.len().saturating_sub(LOG_LINES)..].join("\n")
 }
 
 fn parse(text: &str) -> Option<Value> {

@@ -21,8 +21,6 @@ use zepto_console::launch::node_command;
 const FIRST_PORT: usize = 24_000;
 /// Time between two rounds of questions. Each one starts a process.
 const ASK_EVERY: Duration = Duration::from_millis(250);
-/// Lines of each log that a failed test prints.
-const LOG_LINES: usize = 40;
 /// Idle shards of an earlier release sleep long, so that many clusters can share a core.
 const IDLE: &str = "[idle]\nspins = 0\nyields = 0\npark_us = 10000\n";
 
@@ -53,9 +51,7 @@ impl Node {
 
     /// The last lines of [`Self::log`].
     pub fn log_end(&self) -> String {
-        let log = self.log();
-        let lines: Vec<&str> = log.lines().collect();
-        lines[lines.len().saturating_sub(LOG_LINES)..].join("\n")
+        super::process::last_lines(&self.log())
     }
 
     /// Whether its process has said that it serves.
@@ -63,7 +59,7 @@ impl Node {
         self.process.as_ref().is_some_and(|process| !process.stdout().is_empty())
     }
 
-    /// The disk of its journal, after [`Site::add_journals`].
+    /// The disk of its journal, after [`Site::add_disks`].
     #[track_caller]
     pub fn disk(&self) -> &Disk {
         self.disk.as_ref().expect("a cluster with journals")
@@ -125,7 +121,7 @@ impl Site {
     }
 
     /// Puts the journal of each node on a [`Disk`].
-    pub fn add_journals(&mut self) {
+    pub fn add_disks(&mut self) {
         for node in &mut self.nodes {
             let data_dir = self.directory.path().join(&node.name);
             let disk = Disk::new(&data_dir.with_extension("disk"), &data_dir.join("journal"));

@@ -73,7 +73,7 @@ pub fn works(program: &str, arguments: &[&str]) -> bool {
     output.is_ok_and(|output| output.status.success())
 }
 
-/// Whether nodes use UCX where a test does not choose the transport, as under `tests/ucx.sh`.
+/// Whether nodes use UCX where a test does not choose the transport, as under `run.sh long ucx`.
 pub fn is_over_ucx() -> bool {
     std::env::var_os("ZEPTO_TRANSPORT").is_some_and(|transport| transport == "ucx")
 }

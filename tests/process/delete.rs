@@ -1,8 +1,8 @@
 //! Deleted ticks are gone from all copies and never return. All other ticks stay.
 
 use crate::journal::{
-    assert_rows, assert_summary, crash, cut_power, feed, file, found, journaled, kill_all, small,
-    stalled_feed, wait_checkpoint,
+    assert_rows, assert_summary, crash, cut_power, feed, file, found, journaled, kill_all,
+    one_copy, small, stalled_feed, wait_checkpoint,
 };
 use core::ops::Range;
 use rustix::process::Signal;
@@ -125,7 +125,7 @@ fn deletion_takes_only_what_it_names_and_only_with_yes() {
 fn full_cluster_takes_ticks_again_after_a_deletion() {
     let mut site = small(2);
     site.nodes.iter_mut().for_each(|node| node.more.extend(["--memory".into(), "8MiB".into()]));
-    site.add_journals();
+    site.add_disks();
     let mut site = found(site, "");
     let stored = site.feed(&file(&site, 4 * ROWS)).wait(LONG).code(1).acknowledged();
     assert_eq!(delete(&site, "--all-symbols --yes")["ticks"], stored);
@@ -212,10 +212,7 @@ fn deleted_ticks_do_not_return_from_an_earlier_snapshot() {
 
 #[test]
 fn deletion_is_refused_while_a_partition_is_offline() {
-    let mut site = small(3);
-    site.nodes[0].more.extend(["--copies".into(), "1".into()]);
-    site.add_journals();
-    let mut site = found(site, "");
+    let mut site = one_copy(3);
     feed(&site, 1_000);
     site.end([2], Signal::KILL);
     site.until("partitions are offline", |site| site.status(0).filter(|it| it["offline"] != 0));

@@ -39,12 +39,21 @@ pub fn found(mut site: Site, config: &str) -> Site {
     site
 }
 
-/// A running cluster with journals.
+/// A running cluster whose disks can fail and lose power.
 #[track_caller]
 pub fn journaled(nodes: usize, config: &str) -> Site {
     let mut site = small(nodes);
-    site.add_journals();
+    site.add_disks();
     found(site, config)
+}
+
+/// The same with one copy of each partition.
+#[track_caller]
+pub fn one_copy(nodes: usize) -> Site {
+    let mut site = small(nodes);
+    site.nodes[0].more.extend(["--copies".into(), "1".into()]);
+    site.add_disks();
+    found(site, "")
 }
 
 /// The file that is fed, now with so many rows.

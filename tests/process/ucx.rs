@@ -1,6 +1,6 @@
 //! Nodes over UCX: which transports they use, and how they fall back.
 //!
-//! `tests/ucx.sh` runs all other tests over UCX, too.
+//! `run.sh long ucx` runs all other tests over UCX, too.
 
 use serde_json::{Value, json};
 use std::os::unix::fs::PermissionsExt;

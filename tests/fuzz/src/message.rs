@@ -71,6 +71,7 @@ fn requests() -> Vec<Request> {
     let mut requests = vec![
         Request::Ping,
         Request::Status,
+        Request::Commit,
         Request::Placement { after: 7, wait_ms: 1000 },
         Request::Intern { names: vec!["A".into(), "spot:BTCUSDT".into()] },
         Request::Query(Query { ask: QueryKind::Summary, partial: true }),

@@ -1,8 +1,8 @@
 //! The disk of a journal is full, slow or broken.
 
 use super::{
-    SHORT_LOG, assert_no_loss, assert_rows, crash, feed, file, first_rows, found, interrupt,
-    journal, journaled, kill_all, small, stalled_feed,
+    SHORT_LOG, assert_no_loss, assert_rows, crash, feed, file, first_rows, interrupt, journal,
+    journaled, kill_all, one_copy, stalled_feed,
 };
 use rustix::io::Errno;
 use rustix::process::Signal;
@@ -104,10 +104,7 @@ fn node_whose_journal_cannot_be_written_is_replaced() {
 
 #[test]
 fn only_copies_are_handed_over_after_their_disk_has_failed() {
-    let mut site = small(2);
-    site.nodes[0].more.extend(["--copies".into(), "1".into()]);
-    site.add_journals();
-    let mut site = found(site, "");
+    let mut site = one_copy(2);
     feed(&site, 1_000);
     site.nodes[1].disk().faults.set(Fault::JournalWriteError, Errno::IO.raw_os_error().into());
     let running = site.feed(&file(&site, 2_000));

@@ -2,12 +2,13 @@
 
 use super::{
     ENDLESS, SHORT_LOG, assert_no_loss, assert_rows, crash, cut_power, feed, file, first_rows,
-    interrupt, journal, journaled, kill_all, set_all, stalled_feed,
+    found, interrupt, journal, journaled, kill_all, set_all, stalled_feed,
 };
 use rustix::process::Signal;
+use zepto_client::{Client, ClientOptions, Kind, ProducerOptions, Tick};
 use zepto_tests::harness::disk::Unsynced;
 use zepto_tests::harness::faults::Fault;
-use zepto_tests::harness::{LONG, Process, Site, data};
+use zepto_tests::harness::{LONG, Process, SOON, Site, data, eventually};
 use zepto_tests::sim::rng::Rng;
 
 /// Rows that are on the disks.
@@ -46,6 +47,42 @@ fn power_cut_loses_no_synced_tick() {
     assert!(0 < acknowledged && acknowledged <= stored, "{stored} of {acknowledged} ticks");
     feed(&site, ROWS);
     assert_rows(&mut site, ROWS);
+}
+
+/// More partitions lose ticks of the producer than it may have ids.
+#[test]
+fn producer_goes_on_in_every_shortened_partition() {
+    let mut site = Site::new(1, false);
+    site.add_disks();
+    let mut site = found(site, "");
+    let runtime = tokio::runtime::Runtime::new().expect("a runtime");
+    let options = ClientOptions::new([&site.nodes[0].address]);
+    let client = runtime.block_on(Client::connect(options, SOON)).expect("a client");
+    let names: Vec<String> = (0..1_000).map(|number| format!("S{number}")).collect();
+    let symbols = runtime.block_on(client.intern(&names, SOON)).expect("ids");
+    let mut producer = client.producer(ProducerOptions::default());
+    // Sends a tick of each symbol, and returns how many are acknowledged.
+    let mut send = || {
+        let before = producer.flush(SOON).settled;
+        for &symbol in &symbols {
+            let tick = Tick { symbol, kind: Kind::TRADE, ..Tick::default() };
+            eventually("the producer takes a tick", SOON, || {
+                producer.ingest(&tick).inspect_err(|_| drop(producer.flush(SOON))).ok()
+            });
+        }
+        producer.flush(SOON).settled - before
+    };
+    assert_eq!(send(), 1_000);
+    runtime.block_on(client.within(SOON).sync()).expect("a sync");
+    set_all(&site, Fault::JournalSyncMillis, ENDLESS);
+    assert_eq!(send(), 1_000);
+    cut_power(&mut site);
+    site.start([0]);
+    site.wait_calm();
+    // The first tick after the loss is refused in each partition.
+    let lucky = send();
+    assert_eq!(send(), 1_000);
+    assert_eq!(site.until("an answer", |site| site.summary(0))["total_ticks"], 2_000 + lucky);
 }
 
 #[test]

@@ -8,15 +8,10 @@ use super::operations::start_feed;
 use super::operator::{AMPLE, Operator};
 use rustix::process::Signal;
 
-/// More rows than the cluster holds if each node has so many MiB.
+/// More rows than the cluster takes if each node has so many MiB, at 32 bytes a row. Copies do not
+/// lower this: a replica takes the ticks that are on their way even beyond its limit.
 pub fn rows_beyond(o: &Operator, mib: u64) -> u64 {
-    28_000 * mib * o.site.nodes.len() as u64 / o.copies as u64
-}
-
-/// More rows than can return if each node has 1 MiB, at 32 bytes a row. Copies do not lower this:
-/// only an owner refuses ticks, and a replica takes those on their way even beyond its limit.
-fn rows_beyond_return(o: &Operator) -> u64 {
-    (1 << 20) / 32 * o.site.nodes.len() as u64
+    (mib << 20) / 32 * o.site.nodes.len() as u64
 }
 
 /// Stops all nodes, at once or one after another.
@@ -125,7 +120,7 @@ enum Hold {
 /// A night after which the return cannot end.
 fn hold(o: &mut Operator) -> Hold {
     let hold = *o.rng.pick(&[Hold::Memory, Hold::Folder]);
-    let missing = rows_beyond_return(o).saturating_sub(o.account.total());
+    let missing = rows_beyond(o, 1).saturating_sub(o.account.total());
     if hold == Hold::Memory && missing > 0 {
         let feed = o.feed_new(missing);
         o.finish(feed);

@@ -36,7 +36,7 @@ pub const ALL: &[Operation] = &[
     row("drain", 2, |o| o.site.nodes.len() > o.copies, drain),
     row("copies", 2, has_peers, copies),
     row("memory", 1, always, memory),
-    row("full", 3, |o| rows_beyond(o).1 <= 200_000, full),
+    row("full", 3, |o| rows_beyond(o).1 <= 400_000, full),
     row("snapshot", 3, always, snapshot),
     row("restore", 6, |o| has_no_journal(o) && o.snapshot.is_some(), restore),
     row("crash", 3, has_no_journal, crash),

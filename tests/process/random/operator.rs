@@ -58,7 +58,7 @@ impl<'a> Operator<'a> {
         // No journal: odd seeds have the nights in which ticks return from snapshots.
         site.has_journal = has_journal;
         if has_journal {
-            site.add_journals();
+            site.add_disks();
             for node in &mut site.nodes {
                 let (shards, kib) = (*rng.pick(&[1, 1, 2]), *rng.pick(&[128, 1_024, 65_536]));
                 node.config =
