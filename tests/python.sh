@@ -2,6 +2,8 @@
 # Checks all Python, and tests the wheel of the package against real nodes.
 #   tests/python.sh [ARGUMENTS OF PYTEST]
 # The node is $ZEPTO_HOST, or that of the profile `ci`. Tools go below the target directory.
+# The wheel gets the library of that profile, too. With ZEPTO_WHEEL=maturin it comes from
+# packaging/wheel.sh, which compiles all its crates again.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 top=$PWD target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
@@ -27,11 +29,22 @@ ruff check
 ruff format --check
 for folder in benches/peers host/python; do (cd "$folder" && mypy); done
 
-# Unoptimised, which takes less time to build than the tests lose.
-CARGO_PROFILE_DEV_DEBUG=0 packaging/wheel.sh --profile dev --to "$work"
-pip install -q --force-reinstall --no-deps "$work"/*-abi3-manylinux*.whl
+if [ "${ZEPTO_WHEEL:-}" = maturin ]; then
+    # Unoptimised, which takes less time to build than the tests lose.
+    CARGO_PROFILE_DEV_DEBUG=0 packaging/wheel.sh --profile dev --to "$work"
+    wheel=("$work"/*-abi3-manylinux*.whl)
+else
+    PYO3_NO_PYTHON=1 cargo build -q --profile ci --workspace --lib --bins --test process --locked
+    mkdir "$work/files"
+    cp -r host/python/zepto_client "$work/files"
+    strip -o "$work/files/zepto_client/_native.abi3.so" "$target/ci/libzepto_python.so"
+    maturin pep517 write-dist-info --manifest-path host/python/Cargo.toml --metadata-directory "$work/files"
+    wheel pack --dest-dir "$work" "$work/files"
+    wheel=("$work"/*-abi3-*.whl)
+fi
+pip install -q --force-reinstall --no-deps "${wheel[@]}"
 # A test uses the wheel as a user gets it: without Rust, the checkout and the extras.
-PATH=$work/clean/bin pip install -q --no-compile -c "$pinned" "$work"/*.whl
+PATH=$work/clean/bin pip install -q --no-compile -c "$pinned" "${wheel[@]}"
 
 cd "$work"
 ZEPTO_CLEAN_PYTHON=$work/clean/bin/python pytest -q -rfEs -p no:cacheprovider --basetemp tests \

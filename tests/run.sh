@@ -3,7 +3,7 @@
 #   tests/run.sh quick          format, lints, unit tests, some seeds, a process test for each main promise
 #   tests/run.sh                every promise, C and Python, released programs and their data
 #   tests/run.sh long [NAME...] what takes longer; all parts, or those named:
-#       seeds operator defects loom valgrind toolchains servers fuzz sanitizers ucx peers
+#       seeds operator defects loom valgrind toolchains servers fuzz sanitizers ucx wheel peers
 # Each step prints its processor time, and the last line counts the passed and failed tests. The exit
 # code is 0 only if every step passed.
 #
@@ -18,10 +18,7 @@ source tests/steps.sh
 export CARGO_INCREMENTAL=0 CARGO_TERM_COLOR=never CARGO_PROFILE_DEV_DEBUG=0
 # Otherwise PyO3 looks for a Python, and is compiled again whenever PATH changes.
 export PYO3_NO_PYTHON=1
-
-# One build for everything, so that every crate is compiled once: another selection of packages or
-# targets would change the features of shared crates. Tests run the programs and native plugins.
-targets=(--lib --bins --tests)
+export ZEPTO_NEXT_WRAPPER=${RUSTC_WRAPPER:-} RUSTC_WRAPPER=$PWD/tests/rustc.sh
 
 # One process test for each main promise of docs/guarantees.md.
 promises=(killed_node_loses_no_row killed_feed_continues_after_moves stopped_node_leaves_every_row_counted
@@ -33,6 +30,10 @@ promises=(killed_node_loses_no_row killed_feed_continues_after_moves stopped_nod
 valgrind_tests=(valgrind_finds_no_error_in_feed)
 toolchain_tests=(go_runs rust_for_wasi_runs new_plugins_in_rust_work)
 server_tests=(every_snapshot_reaches_the_bucket)
+skips=()
+for name in "${valgrind_tests[@]}" "${toolchain_tests[@]}" "${server_tests[@]}"; do skips+=(--skip "$name"); done
+# It needs the modules of `compare_plugins`.
+plugin_test=committed_modules_match_their_sources
 
 install_packages() {
     provide "cc=gcc libc6-dev" "c++=g++" "ip=iproute2" "iptables=iptables" "unshare=util-linux" "clang=clang" \
@@ -42,11 +43,24 @@ install_packages() {
     # The C and C++ libraries for WASI.
     provide "/usr/lib/wasm32-wasi/libc.a=wasi-libc libclang-rt-14-dev-wasm32" \
         "/usr/lib/wasm32-wasi/libc++.a=libc++-14-dev-wasm32 libc++abi-14-dev-wasm32"
+}
+
+# Checks that the committed .wasm files of the stock plugins match their sources.
+compare_plugins() {
     # Plugins are built for wasm32, with the target of rustup if it is installed, else with the
     # compiler of Debian.
     if [ ! -d "$(rustc --print target-libdir --target wasm32-unknown-unknown 2>/dev/null)" ]; then
         provide "/usr/bin/rustc=rustc-web rust-web-src"
     fi
+    step plugins plugins/build.sh --check
+}
+
+# Whether git knows that plugins and their interface are as in the last commit of a .wasm file.
+are_plugins_unchanged() {
+    local built
+    [ "$(git rev-parse --is-shallow-repository 2>/dev/null)" = false ] &&
+        built=$(git rev-list -1 HEAD -- 'plugins/*.wasm') && [ -n "$built" ] &&
+        git diff --quiet "$built" -- abi plugins ':!*.md'
 }
 
 # Checks the dependencies against deny.toml. It never compiles cargo-deny, which takes minutes.
@@ -64,17 +78,16 @@ dependencies() {
     fi
 }
 
-check_sources() {
-    step format cargo fmt --all --check
-    step tidy cargo test -p zepto-tidy --locked -q
-}
+check_format() { step format cargo fmt --all --check; }
 
 lint() {
     step lint cargo clippy --profile ci --workspace --all-targets --locked --keep-going -- -D warnings
 }
 
+# One build for everything, so that every crate is compiled once: another selection of packages or
+# targets would change the features of shared crates. Tests run the programs and native plugins.
 build() {
-    step build cargo build --profile ci --workspace "${targets[@]}" --locked
+    step build cargo build --profile ci --workspace --lib --bins --tests --locked
     borrow cargo-nextest cargo-nextest
 }
 
@@ -86,29 +99,25 @@ unoptimised() {
 }
 
 run_quick() {
-    check_sources
+    check_format
+    step tidy cargo test -p zepto-tidy --locked -q
     [ ${#broken[@]} -eq 0 ] || return 0
     lint
     build
     export ZEPTO_SIM_SCHEDULES=10 ZEPTO_SEEDS=10 ZEPTO_SIM_NODE_HOURS=100
-    step units tests --lib --bins --test simulation
+    step units tests --lib --test simulation
     step promises tests --test process -- "${promises[@]}"
 }
 
 run_all() {
-    local name skips=()
-    for name in "${valgrind_tests[@]}" "${toolchain_tests[@]}" "${server_tests[@]}"; do
-        skips+=(--skip "$name")
-    done
-    check_sources
+    check_format
     build
     borrow cargo-deny cargo-deny=0.19
     step dependencies dependencies
     step packages packaging/test.sh
-    # The committed .wasm files of the stock plugins match their sources.
-    step plugins plugins/build.sh --check
+    if are_plugins_unchanged; then skips+=(--skip "$plugin_test"); else compare_plugins; fi
     lint
-    step test tests "${targets[@]}" -- "${skips[@]}"
+    step test tests --tests -- "${skips[@]}"
     step python tests/python.sh
     step examples cargo test --profile ci --workspace --doc --locked
 }
@@ -141,8 +150,8 @@ long_valgrind() { step valgrind tests --test process -- "${valgrind_tests[@]}"; 
 
 long_toolchains() {
     borrow go go-nocgo
-    step plugins plugins/build.sh --check
-    step toolchains tests --test process -- "${toolchain_tests[@]}"
+    compare_plugins
+    step toolchains tests --test process --test plugin -- "${toolchain_tests[@]}" "$plugin_test"
 }
 
 long_servers() {
@@ -163,7 +172,17 @@ fuzz_all() {
 
 long_sanitizers() { step sanitizers tests/sanitize.sh; }
 
-long_ucx() { step ucx tests/ucx.sh; }
+# Repeats the tests of real nodes over UCX.
+long_ucx() {
+    local lanes machines=()
+    for lanes in shm tcp tcp,shm; do
+        # Machines share no memory, so their tests need TCP.
+        [ "$lanes" = shm ] || machines=(--test namespaces)
+        ZEPTO_TRANSPORT=ucx UCX_TLS=$lanes step "ucx-$lanes" tests --test process "${machines[@]}" -- "${skips[@]}"
+    done
+}
+
+long_wheel() { ZEPTO_WHEEL=maturin step wheel tests/python.sh; }
 
 long_peers() {
     step peers cargo clippy --manifest-path benches/peers/Cargo.toml --target-dir "$target/peers" \
@@ -187,7 +206,7 @@ case ${1:-} in
 quick) [ $# -eq 1 ] || usage; command=(run_quick) ;;
 long)
     shift
-    [ $# -gt 0 ] || set -- seeds operator defects loom valgrind toolchains servers fuzz sanitizers ucx peers
+    [ $# -gt 0 ] || set -- seeds operator defects loom valgrind toolchains servers fuzz sanitizers ucx wheel peers
     for part in "$@"; do declare -F "long_$part" >/dev/null || usage; done
     command=(run_long "$@")
     ;;
