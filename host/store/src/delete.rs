@@ -100,6 +100,7 @@ impl Store {
         self.touched.retain(|touched| *touched != id.0);
         let local = &mut self.partitions[id.0 as usize];
         local.kept_from = local.kept_from.min(end);
+        local.forgotten_below = local.forgotten_below.min(end);
         Ok(())
     }
 
@@ -152,6 +153,8 @@ impl Store {
             if has_rows {
                 self.replace(new);
             } else {
+                let local = &mut self.partitions[id.0 as usize];
+                local.forgotten_below = local.forgotten_below.max(new.series.expired_below());
                 self.remove_series(&new.series);
             }
         }
@@ -170,9 +173,11 @@ impl Store {
         let touched = segments.iter().filter(|(segment, left)| *left < segment.len());
         let firsts = touched.map(|(segment, _)| segment.first_sequence);
         let from = firsts.chain(gone.iter().map(|tick| tick.sequence)).min();
-        // A series without rows may still expect higher sequences than those after a cut.
+        // A series without rows may still expect higher sequences than those after a cut, or count
+        // them as dropped by retention.
         let is_cut = doomed.sequences.end == u64::MAX;
-        let is_ahead = is_cut && old.end(self.cursors[index].staged) > doomed.sequences.start;
+        let end = old.end(self.cursors[index].staged).max(old.expired_below());
+        let is_ahead = is_cut && end > doomed.sequences.start;
         let Some(from) = from.or(is_ahead.then_some(doomed.sequences.start)) else {
             return Ok(None);
         };

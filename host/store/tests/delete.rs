@@ -3,6 +3,7 @@
 use proptest::prelude::*;
 use zepto_abi::{Epoch, PartitionId, Tick};
 use zepto_core::hash::partition_of;
+use zepto_core::slot::Expired;
 use zepto_store::query::TimeRange;
 use zepto_store::{Retention, Store, StoreConfig, StoreReader};
 
@@ -105,6 +106,19 @@ fn full_store_deletes_and_has_its_memory_back() {
     assert_eq!(store.rows(), 199);
     assert!(reader.counters().bytes < full / 20);
     assert!(append(&mut store, symbols[0], ticks).is_some());
+}
+
+/// A checkpoint would leave them out.
+#[test]
+fn ticks_after_a_cut_do_not_count_as_dropped() {
+    let (mut store, _, symbols) = open(1 << 30, Retention::default());
+    store.create_series(0, symbols[0]).expect("room");
+    store.note_expired(Expired { table: 0, symbol: symbols[0], below: 10 });
+    store.truncate(P, 1).expect("a cut");
+    let tick = append(&mut store, symbols[0], 5).expect("room");
+    let series = store.image(P, false).expect("an open partition").into_series();
+    let left = series[0].read(0, |_| Ok::<_, ()>(())).expect("no error");
+    assert_eq!(left.first, tick.sequence);
 }
 
 #[test]
