@@ -79,7 +79,7 @@ impl Ledger {
     /// now.
     fn begin_contents(&self, of: &ContentsOf) -> Option<(PartitionCopy, Contents)> {
         let partition = of.partition;
-        if self.is_incoming(partition) || self.has_undeleted(partition) {
+        if !self.is_complete(partition) || self.has_undeleted(partition) {
             return None;
         }
         let (from, to) = match of.range {

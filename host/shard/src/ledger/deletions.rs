@@ -16,16 +16,10 @@ impl Ledger {
     pub(super) fn find_deletions(&mut self, placement: &Placement) {
         let last = placement.deletions.last();
         for partition in (0..self.roles.len() as u32).map(PartitionId).filter(|_| last > 0) {
-            if self.deleted[partition.0 as usize] < last && self.may_delete(partition) {
+            if self.deleted[partition.0 as usize] < last && self.is_complete(partition) {
                 self.undeleted.insert(partition);
             }
         }
-    }
-
-    fn may_delete(&self, partition: PartitionId) -> bool {
-        self.store.is_open(partition)
-            && !self.kept.contains(&partition)
-            && !self.is_incoming(partition)
     }
 
     /// Whether a copy still has ticks that the view has deleted.
@@ -53,7 +47,7 @@ impl Ledger {
     pub fn apply_deletions(&mut self, partition: PartitionId) {
         self.undeleted.remove(&partition);
         let (place, deletions) = (partition.0 as usize, Arc::clone(&self.deletions));
-        if deletions.last() == 0 || !self.may_delete(partition) {
+        if deletions.last() == 0 || !self.is_complete(partition) {
             return;
         }
         let before = self.deleted[place];

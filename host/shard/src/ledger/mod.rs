@@ -321,6 +321,13 @@ impl Ledger {
         self.incoming.get(partition).is_some()
     }
 
+    /// Whether a copy is here, gets no earlier ticks, and is not just kept from the journal.
+    pub fn is_complete(&self, partition: PartitionId) -> bool {
+        self.store.is_open(partition)
+            && !self.kept.contains(&partition)
+            && !self.is_incoming(partition)
+    }
+
     /// Whether a copy is being filled, rather than repaired.
     pub fn is_new_copy(&self, partition: PartitionId) -> bool {
         self.incoming.get(partition).is_some_and(|fill| fill.kept == 0)
