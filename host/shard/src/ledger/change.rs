@@ -136,6 +136,9 @@ impl Ledger {
             (_, Filling) => self.close(partition),
             (Outside, _) => self.open(partition, epoch),
             (SoleOwner | Owner | Fenced | Frozen, Replica) => self.demote(partition, epoch),
+            (Filling, SoleOwner | Owner) if self.holds_empty(partition) => {
+                self.open(partition, epoch)
+            }
             // A copy that was being filled may have missed the view in which it became in sync.
             (Replica | Filling, SoleOwner | Owner) => self.promote(partition, epoch),
             (Owner | Fenced | Frozen, SoleOwner) => {
@@ -148,6 +151,13 @@ impl Ledger {
             _ => {}
         }
         self.roles[slot] = next;
+    }
+
+    /// Whether the journal has brought back no copy of a partition whose holders were not released
+    /// yet, so that no fill has begun. If the log lets this holder lead, the partition is empty.
+    fn holds_empty(&self, partition: PartitionId) -> bool {
+        let before = self.view.as_ref().map(|view| &view.placement().journals);
+        !self.store.is_open(partition) && before.is_some_and(|it| it.has_eligible(partition))
     }
 
     /// An owner that becomes an in-sync replica keeps its ticks: it may be the owner again before
