@@ -89,7 +89,8 @@ impl WasmInstance {
         let mut store = Store::new(module.pre.module().engine(), state);
         store.limiter(|state| &mut state.limiter);
         store.epoch_deadline_callback(|mut store| {
-            Ok(UpdateDeadline::Continue(store.data_mut().deadline.left()?))
+            store.data_mut().deadline.left()?;
+            Ok(UpdateDeadline::Continue(1))
         });
         let mut machine = Machine { store, is_dead: false };
         let made = machine.run(limits.open(), Phase::Idle, |store| module.pre.instantiate(store));

@@ -4,15 +4,22 @@
 //! Most calls are over before the next tick, and should write nothing that threads share. So a call
 //! only makes sure that one more tick comes. If it still runs then, or calls the host, it counts as
 //! a long call, and the ticker goes on until it has ended.
+//!
+//! The time in which a call waits for a processor does not count, or a busy machine would end
+//! sound plugins.
 
 use core::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering, fence};
 use core::time::Duration;
+use rustix::time::{ClockId, clock_gettime};
 use std::sync::{Arc, OnceLock};
 use std::thread::Thread;
 use wasmtime::{Engine, Trap};
+use zepto_core::limits::PLUGIN_HUNG_AFTER_MS;
 
 /// Shortest time between two ticks.
 const TICK: Duration = Duration::from_millis(1);
+/// The longest wait that does not count. A call must end before the manager abandons its thread.
+const WAIT_MAX: Duration = Duration::from_millis(PLUGIN_HUNG_AFTER_MS / 2);
 
 /// The ticker of one engine.
 pub struct Ticker {
@@ -78,37 +85,66 @@ impl Ticker {
 /// The deadline of the call that an instance runs.
 pub(super) struct Deadline {
     ticker: Arc<Ticker>,
-    /// The time that the call has.
+    /// The time that the call has to run and to sleep.
     pub within: Duration,
-    /// The tick before the call.
-    begun: u64,
+    ran: Duration,
+    slept: Duration,
+    /// The last tick that the call has seen.
+    seen: u64,
+    /// The [`clocks`] at its first tick.
+    begun: Option<[Duration; 2]>,
     is_long: bool,
+}
+
+/// The processor time of this thread, and the monotonic time.
+fn clocks() -> [Duration; 2] {
+    [ClockId::ThreadCPUTime, ClockId::Monotonic]
+        .map(|clock| clock_gettime(clock).try_into().unwrap_or_default())
 }
 
 impl Deadline {
     pub fn new(ticker: Arc<Ticker>) -> Self {
-        Self { ticker, within: Duration::ZERO, begun: 0, is_long: false }
+        let (within, ran, slept) = Default::default();
+        Self { ticker, within, ran, slept, seen: 0, begun: None, is_long: false }
     }
 
     /// Begins a call. The store must already be set to ask for [`Self::left`] at the next epoch.
     #[inline]
     pub fn begin(&mut self, within: Duration) {
         self.within = within;
-        self.begun = self.ticker.ticks.load(Ordering::Relaxed);
+        self.seen = self.ticker.ticks.load(Ordering::Relaxed);
         self.ticker.want_tick();
     }
 
-    /// The ticks, or milliseconds, that are left. Keeps the ticker awake until the call ends.
-    pub fn left(&mut self) -> Result<u64, Trap> {
+    /// The time that is left. Keeps the ticker awake until the call ends.
+    pub fn left(&mut self) -> Result<Duration, Trap> {
         if !self.is_long {
+            (self.ran, self.slept, self.begun) = Default::default();
             self.is_long = true;
             self.ticker.long_calls.fetch_add(1, Ordering::Relaxed);
             self.ticker.wake();
         }
-        // The first tick may come at once, so it does not count.
-        let last = self.begun + self.within.as_millis() as u64 + 1;
-        let left = last.saturating_sub(self.ticker.ticks.load(Ordering::Relaxed));
-        if left > 0 { Ok(left) } else { Err(Trap::Interrupt) }
+        let ticks = self.ticker.ticks.load(Ordering::Relaxed);
+        if core::mem::replace(&mut self.seen, ticks) != ticks {
+            let [ran, now] = clocks();
+            let [ran_before, begun] = *self.begun.get_or_insert([ran, now]);
+            self.ran = ran.saturating_sub(ran_before);
+            if now > begun + self.within + WAIT_MAX {
+                return Err(Trap::Interrupt);
+            }
+        }
+        self.within.checked_sub(self.ran + self.slept).ok_or(Trap::Interrupt)
+    }
+
+    /// Sleeps, unless less time is left. Returns whether it has slept.
+    pub fn sleep(&mut self, pause: Duration) -> Result<bool, Trap> {
+        if pause > self.left()? {
+            return Ok(false);
+        }
+        self.slept += pause;
+        #[expect(clippy::disallowed_methods, reason = "the instance has the thread to itself")]
+        std::thread::sleep(pause);
+        Ok(true)
     }
 
     /// Ends the call.

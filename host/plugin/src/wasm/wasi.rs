@@ -211,11 +211,9 @@ impl Call<'_> {
         self.write(events, &happened)?;
         self.write(out, &((happened.len() / EVENT_BYTES) as u32).to_le_bytes())?;
         let pause = Duration::from_nanos(pause_ns);
-        if pause >= Duration::from_millis(self.state.deadline.left()?) {
+        if !self.state.deadline.sleep(pause)? {
             return Err(Failure::End(Quit::Sleep(pause).into()));
         }
-        #[expect(clippy::disallowed_methods, reason = "the instance has the thread to itself")]
-        std::thread::sleep(pause);
         Ok(())
     }
 

@@ -5,6 +5,7 @@ use crate::common::{GOOD, ManualEnv, assert_contains, loader, logged, module, re
 use core::time::Duration;
 use std::sync::Arc;
 use zepto_plugin::config::Limits;
+use zepto_plugin::context::Setting;
 use zepto_plugin::file::PluginFile;
 use zepto_plugin::instance::{Fault, FaultKind};
 use zepto_plugin::kv::Kv;
@@ -60,10 +61,13 @@ fn reactor(initialize: &str, event: &str) -> PluginFile {
 }
 
 /// An open instance. Its events may take long, unless a test is about their deadline.
-#[expect(clippy::unwrap_used, reason = "a test, and clippy sees them only in #[test] functions")]
 fn open(file: &PluginFile, grants: &[&str], event_ms: u64) -> Runner {
     let limits = Limits { event: Duration::from_millis(event_ms), ..Limits::default() };
-    let setting = setting(grants, limits, &Arc::new(ManualEnv::default()));
+    open_with(file, setting(grants, limits, &Arc::default()))
+}
+
+#[expect(clippy::unwrap_used, reason = "a test, and clippy sees them only in #[test] functions")]
+fn open_with(file: &PluginFile, setting: Setting) -> Runner {
     let loaded = loader().load(file, &setting).unwrap();
     let mut runner = Runner::new(&loaded, setting, 1, Kv::default()).unwrap();
     runner.open(&Opening::default()).unwrap();
@@ -214,6 +218,19 @@ fn short_sleep_returns_its_event() {
     let of_input = "(i32.store8 (i32.const 24) (i32.const 1)) (call $sleep (i64.const -1)) drop";
     let code = format!("{of_input} (i32.load16_u (i32.const 72))");
     assert_eq!(run(&code, &[]).0, BAD_DESCRIPTOR, "waiting for a descriptor fails at once");
+}
+
+#[test]
+fn wait_for_a_processor_does_not_end_an_instance() {
+    let limits = Limits { event: Duration::from_millis(20), ..Limits::default() };
+    let env = Arc::new(ManualEnv::stalling(limits.event));
+    let stall = format!("(drop {})", call("random_get", &[512, 8]));
+    let file = reactor("", &format!("{} (call $sched_yield)", stall.repeat(3)));
+    assert_eq!(deliver(&mut open_with(&file, setting(&["random"], limits, &env))).unwrap(), 0);
+
+    let file = reactor("", &format!("{} (i32.const 0)", stall.repeat(20)));
+    let fault = deliver(&mut open_with(&file, setting(&["random"], limits, &env))).unwrap_err();
+    assert_eq!(fault.kind, FaultKind::Deadline, "the wait has a limit");
 }
 
 /// Code that never returns in time, with the kind and the beginning of its fault.

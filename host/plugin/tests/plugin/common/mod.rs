@@ -54,9 +54,15 @@ pub fn assert_contains(text: &str, part: &str) {
 pub struct ManualEnv {
     now: AtomicU64,
     draws: AtomicU64,
+    stall: Duration,
 }
 
 impl ManualEnv {
+    /// A thread that draws a number loses its processor for this time.
+    pub fn stalling(stall: Duration) -> Self {
+        Self { stall, ..Self::default() }
+    }
+
     pub fn advance(&self, by: Duration) {
         self.now.fetch_add(by.as_nanos() as u64, Ordering::Relaxed);
     }
@@ -72,6 +78,8 @@ impl Env for ManualEnv {
     }
 
     fn random(&self) -> u64 {
+        #[expect(clippy::disallowed_methods, reason = "the test plays a busy machine")]
+        std::thread::sleep(self.stall);
         self.draws.fetch_add(1, Ordering::Relaxed)
     }
 }
