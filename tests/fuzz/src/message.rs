@@ -116,6 +116,7 @@ fn requests() -> Vec<Request> {
         Request::Retention,
         Request::Operate(Operation::JournalOn),
         Request::Journal,
+        Request::Commit,
         Request::Sync,
         Request::SyncNode { index: 300 },
         Request::Delete(DeleteRequest {
