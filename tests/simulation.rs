@@ -21,23 +21,20 @@ fn setting(name: &str, default: u64) -> u64 {
 /// Runs schedules of a focus.
 fn check_schedules(focus: Focus) {
     let first = setting("ZEPTO_SIM_SEED", 0);
-    for seed in first..first + setting("ZEPTO_SIM_SCHEDULES", 120) {
-        // No journal: such clusters exist, also with older programs. And only there do the oracles
-        // see the view under which a replica takes a tick.
-        check(Schedule { focus, seed, has_journal: seed % 3 != 2 });
-    }
+    let seeds = first..first + setting("ZEPTO_SIM_SCHEDULES", 120);
+    // No journal: such clusters exist, also with older programs. And only there do the oracles see
+    // the view under which a replica takes a tick.
+    let schedules = seeds.map(|seed| Schedule { focus, seed, has_journal: seed % 3 != 2 });
+    let failures: Vec<String> = schedules.filter_map(failure_of).take(5).collect();
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
 /// Runs a schedule. A failure names the command that replays it.
-fn check(schedule: Schedule) {
-    if let Some(failure) = run(schedule).failure {
-        let flag = if schedule.has_journal { "" } else { " --no-journal" };
-        panic!(
-            "{failure}\nreplay: target/ci/sim --focus {} --replay {}{flag}",
-            schedule.focus.name(),
-            schedule.seed
-        );
-    }
+fn failure_of(schedule: Schedule) -> Option<String> {
+    let failure = run(schedule).failure?;
+    let (focus, seed) = (schedule.focus.name(), schedule.seed);
+    let flag = if schedule.has_journal { "" } else { " --no-journal" };
+    Some(format!("{failure}\nreplay: target/ci/sim --focus {focus} --replay {seed}{flag}"))
 }
 
 macro_rules! schedule_tests {

@@ -33,7 +33,7 @@ impl Store {
     }
 
     /// While this is set, nothing is refused because of the budget. The caller must bound how many
-    /// ticks it adds meanwhile. In a full store, they begin the smallest segments.
+    /// ticks it adds meanwhile. In a nearly full store, they begin the smallest segments.
     pub fn set_overdraft(&mut self, is_allowed: bool) {
         self.shared.budget.set_overdraft(is_allowed);
     }

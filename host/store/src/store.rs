@@ -16,7 +16,7 @@ use crate::index::{NO_SERIES, SymbolIndex};
 use crate::partition::Partition;
 use crate::retention::Expiry;
 use crate::row::pack;
-use crate::segment::prefetch;
+use crate::segment::{most_bytes, prefetch};
 use crate::series::Series;
 use crate::shared::Shared;
 use crate::tail::Tail;
@@ -284,10 +284,10 @@ impl Store {
             let mut pushed = tail.push(&series.staging, from)?;
             if pushed.count == 0 {
                 let budget = &self.shared.budget;
-                let limit = match budget.has_overdraft() && budget.is_full() {
-                    true => SEGMENT_ROWS_MIN,
-                    false => self.expiry.segment_limit(count),
-                };
+                let mut limit = self.expiry.segment_limit(count);
+                if budget.has_overdraft() && !budget.has_room_for(most_bytes(limit) as u64) {
+                    limit = SEGMENT_ROWS_MIN;
+                }
                 let (full, begun) =
                     tail.begin_segment(series, budget, self.segments, from, limit)?;
                 if let Some(full) = full {

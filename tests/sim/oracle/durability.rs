@@ -87,7 +87,9 @@ impl Durability {
         by: &Placement,
     ) -> Verdict {
         let count = |id: u64| self.holders(id).collect::<BTreeSet<_>>().len();
-        let short = ids.find(|id| count(*id) < usize::from(by.copies));
+        // An acknowledged tick was checked against the copies that were declared at its time.
+        let short =
+            ids.find(|id| !self.settled.contains_key(id) && count(*id) < usize::from(by.copies));
         ensure(Oracle::Durability, short.is_none(), || {
             let (tick, count) = short.map(|id| (name(id), count(id))).unwrap_or_default();
             format!("{tick} of partition {partition} counts as settled with {count} copies")
