@@ -209,7 +209,7 @@ async fn feed_and_verify(
     let client = form(&args.secret, &cluster.addresses(), display).await?;
     display.show_step("feeding");
     let progress = feed.progress();
-    let outage = Arc::new(Outage::new(client.view()));
+    let outage = Arc::new(Outage::new(client.view(), plan.map(|plan| plan.rows_per_s)));
     let watched = plan.map(|_| Arc::clone(&outage));
     let feeding = feed_all(client.clone(), feed, plan, watched, Arc::clone(gauges));
     let scenario = run_scenario(args, plan, cluster, &client, gauges, &outage, display);

@@ -20,7 +20,7 @@ use zepto_core::topology::Placement;
 use zepto_core::view::View;
 
 use super::verify::TABLE;
-use zepto_load::pump::{BATCH_ROWS, Sent};
+use zepto_load::pump::{Sent, batch_rows};
 
 /// A tick that waits this long for its acknowledgement was delayed by the outage.
 const HELD_UP: Duration = Duration::from_millis(100);
@@ -33,6 +33,7 @@ const LATE: Duration = Duration::from_millis(500);
 pub(super) struct Outage {
     /// Only for routing: the partition of a symbol never changes.
     view: Arc<View>,
+    batch_rows: u64,
     notes: Mutex<Notes>,
 }
 
@@ -76,9 +77,10 @@ pub(super) struct Measured {
 }
 
 impl Outage {
-    pub(super) fn new(view: Arc<View>) -> Self {
+    pub(super) fn new(view: Arc<View>, rows_per_s: Option<u64>) -> Self {
+        let batch_rows = batch_rows(rows_per_s) as u64;
         let fed = vec![0; view.partitions()];
-        Self { view, notes: Mutex::new(Notes { fed, ..Notes::default() }) }
+        Self { view, batch_rows, notes: Mutex::new(Notes { fed, ..Notes::default() }) }
     }
 
     fn notes(&self) -> MutexGuard<'_, Notes> {
@@ -140,7 +142,7 @@ impl Outage {
         let partitions = partitions.collect();
         let mut notes = self.notes();
         // Some rows of the current batch may have been sent before the kill.
-        let from_row = notes.rows + BATCH_ROWS as u64;
+        let from_row = notes.rows + self.batch_rows;
         notes.batch = at.elapsed();
         notes.kill = Some(Killed { at, from_row, partitions });
     }
@@ -183,6 +185,7 @@ mod tests {
 
     use super::*;
     use zepto_feed::Row;
+    use zepto_load::pump::BATCH_ROWS;
 
     /// Sixteen partitions with copies on nodes (1, 2), (2, 3) and (3, 1) in turn.
     fn placement() -> Placement {
@@ -212,7 +215,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn outage_ends_with_the_last_partition() {
-        let outage = Outage::new(Arc::new(View::compile(placement())));
+        let outage = Outage::new(Arc::new(View::compile(placement())), None);
         let ids = symbols(&outage);
         send(&outage, ids[0], 10);
         assert_eq!(outage.fed_to(&placement(), NodeId(1)), 10);
@@ -243,8 +246,16 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
+    async fn slow_feed_shows_the_outage_at_once() {
+        let outage = Outage::new(Arc::new(View::compile(placement())), Some(1_000));
+        outage.begin(Instant::now(), &placement(), NodeId(1));
+        send(&outage, symbols(&outage)[0], 100);
+        assert!(outage.is_on());
+    }
+
+    #[tokio::test(start_paused = true)]
     async fn partition_without_acknowledgement_is_counted() {
-        let outage = Outage::new(Arc::new(View::compile(placement())));
+        let outage = Outage::new(Arc::new(View::compile(placement())), None);
         let ids = symbols(&outage);
         outage.begin(Instant::now(), &placement(), NodeId(3));
         send(&outage, ids[2], BATCH_ROWS + 1);

@@ -142,7 +142,7 @@ fn keep_position(sending: &mut Sending<'_>, feed: &mut dyn Feed) {
 }
 
 /// The number of rows in a batch: fewer with a rate limit, so that rows are sent evenly.
-fn batch_rows(rows_per_s: Option<u64>) -> usize {
+pub fn batch_rows(rows_per_s: Option<u64>) -> usize {
     let paced = rows_per_s.map(|rate| (rate / PACED_BATCHES_PER_S).clamp(1, BATCH_ROWS as u64));
     paced.map_or(BATCH_ROWS, |rows| rows as usize)
 }
