@@ -6,6 +6,7 @@ use super::nights::{damage, saved};
 use super::upgrade::released::THIRD;
 use rustix::process::Signal;
 use std::fs;
+use std::process::Command;
 use zepto_tests::harness::{Host, LONG, Site, binary, data, eventually, run, system};
 
 /// Rows that each day adds.
@@ -79,6 +80,53 @@ fn stops_stay_while_the_newest_is_damaged() {
     end_day(&mut site, 3);
     morning(&mut site);
     wait_stops(&mut site, 1);
+}
+
+/// A node whose data directory of the first day was put back after three more days, and the last
+/// stop of those days.
+fn put_back() -> (Site, String) {
+    let mut site = found(small(1), "");
+    end_day(&mut site, 1);
+    let (data, copy) = (site.path().join("a"), site.path().join("copy"));
+    assert!(Command::new("cp").arg("-a").args([&data, &copy]).status().expect("cp").success());
+    for day in 2..=4 {
+        morning(&mut site);
+        wait_stops(&mut site, 1);
+        end_day(&mut site, day);
+    }
+    fs::remove_dir_all(&data).and_then(|()| fs::rename(copy, data)).expect("a directory");
+    let last = saved(&site, 0).pop().expect("a stop");
+    morning(&mut site);
+    (site, last)
+}
+
+/// Runs nights from the fifth day on, until stops rotate again. Returns those that are left.
+#[track_caller]
+fn go_on(site: &mut Site) -> Vec<String> {
+    for day in 5..=10 {
+        end_day(site, day);
+        morning(site);
+    }
+    let stop = saved(site, 0).pop().expect("a stop");
+    end_day(site, 11);
+    morning(site);
+    site.until("a rotation", |site| Some(saved(site, 0)).filter(|left| !left.contains(&stop)))
+}
+
+#[test]
+fn stop_stays_that_an_older_data_directory_does_not_know() {
+    let (mut site, last) = put_back();
+    assert!(go_on(&mut site).contains(&last));
+}
+
+#[test]
+fn stop_of_an_older_data_directory_stays_when_its_journal_is_lost() {
+    let (mut site, _) = put_back();
+    end_day(&mut site, 2);
+    let own = saved(&site, 0).pop().expect("a stop");
+    fs::remove_dir_all(site.path().join("a/journal")).expect("a journal");
+    morning(&mut site);
+    assert!(go_on(&mut site).contains(&own));
 }
 
 /// The stops that the last release without rotation collects in three days. On the third one,

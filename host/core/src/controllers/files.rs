@@ -103,6 +103,12 @@ impl Saved {
         self.offer.stop.is_some()
     }
 
+    /// Whether this node wrote it when it stopped.
+    pub fn is_stop_of(&self, cluster: u128, node: NodeId) -> bool {
+        let is_own = self.writer.is_some_and(|writer| writer.node == node);
+        is_own && self.is_stop() && self.offer.cluster == cluster
+    }
+
     /// Of a stop: the first sequence of a partition that is not part of it.
     pub fn end(&self, partition: PartitionId) -> Option<u64> {
         let ends = self.offer.stop.as_ref()?;
@@ -129,6 +135,22 @@ impl Receipts {
         let before = self.saved.len();
         self.saved.retain(|one| one.offer.snapshot != name);
         self.saved.len() < before
+    }
+
+    /// The snapshots without those stops of a node about which its log proves nothing.
+    ///
+    /// A data directory that was put back from a copy uses indices and sequences a second time, for
+    /// other ticks. It has no receipt for the stops since the copy, and its own next stops seem to
+    /// be earlier than those.
+    pub fn without_forks(&self, (cluster, node): (u128, NodeId), saved: &[Saved]) -> Vec<Saved> {
+        let is_unknown = |one: &&Saved| {
+            one.is_stop_of(cluster, node) && !self.saved.iter().any(|own| own.offer == one.offer)
+        };
+        let unknown: Vec<&Offer> = saved.iter().filter(is_unknown).map(|one| &one.offer).collect();
+        let is_forked = |one: &Offer| {
+            unknown.iter().any(|other| other.cut_ms <= one.cut_ms && other.index >= one.index)
+        };
+        saved.iter().filter(|one| !is_forked(&one.offer)).cloned().collect()
     }
 
     /// What to tell about a folder in which these snapshots were `found`. `absence` says why

@@ -61,8 +61,12 @@ pub(super) async fn delete(
 
 /// Removes the snapshots of earlier stops whose ticks have returned from later ones.
 pub(super) async fn after_return(snapshots: &Snapshots) {
-    let saved = snapshots.folder(false).await.saved;
+    let mut saved = snapshots.folder(false).await.saved;
     let view = snapshots.log.state().view();
+    // Without a journal, every start continues from the folder, whatever the data directory has.
+    if view.placement().journals.is_on() {
+        saved = without_forks(snapshots, &saved);
+    }
     for old in replaced(view.placement(), &saved) {
         remove_old(snapshots, &old.offer.snapshot).await;
     }
@@ -97,8 +101,12 @@ pub(super) async fn after_start(snapshots: Arc<Snapshots>) {
     }
 }
 
+fn without_forks(snapshots: &Snapshots, saved: &[Saved]) -> Vec<Saved> {
+    snapshots.notes.kept.locked().receipts.without_forks((snapshots.cluster, snapshots.node), saved)
+}
+
 async fn own_stops(snapshots: &Snapshots) -> Stops {
-    let found = complete(snapshots).await;
+    let found = without_forks(snapshots, &complete(snapshots).await);
     let since = snapshots.notes.kept.locked().rotating_since;
     Stops::new(snapshots.cluster, snapshots.node, snapshots.incarnation, found, since)
 }

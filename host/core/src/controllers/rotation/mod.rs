@@ -38,10 +38,7 @@ impl Stops {
         mut saved: Vec<Saved>,
         rotating_since: Option<u64>,
     ) -> Self {
-        saved.retain(|one| {
-            let is_own = one.writer.is_some_and(|writer| writer.node == node);
-            is_own && one.is_stop() && one.offer.cluster == cluster
-        });
+        saved.retain(|one| one.is_stop_of(cluster, node));
         saved.sort_by_key(|one| one.offer.index);
         Self { node, incarnation, saved, rotating_since: rotating_since.unwrap_or(u64::MAX) }
     }
