@@ -84,10 +84,11 @@ lint() {
     step lint cargo clippy --profile ci --workspace --all-targets --locked --keep-going -- -D warnings
 }
 
-# One build for everything, so that every crate is compiled once: another selection of packages or
-# targets would change the features of shared crates. Tests run the programs and native plugins.
+# Builds the programs and native plugins that tests run, with all tests or some: build [TARGETS...]
+# Without the whole workspace or without any test, shared crates would get other features, and be
+# compiled again.
 build() {
-    step build cargo build --profile ci --workspace --lib --bins --tests --locked
+    step build cargo build --profile ci --workspace --lib --bins "${@:---tests}" --locked
     borrow cargo-nextest cargo-nextest
 }
 
@@ -103,7 +104,7 @@ run_quick() {
     step tidy cargo test -p zepto-tidy --locked -q
     [ ${#broken[@]} -eq 0 ] || return 0
     lint
-    build
+    build --test simulation --test process
     export ZEPTO_SIM_SCHEDULES=10 ZEPTO_SEEDS=10 ZEPTO_SIM_NODE_HOURS=100
     step units tests --lib --test simulation
     step promises tests --test process -- "${promises[@]}"
