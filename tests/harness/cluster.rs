@@ -1,6 +1,6 @@
 //! Clusters of nodes on this machine, started as the README does.
 
-use super::process::{Ended, Process, last_lines, zepto_host};
+use super::process::{Ended, Process, zepto_host};
 use super::{Host, LONG, SOON, eventually};
 use core::time::Duration;
 use serde_json::Value;
@@ -129,15 +129,6 @@ impl Cluster {
         eventually(&format!("{} sees {member} as {state}", node.name), limit, || {
             node.member(member).filter(|member| member["state"] == state)
         })
-    }
-}
-
-impl Drop for Cluster {
-    fn drop(&mut self) {
-        for node in self.nodes.iter().filter(|_| std::thread::panicking()) {
-            let end = last_lines(&node.process.stderr());
-            eprintln!("--- the end of the log of {}\n{end}", node.name);
-        }
     }
 }
 

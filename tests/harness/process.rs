@@ -163,7 +163,12 @@ impl Process {
 
 impl Drop for Process {
     fn drop(&mut self) {
-        if matches!(self.child.try_wait(), Ok(None)) {
+        let status = self.child.try_wait();
+        if std::thread::panicking() {
+            let state = status.iter().flatten().next().map_or("running".into(), |s| s.to_string());
+            eprintln!("--- {} ({state})\n{}", self.label, last_lines(&self.stderr()));
+        }
+        if matches!(status, Ok(None)) {
             // The process may end before the kill, which then fails.
             drop(self.child.kill());
             drop(self.child.wait());
