@@ -255,7 +255,10 @@ int clock_gettime(clockid_t clock, struct timespec *time) {
     while (faults->shards_hang && is_shard()) {
         usleep(10000);
     }
-    if (faults->shard_clock_error && is_shard()) {
+    /* Once: a second panic, in a destructor, would abort the process. */
+    static __thread int has_failed;
+    if (faults->shard_clock_error && is_shard() && !has_failed) {
+        has_failed = 1;
         errno = (int)faults->shard_clock_error;
         return -1;
     }

@@ -78,6 +78,13 @@ pub fn is_over_ucx() -> bool {
     std::env::var_os("ZEPTO_TRANSPORT").is_some_and(|transport| transport == "ucx")
 }
 
+/// Whether a line of a node's log is an error. What UCX says about shared memory without TCP is
+/// expected, see docs/ucx.md.
+pub fn is_error(line: &str) -> bool {
+    let lacks_tcp = || std::env::var_os("UCX_TLS").is_some_and(|transports| transports == "shm");
+    line.contains("ERROR") && !(line.contains("no peer failure handler") && lacks_tcp())
+}
+
 /// Gives the processes of a mount namespace a boot id that no other has, and runs the arguments.
 const APART: &str = "cd /proc/sys/kernel/random; mount --bind uuid boot_id && cd / && exec \"$@\"";
 

@@ -100,7 +100,9 @@ fn ordinary_nights_log_no_error_and_keep_two_stops_at_most() {
             site.all().all(|node| saved(site, node).len() <= 1).then_some(())
         });
     }
-    assert_not_logged(&site, "ERROR");
+    for node in &site.nodes {
+        assert!(!node.log().lines().any(system::is_error), "{}", node.log());
+    }
 }
 
 #[test]

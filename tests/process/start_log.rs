@@ -3,7 +3,7 @@
 use core::time::Duration;
 use rustix::process::Signal;
 use zepto_tests::harness::cluster::wait_balanced;
-use zepto_tests::harness::{Host, SOON, pause};
+use zepto_tests::harness::{Host, SOON, pause, system};
 
 /// Stops all nodes at once, and checks their logs.
 #[track_caller]
@@ -13,7 +13,7 @@ fn stop_without_errors(nodes: Vec<Host>) {
         let log = node.process.wait(SOON).stderr;
         // Nodes without a folder for snapshots do lose their partitions.
         let is_loss = |line: &str| line.contains("DATA LOST") || line.contains("OFFLINE");
-        assert!(log.lines().all(|line| !line.contains("ERROR") || is_loss(line)), "{log}");
+        assert!(log.lines().all(|line| !system::is_error(line) || is_loss(line)), "{log}");
     }
 }
 

@@ -9,7 +9,7 @@ use serde_json::Value;
 use std::fmt::{Display, Write};
 use std::time::Instant;
 use zepto_tests::harness::site::Wait;
-use zepto_tests::harness::{LONG, Process, Site, now, pause};
+use zepto_tests::harness::{LONG, Process, Site, now, pause, system};
 use zepto_tests::sim::rng::Rng;
 
 /// Memory in MiB that holds all ticks of any seed.
@@ -52,7 +52,7 @@ impl<'a> Operator<'a> {
         let mut site = Site::new(nodes, rng.below(3) == 0);
         site.restore = *rng.pick(&["stopped", "latest"]);
         // Half of the seeds send all ticks over TCP.
-        site.is_apart = seed % 4 >= 2 && zepto_tests::harness::system::can_run_apart();
+        site.is_apart = seed % 4 >= 2 && system::can_run_apart();
         site.program = settings.program.clone().unwrap_or(site.program);
         let has_journal = seed.is_multiple_of(2) && settings.has("journal");
         // No journal: odd seeds have the nights in which ticks return from snapshots.
@@ -323,7 +323,7 @@ impl<'a> Operator<'a> {
                     self.may_report_loss
                 } else {
                     let is_refused_deploy = line.contains("which is not granted");
-                    self.may_log_errors || is_refused_deploy || !line.contains(" ERROR ")
+                    self.may_log_errors || is_refused_deploy || !system::is_error(line)
                 };
                 assert!(is_allowed, "{} has logged without a cause: {line}", node.name);
             }
