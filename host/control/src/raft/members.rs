@@ -12,6 +12,7 @@ use super::types::{Contact, Types};
 use crate::outcome::{Outcome, Reason, Subject};
 use core::time::Duration;
 use futures_util::future::BoxFuture;
+use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use openraft::{AsyncRuntime, ChangeMembers, RaftMetrics};
 use std::collections::{BTreeMap, BTreeSet};
@@ -170,6 +171,14 @@ impl Raft {
         }))
     }
 
+    /// Waits until the metrics have the peers of an entry. openraft may answer before it publishes
+    /// them, and the caller's next change begins with them.
+    async fn wait_for_peers(&self, index: u64) {
+        let mut metrics = self.core.metrics();
+        let shown = || self.metrics().membership_config.log_id().map(|id| id.index);
+        while shown() < Some(index) && metrics.changed().await.is_ok() {}
+    }
+
     fn change(&self, change: Change, retain: bool, end: Instant) -> BoxFuture<'_, Outcome> {
         Box::pin(async move {
             let core = self.core.clone();
@@ -181,7 +190,11 @@ impl Raft {
             let task = Runtime::spawn(async move { core.change_membership(change, retain).await });
             match timeout_at(end, task).await {
                 Ok(Ok(Ok(written))) => {
-                    let outcome = Outcome::Committed { index: written.log_id.index };
+                    let index = written.log_id.index;
+                    if timeout_at(end, self.wait_for_peers(index)).await.is_err() {
+                        tracing::debug!(index, "the new peers are not shown yet");
+                    }
+                    let outcome = Outcome::Committed { index };
                     super::open::wait_applied(&self.state, outcome, left(end)).await
                 }
                 Ok(Ok(Err(error))) => refusal(error, steps),
