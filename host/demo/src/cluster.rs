@@ -264,7 +264,7 @@ impl Cluster {
     pub(super) async fn wait_paused(&self, name: &str, within: Duration) -> bool {
         let until = Instant::now() + within;
         loop {
-            let is_paused = self.with(name, |node| node.state()).flatten() == Some('T');
+            let is_paused = self.with(name, |node| node.is_paused()) == Some(true);
             if is_paused || Instant::now() >= until {
                 return is_paused;
             }

@@ -4,7 +4,7 @@ use core::time::Duration;
 use std::path::PathBuf;
 use std::process::ExitStatus;
 
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 use tokio::process::Child;
 use tokio::time::timeout;
 
@@ -35,17 +35,20 @@ impl Node {
     /// Sends a signal to the process.
     pub(super) fn signal(&self, signal: Signal) -> Result<(), Failure> {
         let doing = format!("demo: cannot signal {}", self.name);
-        // The process id is valid until the exit status has been read.
-        let pid = self.child.id().and_then(|pid| Pid::from_raw(pid.cast_signed()));
-        let pid = pid.ok_or_else(|| Failure::failed(&doing, "the process has ended"))?;
+        let pid = self.pid().ok_or_else(|| Failure::failed(&doing, "the process has ended"))?;
         kill_process(pid, signal).map_err(|error| Failure::failed(&doing, error))
     }
 
-    /// The state of the process, as a letter of the kernel: `T` is stopped.
-    pub(super) fn state(&self) -> Option<char> {
-        let stat = std::fs::read_to_string(format!("/proc/{}/stat", self.child.id()?)).ok()?;
-        // The state follows the name, which is in brackets and may contain any character.
-        stat.rsplit_once(')')?.1.trim_start().chars().next()
+    /// Whether all threads of the process are stopped; one that syncs a file stops late. Only then
+    /// does the kernel continue the process if the demo is killed.
+    pub(super) fn is_paused(&self) -> bool {
+        let options = WaitIdOptions::STOPPED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
+        self.pid().is_some_and(|pid| matches!(waitid(WaitId::Pid(pid), options), Ok(Some(_))))
+    }
+
+    /// The process id, which is valid until the exit status has been read.
+    fn pid(&self) -> Option<Pid> {
+        Pid::from_raw(self.child.id()?.cast_signed())
     }
 
     /// The failure of a node that ended unexpectedly.
