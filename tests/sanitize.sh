@@ -24,17 +24,19 @@ sanitized() {
     shift
     echo "== $name: cargo test $*"
     RUSTFLAGS="-Zsanitizer=$name" cargo test --target "$host" --target-dir "$base/$name" \
-        --locked --lib "$@" || broken=1
+        --locked --no-fail-fast --lib "$@" || broken=1
 }
 
-# Skipped: a test whose process ends early and so leaks memory, and a test that reads the beginning
-# of `mmap`, which the sanitizer replaces.
+# Skipped: a test whose process ends early and so leaks memory, a test that reads the beginning of
+# `mmap`, which the sanitizer replaces, and one that would count the faults of its shadow memory.
 sanitized address --tests -p zepto-store -p zepto-transport -p zepto-fuzz -- \
     --skip ucx_process_exits_during_calls \
-    --skip ucx_reports_patched_mmap
+    --skip ucx_reports_patched_mmap \
+    --skip preparer_takes_the_faults
 
 if [ -d "$(rustc --print sysroot)/lib/rustlib/src/rust/library" ]; then
-    sanitized thread -Zbuild-std --test '[!u]*' -p zepto-store -p zepto-transport -- --skip ucx::
+    sanitized thread -Zbuild-std --test '[!u]*' -p zepto-store -p zepto-transport -- --skip ucx:: \
+        --skip preparer_takes_the_faults
 else
     echo "SKIPPED ThreadSanitizer: it needs the standard library's source (install: rust-src)"
 fi
