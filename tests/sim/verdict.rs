@@ -70,6 +70,17 @@ impl World {
         Ok(())
     }
 
+    /// Tells the oracle if a shard has just learned of a higher number of copies.
+    pub(super) fn note_copies(&mut self, earlier: u64, now: u64) {
+        let copies = |index| self.log.view(index).placement().copies;
+        if earlier > 0 && earlier != now && copies(earlier) < copies(now) {
+            for feeder in &self.feeders {
+                let ids = feeder.id_of(1)..=feeder.id_of(feeder.sent);
+                self.durability.sent_under(copies(earlier), ids);
+            }
+        }
+    }
+
     /// Checks a node after a new view: ticks that it assumes to be settled must be settled, in all
     /// partitions that it now owns.
     pub(super) fn check_promoted(&self, node: usize, index: usize, earlier: u64) -> Verdict {

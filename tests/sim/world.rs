@@ -20,7 +20,7 @@ use super::oracle::reading::Scanned;
 use super::oracle::snapshots::Exactness;
 use super::oracle::writer::OneWriter;
 use super::oracle::{Failure, Oracle, Verdict, ensure};
-use super::plan::{Fault, Plan};
+use super::plan::{Fault, MS, Plan};
 use super::readers::Questions;
 use super::reading::Program;
 use super::rng::Rng;
@@ -297,6 +297,12 @@ impl World {
     /// Lets the cluster come to rest after faults that end at this time, and checks it.
     fn recover_from(&mut self, healed_ns: u64) -> Verdict {
         self.run_until_rest(healed_ns + RECOVER_WITHIN_NS)?;
+        if self.plan.copies == 1 && self.log.placement().copies > 1 {
+            // Ticks of the level `memory` must be there, but readers see them only once the new
+            // replicas have answered.
+            self.run_for(10 * MS)?;
+            self.run_until_rest(self.now() + RECOVER_WITHIN_NS)?;
+        }
         // Stores that are too small may never get all copies.
         if self.plan.journals.is_some() && !self.has_small_stores() {
             self.check_copies()?;
@@ -472,6 +478,7 @@ impl World {
         ensure(Oracle::Assertion, corrupt == 0, || {
             format!("node {} closed a lane as corrupt", node + 1)
         })?;
+        self.note_copies(before.view_index, counters.view_index);
         self.observe(node, index)?;
         // An owner that saves its ticks counts all of them as settled.
         if counters.view_index != before.view_index && !self.plan.has_nights {

@@ -7,6 +7,7 @@
 
 use super::{Content, Oracle, Verdict, ensure, name};
 use crate::sim::feeder::tick_of;
+use core::ops::RangeInclusive;
 use std::collections::{BTreeMap, BTreeSet};
 use zepto_core::slot::{self, Slot};
 use zepto_core::topology::Placement;
@@ -21,6 +22,8 @@ pub struct Durability {
     owners: BTreeSet<(NodeId, Incarnation, PartitionId)>,
     /// The acknowledged ticks, with their partitions.
     settled: BTreeMap<u64, PartitionId>,
+    /// Ids of ticks that were sent while fewer copies were declared, with that number.
+    earlier: Vec<(RangeInclusive<u64>, u8)>,
 }
 
 impl Durability {
@@ -44,6 +47,18 @@ impl Durability {
         self.owners.insert((node, incarnation, partition));
     }
 
+    /// Records ticks that an owner may have settled before it learned that `copies` are too few.
+    /// Their acknowledgement may come later, and their further copies come with the fill.
+    pub fn sent_under(&mut self, copies: u8, ids: RangeInclusive<u64>) {
+        self.earlier.push((ids, copies));
+    }
+
+    /// The copies that a tick needs in order to be settled.
+    fn needed(&self, id: u64, by: &Placement) -> usize {
+        let earlier = self.earlier.iter().filter(|(ids, _)| ids.contains(&id));
+        earlier.map(|(_, copies)| *copies).fold(by.copies, u8::min).into()
+    }
+
     /// Checks a tick that an owner acknowledged under the placement `by`.
     pub fn settled(&mut self, slot: &Slot, partition: PartitionId, by: &Placement) -> Verdict {
         let id = slot[6];
@@ -60,7 +75,7 @@ impl Durability {
         let count = holders.len();
         // A second acknowledgement promises no more than the first.
         let again = self.settled.contains_key(&id);
-        ensure(Oracle::Durability, again || count >= usize::from(by.copies), || {
+        ensure(Oracle::Durability, again || count >= self.needed(id, by), || {
             format!("{} of partition {partition} was acknowledged with {count} copies", name(id))
         })?;
         self.settled.insert(id, partition);
@@ -87,9 +102,7 @@ impl Durability {
         by: &Placement,
     ) -> Verdict {
         let count = |id: u64| self.holders(id).collect::<BTreeSet<_>>().len();
-        // An acknowledged tick was checked against the copies that were declared at its time.
-        let short =
-            ids.find(|id| !self.settled.contains_key(id) && count(*id) < usize::from(by.copies));
+        let short = ids.find(|id| count(*id) < self.needed(*id, by));
         ensure(Oracle::Durability, short.is_none(), || {
             let (tick, count) = short.map(|id| (name(id), count(id))).unwrap_or_default();
             format!("{tick} of partition {partition} counts as settled with {count} copies")
