@@ -12,6 +12,16 @@ use tokio::time::{sleep, timeout};
 
 const NAMES: [&str; 3] = ["a", "b", "c"];
 
+/// Whether a status comes to pass a check. It follows the state with a delay.
+async fn shows(check: impl Fn() -> bool) -> bool {
+    let shown = async {
+        while !check() {
+            sleep(Duration::from_millis(10)).await;
+        }
+    };
+    timeout(LONG, shown).await.is_ok()
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn any_node_can_commit() {
     let fleet = Fleet::of(&NAMES).await;
@@ -197,12 +207,7 @@ async fn peer_far_behind_gets_snapshot() {
     for command in names("far", 500) {
         fleet.commit("a", command).await;
     }
-    let purged = async {
-        while fleet.raft("a").status().purged < 300 {
-            sleep(Duration::from_millis(10)).await;
-        }
-    };
-    timeout(LONG, purged).await.unwrap();
+    assert!(shows(|| fleet.raft("a").status().purged >= 300).await);
     let index = fleet.raft("a").state().index();
     for name in ["c", "d"] {
         let raft = fleet.start(name).await;
@@ -210,7 +215,7 @@ async fn peer_far_behind_gets_snapshot() {
             committed(fleet.admit("d", false).await);
         }
         raft.state().wait_for(index, LONG).await.unwrap();
-        assert!(raft.status().snapshot >= 300, "{name} did not need a snapshot");
+        assert!(shows(|| raft.status().snapshot >= 300).await, "{name} did not need a snapshot");
         assert!((0..500).all(|i| raft.state().symbol_id(&format!("far{i}")) == Some(i)));
     }
     fleet.agree().await;
@@ -231,19 +236,14 @@ async fn interrupted_snapshot_is_resumed() {
         let name = |i| format!("{:060}", batch * 4096 + i);
         fleet.commit("a", Command::Intern { names: (0..4096).map(name).collect() }).await;
     }
-    let snapshot = async {
-        while fleet.raft("a").status().purged < 45 {
-            sleep(Duration::from_millis(10)).await;
-        }
-    };
-    timeout(LONG, snapshot).await.unwrap();
+    assert!(shows(|| fleet.raft("a").status().purged >= 45).await);
     fleet.switch.large_lost.store(3, Ordering::Relaxed);
     let raft = fleet.start("b").await;
     committed(fleet.admit("b", false).await);
     let index = fleet.agree().await;
     raft.state().wait_for(index, LONG).await.unwrap();
     assert_eq!(raft.state().symbols_len(), 50 * 4096);
-    assert!(raft.status().snapshot >= 45, "it did not need a snapshot");
+    assert!(shows(|| raft.status().snapshot >= 45).await, "it did not need a snapshot");
     // About six pieces. Starting again after each loss would take many times that.
     let sent = fleet.switch.large_sent.load(Ordering::Relaxed);
     assert!((6..20).contains(&sent), "{sent} pieces");
