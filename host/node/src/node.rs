@@ -372,7 +372,7 @@ impl Node {
         if let Some(plugins) = service.local.plugins.get() {
             plugins.stop().await;
         }
-        if service.ending.set(()).is_err() || stop_server.send(patience).is_err() {
+        if stop_server.send(patience).is_err() {
             tracing::warn!("the server had ended already");
         }
         let drain = server.await.unwrap_or_default();

@@ -20,10 +20,9 @@ use crate::snapshots::Snapshots;
 use crate::symbols::intern;
 use crate::transport::IncomingLanes;
 use crate::{delete, feeds, plugins, reading};
-use core::time::Duration;
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
-use tokio::sync::{Notify, SetOnce};
+use tokio::sync::Notify;
 use tokio::time::Instant;
 use zepto_control::ControlLog;
 use zepto_core::limits::CHANGES_MAX;
@@ -34,10 +33,6 @@ use zepto_protocol::message::{self, MessageError, PluginList, Request, Response}
 use zepto_rpc::{
     Handler, HandlerError, Hello, HelloRefusal, Identity, LaneSink, OfferedLane, PeerInfo, Welcome,
 };
-
-/// How long a node that has left still works on a message of the log. When all nodes stop, a
-/// forwarded proposal has no majority any more, and would hold up the drain until its deadline.
-const CONSENSUS_GRACE: Duration = Duration::from_secs(1);
 
 /// The parts of a node that exist once it is a member.
 pub(crate) struct Parts {
@@ -58,15 +53,13 @@ pub(crate) struct Service {
     /// Set once the node is a member.
     pub parts: OnceLock<Parts>,
     placements: PlacementAnswers,
-    /// Set once the node has left, and its server drains.
-    pub ending: SetOnce<()>,
 }
 
 impl Service {
     /// The service of a node that has not joined yet.
     pub fn new(local: Arc<Local>, observer: Arc<Observer>) -> Self {
-        let (joining, deployer, parts, placements, ending) = Default::default();
-        Self { local, observer, joining, deployer, parts, placements, ending }
+        let (joining, deployer, parts, placements) = Default::default();
+        Self { local, observer, joining, deployer, parts, placements }
     }
 
     fn parts(&self) -> Result<&Parts, (Refusal, String)> {
@@ -177,15 +170,10 @@ impl Service {
             }
             // No limit of other requests may delay it.
             Request::Consensus(message) => {
-                let ended = async {
-                    self.ending.wait().await;
-                    tokio::time::sleep(CONSENSUS_GRACE).await;
-                };
-                let answer = tokio::select! {
-                    answer = self.open_log()?.handle(message) => answer.map_err(|e| e.to_string()),
-                    () = ended => Err("the node has stopped".to_owned()),
-                };
-                Response::Consensus(answer.map_err(HandlerError::Unknown)?)
+                let answer = self.open_log()?.handle(message).await;
+                Response::Consensus(
+                    answer.map_err(|error| HandlerError::Unknown(error.to_string()))?,
+                )
             }
             Request::SilenceOf { node, incarnation } => {
                 let silent = joined()?.opinions.silence(node, incarnation, local.env.now());
