@@ -6,7 +6,6 @@ use super::nights::{damage, saved};
 use super::upgrade::released::THIRD;
 use rustix::process::Signal;
 use std::fs;
-use std::process::Command;
 use zepto_tests::harness::{Host, LONG, Site, binary, data, eventually, run, system};
 
 /// Rows that each day adds.
@@ -88,7 +87,8 @@ fn put_back() -> (Site, String) {
     let mut site = found(small(1), "");
     end_day(&mut site, 1);
     let (data, copy) = (site.path().join("a"), site.path().join("copy"));
-    assert!(Command::new("cp").arg("-a").args([&data, &copy]).status().expect("cp").success());
+    let [from, to] = [&data, &copy].map(|path| path.to_str().expect("a path"));
+    assert!(system::works("cp", &["-a", from, to]));
     for day in 2..=4 {
         morning(&mut site);
         wait_stops(&mut site, 1);
