@@ -345,7 +345,10 @@ impl<X: Transport> OwnerLane<X> {
             Control::Room { bytes, refused } => {
                 self.asks_for_room = true;
                 self.allow_overdraft(ledger);
-                ledger.store.count_refused(refused.into());
+                // The store counts only what a lack of memory has refused.
+                if ledger.store.is_full() || !ledger.disk_refuses() {
+                    ledger.store.count_refused(refused.into());
+                }
                 match (ledger.is_full(), ledger.store.has_room_for(bytes)) {
                     (true, _) => Step::Answer(Refusal::Overloaded),
                     (false, false) => Step::Answer(Refusal::LimitReached),
