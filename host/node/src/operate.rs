@@ -88,7 +88,9 @@ fn command_of(
             Command::Unpin { partition: partition(log, placement, *table, symbol)? }
         }
         Operation::Weight { node, weight } => {
-            Command::Weight { node: running_member(placement, node)?.id, weight: *weight }
+            let member = running_member(placement, node)?;
+            check_weight(placement, member, *weight)?;
+            Command::Weight { node: member.id, weight: *weight }
         }
         Operation::Zone { node, zone } => {
             Command::Zone { node: running_member(placement, node)?.id, zone: zone.clone() }
@@ -121,6 +123,21 @@ fn command_of(
             Command::Recover { partitions: *partitions }
         }
     })
+}
+
+/// A member without weight gets no copy back after a restart, and ticks wait for all their copies.
+fn check_weight(placement: &Placement, member: &Member, weight: u16) -> Result<(), HandlerError> {
+    let others = placement.members.iter().filter(|other| other.id != member.id);
+    let (rest, copies) = (others.filter(|other| other.can_hold()).count(), placement.copies);
+    if weight > 0 || member.weight == 0 || rest >= usize::from(copies) {
+        return Ok(());
+    }
+    let text = format!(
+        "weight 0 for {} would leave too few nodes for all copies ({rest} of {copies}), so ticks \
+         would be refused; add a node first, or lower the number with `zepto-host copies`",
+        member.name
+    );
+    Err(refused(Refusal::NotEnoughCopies, &text))
 }
 
 /// The journal of a member counts only once it is active, so no ticks are given up until then.
