@@ -38,7 +38,7 @@
 #define ZEPTO_ABI_MAJOR 1
 
 // Minor version of the interface: adds functions and fields.
-#define ZEPTO_ABI_MINOR 8
+#define ZEPTO_ABI_MINOR 9
 
 // Success.
 #define ZEPTO_OK 0
@@ -200,6 +200,9 @@
 
 // The node found damaged files in its journal when it started. Since 1.7.
 #define ZEPTO_PROBLEM_DAMAGED_JOURNAL 13
+
+// A member runs in another cluster, or another cluster has this node as a member. Since 1.9.
+#define ZEPTO_PROBLEM_SECOND_CLUSTER 14
 
 // Select all symbols of the table, instead of names or a prefix. Since 1.8.
 #define ZEPTO_SELECT_ALL_SYMBOLS 1

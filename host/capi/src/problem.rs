@@ -35,6 +35,8 @@ pub const ZEPTO_PROBLEM_FULL_DISK: u32 = 11;
 pub const ZEPTO_PROBLEM_FAILED_JOURNAL: u32 = 12;
 /// The node found damaged files in its journal when it started. Since 1.7.
 pub const ZEPTO_PROBLEM_DAMAGED_JOURNAL: u32 = 13;
+/// A member runs in another cluster, or another cluster has this node as a member. Since 1.9.
+pub const ZEPTO_PROBLEM_SECOND_CLUSTER: u32 = 14;
 
 /// Returns the worst problem that a member sees: the first line of `zepto-host status`. An empty
 /// `address` selects any member. `kind` receives a `ZEPTO_PROBLEM_*`; later versions may add some.
@@ -92,6 +94,7 @@ mod tests {
             (FullDisk, ZEPTO_PROBLEM_FULL_DISK),
             (FailedJournal, ZEPTO_PROBLEM_FAILED_JOURNAL),
             (DamagedJournal, ZEPTO_PROBLEM_DAMAGED_JOURNAL),
+            (SecondCluster, ZEPTO_PROBLEM_SECOND_CLUSTER),
         ];
         for (kind, number) in kinds {
             assert_eq!(kind as u32, number, "{kind:?}");

@@ -139,6 +139,7 @@ impl Client {
         if let Some([only]) = self.given.as_deref() {
             return self.inner.ask_one(only, request, each, false).await;
         }
+        self.inner.seeds.check(each).await?;
         self.ask_in_turn(&self.inner.by_preference(), request, each, until).await
     }
 
@@ -282,7 +283,7 @@ impl Inner {
     /// Active members, then the seeds.
     pub(crate) fn addresses(&self) -> Vec<String> {
         let mut addresses = self.active_members();
-        for seed in &self.seeds {
+        for seed in &self.seeds.addresses {
             if !addresses.contains(seed) {
                 addresses.push(seed.clone());
             }

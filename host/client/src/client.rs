@@ -7,6 +7,7 @@ use crate::message::{Request, Response};
 use crate::producer::Producer;
 use crate::query::SymbolIds;
 use crate::real::{Real, random};
+use crate::seeds::Seeds;
 use crate::ticks::{ProducerOptions, TickProducer};
 use crate::{ClientError, Durability};
 use arc_swap::ArcSwap;
@@ -72,7 +73,7 @@ pub(crate) struct Inner {
     pub host: Vec<u8>,
     pub views: Arc<ArcSwap<View>>,
     pub followed: Followed,
-    pub seeds: Vec<String>,
+    pub seeds: Seeds,
     /// The last member that answered a request for any member. It is asked first next time.
     pub answered: Mutex<String>,
     pub symbols: AtomicU32,
@@ -87,10 +88,15 @@ impl Client {
     /// runtime.
     ///
     /// # Errors
-    /// No seed answers within the deadline; the text is that of the last one.
+    /// No seed answers within the deadline; the text is that of the last one. Seeds of two clusters
+    /// are refused.
     pub async fn connect(options: ClientOptions, deadline: Duration) -> Result<Self, ClientError> {
         let client = Self { given: None, ..Self::direct(options) };
-        let followed = tokio::time::timeout(deadline, client.begin_to_follow()).await;
+        let following = async {
+            client.inner.seeds.check(deadline).await?;
+            client.begin_to_follow().await
+        };
+        let followed = tokio::time::timeout(deadline, following).await;
         followed.map_err(|_| ClientError::Unreachable("the deadline passed".into()))??;
         Ok(client)
     }
@@ -107,12 +113,12 @@ impl Client {
         let hello = move || Hello::new(identity.clone());
         let given = Some(options.seeds.as_slice().into());
         let inner = Arc::new(Inner {
-            peers: Peers::new(config(options.secret), random(), hello),
+            peers: Peers::new(config(options.secret.clone()), random(), hello),
             runtime: Handle::current(),
             host,
             views: Arc::new(ArcSwap::from_pointee(View::compile(Topology::empty().placement))),
             followed: Followed::default(),
-            seeds: options.seeds,
+            seeds: Seeds::new(options.seeds, options.secret),
             answered: Mutex::default(),
             symbols: AtomicU32::new(0),
             ids: SymbolIds::default(),
@@ -219,6 +225,6 @@ impl Client {
 
 impl fmt::Debug for Client {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Client").field("seeds", &self.inner.seeds).finish_non_exhaustive()
+        f.debug_struct("Client").field("seeds", &self.inner.seeds.addresses).finish_non_exhaustive()
     }
 }

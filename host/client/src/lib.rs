@@ -46,6 +46,7 @@ mod placement;
 pub mod producer;
 pub mod query;
 pub mod scan;
+mod seeds;
 pub mod sending;
 mod subscribe;
 pub mod subscriber;

@@ -110,7 +110,8 @@ impl Inner {
     /// Forgets the connections to addresses that no member has any more.
     fn forget_gone(&self, placement: &Placement) {
         let members = placement.members.iter().map(|member| &member.address);
-        let current: BTreeSet<&str> = members.chain(&self.seeds).map(String::as_str).collect();
+        let current: BTreeSet<&str> =
+            members.chain(&self.seeds.addresses).map(String::as_str).collect();
         self.peers.keep_only(|address| current.contains(address));
     }
 

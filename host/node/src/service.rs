@@ -100,6 +100,9 @@ impl Service {
             Request::Commit => {
                 Response::Commit { node: joined()?.node, commit: self.observer.commit.clone() }
             }
+            Request::SecondCluster => {
+                Response::SecondCluster(self.observer.second_cluster.get().map(Box::new))
+            }
             Request::Placement { after, wait_ms } => {
                 placement::wait(log()?.state(), after, wait_ms, deadline).await;
                 return Ok(self.placements.whole(log()?.state()));
@@ -183,6 +186,13 @@ impl Service {
                 Response::PartialResult(self.parts()?.queries.answer_part(part, deadline).await?)
             }
             Request::OfferLane(offer) => self.parts()?.lanes.accept_offer(offer).await?,
+            Request::NoteSecondCluster(second) => {
+                if second.second != joined()?.cluster || second.node != local.name {
+                    return Err(refused(Refusal::Malformed, "it is about another node"));
+                }
+                self.observer.second_cluster.note(*second);
+                Response::SecondCluster(None)
+            }
             Request::SyncNode { index } => {
                 let own = (joined()?, &*self.observer.journal);
                 Response::Synced { has_journal: sync::node(own, index, deadline).await? }

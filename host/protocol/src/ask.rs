@@ -26,9 +26,20 @@ pub async fn ask_once(
     request: &Request,
     deadline: Duration,
 ) -> Result<Response, AskError> {
-    let hello = || Hello::new(Identity::client("zepto"));
-    let peers = Peers::new(config(secret.cloned()), random(), hello);
-    ask(&peers, address, request, deadline).await
+    ask(&own_pool(secret), address, request, deadline).await
+}
+
+/// Who has an address, over a new connection; `None` if no node accepts one in time.
+pub async fn identify(
+    address: &str,
+    secret: Option<&ClusterSecret>,
+    deadline: Duration,
+) -> Option<Identity> {
+    Some(own_pool(secret).get(address, deadline).await.ok()?.peer().identity.clone())
+}
+
+fn own_pool(secret: Option<&ClusterSecret>) -> Peers {
+    Peers::new(config(secret.cloned()), random(), || Hello::new(Identity::client("zepto")))
 }
 
 /// The configuration of a connection to a member, with the defaults apart from the secret.

@@ -11,5 +11,5 @@ pub mod lane;
 pub mod message;
 pub mod real;
 
-pub use ask::{ask, ask_living, ask_once, ask_part, config, unexpected};
+pub use ask::{ask, ask_living, ask_once, ask_part, config, identify, unexpected};
 pub use error::AskError;

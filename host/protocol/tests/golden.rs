@@ -20,9 +20,9 @@ use zepto_protocol::message::{
     JournalCounters, JournalState, JournalStatus, LaneOffer, LanePurpose, LaneRequest,
     ListedPlugin, ModulePart, MoveReport, NamedMove, NamedPlan, NodeLoad, Operation, Outlook,
     PartialResult, PartitionCut, PartitionLoad, PluginList, PluginRequest, PluginStatus, Query,
-    QueryKind, ReadAnswer, ReadRequest, Request, Response, RestoreReport, Retention, SenderReport,
-    SeriesQuery, SnapshotAnswer, SnapshotList, SnapshotReport, SnapshotRequest, StoredSnapshot,
-    SubQuery, SubscribeRequest, SymbolLoad, Waiting, decode, encode,
+    QueryKind, ReadAnswer, ReadRequest, Request, Response, RestoreReport, Retention, SecondCluster,
+    SenderReport, SeriesQuery, SnapshotAnswer, SnapshotList, SnapshotReport, SnapshotRequest,
+    StoredSnapshot, SubQuery, SubscribeRequest, SymbolLoad, Waiting, decode, encode,
 };
 use zepto_store::query::{KindSet, Position, Summary, TimeRange};
 use zepto_store::reading::{
@@ -572,11 +572,15 @@ fn examples() -> Vec<(Vec<Request>, Vec<Response>)> {
     let of_retention = (vec![Request::Retention], vec![Response::Retention(retention)]);
     let commit = Response::Commit { node: NodeId(1), commit: Some("a".into()) };
     let of_commit = (vec![Request::Commit], vec![commit]);
+    let [node, address, seed] = ["a", "b", "c"].map(String::from);
+    let second = Box::new(SecondCluster { node, address, first: 1, second: 2, seed });
+    let asked = vec![Request::SecondCluster, Request::NoteSecondCluster(second.clone())];
+    let of_second = (asked, vec![Response::SecondCluster(Some(second))]);
     let later = [newer(), of_jobs(), of_snapshots(), of_recovery, of_gaps, of_news, of_retention];
     [(requests(), responses())]
         .into_iter()
         .chain(later)
-        .chain([of_returns(), of_journals(), of_plugins(), of_scans(), of_commit])
+        .chain([of_returns(), of_journals(), of_plugins(), of_scans(), of_commit, of_second])
         .collect()
 }
 
@@ -616,8 +620,8 @@ fn requests_keep_their_access() {
     assert_eq!(
         group(Access::Read),
         "Balance Commit DeployReport Emptied FeedPositions Gaps Jobs Journal Leader Loads Outlook \
-         Ping Placement PlacementNews Plugins Query Read ReadAt Retention SnapshotList Status \
-         Version"
+         Ping Placement PlacementNews Plugins Query Read ReadAt Retention SecondCluster \
+         SnapshotList Status Version"
     );
     assert_eq!(
         group(Access::Write),

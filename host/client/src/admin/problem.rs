@@ -2,7 +2,7 @@
 
 use super::room::ADVICE;
 use crate::message::{
-    Emptied, Gaps, JournalState, JournalStatus, MemberStatus, RestoreReport, Status,
+    Emptied, Gaps, JournalState, JournalStatus, MemberStatus, RestoreReport, SecondCluster, Status,
 };
 use jiff::Timestamp;
 use zepto_core::text;
@@ -50,6 +50,8 @@ pub enum ProblemKind {
     FailedJournal = 12,
     /// The node found damaged files in its journal when it started.
     DamagedJournal = 13,
+    /// A member runs in another cluster, or another cluster has this node as a member.
+    SecondCluster = 14,
 }
 
 impl ProblemKind {
@@ -86,6 +88,19 @@ impl Problem {
             .or_else(|| ProblemKind::NotReady.of(not_ready))
             .or_else(|| ProblemKind::FullMemory.of(full_memory(status)))
             .or_else(|| ProblemKind::DamagedJournal.of(damage(journal)))
+    }
+
+    /// What both clusters say about a member of the first one that runs in the second.
+    pub fn of_second_cluster(found: &SecondCluster) -> Self {
+        let SecondCluster { node, address, first, second, seed } = found;
+        let text = format!(
+            "there are two clusters: node {node} at {address} is a member of {first:032x}, but \
+             runs in {second:032x}, as after a start without seeds on an empty disk; save the \
+             ticks that it has taken with `zepto-host export --at {address} -o ticks.csv`, start it \
+             on an empty --data-dir with --seed {seed}, and feed them again; if two clusters are \
+             intended, run `zepto-host member remove {node} --at {seed}`"
+        );
+        Self { kind: ProblemKind::SecondCluster, text }
     }
 
     /// Why the journal takes no ticks, if so.

@@ -3,7 +3,8 @@
 use super::Problem;
 use crate::ask::{TRY_PAUSES, answer, if_supported};
 use crate::message::{
-    Emptied, Gaps, JournalStatus, MemberStatus, Request, Response, RestoreReport, Retention, Status,
+    Emptied, Gaps, JournalStatus, MemberStatus, Request, Response, RestoreReport, Retention,
+    SecondCluster, Status,
 };
 use crate::placement::ANSWER_WITHIN;
 use crate::{Client, ClientError};
@@ -82,6 +83,14 @@ impl Report {
         let problem = Problem::worst(&status, &gaps, restores, journal.as_ref().unwrap_or(&none));
         Self { status, emptied, gaps, journal, problem, commit: None }
     }
+
+    /// Puts a second cluster, if there is one, before any other problem.
+    pub fn add_second_cluster(&mut self, found: Option<SecondCluster>) {
+        if let Some(mut problem) = found.as_ref().map(Problem::of_second_cluster) {
+            problem.text.extend(self.problem.take().map(|other| format!("; besides, {other}")));
+            self.problem = Some(problem);
+        }
+    }
 }
 
 impl Client {
@@ -96,15 +105,18 @@ impl Client {
         // The list only adds what a return waits for, and it makes all members read their folders.
         let list = if gaps.returning > 0 { self.snapshots(self.timeout).await.ok() } else { None };
         let (restores, journal) = (list.unwrap_or_default().restores, self.journal().await?);
-        let commit = self.commit_of(&status).await;
-        Ok(Report { commit, ..Report::with_journal(status, emptied, gaps, &restores, journal) })
+        let mut report = Report::with_journal(status, emptied, gaps, &restores, journal);
+        if report.status.version != WITHOUT_COMMIT {
+            report.commit = self.commit_of(&report.status).await;
+            if let Ok(Response::SecondCluster(found)) = self.ask(Request::SecondCluster).await {
+                report.add_second_cluster(found.map(|found| *found));
+            }
+        }
+        Ok(report)
     }
 
     /// The commit of a member's program, if that member is the one that answers, and knows it.
     async fn commit_of(&self, status: &Status) -> Option<String> {
-        if status.version == WITHOUT_COMMIT {
-            return None;
-        }
         match self.within(PROGRAM_WITHIN).ask(Request::Commit).await {
             Ok(Response::Commit { node, commit }) if node == status.node => commit,
             _ => None,

@@ -7,6 +7,7 @@ pub(crate) mod events;
 mod limits;
 mod metrics;
 mod readiness;
+mod second_cluster;
 mod status;
 
 use crate::balance::Balancer;
@@ -20,6 +21,7 @@ use crate::tasks::Tasks;
 use condition::Condition;
 use core::time::Duration;
 use prometheus_client::metrics::histogram::Histogram;
+use second_cluster::Sighting;
 use std::sync::{Arc, OnceLock};
 use tokio::time::MissedTickBehavior;
 use zepto_control::ControlLog;
@@ -45,6 +47,8 @@ pub(crate) struct Observer {
     pub emptied: Arc<EmptiedPartitions>,
     /// The journal of the node.
     pub journal: Arc<NodeJournal>,
+    /// A member that runs in another cluster, or the cluster that misses this node.
+    pub second_cluster: Arc<Sighting>,
     /// The commit that the program was built from, if it is known.
     pub commit: Option<String>,
     /// Set once the node is a member.
@@ -62,6 +66,7 @@ impl Observer {
             switches: metrics::switch_times(),
             condition: Condition::default(),
             emptied: Arc::default(),
+            second_cluster: Arc::default(),
             commit: config.commit.clone(),
             member: OnceLock::new(),
         }
@@ -85,6 +90,8 @@ impl Observer {
         self.member.get_or_init(|| (joined.clone(), Arc::clone(snapshots)));
         tasks.spawn(events::log_balance(joined.log.clone()));
         tasks.spawn(limits::log_refusals(Arc::clone(&self.server), joined.shards.clone()));
+        let found = Arc::clone(&self.second_cluster);
+        tasks.spawn(second_cluster::search(found, joined.clone(), self.local.secret.clone()));
         tasks.spawn(count_ticks(Arc::clone(balancer), Arc::clone(&self.emptied)));
     }
 }

@@ -27,6 +27,7 @@ impl Request {
             | Self::Version
             | Self::Status
             | Self::Commit
+            | Self::SecondCluster
             | Self::Placement { .. }
             | Self::PlacementNews { .. }
             | Self::Query(_)
@@ -62,6 +63,7 @@ impl Request {
             | Self::Copies
             | Self::SyncNode { .. }
             | Self::Cut(_)
+            | Self::NoteSecondCluster(_)
             | Self::Deploy(DeployRequest::Fetch { .. })
             | Self::Contents(_) => Access::Peer,
             Self::OpenLane(lane) => match lane.purpose {

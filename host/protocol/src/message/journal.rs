@@ -80,7 +80,7 @@ pub enum JournalState {
     /// The cluster has no journals.
     #[default]
     Off,
-    /// It was switched on, and writes the ticks that were there before.
+    /// It was switched on or has lost files, and writes the ticks that are in memory.
     Starting,
     /// It has all ticks of the node.
     On,

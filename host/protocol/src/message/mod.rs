@@ -39,7 +39,7 @@ pub use snapshots::{
 };
 pub use status::{
     BudgetCounters, Emptied, Gaps, HeartbeatCounters, LogCounters, MemberStatus, PeerCounters,
-    PluginStatus, ServerCounters, ShardCounters, Status, StatusWithLosses,
+    PluginStatus, SecondCluster, ServerCounters, ShardCounters, Status, StatusWithLosses,
 };
 pub use zepto_store::Retention;
 
@@ -183,6 +183,11 @@ pub enum Request {
     /// The commit that the node's program was built from. Programs of release 0.1.0 refuse it as
     /// malformed, even those that know the version of [`Request::since`].
     Commit,
+    /// The second cluster that the node knows of. Earlier programs refuse this request and the next
+    /// one as malformed.
+    SecondCluster,
+    /// Tells a node that another cluster has it as a member.
+    NoteSecondCluster(Box<SecondCluster>),
 }
 
 impl Request {
@@ -204,7 +209,7 @@ impl Request {
             Self::Retention => Version::RETURNS,
             Self::Outlook | Self::Plugins | Self::Deploy(_) => Version::PLUGINS,
             Self::Read(_) | Self::ReadAt(..) => Version::SCANS,
-            Self::Commit => Version::NULL_PRICES,
+            Self::Commit | Self::SecondCluster | Self::NoteSecondCluster(_) => Version::NULL_PRICES,
             Self::Journal | Self::Sync | Self::SyncNode { .. } | Self::Delete(_) | Self::Cut(_) => {
                 Version::JOURNAL
             }
@@ -378,6 +383,8 @@ pub enum Response {
         /// The commit, if it is known.
         commit: Option<String>,
     },
+    /// To [`Request::SecondCluster`], and empty to [`Request::NoteSecondCluster`].
+    SecondCluster(Option<Box<SecondCluster>>),
 }
 
 /// A command of an operator about plugins.

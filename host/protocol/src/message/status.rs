@@ -215,3 +215,18 @@ pub struct StatusWithLosses<'a> {
     /// The ticks that answers may lack.
     pub gaps: Gaps,
 }
+
+/// A member of one cluster that runs in another one, at the same address.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SecondCluster {
+    /// The text id of the member.
+    pub node: String,
+    /// Its address.
+    pub address: String,
+    /// The cluster that misses it.
+    pub first: u128,
+    /// The cluster that it runs in.
+    pub second: u128,
+    /// The address of a running member of the first cluster.
+    pub seed: String,
+}

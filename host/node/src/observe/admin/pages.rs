@@ -72,6 +72,7 @@ async fn status(State(observer): State<Arc<Observer>>) -> Response {
     let journal = Some(observer.journal_status());
     let mut report = Report::with_journal(status, emptied, gaps, &restores, journal);
     report.commit.clone_from(&observer.commit);
+    report.add_second_cluster(observer.second_cluster.get());
     match serde_json::to_string(&report) {
         Ok(object) => answer(StatusCode::OK, JSON, object + "\n"),
         Err(error) => answer(StatusCode::INTERNAL_SERVER_ERROR, PLAIN, format!("{error}\n")),
