@@ -132,6 +132,14 @@ impl Disk {
         files
     }
 
+    /// Removes the files whose names end like this, as a clean-up job does.
+    #[track_caller]
+    pub fn remove_files(&self, ending: &str) {
+        for (_, file) in self.files(ending) {
+            assert!(fs::remove_file(&file).is_ok() || !file.exists(), "{}", file.display());
+        }
+    }
+
     /// Cuts the power of a node that was killed, and boots its machine again, without faults.
     #[track_caller]
     pub fn cut_power(&self, mut unsynced: Unsynced) {
@@ -139,7 +147,10 @@ impl Disk {
         let synced = Synced::parse(&notes);
         let mut names: BTreeSet<String> = synced.names.keys().cloned().collect();
         names.extend(super::system::entries(&self.journal));
-        let mut left = Vec::new();
+        // A file keeps its inode, or the node would take it for a copy.
+        let (mut left, mut inodes) = (Vec::new(), BTreeSet::new());
+        let next = self.notes.with_extension("next");
+        fs::create_dir(&next).expect("a directory");
         for name in names {
             let path = match synced.names.get(&name) {
                 _ if unsynced.stays() => self.journal.join(&name),
@@ -147,25 +158,38 @@ impl Disk {
                 None => continue,
             };
             if let Ok(metadata) = path.metadata() {
-                let bytes = fs::read(path).expect("a file");
+                let bytes = fs::read(&path).expect("a file");
+                if inodes.insert(metadata.ino()) {
+                    fs::hard_link(path, next.join(&name)).expect("a link");
+                }
                 left.push((name, synced.left(metadata.ino(), bytes, &mut unsynced)));
             }
         }
-        self.replace(left);
+        self.replace(&next, left);
         self.faults.clear();
         self.boot();
     }
 
-    /// Leaves only these files in the journal's folder, and notes them as synced.
-    fn replace(&self, files: Vec<(String, Vec<u8>)>) {
+    /// Makes `next` the journal's folder, gives it these files, and notes them as synced.
+    fn replace(&self, next: &Path, files: Vec<(String, Vec<u8>)>) {
         for directory in [&self.journal, &self.notes] {
             fs::remove_dir_all(directory).expect("a directory");
             fs::create_dir(directory).expect("a directory");
         }
-        let (mut notes, mut folder) = (String::new(), "folder".to_owned());
+        fs::rename(next, &self.journal).expect("an empty directory");
         for (name, bytes) in files {
+            fs::write(self.journal.join(name), bytes).expect("a file");
+        }
+        self.sync();
+    }
+
+    /// Notes the files as synced, after a test has replaced all of them.
+    #[track_caller]
+    pub fn sync(&self) {
+        let (mut notes, mut folder) = (String::new(), "folder".to_owned());
+        for name in super::system::entries(&self.journal) {
             let path = self.journal.join(&name);
-            fs::write(&path, &bytes).expect("a file");
+            let bytes = fs::read(&path).expect("a file");
             let inode = path.metadata().expect("a file").ino();
             fs::hard_link(path, self.notes.join(inode.to_string())).expect("a link");
             let head: String = bytes.iter().take(HEAD).map(|byte| format!(" {byte}")).collect();

@@ -216,6 +216,34 @@ impl Site {
         Some(ended)
     }
 
+    /// Copies a folder in the data directory of a node, or with "" all of it. The node is paused
+    /// meanwhile. Returns the copy.
+    #[track_caller]
+    pub fn back_up(&self, node: usize, folder: &str) -> PathBuf {
+        let (now, backup) = self.backup_paths(node, folder);
+        let paths = [&now, &backup].map(|path| path.to_str().expect("a path"));
+        self.signal(node, Signal::STOP);
+        // A call that has begun may still remove a file.
+        super::eventually("a backup", SOON, || {
+            super::system::works("cp", &["-aT", paths[0], paths[1]]).then_some(())
+        });
+        self.signal(node, Signal::CONT);
+        backup
+    }
+
+    /// Replaces that folder by its copy.
+    #[track_caller]
+    pub fn put_back(&self, node: usize, folder: &str) {
+        let (now, backup) = self.backup_paths(node, folder);
+        fs::remove_dir_all(&now).expect("a directory");
+        fs::rename(backup, now).expect("a backup");
+    }
+
+    fn backup_paths(&self, node: usize, folder: &str) -> (PathBuf, PathBuf) {
+        let data_dir = self.path().join(&self.nodes[node].name);
+        (data_dir.join(folder), data_dir.with_extension("backup"))
+    }
+
     /// Starts a command of the program.
     #[track_caller]
     pub fn spawn(&self, arguments: &[&str]) -> Process {

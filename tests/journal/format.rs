@@ -89,6 +89,8 @@ fn bytes_of_root_positions_blocks_and_records_have_not_changed() {
         let mut files = files(folder);
         let is_free = |name: &str| name.ends_with(".parquet") || name.ends_with(".manifest");
         files.iter_mut().filter(|(name, _)| is_free(name)).for_each(|(_, bytes)| bytes.clear());
+        // The identities after the positions differ from folder to folder.
+        files.get_mut("1-0.position").unwrap().truncate(528);
         files
     });
     assert_eq!(written, golden);

@@ -2,5 +2,6 @@
 #![forbid(unsafe_code)]
 
 mod crashes;
+mod disks;
 mod format;
 mod node;

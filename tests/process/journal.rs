@@ -5,9 +5,11 @@
 mod bounds;
 mod damage;
 mod disks;
+mod export;
 mod kills;
 mod power;
 mod setting;
+mod slips;
 
 use rustix::process::Signal;
 use serde_json::Value;

@@ -51,7 +51,7 @@ impl Settings {
         let without = variable("WITHOUT").unwrap_or_default();
         let without: Vec<String> = without.split_terminator(',').map(Into::into).collect();
         for name in without.iter().filter(|name| !EXTRAS.contains(&name.as_str())) {
-            let mut all = operations::ALL.iter().chain(journals::ALL);
+            let mut all = operations::ALL.iter().chain(journals::ALL).chain(journals::SLIPS);
             assert!(all.any(|known| known.name == name), "no operation {name}");
         }
         Self {
@@ -81,17 +81,27 @@ fn operate(o: &mut Operator, seed: u64) {
     let lots = operations::ALL.iter().chain(further).filter(|one| o.settings.has(one.name));
     let lots: Vec<_> = lots.flat_map(|one| std::iter::repeat_n(one, one.weight)).collect();
     operations::feed(o);
-    for _ in 0..STEPS {
+    let mut run = |o: &mut Operator, operation: &operations::Operation| {
         o.check_logs();
         o.may_log_errors = false;
-        let mut drawn = std::iter::repeat_with(|| *choice.pick(&lots)).take(1_000);
-        let operation = drawn.find(|one| (one.is_possible)(o)).expect("a possible operation");
         o.note(format!("== {}", operation.name));
         deploys.iter_mut().for_each(|deploys| deploys.begin(o));
         (operation.run)(o);
         o.settle();
         o.complete();
         deploys.iter_mut().for_each(|deploys| deploys.check(o));
+    };
+    for step in 0..STEPS as u64 {
+        let mut drawn = std::iter::repeat_with(|| *choice.pick(&lots)).take(1_000);
+        let operation = drawn.find(|one| (one.is_possible)(o)).expect("a possible operation");
+        run(o, operation);
+        for (number, slip) in (0..).zip(journals::SLIPS) {
+            let is_due =
+                o.has_journal && zepto_core::hash::mix(seed + number) % STEPS as u64 == step;
+            if is_due && o.settings.has(slip.name) && (slip.is_possible)(o) {
+                run(o, slip);
+            }
+        }
     }
     o.check_logs();
 }

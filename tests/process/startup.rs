@@ -167,9 +167,9 @@ fn damaged_log_is_named_and_advice_helps() {
     cluster.take("b").kill();
     let directory = cluster.data_dir("b");
     fs::write(directory.join("control.redb"), [7; 8192]).expect("a file");
-    let words = ["control.redb", "damaged", "move its directory away", "--seed"];
+    let words = ["control.redb", "damaged", "move only", "--seed", "journal export"];
     Host::spawn("b", &directory, &[], &[]).wait(SOON).code(1).reports(&words);
-    fs::rename(&directory, cluster.path().join("away")).expect("a directory");
+    fs::rename(directory.join("control.redb"), cluster.path().join("away")).expect("a file");
     cluster.nodes.push(cluster.node("b"));
     cluster.wait_balanced(3);
 }

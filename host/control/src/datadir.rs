@@ -25,7 +25,8 @@ const IDENTITY_FILE: &str = "identity.toml";
 const IDENTITY_NEW_FILE: &str = "identity.toml.new";
 /// The end of the name of a file that is being written.
 const NEW: &str = ".new";
-const LOG_FILE: &str = "control.redb";
+/// The name of the control log in a data directory.
+pub const LOG_FILE: &str = "control.redb";
 /// Where `fsck` puts the files that it recovers: in the root of each ext4 file system.
 const RECOVERED: &str = "lost+found";
 

@@ -4,7 +4,8 @@
 //! Nothing is repaired here. After a crash, redb returns to its last durable transaction, which
 //! includes every acknowledged write.
 
-use redb::{Builder, Database, Durability, ReadableDatabase, TableDefinition};
+use redb::backends::InMemoryBackend;
+use redb::{Builder, Database, Durability, ReadableDatabase, StorageBackend, TableDefinition};
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -27,9 +28,7 @@ pub enum LogError {
     InUse(PathBuf),
     /// Not a control log, or damaged.
     #[error(
-        "{}: cannot open the control log: {error}; if the file is damaged, move its directory away \
-         and start the node again, with the --seed of another node if there is one; the control \
-         log has no ticks",
+        "{}: cannot open the control log: {error}",
         .path.display()
     )]
     Open {
@@ -98,6 +97,17 @@ pub(crate) fn open_database(path: &Path) -> Result<Database, LogError> {
     let read = database.begin_read().map_err(|error| open_error(path, &error.into()))?;
     read.open_table(META).map_err(|error| open_error(path, &error.into()))?;
     Ok(database)
+}
+
+/// Opens a copy in memory. After a crash, opening the file itself would write to it.
+pub(crate) fn open_copy(path: &Path) -> Result<Database, LogError> {
+    let open = || -> Result<Database, redb::Error> {
+        let (bytes, copy) = (fs::read(path)?, InMemoryBackend::new());
+        copy.set_len(bytes.len() as u64)?;
+        copy.write(0, &bytes)?;
+        Ok(builder().create_with_backend(copy)?)
+    };
+    open().map_err(|error| open_error(path, &error))
 }
 
 /// Drops the cached pages of a file. After a failed write they may differ from the disk, and an

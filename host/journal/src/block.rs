@@ -5,7 +5,7 @@
 //! with stream and position. All words are little-endian. A file has blocks from the position in
 //! its name on.
 
-use crate::disk::DiskFile;
+use crate::disk::{DiskFile, retry};
 use crate::names::Stream;
 use std::io;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
@@ -52,7 +52,7 @@ pub(crate) struct Blocks<'a> {
 
 impl<'a> Blocks<'a> {
     pub fn new(stream: Stream, file: &'a dyn DiskFile, start: u64) -> io::Result<Self> {
-        let size = file.size()?;
+        let size = retry(|| file.size())?;
         Ok(Self { stream, file, size, start, position: start, buffer: Vec::new(), buffered: 0 })
     }
 
@@ -82,7 +82,7 @@ impl<'a> Blocks<'a> {
         }
         if offset + length > self.buffered + self.buffer.len() as u64 {
             self.buffer.resize(length.max(READ_BYTES).min(self.size - offset) as usize, 0);
-            self.file.read_at(&mut self.buffer, offset)?;
+            retry(|| self.file.read_at(&mut self.buffer, offset))?;
             self.buffered = offset;
         }
         Ok(Some(&self.buffer[(offset - self.buffered) as usize..][..length as usize]))

@@ -1,8 +1,9 @@
 //! Checkpoints, which bound the log of a shard.
 //!
 //! A checkpoint writes the ticks since the last one from memory, as a *layer* of Parquet files.
-//! Once half of the ticks in the layers are dead, or there are too many small layers, it writes all
-//! ticks again. Files are removed only after the manifest that replaces them is on the disk.
+//! Once half of the ticks in the layers are dead, there are too many small layers, or one has lost
+//! a file, it writes all ticks again. Files are removed only after the manifest that replaces them
+//! is on the disk.
 
 use crate::copies::{Changes, CopyState, note_change};
 use crate::error::{JournalError, Result};
@@ -41,9 +42,6 @@ pub(crate) struct Image {
     pub rows: u64,
 }
 
-/// The name of a symbol.
-pub(crate) type Names = Arc<dyn Fn(u32) -> String + Send + Sync>;
-
 /// For copies that were being filled: by table and symbol, the end of the ticks in the layers.
 type Filling = BTreeMap<PartitionId, BTreeMap<(u16, u32), u64>>;
 
@@ -52,7 +50,6 @@ pub struct Checkpointer {
     pub(crate) shared: Arc<Shared>,
     pub(crate) shard: usize,
     pub(crate) images: Receiver<Box<Image>>,
-    pub(crate) names: Names,
     /// The one on the disk.
     pub(crate) manifest: Manifest,
     /// Whether the journal still waits for the first checkpoint of this shard.
@@ -94,7 +91,12 @@ impl Checkpointer {
         log.wake(Worker::Writer);
         written?;
         shared.checkpoints.fetch_add(1, Relaxed);
+        let had_lost = log.inventory.has_lost();
+        log.inventory.note_checkpoint();
         log.takes_image.store(true, Release);
+        if had_lost {
+            log.wake(Worker::Shard);
+        }
         shared.look_at_space()
     }
 
@@ -104,13 +106,18 @@ impl Checkpointer {
         }
         let (name, disk) = (log.stream.manifest(), &self.shared.disk);
         let built = self.build(log, image).and_then(|(manifest, filling)| {
-            disk.prepare(&name, &seal(&name, &manifest)?)?;
-            Ok((manifest, filling))
+            Ok((disk.prepare(&name, &seal(&name, &manifest)?)?, manifest, filling))
         });
         // The manifest on the disk is the old one for sure, so the new files are of no use.
-        let (manifest, filling) = built.or_else(|error| self.tidy(log).and(Err(error)))?;
+        let (stamp, manifest, filling) = built.or_else(|error| self.tidy(log).and(Err(error)))?;
+        debug_assert!(
+            (self.manifest.position..=log.written.load(Relaxed)).contains(&manifest.position)
+        );
+        debug_assert!(manifest.files().all(|file| file.number < manifest.next_file));
+        log.inventory.forget(|kind| kind == Kind::Manifest);
         // After an error it may be either one, so no file may be removed any more.
         disk.commit(&name).inspect_err(|error| self.shared.fail(error))?;
+        log.inventory.add(Kind::Manifest, stamp);
         log.checkpoint.store(manifest.position, Relaxed);
         log.checkpoint_bytes.store(manifest.bytes(), Relaxed);
         (self.manifest, self.filling, self.changes) = (manifest, filling, Changes::new());
@@ -125,13 +132,14 @@ impl Checkpointer {
     /// Removes the files that the manifest does not need.
     pub(crate) fn tidy(&self, log: &Log) -> Result<()> {
         let needed: BTreeSet<u64> = self.manifest.files().map(|file| file.number).collect();
+        let is_obsolete = |kind| match kind {
+            Kind::Log(start) => start < self.manifest.position,
+            Kind::Rows(number) => !needed.contains(&number),
+            Kind::Manifest | Kind::Position => false,
+        };
+        log.inventory.forget(is_obsolete);
         for (name, kind) in log.stream.files(&self.shared.disk.names()?) {
-            let is_obsolete = match kind {
-                Kind::Log(start) => start < self.manifest.position,
-                Kind::Rows(number) => !needed.contains(&number),
-                Kind::Other => false,
-            };
-            if is_obsolete {
+            if is_obsolete(kind) {
                 self.shared.disk.delete(name)?;
             }
         }
@@ -139,7 +147,7 @@ impl Checkpointer {
     }
 
     /// The layers without the ticks that have changed; none if it is time to write all again.
-    fn kept_layers(&self, image: &Image) -> Result<Option<Vec<Layer>>> {
+    fn kept_layers(&self, log: &Log, image: &Image) -> Result<Option<Vec<Layer>>> {
         let mut layers = self.manifest.layers.clone();
         for layer in &mut layers {
             layer.ranges.retain(|partition, (from, to)| {
@@ -149,6 +157,9 @@ impl Checkpointer {
         }
         layers.retain(|layer| !layer.ranges.is_empty());
         let files = || layers.iter().flat_map(|layer| &layer.files);
+        if files().any(|file| log.inventory.is_lost(Kind::Rows(file.number))) {
+            return Ok(None);
+        }
         let (rows, bytes): (u64, u64) =
             (files().map(|file| file.rows).sum(), files().map(|file| file.bytes).sum());
         let is_worth = rows > 2 * image.rows
@@ -161,7 +172,7 @@ impl Checkpointer {
 
     /// Writes the new layer, and returns the manifest with it.
     fn build(&self, log: &Log, image: Image) -> Result<(Manifest, Filling)> {
-        let kept = self.kept_layers(&image)?;
+        let kept = self.kept_layers(log, &image)?;
         let is_all = kept.is_none();
         let changed = |partition| match is_all {
             true => 0,
@@ -229,7 +240,7 @@ impl Files<'_> {
             Some(writer) => writer,
             none => none.insert(RowsWriter::new().map_err(unwritable)?),
         };
-        let describe = || ((self.of.names)(tick.symbol), began);
+        let describe = || ((self.of.shared.names)(tick.symbol), began);
         if !writer.push(tick, describe).map_err(unwritable)? {
             return Ok(());
         }
@@ -247,7 +258,7 @@ impl Files<'_> {
         if shared.free()? < bytes.len() as u64 + shared.reserve / 4 {
             return Err(JournalError::disk("write", &name)(io::ErrorKind::StorageFull.into()));
         }
-        shared.disk.write(&name, &bytes)?;
+        self.log.inventory.add(Kind::Rows(number), shared.disk.write(&name, &bytes)?);
         let checksum = xxh3_64(&bytes);
         self.layer.files.push(SavedFile { number, bytes: bytes.len() as u64, checksum, rows });
         self.next_file += 1;

@@ -15,6 +15,14 @@ pub enum JournalError {
         /// The error of the system.
         source: io::Error,
     },
+    /// The system has refused to read a file several times. That proves no damage.
+    #[error("cannot read {name}: {source}")]
+    Unreadable {
+        /// The file.
+        name: String,
+        /// The error of the system.
+        source: io::Error,
+    },
     /// A file is not what was written.
     #[error("{name} is damaged: {why}")]
     Damaged {

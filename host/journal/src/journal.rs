@@ -1,10 +1,12 @@
 //! The journal of a running node: how it goes on from what was found, and how it ends.
 
 use crate::checkpoint::Checkpointer;
-use crate::disk::{Disk, DiskFile};
+use crate::disk::{Disk, DiskFile, Stamp};
 use crate::error::{JournalError, Result};
+use crate::inventory::Inventory;
 use crate::manifest::Manifest;
 use crate::names::{Kind, Stream};
+use crate::next_root::{judged_lives, next_root};
 use crate::position::Positions;
 use crate::recorder::Recorder;
 use crate::recover::{Found, Recovered};
@@ -19,10 +21,9 @@ use std::sync::mpsc::sync_channel;
 use std::sync::{Arc, Mutex};
 use zepto_core::Incarnation;
 use zepto_core::dedupe::Producers;
-use zepto_core::limits::LIVES_MAX;
 use zepto_core::lock::Lock;
 use zepto_core::time::Nanos;
-use zepto_core::topology::journals::{Condition, Life};
+use zepto_core::topology::journals::Life;
 use zepto_store::Store;
 
 /// Whose journal it is, and its limits.
@@ -49,6 +50,7 @@ pub struct Setup {
 pub struct Journal {
     shared: Arc<Shared>,
     damage: Arc<[String]>,
+    is_copy: bool,
 }
 
 /// Those who work on the journal of one shard. Each belongs on a thread of its own.
@@ -89,6 +91,14 @@ impl Journal {
             // From now on, files without a root are damage.
             Root { shards: 0, lives: Vec::new(), ..root.clone() }.write(&*disk)?;
         }
+        if let Some(old) = found.root.as_ref().filter(|_| goes_on) {
+            // The positions that have shown this are replaced next.
+            let lives = judged_lives(old, &shards);
+            if lives != old.lives {
+                Root { lives, ..old.clone() }.write(&*disk)?;
+            }
+        }
+        let is_copy = shards.iter().any(|shard| shard.is_copy);
         let mut starts = Vec::new();
         for (shard, recovered) in (0..).zip(&shards) {
             let stream = Stream { generation: root.generation, shard };
@@ -102,7 +112,10 @@ impl Journal {
         let (logs, files): (Vec<Log>, Vec<_>) = starts.into_iter().unzip();
         let shared = Arc::new(Shared {
             disk,
-            root: Mutex::new((root, if goes_on { 0 } else { logs.len() })),
+            root: Mutex::new(root),
+            shards_pending: if goes_on { 0 } else { logs.len() }.into(),
+            names: Arc::clone(&setup.names),
+            symbols: Mutex::default(),
             logs,
             is_complete: goes_on.into(),
             is_full: false.into(),
@@ -117,20 +130,25 @@ impl Journal {
         });
         shared.look_at_space()?;
         let each = shards.into_iter().zip(files).enumerate();
-        let parts = each
-            .map(|(shard, (recovered, file))| Parts::new((&shared, shard), setup, recovered, file));
+        let parts =
+            each.map(|(shard, (recovered, file))| Parts::new((&shared, shard), recovered, file));
         let parts = parts.collect::<Result<_>>()?;
-        Ok((Self { shared, damage: damage.into_iter().collect() }, parts))
+        Ok((Self { shared, damage: damage.into_iter().collect(), is_copy }, parts))
     }
 
     /// The incarnations whose ticks the journal has, for the offer of the node.
     pub fn lives(&self) -> Vec<Life> {
-        self.shared.root.locked().0.lives.clone()
+        self.shared.root.locked().lives.clone()
     }
 
     /// What was wrong with files at the start.
     pub fn damage(&self) -> &[String] {
         &self.damage
+    }
+
+    /// Whether the files at the start were a copy of those of a node that had not stopped.
+    pub fn was_copied(&self) -> bool {
+        self.is_copy
     }
 
     /// Sets how a worker of a shard is woken. Later calls for the same one have no effect.
@@ -152,6 +170,33 @@ impl Journal {
     pub fn look_at_space(&self) {
         if let Err(error) = self.shared.look_at_space() {
             self.shared.fail(&error);
+        }
+    }
+
+    /// Adds to `lost` the files that another program has removed, replaced or cut, and has them
+    /// [written again](Self::is_rewriting) from memory. Call it every few seconds, and before the
+    /// shards stop. The journal fails if its folder has become that of another one.
+    ///
+    /// # Errors
+    /// The system has refused a call, so not all files were checked.
+    pub fn check_files(&self, lost: &mut Vec<String>) -> Result<()> {
+        self.shared.check_files(lost)
+    }
+
+    /// Whether lost files are not replaced yet. No further tick counts as synced meanwhile.
+    pub fn is_rewriting(&self) -> bool {
+        self.shared.logs.iter().any(|log| log.inventory.has_lost())
+    }
+
+    /// Keeps the names of the symbols with ids below `count`, for a [`Salvage`](crate::Salvage).
+    ///
+    /// # Errors
+    /// The system refuses to write. The journal goes on, and the call can be repeated.
+    pub fn save_symbols(&self, count: u32) -> Result<()> {
+        let Shared { symbols, disk, names, .. } = &*self.shared;
+        match self.failure() {
+            None => symbols.locked().save(&**disk, count, &**names),
+            Some(_) => Ok(()),
         }
     }
 
@@ -202,46 +247,9 @@ impl Journal {
             shared.sync(log)?;
             log.positions.sync()?;
         }
-        Root { is_stopped: true, ..shared.root.locked().0.clone() }.write(&*shared.disk)
-    }
-}
-
-/// The root of this incarnation.
-fn next_root(found: &Found, setup: &Setup, shards: &[Recovered], goes_on: bool) -> Root {
-    let old = found.root.clone().unwrap_or_default();
-    let streams = || found.names.iter().filter_map(|name| Stream::of(name)).map(|(one, _)| one);
-    // Without a root, nothing tells which files have ticks.
-    let is_kept = |stream: &Stream| {
-        let is_lost = |shard: &Recovered| shard.damaged.contains(&stream.shard);
-        found.root.is_none()
-            || old.damaged.contains(&(stream.generation, stream.shard))
-            || stream.generation == old.generation && shards.iter().any(is_lost)
-    };
-    let damaged: BTreeSet<_> =
-        streams().filter(is_kept).map(|one| (one.generation, one.shard)).collect();
-    let mut lives = old.lives.clone();
-    if let Some(last) = lives.last_mut().filter(|_| shards.iter().any(|shard| shard.is_short)) {
-        last.condition = last.condition.min(Condition::Short);
-    }
-    if shards.iter().any(|shard| !shard.damaged.is_empty()) {
-        lives.iter_mut().for_each(|life| life.condition = Condition::Damaged);
-    }
-    lives.push(Life { incarnation: setup.incarnation, condition: Condition::Whole });
-    lives.drain(..lives.len().saturating_sub(LIVES_MAX));
-    let newest = streams().map(|stream| stream.generation).fold(old.generation, u64::max);
-    Root {
-        cluster: setup.cluster,
-        node: setup.node.clone(),
-        bits: setup.bits,
-        generation: match goes_on {
-            true => old.generation,
-            false => newest.saturating_add(1).max(setup.incarnation.0),
-        },
-        shards: shards.len() as u16,
-        lives,
-        boot: found.boot.clone(),
-        is_stopped: false,
-        damaged: damaged.into_iter().collect(),
+        let mut root = shared.root.locked();
+        root.is_stopped = true;
+        root.write(&*shared.disk)
     }
 }
 
@@ -253,16 +261,22 @@ fn begin_log(
 ) -> Result<(Log, Arc<dyn DiskFile>)> {
     let disk: &(dyn Disk + 'static) = &*found.disk;
     let end = saved.map_or(0, |(_, end)| *end);
-    // They follow a torn end. Nothing in them was synced, or the journal would count as damaged.
+    let inventory = Inventory::default();
     for (name, kind) in stream.files(&found.names) {
-        if matches!(kind, Kind::Log(start) if start >= end) {
-            disk.delete(name)?;
+        match kind {
+            // It follows a torn end. Nothing in it was synced, or the journal would be damaged.
+            Kind::Log(start) if start >= end => disk.delete(name)?,
+            Kind::Position => {}
+            _ if name == stream.name(kind) => inventory.add(kind, disk.stamp(name)?),
+            _ => {}
         }
     }
     let name = stream.log(end);
     let file = disk.create(&name).map_err(JournalError::disk("create", &name))?;
+    inventory.add(Kind::Log(end), Stamp::of(&name, &*file)?);
     let log = Log {
         stream,
+        inventory,
         positions: Positions::begin(disk, stream, end)?,
         first: end,
         written: end.into(),
@@ -283,7 +297,6 @@ fn begin_log(
 impl Parts {
     fn new(
         (shared, shard): (&Arc<Shared>, usize),
-        setup: &Setup,
         Recovered { producers, copies, log, records, damage, .. }: Recovered,
         file: Arc<dyn DiskFile>,
     ) -> Result<Self> {
@@ -313,7 +326,6 @@ impl Parts {
             shared: shared.clone(),
             shard,
             images: received,
-            names: Arc::clone(&setup.names),
             manifest: log.filter(|_| !is_first).map(|(manifest, _)| manifest).unwrap_or_default(),
             is_first,
             changes: Default::default(),

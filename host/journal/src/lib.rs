@@ -11,39 +11,49 @@
 //! rounds of the shard, so a journal always ends in a state that the shard has had.
 //!
 //! At a start, [`Found`] reads the files into the stores, and [`Journal::open`] goes on from there.
+//! [`Salvage`] reads them without a node.
 //!
 //! Architecture invariant: knows no node, no network and no clock, and starts no thread. All files
 //! are reached through a [`Disk`], so the simulator runs the same code.
 #![forbid(unsafe_code)]
 
 mod block;
+mod check;
 mod checkpoint;
 mod copies;
 mod disk;
 mod error;
+mod folder;
+mod inventory;
 mod journal;
 mod manifest;
 mod names;
+mod next_root;
 mod position;
+mod reading;
 mod record;
 mod recorder;
 mod recover;
 mod replay;
 mod root;
 mod rows;
+mod salvage;
 mod sealed;
 mod shared;
+mod symbols;
 mod syncer;
 mod writer;
 
 pub use checkpoint::Checkpointer;
 pub use copies::CopyState;
-pub use disk::{Disk, DiskFile, Folder};
+pub use disk::{Disk, DiskFile};
 pub use error::JournalError;
+pub use folder::Folder;
 pub use journal::{Journal, Parts, Setup};
 pub use record::Record;
 pub use recorder::Recorder;
 pub use recover::{Found, Recovered};
+pub use salvage::Salvage;
 pub use shared::{Counters, Worker};
 pub use syncer::Syncer;
 pub use writer::Writer;

@@ -19,13 +19,14 @@ pub(crate) struct Stream {
 }
 
 /// What a file of a stream is.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Kind {
     /// Blocks from this position on.
     Log(u64),
     /// Ticks of a checkpoint, with this number.
     Rows(u64),
-    Other,
+    Manifest,
+    Position,
 }
 
 impl Stream {
@@ -36,8 +37,11 @@ impl Stream {
         let (generation, shard, kind) = match (numbers?.as_slice(), ending) {
             (&[generation, shard, position], "log") => (generation, shard, Kind::Log(position)),
             (&[generation, shard, number], "parquet") => (generation, shard, Kind::Rows(number)),
-            (&[generation, shard], "manifest" | "manifest.new" | "position" | "position.new") => {
-                (generation, shard, Kind::Other)
+            (&[generation, shard], "manifest" | "manifest.new") => {
+                (generation, shard, Kind::Manifest)
+            }
+            (&[generation, shard], "position" | "position.new") => {
+                (generation, shard, Kind::Position)
             }
             _ => return None,
         };
@@ -50,6 +54,20 @@ impl Stream {
             let (stream, kind) = Self::of(name)?;
             (stream == self).then_some((name.as_str(), kind))
         })
+    }
+
+    /// The stream of a file that was set aside.
+    pub fn of_damaged(name: &str) -> Option<Self> {
+        Some(Self::of(name.strip_prefix(DAMAGED)?)?.0)
+    }
+
+    pub fn name(self, kind: Kind) -> String {
+        match kind {
+            Kind::Log(position) => self.log(position),
+            Kind::Rows(number) => self.rows(number),
+            Kind::Manifest => self.manifest(),
+            Kind::Position => self.position(),
+        }
     }
 
     pub fn manifest(self) -> String {

@@ -154,11 +154,11 @@ impl Recorder {
     /// Asks for a sync of all records so far, and returns the number of the block to wait for.
     pub fn want_sync(&mut self) -> u64 {
         let last = self.last();
-        if last <= self.synced && self.is_complete() {
+        if last <= self.synced && self.has_files() {
             return last;
         }
         // A block that was handed over does not ask for it, so another one has to.
-        if self.wanted < last.max(1) {
+        if self.wanted < last.max(1) || self.wanted <= self.synced {
             self.wanted = self.sent + 1;
         }
         self.wanted
@@ -186,6 +186,11 @@ impl Recorder {
         self.shared.is_complete()
     }
 
+    /// Whether the next start will find what is synced.
+    fn has_files(&self) -> bool {
+        self.is_complete() && !self.log().inventory.has_lost()
+    }
+
     /// Whether the shard may take another batch.
     #[inline]
     pub fn has_room(&self) -> bool {
@@ -207,9 +212,10 @@ impl Recorder {
         {
             (self.spare, self.written) = (Some(buffer), self.sent);
         }
-        if self.is_complete() {
+        if self.has_files() {
             self.synced = self.log().synced_block.load(Acquire);
         }
+        debug_assert!(self.written.max(self.synced) <= self.sent && self.wanted <= self.sent + 1);
         self.refuses = self.shared.refuses();
         before != (self.written, self.synced.min(self.wanted))
     }
@@ -243,6 +249,7 @@ impl Recorder {
             && !self.is_sealed
             && (self.wants_checkpoint
                 || log.is_checkpoint_owed.load(Relaxed)
+                || log.inventory.has_lost()
                 || log.bytes() >= interval)
     }
 

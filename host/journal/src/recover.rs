@@ -1,29 +1,22 @@
 //! Reads a journal at the start of a node, and finds out how much of it can be believed.
-//!
-//! A log ends at its first block that is not intact. That is a *torn end* if the block was never
-//! confirmed: it was not synced and the machine has restarted, or its write has not returned.
-//! Anything else is damage. Nothing is read behind a damaged block, because ticks get their
-//! sequences from their order. A damaged file of a checkpoint costs only its own ticks.
 
-use crate::block::Blocks;
 use crate::copies::Copies;
-use crate::disk::{Disk, unreadable};
+use crate::disk::Disk;
 use crate::error::{JournalError, Result};
-use crate::manifest::{Layer, Manifest, SavedFile};
-use crate::names::{Kind, ROOT, Stream};
-use crate::position::{Mark, Positions};
+use crate::manifest::Manifest;
+use crate::names::{DAMAGED, ROOT, Stream};
+use crate::reading::Reading;
 use crate::record::Record;
 use crate::replay::Replay;
 use crate::root::Root;
-use crate::rows::RowsReader;
-use crate::sealed::{Unsealed, unseal};
+use crate::sealed::Unsealed;
+use crate::symbols::{self, FILE_NAMES};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
-use xxhash_rust::xxh3::xxh3_64;
 use zepto_core::dedupe::Producers;
-use zepto_core::limits::{PARTITION_BITS_MAX, SHARDS_MAX};
-use zepto_store::{Store, StoreError};
+use zepto_store::Store;
 
 /// What is in the folder of a journal. Reading it changes no file.
 pub struct Found {
@@ -36,7 +29,9 @@ pub struct Found {
     /// The boot id of the machine; empty if it is unknown.
     pub(crate) boot: String,
     /// Bytes that were replayed so far.
-    done: AtomicU64,
+    pub(crate) done: AtomicU64,
+    /// For a [`Salvage`](crate::Salvage): those of the names whose files are set aside.
+    pub(crate) salvaged: Option<BTreeSet<String>>,
 }
 
 /// What a shard has back from the journal, beside the ticks in its store.
@@ -54,6 +49,8 @@ pub struct Recovered {
     pub(crate) damaged: Vec<u16>,
     /// Whether a log may have lost its end.
     pub(crate) is_short: bool,
+    /// Whether the files were copied from a node that had not stopped, and may have gone on.
+    pub(crate) is_copy: bool,
 }
 
 impl Found {
@@ -62,19 +59,27 @@ impl Found {
     /// # Errors
     /// The folder cannot be read, or belongs to another node or to a later release.
     pub fn read(disk: Arc<dyn Disk>, node: &str, boot: &str) -> Result<Self> {
+        let found = Self::of_any_node(disk, boot)?;
+        found.root.iter().try_for_each(|root| root.check_node(node)).map(|()| found)
+    }
+
+    pub(crate) fn of_any_node(disk: Arc<dyn Disk>, boot: &str) -> Result<Self> {
         let names = disk.names()?;
         let exists = names.iter().any(|name| name == ROOT || Stream::of(name).is_some());
-        let (root, damage) = match exists.then(|| read_root(&*disk)) {
+        let (root, damage) = match exists.then(|| Root::read(&*disk)) {
             None => (None, None),
             Some(Ok(Unsealed { value, flaw })) => (Some(value), flaw),
             Some(Err(error @ JournalError::Damaged { .. })) => (None, Some(error.to_string())),
             Some(Err(error)) => return Err(error),
         };
-        if let Some(other) = root.as_ref().filter(|root| root.node != node) {
-            return Err(JournalError::Foreign(format!("node {:?}", other.node)));
-        }
         let (damage, boot) = (Vec::from_iter(damage), boot.to_owned());
-        Ok(Self { disk, names, root, damage, boot, done: AtomicU64::new(0) })
+        Ok(Self { disk, names, root, damage, boot, done: AtomicU64::new(0), salvaged: None })
+    }
+
+    /// The name that a file has in the folder.
+    pub(crate) fn stored(&self, name: String) -> String {
+        let is_aside = self.salvaged.as_ref().is_some_and(|aside| aside.contains(&name));
+        if is_aside { format!("{DAMAGED}{name}") } else { name }
     }
 
     /// Whether the folder has no trace of a journal.
@@ -92,10 +97,27 @@ impl Found {
     /// # Errors
     /// It is.
     pub fn check_cluster(&self, cluster: u128) -> Result<()> {
-        match self.root.as_ref().filter(|root| root.cluster != cluster) {
-            Some(root) => Err(JournalError::Foreign(format!("cluster {:032x}", root.cluster))),
-            None => Ok(()),
+        self.root.iter().try_for_each(|root| root.check_cluster(cluster))
+    }
+
+    /// The names of the symbols from an id on, as far as the journal has them.
+    ///
+    /// # Errors
+    /// The system refuses to read.
+    pub fn symbol_names(&self, first: u32) -> Result<Vec<String>> {
+        let mut all = Vec::new();
+        for number in first / FILE_NAMES.. {
+            let names = match symbols::read(&*self.disk, number) {
+                Err(JournalError::Damaged { .. }) => break,
+                read => read?,
+            };
+            let is_last = names.len() != FILE_NAMES as usize;
+            all.extend(names);
+            if is_last {
+                break;
+            }
         }
+        Ok(all.into_iter().skip((first % FILE_NAMES) as usize).collect())
     }
 
     /// The bytes that a node with this many shards has to replay, as far as files tell their size.
@@ -127,15 +149,11 @@ impl Found {
     ) -> Result<Recovered> {
         let mut recovered = Recovered::default();
         let Some(root) = &self.root else { return Ok(recovered) };
-        let (common, limit) = (shards.min(root.shards), store.bytes().1);
+        let common = shards.min(root.shards);
         for old in (0..root.shards).filter(|old| old % common == shard % common) {
             let stream = Stream { generation: root.generation, shard: old };
-            let replay = Replay::new(store, root.bits, (shard, shards), wall_ns);
-            let mut reading = Reading { found: self, stream, replay, limit, damage: Vec::new() };
-            let log = reading.all(root, &mut recovered)?;
-            let records = reading.replay.end();
-            recovered.records =
-                records.map_err(|error| refused(&stream.manifest(), error, limit))?;
+            let mut reading = Reading::new(self, root, stream, store, (shard, shards), wall_ns);
+            let log = reading.all(&mut recovered)?;
             let Reading { replay: Replay { producers, mut copies, .. }, damage, .. } = reading;
             if !damage.is_empty() {
                 // There may be holes, so no other copy's ticks go behind these.
@@ -150,15 +168,6 @@ impl Found {
         }
         Ok(recovered)
     }
-}
-
-fn read_root(disk: &(dyn Disk + 'static)) -> Result<Unsealed<Root>> {
-    let root: Unsealed<Root> = unseal(ROOT, &disk.read(ROOT)?)?;
-    let Root { bits, shards, generation, .. } = root.value;
-    let fits = (1..=PARTITION_BITS_MAX).contains(&bits)
-        && (shards == 0 || shards.is_power_of_two() && shards <= SHARDS_MAX)
-        && root.value.damaged.iter().all(|(damaged, _)| *damaged != generation);
-    if fits { Ok(root) } else { Err(JournalError::damaged(ROOT, "no cluster has such numbers")) }
 }
 
 /// Adds the producers of another stream, the newest first, as far as there is room.
@@ -178,129 +187,5 @@ fn merge(all: &mut Producers, more: Producers) {
         if let Some(target) = target {
             sequences.all().for_each(|(partition, last)| target.accept(partition, last));
         }
-    }
-}
-
-/// The error for ticks or records of a file that a store has refused.
-fn refused(name: &str, error: StoreError, limit: u64) -> JournalError {
-    match error {
-        StoreError::Full => JournalError::Memory(limit),
-        error => JournalError::damaged(name, format!("its ticks do not fit together: {error}")),
-    }
-}
-
-/// The reading of one stream.
-struct Reading<'a> {
-    found: &'a Found,
-    stream: Stream,
-    replay: Replay<'a>,
-    /// The bytes of the store.
-    limit: u64,
-    /// What has cost ticks.
-    damage: Vec<String>,
-}
-
-impl Reading<'_> {
-    /// Returns the manifest and the end of the log, unless the manifest is lost.
-    fn all(&mut self, root: &Root, recovered: &mut Recovered) -> Result<Option<(Manifest, u64)>> {
-        let manifest = self.manifest();
-        let Some(Unsealed { value: manifest, flaw }) = self.note(manifest)? else {
-            return Ok(None);
-        };
-        recovered.damage.extend(flaw);
-        for layer in &manifest.layers {
-            for file in &layer.files {
-                let loaded = self.load((&manifest, layer), file);
-                self.note(loaded)?;
-            }
-        }
-        let resumed = self.replay.resume(&manifest);
-        let resumed = resumed.map_err(|error| refused(&self.stream.manifest(), error, self.limit));
-        let mut end = (manifest.position, self.stream.log(manifest.position));
-        let replayed = resumed.and_then(|()| self.log(&mut end));
-        if self.note(replayed)?.is_none() {
-            return Ok(None);
-        }
-
-        let boot = &self.found.boot;
-        let is_same_boot = !boot.is_empty() && *boot == root.boot;
-        recovered.is_short |= !is_same_boot && !root.is_stopped;
-        let mark = if is_same_boot { Mark::Written } else { Mark::Synced };
-        match Positions::read(&*self.found.disk, self.stream, mark) {
-            Ok(confirmed) if confirmed > end.0 => {
-                let why = format!("its last {} bytes cannot be read", confirmed - end.0);
-                self.damage.push(JournalError::damaged(&end.1, why).to_string());
-            }
-            Ok(_) => {}
-            Err(error @ JournalError::Damaged { .. }) => {
-                recovered.is_short = true;
-                recovered.damage.push(error.to_string());
-            }
-            Err(error) => return Err(error),
-        }
-        Ok(Some((manifest, end.0)))
-    }
-
-    /// Notes damage, after which the reading goes on.
-    fn note<T>(&mut self, result: Result<T>) -> Result<Option<T>> {
-        match result {
-            Err(error @ JournalError::Damaged { .. }) => {
-                self.damage.push(error.to_string());
-                Ok(None)
-            }
-            result => result.map(Some),
-        }
-    }
-
-    fn manifest(&mut self) -> Result<Unsealed<Manifest>> {
-        let name = self.stream.manifest();
-        let manifest: Unsealed<Manifest> = unseal(&name, &self.found.disk.read(&name)?)?;
-        self.replay.begin(&manifest.value).map_err(|error| refused(&name, error, self.limit))?;
-        Ok(manifest)
-    }
-
-    fn load(&mut self, of: (&Manifest, &Layer), file: &SavedFile) -> Result<()> {
-        let name = self.stream.rows(file.number);
-        let bytes = self.found.disk.read(&name)?;
-        if (bytes.len() as u64, xxh3_64(&bytes)) != (file.bytes, file.checksum) {
-            return Err(JournalError::damaged(&name, "its checksum is wrong"));
-        }
-        let damaged = |error| JournalError::damaged(&name, error);
-        let mut reader = RowsReader::new(bytes).map_err(damaged)?;
-        while let Some(ticks) = reader.next().map_err(damaged)? {
-            self.replay.load(of, ticks).map_err(|error| refused(&name, error, self.limit))?;
-        }
-        self.found.done.fetch_add(file.bytes, Relaxed);
-        Ok(())
-    }
-
-    /// Replays the log from a position on, and leaves in `end` where and in which file it ends.
-    fn log(&mut self, end: &mut (u64, String)) -> Result<()> {
-        let files = self.stream.files(&self.found.names);
-        let starts = files.filter_map(|(_, kind)| match kind {
-            Kind::Log(start) => Some(start),
-            _ => None,
-        });
-        let mut starts: Vec<u64> = starts.collect();
-        starts.sort_unstable();
-        for start in starts {
-            if start != end.0 {
-                continue;
-            }
-            let name = self.stream.log(start);
-            let failed = |error| unreadable(&name, error);
-            end.1.clone_from(&name);
-            // What is read now must still be there after the next loss of power.
-            let file = self.found.disk.open(&name).map_err(failed)?;
-            file.sync().and_then(|()| file.drop_cache()).map_err(failed)?;
-            let mut blocks = Blocks::new(self.stream, &*file, start).map_err(failed)?;
-            loop {
-                let Some(records) = blocks.next().map_err(failed)? else { break };
-                self.replay.block(records).map_err(|error| refused(&name, error, self.limit))?;
-                self.found.done.fetch_add(blocks.position - end.0, Relaxed);
-                end.0 = blocks.position;
-            }
-        }
-        Ok(())
     }
 }

@@ -4,8 +4,9 @@
 use crate::disk::Disk;
 use crate::error::{JournalError, Result};
 use crate::names::{DAMAGED, ROOT, Stream};
-use crate::sealed::seal;
+use crate::sealed::{Unsealed, seal, unseal};
 use serde::{Deserialize, Serialize};
+use zepto_core::limits::{PARTITION_BITS_MAX, SHARDS_MAX};
 use zepto_core::topology::journals::Life;
 
 /// The fields never change within a format.
@@ -25,25 +26,56 @@ pub(crate) struct Root {
     pub boot: String,
     /// Whether the last of them has synced everything and stopped.
     pub is_stopped: bool,
-    /// Generations and shards whose files are damaged. They are renamed, not removed.
+    /// Generations and shards whose files are set aside. They are renamed, and never removed.
     pub damaged: Vec<(u64, u16)>,
 }
 
 impl Root {
+    pub fn read(disk: &(dyn Disk + 'static)) -> Result<Unsealed<Self>> {
+        let root: Unsealed<Self> = unseal(ROOT, &disk.read(ROOT)?)?;
+        let Self { bits, shards, generation, .. } = root.value;
+        let fits = (1..=PARTITION_BITS_MAX).contains(&bits)
+            && (shards == 0 || shards.is_power_of_two() && shards <= SHARDS_MAX)
+            && root.value.damaged.iter().all(|(damaged, _)| *damaged != generation);
+        if fits {
+            Ok(root)
+        } else {
+            Err(JournalError::damaged(ROOT, "no cluster has such numbers"))
+        }
+    }
+
+    pub fn check_node(&self, node: &str) -> Result<()> {
+        match self.node == node {
+            true => Ok(()),
+            false => Err(JournalError::Foreign(format!("node {:?}", self.node))),
+        }
+    }
+
+    pub fn check_cluster(&self, cluster: u128) -> Result<()> {
+        match self.cluster == cluster {
+            true => Ok(()),
+            false => Err(JournalError::Foreign(format!("cluster {:032x}", self.cluster))),
+        }
+    }
+
     pub fn write(&self, disk: &(dyn Disk + 'static)) -> Result<()> {
-        disk.replace(ROOT, &seal(ROOT, self)?)
+        disk.replace(ROOT, &seal(ROOT, self)?).map(drop)
     }
 
     /// Removes the files of other generations. Call it once this root is on the disk: then the
     /// current generation has all that could be read of them.
     pub fn tidy(&self, disk: &(dyn Disk + 'static)) -> Result<()> {
-        for name in disk.names()? {
-            match Stream::of(&name) {
+        let names = disk.names()?;
+        for name in &names {
+            match Stream::of(name) {
                 Some((stream, _)) if self.damaged.contains(&(stream.generation, stream.shard)) => {
-                    let renamed = disk.rename(&name, &format!("{DAMAGED}{name}"));
-                    renamed.map_err(JournalError::disk("rename", &name))?;
+                    // Either of two such files may be the better one.
+                    let aside = format!("{DAMAGED}{name}");
+                    if !names.contains(&aside) {
+                        disk.rename(name, &aside).map_err(JournalError::disk("rename", name))?;
+                    }
                 }
-                Some((stream, _)) if stream.generation != self.generation => disk.delete(&name)?,
+                Some((stream, _)) if stream.generation != self.generation => disk.delete(name)?,
                 _ => {}
             }
         }

@@ -2,11 +2,13 @@
 
 use crate::disk::{Disk, DiskFile};
 use crate::error::{JournalError, Result};
+use crate::inventory::Inventory;
 use crate::names::Stream;
 use crate::position::{Mark, Positions};
 use crate::root::Root;
+use crate::symbols::SymbolFiles;
 use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
-use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
 use std::sync::{Arc, Mutex, OnceLock};
 use zepto_core::lock::Lock;
 
@@ -45,8 +47,13 @@ pub struct Counters {
 pub(crate) struct Shared {
     pub disk: Arc<dyn Disk>,
     pub logs: Vec<Log>,
-    /// The root as it is once the journal is complete, and the shards without a checkpoint.
-    pub root: Mutex<(Root, usize)>,
+    /// The root as it is once the journal is complete.
+    pub root: Mutex<Root>,
+    /// The shards that have no checkpoint yet. It changes only while the root is locked.
+    pub shards_pending: AtomicUsize,
+    /// The name of a symbol.
+    pub names: Arc<dyn Fn(u32) -> String + Send + Sync>,
+    pub symbols: Mutex<SymbolFiles>,
     /// Whether the root on the disk has this incarnation. Until then, no block counts as synced.
     pub is_complete: AtomicBool,
     pub is_full: AtomicBool,
@@ -68,6 +75,7 @@ pub(crate) struct Shared {
 pub(crate) struct Log {
     pub stream: Stream,
     pub positions: Positions,
+    pub inventory: Inventory,
     /// The position at the start.
     pub first: u64,
     pub written: AtomicU64,
@@ -161,6 +169,10 @@ impl Shared {
         if now.has_new_file {
             self.disk.sync_names()?;
         }
+        debug_assert!(
+            (log.synced.load(Relaxed)..=log.written.load(Relaxed)).contains(&now.position)
+        );
+        debug_assert!(log.synced_block.load(Relaxed) <= now.block);
         log.synced.store(now.position, Relaxed);
         log.synced_block.store(now.block, Release);
         if now.is_wanted {
@@ -175,14 +187,14 @@ impl Shared {
 
     /// A shard has written its first checkpoint. With the last one, the journal is complete.
     pub fn note_first_checkpoint(&self) -> Result<()> {
-        let mut root = self.root.locked();
-        if root.1 == 1 {
-            root.0.write(&*self.disk)?;
+        let root = self.root.locked();
+        if self.shards_pending.load(Relaxed) == 1 {
+            root.write(&*self.disk)?;
             self.is_complete.store(true, Release);
             self.logs.iter().for_each(|log| log.wake(Worker::Shard));
-            root.0.tidy(&*self.disk)?;
+            root.tidy(&*self.disk)?;
         }
-        root.1 -= 1;
+        self.shards_pending.fetch_sub(1, Relaxed);
         Ok(())
     }
 

@@ -3,14 +3,15 @@
 
 use crate::block;
 use crate::checkpoint::Image;
-use crate::disk::DiskFile;
+use crate::disk::{DiskFile, Stamp};
 use crate::error::{JournalError, Result};
+use crate::names::Kind;
 use crate::position::Mark;
 use crate::recorder::{BUFFER_RECORDS, Block};
 use crate::shared::{Log, Shared, Worker};
 use core::time::Duration;
 use std::sync::Arc;
-use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::Ordering::{Relaxed, Release};
 use std::sync::mpsc::{Receiver, SyncSender};
 use zepto_core::lock::Lock;
 use zepto_core::slot::{SLOT_BYTES, Slot};
@@ -79,19 +80,19 @@ impl Writer {
         if end / LOOK_EVERY_BYTES != position / LOOK_EVERY_BYTES {
             self.shared.look_at_space()?;
         }
-        if block.image.is_none() || end == *start {
+        if block.image.is_none() || end == *start && !log.inventory.is_lost(Kind::Log(end)) {
             return Ok((end, None));
         }
         let name = log.stream.log(end);
-        Ok((
-            end,
-            Some(self.shared.disk.create(&name).map_err(JournalError::disk("create", &name))?),
-        ))
+        let next = self.shared.disk.create(&name).map_err(JournalError::disk("create", &name))?;
+        log.inventory.add(Kind::Log(end), Stamp::of(&name, &*next)?);
+        Ok((end, Some(next)))
     }
 
     fn finish(&mut self, log: &Log, block: Block, end: u64, next: Option<Arc<dyn DiskFile>>) {
         let Block { mut records, wants_sync, image } = block;
-        log.written.store(end, Relaxed);
+        debug_assert!((self.file.0..=end).contains(&log.written.load(Relaxed)));
+        log.written.store(end, Release);
         let was_synced = {
             let mut unsynced = log.unsynced.locked();
             let was_synced = unsynced.files.is_empty();

@@ -36,6 +36,7 @@ mod testing;
 mod transport;
 
 pub use cores::CoreSet;
+pub use journal::offline::{OfflineJournal, OfflineReport};
 pub use membership::leave::{Abandoned, Cause};
 pub use node::{Node, StopReport};
 pub use shards::Round;

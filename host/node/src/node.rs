@@ -9,6 +9,7 @@ use crate::config::Config;
 use crate::container::check_memory;
 use crate::context::{Joined, Local};
 use crate::cores::CoreSet;
+use crate::journal::FolderGuard;
 use crate::journal::start::Unstarted;
 use crate::membership::leave::{Abandoned, Cause, Leaver};
 use crate::membership::start::{Entered, activate_first, enter};
@@ -57,8 +58,8 @@ pub struct Node {
     service: Arc<Service>,
     address: SocketAddr,
     admin: Option<Admin>,
-    /// Held for its lock.
-    data_dir: DataDir,
+    /// They keep other nodes away from the folder of the journal and the data directory.
+    locks: (FolderGuard, DataDir),
     /// Takes the time that running requests get.
     stop_server: oneshot::Sender<Duration>,
     server: tokio::task::JoinHandle<DrainReport>,
@@ -132,7 +133,7 @@ async fn start(mut config: Config) -> Result<Node, StartError> {
     });
     let observer = Arc::new(Observer::new(&config, Arc::clone(&local)));
     let service = Arc::new(Service::new(Arc::clone(&local), Arc::clone(&observer)));
-    let mut tasks = Tasks::default();
+    let (folder, mut tasks) = (observer.journal.guard(), Tasks::default());
     // Starts before the node joins, and so shows that the node is waiting.
     let admin = Admin::start(&config, &observer).await?;
     let (stop_server, server) = serve(bound.tcp, &service, rpc)?;
@@ -159,7 +160,8 @@ async fn start(mut config: Config) -> Result<Node, StartError> {
         }
     };
     let (address, stop_timeout) = (bound.address, Duration::from_millis(config.stop_timeout_ms));
-    Ok(Node { service, address, admin, data_dir, stop_server, server, tasks, rounds, stop_timeout })
+    let locks = (folder, data_dir);
+    Ok(Node { service, address, admin, locks, stop_server, server, tasks, rounds, stop_timeout })
 }
 
 /// The address that other nodes and clients connect to.
@@ -335,7 +337,7 @@ impl Node {
 
     async fn end(self, interrupt: BoxFuture<'static, ()>) -> StopReport {
         let (interrupt, within) = (interrupt.shared(), self.stop_timeout);
-        let Self { service, admin, data_dir, stop_server, server, tasks, .. } = self;
+        let Self { service, admin, locks, stop_server, server, tasks, .. } = self;
         // A part that has failed may never hand over its partitions, or answer.
         let patience = if tasks.failure().is_broken() { BROKEN_WAIT } else { Duration::MAX };
         // Load balancers must learn first that this node takes no more work.
@@ -360,6 +362,7 @@ impl Node {
             let own = &service.observer.journal;
             let is_journaled = own.is_complete()
                 && own.failure().is_none()
+                && own.secure_files(joined, patience).await
                 && journal::sync::shards(&joined.shards, 0, END_WITHIN.min(patience)).await;
             if let Some(abandoned) = &mut abandoned {
                 (abandoned.is_journaled, abandoned.has_journal) = (is_journaled, own.is_complete());
@@ -389,7 +392,7 @@ impl Node {
         if let Some(admin) = admin {
             admin.stop().await;
         }
-        drop(data_dir);
+        drop(locks);
         StopReport { drain, left, abandoned }
     }
 }

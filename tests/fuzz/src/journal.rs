@@ -167,6 +167,10 @@ impl DiskFile for File {
         Ok(self.0.locked().len() as u64)
     }
 
+    fn identity(&self) -> io::Result<u64> {
+        Ok(0)
+    }
+
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
         let bytes = self.0.locked();
         io::Read::read_exact(&mut bytes.get(offset as usize..).unwrap_or_default(), buffer)

@@ -7,7 +7,6 @@ use super::{
 use core::ops::Range;
 use rustix::process::Signal;
 use std::fs;
-use std::path::Path;
 use zepto_tests::harness::{Site, system};
 
 const ROWS: u64 = 20_000;
@@ -92,34 +91,31 @@ fn damage_of_the_only_copy_is_reported_and_the_feed_repairs_it() {
 }
 
 /// Puts an earlier copy of a directory of node c back, while these nodes do not run.
-fn put_back(directory: &Path, ended: Range<usize>) {
+fn put_back(folder: &str, ended: Range<usize>) {
     let mut site = journaled(3, "");
-    let [now, old] = [directory, Path::new("old")].map(|name| site.path().join(name));
     feed(&site, ROWS / 2);
     site.end([2], Signal::KILL);
-    let paths = [&now, &old].map(|path| path.to_str().expect("a path"));
-    assert!(system::works("cp", &["-r", paths[0], paths[1]]));
+    site.back_up(2, folder);
     site.start([2]);
     site.wait_calm();
     feed(&site, ROWS);
     site.end(ended, Signal::KILL);
-    fs::remove_dir_all(&now).expect("a directory");
-    fs::rename(old, now).expect("a directory");
+    site.put_back(2, folder);
     site.start(site.all());
     assert_repaired(&mut site);
 }
 
 #[test]
 fn old_data_directory_does_not_lead() {
-    put_back(Path::new("c"), 0..3);
+    put_back("", 0..3);
 }
 
 #[test]
 fn old_data_directory_catches_up_with_a_running_cluster() {
-    put_back(Path::new("c"), 2..3);
+    put_back("", 2..3);
 }
 
 #[test]
 fn old_journal_does_not_lead() {
-    put_back(Path::new("c/journal"), 0..3);
+    put_back("journal", 0..3);
 }

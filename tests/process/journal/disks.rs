@@ -31,6 +31,7 @@ fn full_disk_refuses_ticks_until_there_is_room() {
     cluster.nodes.push(Host::serving("b", Process::spawn(command)));
     let b = cluster.get("b");
     wait_balanced(b, 2);
+    b.process.wait_for("tmpfs", SOON);
     let wait_state = |state: &str| {
         eventually(state, SOON, || Some(b.status()).filter(|it| it["journal"]["state"] == state))
     };
@@ -45,6 +46,8 @@ fn full_disk_refuses_ticks_until_there_is_room() {
     data::write_made(&file, 0..20_000);
     let stored = cluster.feed(&file, &[]).code(1).reports(&["disk", "node b"]).acknowledged();
     assert_eq!(cluster.get("a").ticks(), 1_000 + stored);
+    cluster.feed(&file, &[]).code(1);
+    assert_eq!(b.status()["store"]["refused_full"], 0, "the memory is not full");
 
     fs::remove_file(other).expect("a file");
     wait_state("on");

@@ -16,6 +16,12 @@ pub const ALL: &[Operation] = &[
     row("delete", 6, always, delete),
 ];
 
+/// Each of these comes once in such a cluster, between the other operations.
+pub const SLIPS: &[Operation] = &[
+    row("clean-up-job", 1, always, clean_up_job),
+    row("old-journal", 1, |o| o.copies > 1, old_journal),
+];
+
 /// Starts a feed, and waits for any moment of it. The disks are slow, so that much is not synced.
 /// Perhaps partitions are moving: a drain ends when its node is killed.
 fn begin_feed(o: &mut Operator) -> Feed {
@@ -90,6 +96,33 @@ fn one_power_cut(o: &mut Operator) {
     o.kill(&nodes);
     cut_power(o, nodes[0]);
     come_back(o, feed);
+}
+
+/// A job removes files of all journals under a feed, and all nodes are stopped soon after.
+fn clean_up_job(o: &mut Operator) {
+    let (nodes, feed) = (o.all_nodes(), start_feed(o));
+    let ending = *o.rng.pick(&[".log", ".log", ".parquet", ".manifest", ".position", "journal"]);
+    o.dawdle(250);
+    o.note(format!("remove *{ending}"));
+    o.may_log_errors = true;
+    o.site.nodes.iter().for_each(|node| node.disk().remove_files(ending));
+    o.finish(feed);
+    o.dawdle(3_000);
+    o.stop(&nodes);
+    o.start(&nodes);
+}
+
+/// All nodes are killed, and one returns with a copy of its journal from before the last feed.
+fn old_journal(o: &mut Operator) {
+    let nodes = o.all_nodes();
+    o.site.back_up(nodes[0], "journal");
+    let feed = start_feed(o);
+    o.finish(feed);
+    o.kill(&nodes);
+    o.note(format!("{} gets its old journal", o.site.nodes[nodes[0]].name));
+    o.site.put_back(nodes[0], "journal");
+    o.site.nodes[nodes[0]].disk().sync();
+    o.start(&nodes);
 }
 
 /// Deletes a range of time, of all symbols or of one. That one may get later ticks meanwhile.

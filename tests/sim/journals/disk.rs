@@ -2,7 +2,7 @@
 //!
 //! When the power is cut, any of the sectors and names that were not synced may be there, whatever
 //! their order was. The disk can also be full, fail a call, flip a bit, and end its process in the
-//! middle of a call.
+//! middle of a call. Other programs can remove, replace and cut its files, and put a backup back.
 
 use crate::sim::rng::Rng;
 use rustix::io::Errno;
@@ -41,7 +41,29 @@ struct State {
     due: Option<(u64, Mishap)>,
     is_halted: bool,
     has_refused: bool,
+    /// How many reads succeed, and how many fail after them.
+    bad_reads: (u64, u64),
+    mounts: u64,
 }
+
+/// What another program does to a file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Meddling {
+    /// It removes it.
+    Remove,
+    /// It puts a copy in its place.
+    Replace,
+    /// It empties it, as a rotation of logs does.
+    Empty,
+}
+
+impl Meddling {
+    /// All kinds.
+    pub const ALL: [Self; 3] = [Self::Remove, Self::Replace, Self::Empty];
+}
+
+/// The files of a folder at some moment.
+pub type Backup = BTreeMap<String, Vec<u8>>;
 
 #[derive(Default)]
 struct File {
@@ -76,6 +98,8 @@ impl SimDisk {
             due: None,
             is_halted: false,
             has_refused: false,
+            bad_reads: (0, 0),
+            mounts: 1,
         })))
     }
 
@@ -138,12 +162,73 @@ impl SimDisk {
         Some(name.clone())
     }
 
+    /// Lets `count` reads fail after some good ones. Returns how many were still to fail before.
+    pub fn fail_reads(&self, after: u64, count: u64) -> u64 {
+        core::mem::replace(&mut self.0.locked().bad_reads, (after, count)).1
+    }
+
+    /// The disk drops out, and is mounted again.
+    pub fn remount(&self) {
+        self.cut_power();
+        self.0.locked().mounts += 1;
+    }
+
+    /// Copies all files.
+    pub fn backup(&self) -> Backup {
+        let State { names, files, .. } = &*self.0.locked();
+        names.iter().map(|(name, file)| (name.clone(), files[*file].cached.clone())).collect()
+    }
+
+    /// Replaces all files.
+    pub fn put_back(&self, backup: Backup) {
+        let mut state = self.0.locked();
+        state.names.clear();
+        backup.into_iter().for_each(|(name, bytes)| state.add(name, bytes));
+        state.sync_names();
+    }
+
+    /// Changes a file behind the back of its process.
+    pub fn meddle(&self, name: &str, meddling: Meddling) {
+        let state = &mut *self.0.locked();
+        let file = state.names[name];
+        match meddling {
+            Meddling::Remove => drop(state.names.remove(name)),
+            Meddling::Replace => state.add(name.into(), state.files[file].cached.clone()),
+            Meddling::Empty => state.files[file] = File::default(),
+        }
+        state.sync_names();
+    }
+
     fn handle(&self, file: usize) -> Arc<dyn DiskFile> {
         Arc::new(OpenFile { disk: self.clone(), file })
     }
 }
 
 impl State {
+    fn add(&mut self, name: String, bytes: Vec<u8>) {
+        self.names.insert(name, self.files.len());
+        self.files.push(File { cached: bytes.clone(), durable: bytes, unsynced: Vec::new() });
+    }
+
+    fn sync_names(&mut self) {
+        self.unsynced_names.clear();
+        self.durable_names = self.names.clone();
+    }
+
+    /// Counts a read.
+    fn read(&mut self) -> io::Result<()> {
+        match &mut self.bad_reads {
+            (_, 0) => {}
+            (0, count) => {
+                *count -= 1;
+                self.has_refused = true;
+                return Err(Errno::IO.into());
+            }
+            (after, _) => *after -= 1,
+        }
+        Ok(())
+    }
+
     fn used(&self) -> u64 {
         self.names.values().map(|file| self.files[*file].cached.len() as u64).sum()
     }
@@ -250,13 +335,16 @@ impl Disk for SimDisk {
     fn sync(&self) -> io::Result<()> {
         let mut state = self.0.locked();
         state.call()?;
-        state.unsynced_names.clear();
-        state.durable_names = state.names.clone();
+        state.sync_names();
         Ok(())
     }
 
     fn free(&self) -> io::Result<u64> {
         Ok(self.0.locked().free())
+    }
+
+    fn mount(&self) -> u64 {
+        self.0.locked().mounts
     }
 }
 
@@ -265,8 +353,13 @@ impl DiskFile for OpenFile {
         Ok(self.disk.0.locked().files[self.file].cached.len() as u64)
     }
 
+    fn identity(&self) -> io::Result<u64> {
+        Ok(self.file as u64 + 1)
+    }
+
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
-        let state = self.disk.0.locked();
+        let mut state = self.disk.0.locked();
+        state.read()?;
         let mut rest = state.files[self.file].cached.get(offset as usize..).unwrap_or_default();
         io::Read::read_exact(&mut rest, buffer)
     }

@@ -22,13 +22,14 @@ use super::oracle::Verdict;
 use super::oracle::levels::{Cause, Levels};
 use super::plan::{Fault, MS};
 use super::world::{Event, World};
-use disk::{Mishap, SimDisk};
+use disk::{Backup, Meddling, Mishap, SimDisk};
 use plan::{JournalFault, JournalPlan, ends_of_all};
 use requests::Requests;
 use start::Starting;
 use zepto_core::Incarnation;
 use zepto_core::topology::journals::JournalStep;
 use zepto_core::topology::{Applied, AssignmentChange, ChangeKind, Command};
+use zepto_journal::Disk;
 
 /// Free bytes of a disk below which ticks are refused.
 const RESERVE_BYTES: u64 = 32 << 10;
@@ -65,6 +66,9 @@ struct Site {
     /// The number of its boots.
     boots: u64,
     stalled_until: u64,
+    backup: Option<Backup>,
+    /// Whether anything but the node has changed its files.
+    is_meddled: bool,
     starting: Option<Starting>,
 }
 
@@ -88,7 +92,15 @@ impl World {
         }
         for node in 0..self.machines.len() {
             let disk = SimDisk::new(self.rng.split());
-            self.journals.sites.push(Site { disk, boots: 0, stalled_until: 0, starting: None });
+            let (boots, stalled_until, backup, is_meddled, starting) = Default::default();
+            self.journals.sites.push(Site {
+                disk,
+                boots,
+                stalled_until,
+                backup,
+                is_meddled,
+                starting,
+            });
             self.machines[node].clock.speed_up(plan.speed);
             self.found(node);
         }
@@ -180,19 +192,50 @@ impl World {
             }
             JournalFault::Flip { node } => {
                 journals.levels.expect(Cause::Damage);
+                journals.sites[node as usize - 1].is_meddled = true;
                 let name = journals.sites[node as usize - 1].disk.flip_bit();
                 self.trace().note(|| format!("{now:>12} a bit flips in {name:?}"));
             }
             JournalFault::Wipe { node, down_ns } => {
                 journals.levels.expect(Cause::Damage);
-                journals.sites[node as usize - 1].disk = SimDisk::new(self.rng.split());
+                journals.sites[node as usize - 1].disk.put_back(Backup::new());
                 self.end_process(node as usize - 1, false, down_ns);
+            }
+            JournalFault::BadReads { node, after, count } => {
+                journals.sites[node as usize - 1].disk.fail_reads(after, count);
+            }
+            JournalFault::Meddle { node } => self.meddle(node as usize - 1),
+            JournalFault::Backup { node } => {
+                let site = &mut journals.sites[node as usize - 1];
+                site.backup = Some(site.disk.backup());
+            }
+            JournalFault::PutBack { node, down_ns } => {
+                let site = &mut journals.sites[node as usize - 1];
+                if let Some(backup) = site.backup.take() {
+                    journals.levels.expect(Cause::Damage);
+                    site.disk.put_back(backup);
+                    self.end_process(node as usize - 1, false, down_ns);
+                }
             }
             JournalFault::Recover => {
                 let partitions = self.log.placement().offline().count() as u32;
                 self.propose(Command::Recover { partitions });
             }
         }
+    }
+
+    fn meddle(&mut self, node: usize) {
+        let site = &mut self.journals.sites[node];
+        let names = site.disk.list().expect("a folder");
+        if names.is_empty() {
+            return;
+        }
+        let (name, meddling) = (self.rng.pick(&names), *self.rng.pick(&Meddling::ALL));
+        site.disk.meddle(name, meddling);
+        site.is_meddled = true;
+        // The node may end before it has written the file again.
+        self.journals.levels.expect(Cause::Damage);
+        self.trace().note(|| format!("node {}: {meddling:?} {name}", node + 1));
     }
 
     /// Ends the process of a node, if it has one.
@@ -208,8 +251,12 @@ impl World {
         }
     }
 
+    /// A machine loses power, or only its disk does.
     fn reboot(&mut self, node: usize) {
-        let site = &mut self.journals.sites[node];
+        let (now, site) = (self.now(), &mut self.journals.sites[node]);
+        if now.is_multiple_of(3) {
+            return site.disk.remount();
+        }
         site.disk.cut_power();
         site.boots += 1;
     }
@@ -225,6 +272,7 @@ impl World {
     pub(super) fn heal_journals(&mut self) {
         for site in &mut self.journals.sites {
             site.disk.plan(None);
+            site.disk.fail_reads(0, 0);
             site.disk.leave_free(None);
             site.stalled_until = 0;
         }

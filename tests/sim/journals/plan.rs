@@ -73,6 +73,32 @@ pub enum JournalFault {
         /// Time until it starts again.
         down_ns: u64,
     },
+    /// Reads of a node fail.
+    BadReads {
+        /// The node.
+        node: u32,
+        /// The good reads before.
+        after: u64,
+        /// How many fail.
+        count: u64,
+    },
+    /// Another program removes, replaces or empties a file of a node.
+    Meddle {
+        /// The node.
+        node: u32,
+    },
+    /// An operator copies the journal of a node.
+    Backup {
+        /// The node.
+        node: u32,
+    },
+    /// A node is killed, and returns with that copy.
+    PutBack {
+        /// The node.
+        node: u32,
+        /// Time until it starts again.
+        down_ns: u64,
+    },
     /// An operator switches the journals on.
     SwitchOn,
     /// An operator deletes some ticks.
@@ -163,10 +189,14 @@ impl Plan {
             calls: rng.log_within(1, 64) - 1,
             mishap,
         };
-        let faults = match rng.below(if is_harsh { 18 } else { 14 }) {
+        let faults = match rng.below(if is_harsh { 21 } else { 14 }) {
             0..3 => ends_of_all(self.nodes, cuts_power, rng),
             3 => vec![(0, end(node, cuts_power && rng.chance(500_000), rng))],
             4 => vec![(0, mishap(Mishap::Kill, rng))],
+            5 if for_ns.is_multiple_of(2) => {
+                let (after, count) = (rng.below(8), rng.within(1, 8));
+                vec![(0, end(node, false, rng)), (1, JournalFault::BadReads { node, after, count })]
+            }
             // The node is killed again while it starts.
             5 => vec![(0, end(node, false, rng)), (1, mishap(Mishap::Kill, rng))],
             6 => vec![(0, JournalFault::Delete)],
@@ -186,6 +216,13 @@ impl Plan {
                 let mut faults = ends_of_all(self.nodes, cuts_power, rng);
                 faults.push((for_ns, JournalFault::Recover));
                 faults
+            }
+            18 | 19 => vec![(0, JournalFault::Meddle { node }); rng.within(1, 4) as usize],
+            20 => {
+                let ends = ends_of_all(self.nodes, false, rng).into_iter();
+                let put_back = JournalFault::PutBack { node, down_ns: for_ns };
+                let own = [(0, JournalFault::Backup { node }), (for_ns, put_back)];
+                ends.map(|(ns, end)| (for_ns + ns, end)).chain(own).collect()
             }
             _ => {
                 let fault = Fault::draw(Focus::Journals, self.nodes, self.producers.len(), rng);

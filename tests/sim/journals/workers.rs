@@ -15,6 +15,8 @@ use zepto_journal::{Journal, Parts, Recorder, Worker};
 
 /// Longest time for which a node goes on after its journal has failed.
 const FAILED_NS_MAX: u64 = 5_000_000;
+/// The chance per million that a node checks its files in a step.
+const CHECK_PPM: u64 = 50_000;
 /// A pause of a node that is skipped in one step.
 const LONG_PAUSE_NS: u64 = 100_000_000;
 
@@ -92,6 +94,12 @@ impl World {
             None => {}
             Some(workers) => {
                 workers.step(machine.clock.read(now), plan.diligence_ppm, &mut self.rng);
+                if plan.has_faults && self.rng.chance(CHECK_PPM) {
+                    let mut lost = Vec::new();
+                    let checked = workers.journal.check_files(&mut lost);
+                    assert!(checked.is_ok() || site.disk.has_refused(), "{checked:?}");
+                    assert!(lost.is_empty() || site.is_meddled, "{lost:?}");
+                }
                 if let (Some(why), None) = (workers.journal.failure(), workers.ends_at) {
                     assert!(
                         site.disk.has_refused(),

@@ -9,6 +9,7 @@ use zepto_client::admin::MemberJournal;
 use zepto_client::message::{JournalCounters, JournalState, JournalStatus};
 
 use crate::cluster::{ClusterArgs, DECIDE_WITHIN};
+use crate::export::journal::{self as export, JournalExportArgs};
 use zepto_console::argument::parse_wait;
 use zepto_console::failure::Failure;
 use zepto_console::format;
@@ -17,12 +18,13 @@ use zepto_console::table::{Table, or_dash};
 /// What the nodes of a cluster without journal say.
 const OFF: &str = "off, so a crash of all copies loses ticks; `zepto-host journal on` changes that";
 
-/// Keep ticks on disk: switch the journal on, or show it
+/// Keep ticks on disk: switch the journal on, show it, or export it
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "\
 Examples:
   zepto-host journal status --at localhost:9000
   zepto-host journal on --at localhost:9000
+  zepto-host journal export zepto-data/a -o ticks.csv
 
 With a journal, every node writes its ticks to its disk, so they survive the death of all nodes. A
 new cluster has one, unless its first node says `--journal off` or runs inside another program. An
@@ -51,6 +53,8 @@ pub enum JournalCommand {
         #[command(flatten)]
         cluster: ClusterArgs,
     },
+    /// Write the ticks of a stopped node to a file, without a cluster
+    Export(JournalExportArgs),
 }
 
 /// Runs the command.
@@ -60,6 +64,7 @@ pub enum JournalCommand {
 pub async fn journal(args: JournalArgs) -> Result<(), Failure> {
     match args.command {
         JournalCommand::On { timeout, cluster } => switch_on(&cluster, timeout).await,
+        JournalCommand::Export(args) => export::run(args).await,
         JournalCommand::Status { cluster } => {
             let all = cluster.explain("journal status", cluster.client()?.journals().await)?;
             let nodes: Vec<Value> = all.iter().map(object).collect();

@@ -29,7 +29,8 @@ takes ticks again. Other partitions are not affected.
 Without a majority of its voters, a cluster decides nothing. Start the missing nodes again. If they
 are lost for good, --without makes the node at --at decide alone, until at least two others run. Be
 sure that the lost nodes do not run: otherwise there may be two clusters. A lost node that comes
-back later joins again.")]
+back later joins again. What the cluster did while the node at --at was away is undone: ticks of
+that time may be missing, and ticks that were deleted then are back.")]
 pub struct RecoverArgs {
     /// Expected number of offline partitions; the command fails if the number differs
     #[arg(long, value_name = "N")]
@@ -101,6 +102,11 @@ pub async fn recover(args: RecoverArgs) -> Result<(), Failure> {
 
 async fn decide_alone(lost: Vec<String>, cluster: &ClusterArgs) -> Result<(), Failure> {
     let names = lost.join(" and ");
+    eprintln!(
+        "zepto-host: warning: if the cluster went on while this node was away, it knows nothing of \
+         that: later ticks may be missing, and later deletions are undone; if a disk of {names} \
+         can still be read, save its ticks with `zepto-host journal export` before it is used again"
+    );
     let client = cluster.client()?.within(DECIDE_WITHIN);
     let index = cluster.explain("recover", client.decide_alone(lost.clone()).await)?;
     let sentence = format!(

@@ -31,6 +31,7 @@ mod handle;
 mod machine;
 mod members;
 mod net;
+mod offline;
 mod open;
 mod pace;
 mod peers;
@@ -51,6 +52,7 @@ mod tests;
 
 pub use handle::HandleError;
 pub use members::Demoted;
+pub use offline::read_topology;
 pub use open::{Compaction, Unstarted};
 pub use peers::{LinkFailure, Peer, PeerLink, PeerRole};
 pub use runtime::seeded;

@@ -5,7 +5,11 @@
 //! * [`workers`]: the threads that write it.
 //! * [`watch`]: begins it when the cluster switches journals on, and reacts when its disk fails.
 //! * [`sync`]: waits until the ticks of a node, or of the cluster, are on the disks.
+//! * [`files`]: notices files that were removed or replaced.
+//! * [`offline`]: reads it while the node does not run.
 
+mod files;
+pub(crate) mod offline;
 mod place;
 pub(crate) mod start;
 pub(crate) mod sync;
@@ -15,6 +19,7 @@ mod workers;
 use crate::config::Config;
 use crate::context::Local;
 use crate::log::Log;
+pub(crate) use place::FolderGuard;
 use place::Place;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -71,6 +76,11 @@ impl NodeJournal {
         }
     }
 
+    /// Once the start has locked the folder, it stays locked as long as this lives.
+    pub fn guard(&self) -> FolderGuard {
+        self.place.guard()
+    }
+
     /// Whether the next start will find all ticks that this node has acknowledged.
     pub fn is_complete(&self) -> bool {
         self.journal.get().is_some_and(Journal::is_complete)
@@ -99,6 +109,7 @@ impl NodeJournal {
                 );
                 (JournalState::Full, Some(text))
             }
+            None if journal.is_some_and(Journal::is_rewriting) => (JournalState::Starting, None),
             None if self.is_complete() => (JournalState::On, None),
             None if is_on || journal.is_some() => (JournalState::Starting, None),
             None => (JournalState::Off, None),

@@ -5,9 +5,9 @@ use crate::config::Config;
 use core::fmt::Display;
 use std::fs::{self, File};
 use std::io::{self, Write};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use zepto_journal::{Folder, Found};
+use zepto_journal::{Folder, Found, JournalError};
 
 /// The file in the data directory. It has the configured folder, or is empty for the default one.
 const NOTE: &str = "journal.folder";
@@ -17,12 +17,55 @@ pub(super) struct Place {
     pub dir: PathBuf,
     data_dir: PathBuf,
     is_configured: bool,
+    folder: Arc<Folder>,
+}
+
+/// Unlocks the folder when it is dropped. Tasks may refer to the journal for a moment longer.
+pub(crate) struct FolderGuard(Arc<Folder>);
+
+impl Drop for FolderGuard {
+    fn drop(&mut self) {
+        self.0.unlock();
+    }
+}
+
+/// The folder that a data directory has noted, unless that is the default one.
+pub(super) fn noted(data_dir: &Path) -> Option<PathBuf> {
+    fs::read_to_string(data_dir.join(NOTE)).ok().filter(|dir| !dir.is_empty()).map(PathBuf::from)
 }
 
 impl Place {
     pub fn new(config: &Config) -> Self {
         let (dir, data_dir) = (config.journal_dir(), config.data_dir.clone());
-        Self { dir, data_dir, is_configured: config.journal.dir.is_some() }
+        let folder = Arc::new(Folder::new(&dir));
+        Self { dir, data_dir, is_configured: config.journal.dir.is_some(), folder }
+    }
+
+    pub fn guard(&self) -> FolderGuard {
+        FolderGuard(Arc::clone(&self.folder))
+    }
+
+    /// The error of a replay, with what helps.
+    pub fn refusal(&self, error: &JournalError) -> String {
+        let advice = match error {
+            JournalError::Unreadable { .. } => {
+                "; no file was changed, so check the disk and start the node again; if the error \
+                 stays, `zepto-host journal export` saves what can be read, and the node starts \
+                 once that file is moved to another folder"
+            }
+            _ => "",
+        };
+        self.describe(error) + advice
+    }
+
+    fn lock(&self) -> Result<(), String> {
+        self.folder.lock().map_err(|error| match error.kind() {
+            io::ErrorKind::WouldBlock => self.describe(
+                &"another node or `journal export` uses it; give each node an empty folder of its \
+                  own under [journal]",
+            ),
+            _ => self.describe(&error),
+        })
     }
 
     /// An error with the folder that it is about.
@@ -30,7 +73,7 @@ impl Place {
         format!("the journal in {}: {error}", self.dir.display())
     }
 
-    /// Reads the root of the journal. Blocks on the disk.
+    /// Locks the folder, and reads the root of the journal. Blocks on the disk.
     ///
     /// # Errors
     /// What is wrong with the folder, and what to do.
@@ -38,8 +81,9 @@ impl Place {
         // Without a boot id, every start counts as one after a loss of power.
         let boot = fs::read_to_string(BOOT_ID).unwrap_or_default();
         let (dir, note) = (self.dir.display(), self.data_dir.join(NOTE));
-        let found = Found::read(Arc::new(Folder::new(&self.dir)), node, boot.trim());
-        let found = found.map_err(|error| self.describe(&error))?;
+        self.lock()?;
+        let found = Found::read(self.folder.clone(), node, boot.trim());
+        let found = found.map_err(|error| self.refusal(&error))?;
         let earlier = match fs::read_to_string(&note) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(found),
             read => read.map_err(|error| format!("cannot read {}: {error}", note.display()))?,
@@ -55,15 +99,23 @@ impl Place {
         ))
     }
 
-    /// Creates the folder. Blocks on the disk.
+    /// Creates and locks the folder. Blocks on the disk.
     pub fn make(&self) -> Result<(), String> {
-        let made = Folder::new(&self.dir).make();
-        made.map_err(|error| format!("cannot create the folder {}: {error}", self.dir.display()))
+        let dir = self.dir.display();
+        self.folder.make().map_err(|error| format!("cannot create the folder {dir}: {error}"))?;
+        if self.folder.is_in_memory() {
+            tracing::warn!(
+                "the journal in {dir} is on a file system in memory (tmpfs), so even synced ticks \
+                 are lost when the machine restarts; put --data-dir or [journal] dir on a disk"
+            );
+        }
+        self.lock()
     }
 
     /// Notes the folder, once it has a journal. Blocks on the disk.
     pub fn note(&self) -> Result<(), String> {
-        let text = if self.is_configured { self.dir.display().to_string() } else { String::new() };
+        let dir = std::path::absolute(&self.dir).map_err(|error| self.describe(&error))?;
+        let text = if self.is_configured { dir.display().to_string() } else { String::new() };
         let note = self.data_dir.join(NOTE);
         if fs::read_to_string(&note).is_ok_and(|noted| noted == text) {
             return Ok(());

@@ -21,7 +21,7 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 use zepto_control::{Command, ControlLog, Outcome, Reason};
 use zepto_core::NodeId;
-use zepto_core::limits::PROPOSE_MS;
+use zepto_core::limits::{INTERN_BATCH_MAX, PROPOSE_MS};
 use zepto_core::topology::journals::{JournalStep, Offer};
 use zepto_journal::{Found, Journal, Parts, Recovered, Setup};
 use zepto_store::{Store, StoreReader};
@@ -86,7 +86,7 @@ impl NodeJournal {
             let (this, found) = (Arc::clone(self), Arc::clone(&found));
             apart(failure, move || {
                 let recovered = found.replay((shard, this.shards), &mut store.0, wall_ns);
-                Ok((store, recovered.map_err(|error| this.place.describe(&error))?))
+                Ok((store, recovered.map_err(|error| this.place.refusal(&error))?))
             })
         });
         let replayed = tokio::select! {
@@ -140,6 +140,10 @@ impl NodeJournal {
             let text = self.place.describe(damage);
             tracing::error!("{text}; what it lacks comes from other nodes, as far as they have it");
         }
+        if journal.was_copied() {
+            let text = self.place.describe(&"it was copied from a node that had not stopped");
+            tracing::warn!("{text}; it may be outdated, so the journals of other nodes go first");
+        }
         self.journal.get_or_init(|| journal);
         Ok(parts)
     }
@@ -177,9 +181,10 @@ impl NodeJournal {
             // As in the join, the others may need this node for a majority.
             let until = config.embedded.then(|| Instant::now() + OFFER_WITHIN);
             tokio::select! {
-                proposed = propose(log, offer, until) => proposed?,
+                proposed = propose(log, Command::Journal(Box::new(offer)), until) => proposed?,
                 why = failure.reason() => return Err(StartError::Failed(why)),
             }
+            self.restore_symbols(&starting.found, log, failure).await?;
         }
         let split = starting.opened.into_iter().map(|(store, parts)| {
             let Parts { recorder, producers, writer, syncer, checkpointer } = parts;
@@ -188,6 +193,35 @@ impl NodeJournal {
         });
         let (shards, teams) = split.unzip();
         Ok((shards, Unstarted(teams)))
+    }
+
+    /// Gives a control log that went backward the names that only the journal has. Otherwise new
+    /// symbols would get their ids, and their ticks.
+    async fn restore_symbols(
+        self: &Arc<Self>,
+        found: &Arc<Found>,
+        log: &Log,
+        failure: &NodeFailure,
+    ) -> Result<(), StartError> {
+        let (this, found, known) = (Arc::clone(self), Arc::clone(found), log.state().symbols_len());
+        let read = move || found.symbol_names(known).map_err(|error| this.place.refusal(&error));
+        let names = apart(failure, read).await?;
+        if names.is_empty() {
+            return Ok(());
+        }
+        tracing::warn!(
+            symbols = names.len(),
+            "the control log is older than the journal, and gets its last symbols from there"
+        );
+        for batch in names.chunks(INTERN_BATCH_MAX) {
+            propose(
+                log,
+                Command::Intern { names: batch.to_vec() },
+                Some(Instant::now() + OFFER_WITHIN),
+            )
+            .await?;
+        }
+        Ok(())
     }
 
     /// Starts the threads of a journal that is open.
@@ -218,9 +252,8 @@ async fn report(found: &Found, shards: u16, condition: &Condition) -> core::conv
     }
 }
 
-/// Proposes an offer until the log has it.
-async fn propose(log: &Log, offer: JournalStep, until: Option<Instant>) -> Result<(), StartError> {
-    let command = Command::Journal(Box::new(offer));
+/// Proposes a command until the log has it.
+async fn propose(log: &Log, command: Command, until: Option<Instant>) -> Result<(), StartError> {
     loop {
         let (why, is_final) =
             match log.propose(command.clone(), Duration::from_millis(PROPOSE_MS)).await {

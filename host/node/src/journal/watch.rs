@@ -18,6 +18,8 @@ use zepto_shard::ShardCommand;
 const CHECK_EVERY: Duration = Duration::from_secs(60);
 /// Time between two looks at the disk.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// Looks between two checks of the files.
+const LOOKS_PER_CHECK: u64 = 2;
 /// Time for one write or sync. A disk that takes longer has failed.
 const HUNG_AFTER: Duration = Duration::from_secs(30);
 
@@ -39,8 +41,8 @@ pub(crate) async fn run(
         }
     }
     let (mut calls, mut reported) = (Calls::default(), JournalState::On);
-    let mut looking = tokio::task::JoinSet::new();
-    loop {
+    let (mut looking, mut next_check) = (tokio::task::JoinSet::new(), 0);
+    for look in 0u64.. {
         if let Some(journal) = own.journal.get().cloned() {
             if calls.has_hung(&journal) {
                 journal.fail(&format!("its disk has not answered for {} s", HUNG_AFTER.as_secs()));
@@ -48,7 +50,13 @@ pub(crate) async fn run(
             // A disk that hangs gets one question at a time.
             looking.try_join_next();
             if looking.is_empty() {
-                looking.spawn_blocking(move || journal.look_at_space());
+                let is_due = look >= next_check;
+                next_check = if is_due { look + LOOKS_PER_CHECK } else { next_check };
+                let (own, symbols) = (Arc::clone(&own), state.symbols_len());
+                looking.spawn_blocking(move || {
+                    journal.look_at_space();
+                    is_due && own.check_files(symbols)
+                });
             }
         }
         sleep(LOOK_EVERY).await;

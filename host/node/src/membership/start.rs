@@ -18,7 +18,7 @@ use std::sync::{Arc, OnceLock};
 use tokio::time::{Instant, sleep};
 use zepto_control::datadir::DataDir;
 use zepto_control::raft::Raft;
-use zepto_control::{Command, ControlLog, Outcome, Reason};
+use zepto_control::{Command, ControlLog, LogError, Outcome, Reason};
 use zepto_core::limits::PROPOSE_MS;
 use zepto_core::topology::Member;
 use zepto_core::topology::journals::JournalStep;
@@ -72,7 +72,12 @@ pub(crate) async fn enter(
         Raft::open(&path, (&name, &address), ConsensusLink::new(consensus), times, events)
     });
     let opened = opened.await.map_err(|error| StartError::Log(error.to_string()))?;
-    let (unstarted, worker) = opened.map_err(|error| StartError::Log(error.to_string()))?;
+    let (unstarted, worker) = opened.map_err(|error| match error {
+        LogError::Open { .. } | LogError::Damaged(_) => {
+            StartError::Log(format!("{error}; if it is damaged, {}", without_log(data_dir)))
+        }
+        error => StartError::Log(error.to_string()),
+    })?;
     let fresh = unstarted.is_fresh();
     let is_alone = seeds.configured().is_empty() && !seeds.is_discovering();
     if fresh
@@ -81,8 +86,9 @@ pub(crate) async fn enter(
     {
         return Err(StartError::Refused(format!(
             "{} belongs to cluster {cluster:032x}, but its log is gone; give --seed with the \
-             address of one of its members",
-            data_dir.path().display()
+             address of one of its members; {}",
+            data_dir.path().display(),
+            without_members(data_dir)
         )));
     }
     disk::run_worker(worker, observer, data_dir, tasks)?;
@@ -130,6 +136,23 @@ pub(crate) async fn enter(
     caught_up.map_err(|error| StartError::Log(error.to_string()))?;
     wait_for_members(&log, &older.unwrap_or_default()).await;
     Ok((Entered { node, cluster, log, is_new: founds }, settings, starting))
+}
+
+/// What helps a node whose control log is damaged. Its journal may have the only copy of ticks.
+fn without_log(data_dir: &DataDir) -> String {
+    format!(
+        "move only {} away, and start the node with the --seed of another node; {}",
+        data_dir.log_path().display(),
+        without_members(data_dir)
+    )
+}
+
+fn without_members(data_dir: &DataDir) -> String {
+    format!(
+        "if the cluster has no other voter, save the ticks with `zepto-host journal export {} -o \
+         ticks.csv`, and feed them to a new cluster in another --data-dir",
+        data_dir.path().display()
+    )
 }
 
 /// Lets the nodes with older programs join a new cluster. Once its founder runs, it raises the

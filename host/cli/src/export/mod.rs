@@ -1,9 +1,11 @@
 //! `zepto-host export`: scans one cut of the cluster, and writes its ticks to a file or a stream.
 
-use core::time::Duration;
-use std::path::{Path, PathBuf};
+pub mod journal;
+mod output;
 
-use clap::{Args, ValueEnum};
+use core::time::Duration;
+
+use clap::Args;
 use indicatif::ProgressBar;
 use jiff::tz::TimeZone;
 use serde_json::json;
@@ -15,12 +17,13 @@ use zepto_console::argument::{TableArgs, parse_kinds, parse_wait, parse_zone};
 use zepto_console::failure::Failure;
 use zepto_console::format;
 use zepto_console::signal::Signals;
-use zepto_export::{ExportError, Format, Output, Text, Writer};
+use zepto_export::{ExportError, Format, Output, Writer};
 use zepto_store::query::TimeRange;
 
 use crate::cluster::{self, ClusterArgs};
 use crate::times::{self, TimeArgs};
 use crate::{gaps, progress};
+use output::{OutputArgs, usage};
 
 /// Write ticks to a CSV, JSON Lines or Parquet file
 #[derive(Args, Clone, Debug)]
@@ -38,12 +41,9 @@ pub struct ExportArgs {
     /// Names of symbols, or prefixes such as 'spot:*' [default: all symbols]
     #[arg(value_name = "SYMBOL")]
     pub symbols: Vec<String>,
-    /// The file; - is standard output [default: -]
-    #[arg(short, long, value_name = "FILE")]
-    pub output: Option<PathBuf>,
-    /// The format [default: by the ending of the file; csv for a stream]
-    #[arg(long, value_enum)]
-    pub format: Option<FormatName>,
+    /// The file
+    #[command(flatten)]
+    pub file: OutputArgs,
     /// The table
     #[command(flatten)]
     pub table: TableArgs,
@@ -64,78 +64,6 @@ pub struct ExportArgs {
     pub cluster: ClusterArgs,
 }
 
-/// The formats.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum FormatName {
-    Csv,
-    #[value(alias = "ndjson")]
-    Jsonl,
-    Parquet,
-}
-
-fn usage(text: &str) -> Failure {
-    Failure::Usage(format!("export: {text}"))
-}
-
-impl ExportArgs {
-    /// The path, unless the ticks go to standard output.
-    fn path(&self) -> Option<&Path> {
-        self.output.as_deref().filter(|path| !["-", "/dev/stdout"].map(Path::new).contains(path))
-    }
-
-    fn format(&self, output: &Output) -> Result<Format, Failure> {
-        let ending = self.path().and_then(Path::extension).and_then(|ending| ending.to_str());
-        let by_ending = ending.and_then(|ending| FormatName::from_str(ending, true).ok());
-        let by_json = (self.cluster.json && self.path().is_none()).then_some(FormatName::Jsonl);
-        if self.format.zip(by_json).is_some_and(|(asked, json)| asked != json) {
-            return Err(usage(
-                "without a file, --json means --format jsonl; leave one of them out",
-            ));
-        }
-        let default = output.is_stream().then_some(FormatName::Csv);
-        match self.format.or(by_ending).or(by_json).or(default) {
-            Some(FormatName::Csv) => Ok(Format::Text(Text::Csv)),
-            Some(FormatName::Jsonl) => Ok(Format::Text(Text::Json)),
-            Some(FormatName::Parquet) if output.is_terminal() => {
-                Err(usage("Parquet is not for a terminal; add -o FILE.parquet"))
-            }
-            // A stream cannot start again when the first long number appears.
-            Some(FormatName::Parquet) => Ok(Format::Parquet { is_long: output.is_stream() }),
-            None => Err(usage(
-                "the file does not end with .csv, .jsonl or .parquet; rename it, or add --format. \
-                 To compress text, pipe standard output through zstd or gzip",
-            )),
-        }
-    }
-
-    async fn open(&self) -> Result<Output, Failure> {
-        let path = self.path().map(Path::to_owned);
-        let open = move || path.map_or_else(Output::standard, |path| Output::open(&path));
-        self.on_output(open).await
-    }
-
-    /// Does what may block on the output, so that a signal ends the wait.
-    async fn on_output<T: Send + 'static>(
-        &self,
-        work: impl FnOnce() -> std::io::Result<T> + Send + 'static,
-    ) -> Result<T, Failure> {
-        let done = tokio::task::spawn_blocking(work).await.unwrap_or_else(|e| Err(e.into()));
-        done.map_err(|error| self.failure(error.into()))
-    }
-
-    fn failure(&self, error: ExportError) -> Failure {
-        match (error, self.path()) {
-            (ExportError::Write(error), Some(path))
-                if error.kind() != std::io::ErrorKind::BrokenPipe =>
-            {
-                Failure::failed(&format!("export: cannot write {}", path.display()), error)
-            }
-            (ExportError::Write(error), _) => error.into(),
-            (error, _) => Failure::failed("export", error),
-        }
-    }
-}
-
 /// Runs the command.
 ///
 /// # Errors
@@ -144,15 +72,15 @@ pub async fn run(args: ExportArgs) -> Result<(), Failure> {
     let zone = args.timezone.clone().unwrap_or(TimeZone::UTC);
     let times = times::selected(args.times, &zone).map_err(|why| usage(&why))?;
     let mut signals = Signals::listen()?;
-    let output = signals.unless_interrupted(args.open()).await??;
-    let format = args.format(&output)?;
+    let output = signals.unless_interrupted(args.file.open()).await??;
+    let format = args.file.format(&output, args.cluster.json)?;
     let (cluster, doing) = (&args.cluster, args.cluster.doing("export"));
     let client = cluster::connect(("export", &doing), (&cluster.at, &cluster.secret), &mut signals);
     let client = client.await?.within(args.timeout);
     let is_stream = output.is_stream();
     let ticks =
         signals.unless_interrupted(export(&args, &client, times, (output, format))).await??;
-    let Some(path) = args.path().map(|path| path.display().to_string()) else { return Ok(()) };
+    let Some(path) = args.file.path().map(|path| path.display().to_string()) else { return Ok(()) };
     let sentence = format!("{} written to {path}", format::counted(ticks, "tick"));
     match is_stream && !cluster.json {
         // The stream may be standard output under another name.
@@ -179,14 +107,14 @@ async fn export(
         let scans = Scans { args, client, cut, selections };
         let mut written = scans.write(&output, format).await?;
         if matches!(written, Err(ExportError::LongNumber)) {
-            output = args.open().await?;
+            output = args.file.open().await?;
             written = scans.write(&output, Format::Parquet { is_long: true }).await?;
         }
-        written.map_err(|error| args.failure(error))
+        written.map_err(|error| args.file.failure(error))
     };
     let doing = args.cluster.doing("export");
     let ticks = gaps::with_warning(client, series.as_ref(), (&doing, "export"), work).await?;
-    args.on_output(|| output.complete()).await?;
+    args.file.on_output(|| output.complete()).await?;
     Ok(ticks)
 }
 
@@ -207,7 +135,7 @@ impl Scans<'_> {
         format: Format,
     ) -> Result<Result<u64, ExportError>, Failure> {
         let cluster = &self.args.cluster;
-        let file = output.file().map_err(|error| self.args.failure(error.into()))?;
+        let file = output.file().map_err(|error| self.args.file.failure(error.into()))?;
         let bar = match output.is_terminal() {
             true => ProgressBar::hidden(),
             false => progress::bar(Some(0), progress::COUNT),

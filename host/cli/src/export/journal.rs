@@ -1,0 +1,133 @@
+//! `zepto-host journal export`: writes the ticks of a node that does not run to a file.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use serde_json::json;
+use tokio::sync::mpsc;
+use zepto_console::argument::TableArgs;
+use zepto_console::failure::Failure;
+use zepto_console::format;
+use zepto_console::signal::Signals;
+use zepto_export::{ExportError, Format, Output, Writer};
+use zepto_node::{OfflineJournal, OfflineReport};
+
+use super::output::OutputArgs;
+
+const DOING: &str = "journal export";
+
+/// Write the ticks of a stopped node to a file, without a cluster
+#[derive(Args, Clone, Debug)]
+#[command(after_help = "\
+Examples:
+  zepto-host journal export zepto-data/a -o ticks.csv
+  zepto-host journal export /mnt/old-disk/journal -o ticks.parquet
+
+The file is like that of `export`, and has the copies that this one node held. No file of the node
+is changed, and its control log may be damaged. If ticks or names of symbols are lost, the file has
+all that could be read, and the exit code is 1.")]
+pub struct JournalExportArgs {
+    /// The data directory of the node, or the folder of its journal
+    #[arg(value_name = "DIR")]
+    pub dir: PathBuf,
+    /// The file
+    #[command(flatten)]
+    pub file: OutputArgs,
+    /// The table
+    #[command(flatten)]
+    pub table: TableArgs,
+    /// Read the files that were set aside as damaged-N-*, instead of the current ones
+    #[arg(long, value_name = "N")]
+    pub generation: Option<u64>,
+    /// Print JSON
+    #[arg(long)]
+    pub json: bool,
+}
+
+/// Runs the command.
+///
+/// # Errors
+/// Not all ticks were read, or not all were written.
+pub async fn run(args: JournalExportArgs) -> Result<(), Failure> {
+    let (report, is_stream) = Signals::listen()?.unless_interrupted(export(&args)).await??;
+    let OfflineReport { dir, mut tables, other_generations, mut damage, unnamed } = report;
+    let ticks = tables.remove(&args.table.table).unwrap_or(0);
+    match args.file.path().map(|path| path.display().to_string()) {
+        Some(path) if args.json => {
+            format::print(&format!("{}\n", json!({"file": path, "ticks": ticks})))?
+        }
+        Some(path) if !is_stream => {
+            format::print(&format!("{} written to {path}\n", format::counted(ticks, "tick")))?;
+        }
+        _ => {}
+    }
+    if !dir.starts_with(&args.dir) {
+        eprintln!(
+            "zepto-host: the ticks are from {}, where this node had its journal",
+            dir.display()
+        );
+    }
+    for (table, ticks) in tables {
+        let ticks = format::counted(ticks, "tick");
+        eprintln!("zepto-host: table {table} has {ticks}; export it with --table {table}");
+    }
+    for other in other_generations.into_iter().filter(|_| args.generation.is_none()) {
+        eprintln!("zepto-host: some files are set aside; export them with --generation {other}");
+    }
+    if let Some(first) = unnamed.first() {
+        damage.push(format!(
+            "no file has the names of {}, which are called #{first} and so on; the control.redb \
+             of any node has them, if it is in the data directory that you give",
+            format::counted(unnamed.len() as u64, "symbol")
+        ));
+    }
+    match damage.is_empty() {
+        true => Ok(()),
+        false => {
+            Err(Failure::failed(DOING, format!("it may be incomplete: {}", damage.join("; "))))
+        }
+    }
+}
+
+/// Also returns whether the output is a stream.
+async fn export(args: &JournalExportArgs) -> Result<(OfflineReport, bool), Failure> {
+    let mut output = args.file.open().await?;
+    let mut written = write(args, &output, args.file.format(&output, args.json)?).await?;
+    if matches!(written, Err(ExportError::LongNumber)) {
+        output = args.file.open().await?;
+        written = write(args, &output, Format::Parquet { is_long: true }).await?;
+    }
+    let (report, is_stream) =
+        (written.map_err(|error| args.file.failure(error))?, output.is_stream());
+    let old = args.file.path().and_then(|path| path.canonicalize().ok());
+    let own = [&args.dir, &report.dir].map(|dir| dir.canonicalize().ok());
+    if let Some(old) = old.filter(|old| own.iter().flatten().any(|dir| old.starts_with(dir))) {
+        let text = format!("{DOING}: {} may be a file of the node; choose another", old.display());
+        return Err(Failure::Usage(text));
+    }
+    args.file.on_output(|| output.complete()).await?;
+    Ok((report, is_stream))
+}
+
+/// Writes all ticks. The outer error is one of reading.
+async fn write(
+    args: &JournalExportArgs,
+    output: &Output,
+    format: Format,
+) -> Result<Result<OfflineReport, ExportError>, Failure> {
+    let file = output.file().map_err(|error| args.file.failure(error.into()))?;
+    let (mut writer, (sender, mut blocks)) = (Writer::new(file, format), mpsc::channel(1));
+    let JournalExportArgs { dir, table, generation, .. } = args.clone();
+    let reading = tokio::task::spawn_blocking(move || {
+        let take = |block| sender.blocking_send(block).map_err(|error| error.to_string());
+        OfflineJournal::open(&dir)?.read(generation, table.table, take)
+    });
+    while let Some(block) = blocks.recv().await {
+        if let Err(error) = writer.push(block).await {
+            return Ok(Err(error));
+        }
+    }
+    let report = reading.await.unwrap_or_else(|error| Err(error.to_string()));
+    let report = report.map_err(|why| Failure::failed(DOING, why))?;
+    Ok(writer.finish().await.map(|()| report))
+}

@@ -1,0 +1,189 @@
+//! Reads the files of one shard into a store.
+//!
+//! A log ends at its first block that is not intact. That is a *torn end* if the block was never
+//! confirmed: it was not synced and the machine has restarted, or its write has not returned.
+//! Anything else is damage. Nothing is read behind a damaged block, because ticks get their
+//! sequences from their order. A damaged file of a checkpoint costs only its own ticks.
+
+use crate::block::Blocks;
+use crate::disk::{retry, unreadable};
+use crate::error::{JournalError, Result};
+use crate::manifest::{Layer, Manifest, SavedFile};
+use crate::names::{Kind, Stream};
+use crate::position::{Mark, SavedPositions};
+use crate::recover::{Found, Recovered};
+use crate::replay::Replay;
+use crate::root::Root;
+use crate::rows::RowsReader;
+use crate::sealed::{Unsealed, unseal};
+use std::sync::atomic::Ordering::Relaxed;
+use xxhash_rust::xxh3::xxh3_64;
+use zepto_store::{Store, StoreError};
+
+/// The error for ticks or records of a file that a store has refused.
+fn refused(name: &str, error: StoreError, limit: u64) -> JournalError {
+    match error {
+        StoreError::Full => JournalError::Memory(limit),
+        error => JournalError::damaged(name, format!("its ticks do not fit together: {error}")),
+    }
+}
+
+/// The reading of one stream.
+pub(crate) struct Reading<'a> {
+    found: &'a Found,
+    root: &'a Root,
+    stream: Stream,
+    pub replay: Replay<'a>,
+    /// The bytes of the store.
+    limit: u64,
+    /// Damage with a loss of ticks.
+    pub damage: Vec<String>,
+}
+
+impl<'a> Reading<'a> {
+    /// The last two arguments are those of [`Found::replay`].
+    pub fn new(
+        found: &'a Found,
+        root: &'a Root,
+        stream: Stream,
+        store: &'a mut Store,
+        shard: (u16, u16),
+        wall_ns: u64,
+    ) -> Self {
+        let limit = store.bytes().1;
+        let replay = Replay::new(store, root.bits, shard, wall_ns);
+        Self { found, root, stream, replay, limit, damage: Vec::new() }
+    }
+
+    /// Returns the manifest and the end of the log, unless the manifest is lost.
+    pub fn all(&mut self, recovered: &mut Recovered) -> Result<Option<(Manifest, u64)>> {
+        let log = self.files(recovered)?;
+        let records = self.replay.end();
+        recovered.records =
+            records.map_err(|error| refused(&self.stream.manifest(), error, self.limit))?;
+        Ok(log)
+    }
+
+    fn files(&mut self, recovered: &mut Recovered) -> Result<Option<(Manifest, u64)>> {
+        let manifest = self.manifest();
+        let Some(Unsealed { value: manifest, flaw }) = self.note(manifest)? else {
+            return Ok(None);
+        };
+        recovered.damage.extend(flaw);
+        for layer in &manifest.layers {
+            for file in &layer.files {
+                let loaded = self.load((&manifest, layer), file);
+                self.note(loaded)?;
+            }
+        }
+        let resumed = self.replay.resume(&manifest);
+        let resumed = resumed.map_err(|error| refused(&self.stream.manifest(), error, self.limit));
+        let mut end = (manifest.position, self.stream.log(manifest.position));
+        let replayed = resumed.and_then(|()| self.log(&mut end));
+        if self.note(replayed)?.is_none() {
+            return Ok(None);
+        }
+        match self.confirmed(recovered) {
+            Ok(confirmed) if confirmed > end.0 => {
+                let why = format!("its last {} bytes cannot be read", confirmed - end.0);
+                self.damage.push(JournalError::damaged(&end.1, why).to_string());
+            }
+            Ok(_) => {}
+            Err(error) if self.found.salvaged.is_some() => {
+                self.damage.push(format!("{error}, so the end of the log may be missing"));
+            }
+            Err(error @ JournalError::Damaged { .. }) => {
+                recovered.is_short = true;
+                recovered.damage.push(error.to_string());
+            }
+            Err(error) => return Err(error),
+        }
+        Ok(Some((manifest, end.0)))
+    }
+
+    /// The position up to which the log must be there. Notes whether more may have been written.
+    fn confirmed(&self, recovered: &mut Recovered) -> Result<u64> {
+        let Self { found, root, stream, .. } = *self;
+        let saved = SavedPositions::read(&*found.disk, stream, &found.stored(stream.position()))?;
+        let is_same_boot = !found.boot.is_empty() && found.boot == root.boot;
+        let has_cache = is_same_boot && !saved.is_remounted && !saved.is_copy;
+        recovered.is_short |= !has_cache && !root.is_stopped;
+        recovered.is_copy |= saved.is_copy && !root.is_stopped;
+        saved.get(if has_cache { Mark::Written } else { Mark::Synced })
+    }
+
+    /// A node would give up the ticks of a file that it cannot read. A salvage changes nothing.
+    fn goes_on_after(&self, error: &JournalError) -> bool {
+        match error {
+            JournalError::Damaged { .. } => true,
+            JournalError::Unreadable { .. } => self.found.salvaged.is_some(),
+            _ => false,
+        }
+    }
+
+    /// Notes damage, after which the reading goes on.
+    fn note<T>(&mut self, result: Result<T>) -> Result<Option<T>> {
+        match result {
+            Err(error) if self.goes_on_after(&error) => {
+                self.damage.push(error.to_string());
+                Ok(None)
+            }
+            result => result.map(Some),
+        }
+    }
+
+    fn manifest(&mut self) -> Result<Unsealed<Manifest>> {
+        let name = self.found.stored(self.stream.manifest());
+        let manifest: Unsealed<Manifest> = unseal(&name, &self.found.disk.read(&name)?)?;
+        self.replay.begin(&manifest.value).map_err(|error| refused(&name, error, self.limit))?;
+        Ok(manifest)
+    }
+
+    fn load(&mut self, of: (&Manifest, &Layer), file: &SavedFile) -> Result<()> {
+        let name = self.found.stored(self.stream.rows(file.number));
+        let bytes = self.found.disk.read(&name)?;
+        if (bytes.len() as u64, xxh3_64(&bytes)) != (file.bytes, file.checksum) {
+            return Err(JournalError::damaged(&name, "its checksum is wrong"));
+        }
+        let damaged = |error| JournalError::damaged(&name, error);
+        let mut reader = RowsReader::new(bytes).map_err(damaged)?;
+        while let Some(ticks) = reader.next().map_err(damaged)? {
+            self.replay.load(of, ticks).map_err(|error| refused(&name, error, self.limit))?;
+        }
+        self.found.done.fetch_add(file.bytes, Relaxed);
+        Ok(())
+    }
+
+    /// Replays the log from a position on, and leaves in `end` where and in which file it ends.
+    fn log(&mut self, end: &mut (u64, String)) -> Result<()> {
+        let files = self.stream.files(&self.found.names);
+        let starts = files.filter_map(|(_, kind)| match kind {
+            Kind::Log(start) => Some(start),
+            _ => None,
+        });
+        let mut starts: Vec<u64> = starts.collect();
+        starts.sort_unstable();
+        for start in starts {
+            if start != end.0 {
+                continue;
+            }
+            let name = self.found.stored(self.stream.log(start));
+            let failed = |error| unreadable(&name, error);
+            end.1.clone_from(&name);
+            let file = retry(|| self.found.disk.open(&name)).map_err(failed)?;
+            if self.found.salvaged.is_none() {
+                // What is read now must still be there after the next loss of power. If a failed
+                // sync has dropped bytes, the disk shows that, and the cache would not.
+                retry(|| file.sync().and_then(|()| file.drop_cache())).map_err(failed)?;
+            }
+            let mut blocks = Blocks::new(self.stream, &*file, start).map_err(failed)?;
+            loop {
+                let Some(records) = blocks.next().map_err(failed)? else { break };
+                self.replay.block(records).map_err(|error| refused(&name, error, self.limit))?;
+                self.found.done.fetch_add(blocks.position - end.0, Relaxed);
+                end.0 = blocks.position;
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,61 @@
+//! Notices files of the journal that another program has removed or replaced.
+
+use super::NodeJournal;
+use crate::context::Joined;
+use core::time::Duration;
+use std::sync::Arc;
+use tokio::task::spawn_blocking;
+use tokio::time::{sleep, timeout};
+use zepto_control::ControlLog;
+use zepto_core::text;
+
+/// Time for the check of a stopping node, and for writing all its ticks again.
+const CHECK_WITHIN: Duration = Duration::from_secs(10);
+const REWRITE_WITHIN: Duration = Duration::from_mins(10);
+/// Time between two questions whether they are written.
+const POLL_EVERY: Duration = Duration::from_millis(20);
+
+impl NodeJournal {
+    /// Has lost files written again, and saves the names of new symbols. Returns whether all files
+    /// were checked. Blocks on the disk.
+    pub(super) fn check_files(&self, symbols: u32) -> bool {
+        let Some(journal) = self.journal.get() else { return false };
+        let mut lost = Vec::new();
+        let checked = journal.check_files(&mut lost);
+        if let Some(first) = lost.first() {
+            tracing::error!(
+                "another program has removed or replaced {} of the journal in {}, such as {first}; \
+                 the node writes their ticks again from memory; keep clean-up jobs away from there",
+                text::counted(lost.len() as u64, "file"),
+                self.place.dir.display()
+            );
+        }
+        let is_checked = checked.is_ok();
+        // A full disk is reported anyway.
+        if let Err(error) = checked.and_then(|()| journal.save_symbols(symbols))
+            && !journal.is_full()
+        {
+            tracing::warn!("{}", self.place.describe(&error));
+        }
+        is_checked
+    }
+
+    /// The last check, while the shards still have their ticks. Returns whether the folder has all
+    /// files, once lost ones are written again.
+    pub async fn secure_files(self: &Arc<Self>, joined: &Joined, patience: Duration) -> bool {
+        let Some(journal) = self.journal.get() else { return false };
+        let (this, symbols) = (Arc::clone(self), joined.log.state().symbols_len());
+        let check = spawn_blocking(move || this.check_files(symbols));
+        let is_checked = matches!(timeout(CHECK_WITHIN.min(patience), check).await, Ok(Ok(true)));
+        let failed = journal.counters().checkpoints_failed;
+        let can_write =
+            || journal.failure().is_none() && journal.counters().checkpoints_failed == failed;
+        let rewritten = async {
+            while journal.is_rewriting() && can_write() {
+                sleep(POLL_EVERY).await;
+            }
+            !journal.is_rewriting() && journal.failure().is_none()
+        };
+        timeout(REWRITE_WITHIN.min(patience), rewritten).await == Ok(true) && is_checked
+    }
+}

@@ -1,0 +1,191 @@
+//! The ticks in the journal of a node that does not run. Reading them changes no file.
+
+use super::place;
+use crate::config::Config;
+use std::cell::OnceCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use zepto_control::datadir::LOG_FILE;
+use zepto_control::raft::read_topology;
+use zepto_core::limits::BLOCK_ROWS_MAX;
+use zepto_core::topology::Topology;
+use zepto_core::{Epoch, PartitionId};
+use zepto_journal::{Folder, Salvage};
+use zepto_store::query::{KindSet, TimeRange};
+use zepto_store::reading::{self, Block, ColumnSet, End, Page, Part, Question, Step, Wanted};
+use zepto_store::{Retention, StoreConfig, StoreReader};
+
+/// The limit of the store into which a shard is replayed: more than any machine has.
+const STORE_BYTES: u64 = 1 << 50;
+
+/// The journal of a node that does not run.
+pub struct OfflineJournal {
+    dir: PathBuf,
+    salvage: Salvage,
+    control_log: PathBuf,
+    /// It is read only for what the journal does not tell.
+    topology: OnceCell<Result<Topology, String>>,
+}
+
+/// What a journal has beside the ticks that were read, and what is wrong with it.
+#[derive(Debug, Default)]
+pub struct OfflineReport {
+    /// The folder that was read.
+    pub dir: PathBuf,
+    /// The ticks of each table.
+    pub tables: BTreeMap<u16, u64>,
+    /// The generations that were not read.
+    pub other_generations: Vec<u64>,
+    /// Damage that may have cost ticks.
+    pub damage: Vec<String>,
+    /// The symbols whose names are lost. They are called `#ID`.
+    pub unnamed: BTreeSet<u32>,
+}
+
+impl OfflineJournal {
+    /// Opens the journal of a data directory, or the one in a folder. Blocks on the disk.
+    ///
+    /// # Errors
+    /// There is no journal, it cannot be read, or its node runs.
+    pub fn open(path: &Path) -> Result<Self, String> {
+        let default = Config { data_dir: path.into(), ..Config::default() }.journal_dir();
+        let within = place::noted(path).or_else(|| default.is_dir().then_some(default));
+        let control_log =
+            if within.is_some() { path.into() } else { path.join("..") }.join(LOG_FILE);
+        let dir = within.unwrap_or_else(|| path.into());
+        let (folder, shown) = (Folder::read_only(&dir), dir.display());
+        folder.lock().map_err(|error| match error.kind() {
+            io::ErrorKind::WouldBlock => {
+                format!("a node runs on {shown}; stop it, or ask it with `zepto-host export`")
+            }
+            _ => format!("cannot open {shown}: {error}"),
+        })?;
+        let salvage =
+            Salvage::open(Arc::new(folder)).map_err(|error| format!("{shown}: {error}"))?;
+        if salvage.current().is_none() {
+            return Err(format!(
+                "there is no journal in {shown}; give the data directory of one node, or the \
+                 folder of its journal"
+            ));
+        }
+        Ok(Self { dir, salvage, control_log, topology: OnceCell::new() })
+    }
+
+    /// Passes the ticks of a table to `take`, until that fails. Without a `generation`, they are
+    /// those that a start would replay. One shard at a time is in memory.
+    ///
+    /// # Errors
+    /// The journal has no such generation, or cannot be replayed at all.
+    pub fn read(
+        &mut self,
+        generation: Option<u64>,
+        table: u16,
+        mut take: impl FnMut(Block) -> Result<(), String>,
+    ) -> Result<OfflineReport, String> {
+        let generation = generation.or(self.salvage.current()).unwrap_or_default();
+        let mut others = self.salvage.generations();
+        let shards = others.remove(&generation);
+        let (other_generations, dir) = (Vec::from_iter(others.into_keys()), self.dir.display());
+        let shards = shards.ok_or_else(|| {
+            format!("{dir} has no generation {generation}, only {other_generations:?}")
+        })?;
+        let mut report =
+            OfflineReport { dir: self.dir.clone(), other_generations, ..<_>::default() };
+        if self.salvage.cluster().is_none() {
+            report.damage.push("the file `journal` is lost, so whole shards may be missing".into());
+        }
+        for shard in shards {
+            let (reader, parts) = self.replay(generation, shard, &mut report)?;
+            scan(&reader, &parts, None, Wanted::Count, |page| {
+                for (table, count) in page.counts.iter().filter(|(_, count)| count.ticks > 0) {
+                    *report.tables.entry(*table).or_default() += count.ticks;
+                }
+                Ok(())
+            })?;
+            scan(&reader, &parts, Some(table), Wanted::Ticks(ColumnSet::ALL), |mut page| {
+                for series in &mut page.block.series {
+                    series.name = self.symbol_name(series.symbol).unwrap_or_else(|| {
+                        report.unnamed.insert(series.symbol);
+                        format!("#{}", series.symbol)
+                    });
+                }
+                if page.block.is_empty() { Ok(()) } else { take(page.block) }
+            })?;
+        }
+        Ok(report)
+    }
+
+    /// A store with the ticks of one shard, and its partitions.
+    fn replay(
+        &self,
+        generation: u64,
+        shard: u16,
+        report: &mut OfflineReport,
+    ) -> Result<(StoreReader, Vec<Part>), String> {
+        let failed = |why: &dyn core::fmt::Display| format!("{}: {why}", self.dir.display());
+        let bits = self.bits().map_err(|why| failed(&why))?;
+        let config = StoreConfig {
+            partition_bits: bits,
+            bytes_max: STORE_BYTES,
+            retention: Retention::default(),
+        };
+        let (mut store, reader) = zepto_store::open(config).map_err(|error| failed(&error))?;
+        let damage = self.salvage.replay(generation, shard, bits, &mut store);
+        report.damage.extend(damage.map_err(|error| failed(&error))?);
+        let mut parts = Vec::new();
+        for partition in (0..1 << bits).map(PartitionId) {
+            let Some(sequence) = store.next_sequence(partition) else { continue };
+            store.raise_watermark(partition, sequence).map_err(|error| failed(&error))?;
+            parts.push(Part { end: End { partition, life: Epoch(0), sequence }, symbols: None });
+        }
+        Ok((reader, parts))
+    }
+
+    fn bits(&self) -> Result<u8, String> {
+        match self.salvage.cluster() {
+            Some((_, bits)) => Ok(bits),
+            None => self.topology().map(|topology| topology.placement.bits).map_err(|why| {
+                format!(
+                    "the file `journal` is lost, so only a control log knows the partitions \
+                     ({why}); put a copy of that of another node there"
+                )
+            }),
+        }
+    }
+
+    fn topology(&self) -> Result<&Topology, &String> {
+        let read = || read_topology(&self.control_log).map_err(|error| error.to_string());
+        self.topology.get_or_init(read).as_ref()
+    }
+
+    fn symbol_name(&mut self, id: u32) -> Option<String> {
+        self.salvage.symbol_name(id).map(Into::into).or_else(|| {
+            let Topology { placement, symbols, .. } = self.topology().ok()?;
+            let is_same = self.salvage.cluster().is_none_or(|(id, _)| id == placement.cluster);
+            symbols.name(id).filter(|_| is_same).map(Into::into)
+        })
+    }
+}
+
+/// Reads all pages of a replayed store.
+fn scan(
+    reader: &StoreReader,
+    parts: &[Part],
+    table: Option<u16>,
+    wanted: Wanted,
+    mut take: impl FnMut(Page) -> Result<(), String>,
+) -> Result<(), String> {
+    let question = Question { table, times: TimeRange::ALL, kinds: KindSet::ALL, wanted };
+    let rows_max = BLOCK_ROWS_MAX as u32;
+    let mut step = Step { question, index: 0, parts: parts.to_vec(), cursor: None, rows_max };
+    while !step.parts.is_empty() {
+        let page = reading::read(&step, |_| Ok((reader, Epoch(0))));
+        let page = page.map_err(|error| error.to_string())?;
+        step.parts.drain(..page.done as usize);
+        step.cursor = page.cursor;
+        take(page)?;
+    }
+    Ok(())
+}
