@@ -1,4 +1,4 @@
-//! A disk fails to read, is copied or mounted anew, or another program changes its files.
+//! A disk fails to read, is copied or mounted again, or another program changes its files.
 
 use crate::node::{BITS, Change, Holding, Node, partitions};
 use std::sync::Arc;

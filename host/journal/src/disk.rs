@@ -23,7 +23,7 @@ pub trait Disk: Send + Sync {
     fn sync(&self) -> io::Result<()>;
     /// Bytes that can still be written.
     fn free(&self) -> io::Result<u64>;
-    /// A number that changes when the file system is mounted anew; zero if that cannot be seen.
+    /// A number that changes when the file system is mounted again; zero if that cannot be seen.
     fn mount(&self) -> u64 {
         0
     }

@@ -2,7 +2,7 @@
 //!
 //! Without it, a log that has lost its end would look like one whose writer was killed. Each
 //! position has a sector of its own. After the second one come the identity of this file and that
-//! of its mount, which show that the journal was copied or mounted anew. Earlier programs neither
+//! of its mount, which show that the journal was copied or mounted again. Earlier programs neither
 //! write nor read these two. Each number is followed by its checksum.
 
 use crate::disk::{Disk, DiskFile, Stamp};
@@ -99,7 +99,7 @@ pub(crate) struct SavedPositions {
     bytes: Vec<u8>,
     /// Whether it is another file than the one that the node wrote to.
     pub is_copy: bool,
-    /// Whether its file system was mounted anew since.
+    /// Whether its file system was mounted again since.
     pub is_remounted: bool,
 }
 

@@ -16,7 +16,7 @@ use zepto_rpc::ClusterSecret;
 
 /// Time between two searches.
 const SEARCH_EVERY: Duration = Duration::from_secs(3);
-/// Time for whoever has the address of a missing member to answer.
+/// Time for the node at the address of a missing member to answer.
 const ANSWER_WITHIN: Duration = Duration::from_secs(1);
 /// How long a second cluster is reported after it was last seen.
 const REPORTED_FOR: Duration = Duration::from_secs(10);
