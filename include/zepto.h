@@ -180,7 +180,7 @@
 // Ticks are still returning from snapshots.
 #define ZEPTO_PROBLEM_RETURNING 6
 
-// Acknowledged ticks were lost within the last day, or may have been.
+// Acknowledged ticks were lost or set aside, or may have been lost.
 #define ZEPTO_PROBLEM_LOST_TICKS 7
 
 // Some partitions have fewer copies than declared.
@@ -192,10 +192,10 @@
 // The node has refused ticks, because its memory was full.
 #define ZEPTO_PROBLEM_FULL_MEMORY 10
 
-// The disk of the node's journal is full, so ticks are refused. Since 1.7.
+// The disk of a node's journal is full, so that node takes no ticks. Since 1.7.
 #define ZEPTO_PROBLEM_FULL_DISK 11
 
-// The disk of the node's journal has failed, so the node only answers queries. Since 1.7.
+// The disk of a node's journal has failed, so that node takes no ticks. Since 1.7.
 #define ZEPTO_PROBLEM_FAILED_JOURNAL 12
 
 // The node found damaged files in its journal when it started. Since 1.7.

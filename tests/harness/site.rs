@@ -239,6 +239,26 @@ impl Site {
         fs::rename(backup, now).expect("a backup");
     }
 
+    /// Writes the bytes of that copy into the existing files, which a node cannot see.
+    #[track_caller]
+    pub fn roll_back(&self, node: usize, folder: &str) {
+        let (now, backup) = self.backup_paths(node, folder);
+        let paths = [&backup, &now].map(|path| path.to_str().expect("a path"));
+        assert!(super::system::works("cp", &["-aT", paths[0], paths[1]]));
+        fs::remove_dir_all(backup).expect("a backup");
+    }
+
+    /// The state that a node tells of itself, once it has joined and is activated.
+    #[track_caller]
+    pub fn own_state(&mut self, node: usize) -> Value {
+        self.until("an activated node", |site| {
+            let status = site.status(node)?;
+            let own =
+                status["members"].as_array()?.iter().find(|it| it["name"] == status["name"])?;
+            Some(own["state"].clone()).filter(|state| state != "JOINING")
+        })
+    }
+
     fn backup_paths(&self, node: usize, folder: &str) -> (PathBuf, PathBuf) {
         let data_dir = self.path().join(&self.nodes[node].name);
         (data_dir.join(folder), data_dir.with_extension("backup"))

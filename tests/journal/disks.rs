@@ -236,7 +236,12 @@ fn salvaged(disk: &SimDisk, generation: u64) -> Option<u64> {
         StoreConfig { partition_bits: BITS, bytes_max: 64 << 20, retention: <_>::default() };
     let (mut store, _) = zepto_store::open(config).expect("a store");
     let salvage = Salvage::open(Arc::new(disk.clone())).expect("a good disk");
-    salvage.replay(generation, 0, BITS, &mut store).expect("room").is_empty().then(|| store.rows())
+    salvage
+        .replay(generation, 0, BITS, &mut store)
+        .expect("room")
+        .0
+        .is_empty()
+        .then(|| store.rows())
 }
 
 #[test]

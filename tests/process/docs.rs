@@ -15,6 +15,7 @@ use zepto_tests::harness::{Cluster, LONG, Process, binary};
 /// Commands that this cluster refuses, and the reason that it prints.
 const REFUSED: &[(&str, &str)] = &[
     ("member remove c", "c is not dead"),
+    (" zepto-data/c ", "there is no journal in zepto-data/c"),
     ("recover --without", "leads the control log, so there is a majority"),
     ("plugin reload k8s", "this node has no plugins"),
     ("plugin deploy --undo", "is deployed"),

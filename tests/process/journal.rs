@@ -10,6 +10,7 @@ mod kills;
 mod power;
 mod setting;
 mod slips;
+mod surplus;
 
 use rustix::process::Signal;
 use serde_json::Value;

@@ -11,10 +11,10 @@
 //!   │                            ├─ comparison ─── controllers::comparison
 //!   │                            ├─ operator ───── controllers::membership
 //!   │                            ├─ jobs ───────── controllers::jobs
-//!   │                            ├─ returns ────── controllers::restore
+//!   │                            ├─ returns ────── recovery::restore
 //!   │                            ├─ snapshots ──── controllers::snapshot
 //!   │                            ├─ parts ──────── controllers::part, zepto_shard::cut
-//!   │                            ├─ nights ─────── controllers::{stop, restore, files}
+//!   │                            ├─ nights ─────── controllers::stop, recovery
 //!   │                            ├─ journals ───── zepto_journal
 //!   │                            ├─ reading ────── subscriber::Receiver, scan::Progress
 //!   │                            └─ faults, disks, lanes, feeds, readers

@@ -45,12 +45,16 @@ impl World {
             }
             let partitions: Vec<_> = about.iter().map(|(partition, _)| *partition).collect();
             let ask = |_| self.ask_copies(node, &partitions);
+            // A deletion succeeds only when all shards have carried it out.
+            let own = machine.process.as_ref().map(|it| &it.shards[usize::from(shard)].shard);
+            let last = view.placement().deletions.last();
+            let deleted = if own.is_some_and(|it| it.has_deleted(last)) { view.index() } else { 0 };
             self.questions.push(Questions {
                 node,
                 incarnation: machine.incarnation,
                 answers: (0..QUERIES_MAX).flat_map(ask).collect(),
                 about,
-                after: (self.journals.levels.count(), view.index()),
+                after: (self.journals.levels.count(), deleted),
                 acknowledged: self.durability.acknowledged().clone(),
             });
         }

@@ -1,8 +1,8 @@
 //! The leader ends the return of partitions that have lost their ticks in a cluster without files.
 
 use super::world::World;
-use zepto_core::controllers::files::Folder;
-use zepto_core::controllers::restore::{Inputs, Return, next};
+use zepto_core::recovery::files::Folder;
+use zepto_core::recovery::restore::{Inputs, Return, next};
 use zepto_core::topology::Command;
 
 impl World {

@@ -4,7 +4,7 @@ use super::machine::ShardHandle;
 use super::oracle::conservation::Conservation;
 use super::oracle::durability::partition_of;
 use super::oracle::{
-    Content, Failure, Oracle, Verdict, duplicates, fence, levels, order, retention,
+    Content, Failure, Oracle, Verdict, duplicates, fence, levels, order, retention, stored,
 };
 use super::watch::Seen;
 use super::world::{Event, World};
@@ -70,13 +70,14 @@ impl World {
         Ok(())
     }
 
-    /// Tells the oracle if a shard has just learned of a higher number of copies.
-    pub(super) fn note_copies(&mut self, earlier: u64, now: u64) {
-        let copies = |index| self.log.view(index).placement().copies;
-        if earlier > 0 && earlier != now && copies(earlier) < copies(now) {
-            for feeder in &self.feeders {
-                let ids = feeder.id_of(1)..=feeder.id_of(feeder.sent);
-                self.durability.sent_under(copies(earlier), ids);
+    /// Tells the oracle what a shard has stored if it is about to learn of more copies.
+    pub(super) fn note_copies(&mut self, node: usize, index: usize) {
+        let Some(process) = &self.machines[node].process else { return };
+        let shard = &process.shards[index].shard;
+        let copies = self.log.view(shard.view_index()).placement().copies;
+        if (1..self.machines[node].view.load().placement().copies).contains(&copies) {
+            for partition in (0..1 << self.plan.bits).map(PartitionId) {
+                self.durability.stored_under(copies, &stored(shard.store(), partition));
             }
         }
     }

@@ -449,6 +449,7 @@ impl World {
 
     /// Runs one step of a shard. Returns whether the shard made progress.
     fn step_shard(&mut self, node: usize, index: usize) -> Result<bool, Failure> {
+        self.note_copies(node, index);
         let now = self.now();
         let machine = &mut self.machines[node];
         let incarnation = machine.incarnation;
@@ -478,7 +479,6 @@ impl World {
         ensure(Oracle::Assertion, corrupt == 0, || {
             format!("node {} closed a lane as corrupt", node + 1)
         })?;
-        self.note_copies(before.view_index, counters.view_index);
         self.observe(node, index)?;
         // An owner that saves its ticks counts all of them as settled.
         if counters.view_index != before.view_index && !self.plan.has_nights {

@@ -21,7 +21,7 @@ pub const ZEPTO_PROBLEM_TOO_FEW_NODES: u32 = 4;
 pub const ZEPTO_PROBLEM_SILENT_NODE: u32 = 5;
 /// Ticks are still returning from snapshots.
 pub const ZEPTO_PROBLEM_RETURNING: u32 = 6;
-/// Acknowledged ticks were lost within the last day, or may have been.
+/// Acknowledged ticks were lost or set aside, or may have been lost.
 pub const ZEPTO_PROBLEM_LOST_TICKS: u32 = 7;
 /// Some partitions have fewer copies than declared.
 pub const ZEPTO_PROBLEM_SHORT_OF_COPIES: u32 = 8;
@@ -29,9 +29,9 @@ pub const ZEPTO_PROBLEM_SHORT_OF_COPIES: u32 = 8;
 pub const ZEPTO_PROBLEM_NOT_READY: u32 = 9;
 /// The node has refused ticks, because its memory was full.
 pub const ZEPTO_PROBLEM_FULL_MEMORY: u32 = 10;
-/// The disk of the node's journal is full, so ticks are refused. Since 1.7.
+/// The disk of a node's journal is full, so that node takes no ticks. Since 1.7.
 pub const ZEPTO_PROBLEM_FULL_DISK: u32 = 11;
-/// The disk of the node's journal has failed, so the node only answers queries. Since 1.7.
+/// The disk of a node's journal has failed, so that node takes no ticks. Since 1.7.
 pub const ZEPTO_PROBLEM_FAILED_JOURNAL: u32 = 12;
 /// The node found damaged files in its journal when it started. Since 1.7.
 pub const ZEPTO_PROBLEM_DAMAGED_JOURNAL: u32 = 13;

@@ -29,8 +29,7 @@ Usage: zepto-host [FLAGS]    run a node; `zepto-host run --help` has the flags
 
 Examples: zepto-host demo; zepto-host query vwap ES --at 10.0.0.1:9000
 --at and --to default to $ZEPTO_AT, then to 127.0.0.1:9000.
-Exit codes: 0 success; 1 failure or inexact result; 2 wrong usage or
-configuration; 3 no node can be reached; 130 interrupted by Ctrl-C.
+Exit codes: 0 success, 1 failed or inexact, 2 usage, 3 unreachable, 130 Ctrl-C.
 "
 )]
 pub struct Cli {

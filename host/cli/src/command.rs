@@ -6,8 +6,8 @@ use core::pin::Pin;
 use crate::export::{self, ExportArgs};
 use crate::feed::{self, FeedArgs};
 use crate::operate::{
-    self, CopiesArgs, DeleteArgs, DrainArgs, JournalArgs, MemberArgs, PinArgs, RebalanceArgs,
-    RecoverArgs, SnapshotArgs, UnpinArgs, WeightArgs, ZoneArgs,
+    self, CopiesArgs, DeleteArgs, DrainArgs, JournalArgs, LossesArgs, MemberArgs, PinArgs,
+    RebalanceArgs, RecoverArgs, SnapshotArgs, UnpinArgs, WeightArgs, ZoneArgs,
 };
 use crate::plugin::{self, PluginArgs};
 use crate::query::{self, QueryArgs};
@@ -38,6 +38,7 @@ pub enum Command {
     Zone(ZoneArgs),
     Copies(CopiesArgs),
     Recover(RecoverArgs),
+    Losses(LossesArgs),
     Journal(JournalArgs),
     Snapshot(SnapshotArgs),
     Plugin(PluginArgs),
@@ -65,6 +66,7 @@ impl Command {
                 Self::Zone(args) => operate::zone(args).await,
                 Self::Copies(args) => operate::copies(args).await,
                 Self::Recover(args) => operate::recover(args).await,
+                Self::Losses(args) => operate::losses(args).await,
                 Self::Journal(args) => operate::journal(args).await,
                 Self::Snapshot(args) => operate::snapshot(args).await,
                 Self::Plugin(args) => plugin::plugin(args).await,

@@ -4,6 +4,8 @@ use super::*;
 use crate::testing::feed_position;
 use proptest::prelude::*;
 use zepto_core::partitions::Partitions;
+use zepto_core::recovery::RecoveryStep;
+use zepto_core::recovery::disks::{DiskReport, DiskState};
 use zepto_core::topology::deletions::{Deletion, Selector};
 use zepto_core::topology::deploys::{Answer, DeployChange, DeployStep, Module};
 use zepto_core::topology::jobs::{JobId, Obstacle, Plan, PlannedMove, Purpose, Role};
@@ -116,6 +118,11 @@ fn every_command() -> Vec<(Command, &'static str)> {
             "0d 1b 0170 00 00 016f",
         ),
         (Command::Strategy(Change::Resume), "0d 1c 02"),
+        (Command::Recovery(Box::new(RecoveryStep::Clear(300))), "10 1d 03 ac02"),
+        (
+            Command::KeepDrain { node: NodeId(7), incarnation: Incarnation(300), lasts: true },
+            "10 1e 07 ac02 01",
+        ),
     ]
 }
 
@@ -169,6 +176,27 @@ fn of_journals() -> Vec<(Command, &'static str)> {
             "0c 19 02 07 ac02 03 ac02 00 ac02 01 ac02 02 01 03 04 06 05",
         ),
         (Command::Change { node, incarnation, changes }, "0c 05 07 ac02 01 03 09 07"),
+    ]
+}
+
+/// The other entries about disks and losses.
+fn of_disks() -> Vec<(Command, &'static str)> {
+    let (node, incarnation) = (NodeId(7), Incarnation(300));
+    let step = |step| Command::Recovery(Box::new(step));
+    let disk =
+        |state| step(RecoveryStep::Disk(node, incarnation, DiskReport::of("d".into(), state, 5)));
+    let what = ChangeKind::Yield(NodeId(2));
+    let changes = vec![AssignmentChange { partition: PartitionId(3), epoch: Epoch(9), what }];
+    vec![
+        (step(RecoveryStep::NewLog(node, incarnation)), "10 1d 00 07 ac02"),
+        (step(RecoveryStep::Restore), "10 1d 04"),
+        (disk(DiskState::Full), "10 1d 01 07 ac02 01 0164 01 05"),
+        (disk(DiskState::Failed), "10 1d 01 07 ac02 01 0164 02 05"),
+        (
+            step(RecoveryStep::Describe { index: 3, at_ms: 4, ticks: Some(5) }),
+            "10 1d 02 03 04 0105",
+        ),
+        (Command::Change { node, incarnation, changes }, "10 05 07 ac02 01 03 09 08 02"),
     ]
 }
 
@@ -272,6 +300,8 @@ fn number(command: &Command) -> usize {
         Command::Delete(_) => 26,
         Command::Deploy(_) => 27,
         Command::Strategy(_) => 28,
+        Command::Recovery(_) => 29,
+        Command::KeepDrain { .. } => 30,
     }
 }
 
@@ -288,12 +318,14 @@ fn bytes_of_every_command_are_stable() {
         assert_eq!(hex(&bytes), pinned.replace(' ', ""), "{command:?}");
         assert_eq!(decode(&bytes).as_ref(), Ok(command));
     }
-    assert_eq!(commands.len(), 29);
+    assert_eq!(commands.len(), 31);
     let snapshots = snapshot_steps().into_iter();
     let snapshots = snapshots.map(|(step, pinned)| (Command::Snapshot(Box::new(step)), pinned));
     let returns = return_steps().into_iter();
     let returns = returns.map(|(step, pinned)| (Command::Return(Box::new(step)), pinned));
-    for (command, pinned) in snapshots.chain(returns).chain(of_journals()).chain(of_plugins()) {
+    for (command, pinned) in
+        snapshots.chain(returns).chain(of_journals()).chain(of_plugins()).chain(of_disks())
+    {
         let bytes = encode(&command).unwrap();
         assert_eq!(hex(&bytes), pinned.replace(' ', ""), "{command:?}");
         assert_eq!(decode(&bytes), Ok(command));

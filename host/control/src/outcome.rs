@@ -120,6 +120,8 @@ impl Subject {
             | Command::Journal(_)
             | Command::Delete(_)
             | Command::Deploy(_)
+            | Command::Recovery(_)
+            | Command::KeepDrain { .. }
             | Command::Strategy(_) => Vec::new(),
             Command::Join { name, .. } => vec![match placement.member_named(name) {
                 Some(member) => Self::Member(member.id),

@@ -187,14 +187,14 @@ impl State {
     /// The jobs; `None` while the cluster has a version without them.
     pub fn jobs(&self) -> Option<Arc<Jobs>> {
         self.with_topology(|topology| {
-            (topology.version >= Version::JOBS).then(|| Arc::clone(&topology.jobs))
+            (topology.version.keeps_jobs()).then(|| Arc::clone(&topology.jobs))
         })
     }
 
     /// The snapshots; `None` while the cluster has a version without them.
     pub fn snapshots(&self) -> Option<Arc<Snapshots>> {
         self.with_topology(|topology| {
-            let is_known = topology.version >= Version::SNAPSHOTS;
+            let is_known = topology.version.keeps_snapshots();
             is_known.then(|| Arc::clone(&topology.snapshots))
         })
     }

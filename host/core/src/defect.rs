@@ -124,6 +124,14 @@ pub enum Defect {
     DeliversUnconfirmed,
     /// A scan reads ticks that came after its cut.
     ScansBeyondCut,
+    /// A copy is dropped although it has settled ticks that the owner lacks.
+    SurplusDropped,
+    /// The copy of a journal counts as whole, although its node went on after it was made.
+    BackupIsWhole,
+    /// A file that cannot be read just now counts as damaged.
+    UnreadableIsDamaged,
+    /// A journal counts as whole after its volume has dropped out, because there was no boot.
+    RemountIsWhole,
 }
 
 impl Defect {
@@ -188,6 +196,10 @@ impl Defect {
         Self::PastAndLiveOverlap,
         Self::DeliversUnconfirmed,
         Self::ScansBeyondCut,
+        Self::SurplusDropped,
+        Self::BackupIsWhole,
+        Self::UnreadableIsDamaged,
+        Self::RemountIsWhole,
     ];
 
     /// Whether this defect is switched on in this thread.

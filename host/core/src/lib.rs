@@ -9,6 +9,7 @@
 //! * [`version`]: what the programs of all members support.
 //! * [`balance`]: plans owners and copies, so that every member has its share.
 //! * [`controllers`]: state machines for members, copies and owners.
+//! * [`recovery`]: where the ticks of a partition come from, and which files are obsolete.
 //! * [`copying`]: how far copies are, and what they hold.
 //! * [`partitions`]: sets of partitions.
 //! * [`departure`]: when a node that is told to stop may exit.
@@ -21,6 +22,7 @@
 
 pub mod balance;
 pub mod breakdown;
+mod compat;
 pub mod controllers;
 pub mod copying;
 pub mod counters;
@@ -38,6 +40,7 @@ pub mod lock;
 pub mod member_settings;
 pub mod partitions;
 pub mod progress;
+pub mod recovery;
 pub mod refusals;
 pub mod room;
 pub mod settle;

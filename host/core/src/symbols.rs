@@ -108,7 +108,7 @@ impl Symbols {
     pub fn find(&self, name: &str, version: Version) -> Result<Option<u32>, SymbolError> {
         Self::check_in(name, version)?;
         let id = self.id(name);
-        let is_old = version < Version::EXCHANGE_NAMES;
+        let is_old = !version.has_exchange_names();
         match id {
             None if self.len() >= SYMBOLS_MAX => Err(SymbolError::Full),
             None if is_old && self.len() >= OLD_SYMBOLS_MAX => Err(SymbolError::Version(version)),
@@ -123,7 +123,7 @@ impl Symbols {
     pub fn check_in(name: &str, version: Version) -> Result<(), SymbolError> {
         Self::check(name)?;
         let is_old = name.len() <= OLD_SYMBOL_NAME_BYTES_MAX && !name.contains(' ');
-        if is_old || version >= Version::EXCHANGE_NAMES {
+        if is_old || version.has_exchange_names() {
             Ok(())
         } else {
             Err(SymbolError::Version(version))

@@ -45,8 +45,10 @@ impl Version {
     pub const SCANS: Self = Self(13);
     /// Since this version, snapshots may have format 2, in which a missing price is null.
     pub const NULL_PRICES: Self = Self(14);
+    /// Since this version, the log weighs journals against each other, and keeps losses and drains.
+    pub const DISKS: Self = Self(15);
     /// The newest version that this program knows.
-    pub const NEWEST: Self = Self::NULL_PRICES;
+    pub const NEWEST: Self = Self::DISKS;
 
     /// The version after this one.
     #[must_use]

@@ -9,7 +9,7 @@ use crate::copies::{Changes, CopyState, note_change};
 use crate::error::{JournalError, Result};
 use crate::manifest::{Layer, Manifest, Retained, SavedCopy, SavedFile, SavedProducer};
 use crate::names::Kind;
-use crate::rows::RowsWriter;
+use crate::rows::{FILE_BYTES, RowsWriter, unwritable};
 use crate::sealed::seal;
 use crate::shared::{Log, Shared, Worker};
 use core::time::Duration;
@@ -24,8 +24,6 @@ use zepto_core::time::Nanos;
 use zepto_core::{Epoch, PartitionId, Tick};
 use zepto_store::{PartitionImage, SeriesImage};
 
-/// Size at which another file begins. A file is made and checked in memory.
-const FILE_BYTES: usize = 8 << 20;
 /// Layers that are kept however small they are.
 const SMALL_LAYERS_MAX: u64 = 32;
 /// Pause after a checkpoint that has found no room.
@@ -264,8 +262,4 @@ impl Files<'_> {
         self.next_file += 1;
         Ok(())
     }
-}
-
-fn unwritable(error: parquet::errors::ParquetError) -> JournalError {
-    JournalError::disk("encode", "a checkpoint")(io::Error::other(error))
 }

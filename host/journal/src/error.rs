@@ -37,6 +37,14 @@ pub enum JournalError {
     /// The journal is not this node's.
     #[error("it belongs to {0}; give each node an empty folder of its own under [journal]")]
     Foreign(String),
+    /// The control log went backward, and has given the id of a symbol to another one.
+    #[error("the cluster would take its ticks of {own:?} for those of {other:?}")]
+    Renamed {
+        /// The name in the journal.
+        own: String,
+        /// The name in the control log.
+        other: String,
+    },
     /// The ticks do not fit into the store.
     #[error(
         "its ticks need more than the {} MiB of a shard; start the node with the --memory, \

@@ -1,5 +1,6 @@
 //! The journal of a running node: how it goes on from what was found, and how it ends.
 
+use crate::aside::AsideFile;
 use crate::checkpoint::Checkpointer;
 use crate::disk::{Disk, DiskFile, Stamp};
 use crate::error::{JournalError, Result};
@@ -20,6 +21,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::mpsc::sync_channel;
 use std::sync::{Arc, Mutex};
 use zepto_core::Incarnation;
+use zepto_core::controllers::full_disk::Space;
 use zepto_core::dedupe::Producers;
 use zepto_core::lock::Lock;
 use zepto_core::time::Nanos;
@@ -119,6 +121,8 @@ impl Journal {
             logs,
             is_complete: goes_on.into(),
             is_full: false.into(),
+            spare: 0.into(),
+            has_erred: false.into(),
             is_stopping: false.into(),
             failure: Default::default(),
             is_given_up: false.into(),
@@ -205,9 +209,42 @@ impl Journal {
         self.shared.failure.get().map(String::as_str)
     }
 
-    /// Ends all writing for a reason that the node has found.
+    /// Ends all writing, because the node waits no longer for the disk.
     pub fn fail(&self, why: &str) {
-        self.shared.fail(&why);
+        self.shared.failure.get_or_init(|| why.to_owned());
+    }
+
+    /// Whether a start would find all that was written: the disk answers, and has failed no call.
+    pub fn is_sound(&self) -> bool {
+        let is_hung = self.failure().is_some() && self.calls().iter().any(Option::is_some);
+        self.is_complete()
+            && !self.is_rewriting()
+            && !is_hung
+            && !self.shared.has_erred.load(Relaxed)
+    }
+
+    /// Whether records wait because the disk has no room at all.
+    pub fn is_stuck(&self) -> bool {
+        self.shared.logs.iter().any(|log| log.is_stuck.load(Relaxed))
+    }
+
+    /// The room of the journal at the last look.
+    pub fn space(&self) -> Space {
+        let (counters, spare) = (self.counters(), self.shared.spare.load(Relaxed));
+        Space {
+            is_full: self.is_full() || self.is_stuck(),
+            used: counters.log_bytes + counters.checkpoint_bytes,
+            spare,
+        }
+    }
+
+    /// The number of ticks that are set aside.
+    ///
+    /// # Errors
+    /// The folder cannot be read.
+    pub fn aside_ticks(&self) -> Result<u64> {
+        let files = AsideFile::all(&*self.shared.disk)?;
+        Ok(files.iter().map(|file| file.ticks).fold(0, u64::saturating_add))
     }
 
     /// Makes the shards refuse ticks, because the node goes on after a failure. Until then the
@@ -287,6 +324,7 @@ fn begin_log(
         takes_image: true.into(),
         is_checkpoint_owed: saved.is_none().into(),
         limit: u64::MAX.into(),
+        is_stuck: false.into(),
         unsynced: Mutex::new(Unsynced { position: end, ..Unsynced::default() }),
         calls: Default::default(),
         wakers: Default::default(),

@@ -17,6 +17,7 @@
 //! are reached through a [`Disk`], so the simulator runs the same code.
 #![forbid(unsafe_code)]
 
+mod aside;
 mod block;
 mod check;
 mod checkpoint;
@@ -44,6 +45,7 @@ mod symbols;
 mod syncer;
 mod writer;
 
+pub use aside::AsideFile;
 pub use checkpoint::Checkpointer;
 pub use copies::CopyState;
 pub use disk::{Disk, DiskFile};

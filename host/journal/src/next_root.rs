@@ -13,6 +13,9 @@ use zepto_core::topology::journals::{Condition, Life};
 pub(crate) fn judged_lives(old: &Root, shards: &[Recovered]) -> Vec<Life> {
     let mut lives = old.lives.clone();
     for shard in shards {
+        for life in lives.iter_mut().filter(|_| shard.is_unmeasured) {
+            life.condition = life.condition.min(Condition::Short);
+        }
         match lives.last_mut() {
             _ if !shard.damaged.is_empty() => {
                 lives.iter_mut().for_each(|life| life.condition = Condition::Damaged);

@@ -18,6 +18,7 @@ use crate::rows::RowsReader;
 use crate::sealed::{Unsealed, unseal};
 use std::sync::atomic::Ordering::Relaxed;
 use xxhash_rust::xxh3::xxh3_64;
+use zepto_core::defect::Defect;
 use zepto_store::{Store, StoreError};
 
 /// The error for ticks or records of a file that a store has refused.
@@ -93,7 +94,7 @@ impl<'a> Reading<'a> {
                 self.damage.push(format!("{error}, so the end of the log may be missing"));
             }
             Err(error @ JournalError::Damaged { .. }) => {
-                recovered.is_short = true;
+                recovered.is_unmeasured = true;
                 recovered.damage.push(error.to_string());
             }
             Err(error) => return Err(error),
@@ -106,9 +107,11 @@ impl<'a> Reading<'a> {
         let Self { found, root, stream, .. } = *self;
         let saved = SavedPositions::read(&*found.disk, stream, &found.stored(stream.position()))?;
         let is_same_boot = !found.boot.is_empty() && found.boot == root.boot;
-        let has_cache = is_same_boot && !saved.is_remounted && !saved.is_copy;
+        let is_copy = saved.is_copy && !Defect::BackupIsWhole.planted();
+        let is_remounted = saved.is_remounted && !Defect::RemountIsWhole.planted();
+        let has_cache = is_same_boot && !is_remounted && !is_copy;
         recovered.is_short |= !has_cache && !root.is_stopped;
-        recovered.is_copy |= saved.is_copy && !root.is_stopped;
+        recovered.is_copy |= is_copy && !root.is_stopped;
         saved.get(if has_cache { Mark::Written } else { Mark::Synced })
     }
 
@@ -116,7 +119,9 @@ impl<'a> Reading<'a> {
     fn goes_on_after(&self, error: &JournalError) -> bool {
         match error {
             JournalError::Damaged { .. } => true,
-            JournalError::Unreadable { .. } => self.found.salvaged.is_some(),
+            JournalError::Unreadable { .. } => {
+                self.found.salvaged.is_some() || Defect::UnreadableIsDamaged.planted()
+            }
             _ => false,
         }
     }

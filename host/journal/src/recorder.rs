@@ -3,6 +3,7 @@
 //! There are two buffers: the shard fills one while the writer has the other. So a slow disk gets
 //! larger blocks, and once the buffer is full, the lanes of the shard wait.
 
+use crate::aside::Surplus;
 use crate::checkpoint::Image;
 use crate::copies::{Copies, CopyState};
 use crate::manifest::SavedProducer;
@@ -12,6 +13,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::{Acquire, Relaxed};
 use std::sync::mpsc::{Receiver, SyncSender};
 use zepto_core::dedupe::Producers;
+use zepto_core::recovery::fate::Aside;
 use zepto_core::slot::{self, Slot};
 use zepto_core::topology::journals::OfferedCopy;
 use zepto_core::{PartitionId, ProducerId};
@@ -25,6 +27,8 @@ const FULL_DISK_INTERVAL: u64 = 4 << 20;
 /// What the shard hands over at a time.
 pub(crate) struct Block {
     pub records: Vec<Slot>,
+    /// What has to be on the disk before these records.
+    pub surplus: Vec<Surplus>,
     pub wants_sync: bool,
     /// The store after these records, for a checkpoint.
     pub image: Option<Box<Image>>,
@@ -37,6 +41,7 @@ pub struct Recorder {
     blocks: SyncSender<Block>,
     returned: Receiver<Vec<Slot>>,
     records: Vec<Slot>,
+    surplus: Vec<Surplus>,
     /// The other buffer, unless the writer has it.
     spare: Option<Vec<Slot>>,
     /// The numbers of the last blocks that were handed over, written, and synced.
@@ -72,6 +77,7 @@ impl Recorder {
             blocks,
             returned,
             records: Vec::new(),
+            surplus: Vec::new(),
             spare: Some(Vec::new()),
             sent: 0,
             written: 0,
@@ -125,6 +131,27 @@ impl Recorder {
     /// has declared this incarnation dead, and the next one will offer them.
     pub fn seal(&mut self) {
         self.is_sealed = true;
+    }
+
+    /// See [`Self::seal`].
+    pub fn is_sealed(&self) -> bool {
+        self.is_sealed
+    }
+
+    /// Has the ticks of a copy from a sequence on written to an [`AsideFile`](crate::AsideFile).
+    /// Call it just before the copy is closed.
+    pub fn set_aside(
+        &mut self,
+        store: &Store,
+        partition: PartitionId,
+        Aside { from, deleted }: Aside,
+    ) {
+        if let Some(&CopyState { began, is_filling, .. }) = self.copy(partition)
+            && let Some(image) = store.image(partition, is_filling).filter(|_| !self.is_sealed)
+        {
+            let all = image.into_series().into_iter();
+            self.surplus.extend(all.map(|series| Surplus { series, from, began, deleted }));
+        }
     }
 
     /// The copies in the journal.
@@ -232,9 +259,10 @@ impl Recorder {
             return;
         }
         let records = core::mem::replace(&mut self.records, self.spare.take().unwrap_or_default());
+        let surplus = core::mem::take(&mut self.surplus);
         self.sent += 1;
         // The queue is empty, since the writer has returned the other buffer.
-        if self.blocks.try_send(Block { records, wants_sync, image }).is_err() {
+        if self.blocks.try_send(Block { records, surplus, wants_sync, image }).is_err() {
             self.shared.fail(&"its writer has ended");
         }
         self.log().wake(Worker::Writer);

@@ -49,6 +49,8 @@ pub struct Recovered {
     pub(crate) damaged: Vec<u16>,
     /// Whether a log may have lost its end.
     pub(crate) is_short: bool,
+    /// Whether nothing tells how long a log was, so that any incarnation may have lost ticks.
+    pub(crate) is_unmeasured: bool,
     /// Whether the files were copied from a node that had not stopped, and may have gone on.
     pub(crate) is_copy: bool,
 }
@@ -100,24 +102,37 @@ impl Found {
         self.root.iter().try_for_each(|root| root.check_cluster(cluster))
     }
 
-    /// The names of the symbols from an id on, as far as the journal has them.
+    /// Compares the names of the symbols with those of a control log. Returns the names that follow
+    /// its last one, as far as the journal has them.
     ///
     /// # Errors
-    /// The system refuses to read.
-    pub fn symbol_names(&self, first: u32) -> Result<Vec<String>> {
-        let mut all = Vec::new();
-        for number in first / FILE_NAMES.. {
+    /// An id has two names, or the system refuses to read.
+    pub fn later_symbols(
+        &self,
+        known: u32,
+        name_of: impl Fn(u32) -> String,
+    ) -> Result<Vec<String>> {
+        let mut later = Vec::new();
+        for number in 0.. {
             let names = match symbols::read(&*self.disk, number) {
-                Err(JournalError::Damaged { .. }) => break,
+                Err(JournalError::Damaged { .. }) => Vec::new(),
                 read => read?,
             };
-            let is_last = names.len() != FILE_NAMES as usize;
-            all.extend(names);
+            let is_last = names.len() != FILE_NAMES as usize && number >= known / FILE_NAMES;
+            for (id, own) in (number * FILE_NAMES..).zip(names) {
+                match (id < known).then(|| name_of(id)) {
+                    None => later.push(own),
+                    Some(other) if other != own => {
+                        return Err(JournalError::Renamed { own, other });
+                    }
+                    Some(_) => {}
+                }
+            }
             if is_last {
                 break;
             }
         }
-        Ok(all.into_iter().skip((first % FILE_NAMES) as usize).collect())
+        Ok(later)
     }
 
     /// The bytes that a node with this many shards has to replay, as far as files tell their size.

@@ -5,6 +5,7 @@
 //! which its partition began empty. Prices and sizes are whole numbers of 1e-9, since a decimal of
 //! 64 bits cannot hold them all.
 
+use crate::error::JournalError;
 use bytes::Bytes;
 use parquet::basic::{Compression, Encoding, ZstdLevel};
 use parquet::column::reader::get_typed_column_reader;
@@ -18,6 +19,8 @@ use parquet::schema::types::{ColumnPath, Type};
 use std::sync::Arc;
 use zepto_core::{Epoch, Tick};
 
+/// Size at which another file begins. A file is made and checked in memory.
+pub(crate) const FILE_BYTES: usize = 8 << 20;
 /// Rows of a row group.
 const GROUP_ROWS: usize = 1 << 16;
 
@@ -153,6 +156,10 @@ fn write<T: DataType>(
     column.close()
 }
 
+pub(crate) fn unwritable(error: ParquetError) -> JournalError {
+    JournalError::disk("encode", "a checkpoint")(std::io::Error::other(error))
+}
+
 fn invalid(why: &str) -> ParquetError {
     ParquetError::General(why.to_owned())
 }
@@ -172,6 +179,17 @@ impl RowsReader {
             return Err(invalid("its columns are not those of a checkpoint"));
         }
         Ok(Self { file, next: 0, columns: Columns::default() })
+    }
+
+    /// The names of the series in the row group that was read last.
+    pub fn names(&self) -> Result<Vec<String>> {
+        let (group, Columns { small, large }) =
+            (self.file.get_row_group(self.next - 1)?, &self.columns);
+        let column = group.get_column_reader(small.len() + large.len())?;
+        let (mut column, mut names) =
+            (get_typed_column_reader::<ByteArrayType>(column), Vec::new());
+        column.read_records(small[0].len(), Some(&mut Vec::new()), None, &mut names)?;
+        names.iter().map(|name| name.as_utf8().map(Into::into)).collect()
     }
 
     /// The ticks of the next row group.

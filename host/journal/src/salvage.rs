@@ -55,7 +55,8 @@ impl Salvage {
     }
 
     /// Replays the files of one shard into an empty store with 2^`bits` partitions. Returns the
-    /// damage that may have cost ticks.
+    /// damage that may have cost ticks, and the index of the control log up to which all copies
+    /// have carried out the deletions.
     ///
     /// # Errors
     /// The ticks do not fit, or a later release has written them.
@@ -65,11 +66,12 @@ impl Salvage {
         shard: u16,
         bits: u8,
         store: &mut Store,
-    ) -> Result<Vec<String>> {
+    ) -> Result<(Vec<String>, u64)> {
         let (root, stream) = (Root { bits, ..Root::default() }, Stream { generation, shard });
         let mut reading = Reading::new(&self.found, &root, stream, store, (0, 1), 0);
         reading.all(&mut Recovered::default())?;
-        Ok(reading.damage)
+        let deleted = reading.replay.copies.all.values().map(|copy| copy.deleted).min();
+        Ok((reading.damage, deleted.unwrap_or(0)))
     }
 
     /// The name of a symbol, if the journal has it in a file that can be read.

@@ -57,9 +57,13 @@ pub(crate) struct Shared {
     /// Whether the root on the disk has this incarnation. Until then, no block counts as synced.
     pub is_complete: AtomicBool,
     pub is_full: AtomicBool,
+    /// Free bytes at the last look, beyond those that end a full disk.
+    pub spare: AtomicU64,
     pub is_stopping: AtomicBool,
     /// Why nothing is written any more.
     pub failure: OnceLock<String>,
+    /// Whether the disk has failed a call, and was not only slow.
+    pub has_erred: AtomicBool,
     /// Whether the node goes on although nothing is written.
     pub is_given_up: AtomicBool,
     /// Free bytes below which the disk counts as full.
@@ -91,6 +95,8 @@ pub(crate) struct Log {
     pub is_checkpoint_owed: AtomicBool,
     /// The position at which the writer waits for the running checkpoint, or `u64::MAX`.
     pub limit: AtomicU64,
+    /// Whether the last block could not be written.
+    pub is_stuck: AtomicBool,
     pub unsynced: Mutex<Unsynced>,
     /// Of the writer and the syncer: odd while it is in calls to the disk.
     pub calls: [AtomicU64; 2],
@@ -141,6 +147,7 @@ impl Shared {
     /// Ends all writing. After a failed sync, the system may have dropped bytes and call the next
     /// one a success, so nothing is tried again.
     pub fn fail(&self, why: &impl ToString) {
+        self.has_erred.store(true, Relaxed);
         self.failure.get_or_init(|| why.to_string());
     }
 
@@ -150,8 +157,10 @@ impl Shared {
 
     /// Notes whether the disk is full. It stays full until there is somewhat more room.
     pub fn look_at_space(&self) -> Result<()> {
-        let margin = if self.is_full.load(Relaxed) { self.reserve / 8 } else { 0 };
-        self.is_full.store(self.free()? < self.reserve + margin, Relaxed);
+        let (free, enough) = (self.free()?, self.reserve + self.reserve / 8);
+        let least = if self.is_full.load(Relaxed) { enough } else { self.reserve };
+        self.is_full.store(free < least, Relaxed);
+        self.spare.store(free.saturating_sub(enough), Relaxed);
         Ok(())
     }
 

@@ -1,7 +1,6 @@
 //! Appends the blocks of a shard to its log. Each checkpoint begins another file, so that the
 //! earlier ones can be removed as a whole.
 
-use crate::block;
 use crate::checkpoint::Image;
 use crate::disk::{DiskFile, Stamp};
 use crate::error::{JournalError, Result};
@@ -9,6 +8,7 @@ use crate::names::Kind;
 use crate::position::Mark;
 use crate::recorder::{BUFFER_RECORDS, Block};
 use crate::shared::{Log, Shared, Worker};
+use crate::{aside, block};
 use core::time::Duration;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::{Relaxed, Release};
@@ -47,8 +47,11 @@ impl Writer {
         if shared.failure.get().is_some() || is_ahead {
             return None;
         }
-        let block = self.waiting.take().or_else(|| self.blocks.try_recv().ok())?;
-        match log.calling(Worker::Writer, || self.write(log, &block)) {
+        let mut block = self.waiting.take().or_else(|| self.blocks.try_recv().ok())?;
+        let written = aside::write(&shared, log, &mut block.surplus)
+            .and_then(|()| log.calling(Worker::Writer, || self.write(log, &block)));
+        log.is_stuck.store(written.is_err(), Relaxed);
+        match written {
             Ok((end, next)) => {
                 self.finish(log, block, end, next);
                 None
@@ -90,7 +93,7 @@ impl Writer {
     }
 
     fn finish(&mut self, log: &Log, block: Block, end: u64, next: Option<Arc<dyn DiskFile>>) {
-        let Block { mut records, wants_sync, image } = block;
+        let Block { mut records, wants_sync, image, .. } = block;
         debug_assert!((self.file.0..=end).contains(&log.written.load(Relaxed)));
         log.written.store(end, Release);
         let was_synced = {

@@ -1,10 +1,12 @@
-//! Sends the ticks of files to a cluster, each exactly once: those of feeds and of snapshots.
+//! Sends the ticks of files to a cluster, each exactly once: those of feeds, snapshots and
+//! journals.
 //!
 //! Architecture invariant: reaches the cluster only through the client, and prints nothing.
 #![forbid(unsafe_code)]
 
 mod exchanges;
 pub mod inputs;
+pub mod merge;
 pub mod pump;
 pub mod restore;
 pub mod retention;

@@ -90,8 +90,25 @@ async fn find_among(
         Some(from) if from.is_whole(client.view().placement()) => Earlier::Stored,
         Some(_) => Earlier::Lost,
     };
+    if let Some(from) = from.filter(|from| !from.is_whole(client.view().placement())) {
+        check_not_restored(client, &from).await?;
+    }
     let from = from.unwrap_or_else(|| client.new_feed(table, first_row.unwrap_or_default()));
     Ok(Start { from, earlier, is_inside_line, direction: options.direction })
+}
+
+/// Owners do not recognise the rows of a feed among ticks that were restored from a journal.
+async fn check_not_restored(client: &Client, from: &FeedPosition) -> Result<(), ClientError> {
+    match client.recovery().await {
+        Ok(report) if report.restored > from.since.0 => Err(ClientError::Failed(
+            "rows of this file were lost, and `journal restore` may have brought them back, so \
+             they could be stored twice; if nothing is missing, run `zepto-host losses --clear` \
+             first; otherwise delete the days of the file, and feed it with --again"
+                .into(),
+        )),
+        Ok(_) | Err(ClientError::Unsupported(_)) => Ok(()),
+        Err(error) => Err(error),
+    }
 }
 
 fn as_read(kept: &FeedPosition) -> Position {

@@ -7,11 +7,13 @@
 
 use crate::context::Joined;
 use crate::journal::sync::{self, AGAIN_AFTER, left};
+use crate::log::Log;
 use crate::refusal::{committed, refused};
 use crate::shards::{ShardPort, confirmed_ends, port_of};
 use core::time::Duration;
 use futures_util::future::join_all;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use tokio::time::{Instant, sleep};
 use zepto_control::{Command, ControlLog, Outcome, Reason};
 use zepto_core::partitions::Partitions;
@@ -21,7 +23,7 @@ use zepto_core::version::Version;
 use zepto_core::{NodeId, PartitionId, Refusal};
 use zepto_protocol::ask_living;
 use zepto_protocol::message::{
-    CutRequest, DeleteRequest, Deleted, PartitionCut, Request, Response,
+    CutRequest, DeleteRequest, Deleted, KnownDeletions, PartitionCut, Request, Response,
 };
 use zepto_rpc::{HandlerError, Peers};
 use zepto_store::query::TimeRange;
@@ -38,7 +40,7 @@ pub(crate) async fn delete(
     let (log, state) = (&joined.log, joined.log.state());
     let barrier = log.read_barrier(left(until)).await;
     barrier.map_err(|error| refused(Refusal::NoLeader, &error.to_string()))?;
-    if state.version() < Version::JOURNAL {
+    if !state.version().can_delete() {
         return Ok(Response::Version { cluster: state.version(), program: Version::NEWEST });
     }
     let Some(selector) = selector(joined, &request)? else {
@@ -49,7 +51,11 @@ pub(crate) async fn delete(
         let cuts = collect_cuts((joined, peers), seen, &selector, until).await?;
         let ticks = cuts.iter().map(|cut| cut.selected.ticks).sum();
         let deleted = Deleted { ticks, symbols: cuts.iter().map(|cut| cut.selected.symbols).sum() };
-        if request.is_dry || ticks == 0 {
+        // Ticks that are lost now may be restored later.
+        let recovery = Arc::clone(&state.view().placement().recovery);
+        let may_return = recovery.losses.iter().next().is_some()
+            || recovery.disks.values().any(|disk| disk.aside_ticks > 0);
+        if request.is_dry || ticks == 0 && !may_return {
             return Ok(Response::Deleted(deleted));
         }
         sync::members((joined, peers), seen, until).await?;
@@ -71,6 +77,15 @@ pub(crate) async fn delete(
             }
         };
     }
+}
+
+/// The deletions that the log remembers.
+pub(crate) async fn known(log: &Log, within: Duration) -> Result<Response, HandlerError> {
+    let barrier = log.read_barrier(within).await;
+    barrier.map_err(|error| refused(Refusal::NoLeader, &error.to_string()))?;
+    let all = Arc::clone(&log.state().view().placement().deletions);
+    let list = all.after(0).map(|(index, one)| (*index, one.selector.clone())).collect();
+    Ok(Response::Deletions(KnownDeletions { list, forgotten: all.forgotten }))
 }
 
 /// What a request selects; `None` if that is nothing.

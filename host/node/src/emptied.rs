@@ -4,10 +4,10 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex};
 use std::time::SystemTime;
+use zepto_core::PartitionId;
 use zepto_core::lock::Lock;
-use zepto_core::partitions::Partitions;
+use zepto_core::recovery::losses::Loss;
 use zepto_core::topology::{Event, Placement};
-use zepto_core::{Epoch, NodeId, PartitionId};
 use zepto_protocol::message::Emptied;
 
 /// Losses that a status shows.
@@ -24,20 +24,13 @@ struct Seen {
     partitions: u64,
     ticks: u64,
     /// The last ones, the newest first.
-    last: VecDeque<Arc<Emptying>>,
+    last: VecDeque<Arc<Loss>>,
+    /// By index: when this node first found a loss on record that had no time yet.
+    noticed_ms: BTreeMap<u64, u64>,
+    /// The index up to which an operator has cleared the losses.
+    cleared: u64,
     /// Ticks of each partition when its owner last told them.
     counted: BTreeMap<PartitionId, u64>,
-}
-
-/// Partitions that one entry of the log has emptied.
-#[derive(Debug)]
-pub(crate) struct Emptying {
-    /// The index of the entry.
-    pub index: u64,
-    pub partitions: Partitions,
-    pub report: Emptied,
-    /// Whether they have kept ticks, and only may have lost some.
-    pub is_shortened: bool,
 }
 
 impl EmptiedPartitions {
@@ -48,49 +41,22 @@ impl EmptiedPartitions {
 
     /// Notes what an entry of the log has emptied. `placement` includes the entry.
     pub(crate) fn note(&self, index: u64, events: &[Event], placement: &Placement) {
-        self.note_kind(index, events, placement, false);
-        self.note_kind(index, events, placement, true);
-    }
-
-    fn note_kind(&self, index: u64, events: &[Event], placement: &Placement, is_shortened: bool) {
-        let lost = events.iter().filter_map(|event| match (event, is_shortened) {
-            (Event::DataLost { node, partitions }, false)
-            | (Event::Shortened { node, partitions }, true) => Some((*node, *partitions as u32)),
-            _ => None,
-        });
-        let (nodes, partitions): (Vec<NodeId>, Vec<u32>) = lost.unzip();
-        if nodes.is_empty() {
-            return;
-        }
-        let name = |node: &NodeId| {
-            placement.member(*node).map_or_else(|| node.to_string(), |member| member.name.clone())
-        };
-        let base_epoch = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
         let mut seen = self.0.locked();
+        seen.cleared = placement.recovery.losses.cleared;
         if index < seen.from {
             return;
         }
-        let all = (0..).map(PartitionId).zip(&placement.assignments);
-        let restarted = all.filter(|(_, one)| one.base_epoch == Epoch(index)).map(|(one, _)| one);
-        let emptied: Partitions =
-            restarted.filter(|one| (placement.began(*one).0 < index) == is_shortened).collect();
-        let gone = emptied.iter().filter(|_| !is_shortened);
-        let counted: Vec<u64> = gone.filter_map(|one| seen.counted.remove(&one)).collect();
-        let one = Emptied {
-            at_ms: base_epoch.as_millis() as u64,
-            node: nodes.iter().map(name).collect::<Vec<_>>().join(", "),
-            partitions: partitions.iter().sum(),
-            ticks: (!counted.is_empty()).then(|| counted.iter().sum()),
-        };
-        seen.partitions += if is_shortened { 0 } else { u64::from(one.partitions) };
-        seen.ticks += one.ticks.unwrap_or(0);
-        seen.last.truncate(KEPT - 1);
-        seen.last.push_front(Arc::new(Emptying {
-            index,
-            partitions: emptied,
-            report: one,
-            is_shortened,
-        }));
+        let losses = Loss::of(index, events, placement).into_iter();
+        for mut loss in losses.filter(|loss| !loss.partitions.is_empty()) {
+            let gone = loss.partitions.iter().filter(|_| !loss.is_shortened);
+            let counted: Vec<u64> = gone.filter_map(|one| seen.counted.remove(&one)).collect();
+            loss.at_ms = now_ms();
+            loss.ticks = (!counted.is_empty()).then(|| counted.iter().sum());
+            seen.partitions += if loss.is_shortened { 0 } else { loss.partitions.len() as u64 };
+            seen.ticks += loss.ticks.unwrap_or(0);
+            seen.last.truncate(KEPT - 1);
+            seen.last.push_front(Arc::new(loss));
+        }
     }
 
     /// Forgets the losses before an entry of the log. A new node reads all earlier entries at once,
@@ -100,7 +66,7 @@ impl EmptiedPartitions {
         seen.from = index;
         seen.last.retain(|one| one.index >= index);
         let emptied = seen.last.iter().filter(|one| !one.is_shortened);
-        seen.partitions = emptied.map(|one| u64::from(one.report.partitions)).sum();
+        seen.partitions = emptied.map(|one| one.partitions.len() as u64).sum();
     }
 
     /// The numbers of partitions, and of their ticks as far as they were counted.
@@ -111,26 +77,58 @@ impl EmptiedPartitions {
 
     /// The last losses, the newest first.
     pub(crate) fn last(&self) -> Vec<Emptied> {
-        self.0.locked().last.iter().map(|one| one.report.clone()).collect()
+        self.all().iter().map(|loss| report(loss)).collect()
     }
 
-    /// Those of them that have kept ticks.
-    pub(crate) fn shortened(&self) -> Vec<Emptied> {
-        let all = self.all().into_iter().filter(|one| one.is_shortened);
-        all.map(|one| one.report.clone()).collect()
+    /// Those of them, and of the record, that have kept ticks.
+    pub(crate) fn shortened(&self, placement: &Placement) -> Vec<Emptied> {
+        let mut all = self.recorded(placement);
+        let seen = self.all().into_iter().filter(|one| !all.contains(one));
+        all.extend(Vec::from_iter(seen.map(Arc::unwrap_or_clone)));
+        all.iter().filter(|loss| loss.is_shortened).map(report).collect()
     }
 
-    /// All losses with their partitions.
-    pub(crate) fn all(&self) -> Vec<Arc<Emptying>> {
-        self.0.locked().last.iter().cloned().collect()
+    /// The losses that this node has seen, with their partitions.
+    pub(crate) fn all(&self) -> Vec<Arc<Loss>> {
+        let seen = self.0.locked();
+        seen.last.iter().filter(|loss| loss.index > seen.cleared).cloned().collect()
     }
+
+    /// The losses in the record of the log, the newest first, with what this node knows of them.
+    pub(crate) fn recorded(&self, placement: &Placement) -> Vec<Loss> {
+        let describe = |loss: &Loss| {
+            let mut seen = self.0.locked();
+            let key = (loss.index, loss.is_shortened);
+            let own = seen.last.iter().find(|own| (own.index, own.is_shortened) == key);
+            let ticks = own.filter(|own| own.partitions == loss.partitions).and_then(|it| it.ticks);
+            let at_ms = match (own.map(|own| own.at_ms), loss.at_ms) {
+                (None, 0) => *seen.noticed_ms.entry(loss.index).or_insert_with(now_ms),
+                (own, told) => own.unwrap_or(told),
+            };
+            seen.noticed_ms
+                .retain(|at, _| placement.recovery.losses.iter().any(|it| it.index == *at));
+            Loss { at_ms, ticks: loss.ticks.or(ticks), ..loss.clone() }
+        };
+        placement.recovery.losses.iter().rev().map(describe).collect()
+    }
+}
+
+fn now_ms() -> u64 {
+    SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64
+}
+
+/// A loss as a status has it.
+pub(crate) fn report(loss: &Loss) -> Emptied {
+    let (node, partitions) = (loss.nodes.clone(), loss.partitions.len() as u32);
+    Emptied { at_ms: loss.at_ms, node, partitions, ticks: loss.ticks }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use zepto_core::Incarnation;
+    use zepto_core::partitions::Partitions;
     use zepto_core::topology::{Applied, Command, Topology};
+    use zepto_core::{Incarnation, NodeId};
 
     #[test]
     fn loss_has_the_last_number() {

@@ -33,7 +33,7 @@ pub(crate) async fn keep(
     }
     let (log, within) = (&joined.log, until.saturating_duration_since(Instant::now()));
     // This node may learn of an upgrade later than the client.
-    if log.state().version() < Version::FEED_POSITIONS
+    if !log.state().version().keeps_feed_positions()
         && let Some(older) = older_cluster(log, within).await?
     {
         return Ok(older);
@@ -48,5 +48,5 @@ async fn older_cluster(log: &Log, within: Duration) -> Result<Option<Response>, 
     let barrier = log.read_barrier(within).await;
     barrier.map_err(|error| refused(Refusal::NoLeader, &error.to_string()))?;
     let (cluster, program) = (log.state().version(), Version::NEWEST);
-    Ok((cluster < Version::FEED_POSITIONS).then_some(Response::Version { cluster, program }))
+    Ok((!cluster.keeps_feed_positions()).then_some(Response::Version { cluster, program }))
 }

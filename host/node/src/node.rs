@@ -242,7 +242,7 @@ fn assemble(
     let (store_limit_bytes, opinions) = (config.memory.0, Default::default());
     let joined = Joined { node, cluster, log, shards, store_limit_bytes, opinions };
     observer.journal.start_workers(workers, (local, &joined), &tasks.failure())?;
-    let (own, env) = (Arc::clone(&observer.journal), Arc::clone(&local.env));
+    let (own, env) = (Arc::clone(observer), Arc::clone(&local.env));
     tasks.spawn(journal::watch::run(own, joined.clone(), env, tasks.failure()));
     let lanes = IncomingLanes::start(local, &joined, tasks)?;
     if let Some(secret) = local.secret.clone() {
@@ -345,7 +345,8 @@ impl Node {
         let (mut left, mut abandoned) = (false, None);
         if let Some(Parts { joined, snapshots, balancer, .. }) = service.parts.get() {
             balancer.stop_calls().await;
-            let leaver = Leaver { local: &service.local, joined };
+            let leaver =
+                Leaver { local: &service.local, joined, ends_drain: !tasks.failure().is_broken() };
             let view = joined.log.state().view();
             let own = view.placement().member(joined.node);
             if own.is_some_and(|member| member.state == MemberState::Joining) {

@@ -10,6 +10,7 @@ use zepto_control::raft::PeerRole;
 use zepto_control::{Command, ControlLog, Outcome, Reason};
 use zepto_core::hash::partition_of;
 use zepto_core::limits::SNAPSHOT_LABEL_MAX;
+use zepto_core::recovery::RecoveryStep;
 use zepto_core::topology::jobs::JobId;
 use zepto_core::topology::journals::JournalStep;
 use zepto_core::topology::snapshots::SnapshotStep;
@@ -42,6 +43,15 @@ pub(crate) async fn operate(
         command.and_then(|command| readable(command, log.state().version()))
     });
     let index = committed(outcome.await?)?;
+    if let Operation::Drain { node } = &operation
+        && log.state().version().weighs_disks()
+    {
+        let kept = propose_with_retry(log, deadline, |placement| {
+            let &Member { id: node, incarnation, .. } = member(placement, node)?;
+            Ok::<_, HandlerError>(Command::KeepDrain { node, incarnation, lasts: true })
+        });
+        committed(kept.await?)?;
+    }
     if let Operation::Remove { node } = &operation {
         forget_peer(log, node).await;
     }
@@ -117,6 +127,10 @@ fn command_of(
             Command::Snapshot(Box::new(SnapshotStep::Abort { id, at_ms: now_ms, why }))
         }
         Operation::Copies { copies } => Command::Copies { copies: *copies },
+        Operation::ClearLosses { index } => {
+            Command::Recovery(Box::new(RecoveryStep::Clear(*index)))
+        }
+        Operation::NoteRestore => Command::Recovery(Box::new(RecoveryStep::Restore)),
         Operation::JournalOn => Command::Journal(Box::new(JournalStep::On)),
         Operation::Recover { partitions } => {
             check_none_starts(placement)?;

@@ -27,7 +27,6 @@ use zepto_core::controllers::replication::{
 use zepto_core::env::Env;
 use zepto_core::limits::LANE_SLOTS;
 use zepto_core::topology::AssignmentChange;
-use zepto_core::version::Version;
 use zepto_core::view::Destination;
 use zepto_core::{Incarnation, NodeId, PartitionId};
 use zepto_protocol::message::{LanePurpose, LaneRequest};
@@ -147,7 +146,7 @@ impl Replication {
         let (mut limit, mut asks_for_room) = (0, false);
         loop {
             let (index, requests) = (state.index(), needs.newest());
-            if !asks_for_room && state.version() >= Version::RETURNS {
+            if !asks_for_room && state.version().keeps_returns() {
                 asks_for_room = self.shards.iter().all(|port| port.send(ShardCommand::AskForRoom));
             }
             self.set_limit(&mut limit);

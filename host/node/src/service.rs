@@ -120,6 +120,8 @@ impl Service {
                 return reading::forward(here, (node, request), deadline).await;
             }
             Request::Gaps { series } => Response::Gaps(self.parts()?.snapshots.gaps(series)),
+            Request::Recovery => Response::Recovery(Box::new(self.parts()?.snapshots.recovery())),
+            Request::Deletions => delete::known(log()?, left).await?,
             Request::Emptied => Response::Emptied(self.observer.emptied.last()),
             Request::Retention => Response::Retention(retention(&joined()?.shards)),
             Request::Journal => Response::Journal(Box::new(self.observer.journal_status())),

@@ -3,11 +3,14 @@
 //! at the end.
 
 use std::fmt::Write;
-use zepto_core::controllers::files::{Folder, Saved, Unsaved, Writer};
 use zepto_core::controllers::part::{PartReport, PartStage};
-use zepto_core::controllers::restore::Offer;
 use zepto_core::copying::{Contents, ContentsOf, CopyProgress, CopyStage};
 use zepto_core::partitions::Partitions;
+use zepto_core::recovery::Forecast;
+use zepto_core::recovery::disks::{DiskReport, DiskState};
+use zepto_core::recovery::files::{Folder, Saved, Unsaved, Writer};
+use zepto_core::recovery::losses::Loss;
+use zepto_core::recovery::restore::Offer;
 use zepto_core::topology::deletions::Selector;
 use zepto_core::topology::deploys::{self, Module, Stage};
 use zepto_core::topology::jobs::{PlannedMove, Role};
@@ -17,12 +20,13 @@ use zepto_core::{Epoch, Incarnation, NodeId, PartitionId, ProducerId};
 use zepto_protocol::message::{
     Access, Answer, AnswerBody, CutRequest, DeleteRequest, Deleted, DeployAnswer, DeployNode,
     DeployReport, DeployRequest, Emptied, FoundingState, Gaps, JobReport, JobsReport, JoinRequest,
-    JournalCounters, JournalState, JournalStatus, LaneOffer, LanePurpose, LaneRequest,
-    ListedPlugin, ModulePart, MoveReport, NamedMove, NamedPlan, NodeLoad, Operation, Outlook,
-    PartialResult, PartitionCut, PartitionLoad, PluginList, PluginRequest, PluginStatus, Query,
-    QueryKind, ReadAnswer, ReadRequest, Request, Response, RestoreReport, Retention, SecondCluster,
-    SenderReport, SeriesQuery, SnapshotAnswer, SnapshotList, SnapshotReport, SnapshotRequest,
-    StoredSnapshot, SubQuery, SubscribeRequest, SymbolLoad, Waiting, decode, encode,
+    JournalCounters, JournalState, JournalStatus, KnownDeletions, LaneOffer, LanePurpose,
+    LaneRequest, ListedPlugin, ModulePart, MoveReport, NamedMove, NamedPlan, NodeLoad, Operation,
+    Outlook, PartialResult, PartitionCut, PartitionLoad, PluginList, PluginRequest, PluginStatus,
+    Query, QueryKind, ReadAnswer, ReadRequest, RecoveryReport, Request, Response, RestoreReport,
+    Retention, SecondCluster, SenderReport, SeriesQuery, SnapshotAnswer, SnapshotList,
+    SnapshotReport, SnapshotRequest, StoredSnapshot, SubQuery, SubscribeRequest, SymbolLoad,
+    Waiting, decode, encode,
 };
 use zepto_store::query::{KindSet, Position, Summary, TimeRange};
 use zepto_store::reading::{
@@ -580,8 +584,41 @@ fn examples() -> Vec<(Vec<Request>, Vec<Response>)> {
     [(requests(), responses())]
         .into_iter()
         .chain(later)
-        .chain([of_returns(), of_journals(), of_plugins(), of_scans(), of_commit, of_second])
+        .chain([
+            of_returns(),
+            of_journals(),
+            of_plugins(),
+            of_scans(),
+            of_commit,
+            of_second,
+            of_disks(),
+        ])
         .collect()
+}
+
+fn of_disks() -> (Vec<Request>, Vec<Response>) {
+    let (nodes, partitions) = ("a".into(), Partitions::all(2));
+    let losses =
+        vec![Loss { index: 3, is_shortened: true, nodes, partitions, at_ms: 4, ticks: Some(5) }];
+    let disks =
+        vec![("b".into(), DiskReport { dir: "d".into(), state: DiskState::Full, aside_ticks: 6 })];
+    let forecast =
+        Forecast { shortened: Partitions::all(3), ticks: 7, emptied: Partitions::all(4) };
+    let report =
+        Box::new(RecoveryReport { index: 9, bits: 2, losses, disks, forecast, restored: 8 });
+    let list = vec![(3, Selector { table: 1, symbols: None, first_ns: 4, last_ns: 5 })];
+    (
+        vec![
+            Request::Recovery,
+            Request::Deletions,
+            Request::Operate(Operation::NoteRestore),
+            Request::Operate(Operation::ClearLosses { index: 9 }),
+        ],
+        vec![
+            Response::Recovery(report),
+            Response::Deletions(KnownDeletions { list, forgotten: 2 }),
+        ],
+    )
 }
 
 #[test]
@@ -619,9 +656,9 @@ fn requests_keep_their_access() {
     };
     assert_eq!(
         group(Access::Read),
-        "Balance Commit DeployReport Emptied FeedPositions Gaps Jobs Journal Leader Loads Outlook \
-         Ping Placement PlacementNews Plugins Query Read ReadAt Retention SecondCluster \
-         SnapshotList Status Version"
+        "Balance Commit Deletions DeployReport Emptied FeedPositions Gaps Jobs Journal Leader \
+         Loads Outlook Ping Placement PlacementNews Plugins Query Read ReadAt Recovery Retention \
+         SecondCluster SnapshotList Status Version"
     );
     assert_eq!(
         group(Access::Write),

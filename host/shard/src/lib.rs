@@ -326,6 +326,16 @@ impl<T: Transport, P: Transport> Shard<T, P> {
         self.ledger.view.as_ref().map_or(0, |view| view.index())
     }
 
+    /// Whether the shard has carried out the deletions up to an index of the log.
+    pub fn has_deleted(&self, index: u64) -> bool {
+        self.view_index() >= index && self.ledger.has_deleted_all()
+    }
+
+    /// The store, with the ticks that readers do not see yet.
+    pub fn store(&self) -> &Store {
+        &self.ledger.store
+    }
+
     /// The first sequence of a partition that may be unsettled, if this shard owns it.
     pub fn unsettled(&self, partition: PartitionId) -> Option<u64> {
         self.ledger.owns(partition).then(|| self.ledger.unsettled(partition))

@@ -266,7 +266,7 @@ impl<X: Transport> OwnerLane<X> {
         let lap = (at / self.lane.capacity()) as u32;
         if lap != self.lap || at == 0 {
             self.lap = lap;
-            ledger.lap_starts.begin_lap(self.from.number, lap);
+            ledger.laps.begin(self.from.number, lap);
         }
     }
 
@@ -449,7 +449,7 @@ impl<X: Transport> OwnerLane<X> {
         };
         match begun {
             Ok(()) => {
-                ledger.lap_starts.note(partition, self.from.number, self.lap, unsettled);
+                ledger.note_lap(partition, self.from.number, self.lap, unsettled);
                 self.note_bound(partition, Bound { epoch, next });
                 Step::Done
             }
@@ -483,7 +483,7 @@ impl<X: Transport> OwnerLane<X> {
         };
         match ledger.append_replica(slot, partition, producer, low) {
             Ok(()) => {
-                ledger.lap_starts.note(partition, self.from.number, self.lap, bound.next);
+                ledger.note_lap(partition, self.from.number, self.lap, bound.next);
                 let next = bound.next + 1;
                 self.partitions[partition.0 as usize] = Ok(Bound { next, ..bound });
                 Step::Done

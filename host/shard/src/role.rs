@@ -6,9 +6,10 @@ use zepto_core::topology::MemberState;
 use zepto_core::view::{View, shard_of};
 
 /// The role of this shard for a partition.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum PartitionRole {
     /// None: the partition is on another shard or node, or offline.
+    #[default]
     Outside,
     /// Owner, and only one copy is declared.
     SoleOwner,

@@ -5,6 +5,8 @@
 
 use zepto_control::entry;
 use zepto_core::partitions::Partitions;
+use zepto_core::recovery::RecoveryStep;
+use zepto_core::recovery::disks::{DiskReport, DiskState};
 use zepto_core::topology::deletions::{Deletion, Selector};
 use zepto_core::topology::deploys::{Answer, DeployChange, DeployStep, Module};
 use zepto_core::topology::journals::{Condition, JournalStep, Life, Offer, OfferedCopy};
@@ -17,9 +19,10 @@ use zepto_core::{Epoch, Incarnation, NodeId, PartitionId, ProducerId};
 
 use crate::Target;
 
-/// The target. An entry of a few bytes may create 65,536 partitions, once.
+/// The target. An entry of a few bytes may create 65,536 partitions, once. With their histories,
+/// they take 16 MiB in each of two topologies.
 pub const TARGET: Target =
-    Target { name: "entry", run, seeds, bytes_fixed: 16 << 20, bytes_per_byte: 4 << 10 };
+    Target { name: "entry", run, seeds, bytes_fixed: 36 << 20, bytes_per_byte: 4 << 10 };
 
 /// Decodes and applies any bytes as an entry.
 pub fn run(input: &[u8]) {
@@ -67,7 +70,7 @@ pub(crate) fn restarted() -> Topology {
     if let Command::Join { incarnation, .. } = &mut again {
         *incarnation = Incarnation(2);
     }
-    let (upgrade, on) = (Version::JOURNAL, Command::Journal(Box::new(JournalStep::On)));
+    let (upgrade, on) = (Version::NEWEST, Command::Journal(Box::new(JournalStep::On)));
     let commands = [Command::Upgrade { version: upgrade }, on, deletion(), again, offer()];
     for (index, command) in (6..).zip(&commands) {
         let applied = topology.apply(index, 0, command);
@@ -104,6 +107,13 @@ fn journal_steps() -> Vec<Command> {
     vec![
         Command::Journal(Box::new(JournalStep::Create { cluster: 1, bits: 4, copies: 2 })),
         Command::Journal(Box::new(JournalStep::On)),
+        Command::Recovery(Box::new(RecoveryStep::NewLog(node, incarnation))),
+        Command::Recovery(Box::new(RecoveryStep::Disk(
+            node,
+            incarnation,
+            DiskReport::of("d".into(), DiskState::Full, 5),
+        ))),
+        Command::KeepDrain { node, incarnation, lasts: true },
         offer(),
         deletion(),
         Command::Activate { node, incarnation },

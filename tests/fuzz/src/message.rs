@@ -8,7 +8,7 @@ use zepto_client::message::{
     Answer, AnswerBody, CutRequest, DeleteRequest, Deleted, DeployRequest, JoinRequest,
     JournalState, JournalStatus, LaneOffer, LanePurpose, LaneRequest, Missing, ModulePart,
     Operation, PartialResult, PartitionCut, Query, QueryKind, ReadAnswer, ReadRequest, Request,
-    Response, SeriesQuery, SubQuery, SubscribeRequest, decode, encode, partition_of,
+    Response, SecondCluster, SeriesQuery, SubQuery, SubscribeRequest, decode, encode, partition_of,
 };
 use zepto_core::partitions::Partitions;
 use zepto_core::topology::Topology;
@@ -116,7 +116,17 @@ fn requests() -> Vec<Request> {
         Request::Retention,
         Request::Operate(Operation::JournalOn),
         Request::Journal,
-        Request::Commit,
+        Request::SecondCluster,
+        Request::NoteSecondCluster(Box::new(SecondCluster {
+            node: "a".into(),
+            address: "h:1".into(),
+            first: 1,
+            second: 2,
+            seed: "h:2".into(),
+        })),
+        Request::Recovery,
+        Request::Deletions,
+        Request::Operate(Operation::ClearLosses { index: 7 }),
         Request::Sync,
         Request::SyncNode { index: 300 },
         Request::Delete(DeleteRequest {

@@ -9,8 +9,10 @@ use rustix::process::Signal;
 use std::fs;
 use std::process::Command;
 use zepto_tests::harness::cluster::wait_balanced;
+use zepto_tests::harness::disk::Disk;
 use zepto_tests::harness::faults::Fault;
 use zepto_tests::harness::host::arguments;
+use zepto_tests::harness::process::zepto_host;
 use zepto_tests::harness::{
     Cluster, Host, LONG, Process, SOON, binary, data, eventually, skipped, system,
 };
@@ -18,19 +20,50 @@ use zepto_tests::harness::{
 /// Runs the arguments with a disk of 160 MiB at `$0`, of which a node leaves 128 MiB free.
 const ON_SMALL_DISK: &str = r#"mkdir "$0" && mount -t tmpfs -o size=160m tmpfs "$0" && exec "$@""#;
 
-#[test]
-fn full_disk_refuses_ticks_until_there_is_room() {
+/// A cluster of some nodes and b, which has a small disk; and the path of a file there.
+fn with_small_disk(others: &[&str]) -> Option<(Cluster, String)> {
     if !system::is_root() || !system::works("unshare", &["--mount", "true"]) {
-        return skipped("a small disk: it needs root and mount namespaces");
+        skipped("a small disk: it needs root and mount namespaces");
+        return None;
     }
-    let mut cluster = Cluster::of(&["a"], &[]);
+    let mut cluster = Cluster::of(others, &[]);
     let data_dir = cluster.data_dir("b");
     let mut command = Command::new("unshare");
     command.args(["--mount", "sh", "-c", ON_SMALL_DISK]).arg(&data_dir).arg(binary::path());
     command.args(arguments("b", &data_dir, &[&cluster.get("a").address], &[]));
     cluster.nodes.push(Host::serving("b", Process::spawn(command)));
     let b = cluster.get("b");
-    wait_balanced(b, 2);
+    wait_balanced(b, others.len() + 1);
+    let other = format!("/proc/{}/root{}/other", b.process.id(), data_dir.display());
+    Some((cluster, other))
+}
+
+#[test]
+fn other_nodes_take_over_while_a_disk_is_full() {
+    let Some((cluster, other)) = with_small_disk(&["a", "c"]) else { return };
+    let (b, file) = (cluster.get("b"), cluster.path().join("ticks.csv"));
+    data::write_made(&file, 0..1_000);
+    cluster.feed(&file, &[]).code(0);
+    fs::write(&other, vec![1; 40 << 20]).expect("room for it");
+    for node in &cluster.nodes {
+        let problem =
+            || Some(node.status()["problem"].take()).filter(|it| it["kind"] == "full_disk");
+        let problem = eventually("a full disk", SOON, problem).to_string();
+        assert!(problem.contains("node b") && problem.contains("b/journal"), "{problem}");
+    }
+    eventually("b has no copy", SOON, || (b.status()["store"]["partitions"] == 0).then_some(()));
+    data::write_made(&file, 0..20_000);
+    cluster.feed(&file, &[]).code(0);
+    fs::remove_file(other).expect("a file");
+    eventually("no problem", SOON, || cluster.get("a").status()["problem"].is_null().then_some(()));
+    wait_balanced(b, 3);
+    assert_eq!(b.summary(), data::made_summary(0..20_000));
+}
+
+#[test]
+fn full_disk_refuses_ticks_until_there_is_room() {
+    let Some((cluster, other)) = with_small_disk(&["a"]) else { return };
+    let (b, data_dir) = (cluster.get("b"), cluster.data_dir("b"));
     b.process.wait_for("tmpfs", SOON);
     let wait_state = |state: &str| {
         eventually(state, SOON, || Some(b.status()).filter(|it| it["journal"]["state"] == state))
@@ -39,7 +72,6 @@ fn full_disk_refuses_ticks_until_there_is_room() {
     data::write_made(&file, 0..1_000);
     cluster.feed(&file, &[]).code(0);
 
-    let other = format!("/proc/{}/root{}/other", b.process.id(), data_dir.display());
     fs::write(&other, vec![1; 40 << 20]).expect("room for it");
     let problem = wait_state("full")["journal"]["problem"].to_string();
     assert!(problem.contains(data_dir.to_str().expect("a path")), "{problem}");
@@ -87,6 +119,7 @@ fn replace_node_whose_disk_fails(fault: Fault) {
     let running = site.feed(&file(&site, 20_000));
     site.ended(2).expect("it runs").code(1).reports(&[&folder, "Input/output error"]);
     running.wait(LONG).code(0);
+    super::surplus::wait_problem(&mut site, "the disk of node c has failed");
     site.nodes[2].disk().faults.clear();
     site.start([2]);
     site.wait_calm();
@@ -139,4 +172,39 @@ fn only_copy_is_still_read_after_its_disk_has_failed() {
     site.wait_calm();
     feed(&site, 2_000);
     assert_rows(&mut site, 2_000);
+}
+
+#[test]
+fn only_node_fails_its_health_check_once_a_restart_costs_nothing() {
+    let directory = tempfile::tempdir().unwrap();
+    let (data_dir, file) = (directory.path().join("a"), directory.path().join("ticks.csv"));
+    let disk = Disk::new(&directory.path().join("disk"), &data_dir.join("journal"));
+    let mut command = Command::new(binary::path());
+    disk.apply(command.args(arguments("a", &data_dir, &[], &["--admin", "127.0.0.1:0"])));
+    let a = Host::serving("a", Process::spawn(command));
+    wait_balanced(&a, 1);
+    data::write_made(&file, 0..1_000);
+    let feed = || Process::spawn(zepto_host(["feed", file.to_str().unwrap(), "--to", &a.address]));
+    feed().wait(LONG).code(0);
+    disk.faults.set(Fault::JournalSyncMillis, super::ENDLESS);
+    data::write_made(&file, 0..2_000);
+    let _running = feed();
+    eventually("a failed journal", LONG, || {
+        (a.status()["journal"]["state"] == "failed").then_some(())
+    });
+    assert_eq!(a.page("/healthz").0, 200, "only its memory is known to have the ticks");
+    disk.faults.clear();
+    eventually("a failed check", SOON, || (a.page("/healthz").0 == 503).then_some(()));
+}
+
+#[test]
+fn node_whose_disk_has_no_room_at_all_is_replaced() {
+    let mut site = journaled(3, "");
+    feed(&site, 1_000);
+    site.nodes[2].disk().faults.set(Fault::JournalWriteError, Errno::NOSPC.raw_os_error().into());
+    let running = site.feed(&file(&site, 20_000));
+    site.ended(2).unwrap().code(1).reports(&["no room"]);
+    running.wait(LONG);
+    feed(&site, 20_000);
+    assert_rows(&mut site, 20_000);
 }

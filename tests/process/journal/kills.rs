@@ -161,3 +161,17 @@ fn node_that_was_away_gets_only_what_it_has_missed() {
     site.end([0], Signal::KILL);
     assert_rows(&mut site, ROWS + 1_000);
 }
+
+#[test]
+fn drain_lasts_over_a_crash_and_ends_with_a_stop() {
+    let mut site = super::found(super::small(3), "");
+    feed(&site, 1_000);
+    site.run(0, &["drain", "c"]).code(0);
+    crash(&mut site);
+    assert_eq!(site.own_state(2), "LEAVING");
+    assert_rows(&mut site, 1_000);
+    assert_eq!(site.until("a status", |site| site.status(2))["store"]["rows"], 0);
+    assert!(site.end([2], Signal::TERM));
+    site.start([2]);
+    site.wait_calm();
+}

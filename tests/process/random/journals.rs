@@ -20,10 +20,11 @@ pub const ALL: &[Operation] = &[
 pub const SLIPS: &[Operation] = &[
     row("clean-up-job", 1, always, clean_up_job),
     row("old-journal", 1, |o| o.copies > 1, old_journal),
+    row("lost-control-log", 1, |o| o.site.nodes.len() > 2, lost_control_log),
 ];
 
 /// Starts a feed, and waits for any moment of it. The disks are slow, so that much is not synced.
-/// Perhaps partitions are moving: a drain ends when its node is killed.
+/// Perhaps partitions are moving, because a node is drained.
 fn begin_feed(o: &mut Operator) -> Feed {
     for node in &o.site.nodes {
         node.disk().faults.set(Fault::JournalSyncMillis, o.rng.below(100).cast_signed());
@@ -40,7 +41,7 @@ fn begin_feed(o: &mut Operator) -> Feed {
 }
 
 /// Starts all nodes, and perhaps kills some of them again while they return. The feed is killed, or
-/// goes on.
+/// goes on. A drain has lasted, and is cancelled.
 fn come_back(o: &mut Operator, feed: Feed) {
     o.site.nodes.iter().for_each(|node| node.disk().faults.clear());
     let feed = o.one_in(2).then_some(feed);
@@ -53,6 +54,12 @@ fn come_back(o: &mut Operator, feed: Feed) {
     }
     let nodes = o.all_nodes();
     o.start(&nodes);
+    for node in nodes {
+        if o.site.own_state(node) == "LEAVING" {
+            o.note("cancel the drain");
+            o.site.run(node, &["drain", &o.site.nodes[node].name, "--cancel"]).code(0);
+        }
+    }
     if let Some(Feed { file, process }) = feed
         && process.wait(LONG).status.success()
     {
@@ -123,6 +130,19 @@ fn old_journal(o: &mut Operator) {
     o.site.put_back(nodes[0], "journal");
     o.site.nodes[nodes[0]].disk().sync();
     o.start(&nodes);
+}
+
+/// A node returns without its control log. What it sets aside is restored, which doubles nothing.
+fn lost_control_log(o: &mut Operator) {
+    let node = o.any_node();
+    let data_dir = o.site.path().join(&o.site.nodes[node].name);
+    o.kill(&[node]);
+    o.note("remove its control log");
+    std::fs::remove_file(data_dir.join("control.redb")).expect("a file");
+    o.start(&[node]);
+    o.settle();
+    let restore = ["journal", "restore", data_dir.to_str().expect("a path"), "--json"];
+    assert_eq!(o.site.run(node, &restore).code(0).json()["ticks"], 0);
 }
 
 /// Deletes a range of time, of all symbols or of one. That one may get later ticks meanwhile.

@@ -6,11 +6,13 @@ use crate::sim::oracle::{Content, Failure, Oracle, Verdict, ensure};
 use crate::sim::parts::reader_of;
 use crate::sim::plan::MS;
 use crate::sim::world::World;
+use std::collections::BTreeSet;
 use std::sync::mpsc::sync_channel;
 use zepto_core::slot::{self, Slot};
 use zepto_core::topology::{Applied, Command, Event};
 use zepto_core::view::shard_of;
 use zepto_core::{NodeId, PartitionId};
+use zepto_journal::AsideFile;
 use zepto_shard::{ShardCommand, cut};
 
 /// Milliseconds within which the replicas of a cluster at rest have all ticks.
@@ -39,15 +41,20 @@ impl World {
         let Applied::Changed(events) = applied else { return };
         let (levels, index) = (&mut self.journals.levels, self.log.index());
         self.log.assignments().for_each(|(id, assignment)| levels.placed(id, &assignment, index));
-        let reports =
-            |event: &Event| matches!(event, Event::DataLost { .. } | Event::Shortened { .. });
+        let reports = |event: &Event| {
+            matches!(
+                event,
+                Event::DataLost { .. } | Event::Shortened { .. } | Event::Overtaken { .. }
+            )
+        };
         if !events.iter().any(reports) {
             return;
         }
         if matches!(command, Command::Recover { .. }) || !self.journals.are_complete {
-            levels.expect(Cause::Damage);
+            levels.allow(Cause::Damage);
         }
         self.lost_data = true;
+        self.journals.is_overtaken |= events.iter().any(|it| matches!(it, Event::Overtaken { .. }));
         for (partition, _) in self.log.assignments().filter(|(_, it)| it.base_epoch.0 == index) {
             let is_empty = self.log.placement().began(partition).0 == index;
             let cause = if is_empty { Cause::Damage } else { Cause::PowerCut };
@@ -78,6 +85,7 @@ impl World {
             self.check_partition(content)?;
             levels.check(content, (levels.count(), self.log.index()), self.has_retention())?;
         }
+        self.check_survival(&contents)?;
         self.durability.at_end(&contents, true)?;
         for feeder in self.feeders.iter().filter(|feeder| feeder.is_done()) {
             if feeder.plan.is_feed && !self.has_retention() {
@@ -90,11 +98,31 @@ impl World {
             })?;
             let outcomes = feeder.accepted.iter().zip(1..);
             let outcomes = outcomes.map(|(id, ticket)| (*id, feeder.producer.outcome(ticket)));
-            if !feeder.plan.is_feed {
+            // An owner that lacks ticks refuses the next ones, which a better copy may have.
+            let may_return = self.journals.is_overtaken || levels.is_rolled_back;
+            if !feeder.plan.is_feed && (refused.is_empty() || !may_return) {
                 self.conservation.tickets(feeder.number, outcomes, &contents, true)?;
             }
         }
         Ok(())
+    }
+
+    fn check_survival(&self, contents: &[Content]) -> Verdict {
+        let (levels, mut aside) = (&self.journals.levels, BTreeSet::new());
+        for site in &self.journals.sites {
+            for file in AsideFile::all(&site.disk).expect("a folder") {
+                let read = file.read(&site.disk, |name, tick| {
+                    aside.insert(tick.user[0]);
+                    name == tick.symbol.to_string()
+                });
+                assert!(read.is_ok() || site.is_meddled, "{read:?}");
+            }
+        }
+        let is_quiet = aside.is_empty() && self.log.placement().recovery.losses.iter().count() == 0;
+        ensure(Oracle::Survival, is_quiet || levels.has_cause(), || "a false alarm".into())?;
+        // Retention does not say what it has dropped.
+        let may_be_deleted = |tick: &_| self.has_retention() || levels.is_selected(tick);
+        levels.survival.check((contents, &aside), self.log.placement(), may_be_deleted)
     }
 
     /// What the owners have, if all replicas have the same. They are asked to show it next time.

@@ -65,6 +65,9 @@ impl Meddling {
 /// The files of a folder at some moment.
 pub type Backup = BTreeMap<String, Vec<u8>>;
 
+/// The same with the numbers of the files.
+pub struct Snapshot(BTreeMap<String, usize>, pub Backup);
+
 #[derive(Default)]
 struct File {
     cached: Vec<u8>,
@@ -184,6 +187,23 @@ impl SimDisk {
         let mut state = self.0.locked();
         state.names.clear();
         backup.into_iter().for_each(|(name, bytes)| state.add(name, bytes));
+        state.sync_names();
+    }
+
+    /// Takes a snapshot of the volume.
+    pub fn snapshot(&self) -> Snapshot {
+        let backup = self.backup();
+        Snapshot(self.0.locked().names.clone(), backup)
+    }
+
+    /// Rolls the volume back. Its files are the same ones as then, and its mount stays.
+    pub fn roll_back(&self, Snapshot(names, backup): Snapshot) {
+        let mut state = self.0.locked();
+        for (file, bytes) in names.values().zip(backup.into_values()) {
+            state.files[*file] =
+                File { cached: bytes.clone(), durable: bytes, unsynced: Vec::new() };
+        }
+        state.names = names;
         state.sync_names();
     }
 

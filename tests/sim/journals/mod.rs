@@ -22,7 +22,7 @@ use super::oracle::Verdict;
 use super::oracle::levels::{Cause, Levels};
 use super::plan::{Fault, MS};
 use super::world::{Event, World};
-use disk::{Backup, Meddling, Mishap, SimDisk};
+use disk::{Backup, Meddling, Mishap, SimDisk, Snapshot};
 use plan::{JournalFault, JournalPlan, ends_of_all};
 use requests::Requests;
 use start::Starting;
@@ -56,6 +56,8 @@ pub(super) struct Journals {
     pub are_complete: bool,
     /// Whether ticks may have been refused because of a disk.
     pub may_refuse: bool,
+    /// Whether a copy has taken over from an owner that may have refused its last ticks.
+    is_overtaken: bool,
     pub levels: Levels,
     requests: Requests,
 }
@@ -66,7 +68,7 @@ struct Site {
     /// The number of its boots.
     boots: u64,
     stalled_until: u64,
-    backup: Option<Backup>,
+    backup: Option<Snapshot>,
     /// Whether anything but the node has changed its files.
     is_meddled: bool,
     starting: Option<Starting>,
@@ -128,9 +130,13 @@ impl World {
 
     /// Whether all nodes that are left run, with complete journals, and no deletion is on its way.
     pub(super) fn have_journals_rested(&self) -> bool {
+        let processes = self.machines.iter().flat_map(|machine| &machine.process);
+        let (mut shards, last) =
+            (processes.flat_map(|it| &it.shards), self.log.placement().deletions.last());
         self.plan.journals.is_none()
             || self.journals.are_complete
                 && !self.journals.requests.is_deleting()
+                && shards.all(|it| it.shard.has_deleted(last))
                 && self
                     .machines
                     .iter()
@@ -207,13 +213,19 @@ impl World {
             JournalFault::Meddle { node } => self.meddle(node as usize - 1),
             JournalFault::Backup { node } => {
                 let site = &mut journals.sites[node as usize - 1];
-                site.backup = Some(site.disk.backup());
+                site.backup = Some(site.disk.snapshot());
             }
-            JournalFault::PutBack { node, down_ns } => {
+            JournalFault::PutBack { node, down_ns, is_unseen } => {
                 let site = &mut journals.sites[node as usize - 1];
                 if let Some(backup) = site.backup.take() {
                     journals.levels.expect(Cause::Damage);
-                    site.disk.put_back(backup);
+                    journals.levels.is_rolled_back |= is_unseen;
+                    journals.may_refuse |= is_unseen;
+                    if is_unseen {
+                        site.disk.roll_back(backup)
+                    } else {
+                        site.disk.put_back(backup.1)
+                    }
                     self.end_process(node as usize - 1, false, down_ns);
                 }
             }

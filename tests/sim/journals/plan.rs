@@ -98,6 +98,8 @@ pub enum JournalFault {
         node: u32,
         /// Time until it starts again.
         down_ns: u64,
+        /// Whether the files do not show that they are a copy.
+        is_unseen: bool,
     },
     /// An operator switches the journals on.
     SwitchOn,
@@ -189,7 +191,7 @@ impl Plan {
             calls: rng.log_within(1, 64) - 1,
             mishap,
         };
-        let faults = match rng.below(if is_harsh { 21 } else { 14 }) {
+        let faults = match rng.below(if is_harsh { 22 } else { 14 }) {
             0..3 => ends_of_all(self.nodes, cuts_power, rng),
             3 => vec![(0, end(node, cuts_power && rng.chance(500_000), rng))],
             4 => vec![(0, mishap(Mishap::Kill, rng))],
@@ -218,9 +220,10 @@ impl Plan {
                 faults
             }
             18 | 19 => vec![(0, JournalFault::Meddle { node }); rng.within(1, 4) as usize],
-            20 => {
+            kind @ (20 | 21) => {
                 let ends = ends_of_all(self.nodes, false, rng).into_iter();
-                let put_back = JournalFault::PutBack { node, down_ns: for_ns };
+                let put_back =
+                    JournalFault::PutBack { node, down_ns: for_ns, is_unseen: kind == 21 };
                 let own = [(0, JournalFault::Backup { node }), (for_ns, put_back)];
                 ends.map(|(ns, end)| (for_ns + ns, end)).chain(own).collect()
             }

@@ -3,7 +3,9 @@
 use super::{RESERVE_BYTES, Step, Workers};
 use crate::sim::lanes::send;
 use crate::sim::log::join;
+use crate::sim::oracle::stored;
 use crate::sim::world::{Event, World};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use zepto_core::Incarnation;
 use zepto_core::topology::journals::{JournalStep, Offer};
@@ -77,15 +79,23 @@ impl World {
             return Ok(());
         };
         let (journal, mut all) = Journal::open(&found, &setup, recovered)?;
-        let mut copies = Vec::new();
+        let (damage, mut copies) = (journal.damage(), Vec::new());
+        self.network.trace.note(|| format!("node {} has found damage: {damage:?}", node + 1));
+        self.journals.levels.check_damage(damage);
         for (parts, (store, _)) in all.iter_mut().zip(&starting.stores) {
             parts.complete(store)?;
             copies.extend(parts.recorder.offer(store));
         }
-        copies.sort_by_key(|copy| copy.partition);
-        let (offer, damage) = (Offer { lives: journal.lives(), copies }, journal.damage());
-        self.network.trace.note(|| format!("node {} has found damage: {damage:?}", node + 1));
-        self.journals.levels.check_damage(damage);
+        let offer = Offer::new(journal.lives(), copies);
+        let levels = &mut self.journals.levels;
+        let acknowledged = BTreeSet::from_iter(levels.acknowledged_ids());
+        for copy in offer.copies.iter().filter(|_| self.journals.are_complete) {
+            // Nothing tells later ticks from those that any copy may be ahead by.
+            let end = if levels.is_rolled_back { copy.settled } else { copy.end };
+            let ticks = starting.stores.iter().flat_map(|(store, _)| stored(store, copy.partition));
+            let ticks = ticks.filter(|it| it.sequence < end && acknowledged.contains(&it.user[0]));
+            levels.survival.found(copy.partition, ticks);
+        }
         starting.opened = Some((journal, all));
         starting.offer = found.cluster().map(|_| offer);
         Ok(())

@@ -6,7 +6,7 @@ use crate::sim::oracle::Verdict;
 use crate::sim::world::World;
 use std::collections::{BTreeMap, BTreeSet};
 use zepto_core::PartitionId;
-use zepto_core::controllers::files::{self, Offer, Saved, replaced, rotated};
+use zepto_core::recovery::files::{self, Offer, Saved, replaced, rotated};
 use zepto_core::topology::FeedPosition;
 use zepto_core::topology::returns::FeedNumbers;
 

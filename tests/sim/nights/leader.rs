@@ -6,10 +6,10 @@ use crate::sim::rng::Rng;
 use crate::sim::world::{Event, World};
 use std::collections::BTreeMap;
 use zepto_core::Incarnation;
-use zepto_core::controllers::restore::{Inputs, Return, next};
+use zepto_core::recovery::restore::{Inputs, Return, next};
 use zepto_core::topology::Command;
 
-/// Stands for [`zepto_core::controllers::restore::PATIENCE`].
+/// Stands for [`zepto_core::recovery::restore::PATIENCE`].
 const PATIENCE_NS: u64 = 8 * MS;
 
 #[derive(Default)]

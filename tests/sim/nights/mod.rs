@@ -3,9 +3,9 @@
 //! ```text
 //! operator: stops, kills, and all other faults
 //!   ├─ saving ──── ShardCommand::Save, controllers::stop
-//!   ├─ leader ──── controllers::restore
+//!   ├─ leader ──── recovery::restore
 //!   ├─ sending ─── Producer, topology::returns
-//!   ├─ folders ─── controllers::files
+//!   ├─ folders ─── recovery::files
 //!   └─ programs ── Producer, topology::feeds
 //! account: the ticks that the cluster owes
 //! ```
@@ -31,7 +31,7 @@ use saving::Saving;
 use sending::Attempt;
 use std::collections::{BTreeMap, BTreeSet};
 use zepto_core::Incarnation;
-use zepto_core::controllers::files::Receipts;
+use zepto_core::recovery::files::Receipts;
 
 const MS: u64 = 1_000_000;
 /// Longest pause of a node or producer that has nothing to do.

@@ -7,7 +7,6 @@
 
 use super::{Content, Oracle, Verdict, ensure, name};
 use crate::sim::feeder::tick_of;
-use core::ops::RangeInclusive;
 use std::collections::{BTreeMap, BTreeSet};
 use zepto_core::slot::{self, Slot};
 use zepto_core::topology::Placement;
@@ -22,8 +21,8 @@ pub struct Durability {
     owners: BTreeSet<(NodeId, Incarnation, PartitionId)>,
     /// The acknowledged ticks, with their partitions.
     settled: BTreeMap<u64, PartitionId>,
-    /// Ids of ticks that were sent while fewer copies were declared, with that number.
-    earlier: Vec<(RangeInclusive<u64>, u8)>,
+    /// By id: ticks that were stored while fewer copies were declared, with that number.
+    earlier: BTreeMap<u64, u8>,
 }
 
 impl Durability {
@@ -47,16 +46,18 @@ impl Durability {
         self.owners.insert((node, incarnation, partition));
     }
 
-    /// Records ticks that an owner may have settled before it learned that `copies` are too few.
+    /// Records ticks that a shard has stored before it learned that `copies` are too few.
     /// Their acknowledgement may come later, and their further copies come with the fill.
-    pub fn sent_under(&mut self, copies: u8, ids: RangeInclusive<u64>) {
-        self.earlier.push((ids, copies));
+    pub fn stored_under(&mut self, copies: u8, ticks: &[Tick]) {
+        for tick in ticks {
+            let least = self.earlier.entry(tick.user[0]).or_insert(copies);
+            *least = copies.min(*least);
+        }
     }
 
     /// The copies that a tick needs in order to be settled.
     fn needed(&self, id: u64, by: &Placement) -> usize {
-        let earlier = self.earlier.iter().filter(|(ids, _)| ids.contains(&id));
-        earlier.map(|(_, copies)| *copies).fold(by.copies, u8::min).into()
+        self.earlier.get(&id).map_or(by.copies, |earlier| by.copies.min(*earlier)).into()
     }
 
     /// Checks a tick that an owner acknowledged under the placement `by`.

@@ -8,6 +8,7 @@
 //!
 //! The log reports nothing without such a cause. All copies agree, and deleted ticks stay away.
 
+use super::survival::Survival;
 use super::{Content, Oracle, Verdict, ensure, name};
 use std::collections::{BTreeMap, BTreeSet};
 use zepto_core::topology::Assignment;
@@ -61,6 +62,10 @@ pub struct Levels {
     unfinished: BTreeSet<(NodeId, PartitionId)>,
     /// Partitions that went on from such a copy. It may have ticks without their numbers.
     forgetful: BTreeSet<PartitionId>,
+    /// Whether a disk went back in time without a trace. Only another disk can show that.
+    pub is_rolled_back: bool,
+    /// What must survive even then.
+    pub survival: Survival,
 }
 
 impl Levels {
@@ -85,6 +90,16 @@ impl Levels {
         self.deleted.keys().copied()
     }
 
+    /// Whether a deletion has selected the symbol and the time of a tick.
+    pub fn is_selected(&self, tick: &Tick) -> bool {
+        self.selectors.iter().any(|it| it.has_tick(tick.table, tick.symbol, tick.event_time_ns))
+    }
+
+    /// Whether a fault may have cost ticks.
+    pub fn has_cause(&self) -> bool {
+        self.worst.is_some()
+    }
+
     /// Whether the log has a deletion.
     pub fn has_deletions(&self) -> bool {
         !self.selectors.is_empty()
@@ -99,6 +114,12 @@ impl Levels {
 
     /// Records a fault that may cost ticks.
     pub fn expect(&mut self, cause: Cause) {
+        self.survival = Survival::default();
+        self.allow(cause);
+    }
+
+    /// Records a reason for the log to report a loss.
+    pub fn allow(&mut self, cause: Cause) {
         self.worst = self.worst.max(Some(cause));
     }
 
@@ -140,15 +161,20 @@ impl Levels {
     }
 
     fn is_damaged(&self, partition: PartitionId) -> bool {
-        self.reported.iter().any(|(of, _, cause)| (*of, *cause) == (partition, Cause::Damage))
+        self.is_rolled_back
+            || self
+                .reported
+                .iter()
+                .any(|(of, _, cause)| (*of, *cause) == (partition, Cause::Damage))
     }
 
     /// Whether the log has reported a loss that may have cost a tick.
     fn may_be_lost(&self, one: &Acknowledged) -> bool {
-        self.reported.iter().any(|&(partition, index, cause)| {
-            let is_safe = cause < Cause::Damage && one.synced_at.is_some_and(|at| at < index);
-            partition == one.partition && (one.index < index || self.has_holes) && !is_safe
-        })
+        self.is_rolled_back
+            || self.reported.iter().any(|&(partition, index, cause)| {
+                let is_safe = cause < Cause::Damage && one.synced_at.is_some_and(|at| at < index);
+                partition == one.partition && (one.index < index || self.has_holes) && !is_safe
+            })
     }
 
     /// Checks what an owner shows a reader who has asked after `count` acknowledgements, and after
@@ -187,10 +213,8 @@ impl Levels {
         let earlier = tick.user[0] >> 32 << 32..tick.user[0];
         let is_oldest = !series().any(|other| earlier.contains(&other.user[0]));
         // An owner does not name the ticks that it had dropped before a deletion.
-        let selects = |it: &Selector| it.has_tick(tick.table, tick.symbol, tick.event_time_ns);
         let may_be_empty = !self.selectors.is_empty() || !self.reported.is_empty();
-        is_oldest && (may_be_empty || series().next().is_some())
-            || self.selectors.iter().any(selects)
+        is_oldest && (may_be_empty || series().next().is_some()) || self.is_selected(tick)
     }
 
     /// Checks that the owners have all rows of a feed that were not deleted.
@@ -200,7 +224,7 @@ impl Levels {
         let missing = rows.find(|id| !stored.contains(id) && !self.deleted.contains_key(id));
         ensure(
             Oracle::Conservation,
-            missing.is_none() || self.has_holes && !self.reported.is_empty(),
+            missing.is_none() || self.is_rolled_back || self.has_holes && !self.reported.is_empty(),
             || {
                 let row = missing.map(name).unwrap_or_default();
                 format!("{row} of a feed is missing; reported: {:?}", self.reported)

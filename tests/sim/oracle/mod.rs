@@ -14,13 +14,14 @@ pub mod reading;
 pub mod retention;
 pub mod snapshots;
 pub mod subscriptions;
+pub mod survival;
 pub mod writer;
 
 use super::feeder::{MIXED, symbols, symbols_of};
 use zepto_core::hash::partition_of;
 use zepto_core::{PartitionId, Tick};
-use zepto_store::StoreReader;
 use zepto_store::query::TimeRange;
+use zepto_store::{Store, StoreReader};
 
 /// The oracle that failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,6 +52,8 @@ pub enum Oracle {
     Subscriptions,
     /// Deleted ticks never return.
     Deletion,
+    /// No node destroys an acknowledged tick that is intact on a disk.
+    Survival,
     /// Full memory refuses ticks, and nothing else.
     Memory,
     /// The failure detector finds crashes in time, and has no false timeouts.
@@ -105,6 +108,18 @@ impl Content {
         ticks.sort_unstable_by_key(|tick| tick.sequence);
         Some(Self { partition, watermark, ticks })
     }
+}
+
+/// All ticks of a partition in a store, also those that readers do not see.
+pub fn stored(store: &Store, partition: PartitionId) -> Vec<Tick> {
+    let mut ticks = Vec::new();
+    for series in store.image(partition, false).into_iter().flat_map(|it| it.into_series()) {
+        let Ok(_) = series.read(0, |tick| {
+            ticks.push(*tick);
+            Ok::<_, core::convert::Infallible>(())
+        });
+    }
+    ticks
 }
 
 /// A name for messages: the number of the producer and of its tick.

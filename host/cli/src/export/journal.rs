@@ -25,7 +25,7 @@ Examples:
 
 The file is like that of `export`, and has the copies that this one node held. No file of the node
 is changed, and its control log may be damaged. If ticks or names of symbols are lost, the file has
-all that could be read, and the exit code is 1.")]
+all that a start would replay, and the exit code is 1.")]
 pub struct JournalExportArgs {
     /// The data directory of the node, or the folder of its journal
     #[arg(value_name = "DIR")]
@@ -50,7 +50,7 @@ pub struct JournalExportArgs {
 /// Not all ticks were read, or not all were written.
 pub async fn run(args: JournalExportArgs) -> Result<(), Failure> {
     let (report, is_stream) = Signals::listen()?.unless_interrupted(export(&args)).await??;
-    let OfflineReport { dir, mut tables, other_generations, mut damage, unnamed } = report;
+    let (faults, OfflineReport { mut tables, other_generations, .. }) = (report.faults(), report);
     let ticks = tables.remove(&args.table.table).unwrap_or(0);
     match args.file.path().map(|path| path.display().to_string()) {
         Some(path) if args.json => {
@@ -61,12 +61,6 @@ pub async fn run(args: JournalExportArgs) -> Result<(), Failure> {
         }
         _ => {}
     }
-    if !dir.starts_with(&args.dir) {
-        eprintln!(
-            "zepto-host: the ticks are from {}, where this node had its journal",
-            dir.display()
-        );
-    }
     for (table, ticks) in tables {
         let ticks = format::counted(ticks, "tick");
         eprintln!("zepto-host: table {table} has {ticks}; export it with --table {table}");
@@ -74,37 +68,27 @@ pub async fn run(args: JournalExportArgs) -> Result<(), Failure> {
     for other in other_generations.into_iter().filter(|_| args.generation.is_none()) {
         eprintln!("zepto-host: some files are set aside; export them with --generation {other}");
     }
-    if let Some(first) = unnamed.first() {
-        damage.push(format!(
-            "no file has the names of {}, which are called #{first} and so on; the control.redb \
-             of any node has them, if it is in the data directory that you give",
-            format::counted(unnamed.len() as u64, "symbol")
-        ));
-    }
-    match damage.is_empty() {
-        true => Ok(()),
-        false => {
-            Err(Failure::failed(DOING, format!("it may be incomplete: {}", damage.join("; "))))
-        }
-    }
+    faults.map_or(Ok(()), |why| Err(Failure::failed(DOING, format!("it may be incomplete: {why}"))))
 }
 
 /// Also returns whether the output is a stream.
 async fn export(args: &JournalExportArgs) -> Result<(OfflineReport, bool), Failure> {
-    let mut output = args.file.open().await?;
-    let mut written = write(args, &output, args.file.format(&output, args.json)?).await?;
-    if matches!(written, Err(ExportError::LongNumber)) {
-        output = args.file.open().await?;
-        written = write(args, &output, Format::Parquet { is_long: true }).await?;
-    }
-    let (report, is_stream) =
-        (written.map_err(|error| args.file.failure(error))?, output.is_stream());
+    // It keeps the folder locked.
+    let journal = OfflineJournal::open(&args.dir).map_err(|why| Failure::failed(DOING, why))?;
     let old = args.file.path().and_then(|path| path.canonicalize().ok());
-    let own = [&args.dir, &report.dir].map(|dir| dir.canonicalize().ok());
+    let own = [&args.dir, &journal.dir].map(|dir| dir.canonicalize().ok());
     if let Some(old) = old.filter(|old| own.iter().flatten().any(|dir| old.starts_with(dir))) {
         let text = format!("{DOING}: {} may be a file of the node; choose another", old.display());
         return Err(Failure::Usage(text));
     }
+    if !journal.dir.starts_with(&args.dir) {
+        let dir = journal.dir.display();
+        eprintln!("zepto-host: the ticks are from {dir}, where this node had its journal");
+    }
+    let mut output = args.file.open().await?;
+    let (format, is_stream) = (args.file.format(&output, args.json)?, output.is_stream());
+    let writing = args.file.write((&mut output, format), async |to, it| write(args, to, it).await);
+    let report = writing.await?;
     args.file.on_output(|| output.complete()).await?;
     Ok((report, is_stream))
 }

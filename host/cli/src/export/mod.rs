@@ -105,12 +105,9 @@ async fn export(
         let cut = if selections.len() > 1 { Some(client.cut().await) } else { None };
         let cut = args.cluster.explain("export", cut.transpose())?;
         let scans = Scans { args, client, cut, selections };
-        let mut written = scans.write(&output, format).await?;
-        if matches!(written, Err(ExportError::LongNumber)) {
-            output = args.file.open().await?;
-            written = scans.write(&output, Format::Parquet { is_long: true }).await?;
-        }
-        written.map_err(|error| args.file.failure(error))
+        args.file
+            .write((&mut output, format), async |to, format| scans.write(to, format).await)
+            .await
     };
     let doing = args.cluster.doing("export");
     let ticks = gaps::with_warning(client, series.as_ref(), (&doing, "export"), work).await?;

@@ -67,6 +67,21 @@ impl OutputArgs {
         self.on_output(open).await
     }
 
+    /// Writes all ticks, and does so again with long decimals if one needs them. The outer error of
+    /// `write` is one of reading.
+    pub(super) async fn write<T>(
+        &self,
+        (output, format): (&mut Output, Format),
+        write: impl AsyncFn(&Output, Format) -> Result<Result<T, ExportError>, Failure>,
+    ) -> Result<T, Failure> {
+        let mut written = write(output, format).await?;
+        if matches!(written, Err(ExportError::LongNumber)) {
+            *output = self.open().await?;
+            written = write(output, Format::Parquet { is_long: true }).await?;
+        }
+        written.map_err(|error| self.failure(error))
+    }
+
     /// Does what may block on the output, so that a signal ends the wait.
     pub(super) async fn on_output<T: Send + 'static>(
         &self,

@@ -8,6 +8,7 @@ use tokio::time::timeout;
 use zepto_client::admin::MemberJournal;
 use zepto_client::message::{JournalCounters, JournalState, JournalStatus};
 
+use super::restore::{self, RestoreArgs};
 use crate::cluster::{ClusterArgs, DECIDE_WITHIN};
 use crate::export::journal::{self as export, JournalExportArgs};
 use zepto_console::argument::parse_wait;
@@ -18,7 +19,7 @@ use zepto_console::table::{Table, or_dash};
 /// What the nodes of a cluster without journal say.
 const OFF: &str = "off, so a crash of all copies loses ticks; `zepto-host journal on` changes that";
 
-/// Keep ticks on disk: switch the journal on, show it, or export it
+/// Switch the journal on, show it, or get ticks out of it
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "\
 Examples:
@@ -55,6 +56,8 @@ pub enum JournalCommand {
     },
     /// Write the ticks of a stopped node to a file, without a cluster
     Export(JournalExportArgs),
+    /// Bring back the ticks that a node has set aside
+    Restore(RestoreArgs),
 }
 
 /// Runs the command.
@@ -64,6 +67,7 @@ pub enum JournalCommand {
 pub async fn journal(args: JournalArgs) -> Result<(), Failure> {
     match args.command {
         JournalCommand::On { timeout, cluster } => switch_on(&cluster, timeout).await,
+        JournalCommand::Restore(args) => restore::run(args).await,
         JournalCommand::Export(args) => export::run(args).await,
         JournalCommand::Status { cluster } => {
             let all = cluster.explain("journal status", cluster.client()?.journals().await)?;

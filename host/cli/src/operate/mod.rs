@@ -1,13 +1,15 @@
 //! The commands for operators: `rebalance`, `drain`, `member`, `pin`, `unpin`, `weight`, `zone`,
-//! `copies`, `delete`, `journal`, `snapshot` and `recover`.
+//! `copies`, `delete`, `journal`, `snapshot`, `losses` and `recover`.
 
 mod copies;
 mod delete;
 mod drain;
 mod journal;
+mod losses;
 mod member;
 mod rebalance;
 mod recover;
+mod restore;
 mod snapshot;
 
 use clap::Args;
@@ -26,6 +28,7 @@ pub use delete::{DeleteArgs, delete};
 pub use drain::{DrainArgs, drain};
 pub(crate) use journal::journal_lines;
 pub use journal::{JournalArgs, journal};
+pub use losses::{LossesArgs, losses};
 pub use member::{MemberArgs, member};
 pub use rebalance::{RebalanceArgs, rebalance};
 pub use recover::{RecoverArgs, recover};

@@ -7,9 +7,13 @@
 use clap::Args;
 use serde_json::json;
 use zepto_client::admin::{Operation, Problem};
+use zepto_client::message::RecoveryReport;
+use zepto_client::{Client, ClientError};
 
+use super::losses::in_words;
 use crate::cluster::{ClusterArgs, DECIDE_WITHIN};
 use zepto_console::failure::Failure;
+use zepto_console::format::counted;
 
 /// Go on after the loss of too many nodes
 #[derive(Args, Clone, Debug)]
@@ -61,6 +65,9 @@ pub async fn recover(args: RecoverArgs) -> Result<(), Failure> {
     }
     let offline = cluster.explain("recover", cluster.client()?.offline().await)?;
     let has_journal = cluster.explain("recover", cluster.client()?.has_journal().await)?;
+    if offline.partitions > 0 {
+        cluster.explain("recover", print_forecast(cluster.client()?).await)?;
+    }
     if !accept_loss && offline.partitions > 0 {
         let first = match has_journal {
             true => {
@@ -98,6 +105,24 @@ pub async fn recover(args: RecoverArgs) -> Result<(), Failure> {
     };
     let object = json!({"recovered": wanted, "held_by": offline.held_by});
     cluster.print_result(index, object, &sentence)
+}
+
+/// Tells which symbols would come back, and which would not.
+async fn print_forecast(client: &Client) -> Result<(), ClientError> {
+    let RecoveryReport { forecast, bits, .. } = match client.recovery().await {
+        Err(ClientError::Unsupported(_)) => return Ok(()),
+        report => report?,
+    };
+    let kept = format!("would go on with up to {} from journals", counted(forecast.ticks, "tick"));
+    let both = [(&forecast.shortened, &*kept), (&forecast.emptied, "would begin empty")];
+    for (partitions, what) in both.into_iter().filter(|(partitions, _)| !partitions.is_empty()) {
+        let symbols = in_words(&client.symbols_in(0, (partitions, bits)).await?, 0);
+        eprintln!(
+            "zepto-host: {} {what}; {symbols}",
+            counted(partitions.len() as u64, "partition")
+        );
+    }
+    Ok(())
 }
 
 async fn decide_alone(lost: Vec<String>, cluster: &ClusterArgs) -> Result<(), Failure> {

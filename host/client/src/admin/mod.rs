@@ -29,6 +29,7 @@ mod offline;
 mod plan;
 mod plugins;
 mod problem;
+mod recovery;
 mod room;
 mod snapshots;
 mod status;

@@ -107,7 +107,7 @@ impl Client {
     async fn members_for_deploy(&self) -> Result<Vec<MemberStatus>, ClientError> {
         self.allow_time_for(Version::PLUGINS).await?;
         let cluster = self.cluster_version().await?;
-        if cluster < Version::PLUGINS {
+        if !cluster.keeps_plugins() {
             return Err(mismatch(&Response::Version { cluster, program: Version::NEWEST }));
         }
         let mut members = self.status(self.timeout).await?.members;

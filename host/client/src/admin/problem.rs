@@ -36,7 +36,7 @@ pub enum ProblemKind {
     SilentNode = 5,
     /// Ticks are still returning from snapshots.
     Returning = 6,
-    /// Acknowledged ticks were lost within the last day, or may have been.
+    /// Acknowledged ticks were lost or set aside, or may have been lost.
     LostTicks = 7,
     /// Some partitions have fewer copies than declared.
     ShortOfCopies = 8,
@@ -44,9 +44,9 @@ pub enum ProblemKind {
     NotReady = 9,
     /// The node has refused ticks, because its memory was full.
     FullMemory = 10,
-    /// The disk of the node's journal is full, so ticks are refused.
+    /// The disk of a node's journal is full, so that node takes no ticks.
     FullDisk = 11,
-    /// The disk of the node's journal has failed, so the node only answers queries.
+    /// The disk of a node's journal has failed, so that node takes no ticks.
     FailedJournal = 12,
     /// The node found damaged files in its journal when it started.
     DamagedJournal = 13,
@@ -184,7 +184,7 @@ fn losses(gaps: &Gaps, journal: &JournalStatus) -> Option<String> {
     };
     let (short, empty): (Vec<&Emptied>, Vec<&Emptied>) = gaps.lost.iter().partition(is_shortened);
     let texts: Vec<String> = [lost(&empty), shortened(&short)].into_iter().flatten().collect();
-    (!texts.is_empty()).then(|| texts.join("; "))
+    (!texts.is_empty()).then(|| texts.join("; ") + "; `zepto-host losses` names the symbols")
 }
 
 /// The partitions of some losses, and the time of the newest.

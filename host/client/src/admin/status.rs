@@ -1,6 +1,6 @@
 //! What a member knows about itself and the cluster.
 
-use super::Problem;
+use super::{Problem, ProblemKind};
 use crate::ask::{TRY_PAUSES, answer, if_supported};
 use crate::message::{
     Emptied, Gaps, JournalStatus, MemberStatus, Request, Response, RestoreReport, Retention,
@@ -11,6 +11,7 @@ use crate::{Client, ClientError};
 use core::time::Duration;
 use futures_util::future::join_all;
 use tokio::time::Instant;
+use zepto_core::recovery::disks::DiskReport;
 use zepto_core::topology::{Balancing, MemberState, Placement};
 use zepto_core::version::Version;
 
@@ -86,11 +87,28 @@ impl Report {
 
     /// Puts a second cluster, if there is one, before any other problem.
     pub fn add_second_cluster(&mut self, found: Option<SecondCluster>) {
-        if let Some(mut problem) = found.as_ref().map(Problem::of_second_cluster) {
-            problem.text.extend(self.problem.take().map(|other| format!("; besides, {other}")));
-            self.problem = Some(problem);
-        }
+        self.problem =
+            joined(found.iter().map(Problem::of_second_cluster).chain(self.problem.take()));
     }
+
+    /// Adds what members have reported about their disks. Only an outage goes before that.
+    pub fn add_disks(&mut self, disks: &[(String, DiskReport)]) {
+        use ProblemKind::{FailedJournal, FullDisk, NoLeader, NoMajority, Offline, TooFewNodes};
+        let is_own = |it: &Problem| matches!(it.kind, FullDisk | FailedJournal);
+        let outage = self.problem.take_if(|it| {
+            is_own(it) || matches!(it.kind, NoMajority | NoLeader | Offline | TooFewNodes)
+        });
+        let is_told = outage.as_ref().is_some_and(is_own);
+        let others = disks.iter().filter(|(node, _)| !is_told || *node != self.status.name);
+        let aside = disks.iter().filter_map(Problem::of_aside);
+        let of_disks = others.filter_map(Problem::of_reported).chain(aside);
+        self.problem = joined(outage.into_iter().chain(of_disks).chain(self.problem.take()));
+    }
+}
+
+/// Several problems as one, of the kind of the first.
+fn joined(all: impl Iterator<Item = Problem>) -> Option<Problem> {
+    all.reduce(|first, next| Problem { text: format!("{first}; besides, {next}"), ..first })
 }
 
 impl Client {
@@ -108,9 +126,11 @@ impl Client {
         let mut report = Report::with_journal(status, emptied, gaps, &restores, journal);
         if report.status.version != WITHOUT_COMMIT {
             report.commit = self.commit_of(&report.status).await;
-            if let Ok(Response::SecondCluster(found)) = self.ask(Request::SecondCluster).await {
-                report.add_second_cluster(found.map(|found| *found));
-            }
+        }
+        report.add_disks(&if_supported(self.recovery().await)?.unwrap_or_default().disks);
+        if let Some(response) = if_supported(self.ask(Request::SecondCluster).await)? {
+            let found = answer!(response, Response::SecondCluster(found) => found)?;
+            report.add_second_cluster(found.map(|found| *found));
         }
         Ok(report)
     }

@@ -14,6 +14,12 @@ use futures_util::future::BoxFuture;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse};
 use zepto_core::lock::Lock;
 
+/// Why a node ends whose log has other entries than that of its cluster, and what helps.
+pub const CONTRADICTED: &str = "the cluster does not have the last decisions of this node, as \
+    after `recover --without` or when another node was put back from a backup; move only its \
+    control.redb away, and start it with the --seed of another node; it keeps all ticks of its \
+    journal, and `zepto-host status` names what is left to do";
+
 /// Why a message has no answer. Nothing changed, unless the variant mentions it.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum HandleError {
@@ -99,14 +105,11 @@ impl Raft {
 
     /// Ends consensus on this peer, which has applied entries that the cluster does not have.
     async fn end_contradicted(&self) -> HandleError {
-        let why = "the cluster was recovered without this node and does not have its last \
-                   decisions; move its data directory and its journal away, since they may have \
-                   the only copy of some ticks, and start it again";
-        self.flights.close(Reason::Failed(why.into()));
+        self.flights.close(Reason::Failed(CONTRADICTED.into()));
         if let Err(error) = self.core.shutdown().await {
             tracing::error!(%error, "consensus stopped with an error");
         }
-        HandleError::Ended(why.into())
+        HandleError::Ended(CONTRADICTED.into())
     }
 
     /// Handles a proposal of another node. It is not forwarded again: the other node retries.

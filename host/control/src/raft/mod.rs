@@ -50,7 +50,7 @@ mod worker;
 #[cfg(test)]
 mod tests;
 
-pub use handle::HandleError;
+pub use handle::{CONTRADICTED, HandleError};
 pub use members::Demoted;
 pub use offline::read_topology;
 pub use open::{Compaction, Unstarted};

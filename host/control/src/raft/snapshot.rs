@@ -20,6 +20,7 @@ use serde::Deserialize;
 use std::sync::Arc;
 use zepto_core::hash::digest;
 use zepto_core::limits::{FEED_POSITIONS_MAX, SNAPSHOT_BYTES_MAX, SYMBOLS_MAX};
+use zepto_core::recovery::Recovery;
 use zepto_core::symbols::Symbols;
 use zepto_core::topology::deletions::Deletions;
 use zepto_core::topology::deploys::Deploys;
@@ -106,6 +107,10 @@ fn extend_without_names(mut bytes: Vec<u8>, topology: &Topology) -> Result<Vec<u
     }
     if *version >= Version::PLUGINS {
         let both = (&*topology.deploys, &topology.strategy);
+        bytes = postcard::to_extend(&both, bytes).map_err(malformed)?;
+    }
+    if *version >= Version::DISKS {
+        let both = (&*placement.recovery, &placement.drained);
         bytes = postcard::to_extend(&both, bytes).map_err(malformed)?;
     }
     Ok(bytes)
@@ -230,6 +235,12 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<Topology, SnapshotError> {
         ((deploys, topology.strategy), body) = take(body)?;
         deploys.check().map_err(malformed)?;
         topology.deploys = Arc::new(deploys);
+    }
+    if version >= Version::DISKS {
+        let recovery: Recovery;
+        ((recovery, topology.placement.drained), body) = take(body)?;
+        recovery.check(&topology.placement).map_err(malformed)?;
+        topology.placement.recovery = Arc::new(recovery);
     }
     let (count, mut body) = take::<u32>(body)?;
     if count > SYMBOLS_MAX {

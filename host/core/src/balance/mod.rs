@@ -8,6 +8,7 @@
 //! Clusters of versions before [`Version::JOBS`](crate::version::Version::JOBS) have no jobs. Every
 //! owner computes the same plan there, and proposes its own part.
 
+mod chains;
 mod detours;
 pub mod ownership;
 pub mod ring;

@@ -66,7 +66,7 @@ pub fn token_of(partition: PartitionId, partitions: usize) -> u64 {
     u64::from(partition.0) << (64 - partitions.trailing_zeros()).min(63)
 }
 
-fn count(holders: &[Holder], candidates: usize) -> Vec<usize> {
+pub(super) fn count(holders: &[Holder], candidates: usize) -> Vec<usize> {
     let mut counts = vec![0; candidates];
     for holder in holders {
         if let Holder::Movable(node) | Holder::Pinned(node) = holder {

@@ -3,9 +3,8 @@
 //! Moves in progress count as done, so the policy wants the same while it is carried out.
 
 use super::ownership::{self, Candidate, Holder};
-use super::{change, is_leaving, owner_of};
+use super::{chains, change, is_leaving, owner_of};
 use crate::topology::{Assignment, AssignmentChange, ChangeKind, Member, MemberState, Placement};
-use std::collections::{BTreeMap, BTreeSet};
 use zepto_abi::{NodeId, PartitionId};
 
 /// The members that give partitions and copies to others.
@@ -63,10 +62,10 @@ pub(super) fn owner_moves(placement: &Placement, givers: Givers) -> Vec<Assignme
             false => Holder::Movable(holder as u16),
         });
     }
-    let mut moves = ownership::plan(&holders, &candidates);
-    if placement.journals.is_on() {
-        prefer_copies(placement, &holders, &candidates, &mut moves);
-    }
+    let moves = match placement.journals.is_on() {
+        true => chains::plan(&placement.assignments, &holders, &candidates),
+        false => ownership::plan(&holders, &candidates),
+    };
     changes.extend(moves.into_iter().filter_map(|step| {
         let from = members[usize::from(step.from?)];
         let assignment = placement.assignment(step.partition)?;
@@ -80,34 +79,6 @@ pub(super) fn owner_moves(placement: &Placement, givers: Givers) -> Vec<Assignme
     let owner = |change: &AssignmentChange| owner_of(placement, change.partition);
     changes.retain(|change| owner(change).is_some_and(|owner| givers.include(placement, owner)));
     changes
-}
-
-/// Exchanges partitions that would have to be copied for others of the same owner, of which the
-/// next owner has a copy. So a node that is back with its journal gets what it has.
-fn prefer_copies(
-    placement: &Placement,
-    holders: &[Holder],
-    candidates: &[Candidate],
-    moves: &mut [ownership::Move],
-) {
-    let mut taken: BTreeSet<PartitionId> = moves.iter().map(|step| step.partition).collect();
-    let mut spare: BTreeMap<(u16, NodeId), Vec<PartitionId>> = BTreeMap::new();
-    let all = (0..).map(PartitionId).zip(holders.iter().zip(&placement.assignments));
-    for (partition, (holder, assignment)) in all {
-        if let Holder::Movable(owner) = *holder {
-            let note = |replica| spare.entry((owner, replica)).or_default().push(partition);
-            assignment.replicas().for_each(note);
-        }
-    }
-    for step in moves {
-        let to = candidates[usize::from(step.to)].node;
-        let has_copy = placement.assignment(step.partition).is_some_and(|one| one.holds(to));
-        let others = step.from.filter(|_| !has_copy).and_then(|from| spare.get_mut(&(from, to)));
-        let Some(others) = others else { continue };
-        if let Some(other) = core::iter::from_fn(|| others.pop()).find(|one| taken.insert(*one)) {
-            step.partition = other;
-        }
-    }
 }
 
 /// The member that can own a partition soonest, because it has a copy or is being backfilled. A

@@ -136,7 +136,7 @@ impl Planner {
             return Some(Effect::Propose(Command::Balance { balancing: Balancing::Running }));
         }
         if let Some(choice) = &self.choice
-            && input.version >= Version::PLUGINS
+            && input.version.keeps_plugins()
             && *choice != input.strategy.choice
         {
             return Some(Effect::Propose(Command::Strategy(Change::Decided(choice.clone()))));

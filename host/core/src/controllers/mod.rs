@@ -6,14 +6,12 @@
 
 pub mod comparison;
 pub mod deploy;
-pub mod files;
+pub mod full_disk;
 pub mod jobs;
 pub mod leave;
 pub mod membership;
 pub mod part;
 pub mod replication;
-pub mod restore;
-pub mod rotation;
 pub mod snapshot;
 pub mod stop;
 pub mod strategy;

@@ -3,9 +3,9 @@
 //! There may be no majority left that could decide anything. So each node writes what it has, also
 //! as a copy of others, and deletes nothing.
 
-use super::files::{Unsaved, Writer};
 use crate::limits::{FEED_NUMBERS_MAX, FEEDS_COUNTED_MAX};
 use crate::partitions::Partitions;
+use crate::recovery::files::{Unsaved, Writer};
 use crate::topology::returns::FeedNumbers;
 use crate::topology::{FeedPosition, FeedPositions, Placement};
 use zepto_abi::{Incarnation, NodeId, PartitionId, ProducerId};

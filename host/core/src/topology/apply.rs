@@ -5,7 +5,7 @@
 
 use super::copies::Tally;
 use super::event::Event;
-use super::journals::{Absent, JournalStep};
+use super::journals::JournalStep;
 use super::{Assignment, Balancing, Command, Member, MemberState, Placement, Refused, Topology};
 use crate::defect::Defect;
 use crate::hash::mix;
@@ -13,6 +13,7 @@ use crate::limits::{
     ADDRESS_BYTES_MAX, COPIES_DEFAULT, COPIES_MAX, INTERN_BATCH_MAX, MEMBERS_MAX,
     NODE_NAME_BYTES_MAX, PARTITION_BITS_MAX, PINS_MAX, SHARDS_MAX, WEIGHT_MAX,
 };
+use crate::recovery::choice::Absent;
 use crate::symbols::Symbols;
 use crate::version::Version;
 use std::sync::Arc;
@@ -48,9 +49,13 @@ impl Topology {
                 if self.deploys.is_due(&self.placement) {
                     events.extend(Arc::make_mut(&mut self.deploys).advance(&self.placement));
                 }
-                if events.iter().any(|event| matches!(event, Event::Shortened { .. })) {
+                if events
+                    .iter()
+                    .any(|event| matches!(event, Event::Shortened { .. } | Event::Overtaken { .. }))
+                {
                     self.renew_feeds(Epoch(index));
                 }
+                self.placement.record_losses(&events);
                 if !command.leaves_placement() {
                     self.placement.tidy_offers();
                 }
@@ -95,7 +100,7 @@ impl Topology {
             }
             Command::Leave { node, incarnation } => {
                 let events = placement.leave(*node, *incarnation)?;
-                if version >= Version::BALANCING {
+                if version.can_cancel_moves() {
                     placement.cancel_moves_to(*node);
                 }
                 Ok(events)
@@ -132,7 +137,16 @@ impl Topology {
                 Ok(vec![Event::BalancingLimited(*bytes_per_s)])
             }
             Command::Snapshot(step) => self.snapshot(epoch.0, step),
-            Command::Return(step) => self.step_return(epoch, step),
+            Command::Return(step) => {
+                let before = Arc::clone(&placement.returns);
+                let events = self.step_return(epoch, step)?;
+                self.placement.forget_returned(&before, &self.snapshots.restores);
+                Ok(events)
+            }
+            Command::Recovery(step) => placement.step_recovery(step, &mut self.feeds),
+            Command::KeepDrain { node, incarnation, lasts } => {
+                placement.keep_drain(*node, *incarnation, *lasts).map(|()| Vec::new())
+            }
             Command::Journal(step) => self.step_journal(epoch, step),
             Command::Delete(deletion) => placement.delete(epoch, deletion),
             Command::Deploy(step) => {
@@ -178,8 +192,11 @@ impl Topology {
             let text = format!("the cluster already has version {}", self.version);
             return Err(Refused::Invalid(text));
         }
-        if self.version < Version::RETURNS && version >= Version::RETURNS {
+        if !self.version.keeps_returns() && version.keeps_returns() {
             self.inherit_returns()?;
+        }
+        if !self.version.weighs_disks() && version.weighs_disks() {
+            self.placement.begin_recovery();
         }
         self.version = version;
         Ok(vec![Event::Upgraded(version)])
@@ -272,6 +289,8 @@ impl Placement {
         if partitions > 0 {
             events.push(Event::DataLost { node, partitions });
         }
+        self.note_back(epoch, node);
+        events.extend(self.resume_drain(node, incarnation)?);
         let may_exceed = |other| other == node && balancing == Balancing::Running;
         self.prefer_offered(epoch, may_exceed, &mut tally);
         self.spread(epoch, &mut tally);
@@ -298,6 +317,7 @@ impl Placement {
     /// The member has kept everything that did not move yet.
     pub(super) fn stay(&mut self, epoch: Epoch, node: NodeId, incarnation: Incarnation) -> Result {
         self.set_state(node, incarnation, &[MemberState::Leaving], MemberState::Active)?;
+        self.drained.remove(&node);
         let mut tally = Tally::default();
         self.spread(epoch, &mut tally);
         for partition in self.owned_by(node).collect::<Vec<_>>() {
@@ -391,7 +411,9 @@ impl Placement {
         }
         let name = self.members.remove(position).name;
         self.pins.retain(|_, pinned| *pinned != node);
+        self.drained.remove(&node);
         self.forget_holder(node);
+        self.forget_disk(node);
         let resumed = self.resume_without(epoch, node, &mut Tally::default());
         Ok([Event::Removed { name }].into_iter().chain(resumed).collect())
     }

@@ -8,6 +8,7 @@ use super::journals::JournalStep;
 use super::returns::ReturnStep;
 use super::snapshots::SnapshotStep;
 use super::strategy;
+use crate::recovery::RecoveryStep;
 use crate::symbols::SymbolError;
 use crate::version::Version;
 use serde::{Deserialize, Serialize};
@@ -187,6 +188,17 @@ pub enum Command {
     Deploy(Box<DeployStep>),
     /// Changes what the log knows about the migration strategy.
     Strategy(strategy::Change),
+    /// Tells about a disk or a loss.
+    Recovery(Box<RecoveryStep>),
+    /// Sets whether a leaving member goes on leaving after a crash.
+    KeepDrain {
+        /// The member.
+        node: NodeId,
+        /// Its incarnation.
+        incarnation: Incarnation,
+        /// Whether it does.
+        lasts: bool,
+    },
 }
 
 /// Whether partitions and copies move to give every member its share. Replicas take over and are
@@ -214,6 +226,10 @@ impl Command {
             Self::Snapshot(_) => Version::SNAPSHOTS,
             Self::Return(_) => Version::RETURNS,
             Self::Deploy(_) | Self::Strategy(_) => Version::PLUGINS,
+            Self::Recovery(_) | Self::KeepDrain { .. } => Version::DISKS,
+            Self::Change { changes, .. } if changes.iter().any(AssignmentChange::yields) => {
+                Version::DISKS
+            }
             Self::Journal(_) | Self::Delete(_) => Version::JOURNAL,
             Self::Change { changes, .. } if changes.iter().any(AssignmentChange::releases) => {
                 Version::JOURNAL
@@ -286,6 +302,10 @@ impl AssignmentChange {
         matches!(self.what, ChangeKind::GiveUp(..))
     }
 
+    fn yields(&self) -> bool {
+        matches!(self.what, ChangeKind::Yield(_))
+    }
+
     fn releases(&self) -> bool {
         self.what == ChangeKind::Release
     }
@@ -309,8 +329,11 @@ pub enum ChangeKind {
     Renew,
     /// Ends the attempt to move the partition to a member, or to give the member a copy.
     GiveUp(NodeId, Obstacle),
-    /// Lets the partition go on without its [eligible holders](super::journals).
+    /// Lets the partition go on without its [eligible holders](super::journals), and ends the
+    /// claims to it.
     Release,
+    /// Gives the partition to a member whose journal has all its ticks, and more.
+    Yield(NodeId),
 }
 
 /// Why an entry was refused. It has not changed the topology.

@@ -22,11 +22,12 @@ pub(super) struct Shares {
 
 /// What an entry did, counted for its events.
 #[derive(Default)]
-pub(super) struct Tally {
+pub(crate) struct Tally {
     moved: Vec<(NodeId, NodeId, usize)>,
     pub filling: Vec<(NodeId, usize)>,
     filled: Vec<(NodeId, usize)>,
     dropped: Vec<(NodeId, usize)>,
+    overtaken: Vec<(NodeId, usize)>,
     pub offline: Vec<(NodeId, usize)>,
     /// Whether the member that is gone had announced it.
     pub is_expected: bool,
@@ -55,11 +56,13 @@ impl Tally {
         let dropped = dropped.map(|(node, partitions)| Event::Dropped { node, partitions });
         let filling = self.filling.into_iter();
         let filling = filling.map(|(node, partitions)| Event::Filling { node, partitions });
-        offline.chain(moved).chain(filled).chain(dropped).chain(filling).collect()
+        let overtaken = self.overtaken.into_iter();
+        let overtaken = overtaken.map(|(node, partitions)| Event::Overtaken { node, partitions });
+        offline.chain(overtaken).chain(moved).chain(filled).chain(dropped).chain(filling).collect()
     }
 }
 
-pub(super) fn count(counts: &mut Vec<(NodeId, usize)>, node: NodeId) {
+pub(crate) fn count(counts: &mut Vec<(NodeId, usize)>, node: NodeId) {
     match counts.iter_mut().find(|(counted, _)| *counted == node) {
         Some((_, count)) => *count += 1,
         None => counts.push((node, 1)),
@@ -194,7 +197,7 @@ impl Placement {
                 let zone = self.zone_number(node);
                 new.in_sync().any(|other| other != node && self.zone_number(other) == zone)
             };
-            let preference = |node: NodeId| match version >= Version::JOBS {
+            let preference = |node: NodeId| match version.keeps_jobs() {
                 true => (is_doubled(node), node != earlier_owner),
                 false => (false, false),
             };
@@ -259,7 +262,7 @@ impl Placement {
 
     /// Gives partitions without an owner to active members, and starts the backfills that were
     /// missing because there were too few members.
-    pub(super) fn spread(&mut self, epoch: Epoch, tally: &mut Tally) {
+    pub(crate) fn spread(&mut self, epoch: Epoch, tally: &mut Tally) {
         let (candidates, ring) = self.candidates();
         let holder = |assignment: &Assignment| match assignment.owner() {
             None => Holder::Nobody,
@@ -357,6 +360,13 @@ impl Placement {
             if old.epoch != change.epoch || old.owner() != Some(node) {
                 continue;
             }
+            if let ChangeKind::Yield(to) = change.what {
+                if self.follow_claim(epoch, change.partition, to) {
+                    count(&mut tally.overtaken, to);
+                    fit = true;
+                }
+                continue;
+            }
             let mut new = old;
             if !self.step(change.what, &mut new, version, &mut shares, &mut tally) {
                 continue;
@@ -378,7 +388,8 @@ impl Placement {
             }
             self.assignments[partition] = new;
             match change.what {
-                ChangeKind::Admit(_) => {
+                ChangeKind::Admit(copy) => {
+                    self.forget_surplus(change.partition, copy);
                     self.note_served(epoch, partition, Some((node, incarnation)))
                 }
                 // The copy may have been saved, and the owner goes on without it.
@@ -392,6 +403,9 @@ impl Placement {
                 _ => {}
             }
             fit = true;
+        }
+        if !tally.overtaken.is_empty() {
+            self.spread(epoch, &mut tally);
         }
         if fit {
             return Ok(tally.events());
@@ -435,7 +449,7 @@ impl Placement {
                 }
                 count(&mut tally.filled, node);
                 // The next owner needs a copy for now. Its switch decides which one is surplus.
-                if new.target != node || version < Version::JOBS {
+                if new.target != node || !version.keeps_jobs() {
                     self.trim(new, (node, NodeId(0)), version, shares, tally);
                 }
                 true
@@ -472,6 +486,7 @@ impl Placement {
                 true
             }
             ChangeKind::Renew | ChangeKind::Release => true,
+            ChangeKind::Yield(_) => false,
         }
     }
 

@@ -117,7 +117,7 @@ impl Placement {
             Some(RETURNING.into())
         } else if !owner.takes_part() {
             Some(format!("partition {partition} is offline; start node {}", owner.name))
-        } else if self.journals.has_eligible(partition) {
+        } else if self.is_unreleased(partition) {
             Some(format!("partition {partition} is short of copies; start the missing nodes"))
         } else {
             None

@@ -130,6 +130,15 @@ pub enum Event {
         /// Number of partitions.
         partitions: usize,
     },
+    /// Partitions go on from a journal that has more ticks than the one that was taken before.
+    Overtaken {
+        /// The member with that journal.
+        node: NodeId,
+        /// Number of partitions.
+        partitions: usize,
+    },
+    /// An operator has cleared the record of losses.
+    LossesCleared,
     /// This many ticks are deleted.
     Deleted(u64),
     /// The deploy of a module for this plugin has reached a stage.
@@ -254,6 +263,12 @@ impl Event {
                 name(*node),
                 count(*partitions)
             ),
+            Self::Overtaken { node, partitions } => format!(
+                "{} takes over {}, because its journal has ticks that the owners lacked",
+                name(*node),
+                count(*partitions)
+            ),
+            Self::LossesCleared => "the record of losses is cleared".to_owned(),
             Self::Deploy(plugin, module, stage) => stage.describe(plugin, *module),
             Self::Deleted(ticks) => format!("{ticks} ticks are deleted"),
             Self::Interned { first, count } => format!("new symbols: {count}, from id {first} on"),

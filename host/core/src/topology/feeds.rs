@@ -97,9 +97,9 @@ impl FeedPositions {
 
     /// Lets the positions that began at `kept_since` or later count as of `epoch`: all partitions
     /// still have their rows.
-    pub(super) fn renew(&mut self, kept_since: Epoch, epoch: Epoch) {
+    pub(crate) fn renew(&mut self, kept_since: Epoch, epoch: Epoch) {
         for position in self.0.iter_mut().filter(|position| position.since >= kept_since) {
-            position.since = epoch;
+            position.since = position.since.max(epoch);
         }
     }
 

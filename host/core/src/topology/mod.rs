@@ -7,14 +7,14 @@
 mod apply;
 mod check;
 mod command;
-mod copies;
+pub(crate) mod copies;
 pub mod deletions;
 pub mod deploys;
+mod drains;
 mod event;
 mod feeds;
 pub mod jobs;
 pub mod journals;
-mod offline;
 pub mod restores;
 pub mod returns;
 pub mod snapshots;
@@ -27,6 +27,7 @@ pub use event::Event;
 pub use feeds::{FeedPosition, FeedPositions};
 
 use crate::limits::{COPIES_MAX, IN_SYNC_MAX};
+use crate::recovery::Recovery;
 use crate::symbols::Symbols;
 use crate::version::Version;
 use deletions::Deletions;
@@ -36,7 +37,7 @@ use journals::Journals;
 use returns::Returns;
 use serde::{Deserialize, Serialize};
 use snapshots::Snapshots;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use zepto_abi::{Epoch, Incarnation, NodeId, PartitionId};
 
@@ -196,6 +197,12 @@ pub struct Placement {
     /// The ticks that copies have to drop. Clients do not get it.
     #[serde(skip)]
     pub deletions: Arc<Deletions>,
+    /// Ticks that partitions lack, and the state of the disks. Clients do not get it.
+    #[serde(skip)]
+    pub recovery: Arc<Recovery>,
+    /// The members that go on leaving after a crash. Clients do not get it.
+    #[serde(skip)]
+    pub drained: BTreeSet<NodeId>,
 }
 
 /// All replicated control state.
@@ -274,6 +281,8 @@ impl Topology {
             returns: Arc::default(),
             journals: Arc::default(),
             deletions: Arc::default(),
+            recovery: Arc::default(),
+            drained: BTreeSet::new(),
         };
         let (symbols, feeds) = (Symbols::default(), FeedPositions::default());
         let (version, balancing) = (Version::FIRST, Balancing::default());

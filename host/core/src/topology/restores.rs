@@ -128,7 +128,7 @@ impl Restores {
     }
 
     /// Ends all parts that are still open.
-    pub(super) fn interrupt(&mut self) {
+    pub(crate) fn interrupt(&mut self) {
         for part in self.0.iter_mut().flat_map(|restore| &mut restore.parts) {
             part.end.get_or_insert_with(|| RestoreEnd::Failed(INTERRUPTED.into()));
         }
@@ -168,7 +168,7 @@ impl Restores {
 
     /// The ids of the restores with this cluster's own ticks of a partition, the oldest first, and
     /// how its part has ended.
-    pub(super) fn ends_of(
+    pub(crate) fn ends_of(
         &self,
         partition: PartitionId,
     ) -> impl Iterator<Item = (u64, Option<&RestoreEnd>)> {

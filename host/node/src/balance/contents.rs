@@ -8,7 +8,6 @@ use std::sync::mpsc::sync_channel;
 use zepto_control::ControlLog;
 use zepto_core::controllers::comparison::{Outcome, Question};
 use zepto_core::copying::{Contents, ContentsOf};
-use zepto_core::version::Version;
 use zepto_core::view::shard_of;
 use zepto_core::{Epoch, NodeId, PartitionId};
 use zepto_protocol::ask;
@@ -56,7 +55,7 @@ pub(crate) async fn compare(
 ) -> Vec<Compared> {
     let compared = compare_once(&shards, &peers, &address, question.clone()).await;
     let differs = compared.iter().any(|(.., outcome)| *outcome == Outcome::Different);
-    if !differs || log.state().version() < Version::JOURNAL {
+    if !differs || !log.state().version().can_delete() {
         return compared;
     }
     // One of the two may have been ahead with a deletion. If they cannot agree on that, they

@@ -13,7 +13,6 @@ use zepto_control::{Command, ControlLog};
 use zepto_core::controllers::strategy::Access;
 use zepto_core::topology::MemberState;
 use zepto_core::topology::strategy::{Call, Change};
-use zepto_core::version::Version;
 use zepto_plugin::file::Target;
 use zepto_rpc::HandlerError;
 
@@ -49,7 +48,7 @@ impl Balancer {
     /// Runs `events`, which gives events to the strategy and waits until they are handled.
     pub(super) async fn guarded<T>(&self, events: impl Future<Output = T>) -> Result<T, Withheld> {
         let Some(call) = self.native_call() else { return Ok(events.await) };
-        if self.log.state().version() < Version::PLUGINS {
+        if !self.log.state().version().keeps_plugins() {
             self.check_all_are_there().await?;
             self.check_no_upgrade_is_due().await?;
             return Ok(events.await);
@@ -145,7 +144,7 @@ impl Balancer {
     async fn check_no_upgrade_is_due(&self) -> Result<(), Withheld> {
         let view = self.log.state().view();
         for member in view.placement().members.iter().filter(|member| member.id != self.node) {
-            if known_by(&self.peers, member).await.is_some_and(|known| known < Version::PLUGINS) {
+            if known_by(&self.peers, member).await.is_some_and(|known| !known.keeps_plugins()) {
                 return Ok(());
             }
         }

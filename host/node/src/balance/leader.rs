@@ -119,7 +119,7 @@ impl<'a> Leader<'a> {
             self.tell_results(strategy, &jobs).await;
         }
         let known = Known::now(balancer);
-        if known.version < Version::JOBS {
+        if !known.version.keeps_jobs() {
             return false;
         }
         match (self.planner.step(&known.inputs(balancer)), &balancer.strategy) {

@@ -10,7 +10,6 @@ use zepto_core::copying::{CopyProgress, CopyStage};
 use zepto_core::slot::SLOT_BYTES;
 use zepto_core::topology::jobs::{Ending, Job, Move, Obstacle, Purpose, Requester};
 use zepto_core::topology::{Balancing, Placement};
-use zepto_core::version::Version;
 use zepto_core::{NodeId, PartitionId};
 use zepto_protocol::ask;
 use zepto_protocol::message::{
@@ -111,7 +110,7 @@ impl Balancer {
             has_decided || stays || jobs.running().any(|job| job.asked_by != Requester::Cluster);
         let suspended = self.strategy.as_ref().zip(self.check_not_suspended().err());
         let state = self.log.state();
-        let is_asked = state.version() >= Version::PLUGINS
+        let is_asked = state.version().keeps_plugins()
             && state.balancing() == Balancing::Running
             && suspended.is_none();
         let undecided = self.strategy.as_ref().filter(|_| is_asked && !has_decided);

@@ -4,6 +4,7 @@ use super::NodeJournal;
 use crate::context::Joined;
 use core::time::Duration;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 use zepto_control::ControlLog;
@@ -31,6 +32,8 @@ impl NodeJournal {
             );
         }
         let is_checked = checked.is_ok();
+        let counted = checked.and_then(|()| journal.aside_ticks());
+        let checked = counted.map(|ticks| self.aside_ticks.store(ticks, Ordering::Relaxed));
         // A full disk is reported anyway.
         if let Err(error) = checked.and_then(|()| journal.save_symbols(symbols))
             && !journal.is_full()

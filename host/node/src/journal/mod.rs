@@ -6,11 +6,14 @@
 //! * [`watch`]: begins it when the cluster switches journals on, and reacts when its disk fails.
 //! * [`sync`]: waits until the ticks of a node, or of the cluster, are on the disks.
 //! * [`files`]: notices files that were removed or replaced.
-//! * [`offline`]: reads it while the node does not run.
+//! * [`report`]: tells the log about its disk.
+//! * [`offline`]: reads it without the node. [`restore`] sends a cluster the ticks that it lacks.
 
 mod files;
 pub(crate) mod offline;
 mod place;
+mod report;
+mod restore;
 pub(crate) mod start;
 pub(crate) mod sync;
 pub(crate) mod watch;
@@ -45,6 +48,8 @@ pub(crate) struct NodeJournal {
     /// Why a journal that was switched on could not begin.
     unbegun: OnceLock<String>,
     replayed_ticks: AtomicU64,
+    /// The ticks that were set aside at the last check.
+    aside_ticks: AtomicU64,
     workers: Workers,
 }
 
@@ -59,6 +64,7 @@ impl NodeJournal {
             journal: OnceLock::new(),
             unbegun: OnceLock::new(),
             replayed_ticks: AtomicU64::new(0),
+            aside_ticks: AtomicU64::new(0),
             workers: Workers::default(),
         }
     }
@@ -84,6 +90,11 @@ impl NodeJournal {
     /// Whether the next start will find all ticks that this node has acknowledged.
     pub fn is_complete(&self) -> bool {
         self.journal.get().is_some_and(Journal::is_complete)
+    }
+
+    /// See [`Journal::is_sound`].
+    pub fn is_sound(&self) -> bool {
+        self.journal.get().is_some_and(Journal::is_sound)
     }
 
     /// Why nothing is written any more, and what to do.

@@ -11,7 +11,7 @@ use zepto_control::datadir::LOG_FILE;
 use zepto_control::raft::read_topology;
 use zepto_core::limits::BLOCK_ROWS_MAX;
 use zepto_core::topology::Topology;
-use zepto_core::{Epoch, PartitionId};
+use zepto_core::{Epoch, PartitionId, text};
 use zepto_journal::{Folder, Salvage};
 use zepto_store::query::{KindSet, TimeRange};
 use zepto_store::reading::{self, Block, ColumnSet, End, Page, Part, Question, Step, Wanted};
@@ -22,8 +22,10 @@ const STORE_BYTES: u64 = 1 << 50;
 
 /// The journal of a node that does not run.
 pub struct OfflineJournal {
-    dir: PathBuf,
-    salvage: Salvage,
+    /// Its folder.
+    pub dir: PathBuf,
+    pub(super) folder: Arc<Folder>,
+    pub(super) salvage: Salvage,
     control_log: PathBuf,
     /// It is read only for what the journal does not tell.
     topology: OnceCell<Result<Topology, String>>,
@@ -32,8 +34,6 @@ pub struct OfflineJournal {
 /// What a journal has beside the ticks that were read, and what is wrong with it.
 #[derive(Debug, Default)]
 pub struct OfflineReport {
-    /// The folder that was read.
-    pub dir: PathBuf,
     /// The ticks of each table.
     pub tables: BTreeMap<u16, u64>,
     /// The generations that were not read.
@@ -44,33 +44,72 @@ pub struct OfflineReport {
     pub unnamed: BTreeSet<u32>,
 }
 
+impl OfflineReport {
+    /// What may have cost ticks or names, in words.
+    pub fn faults(&self) -> Option<String> {
+        let unnamed = self.unnamed.first().map(|first| {
+            format!(
+                "no file has the names of {}, which are called #{first} and so on; the control.redb \
+                 of any node has them, if it is in the data directory that you give",
+                text::counted(self.unnamed.len() as u64, "symbol")
+            )
+        });
+        let all = Vec::from_iter(self.damage.iter().cloned().chain(unnamed));
+        (!all.is_empty()).then(|| all.join("; "))
+    }
+}
+
+/// The ticks of one shard.
+pub(super) struct Replayed {
+    reader: StoreReader,
+    parts: Vec<Part>,
+    /// The index of the control log up to which it has carried out the deletions.
+    pub deleted: u64,
+}
+
 impl OfflineJournal {
     /// Opens the journal of a data directory, or the one in a folder. Blocks on the disk.
     ///
     /// # Errors
     /// There is no journal, it cannot be read, or its node runs.
     pub fn open(path: &Path) -> Result<Self, String> {
+        Self::open_with(path, Folder::lock)
+    }
+
+    /// The same while the node may run. Only files that are set aside can then be read.
+    ///
+    /// # Errors
+    /// There is no journal, or it cannot be read.
+    pub fn open_beside_node(path: &Path) -> Result<Self, String> {
+        Self::open_with(path, |_| Ok(()))
+    }
+
+    /// The cluster of the journal, unless the file with it is lost.
+    pub fn cluster(&self) -> Option<u128> {
+        Some(self.salvage.cluster()?.0)
+    }
+
+    fn open_with(path: &Path, lock: fn(&Folder) -> io::Result<()>) -> Result<Self, String> {
         let default = Config { data_dir: path.into(), ..Config::default() }.journal_dir();
         let within = place::noted(path).or_else(|| default.is_dir().then_some(default));
         let control_log =
             if within.is_some() { path.into() } else { path.join("..") }.join(LOG_FILE);
         let dir = within.unwrap_or_else(|| path.into());
-        let (folder, shown) = (Folder::read_only(&dir), dir.display());
-        folder.lock().map_err(|error| match error.kind() {
+        let (folder, shown) = (Arc::new(Folder::read_only(&dir)), dir.display());
+        lock(&folder).map_err(|error| match error.kind() {
             io::ErrorKind::WouldBlock => {
                 format!("a node runs on {shown}; stop it, or ask it with `zepto-host export`")
             }
             _ => format!("cannot open {shown}: {error}"),
         })?;
-        let salvage =
-            Salvage::open(Arc::new(folder)).map_err(|error| format!("{shown}: {error}"))?;
+        let salvage = Salvage::open(folder.clone()).map_err(|error| format!("{shown}: {error}"))?;
         if salvage.current().is_none() {
             return Err(format!(
                 "there is no journal in {shown}; give the data directory of one node, or the \
                  folder of its journal"
             ));
         }
-        Ok(Self { dir, salvage, control_log, topology: OnceCell::new() })
+        Ok(Self { dir, folder, salvage, control_log, topology: OnceCell::new() })
     }
 
     /// Passes the ticks of a table to `take`, until that fails. Without a `generation`, they are
@@ -91,39 +130,43 @@ impl OfflineJournal {
         let shards = shards.ok_or_else(|| {
             format!("{dir} has no generation {generation}, only {other_generations:?}")
         })?;
-        let mut report =
-            OfflineReport { dir: self.dir.clone(), other_generations, ..<_>::default() };
+        let mut report = OfflineReport { other_generations, ..<_>::default() };
         if self.salvage.cluster().is_none() {
             report.damage.push("the file `journal` is lost, so whole shards may be missing".into());
         }
         for shard in shards {
-            let (reader, parts) = self.replay(generation, shard, &mut report)?;
-            scan(&reader, &parts, None, Wanted::Count, |page| {
-                for (table, count) in page.counts.iter().filter(|(_, count)| count.ticks > 0) {
-                    *report.tables.entry(*table).or_default() += count.ticks;
-                }
-                Ok(())
-            })?;
-            scan(&reader, &parts, Some(table), Wanted::Ticks(ColumnSet::ALL), |mut page| {
-                for series in &mut page.block.series {
-                    series.name = self.symbol_name(series.symbol).unwrap_or_else(|| {
-                        report.unnamed.insert(series.symbol);
-                        format!("#{}", series.symbol)
-                    });
-                }
-                if page.block.is_empty() { Ok(()) } else { take(page.block) }
-            })?;
+            let replayed = self.replay(generation, shard, &mut report)?;
+            self.blocks(&replayed, table, &mut report.unnamed, &mut take)?;
         }
         Ok(report)
     }
 
-    /// A store with the ticks of one shard, and its partitions.
-    fn replay(
+    /// Passes the ticks of a table to `take`, with the names of their symbols.
+    pub(super) fn blocks(
+        &mut self,
+        Replayed { reader, parts, .. }: &Replayed,
+        table: u16,
+        unnamed: &mut BTreeSet<u32>,
+        mut take: impl FnMut(Block) -> Result<(), String>,
+    ) -> Result<(), String> {
+        scan(reader, parts, Some(table), Wanted::Ticks(ColumnSet::ALL), |mut page| {
+            for series in &mut page.block.series {
+                series.name = self.symbol_name(series.symbol).unwrap_or_else(|| {
+                    unnamed.insert(series.symbol);
+                    format!("#{}", series.symbol)
+                });
+            }
+            if page.block.is_empty() { Ok(()) } else { take(page.block) }
+        })
+    }
+
+    /// Replays one shard, and counts its ticks.
+    pub(super) fn replay(
         &self,
         generation: u64,
         shard: u16,
         report: &mut OfflineReport,
-    ) -> Result<(StoreReader, Vec<Part>), String> {
+    ) -> Result<Replayed, String> {
         let failed = |why: &dyn core::fmt::Display| format!("{}: {why}", self.dir.display());
         let bits = self.bits().map_err(|why| failed(&why))?;
         let config = StoreConfig {
@@ -132,15 +175,22 @@ impl OfflineJournal {
             retention: Retention::default(),
         };
         let (mut store, reader) = zepto_store::open(config).map_err(|error| failed(&error))?;
-        let damage = self.salvage.replay(generation, shard, bits, &mut store);
-        report.damage.extend(damage.map_err(|error| failed(&error))?);
+        let replayed = self.salvage.replay(generation, shard, bits, &mut store);
+        let (damage, deleted) = replayed.map_err(|error| failed(&error))?;
+        report.damage.extend(damage);
         let mut parts = Vec::new();
         for partition in (0..1 << bits).map(PartitionId) {
             let Some(sequence) = store.next_sequence(partition) else { continue };
             store.raise_watermark(partition, sequence).map_err(|error| failed(&error))?;
             parts.push(Part { end: End { partition, life: Epoch(0), sequence }, symbols: None });
         }
-        Ok((reader, parts))
+        scan(&reader, &parts, None, Wanted::Count, |page| {
+            for (table, count) in page.counts.iter().filter(|(_, count)| count.ticks > 0) {
+                *report.tables.entry(*table).or_default() += count.ticks;
+            }
+            Ok(())
+        })?;
+        Ok(Replayed { reader, parts, deleted })
     }
 
     fn bits(&self) -> Result<u8, String> {

@@ -53,6 +53,11 @@ impl Place {
                  stays, `zepto-host journal export` saves what can be read, and the node starts \
                  once that file is moved to another folder"
             }
+            JournalError::Renamed { .. } => {
+                ", because its control log went backward; move the data directory and the journal \
+                 away, start the node on empty ones, and bring the ticks back with `zepto-host \
+                 journal restore --all OLD_DIR`"
+            }
             _ => "",
         };
         self.describe(error) + advice

@@ -22,6 +22,7 @@ use tokio::time::{Instant, sleep};
 use zepto_control::{Command, ControlLog, Outcome, Reason};
 use zepto_core::NodeId;
 use zepto_core::limits::{INTERN_BATCH_MAX, PROPOSE_MS};
+use zepto_core::recovery::RecoveryStep;
 use zepto_core::topology::journals::{JournalStep, Offer};
 use zepto_journal::{Found, Journal, Parts, Recovered, Setup};
 use zepto_store::{Store, StoreReader};
@@ -172,19 +173,27 @@ impl NodeJournal {
             let copies = starting.opened.iter();
             let copies = copies.flat_map(|((store, _), parts)| parts.recorder.offer(store));
             let lives = self.journal.get().map(Journal::lives).unwrap_or_default();
-            let mut offer = Offer { lives, copies: copies.collect() };
-            if starting.has_new_log {
-                offer.copies.iter_mut().for_each(|copy| copy.settled = 1);
-            }
-            offer.copies.sort_unstable_by_key(|copy| copy.partition);
-            let offer = JournalStep::Offer { node, incarnation: self.incarnation, offer };
+            let (mut offer, incarnation) = (Offer::new(lives, copies), self.incarnation);
             // As in the join, the others may need this node for a majority.
             let until = config.embedded.then(|| Instant::now() + OFFER_WITHIN);
+            let proposing = async {
+                if starting.has_new_log && log.state().version().weighs_disks() {
+                    let step = RecoveryStep::NewLog(node, incarnation);
+                    propose(log, Command::Recovery(Box::new(step)), until).await?;
+                }
+                if starting.has_new_log {
+                    offer.copies.iter_mut().for_each(|copy| copy.settled = 1);
+                }
+                if self.restore_symbols(&starting.found, log, failure).await? {
+                    self.restore_symbols(&starting.found, log, failure).await?;
+                }
+                let offer = JournalStep::Offer { node, incarnation, offer };
+                propose(log, Command::Journal(Box::new(offer)), until).await
+            };
             tokio::select! {
-                proposed = propose(log, Command::Journal(Box::new(offer)), until) => proposed?,
+                proposed = proposing => proposed?,
                 why = failure.reason() => return Err(StartError::Failed(why)),
             }
-            self.restore_symbols(&starting.found, log, failure).await?;
         }
         let split = starting.opened.into_iter().map(|(store, parts)| {
             let Parts { recorder, producers, writer, syncer, checkpointer } = parts;
@@ -196,18 +205,23 @@ impl NodeJournal {
     }
 
     /// Gives a control log that went backward the names that only the journal has. Otherwise new
-    /// symbols would get their ids, and their ticks.
+    /// symbols would get their ids, and their ticks. Returns whether there were any: then another
+    /// call has to show that no producer was faster.
     async fn restore_symbols(
         self: &Arc<Self>,
         found: &Arc<Found>,
         log: &Log,
         failure: &NodeFailure,
-    ) -> Result<(), StartError> {
-        let (this, found, known) = (Arc::clone(self), Arc::clone(found), log.state().symbols_len());
-        let read = move || found.symbol_names(known).map_err(|error| this.place.refusal(&error));
-        let names = apart(failure, read).await?;
+    ) -> Result<bool, StartError> {
+        let (this, found, state) = (Arc::clone(self), Arc::clone(found), Arc::clone(log.state()));
+        let names = apart(failure, move || {
+            let name_of = |id| state.symbol_name(id).unwrap_or_default();
+            let later = found.later_symbols(state.symbols_len(), name_of);
+            later.map_err(|error| this.place.refusal(&error))
+        });
+        let names = names.await?;
         if names.is_empty() {
-            return Ok(());
+            return Ok(false);
         }
         tracing::warn!(
             symbols = names.len(),
@@ -221,7 +235,7 @@ impl NodeJournal {
             )
             .await?;
         }
-        Ok(())
+        Ok(true)
     }
 
     /// Starts the threads of a journal that is open.

@@ -1,14 +1,16 @@
 //! Begins the journal when the cluster switches journals on, and watches its disk.
 
-use super::NodeJournal;
+use super::{NodeJournal, report};
 use crate::context::Joined;
 use crate::log::wait;
+use crate::observe::Observer;
 use crate::tasks::NodeFailure;
 use core::time::Duration;
 use std::sync::Arc;
 use tokio::time::sleep;
 use zepto_control::ControlLog;
 use zepto_core::breakdown::{Broken, Reaction, reaction};
+use zepto_core::controllers::full_disk::FullDisk;
 use zepto_core::env::Env;
 use zepto_journal::{Journal, Parts, Recovered};
 use zepto_protocol::message::JournalState;
@@ -20,17 +22,19 @@ const CHECK_EVERY: Duration = Duration::from_secs(60);
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// Looks between two checks of the files.
 const LOOKS_PER_CHECK: u64 = 2;
+/// Looks after which a node ends that other nodes wait for, and that cannot write at all.
+const STUCK_LOOKS_MAX: u32 = 3;
 /// Time for one write or sync. A disk that takes longer has failed.
 const HUNG_AFTER: Duration = Duration::from_secs(30);
 
 /// Runs until the node ends.
 pub(crate) async fn run(
-    own: Arc<NodeJournal>,
+    observer: Arc<Observer>,
     joined: Joined,
     env: Arc<dyn Env>,
     failure: NodeFailure,
 ) {
-    let state = joined.log.state();
+    let (own, state) = (Arc::clone(&observer.journal), joined.log.state());
     while own.journal.get().is_none() {
         let index = state.index();
         if !state.view().placement().journals.is_on() {
@@ -42,10 +46,15 @@ pub(crate) async fn run(
     }
     let (mut calls, mut reported) = (Calls::default(), JournalState::On);
     let (mut looking, mut next_check) = (tokio::task::JoinSet::new(), 0);
+    let (mut full, mut stuck_looks) = (FullDisk::default(), 0);
     for look in 0u64.. {
         if let Some(journal) = own.journal.get().cloned() {
             if calls.has_hung(&journal) {
                 journal.fail(&format!("its disk has not answered for {} s", HUNG_AFTER.as_secs()));
+            }
+            stuck_looks = if journal.is_stuck() { stuck_looks + 1 } else { 0 };
+            if stuck_looks >= STUCK_LOOKS_MAX && full.has_left() && has_to_end(&joined) {
+                journal.fail("its disk has no room even to hand the partitions over");
             }
             // A disk that hangs gets one question at a time.
             looking.try_join_next();
@@ -61,6 +70,9 @@ pub(crate) async fn run(
         }
         sleep(LOOK_EVERY).await;
         let status = own.status(true);
+        if !observer.condition.is_draining() {
+            report::update(&own, &joined, &mut full).await;
+        }
         let is_new = core::mem::replace(&mut reported, status.state) != status.state;
         match (status.state, status.problem) {
             (JournalState::Failed, Some(why)) if has_to_end(&joined) => {

@@ -6,4 +6,4 @@ pub(crate) mod wait;
 
 pub(crate) use link::ConsensusLink;
 pub use link::Log;
-pub(crate) use retry::{propose_fixed, propose_with_retry};
+pub(crate) use retry::{propose_fixed, propose_note, propose_with_retry};

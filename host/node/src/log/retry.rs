@@ -9,6 +9,9 @@ use zepto_core::topology::Placement;
 
 /// Pause before a proposal is repeated.
 const RETRY_AFTER: Duration = Duration::from_millis(20);
+/// Time for the log to take a note, and the pause if it has not.
+const NOTE_WITHIN: Duration = Duration::from_secs(1);
+const NOTE_AGAIN_AFTER: Duration = Duration::from_millis(100);
 
 /// Proposes the command that `command` derives from the placement, and repeats this while another
 /// proposal about the same subject is in flight. When the time is up, returns the last refusal.
@@ -42,6 +45,15 @@ pub(crate) async fn propose_fixed(
     let same = |_: &_| Ok::<_, Infallible>(command.clone());
     let Ok(outcome) = propose_with_retry(log, within, same).await;
     outcome
+}
+
+/// Proposes a command that the caller repeats as long as the placement does not show it.
+pub(crate) async fn propose_note(log: &impl ControlLog, command: Command) {
+    let outcome = propose_fixed(log, NOTE_WITHIN, command).await;
+    if !matches!(outcome, Outcome::Committed { .. }) {
+        tracing::debug!(?outcome, "the log has not taken a note");
+        sleep(NOTE_AGAIN_AFTER).await;
+    }
 }
 
 #[cfg(test)]

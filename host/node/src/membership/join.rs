@@ -80,9 +80,16 @@ pub(crate) async fn join(
         };
         if Instant::now() + ROUND_PAUSE >= until {
             if time_limit == SearchTime::Limited(time) {
+                let advice = match request.cluster {
+                    Some(_) => "start the other nodes of its cluster, and then this one again",
+                    None => {
+                        "check that they run; only the first node of a new cluster starts \
+                         without --seed"
+                    }
+                };
                 return Err(StartError::Join(format!(
                     "none of the seeds {} admitted this node within {} ms (last error: {last}); \
-                     start the first node of a new cluster without --seed",
+                     {advice}",
                     seeds.addresses().join(", "),
                     time.as_millis()
                 )));

@@ -35,6 +35,8 @@ const RANGES_SHOWN: usize = 20;
 pub(crate) struct Leaver<'a> {
     pub local: &'a Local,
     pub joined: &'a Joined,
+    /// Whether a drain is over with this stop: it is, unless the node has failed.
+    pub ends_drain: bool,
 }
 
 /// Partitions that no other node had taken over when this one ended.
@@ -154,6 +156,10 @@ impl Leaver<'_> {
         let (state, begun) = (self.joined.log.state(), Instant::now());
         let (mut logged, mut at_first) = (None, None);
         let mut controller = Leave::new(self.joined.node, self.local.incarnation);
+        if self.ends_drain && state.view().placement().drained.contains(&self.joined.node) {
+            let (node, incarnation) = (self.joined.node, self.local.incarnation);
+            self.is_committed(Command::KeepDrain { node, incarnation, lasts: false }).await;
+        }
         self.hand_over_lead().await;
         loop {
             let index = state.index();

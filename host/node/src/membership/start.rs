@@ -5,6 +5,7 @@ use crate::config::Config;
 use crate::context::Local;
 use crate::journal::start::Starting;
 use crate::log::{ConsensusLink, Log, propose_fixed};
+use crate::membership::fork;
 use crate::membership::join::{Membership, SearchTime, join};
 use crate::membership::settings::OwnSettings;
 use crate::observe::events::log_events;
@@ -17,7 +18,7 @@ use core::time::Duration;
 use std::sync::{Arc, OnceLock};
 use tokio::time::{Instant, sleep};
 use zepto_control::datadir::DataDir;
-use zepto_control::raft::Raft;
+use zepto_control::raft::{CONTRADICTED, Raft};
 use zepto_control::{Command, ControlLog, LogError, Outcome, Reason};
 use zepto_core::limits::PROPOSE_MS;
 use zepto_core::topology::Member;
@@ -96,6 +97,8 @@ pub(crate) async fn enter(
     let log = started.map_err(|error| StartError::Log(error.to_string()))?;
     tasks.keep_log(log.clone());
     disk::watch(log.clone(), observer, data_dir, tasks)?;
+    // Before it answers other voters, which might elect it.
+    fork::check(&log, local).await?;
     joining.log.get_or_init(|| log.clone());
     let (journal, failure) = (&observer.journal, tasks.failure());
     let watching = (&observer.condition, &failure);
@@ -133,7 +136,11 @@ pub(crate) async fn enter(
     let Membership { node, cluster, index } = joined;
     data_dir.set_cluster(cluster)?;
     let caught_up = log.state().wait_for(index, CATCH_UP_WITHIN).await;
-    caught_up.map_err(|error| StartError::Log(error.to_string()))?;
+    fork::check(&log, local).await?;
+    caught_up.map_err(|error| match fresh || log.disk_failure().is_some() {
+        true => StartError::Log(error.to_string()),
+        false => StartError::Log(format!("{error}; if the next start fails, too, {CONTRADICTED}")),
+    })?;
     wait_for_members(&log, &older.unwrap_or_default()).await;
     Ok((Entered { node, cluster, log, is_new: founds }, settings, starting))
 }

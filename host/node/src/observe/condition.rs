@@ -33,6 +33,11 @@ impl Condition {
         self.draining.store(true, Ordering::Release);
     }
 
+    /// Whether the node is stopping.
+    pub(crate) fn is_draining(&self) -> bool {
+        self.draining.load(Ordering::Acquire)
+    }
+
     /// Notes what the node waits for before it can join.
     pub(crate) fn wait_for(&self, what: &str) {
         what.clone_into(&mut self.waits_for.locked());

@@ -28,6 +28,7 @@ pub(crate) fn log_events(emptied: Arc<EmptiedPartitions>) -> EventSink {
                     tracing::error!(index, "{text}")
                 }
                 Event::Dead(..)
+                | Event::Overtaken { .. }
                 | Event::Stopped { .. }
                 | Event::SnapshotAborted(..)
                 | Event::ReturnWaits(_)
@@ -43,6 +44,7 @@ pub(crate) fn log_events(emptied: Arc<EmptiedPartitions>) -> EventSink {
                 Event::DataLost { .. }
                 | Event::ReturnEnded
                 | Event::JournalOn
+                | Event::LossesCleared
                 | Event::Resumed { .. }
                 | Event::Deleted(_)
                 | Event::Deploy(..)

@@ -75,8 +75,10 @@ impl Observer {
     /// The journal as of now.
     pub(crate) fn journal_status(&self) -> JournalStatus {
         let view = self.member.get().map(|(joined, _)| joined.log.state().view());
+        let shortened =
+            view.iter().flat_map(|view| self.emptied.shortened(view.placement())).collect();
         let is_on = view.is_some_and(|view| view.placement().journals.is_on());
-        JournalStatus { shortened: self.emptied.shortened(), ..self.journal.status(is_on) }
+        JournalStatus { shortened, ..self.journal.status(is_on) }
     }
 
     /// Reports on a member from now on, and starts the tasks that watch it.

@@ -1,14 +1,13 @@
 //! Why a node is not alive, or not ready.
 
 use super::Observer;
+use super::status::store_counters;
 use crate::context::Joined;
 use core::time::Duration;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use zepto_control::ControlLog;
 use zepto_core::balance::{self, Guide};
 use zepto_core::topology::MemberState;
-use zepto_core::version::Version;
 
 /// Longest time without a leader in which a node stays ready. An election takes less.
 const LEADERLESS_MAX: Duration = Duration::from_secs(5);
@@ -27,9 +26,20 @@ impl Observer {
         Some(format!("{name} has made no progress for {} ms", time.as_millis()))
     }
 
+    /// Why only a restart helps, unless that may cost ticks. A node whose ticks others have ends by
+    /// itself.
+    pub(crate) fn needs_restart(&self) -> Option<String> {
+        let (joined, _) = self.member.get()?;
+        let is_safe = self.journal.is_sound() || store_counters(&joined.shards).rows == 0;
+        self.journal
+            .failure()
+            .or_else(|| self.condition.log_failure.get().cloned())
+            .filter(|_| is_safe)
+    }
+
     /// Why the node is not ready; `None` if it is.
     pub(crate) fn not_ready(&self) -> Option<String> {
-        if self.condition.draining.load(Ordering::Acquire) {
+        if self.condition.is_draining() {
             return Some("this node is stopping".to_owned());
         }
         if let Some(why) = self.condition.log_failure.get() {
@@ -79,7 +89,7 @@ impl Observer {
     /// entry: the view lags behind the jobs, and a move could be in neither of them.
     fn awaited(&self, joined: &Joined) -> usize {
         let (placement, balancing, jobs) = joined.log.state().with_topology(|topology| {
-            let jobs = (topology.version >= Version::JOBS).then(|| Arc::clone(&topology.jobs));
+            let jobs = (topology.version.keeps_jobs()).then(|| Arc::clone(&topology.jobs));
             (topology.placement.clone(), topology.balancing, jobs)
         });
         let view = joined.log.state().view();

@@ -113,7 +113,7 @@ impl Candidate<'_> {
         waits("this node", Some(self.founding.answer(&local.name, false)))?;
         let since = *self.ready_since.insert(ready_since.unwrap_or_else(Instant::now));
         let is_late = self.has_other_ids && since.elapsed() >= TURN;
-        let will_ask = |other: &Connection| !is_late || other.version() >= Version::PLUGINS;
+        let will_ask = |other: &Connection| !is_late || other.version().keeps_plugins();
         let lower = others.iter().find(|(name, other)| **name < local.name && will_ask(other));
         if let Some((lowest, _)) = lower {
             return Err(Stop::Wait(format!("{lowest} to found a cluster: its id is the lowest")));

@@ -1,7 +1,7 @@
 //! What a node writes when it is stopped as one of the last, so that its ticks return.
 //!
 //! [`zepto_core::controllers::stop`] decides what. When the nodes start again, each partition
-//! returns from where it has the most ticks ([`zepto_core::controllers::restore`]).
+//! returns from where it has the most ticks ([`zepto_core::recovery::restore`]).
 
 use super::Snapshots;
 use super::folder::{Kept, name_for, saved};

@@ -1,21 +1,22 @@
 //! Tells the ticks of emptied partitions apart: they are returning, back, or lost.
 
 use super::Snapshots;
-use crate::emptied::Emptying;
-use crate::log::wait;
+use crate::emptied::report;
+use crate::log::{propose_note, wait};
 use core::time::Duration;
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use zepto_control::ControlLog;
+use zepto_control::{Command, ControlLog};
 use zepto_core::PartitionId;
-use zepto_core::controllers::restore::PATIENCE;
 use zepto_core::limits::LOSS_REPORTED_MS;
 use zepto_core::lock::Lock;
 use zepto_core::partitions::Partitions;
+use zepto_core::recovery::RecoveryStep;
+use zepto_core::recovery::losses::Loss;
+use zepto_core::recovery::restore::PATIENCE;
 use zepto_core::topology::snapshots::Snapshots as Known;
-use zepto_core::version::Version;
 use zepto_core::view::View;
-use zepto_protocol::message::{Emptied, Gaps};
+use zepto_protocol::message::{Gaps, RecoveryReport};
 
 /// Longest time between two checks for losses.
 const CHECK_EVERY: Duration = Duration::from_secs(1);
@@ -28,7 +29,9 @@ struct Sight {
     view: Arc<View>,
     known: Arc<Known>,
     /// The newest first.
-    emptied: Vec<Arc<Emptying>>,
+    emptied: Vec<Arc<Loss>>,
+    /// Those of the log, the newest first.
+    recorded: Vec<Loss>,
     /// What this node expected to return while the cluster had an older version.
     expected: Partitions,
     has_returns: bool,
@@ -48,18 +51,19 @@ impl Sight {
         // Only the view tells whether an emptied partition awaits its ticks.
         emptied.retain(|one| one.index <= view.index());
         Self {
+            recorded: snapshots.emptied.recorded(view.placement()),
             view,
             known: state.snapshots().unwrap_or_default(),
             emptied,
             expected: snapshots.expected.locked().clone(),
             has_returns,
-            may_return: snapshots.may_return() && state.version() >= Version::SNAPSHOTS,
+            may_return: snapshots.may_return() && state.version().keeps_snapshots(),
             now_ms: snapshots.env.wall_ms(),
         }
     }
 
     /// The last entry that this node has seen emptying a partition.
-    fn last_emptying(&self, partition: PartitionId) -> Option<&Emptying> {
+    fn last_emptying(&self, partition: PartitionId) -> Option<&Loss> {
         self.emptied.iter().map(Arc::as_ref).find(|one| one.partitions.contains(partition))
     }
 
@@ -74,8 +78,8 @@ impl Sight {
             });
         }
         let base_epoch = placement.assignment(partition).map_or(0, |one| one.base_epoch.0);
-        let is_recent = |one: &Emptying| {
-            Duration::from_millis(self.now_ms.saturating_sub(one.report.at_ms)) < BEGINS_WITHIN
+        let is_recent = |one: &Loss| {
+            Duration::from_millis(self.now_ms.saturating_sub(one.at_ms)) < BEGINS_WITHIN
         };
         restores.is_returning(partition, base_epoch)
             || (self.may_return
@@ -84,7 +88,7 @@ impl Sight {
     }
 
     /// The partitions whose ticks have not all returned since an entry emptied them.
-    fn lost<'a>(&'a self, one: &'a Emptying) -> impl Iterator<Item = PartitionId> + 'a {
+    fn lost<'a>(&'a self, one: &'a Loss) -> impl Iterator<Item = PartitionId> + 'a {
         one.partitions.iter().filter(move |partition| {
             self.last_emptying(*partition).is_some_and(|last| last.index == one.index)
                 && !self.is_returning(*partition)
@@ -92,26 +96,27 @@ impl Sight {
         })
     }
 
-    /// The losses of one partition or of all, the newest first.
-    fn losses(&self, of: Option<PartitionId>) -> Vec<Emptied> {
-        let loss = |one: &Arc<Emptying>| {
-            let report = &one.report;
-            let is_concerned = of.is_none_or(|of| one.partitions.contains(of));
-            let lost: Vec<PartitionId> = self.lost(one).take_while(|_| is_concerned).collect();
-            let partitions = lost.len() as u32;
-            let ticks = report.ticks.filter(|_| partitions == report.partitions);
-            let is_lost = of.map_or(partitions > 0, |of| lost.contains(&of));
-            is_lost.then(|| Emptied { partitions, ticks, ..report.clone() })
+    /// The losses of one partition or of all, the newest first. A partition counts only once.
+    /// Those that the log does not record end after `age_ms`.
+    fn losses(&self, of: Option<PartitionId>, age_ms: u64) -> Vec<Loss> {
+        let since = self.view.placement().records_since().unwrap_or(u64::MAX);
+        let narrowed = |one: &Loss, partitions: Partitions| {
+            let is_lost = of.map_or(!partitions.is_empty(), |of| partitions.contains(of));
+            let ticks = one.ticks.filter(|_| partitions == one.partitions);
+            is_lost.then(|| Loss { partitions, ticks, ..one.clone() })
         };
-        // Most queries ask for one symbol that has all its ticks.
-        let is_back = |of| {
-            self.last_emptying(of).is_none_or(|last| self.known.restores.has_all(of, last.index))
-        };
-        if of.is_some_and(is_back) {
-            Vec::new()
-        } else {
-            self.emptied.iter().filter_map(loss).collect()
-        }
+        let is_concerned = |one: &&Loss| of.is_none_or(|of| one.partitions.contains(of));
+        let mut counted = BTreeSet::new();
+        let recorded = self.recorded.iter().filter(is_concerned).filter_map(|one| {
+            let is_lost = |it: &PartitionId| counted.insert(*it) && !self.is_returning(*it);
+            narrowed(one, one.partitions.iter().filter(is_lost).collect())
+        });
+        let seen = self.emptied.iter().map(Arc::as_ref).filter(is_concerned).filter(|one| {
+            // Most queries ask for one symbol that has all its ticks.
+            let is_back = of.is_some_and(|of| self.known.restores.has_all(of, one.index));
+            one.index < since && self.now_ms.saturating_sub(one.at_ms) < age_ms && !is_back
+        });
+        recorded.chain(seen.filter_map(|one| narrowed(one, self.lost(one).collect()))).collect()
     }
 }
 
@@ -131,19 +136,36 @@ impl Snapshots {
         let returning = partitions().filter(|one| sight.is_returning(PartitionId(*one))).count();
         let began =
             partitions().filter_map(|one| Some(assignments.get(one as usize)?.base_epoch.0));
-        let mut lost = sight.losses(of);
-        lost.retain(|one| sight.now_ms.saturating_sub(one.at_ms) < LOSS_REPORTED_MS);
+        let lost = sight.losses(of, LOSS_REPORTED_MS).iter().map(report).collect();
         Gaps { lost, returning: returning as u32, generation: began.max().unwrap_or(0) }
+    }
+
+    /// The losses, the disks, and what `recover` would do.
+    pub(crate) fn recovery(&self) -> RecoveryReport {
+        let sight = Sight::of(self);
+        let placement = sight.view.placement();
+        let disks = placement.recovery.disks.iter();
+        let disks = disks
+            .filter_map(|(node, it)| Some((placement.member(*node)?.name.clone(), it.clone())));
+        RecoveryReport {
+            index: placement.index,
+            bits: placement.bits,
+            losses: sight.losses(None, LOSS_REPORTED_MS),
+            disks: disks.collect(),
+            restored: placement.recovery.restored,
+            forecast: placement.forecast_recovery(),
+        }
     }
 
     /// When partitions last lost ticks that do not return: milliseconds since 1970, UTC. Zero if
     /// this node has seen no such loss.
     pub(crate) fn lost_ms(&self) -> u64 {
-        Sight::of(self).losses(None).first().map_or(0, |one| one.at_ms)
+        Sight::of(self).losses(None, u64::MAX).first().map_or(0, |one| one.at_ms)
     }
 }
 
-/// Logs each loss once, as soon as it is certain. Never returns.
+/// Logs each loss once, as soon as it is certain. The leader gives it a time in the record. Never
+/// returns.
 pub(super) async fn log(snapshots: Arc<Snapshots>) {
     let (state, mut decided) = (snapshots.log.state(), BTreeSet::new());
     loop {
@@ -172,9 +194,17 @@ pub(super) async fn log(snapshots: Arc<Snapshots>) {
                     index = one.index,
                     "DATA LOST: {} partitions lost {what}, because only {} had a complete copy",
                     lost.len(),
-                    one.report.node
+                    one.nodes
                 );
             }
+        }
+        let mut both =
+            sight.view.placement().recovery.losses.iter().zip(sight.recorded.iter().rev());
+        if let Some((_, &Loss { index, at_ms, ticks, .. })) = both.find(|(loss, _)| loss.at_ms == 0)
+            && snapshots.log.is_leader()
+        {
+            let step = RecoveryStep::Describe { index, at_ms, ticks };
+            propose_note(&snapshots.log, Command::Recovery(Box::new(step))).await;
         }
         wait::for_change(state, index, CHECK_EVERY).await;
     }

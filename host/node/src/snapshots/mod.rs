@@ -54,14 +54,13 @@ use tokio::time::Instant;
 use zepto_client::sending::Gauges;
 use zepto_control::ControlLog;
 use zepto_core::controllers::part::PartStage;
-use zepto_core::controllers::restore::Return;
 use zepto_core::env::Env;
 use zepto_core::lock::Lock;
 use zepto_core::partitions::Partitions;
+use zepto_core::recovery::restore::Return;
 use zepto_core::topology::jobs::JobId;
 use zepto_core::topology::snapshots::{Snapshot, Snapshots as Known};
 use zepto_core::topology::{Member, Placement};
-use zepto_core::version::Version;
 use zepto_core::{Incarnation, NodeId, Refusal};
 use zepto_protocol::ask;
 use zepto_protocol::message::{Request, Response, SnapshotAnswer, SnapshotList, SnapshotRequest};
@@ -275,7 +274,7 @@ impl Snapshots {
                     SnapshotAnswer::Offers(present.map(|saved| saved.offer).collect())
                 }
                 SnapshotRequest::Folder => {
-                    let with_feeds = self.log.state().version() < Version::RETURNS;
+                    let with_feeds = !self.log.state().version().keeps_returns();
                     SnapshotAnswer::Folder(self.folder(with_feeds).await)
                 }
                 SnapshotRequest::CancelReturn { asked_by } => self.cancel_return(&asked_by).await?,

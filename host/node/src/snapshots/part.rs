@@ -23,7 +23,6 @@ use zepto_core::lock::Lock;
 use zepto_core::partitions::Partitions;
 use zepto_core::topology::jobs::JobId;
 use zepto_core::topology::snapshots::{Cut, Stage};
-use zepto_core::version::Version;
 use zepto_core::view::shard_of;
 use zepto_protocol::message::SnapshotAnswer;
 use zepto_rpc::HandlerError;
@@ -265,7 +264,7 @@ pub(crate) struct WriteJob {
 
 impl WriteJob {
     pub fn new(snapshots: &Snapshots, sources: Vec<Source>, is_long: bool, pace: Pace) -> Self {
-        let has_nulls = snapshots.log.state().version() >= Version::NULL_PRICES;
+        let has_nulls = snapshots.log.state().version().has_null_prices();
         Self {
             sources,
             numbers: Numbers { is_long, has_nulls },

@@ -1,5 +1,5 @@
 //! Deletes snapshots: those that an operator names, and those whose ticks the log shows to be in
-//! newer ones ([`zepto_core::controllers::files`], [`zepto_core::controllers::rotation`]).
+//! newer ones ([`zepto_core::recovery::files`], [`zepto_core::recovery::rotation`]).
 
 use super::Snapshots;
 use super::folder::saved;
@@ -11,9 +11,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use zepto_control::ControlLog;
 use zepto_core::Refusal;
-use zepto_core::controllers::files::{Saved, replaced, rotated};
-use zepto_core::controllers::rotation::{Rotation, Stops};
 use zepto_core::lock::Lock;
+use zepto_core::recovery::files::{Saved, replaced, rotated};
+use zepto_core::recovery::rotation::{Rotation, Stops};
 use zepto_protocol::message::SnapshotAnswer;
 use zepto_rpc::HandlerError;
 use zepto_snapshot::manifest::Manifest;

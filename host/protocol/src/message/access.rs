@@ -28,6 +28,8 @@ impl Request {
             | Self::Status
             | Self::Commit
             | Self::SecondCluster
+            | Self::Recovery
+            | Self::Deletions
             | Self::Placement { .. }
             | Self::PlacementNews { .. }
             | Self::Query(_)

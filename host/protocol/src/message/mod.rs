@@ -14,6 +14,7 @@ mod operation;
 mod plugins;
 mod query;
 mod reading;
+mod recovery;
 mod snapshots;
 mod status;
 
@@ -34,6 +35,7 @@ pub use query::{
     Answer, AnswerBody, Missing, PartialResult, Query, QueryKind, SeriesQuery, SubQuery,
 };
 pub use reading::{ReadAnswer, ReadRequest, SubscribeRequest};
+pub use recovery::{KnownDeletions, RecoveryReport};
 pub use snapshots::{
     RestoreReport, SnapshotAnswer, SnapshotList, SnapshotReport, SnapshotRequest, StoredSnapshot,
 };
@@ -183,11 +185,14 @@ pub enum Request {
     /// The commit that the node's program was built from. Programs of release 0.1.0 refuse it as
     /// malformed, even those that know the version of [`Request::since`].
     Commit,
-    /// The second cluster that the node knows of. Earlier programs refuse this request and the next
-    /// one as malformed.
+    /// The second cluster that the node knows of.
     SecondCluster,
     /// Tells a node that another cluster has it as a member.
     NoteSecondCluster(Box<SecondCluster>),
+    /// Losses and disks.
+    Recovery,
+    /// The deletions that the log remembers.
+    Deletions,
 }
 
 impl Request {
@@ -209,7 +214,10 @@ impl Request {
             Self::Retention => Version::RETURNS,
             Self::Outlook | Self::Plugins | Self::Deploy(_) => Version::PLUGINS,
             Self::Read(_) | Self::ReadAt(..) => Version::SCANS,
-            Self::Commit | Self::SecondCluster | Self::NoteSecondCluster(_) => Version::NULL_PRICES,
+            Self::Commit => Version::NULL_PRICES,
+            Self::SecondCluster | Self::NoteSecondCluster(_) | Self::Recovery | Self::Deletions => {
+                Version::DISKS
+            }
             Self::Journal | Self::Sync | Self::SyncNode { .. } | Self::Delete(_) | Self::Cut(_) => {
                 Version::JOURNAL
             }
@@ -385,6 +393,10 @@ pub enum Response {
     },
     /// To [`Request::SecondCluster`], and empty to [`Request::NoteSecondCluster`].
     SecondCluster(Option<Box<SecondCluster>>),
+    /// To [`Request::Recovery`].
+    Recovery(Box<RecoveryReport>),
+    /// To [`Request::Deletions`].
+    Deletions(KnownDeletions),
 }
 
 /// A command of an operator about plugins.

@@ -105,6 +105,13 @@ pub enum Operation {
     },
     /// Makes all nodes keep a journal.
     JournalOn,
+    /// Clears the record of losses.
+    ClearLosses {
+        /// The index of the log up to which the operator has seen them.
+        index: u64,
+    },
+    /// Notes that ticks are restored from a journal, so that feeds do not send them again.
+    NoteRestore,
 }
 
 impl Operation {
@@ -126,6 +133,7 @@ impl Operation {
             Self::CreateSnapshot { .. } | Self::CancelSnapshot { .. } => Version::SNAPSHOTS,
             Self::Copies { .. } => Version::COPIES,
             Self::JournalOn => Version::JOURNAL,
+            Self::ClearLosses { .. } | Self::NoteRestore => Version::DISKS,
         }
     }
 }

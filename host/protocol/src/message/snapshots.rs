@@ -2,9 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 use zepto_core::PartitionId;
-use zepto_core::controllers::files::{Folder, Offer};
 use zepto_core::controllers::part::PartReport;
 use zepto_core::partitions::Partitions;
+use zepto_core::recovery::files::{Folder, Offer};
 use zepto_core::version::Version;
 
 /// A request about snapshots.

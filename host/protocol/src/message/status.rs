@@ -195,7 +195,8 @@ pub struct Emptied {
 /// Acknowledged ticks that answers may lack, although all owners answer.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Gaps {
-    /// The losses of the last day whose ticks do not all return by themselves, the newest first.
+    /// The losses whose ticks do not all return by themselves, the newest first, until an operator
+    /// clears them. Without a journal, only those of the last day.
     pub lost: Vec<Emptied>,
     /// Number of partitions whose ticks are still returning from snapshots.
     pub returning: u32,

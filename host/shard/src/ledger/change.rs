@@ -2,8 +2,10 @@
 //! track of the ticks that may be unsettled.
 
 use super::super::Identity;
+use super::super::incoming::LapStart;
 use super::super::role::PartitionRole;
 use super::Ledger;
+use super::partitions::Partitions;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use zepto_core::defect::Defect;
@@ -19,14 +21,18 @@ impl Ledger {
     /// The first sequence of an owned partition that may be unsettled.
     pub fn unsettled(&self, partition: PartitionId) -> u64 {
         let watermark = self.store.watermark(partition).unwrap_or(1);
-        self.commit_watermarks
-            .get(&partition)
-            .map_or(watermark, |commit_watermark| watermark.min(*commit_watermark))
+        self.commit_watermark(partition).map_or(watermark, |from| watermark.min(from))
     }
 
     /// The commit watermark of an owned partition, if it has one.
     pub fn commit_watermark(&self, partition: PartitionId) -> Option<u64> {
-        self.commit_watermarks.get(&partition).copied()
+        self.partitions.get(partition)?.commit_watermark
+    }
+
+    pub(super) fn set_commit_watermark(&mut self, partition: PartitionId, from: Option<u64>) {
+        self.partitions[partition].commit_watermark = from;
+        self.uncommitted.remove(&partition);
+        self.uncommitted.extend(from.map(|_| partition));
     }
 
     /// Whether the readable ticks of an owned partition outlive this process, as far as journals
@@ -38,10 +44,10 @@ impl Ledger {
     /// Notes the commit watermark that the owner of a copy has sent.
     pub fn note_commit_watermark(&mut self, partition: PartitionId, from: u64) {
         if let Some(end) = self.store.next_sequence(partition).filter(|end| from >= *end) {
-            self.lap_starts.settle(partition, end);
+            self.partitions[partition].lap_start.settle(end);
         }
         self.record_settled(partition, from);
-        self.received_watermarks.insert(partition, from);
+        self.partitions[partition].received_watermark = Some(from);
     }
 
     /// Fixes the commit watermark of a copy that takes no more ticks until it is bound again: later
@@ -49,15 +55,15 @@ impl Ledger {
     pub fn save_commit_watermark(&mut self, partition: PartitionId) {
         if let Some(end) = self.store.next_sequence(partition) {
             let commit_watermark = self.watermark_if_promoted(partition, end);
-            self.received_watermarks.insert(partition, commit_watermark);
+            self.partitions[partition].received_watermark = Some(commit_watermark);
         }
     }
 
     /// The first sequence that may be unsettled if this copy is promoted. A received watermark is
     /// ignored if more ticks follow it than may wait at a new copy.
     fn watermark_if_promoted(&self, partition: PartitionId, end: u64) -> u64 {
-        let recent = self.lap_starts.unsettled(partition, end);
-        let received = self.received_watermarks.get(&partition).copied();
+        let recent = self.partitions[partition].lap_start.unsettled(&self.laps, end);
+        let received = self.partitions[partition].received_watermark;
         let received = received.filter(|from| end.saturating_sub(*from) <= FILL_RECENT_MAX);
         received.map_or(recent, |from| recent.min(from))
     }
@@ -69,42 +75,45 @@ impl Ledger {
         is_fully_replicated: impl Fn(PartitionId) -> bool,
     ) -> BTreeSet<PartitionId> {
         // A promoted copy may have ticks that its own journal still lacks.
-        if self.commit_watermarks.is_empty() || !self.is_written(self.installed_block) {
+        if self.uncommitted.is_empty() || !self.is_written(self.installed_block) {
             return BTreeSet::new();
         }
-        let dropped: BTreeSet<PartitionId> = self
-            .commit_watermarks
-            .keys()
-            .copied()
-            .filter(|partition| is_fully_replicated(*partition))
-            .collect();
-        self.commit_watermarks.retain(|partition, _| !dropped.contains(partition));
+        let dropped = self.uncommitted.iter().copied().filter(|it| is_fully_replicated(*it));
+        let dropped = BTreeSet::from_iter(dropped);
+        dropped.iter().for_each(|partition| self.set_commit_watermark(*partition, None));
         dropped
     }
 
     /// Copies of a partition are gone, with the ticks that only they had confirmed.
     pub fn note_uncommitted(&mut self, partition: PartitionId) {
         let unsettled = self.unsettled(partition);
-        self.commit_watermarks.insert(partition, unsettled);
+        self.set_commit_watermark(partition, Some(unsettled));
     }
 
     /// Follows a view: opens, closes and promotes partitions until all roles are those of the view.
     pub fn install(&mut self, me: Identity, view: &View) {
-        self.roles.resize(view.partitions(), PartitionRole::Outside);
-        self.epochs.resize(view.partitions(), Epoch(0));
-        self.base_epochs.resize(view.partitions(), Epoch(0));
-        self.began.resize(view.partitions(), Epoch(0));
-        self.deleted.resize(view.partitions(), 0);
+        if self.partitions.count() != view.partitions() {
+            self.partitions = Partitions::new(view.partitions());
+            for partition in self.partitions.ids() {
+                self.partitions.set_kept(partition, self.store.is_open(partition));
+            }
+        }
         let placement = view.placement();
         self.deletions = Arc::clone(&placement.deletions);
         self.follow_journals(me, placement);
-        for partition in (0..view.partitions() as u32).map(PartitionId) {
+        for partition in self.partitions.ids() {
             let (next, epoch) = (PartitionRole::of(view, me, partition), view.epoch(partition));
             let base_epoch = placement.assignment(partition).map_or(Epoch(0), |one| one.base_epoch);
-            let before =
-                core::mem::replace(&mut self.base_epochs[partition.0 as usize], base_epoch);
-            self.began[partition.0 as usize] = placement.began(partition);
-            if self.kept.contains(&partition)
+            let before = core::mem::replace(&mut self.partitions[partition].base_epoch, base_epoch);
+            self.partitions[partition].began = placement.began(partition);
+            // A copy that was filled may be the best one if its owner ends before admitting it.
+            if self.role(partition) == PartitionRole::Filling
+                && self.is_complete(partition)
+                && (next == PartitionRole::Outside || before != base_epoch)
+            {
+                self.partitions.set_kept(partition, true);
+            }
+            if self.partitions[partition].is_kept()
                 && self.follow_kept((me, placement), partition, (next, epoch))
             {
                 continue;
@@ -117,15 +126,17 @@ impl Ledger {
         }
         self.find_deletions(placement);
         let replicated = [PartitionRole::Owner, PartitionRole::Frozen, PartitionRole::Fenced];
-        self.replicated = self.roles.iter().any(|role| replicated.contains(role));
-        self.follow_return(view.placement());
+        self.replicated = self.partitions.ids().any(|one| replicated.contains(&self.role(one)));
+        self.follow_return(placement);
+        if cfg!(debug_assertions) {
+            self.assert_invariants();
+        }
     }
 
     fn change(&mut self, partition: PartitionId, next: PartitionRole, epoch: Epoch) {
         use PartitionRole::{Fenced, Filling, Frozen, Outside, Owner, Replica, SoleOwner};
-        let slot = partition.0 as usize;
-        let (was, old_epoch) = (self.roles[slot], self.epochs[slot]);
-        self.epochs[slot] = epoch;
+        let (was, old_epoch) = (self.partitions[partition].role, self.partitions[partition].epoch);
+        self.partitions[partition].epoch = epoch;
         match (was, next) {
             (Outside, Outside) => return,
             // The log has not decided about the partition. The node that froze it will thaw it.
@@ -150,7 +161,7 @@ impl Ledger {
             _ if old_epoch != epoch => self.set_epoch(partition, epoch),
             _ => {}
         }
-        self.roles[slot] = next;
+        self.partitions[partition].role = next;
     }
 
     /// Whether the journal has brought back no copy of a partition whose holders were not released
@@ -166,31 +177,31 @@ impl Ledger {
     /// again.
     fn demote(&mut self, partition: PartitionId, epoch: Epoch) {
         let unsettled = self.unsettled(partition);
-        self.commit_watermarks.remove(&partition);
-        self.received_watermarks.insert(partition, unsettled);
-        self.owners.remove(&partition);
+        self.set_commit_watermark(partition, None);
+        self.partitions[partition].received_watermark = Some(unsettled);
+        self.partitions[partition].origin = None;
         self.set_epoch(partition, epoch);
     }
 
     /// All ticks of a promoted replica are valid from now on, and readable.
     fn promote(&mut self, partition: PartitionId, epoch: Epoch) {
         // An unfinished repair has brought no acknowledged tick.
-        self.incoming.end(partition);
+        self.partitions.end_fill(partition);
         self.apply_deletions(partition);
         let end = self.store.next_sequence(partition).unwrap_or(1);
         let commit_watermark = match Defect::AcknowledgedIsSettled.planted() {
             true => end,
             false => self.watermark_if_promoted(partition, end),
         };
-        self.commit_watermarks.insert(partition, commit_watermark);
-        self.received_watermarks.remove(&partition);
+        self.set_commit_watermark(partition, Some(commit_watermark));
+        self.partitions[partition].received_watermark = None;
         self.raise(partition, end);
         self.set_epoch(partition, epoch);
     }
 
     /// Opens a partition. If that fails, it stays closed, and its ticks are refused.
     fn open(&mut self, partition: PartitionId, epoch: Epoch) {
-        self.deleted[partition.0 as usize] = self.deletions.last();
+        self.partitions[partition].deleted = self.deletions.last();
         match self.store.open_partition(partition, epoch, 1) {
             Ok(()) => self.record_open(partition),
             Err(error) => tracing::error!(%partition, %error, "cannot open a partition"),
@@ -199,17 +210,21 @@ impl Ledger {
 
     /// Drops a copy.
     pub fn close(&mut self, partition: PartitionId) {
+        if let (Some(aside), Some(journal)) =
+            (self.partitions[partition].aside.take(), &mut self.journal)
+        {
+            journal.set_aside(&self.store, partition, aside);
+        }
         if self.store.close_partition(partition).is_some() {
             self.record(Record::Close { partition });
         }
-        self.kept.remove(&partition);
+        self.partitions.set_kept(partition, false);
         self.undeleted.remove(&partition);
-        self.incoming.end(partition);
         self.producers.forget(partition);
-        self.commit_watermarks.remove(&partition);
-        self.received_watermarks.remove(&partition);
-        self.owners.remove(&partition);
-        self.lap_starts.forget(partition);
+        self.set_commit_watermark(partition, None);
+        self.partitions[partition].received_watermark = None;
+        self.partitions[partition].origin = None;
+        self.partitions[partition].lap_start = LapStart::default();
     }
 
     pub(super) fn set_epoch(&mut self, partition: PartitionId, epoch: Epoch) {
@@ -242,7 +257,7 @@ impl Ledger {
                 | PartitionRole::Fenced
                 | PartitionRole::Replica
         );
-        let is_same = self.base_epochs.get(partition.0 as usize) == Some(&base_epoch);
+        let is_same = self.life(partition) == base_epoch;
         let next = self.store.next_sequence(partition)?;
         let end = end.unwrap_or(next);
         let is_shown = is_in_sync && is_same && end <= next && !self.is_incoming(partition);
@@ -259,15 +274,18 @@ impl Ledger {
     /// Commit watermarks do not count here: an owner does not raise them while all goes well, so
     /// they would hold all later ticks. They still say what a promoted copy sends to other copies.
     pub fn settle_copies(&mut self) {
-        for _ in 0..self.roles.len().min(SETTLE_COPIES_MAX) {
-            let partition = PartitionId((self.next_copy % self.roles.len()) as u32);
+        for _ in 0..self.partitions.count().min(SETTLE_COPIES_MAX) {
+            let partition = PartitionId((self.next_copy % self.partitions.count()) as u32);
             self.next_copy = partition.0 as usize + 1;
             let is_copy = self.role(partition) == PartitionRole::Replica;
             if is_copy
                 && !self.is_incoming(partition)
                 && let Some(end) = self.store.next_sequence(partition)
             {
-                self.raise(partition, self.lap_starts.unsettled(partition, end));
+                self.raise(
+                    partition,
+                    self.partitions[partition].lap_start.unsettled(&self.laps, end),
+                );
             }
         }
     }
@@ -279,7 +297,7 @@ impl Ledger {
         for &partition in partitions {
             // A sole owner has no replica to give the partition to.
             if matches!(self.role(partition), PartitionRole::Owner | PartitionRole::Frozen) {
-                self.roles[partition.0 as usize] = PartitionRole::Frozen;
+                self.partitions[partition].role = PartitionRole::Frozen;
                 frozen.push(partition);
             }
         }
@@ -290,7 +308,7 @@ impl Ledger {
     pub fn thaw(&mut self, partitions: &[PartitionId]) {
         for &partition in partitions {
             if self.role(partition) == PartitionRole::Frozen {
-                self.roles[partition.0 as usize] = PartitionRole::Owner;
+                self.partitions[partition].role = PartitionRole::Owner;
             }
         }
     }
@@ -299,7 +317,7 @@ impl Ledger {
     pub fn fence(&mut self, partition: PartitionId) -> bool {
         let fenced = matches!(self.role(partition), PartitionRole::Owner | PartitionRole::Frozen);
         if fenced {
-            self.roles[partition.0 as usize] = PartitionRole::Fenced;
+            self.partitions[partition].role = PartitionRole::Fenced;
         }
         fenced
     }

@@ -29,12 +29,12 @@ impl Ledger {
             self.close(partition);
             let epoch = self.epoch(partition);
             self.store.open_partition(partition, epoch, 1).map_err(|error| refusal(&error))?;
-            self.deleted[partition.0 as usize] = epoch.0;
+            self.partitions[partition].deleted = epoch.0;
             self.record_open(partition);
             self.record(Record::Fill { partition, from: 1 });
         }
         self.note_owner(partition, lane);
-        self.incoming.begin(partition, IncomingCopy::new(lane.number, next, 0, unsettled));
+        self.partitions.begin_fill(partition, IncomingCopy::new(lane.number, next, 0, unsettled));
         self.counters.fills_begun += 1;
         Ok(())
     }
@@ -50,12 +50,12 @@ impl Ledger {
         unsettled: u64,
     ) -> Result<(), Refusal> {
         self.is_latest(partition, lane)?;
-        if self.is_new_copy(partition) || self.kept.contains(&partition) {
+        if self.is_new_copy(partition) || self.partitions[partition].is_kept() {
             // An incomplete copy cannot be repaired.
             return Err(Refusal::OutOfOrder);
         }
         // An earlier repair does not count unless all of it has arrived.
-        self.incoming.end(partition);
+        self.partitions.end_fill(partition);
         let mine = self.store.next_sequence(partition).ok_or(Refusal::OutOfOrder)?;
         let same = self.owner_of(partition) == Some((lane.node, lane.incarnation));
         let fits = same && (unsettled..=next).contains(&mine);
@@ -63,15 +63,16 @@ impl Ledger {
             return Err(Refusal::OutOfOrder);
         }
         self.note_owner(partition, lane);
-        self.incoming.begin(partition, IncomingCopy::new(lane.number, next, mine, unsettled));
-        let (epoch, place) = (self.epoch(partition), partition.0 as usize);
-        self.deleted[place] = self.deleted[place].min(epoch.0);
+        self.partitions
+            .begin_fill(partition, IncomingCopy::new(lane.number, next, mine, unsettled));
+        let epoch = self.epoch(partition);
+        self.partitions[partition].deleted = self.partitions[partition].deleted.min(epoch.0);
         Ok(())
     }
 
     /// The owner whose ticks this copy has.
     fn owner_of(&self, partition: PartitionId) -> Option<(NodeId, Incarnation)> {
-        self.owners.get(&partition).map(|origin| (origin.node, origin.incarnation))
+        self.partitions.get(partition)?.origin.map(|origin| (origin.node, origin.incarnation))
     }
 
     /// Fails if a later lane of the same owner has sent records about the partition. The owner has
@@ -80,19 +81,20 @@ impl Ledger {
         let from = (lane.node, lane.incarnation);
         let later =
             |seen: &LaneOrigin| (seen.node, seen.incarnation) == from && seen.number > lane.number;
-        let outdated = self.owners.get(&partition).is_some_and(later);
+        let outdated =
+            self.partitions.get(partition).and_then(|one| one.origin.as_ref()).is_some_and(later);
         if outdated { Err(Refusal::StaleEpoch) } else { Ok(()) }
     }
 
     /// The copy has the ticks of this owner. A received commit watermark applies until the owner
     /// sends another one.
     pub fn note_owner(&mut self, partition: PartitionId, lane: &LaneOrigin) {
-        self.owners.insert(partition, *lane);
+        self.partitions[partition].origin = Some(*lane);
     }
 
     /// Fails unless this lane fills the copy.
     pub fn is_filled_by(&self, partition: PartitionId, lane: u32) -> Result<(), Refusal> {
-        match self.incoming.get(partition) {
+        match self.partitions.fill(partition) {
             Some(fill) if fill.lane == lane || Defect::LateRowsTaken.planted() => Ok(()),
             _ => Err(Refusal::StaleEpoch),
         }
@@ -113,7 +115,7 @@ impl Ledger {
         {
             sequences.accept(partition, last);
         }
-        if let Some(fill) = self.incoming.get_mut(partition) {
+        if let Some(fill) = self.partitions.fill_mut(partition) {
             fill.accepted.insert(producer, last);
         }
         Ok(())
@@ -127,7 +129,9 @@ impl Ledger {
         lane: u32,
     ) -> Result<(), Refusal> {
         self.is_filled_by(partition, lane)?;
-        let Some(fill) = self.incoming.get_mut(partition) else { return Err(Refusal::StaleEpoch) };
+        let Some(fill) = self.partitions.fill_mut(partition) else {
+            return Err(Refusal::StaleEpoch);
+        };
         if slot[0] >= fill.start {
             return Err(Refusal::OutOfOrder);
         }
@@ -149,7 +153,7 @@ impl Ledger {
             fill.next += 1;
         }
         if row[0] >= fill.unsettled {
-            return if self.incoming.hold(partition, row) {
+            return if self.partitions.hold(partition, row) {
                 Ok(())
             } else {
                 Err(Refusal::LimitReached)
@@ -181,7 +185,9 @@ impl Ledger {
         self.is_filled_by(partition, lane)?;
         let Expired { table, symbol, below } = ticks;
         let series = self.store.create_series(table, symbol).map_err(|error| refusal(&error))?;
-        let Some(fill) = self.incoming.get_mut(partition) else { return Err(Refusal::StaleEpoch) };
+        let Some(fill) = self.partitions.fill_mut(partition) else {
+            return Err(Refusal::StaleEpoch);
+        };
         if self.store.partition_of(series) != partition || below > fill.start {
             return Err(Refusal::Malformed);
         }
@@ -205,12 +211,14 @@ impl Ledger {
         rows: u64,
     ) -> Result<(), Refusal> {
         self.is_filled_by(partition, lane)?;
-        let Some(fill) = self.incoming.get(partition) else { return Err(Refusal::StaleEpoch) };
+        let Some(fill) = self.partitions.fill(partition) else { return Err(Refusal::StaleEpoch) };
         if fill.rows != rows {
             self.cancel_fill(partition, lane);
             return Err(Refusal::OutOfOrder);
         }
-        let Some(mut fill) = self.incoming.end(partition) else { return Err(Refusal::StaleEpoch) };
+        let Some(mut fill) = self.partitions.end_fill(partition) else {
+            return Err(Refusal::StaleEpoch);
+        };
         fill.drop_expired();
         for (&(table, symbol), &below) in &fill.expired {
             self.store.drop_series(table, symbol);
@@ -244,7 +252,7 @@ impl Ledger {
         if fill.kept != fill.next {
             self.record(Record::Filled { partition, end: fill.next });
         }
-        self.kept.remove(&partition);
+        self.partitions.set_kept(partition, false);
         self.apply_deletions(partition);
         Ok(())
     }
@@ -252,7 +260,7 @@ impl Ledger {
     /// A lane from an owner is gone. A copy that it was repairing stays as it was before; an
     /// incomplete copy is dropped.
     pub fn forget_owner_lane(&mut self, lane: u32) {
-        for partition in self.incoming.of_lane(lane) {
+        for partition in self.partitions.ids() {
             self.cancel_fill(partition, lane);
         }
     }
@@ -260,11 +268,11 @@ impl Ledger {
     /// Ends a backfill or repair by a lane, and drops the copy if it is incomplete. One that was
     /// catching up stays, so that the next attempt can do so, too.
     pub fn cancel_fill(&mut self, partition: PartitionId, lane: u32) {
-        if self.incoming.get(partition).is_none_or(|fill| fill.lane != lane) {
+        if self.partitions.fill(partition).is_none_or(|fill| fill.lane != lane) {
             return;
         }
-        let is_new = self.incoming.end(partition).is_some_and(|fill| fill.kept == 0);
-        if is_new && !self.kept.contains(&partition) {
+        let is_new = self.partitions.end_fill(partition).is_some_and(|fill| fill.kept == 0);
+        if is_new && !self.partitions[partition].is_kept() {
             self.close(partition);
         }
         self.apply_deletions(partition);

@@ -15,8 +15,8 @@ impl Ledger {
     /// Notes the copies that have deletions to carry out, after the roles have changed.
     pub(super) fn find_deletions(&mut self, placement: &Placement) {
         let last = placement.deletions.last();
-        for partition in (0..self.roles.len() as u32).map(PartitionId).filter(|_| last > 0) {
-            if self.deleted[partition.0 as usize] < last && self.is_complete(partition) {
+        for partition in self.partitions.ids().filter(|_| last > 0) {
+            if self.partitions[partition].deleted < last && self.is_complete(partition) {
                 self.undeleted.insert(partition);
             }
         }
@@ -46,11 +46,11 @@ impl Ledger {
     /// Carries out the deletions of a partition. If the system has no memory, they stay due.
     pub fn apply_deletions(&mut self, partition: PartitionId) {
         self.undeleted.remove(&partition);
-        let (place, deletions) = (partition.0 as usize, Arc::clone(&self.deletions));
+        let deletions = Arc::clone(&self.deletions);
         if deletions.last() == 0 || !self.is_complete(partition) {
             return;
         }
-        let before = self.deleted[place];
+        let before = self.partitions[partition].deleted;
         for (index, deletion) in deletions.after(before) {
             let below = deletion.below(partition);
             let done =
@@ -60,10 +60,10 @@ impl Ledger {
                 self.undeleted.insert(partition);
                 break;
             }
-            self.deleted[place] = *index;
+            self.partitions[partition].deleted = *index;
         }
-        if self.deleted[place] != before {
-            self.record(Record::Deleted { partition, index: self.deleted[place] });
+        if self.partitions[partition].deleted != before {
+            self.record(Record::Deleted { partition, index: self.partitions[partition].deleted });
         }
     }
 

@@ -3,29 +3,32 @@
 //!
 //! Such a copy is *kept*: it is in the store, but has no role. It leads if the log chooses it, is
 //! cut back to its settled ticks if it is to catch up, and is dropped once the log has no use for
-//! it.
+//! it. [`fate`] decides that.
 
 use super::super::Identity;
+use super::super::incoming::LapStart;
 use super::super::role::PartitionRole;
 use super::Ledger;
+use super::partitions::Gate;
 use std::collections::BTreeSet;
 use zepto_core::dedupe::Producers;
 use zepto_core::defect::Defect;
-use zepto_core::topology::{AssignmentChange, ChangeKind, MemberState, Placement};
+use zepto_core::recovery::fate::{Fate, fate};
+use zepto_core::topology::journals::OfferedCopy;
+use zepto_core::topology::{AssignmentChange, MemberState, Placement};
 use zepto_core::{Epoch, PartitionId, Refusal};
-use zepto_journal::{Record, Recorder};
+use zepto_journal::{CopyState, Record, Recorder};
 
 impl Ledger {
     /// Takes over what a journal has brought back into the store.
     pub fn recover(&mut self, recorder: Recorder, producers: Producers) {
-        self.kept = recorder.copies().map(|(partition, _)| partition).collect();
         (self.journal, self.producers) = (Some(recorder), producers);
     }
 
     /// Begins a journal with the copies that are here. Its first checkpoint has their ticks.
     pub fn begin_journal(&mut self, recorder: Recorder) {
         self.journal = Some(recorder);
-        for partition in (0..self.roles.len() as u32).map(PartitionId) {
+        for partition in self.partitions.ids() {
             if self.store.is_open(partition) {
                 self.record_open(partition);
             }
@@ -42,10 +45,10 @@ impl Ledger {
     }
 
     pub(super) fn record_open(&mut self, partition: PartitionId) {
-        let place = partition.0 as usize;
-        let (base_epoch, began) = (self.base_epochs[place], self.began[place]);
+        let (base_epoch, began) =
+            (self.partitions[partition].base_epoch, self.partitions[partition].began);
         self.record(Record::Open { partition, base_epoch, began });
-        self.record(Record::Deleted { partition, index: self.deleted[place] });
+        self.record(Record::Deleted { partition, index: self.partitions[partition].deleted });
     }
 
     /// Whether the store or the disk has no room for new ticks.
@@ -93,9 +96,15 @@ impl Ledger {
         if let Some(journal) = self.journal.as_mut().filter(|_| is_over) {
             journal.seal();
         }
-        let is_planted = Defect::OutdatedHolderLeads.planted();
-        self.unreleased = placement.journals.with_eligible().filter(|_| !is_planted).collect();
-        self.demanded.retain(|partition| self.unreleased.contains(partition));
+        for partition in self.partitions.ids() {
+            let gate = &mut self.partitions[partition].gate;
+            *gate = match *gate {
+                _ if !placement.is_unreleased(partition) => Gate::Open,
+                _ if Defect::OutdatedHolderLeads.planted() => Gate::Open,
+                Gate::Demanded => Gate::Demanded,
+                _ => Gate::Unreleased,
+            };
+        }
         self.installed_block = self.last_block();
     }
 
@@ -108,36 +117,40 @@ impl Ledger {
         (next, epoch): (PartitionRole, Epoch),
     ) -> bool {
         let copy = self.journal.as_ref().and_then(|journal| journal.copy(partition)).copied();
-        let copy = copy.filter(|copy| {
-            copy.base_epoch >= placement.began(partition)
-                && copy.deleted >= placement.deletions.forgotten
+        let decided = copy.map(|copy @ CopyState { base_epoch, deleted, settled, .. }| {
+            let end = self.store.next_sequence(partition).unwrap_or(1);
+            let kept = OfferedCopy { partition, base_epoch, end, settled };
+            (copy, fate(placement, (me.node, me.incarnation), &kept, deleted))
         });
-        let has_joined = placement.member(me.node).is_some_and(|member| {
-            member.incarnation >= me.incarnation && member.state != MemberState::Joining
-        });
-        let is_wanted = !has_joined || placement.journals.offered(me.node, partition).is_some();
-        let place = partition.0 as usize;
-        match (copy, next) {
-            (Some(copy), PartitionRole::SoleOwner | PartitionRole::Owner) => {
-                self.deleted[place] = copy.deleted;
+        self.partitions[partition].aside = match decided {
+            Some((_, Fate::Stays(aside) | Fate::Dropped(aside))) => aside,
+            Some((_, Fate::Leads)) | None => None,
+        };
+        match decided {
+            Some((copy, Fate::Leads)) => {
+                // A control log that went backward uses its indices again.
+                let index = copy.deleted.min(epoch.0);
+                self.partitions[partition].deleted = index;
+                if index < copy.deleted {
+                    self.record(Record::Deleted { partition, index });
+                }
                 self.lead(partition, epoch, (copy.settled, copy.is_filling));
             }
-            (Some(_), PartitionRole::Filling) if is_wanted => {}
-            (Some(_), PartitionRole::Outside) if is_wanted => drop(self.incoming.end(partition)),
-            _ => {
+            Some((_, Fate::Stays(_))) if next == PartitionRole::Filling => {}
+            Some((_, Fate::Stays(_))) => drop(self.partitions.end_fill(partition)),
+            Some((_, Fate::Dropped(_))) | None => {
                 self.close(partition);
-                self.roles[place] = PartitionRole::Outside;
+                self.partitions[partition].role = PartitionRole::Outside;
                 return false;
             }
         }
-        (self.roles[place], self.epochs[place]) = (next, epoch);
+        (self.partitions[partition].role, self.partitions[partition].epoch) = (next, epoch);
         true
     }
 
     /// A kept copy becomes the owner's. Other holders may lack its ticks from `settled` on.
     fn lead(&mut self, partition: PartitionId, epoch: Epoch, (settled, is_filling): (u64, bool)) {
-        self.kept.remove(&partition);
-        self.incoming.end(partition);
+        self.partitions.set_kept(partition, false);
         let end = self.store.next_sequence(partition).unwrap_or(1);
         if is_filling {
             // It had begun to catch up with an owner that is gone.
@@ -146,10 +159,10 @@ impl Ledger {
             }
             self.record(Record::Filled { partition, end });
         }
-        let base_epoch = self.base_epochs[partition.0 as usize];
+        let base_epoch = self.partitions[partition].base_epoch;
         self.record(Record::Rebase { partition, base_epoch });
         self.apply_deletions(partition);
-        self.commit_watermarks.insert(partition, settled.clamp(1, end));
+        self.set_commit_watermark(partition, Some(settled.clamp(1, end)));
         self.raise(partition, end);
         self.set_epoch(partition, epoch);
     }
@@ -160,19 +173,20 @@ impl Ledger {
         partition: PartitionId,
         from: u64,
     ) -> Result<(), Refusal> {
-        let (place, epoch) = (partition.0 as usize, self.epoch(partition));
+        let epoch = self.epoch(partition);
         let copy = self.journal.as_ref().and_then(|journal| journal.copy(partition)).copied();
         let copy = copy.filter(|copy| {
-            copy.base_epoch == self.base_epochs[place]
+            copy.base_epoch == self.partitions[partition].base_epoch
+                && self.partitions[partition].aside.is_none()
                 && (copy.settled >= from || Defect::UnsettledTailKept.planted())
         });
         let index = copy.ok_or(Refusal::OutOfOrder)?.deleted.min(epoch.0);
         self.cut_back(partition, from)?;
-        self.kept.insert(partition);
-        self.deleted[place] = index;
+        self.partitions.set_kept(partition, true);
+        self.partitions[partition].deleted = index;
         self.record(Record::Deleted { partition, index });
-        self.received_watermarks.remove(&partition);
-        self.lap_starts.forget(partition);
+        self.partitions[partition].received_watermark = None;
+        self.partitions[partition].lap_start = LapStart::default();
         self.set_epoch(partition, epoch);
         Ok(())
     }
@@ -190,7 +204,7 @@ impl Ledger {
         let end = end.min(self.store.next_sequence(partition).unwrap_or(1));
         let known = self.journal.as_ref().and_then(|journal| journal.copy(partition));
         let is_news = known.is_some_and(|copy| !copy.is_filling && copy.settled < end)
-            && !self.unreleased.contains(&partition);
+            && !self.is_unreleased(partition);
         if is_news {
             self.record(Record::Settled { partition, end });
         }
@@ -199,29 +213,26 @@ impl Ledger {
 
     /// Records how far the owned partitions are settled, and returns those that have advanced.
     pub fn record_all_settled(&mut self) -> BTreeSet<PartitionId> {
-        let all = (0..self.roles.len() as u32).map(PartitionId);
+        let all = self.partitions.ids();
         all.filter(|&one| self.owns(one) && self.record_settled(one, self.unsettled(one))).collect()
     }
 
-    /// Whether a partition has eligible holders, so that it takes no tick and begins no fill.
+    /// See [`Placement::is_unreleased`].
     pub fn is_unreleased(&self, partition: PartitionId) -> bool {
-        self.unreleased.contains(&partition)
+        self.partitions.get(partition).is_some_and(|one| one.is_unreleased())
     }
 
-    /// The changes that release the holders of partitions that could go on without them. The others
-    /// keep them: any of them can then bring the ticks back.
+    /// What this shard proposes about the unreleased partitions that it owns.
     pub fn releases(&self) -> Vec<AssignmentChange> {
         let Some(placement) = self.view.as_ref().map(|view| view.placement()) else {
             return Vec::new();
         };
-        let release = |&partition: &PartitionId| {
-            let assignment = placement.assignment(partition).filter(|_| self.owns(partition))?;
-            let goes_on = assignment.filling().next().is_some()
-                || assignment.count() >= usize::from(placement.copies)
-                || self.demanded.contains(&partition);
-            let (epoch, what) = (assignment.epoch, ChangeKind::Release);
-            goes_on.then_some(AssignmentChange { partition, epoch, what })
+        let release = |partition| {
+            let one = self.partitions.get(partition).filter(|one| one.is_unreleased())?;
+            let end = self.store.next_sequence(partition).unwrap_or(1);
+            let what = placement.to_release(partition, end, one.gate == Gate::Demanded)?;
+            self.owns(partition).then_some(AssignmentChange { partition, epoch: one.epoch, what })
         };
-        self.unreleased.iter().filter_map(release).collect()
+        placement.unreleased().into_iter().filter_map(release).collect()
     }
 }

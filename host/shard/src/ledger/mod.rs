@@ -3,20 +3,21 @@
 //! This file takes ticks. `copy` fills and repairs copies of other nodes' partitions, `change`
 //! follows the view, and `returns` the return of ticks from snapshots. `journal` has the copies
 //! that a start has brought back, and `deletions` removes ticks. Every change of the store is
-//! recorded.
+//! recorded. `partitions` has one record for each partition.
 
 mod change;
 mod copy;
 mod deletions;
 mod journal;
+mod partitions;
 mod returns;
 
-use super::incoming::{IncomingCopies, LapStarts};
+use super::incoming::Laps;
 use super::recent::Recent;
 use super::role::PartitionRole;
 use super::terms::LaneEnd;
-use super::terms::LaneOrigin;
-use std::collections::{BTreeMap, BTreeSet};
+use partitions::Partitions;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use zepto_core::counters::ShardCounters;
 use zepto_core::dedupe::{Producers, Sequences, Verdict, judge};
@@ -25,7 +26,7 @@ use zepto_core::slot::{self, Slot};
 use zepto_core::time::Nanos;
 use zepto_core::topology::deletions::Deletions;
 use zepto_core::view::View;
-use zepto_core::{Epoch, PartitionId, ProducerId, Refusal};
+use zepto_core::{Epoch, PartitionId, Refusal};
 use zepto_journal::Recorder;
 use zepto_store::{SeriesIndex, Store, StoreError};
 
@@ -55,44 +56,24 @@ pub(super) struct Ledger {
     /// The view that the roles are from.
     pub view: Option<Arc<View>>,
     pub counters: ShardCounters,
-    pub lap_starts: LapStarts,
+    pub laps: Laps,
     pub journal: Option<Recorder>,
     pub recent: Recent,
     /// Whether a producer has asked for a release since this was last cleared.
     pub has_new_demand: bool,
-    roles: Vec<PartitionRole>,
-    epochs: Vec<Epoch>,
-    /// By partition: its base epoch, and the epoch at which it last began empty.
-    base_epochs: Vec<Epoch>,
-    began: Vec<Epoch>,
-    incoming: IncomingCopies,
-    /// For each copy here: the owner whose ticks it has, and the last lane that bound it.
-    owners: BTreeMap<PartitionId, LaneOrigin>,
-    /// Owned partitions that were promoted or lost copies: ticks from here on may be unsettled,
-    /// though the store's watermark is higher. Removed once all copies have everything.
-    commit_watermarks: BTreeMap<PartitionId, u64>,
-    /// Copies here: the commit watermarks that their owners have sent.
-    received_watermarks: BTreeMap<PartitionId, u64>,
+    partitions: Partitions,
+    /// The partitions that have a commit watermark.
+    uncommitted: BTreeSet<PartitionId>,
     /// Whether any partition owned here has replicas.
     replicated: bool,
     /// Partitions whose end belongs to the next batch, although it adds no tick to them.
     marked: Vec<PartitionId>,
     /// The partition at which [`Self::settle_copies`] continues.
     next_copy: usize,
-    /// Partitions whose ticks are returning or that are not released, and the only producers that
-    /// they take ticks of.
-    closed: BTreeMap<PartitionId, Vec<ProducerId>>,
-    /// Copies from the journal that have no role yet, or are catching up.
-    kept: BTreeSet<PartitionId>,
-    /// Partitions with eligible holders, and those of them for which a tick waits.
-    unreleased: BTreeSet<PartitionId>,
-    demanded: BTreeSet<PartitionId>,
     /// The block of the journal that has all ticks from before the view.
     installed_block: u64,
     deletions: Arc<Deletions>,
-    /// By partition: the index of the log up to which its copy has carried out the deletions.
-    deleted: Vec<u64>,
-    /// Copies that have further ones to carry out.
+    /// The copies that have deletions to carry out.
     undeleted: BTreeSet<PartitionId>,
     draining: bool,
 }
@@ -111,28 +92,17 @@ impl Ledger {
             producers: Producers::default(),
             view: None,
             counters: ShardCounters::default(),
-            lap_starts: LapStarts::default(),
+            laps: Laps::default(),
             journal: None,
             recent: Recent::default(),
             has_new_demand: false,
-            roles: Vec::new(),
-            epochs: Vec::new(),
-            base_epochs: Vec::new(),
-            began: Vec::new(),
-            incoming: IncomingCopies::default(),
-            owners: BTreeMap::new(),
-            commit_watermarks: BTreeMap::new(),
-            received_watermarks: BTreeMap::new(),
+            partitions: Partitions::default(),
+            uncommitted: BTreeSet::new(),
             replicated: false,
             marked: Vec::new(),
             next_copy: 0,
-            closed: BTreeMap::new(),
-            kept: BTreeSet::new(),
-            unreleased: BTreeSet::new(),
-            demanded: BTreeSet::new(),
             installed_block: 0,
             deletions: Arc::default(),
-            deleted: Vec::new(),
             undeleted: BTreeSet::new(),
             draining: false,
         }
@@ -140,17 +110,17 @@ impl Ledger {
 
     #[inline]
     pub fn role(&self, partition: PartitionId) -> PartitionRole {
-        self.roles.get(partition.0 as usize).copied().unwrap_or(PartitionRole::Outside)
+        self.partitions.get(partition).map_or(PartitionRole::Outside, |one| one.role)
     }
 
     /// The epoch of a partition in the installed view.
     pub fn epoch(&self, partition: PartitionId) -> Epoch {
-        self.epochs.get(partition.0 as usize).copied().unwrap_or(Epoch(0))
+        self.partitions.get(partition).map_or(Epoch(0), |one| one.epoch)
     }
 
     /// The base epoch of a partition in the installed view.
     pub fn life(&self, partition: PartitionId) -> Epoch {
-        self.base_epochs.get(partition.0 as usize).copied().unwrap_or(Epoch(0))
+        self.partitions.get(partition).map_or(Epoch(0), |one| one.base_epoch)
     }
 
     /// Whether ticks of a partition may settle here.
@@ -161,7 +131,7 @@ impl Ledger {
     /// The partition of a slot.
     pub fn partition_of(&self, slot: &Slot) -> PartitionId {
         let (table, symbol) = slot::series_of(slot);
-        let bits = self.roles.len().trailing_zeros().max(1) as u8;
+        let bits = self.partitions.count().trailing_zeros().max(1) as u8;
         zepto_core::hash::partition_of(table, symbol, bits)
     }
 
@@ -268,8 +238,7 @@ impl Ledger {
         last: u64,
         since: Epoch,
     ) {
-        let began = self.base_epochs.get(partition.0 as usize).copied();
-        let is_kept = began.is_some_and(|began| began <= since);
+        let is_kept = self.life(partition) <= since;
         if !self.owns(partition) || !(is_kept || Defect::ContinuesAfterLoss.planted()) {
             return;
         }
@@ -289,14 +258,14 @@ impl Ledger {
         producer: u32,
         sequence_low: u32,
     ) -> Result<(), Refusal> {
-        if !self.incoming.is_empty() && self.is_incoming(partition) {
-            let sequence = self.incoming.get(partition).map_or(0, |fill| fill.next);
+        if self.is_incoming(partition) {
+            let sequence = self.partitions.fill(partition).map_or(0, |fill| fill.next);
             let mut row = *slot;
             row[0] = sequence;
-            if !self.incoming.hold(partition, row) {
+            if !self.partitions.hold(partition, row) {
                 return Err(Refusal::LimitReached);
             }
-            if let Some(fill) = self.incoming.get_mut(partition) {
+            if let Some(fill) = self.partitions.fill_mut(partition) {
                 fill.next += 1;
                 let last = fill.accepted.entry(producer).or_default();
                 *last += u64::from(sequence_low.wrapping_sub(*last as u32));
@@ -316,26 +285,31 @@ impl Ledger {
         Ok(())
     }
 
+    /// A replica gets the tick with this sequence in a lap of a lane.
+    #[inline]
+    pub fn note_lap(&mut self, partition: PartitionId, lane: u32, lap: u32, sequence: u64) {
+        self.partitions[partition].lap_start.note(lane, lap, sequence);
+    }
+
     /// Whether ticks of a copy are still arriving or waiting.
     pub fn is_incoming(&self, partition: PartitionId) -> bool {
-        self.incoming.get(partition).is_some()
+        self.partitions.fill(partition).is_some()
     }
 
     /// Whether a copy is here, gets no earlier ticks, and is not just kept from the journal.
     pub fn is_complete(&self, partition: PartitionId) -> bool {
         self.store.is_open(partition)
-            && !self.kept.contains(&partition)
-            && !self.is_incoming(partition)
+            && self.partitions.get(partition).is_some_and(|one| one.is_current())
     }
 
     /// Whether a copy is being filled, rather than repaired.
     pub fn is_new_copy(&self, partition: PartitionId) -> bool {
-        self.incoming.get(partition).is_some_and(|fill| fill.kept == 0)
+        self.partitions.fill(partition).is_some_and(|fill| fill.kept == 0)
     }
 
     /// The sequence of a replica's next tick; `None` if this lane may not send one.
     pub fn next_of(&self, partition: PartitionId, lane: u32) -> Option<u64> {
-        match self.incoming.get(partition) {
+        match self.partitions.fill(partition) {
             Some(fill) => (fill.lane == lane).then_some(fill.next),
             None => self.store.next_sequence(partition),
         }
@@ -353,9 +327,9 @@ impl Ledger {
     /// Returns how far the other watermarks may rise once the replicas and the journal have
     /// confirmed: (partition, end of its sequences).
     pub fn publish(&mut self) -> impl Iterator<Item = (PartitionId, u64)> + '_ {
-        let Self { store, roles, marked, journal, .. } = self;
+        let Self { store, partitions, marked, journal, .. } = self;
         store.publish_where(|partition| {
-            let role = roles[partition.0 as usize];
+            let role = partitions[partition].role;
             let is_final = role == PartitionRole::SoleOwner && journal.is_none();
             if role.takes() && !is_final {
                 marked.push(partition);
@@ -366,8 +340,26 @@ impl Ledger {
     }
 
     pub fn debug_state(&self) -> String {
-        let roles: Vec<_> = self.roles.iter().zip(&self.epochs).collect();
-        format!("{roles:?}, copies {:?}, watermarks {:?}", self.incoming, self.commit_watermarks)
+        format!("{:?}", self.partitions)
+    }
+
+    /// Panics unless the records agree with each other, the store and the journal.
+    fn assert_invariants(&self) {
+        assert!(self.partitions.counts_waiting());
+        for id in self.partitions.ids() {
+            let (one, is_open) = (&self.partitions[id], self.store.is_open(id));
+            assert_eq!(one.commit_watermark.is_some(), self.uncommitted.contains(&id), "{one:?}");
+            assert!(one.is_current() || is_open && !one.role.settles(), "{id}: {one:?}");
+            assert!(one.is_kept() || one.aside.is_none(), "{id}: {one:?}");
+            assert!(is_open || !self.undeleted.contains(&id), "{id}: {one:?}");
+            assert!(
+                !is_open || one.role != PartitionRole::Outside || one.is_kept(),
+                "{id}: {one:?}"
+            );
+            if let Some(journal) = self.journal.as_ref().filter(|journal| !journal.is_sealed()) {
+                assert_eq!(journal.copy(id).is_some(), is_open, "{id}: {one:?}");
+            }
+        }
     }
 
     /// Whether any batch may have to wait before it is settled.
@@ -412,7 +404,7 @@ fn refusal(error: &StoreError) -> Refusal {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use zepto_core::{Kind, Tick};
+    use zepto_core::{Kind, ProducerId, Tick};
     use zepto_store::{Retention, StoreConfig};
 
     pub const P: PartitionId = PartitionId(0);
@@ -424,10 +416,9 @@ mod tests {
             StoreConfig { partition_bits: 1, bytes_max: 64 << 20, retention: Retention::default() };
         let (store, _) = zepto_store::open(config).unwrap();
         let mut ledger = Ledger::new(store);
-        ledger.roles = vec![role, PartitionRole::Outside];
-        ledger.epochs = vec![Epoch(3), Epoch(0)];
-        ledger.base_epochs = ledger.epochs.clone();
-        (ledger.began, ledger.deleted) = (ledger.epochs.clone(), vec![0; 2]);
+        ledger.partitions = Partitions::new(2);
+        let one = &mut ledger.partitions[P];
+        (one.role, one.epoch, one.base_epoch, one.began) = (role, Epoch(3), Epoch(3), Epoch(3));
         let symbol = (0..).find(|symbol| zepto_core::hash::partition_of(0, *symbol, 1) == P);
         (ledger, symbol.unwrap())
     }

@@ -1,5 +1,6 @@
 //! Partitions whose ticks return from snapshots, and what a stop saves of a partition.
 
+use super::partitions::Gate;
 use super::{Bound, Ledger};
 use std::collections::BTreeMap;
 use zepto_core::controllers::stop::Last;
@@ -11,9 +12,12 @@ impl Ledger {
     /// Follows the return of ticks in a view, after the roles.
     pub(super) fn follow_return(&mut self, placement: &Placement) {
         let returns = &placement.returns;
-        let senders = |partition| (partition, returns.senders(partition).collect());
-        self.closed = returns.closed().map(senders).collect();
-        self.closed.extend(self.unreleased.iter().map(|partition| (*partition, Vec::new())));
+        for partition in returns.closed() {
+            let one = &mut self.partitions[partition];
+            if one.gate == Gate::Open {
+                (one.gate, one.senders) = (Gate::Returning, returns.senders(partition).collect());
+            }
+        }
         placement.returned_feeds().for_each(|feed| self.recall(feed, placement));
         returns.retired().for_each(|producer| self.silence(producer));
     }
@@ -35,18 +39,18 @@ impl Ledger {
     /// Whether a partition takes the ticks of a producer.
     #[inline]
     pub(super) fn is_open(&mut self, partition: PartitionId, bound: Bound) -> bool {
-        self.closed.is_empty() || self.is_sender(partition, bound)
+        self.partitions[partition].gate == Gate::Open || self.is_sender(partition, bound)
     }
 
     #[cold]
     fn is_sender(&mut self, partition: PartitionId, bound: Bound) -> bool {
-        if self.unreleased.contains(&partition) {
-            self.has_new_demand |= self.demanded.insert(partition);
+        let one = &mut self.partitions[partition];
+        if one.is_unreleased() {
+            self.has_new_demand |= one.gate == Gate::Unreleased;
+            one.gate = Gate::Demanded;
             return false;
         }
-        let producer = self.producers.get_mut(bound.index).map(|known| known.producer());
-        let senders = self.closed.get(&partition);
-        senders.is_none_or(|senders| producer.is_some_and(|producer| senders.contains(&producer)))
+        self.producers.get_mut(bound.index).is_some_and(|it| one.senders.contains(&it.producer()))
     }
 
     /// Tells owned partitions which rows of a feed came back with their ticks.

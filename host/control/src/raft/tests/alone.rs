@@ -117,7 +117,7 @@ fn peer_with_lost_decisions_ends() {
         committed(survivor.propose(intern("alone"), LONG).await);
         world.start(next).await;
         let why = timeout(LONG, world.raft(next).ended()).await.expect("its log contradicts");
-        assert!(why.to_string().contains("move its data directory"), "{why}");
+        assert!(why.to_string().contains("move only its control.redb away"), "{why}");
         assert!(survivor.is_leader());
     });
 }

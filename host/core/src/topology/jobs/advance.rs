@@ -7,7 +7,6 @@ use super::{
 };
 use crate::limits::{JOB_TEXT_BYTES_MAX, MOVE_ATTEMPTS};
 use crate::topology::{Balancing, ChangeKind, MemberState, Placement};
-use crate::version::Version;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use zepto_abi::{Epoch, NodeId, PartitionId};
@@ -22,6 +21,7 @@ impl Topology {
         for (node, incarnation) in &plan.leave {
             events.extend(self.placement.leave(*node, *incarnation)?);
             self.placement.cancel_moves_to(*node);
+            self.placement.drained.extend(self.version.weighs_disks().then_some(*node));
         }
         let jobs = Arc::make_mut(&mut self.jobs);
         // What the cluster has planned and not begun is replaced.
@@ -36,7 +36,7 @@ impl Topology {
             return Ok(events);
         }
         // Members of earlier versions let a job keep the reasons of its earlier plans.
-        let renews_reason = self.version >= Version::PLUGINS && plan.purpose == Purpose::Balance;
+        let renews_reason = self.version.keeps_plugins() && plan.purpose == Purpose::Balance;
         let is_again = renews_reason && plan.asked_by != Requester::Cluster && !jobs.is_due();
         let (changed, trigger) =
             (jobs.changed, if is_again { Trigger::Again } else { jobs.trigger });
@@ -182,7 +182,7 @@ impl Topology {
     /// after a pause, and failed ones are tried again when it ends.
     pub(in super::super) fn set_balancing(&mut self, epoch: Epoch, balancing: Balancing) {
         self.balancing = balancing;
-        if self.version < Version::JOBS {
+        if !self.version.keeps_jobs() {
             return;
         }
         for job in Arc::make_mut(&mut self.jobs).list.iter_mut().filter(|job| job.end.is_none()) {
@@ -200,7 +200,8 @@ impl Topology {
 
     /// Updates the jobs after an entry that took effect.
     pub(in super::super) fn advance_jobs(&mut self, epoch: Epoch, command: &Command) {
-        if self.version < Version::JOBS || command.leaves_placement() {
+        let is_note = matches!(command, Command::Recovery(_) | Command::KeepDrain { .. });
+        if !self.version.keeps_jobs() || command.leaves_placement() || is_note {
             return;
         }
         self.placed = epoch.0;
@@ -270,6 +271,7 @@ impl Topology {
     fn begin_own_jobs(&mut self, epoch: Epoch, command: &Command) {
         let leaving: Vec<NodeId> = match command {
             Command::Leave { node, .. } => vec![*node],
+            Command::Activate { node, .. } if self.placement.drained.contains(node) => vec![*node],
             Command::Plan(plan) => plan.leave.iter().map(|(node, _)| *node).collect(),
             _ => Vec::new(),
         };
@@ -289,8 +291,9 @@ impl Topology {
         for node in leaving {
             begin(Purpose::Leave(node), held_by_leaving(&self.placement, node));
         }
-        let drops =
-            |change: &crate::topology::AssignmentChange| matches!(change.what, ChangeKind::Drop(_));
+        let drops = |change: &crate::topology::AssignmentChange| {
+            matches!(change.what, ChangeKind::Drop(_) | ChangeKind::Yield(_))
+        };
         let may_lack_copies = match command {
             Command::Change { changes, .. } => changes.iter().any(drops),
             _ => true,

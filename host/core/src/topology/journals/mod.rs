@@ -3,12 +3,8 @@
 //! An in-sync member that dies or starts again has every acknowledged tick in its journal. It stays
 //! an *eligible* holder of its partitions until their owners *release* it, which they do before
 //! they take a tick or begin a fill without it. A node that starts makes an [`Offer`] of what its
-//! journal has. When a partition has no running copy, `choice` gives it to one of the eligible
-//! holders.
-
-mod choice;
-
-pub(super) use choice::Absent;
+//! journal has. When a partition has no running copy, [`crate::recovery`] gives it to one of the
+//! eligible holders.
 
 use super::{Event, Member, MemberState, Placement, Refused, Topology};
 use crate::limits::{IN_SYNC_MAX, LIVES_MAX};
@@ -23,11 +19,11 @@ pub struct Journals {
     /// Index of the entry that switched them on, or zero.
     pub since: u64,
     /// The holders that are not in sync any more, and lack no acknowledged tick. No list is empty.
-    eligible: BTreeMap<PartitionId, Vec<(NodeId, Incarnation)>>,
+    pub(crate) eligible: BTreeMap<PartitionId, Vec<(NodeId, Incarnation)>>,
     /// What members have offered, as far as it may still be used.
-    offers: BTreeMap<NodeId, Offer>,
+    pub(crate) offers: BTreeMap<NodeId, Offer>,
     /// The last time that each partition went on from a copy that may have lacked ticks.
-    shortened: BTreeMap<PartitionId, Shortened>,
+    pub(crate) shortened: BTreeMap<PartitionId, Shortened>,
 }
 
 /// What the journal of a starting node has.
@@ -75,15 +71,15 @@ pub struct OfferedCopy {
 /// A partition has gone on from a copy that was not whole. It keeps its ticks and gets a new base
 /// epoch, because sequences that readers have seen may be used again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct Shortened {
+pub(crate) struct Shortened {
     /// The new base epoch. With a later one, the partition has begun empty since.
-    at: Epoch,
+    pub(crate) at: Epoch,
     /// The base epoch before.
-    before: Epoch,
+    pub(crate) before: Epoch,
     /// When the partition last began empty.
-    began: Epoch,
+    pub(crate) began: Epoch,
     /// Whether all synced ticks are there.
-    has_synced: bool,
+    pub(crate) has_synced: bool,
 }
 
 /// An entry of the log about journals.
@@ -113,6 +109,18 @@ pub enum JournalStep {
 }
 
 impl Offer {
+    /// The offer of a journal with these incarnations, and copies in any order.
+    pub fn new(lives: Vec<Life>, copies: impl IntoIterator<Item = OfferedCopy>) -> Self {
+        let mut copies = Vec::from_iter(copies);
+        copies.sort_unstable_by_key(|copy| copy.partition);
+        Self { lives, copies }
+    }
+
+    /// How much the journal has of an incarnation, if that has written it.
+    pub(crate) fn condition(&self, incarnation: Incarnation) -> Option<Condition> {
+        Some(self.lives.iter().find(|life| life.incarnation == incarnation)?.condition)
+    }
+
     /// The copy of a partition.
     pub fn copy(&self, partition: PartitionId) -> Option<&OfferedCopy> {
         let place = self.copies.binary_search_by_key(&partition, |copy| copy.partition);
@@ -194,6 +202,7 @@ impl Topology {
                     return Err(Refused::Invalid("the offer does not fit the cluster".into()));
                 }
                 Arc::make_mut(&mut placement.journals).offers.insert(*node, offer.clone());
+                placement.weigh_offer(*node, offer);
                 Ok(Vec::new())
             }
         }
@@ -228,12 +237,22 @@ impl Placement {
         (copy.base_epoch == self.assignment(partition)?.base_epoch).then_some(copy.settled)
     }
 
-    /// Whether a member that is back is still filled from its own copies.
+    /// Whether an eligible holder of a partition is starting. Its copy saves a fill.
+    pub fn has_starting_holder(&self, partition: PartitionId) -> bool {
+        let holders = self.journals.eligible.get(&partition).into_iter().flatten();
+        holders
+            .filter_map(|(node, _)| self.member(*node))
+            .any(|it| it.state == MemberState::Joining)
+    }
+
+    /// Whether a member that is back is still filled from its own copies, or is about to be.
     pub fn is_catching_up(&self) -> bool {
-        self.journals.offers.iter().any(|(node, offer)| {
-            let mut copies = offer.copies.iter().filter_map(|copy| self.assignment(copy.partition));
-            copies.any(|assignment| assignment.is_filling(*node))
-        })
+        self.journals.with_eligible().any(|partition| self.has_starting_holder(partition))
+            || self.journals.offers.iter().any(|(node, offer)| {
+                let mut copies =
+                    offer.copies.iter().filter_map(|copy| self.assignment(copy.partition));
+                copies.any(|assignment| assignment.is_filling(*node))
+            })
     }
 
     /// An incarnation is over. Call it before the member loses its copies.
@@ -241,6 +260,7 @@ impl Placement {
         if !self.journals.is_on() {
             return;
         }
+        self.note_absent(ended);
         let journals = Arc::make_mut(&mut self.journals);
         journals.offers.remove(&ended.id);
         let all = (0..).map(PartitionId).zip(&self.assignments);
@@ -251,10 +271,11 @@ impl Placement {
         }
     }
 
-    /// A partition goes on without its eligible holders. Returns whether it had any.
-    pub(super) fn release(&mut self, partition: PartitionId) -> bool {
-        self.journals.has_eligible(partition)
-            && Arc::make_mut(&mut self.journals).eligible.remove(&partition).is_some()
+    /// A partition goes on without its eligible holders and claims. Returns whether it had any.
+    pub(crate) fn release(&mut self, partition: PartitionId) -> bool {
+        let had_holders = self.journals.has_eligible(partition)
+            && Arc::make_mut(&mut self.journals).eligible.remove(&partition).is_some();
+        self.end_claims(partition) || had_holders
     }
 
     /// A member is no longer waited for.
@@ -282,7 +303,7 @@ impl Placement {
         if self.journals.offers.is_empty() {
             return;
         }
-        let mut offers = core::mem::take(&mut Arc::make_mut(&mut self.journals).offers);
+        let mut offers = self.journals.offers.clone();
         offers.retain(|node, offer| {
             if !self.member(*node).is_some_and(Member::takes_part) {
                 return true;
@@ -290,7 +311,8 @@ impl Placement {
             offer.copies.retain(|copy| {
                 let assignment = &self.assignments[copy.partition.0 as usize];
                 self.journals.is_eligible(*node, copy.partition)
-                    || assignment.is_filling(*node)
+                    || self.claims(copy.partition).any(|(claimant, _)| claimant == *node)
+                    || assignment.is_filling(*node) && !self.has_surplus(copy.partition, *node)
                     || !self.member(assignment.copies[0]).is_some_and(Member::takes_part)
             });
             let is_holder = |partition| self.journals.is_eligible(*node, partition);

@@ -1,8 +1,11 @@
 //! Who gets a partition after its nodes were killed, lost power or lost their disks.
 
+mod surplus;
+
 use super::*;
 use crate::topology::deletions::{Deletion, Selector};
 use crate::topology::{Applied, Assignment, AssignmentChange, ChangeKind, Command, FeedPosition};
+use crate::version::Version;
 use Condition::{Damaged, Short, Whole};
 use proptest::prelude::*;
 use zepto_abi::ProducerId;
@@ -20,6 +23,7 @@ impl Log {
     fn new() -> Self {
         let mut log = Self(Topology::empty());
         log.ok(Command::Journal(Box::new(JournalStep::Create { cluster: 7, bits: 1, copies: 2 })));
+        log.ok(Command::Upgrade { version: Version::NEWEST });
         for node in [A, B] {
             log.join(node);
             log.activate(node);

@@ -9,7 +9,6 @@
 //! come from, and so which files a newer one may replace. A file is placed in that history by the
 //! index of the log at which it was cut.
 
-mod inherit;
 mod step;
 
 pub use step::{Outcome, ReturnStep, shortened};
@@ -29,7 +28,7 @@ use zepto_abi::{Epoch, Incarnation, NodeId, PartitionId, ProducerId};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Returns {
     /// By partition.
-    histories: Vec<History>,
+    pub(crate) histories: Vec<History>,
     /// Index of the last entry that changed what is awaited or sent.
     pub changed: u64,
     /// When the first part was assigned: milliseconds since 1970, UTC.
@@ -210,6 +209,10 @@ impl Part {
 }
 
 impl Returns {
+    pub(crate) fn new(histories: Vec<History>, changed: u64) -> Self {
+        Self { histories, changed, ..Self::default() }
+    }
+
     /// The history of a partition.
     pub fn history(&self, partition: PartitionId) -> Option<&History> {
         self.histories.get(partition.0 as usize)
@@ -314,7 +317,7 @@ impl Placement {
     }
 
     /// Notes that a partition takes ticks with the copies that it has now. See [`Served::by`].
-    pub(super) fn note_served(
+    pub(crate) fn note_served(
         &mut self,
         epoch: Epoch,
         partition: usize,
@@ -347,7 +350,7 @@ impl Placement {
 
     /// Notes that the last copies of partitions are gone, so that they await their ticks. Call it
     /// before they begin empty.
-    pub(super) fn await_ticks(&mut self, epoch: Epoch, partitions: &[PartitionId]) {
+    pub(crate) fn await_ticks(&mut self, epoch: Epoch, partitions: &[PartitionId]) {
         if !self.has_histories() || partitions.is_empty() {
             return;
         }
@@ -385,7 +388,7 @@ impl Placement {
 
     /// Notes that a partition may have lost some of its ticks: earlier files may have more, and a
     /// return has to send its parts again.
-    pub(super) fn note_shortened(&mut self, epoch: Epoch, partition: PartitionId) {
+    pub(crate) fn note_shortened(&mut self, epoch: Epoch, partition: PartitionId) {
         let returns = Arc::make_mut(&mut self.returns);
         let Some(history) = returns.histories.get_mut(partition.0 as usize) else { return };
         if history.awaited.is_none() {
@@ -400,7 +403,7 @@ impl Placement {
     }
 
     /// Notes that an operator does not wait for the nodes that are not running.
-    pub(super) fn give_up_absent_holders(&mut self, partitions: &[PartitionId]) {
+    pub(crate) fn give_up_absent_holders(&mut self, partitions: &[PartitionId]) {
         let absent: Vec<NodeId> =
             self.members.iter().filter(|member| !member.takes_part()).map(|one| one.id).collect();
         for partition in partitions {

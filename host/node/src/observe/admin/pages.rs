@@ -56,7 +56,7 @@ async fn metrics(State(observer): State<Arc<Observer>>, headers: HeaderMap) -> R
 }
 
 async fn healthz(State(observer): State<Arc<Observer>>) -> Response {
-    health_answer("alive", observer.not_alive())
+    health_answer("alive", observer.not_alive().or_else(|| observer.needs_restart()))
 }
 
 async fn readyz(State(observer): State<Arc<Observer>>) -> Response {
@@ -72,6 +72,7 @@ async fn status(State(observer): State<Arc<Observer>>) -> Response {
     let journal = Some(observer.journal_status());
     let mut report = Report::with_journal(status, emptied, gaps, &restores, journal);
     report.commit.clone_from(&observer.commit);
+    report.add_disks(&snapshots.recovery().disks);
     report.add_second_cluster(observer.second_cluster.get());
     match serde_json::to_string(&report) {
         Ok(object) => answer(StatusCode::OK, JSON, object + "\n"),

@@ -128,7 +128,7 @@ impl Deployer {
                 let barrier = log.read_barrier(left(until)).await;
                 barrier.map_err(|error| refused(Refusal::NoLeader, &error.to_string()))?;
                 let cluster = log.state().version();
-                if cluster < Version::PLUGINS {
+                if !cluster.keeps_plugins() {
                     return Ok(Response::Version { cluster, program: Version::NEWEST });
                 }
                 let what = DeployChange::Begin { module, asked_by };

@@ -11,15 +11,14 @@ use std::sync::Arc;
 use tokio::time::Instant;
 use zepto_control::ControlLog;
 use zepto_core::NodeId;
-use zepto_core::controllers::files::{Folder, Offer, Saved};
-use zepto_core::controllers::restore::{
-    Inputs, PATIENCE, Return, expected_before_returns, next, next_before_returns,
-};
 use zepto_core::lock::Lock;
 use zepto_core::partitions::Partitions;
+use zepto_core::recovery::files::{Folder, Offer, Saved};
+use zepto_core::recovery::restore::{
+    Inputs, PATIENCE, Return, expected_before_returns, next, next_before_returns,
+};
 use zepto_core::topology::snapshots::Snapshots as Known;
 use zepto_core::topology::{Member, Placement};
-use zepto_core::version::Version;
 use zepto_protocol::message::{SnapshotAnswer, SnapshotRequest};
 
 /// Time for a node to look into its folder.
@@ -54,7 +53,7 @@ pub(crate) async fn run(snapshots: Arc<Snapshots>) {
             lead.asked = None;
         }
         match state.snapshots() {
-            Some(known) if version < Version::RETURNS => {
+            Some(known) if !version.keeps_returns() => {
                 lead.step_before_returns(&snapshots, placement, &known).await;
             }
             Some(known) if snapshots.log.is_leader() => {

@@ -1,5 +1,5 @@
 //! Brings ticks back that have left the memory. The leader of the log decides which ones
-//! ([`zepto_core::controllers::restore`]), and each node sends those that lie in its folder.
+//! ([`zepto_core::recovery::restore`]), and each node sends those that lie in its folder.
 //!
 //! * [`lead`]: what the leader does.
 //! * [`send`]: when a node sends its parts, and what it tells the log.

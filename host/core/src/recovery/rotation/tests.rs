@@ -1,7 +1,7 @@
 //! One node with a journal and two partitions, over several stops.
 
 use super::*;
-use crate::controllers::files::{Offer, Writer};
+use crate::recovery::files::{Offer, Writer};
 use crate::topology::journals::{self, Condition, JournalStep, Life, OfferedCopy};
 use crate::topology::{Applied, Command, Topology};
 use crate::version::Version;

@@ -2,7 +2,7 @@
 
 use super::choice::{Chosen, Take};
 use super::{Inputs, Return};
-use crate::controllers::files::Saved;
+use crate::recovery::files::Saved;
 use std::collections::BTreeMap;
 use zepto_abi::PartitionId;
 

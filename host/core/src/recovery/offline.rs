@@ -1,12 +1,41 @@
 //! Partitions without a running copy, and how they go on. Part of `apply`.
 
-use super::copies::{Tally, count};
-use super::event::Event;
-use super::journals::Absent;
-use super::{Assignment, Member, Placement, Refused};
+use super::choice::Absent;
+use crate::partitions::Partitions;
+use crate::topology::Event;
+use crate::topology::copies::{Tally, count};
+use crate::topology::{Assignment, Member, Placement, Refused};
+use serde::{Deserialize, Serialize};
 use zepto_abi::{Epoch, NodeId, PartitionId};
 
+/// What would become of the offline partitions if an operator gave up their missing holders.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Forecast {
+    /// Those that would go on from the journal of a running node.
+    pub shortened: Partitions,
+    /// The most ticks that these journals have of them.
+    pub ticks: u64,
+    /// Those that would begin empty, and get what snapshots have.
+    pub emptied: Partitions,
+}
+
 impl Placement {
+    /// Tries [`Command::Recover`](crate::topology::Command::Recover) on a copy.
+    pub fn forecast_recovery(&self) -> Forecast {
+        let offline: Partitions = self.offline().collect();
+        if offline.is_empty() {
+            return Forecast::default();
+        }
+        let mut after = self.clone();
+        after.choose_leaders(Epoch(self.index + 1), None, Absent::GivenUp);
+        let emptied: Partitions = after.offline().collect();
+        let shortened = offline.without(&emptied);
+        let ticks = shortened.iter().filter_map(|partition| {
+            Some(self.journals.offered(after.assignment(partition)?.owner()?, partition)?.end - 1)
+        });
+        Forecast { ticks: ticks.fold(0, u64::saturating_add), shortened, emptied }
+    }
+
     /// Offline partitions: the owner is gone, and no other member was in sync.
     pub fn offline(&self) -> impl Iterator<Item = PartitionId> + '_ {
         let partitions = self.assignments.iter().zip((0u32..).map(PartitionId));
@@ -16,7 +45,7 @@ impl Placement {
 
     /// An operator gives up the missing holders of the offline partitions. These go on from the
     /// best journal, or begin empty elsewhere.
-    pub(super) fn recover(&mut self, epoch: Epoch, partitions: u32) -> Result<Vec<Event>, Refused> {
+    pub(crate) fn recover(&mut self, epoch: Epoch, partitions: u32) -> Result<Vec<Event>, Refused> {
         let offline: Vec<PartitionId> = self.offline().collect();
         if offline.is_empty() || offline.len() != partitions as usize {
             let text = format!("{} partitions are offline, not {partitions}", offline.len());
@@ -39,7 +68,7 @@ impl Placement {
 
     /// Gives the partitions whose last running copy is gone to eligible holders, and counts those
     /// that stay offline.
-    pub(super) fn resume_without(
+    pub(crate) fn resume_without(
         &mut self,
         epoch: Epoch,
         gone: NodeId,
@@ -56,7 +85,7 @@ impl Placement {
     }
 
     /// Gives offline partitions to active members, where they begin empty and await their ticks.
-    pub(super) fn reassign_offline(
+    pub(crate) fn reassign_offline(
         &mut self,
         epoch: Epoch,
         offline: &[PartitionId],

@@ -1,9 +1,9 @@
 //! Chooses the file from which the ticks of one partition return.
 
 use super::{Inputs, Return};
-use crate::controllers::files::{Saved, Writer};
 use crate::defect::Defect;
 use crate::limits::LOSS_REPORTED_MS;
+use crate::recovery::files::{Saved, Writer};
 use crate::topology::returns::{Awaited, Returned, Source};
 use std::collections::BTreeMap;
 use zepto_abi::{NodeId, PartitionId};

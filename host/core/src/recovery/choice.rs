@@ -11,17 +11,17 @@
 //! All holders had the same acknowledged ticks, and a journal loses only its end. So among equals
 //! the longest copy is the best one. No other copy is trusted beyond its settled ticks.
 
-use super::super::copies::{Tally, count};
-use super::super::{Assignment, Event, Member, Placement};
-use super::{Condition, Shortened};
 use crate::defect::Defect;
+use crate::topology::copies::{Tally, count};
+use crate::topology::journals::{Condition, Shortened};
+use crate::topology::{Assignment, Event, Member, Placement};
 use core::cmp::Reverse;
 use std::sync::Arc;
 use zepto_abi::{Epoch, Incarnation, NodeId, PartitionId};
 
 /// Whether holders that are not running are waited for.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(in super::super) enum Absent {
+pub(crate) enum Absent {
     /// They may have ticks that the others lack.
     Awaited,
     /// An operator accepts the loss.
@@ -31,7 +31,7 @@ pub(in super::super) enum Absent {
 impl Placement {
     /// Gives the partitions without a running copy to eligible holders, where possible. `back` has
     /// just been activated: the partitions that waited for it are among them.
-    pub(in super::super) fn choose_leaders(
+    pub(crate) fn choose_leaders(
         &mut self,
         epoch: Epoch,
         back: Option<NodeId>,
@@ -76,6 +76,8 @@ impl Placement {
                 (None, None) => continue,
             };
             count(&mut owned, leader);
+            let condition = best.map_or(Condition::Damaged, |(condition, _)| condition);
+            self.note_resumed(epoch, partition, (leader, condition), holders);
             self.give_to(epoch, partition, leader);
             self.lead(epoch, partition, leader);
         }
@@ -92,9 +94,8 @@ impl Placement {
         (node, incarnation): (NodeId, Incarnation),
     ) -> Option<(Condition, u64)> {
         let offer = self.journals.offers.get(&node)?;
-        let life = offer.lives.iter().find(|life| life.incarnation == incarnation)?;
         let copy = offer.copy(partition).filter(|copy| copy.base_epoch >= self.began(partition));
-        Some((life.condition, copy.map_or(1, |copy| copy.end)))
+        Some((offer.condition(incarnation)?, copy.map_or(1, |copy| copy.end)))
     }
 
     /// The running member that has offered the most ticks of a partition.
@@ -107,13 +108,13 @@ impl Placement {
     }
 
     /// Makes a member the only holder of a partition, which keeps its ticks.
-    fn give_to(&mut self, epoch: Epoch, partition: PartitionId, node: NodeId) {
+    pub(super) fn give_to(&mut self, epoch: Epoch, partition: PartitionId, node: NodeId) {
         let slot = &mut self.assignments[partition.0 as usize];
         *slot = Assignment { base_epoch: slot.base_epoch, ..Assignment::of(epoch, &[node]) };
     }
 
     /// The leader is in sync now. The other holders stay eligible until it releases them.
-    fn lead(&mut self, epoch: Epoch, partition: PartitionId, leader: NodeId) {
+    pub(super) fn lead(&mut self, epoch: Epoch, partition: PartitionId, leader: NodeId) {
         let eligible = &mut Arc::make_mut(&mut self.journals).eligible;
         let mut others = eligible.remove(&partition).unwrap_or_default();
         others.retain(|(node, _)| *node != leader);
@@ -121,7 +122,7 @@ impl Placement {
         self.note_served(epoch, partition.0 as usize, None);
     }
 
-    fn shorten(&mut self, epoch: Epoch, partition: PartitionId, has_synced: bool) {
+    pub(super) fn shorten(&mut self, epoch: Epoch, partition: PartitionId, has_synced: bool) {
         let began = self.began(partition);
         let slot = &mut self.assignments[partition.0 as usize];
         let before = core::mem::replace(&mut slot.base_epoch, epoch);
@@ -133,7 +134,7 @@ impl Placement {
     /// Lets running members catch up with the copies that they have offered: in place of a fill
     /// from the beginning, or else, if `may_exceed`, as one copy more than declared. Once that is
     /// in sync, the member that holds most drops its own.
-    pub(in super::super) fn prefer_offered(
+    pub(crate) fn prefer_offered(
         &mut self,
         epoch: Epoch,
         may_exceed: impl Fn(NodeId) -> bool,

@@ -1,8 +1,8 @@
 //! One node, its folder, and the decisions about both. The simulator has several nodes.
 
 use super::*;
-use crate::controllers::files::{Unsaved, Writer, replaced, rotated};
 use crate::limits::LOSS_REPORTED_MS;
+use crate::recovery::files::{Unsaved, Writer, replaced, rotated};
 use crate::topology::restores::RestoreEnd;
 use crate::topology::returns::Outcome;
 use crate::topology::snapshots::SnapshotStep;

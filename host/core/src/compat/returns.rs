@@ -4,16 +4,16 @@
 //! partitions take other ticks while theirs return. So every partition without a restore since it
 //! was last empty may await ticks, and is mixed.
 
-use super::super::restores::{RestoreEnd, Restores};
-use super::super::{Placement, Refused, Topology};
-use super::{Awaited, History, Returns, Served};
+use crate::topology::restores::{RestoreEnd, Restores};
+use crate::topology::returns::{Awaited, History, Returns, Served};
+use crate::topology::{Assignment, Placement, Refused, Topology};
 use std::sync::Arc;
 use zepto_abi::PartitionId;
 
 impl Returns {
     /// The state that follows from the restores of an older cluster version.
     pub fn inherited(placement: &Placement, restores: &Restores) -> Self {
-        let history = |(partition, assignment): (PartitionId, &super::Assignment)| {
+        let history = |(partition, assignment): (PartitionId, &Assignment)| {
             let base_epoch = assignment.base_epoch.0;
             let served = Served { index: base_epoch, by: None, holders: assignment.copies };
             let is_open =
@@ -37,13 +37,13 @@ impl Returns {
             History { origin: base_epoch, source, returned: None, served, awaited }
         };
         let histories = (0..).map(PartitionId).zip(&placement.assignments).map(history).collect();
-        Self { histories, changed: placement.index, ..Self::default() }
+        Self::new(histories, placement.index)
     }
 }
 
 impl Topology {
     /// Begins to keep the history of partitions. Restores that have lost what they had sent end.
-    pub(in super::super) fn inherit_returns(&mut self) -> Result<(), Refused> {
+    pub(crate) fn inherit_returns(&mut self) -> Result<(), Refused> {
         let restores = &self.snapshots.restores;
         if restores.is_sending(&self.placement) {
             return Err(Refused::Invalid("ticks are returning from snapshots".into()));

@@ -1,0 +1,80 @@
+//! `zepto-host journal restore`: brings ticks back that a node has set aside.
+
+use core::time::Duration;
+use std::path::PathBuf;
+
+use clap::Args;
+use serde_json::json;
+use zepto_client::sending::Gauges;
+use zepto_console::failure::Failure;
+use zepto_console::format::{count, counted};
+use zepto_console::signal::Signals;
+use zepto_load::merge::{Merge, Merged};
+use zepto_node::OfflineJournal;
+
+use crate::cluster::{self, ClusterArgs};
+
+const WHAT: &str = "journal restore";
+/// Time for a node to answer.
+const WITHIN: Duration = Duration::from_secs(30);
+
+/// Bring back the ticks that a node has set aside
+#[derive(Args, Clone, Debug)]
+#[command(after_help = "\
+Examples:
+  zepto-host journal restore zepto-data/a --at localhost:9000
+  zepto-host journal restore --all /mnt/old-disk/journal --at localhost:9000
+
+It reads the files aside-* and damaged-* of a node, which may be running, and sends the ticks that
+the cluster lacks and has not deleted since. Then it removes the files aside-*. It can be repeated,
+but do not run it beside another restore, or beside a feed of the same ticks.")]
+pub struct RestoreArgs {
+    /// The data directory of the node, or the folder of its journal
+    #[arg(value_name = "DIR")]
+    pub dir: PathBuf,
+    /// Read the current files, too, of this or another cluster; their node must not run
+    #[arg(long)]
+    pub all: bool,
+    /// The cluster
+    #[command(flatten)]
+    pub cluster: ClusterArgs,
+}
+
+/// Runs the command.
+pub(super) async fn run(RestoreArgs { dir, all, cluster }: RestoreArgs) -> Result<(), Failure> {
+    let open = if all { OfflineJournal::open } else { OfflineJournal::open_beside_node };
+    let mut journal = open(&dir).map_err(|why| Failure::failed(WHAT, why))?;
+    let (mut signals, doing) = (Signals::listen()?, cluster.doing(WHAT));
+    let client =
+        cluster::connect(("restore", &doing), (&cluster.at, &cluster.secret), &mut signals);
+    let client = client.await?.within(WITHIN);
+    let is_own = journal.cluster() == Some(client.view().placement().cluster);
+    if !is_own && !all {
+        let text = format!("{} is not of this cluster; check --at, or add --all", dir.display());
+        return Err(Failure::failed(&doing, text));
+    }
+    cluster::wait_for_return(&client, &doing, &mut signals).await?;
+    let deletions = if is_own { client.deletions().await } else { Ok(Default::default()) };
+    let deletions = cluster.explain(WHAT, deletions)?;
+    let work = tokio::task::spawn_blocking(move || {
+        journal.restore(Merge::new(&client, deletions, &Gauges::default()), (all, is_own))
+    });
+    let done = signals.unless_interrupted(work).await?.unwrap_or_else(|it| Err(it.to_string()));
+    let (Merged { sent, present, deleted, may_undelete }, report) =
+        done.map_err(|why| Failure::failed(&doing, format!("{why}; the command can be repeated")))?;
+    if may_undelete {
+        eprintln!(
+            "zepto-host: warning: the files are older than the deletions that the cluster \
+             remembers, so deleted ticks may be back"
+        );
+    }
+    let sentence = format!(
+        "{} brought back, {} already there, {} deleted since; when nothing is missing any more, run \
+         `zepto-host losses --clear`",
+        counted(sent, "tick"),
+        count(present),
+        count(deleted)
+    );
+    cluster.print(&json!({"ticks": sent, "present": present, "deleted": deleted}), &sentence)?;
+    report.faults().map_or(Ok(()), |why| Err(Failure::failed(&doing, why)))
+}

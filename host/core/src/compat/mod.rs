@@ -1,0 +1,58 @@
+//! What only clusters and logs of earlier releases need. Other code asks the predicates here; only
+//! formats compare the numbers of versions.
+
+mod returns;
+
+use crate::version::Version;
+
+impl Version {
+    /// Whether symbol names may have spaces and more bytes, and there may be more.
+    pub fn has_exchange_names(self) -> bool {
+        self >= Self::EXCHANGE_NAMES
+    }
+
+    /// Whether the log keeps feed positions.
+    pub fn keeps_feed_positions(self) -> bool {
+        self >= Self::FEED_POSITIONS
+    }
+
+    /// Whether a member that leaves ends the moves to it.
+    pub fn can_cancel_moves(self) -> bool {
+        self >= Self::BALANCING
+    }
+
+    /// Whether the log keeps jobs.
+    pub fn keeps_jobs(self) -> bool {
+        self >= Self::JOBS
+    }
+
+    /// Whether the log keeps snapshots.
+    pub fn keeps_snapshots(self) -> bool {
+        self >= Self::SNAPSHOTS
+    }
+
+    /// Whether the log knows which ticks are still to return, and replicas tell their room.
+    pub fn keeps_returns(self) -> bool {
+        self >= Self::RETURNS
+    }
+
+    /// Whether ticks can be deleted.
+    pub fn can_delete(self) -> bool {
+        self >= Self::JOURNAL
+    }
+
+    /// Whether the log keeps deploys of plugins, and the state of the strategy.
+    pub fn keeps_plugins(self) -> bool {
+        self >= Self::PLUGINS
+    }
+
+    /// Whether snapshots may have null prices.
+    pub fn has_null_prices(self) -> bool {
+        self >= Self::NULL_PRICES
+    }
+
+    /// Whether the log weighs journals against each other, and keeps losses and drains.
+    pub fn weighs_disks(self) -> bool {
+        self >= Self::DISKS
+    }
+}

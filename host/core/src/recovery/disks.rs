@@ -1,0 +1,44 @@
+//! What members report about their disks. The log has it, so that every node can tell.
+
+use crate::topology::Refused;
+use serde::{Deserialize, Serialize};
+
+/// Bytes of the longest path of Linux.
+const PATH_BYTES_MAX: usize = 4096;
+
+/// A disk that needs an operator.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DiskReport {
+    /// The folder of the journal.
+    pub dir: String,
+    /// Whether it takes ticks.
+    pub state: DiskState,
+    /// The ticks that are set aside there, because their partitions went on without them.
+    pub aside_ticks: u64,
+}
+
+/// Whether a disk takes ticks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum DiskState {
+    /// It does.
+    Sound,
+    /// It has no room for the share of its node.
+    Full,
+    /// A write has failed.
+    Failed,
+}
+
+impl DiskReport {
+    /// The report of a disk; `None` if nothing is wrong with it.
+    pub fn of(dir: String, state: DiskState, aside_ticks: u64) -> Option<Self> {
+        (state != DiskState::Sound || aside_ticks > 0).then_some(Self { dir, state, aside_ticks })
+    }
+
+    pub(super) fn check(&self) -> Result<(), Refused> {
+        match self.dir.len() <= PATH_BYTES_MAX {
+            true => Ok(()),
+            false => Err(Refused::Invalid(format!("a path has up to {PATH_BYTES_MAX} bytes"))),
+        }
+    }
+}

@@ -1,0 +1,62 @@
+//! What becomes of a copy that a start has brought back from a journal.
+
+use crate::defect::Defect;
+use crate::topology::journals::OfferedCopy;
+use crate::topology::{Member, MemberState, Placement};
+use zepto_abi::{Incarnation, NodeId};
+
+/// What a shard does with a copy that is in its store, and has no role.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Fate {
+    /// It becomes the owner's.
+    Leads,
+    /// It may still lead or catch up. A fill may replace it at any moment.
+    Stays(Option<Aside>),
+    /// It is of no further use.
+    Dropped(Option<Aside>),
+}
+
+/// The ticks of a copy that the owner may lack. They go to a file before the copy is dropped.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Aside {
+    /// Their first sequence.
+    pub from: u64,
+    /// The deletions after this index of the log are not carried out.
+    pub deleted: u64,
+}
+
+/// Decides about a copy of an incarnation of a node, as the copy is now. It has carried out the
+/// deletions up to the index `deleted`.
+pub fn fate(
+    placement: &Placement,
+    (node, own): (NodeId, Incarnation),
+    copy: &OfferedCopy,
+    deleted: u64,
+) -> Fate {
+    let OfferedCopy { partition, base_epoch, .. } = *copy;
+    let member = placement.member(node);
+    let Some(member) =
+        member.filter(|it| it.incarnation >= own && it.state != MemberState::Joining)
+    else {
+        return Fate::Stays(None);
+    };
+    let assignment = placement.assignment(partition).filter(|_| member.incarnation == own);
+    let is_owner = assignment.is_some_and(|it| it.owner() == Some(node));
+    let is_offline = assignment
+        .is_some_and(|it| !placement.member(it.copies[0]).is_some_and(Member::takes_part));
+    let is_offered = placement.journals.offered(node, partition).is_some()
+        && !assignment.is_some_and(|it| it.holds(node));
+    let can_delete = deleted >= placement.deletions.forgotten;
+    // Copies that lack the same deletions get the same index, and so share a file.
+    let next = placement.deletions.after(deleted).next();
+    let deleted = if can_delete { next.map_or(placement.index, |(at, _)| at - 1) } else { 0 };
+    let aside = |from| (!Defect::SurplusDropped.planted()).then_some(Aside { from, deleted });
+    let lacking = placement.lacking_from(node, copy).and_then(aside);
+    match (is_owner, can_delete) {
+        _ if base_epoch < placement.began(partition) => Fate::Dropped(aside(1)),
+        (true, true) => Fate::Leads,
+        (true, false) => Fate::Dropped(aside(1)),
+        (false, true) if is_offline || is_offered => Fate::Stays(lacking),
+        (false, _) => Fate::Dropped(lacking),
+    }
+}

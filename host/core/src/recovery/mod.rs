@@ -1,0 +1,145 @@
+//! Where the ticks of a partition come from once it has no running copy, and which files are
+//! obsolete. A disk may be old and still pass every checksum, so what it offers is weighed against
+//! the other disks.
+//!
+//! | the ticks come from | decided in |
+//! |---|---|
+//! | the journal of a holder that was in sync | `choice` |
+//! | the best journal that is there, if an operator gives up the missing nodes | `offline` |
+//! | a journal that turns up later, and has more | `surplus` |
+//! | a snapshot | [`restore`] |
+//! | nowhere, which stays on record | [`losses`] |
+//!
+//! [`fate`] tells a shard what becomes of the copies in its journal, and [`files`] and [`rotation`]
+//! tell a node which snapshots it may delete.
+
+pub(crate) mod choice;
+pub mod disks;
+pub mod fate;
+pub mod files;
+pub mod losses;
+mod offline;
+pub mod restore;
+pub mod rotation;
+mod surplus;
+
+pub use offline::Forecast;
+
+use crate::topology::{Event, FeedPositions, MemberState, Placement, Refused};
+use disks::DiskReport;
+use losses::Losses;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use surplus::Evidence;
+use zepto_abi::{Epoch, Incarnation, NodeId};
+
+/// What the log knows about disks and losses. Empty in a cluster of an earlier version.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Recovery {
+    /// Index of the entry from which the log keeps this, or zero.
+    since: u64,
+    evidence: Evidence,
+    /// The losses that no operator has cleared.
+    pub losses: Losses,
+    /// Index of the last [`RecoveryStep::Restore`] since the losses were cleared, or zero.
+    pub restored: u64,
+    /// The disks that need an operator.
+    pub disks: BTreeMap<NodeId, DiskReport>,
+}
+
+/// An entry of the log about a disk or a loss.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum RecoveryStep {
+    /// A joining member has its journal, but not the control log that belongs to it. Its ticks may
+    /// follow decisions that the cluster does not know.
+    NewLog(NodeId, Incarnation),
+    /// A member tells what is wrong with its disk, if anything.
+    Disk(NodeId, Incarnation, Option<DiskReport>),
+    /// The leader adds what it knows about the losses of an entry.
+    Describe {
+        /// The entry.
+        index: u64,
+        /// When they were noticed: milliseconds since 1970, UTC.
+        at_ms: u64,
+        /// The ticks that the emptied partitions had at the last count.
+        ticks: Option<u64>,
+    },
+    /// An operator clears the losses up to an index of the log.
+    Clear(u64),
+    /// Ticks come back without the numbers by which feeds know them. A feed that has lost rows
+    /// cannot tell any more which ones are missing; once the losses are cleared, none is.
+    Restore,
+}
+
+impl Recovery {
+    /// Checks the rules that a snapshot of the log may break.
+    ///
+    /// # Errors
+    /// The broken rule.
+    pub fn check(&self, placement: &Placement) -> Result<(), &'static str> {
+        let lost = self.losses.iter().flat_map(|loss| loss.partitions.iter());
+        let mut all = lost.chain(self.evidence.partitions());
+        match all.all(|partition| placement.assignment(partition).is_some()) {
+            true => Ok(()),
+            false => Err("a loss of a partition that does not exist"),
+        }
+    }
+}
+
+impl Placement {
+    /// The index from which the log weighs journals and records losses, if it does.
+    pub fn records_since(&self) -> Option<u64> {
+        let (own, journals) = (self.recovery.since, self.journals.since);
+        (own > 0 && journals > 0).then(|| own.max(journals))
+    }
+
+    pub(crate) fn begin_recovery(&mut self) {
+        Arc::make_mut(&mut self.recovery).since = self.index + 1;
+    }
+
+    pub(crate) fn step_recovery(
+        &mut self,
+        step: &RecoveryStep,
+        feeds: &mut FeedPositions,
+    ) -> Result<Vec<Event>, Refused> {
+        if let RecoveryStep::NewLog(node, incarnation) | RecoveryStep::Disk(node, incarnation, _) =
+            *step
+        {
+            let member = self.member(node).ok_or(Refused::NoMember(node))?;
+            let is_late =
+                matches!(step, RecoveryStep::NewLog(..)) && member.state != MemberState::Joining;
+            if member.incarnation != incarnation || is_late {
+                return Err(Refused::Outdated { node, incarnation });
+            }
+        }
+        let recovery = Arc::make_mut(&mut self.recovery);
+        match *step {
+            RecoveryStep::NewLog(node, _) => recovery.evidence.note_new_log(node),
+            RecoveryStep::Disk(node, _, None) => drop(recovery.disks.remove(&node)),
+            RecoveryStep::Disk(node, _, Some(ref report)) => {
+                report.check()?;
+                recovery.disks.insert(node, report.clone());
+            }
+            RecoveryStep::Describe { index, at_ms, ticks } => {
+                recovery.losses.describe(index, at_ms, ticks);
+            }
+            RecoveryStep::Restore => recovery.restored = self.index + 1,
+            RecoveryStep::Clear(index) => {
+                if index >= recovery.restored {
+                    feeds.renew(Epoch(0), Epoch(core::mem::take(&mut recovery.restored)));
+                }
+                recovery.losses.clear(index.min(self.index));
+                return Ok(vec![Event::LossesCleared]);
+            }
+        }
+        Ok(Vec::new())
+    }
+
+    /// A member was removed.
+    pub(crate) fn forget_disk(&mut self, node: NodeId) {
+        let recovery = Arc::make_mut(&mut self.recovery);
+        recovery.disks.remove(&node);
+        recovery.evidence.forget(node);
+    }
+}

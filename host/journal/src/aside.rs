@@ -1,0 +1,110 @@
+//! The files `aside-TICKS-DELETED-CHECKSUM.parquet`: ticks that their partitions went on without.
+//!
+//! They have the columns of a checkpoint, and no series is split between two of them. The writer
+//! syncs them before it writes the record that drops their copies. No node removes them.
+
+use crate::disk::Disk;
+use crate::error::{JournalError, Result};
+use crate::rows::{FILE_BYTES, RowsReader, RowsWriter, unwritable};
+use crate::shared::{Log, Shared, Worker};
+use xxhash_rust::xxh3::xxh3_64;
+use zepto_core::{Epoch, Tick};
+use zepto_store::SeriesImage;
+
+/// The ticks of a series that are to be set aside.
+pub(crate) struct Surplus {
+    pub series: SeriesImage,
+    pub from: u64,
+    pub began: Epoch,
+    /// See [`AsideFile::deleted`].
+    pub deleted: u64,
+}
+
+/// A file with ticks that are set aside.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct AsideFile {
+    /// Their number.
+    pub ticks: u64,
+    /// The deletions after this index of the control log are not carried out.
+    pub deleted: u64,
+    checksum: u64,
+}
+
+impl AsideFile {
+    /// Those of a folder.
+    ///
+    /// # Errors
+    /// The folder cannot be read.
+    pub fn all(disk: &(dyn Disk + 'static)) -> Result<Vec<Self>> {
+        Ok(disk.names()?.iter().filter_map(|name| Self::named(name)).collect())
+    }
+
+    fn named(name: &str) -> Option<Self> {
+        let mut numbers = name.strip_prefix("aside-")?.split(['-', '.']);
+        let mut next = |radix| u64::from_str_radix(numbers.next()?, radix).ok();
+        let file = Self { ticks: next(10)?, deleted: next(10)?, checksum: next(16)? };
+        (file.name() == name).then_some(file)
+    }
+
+    /// The name of the file.
+    pub fn name(&self) -> String {
+        format!("aside-{}-{}-{:016x}.parquet", self.ticks, self.deleted, self.checksum)
+    }
+
+    /// Passes the ticks to `take`, each with the name of its symbol, while it returns true.
+    ///
+    /// # Errors
+    /// The file is damaged, or cannot be read.
+    pub fn read(
+        &self,
+        disk: &(dyn Disk + 'static),
+        mut take: impl FnMut(&str, Tick) -> bool,
+    ) -> Result<()> {
+        let name = self.name();
+        let (bytes, damaged) = (disk.read(&name)?, |error| JournalError::damaged(&name, error));
+        if xxh3_64(&bytes) != self.checksum {
+            return Err(JournalError::damaged(&name, "its checksum is wrong"));
+        }
+        let mut reader = RowsReader::new(bytes).map_err(damaged)?;
+        loop {
+            let Some(ticks) = reader.next().map_err(damaged)?.map(Vec::from_iter) else {
+                return Ok(());
+            };
+            let series = ticks.chunk_by(|a, b| (a.table, a.symbol) == (b.table, b.symbol));
+            for (ticks, name) in series.zip(reader.names().map_err(damaged)?) {
+                if !ticks.iter().all(|tick| take(&name, *tick)) {
+                    return Ok(());
+                }
+            }
+        }
+    }
+}
+
+/// Writes the ticks, and takes from the list those that are on the disk.
+pub(crate) fn write(shared: &Shared, log: &Log, all: &mut Vec<Surplus>) -> Result<()> {
+    all.sort_by_key(|one| (one.deleted, one.series.key()));
+    while let Some(deleted) = all.first().map(|first| first.deleted) {
+        let (mut writer, mut done) = (RowsWriter::new().map_err(unwritable)?, 0);
+        while writer.bytes() < FILE_BYTES
+            && let Some(one) = all.get(done).filter(|one| one.deleted == deleted)
+        {
+            let describe = || ((shared.names)(one.series.key().1), one.began);
+            let push = |tick: &Tick| writer.push(tick, describe).map(drop);
+            one.series.read(one.from, push).map_err(unwritable)?;
+            done += 1;
+        }
+        let (ticks, bytes) = (writer.rows, writer.finish().map_err(unwritable)?);
+        if ticks > 0 {
+            let name = AsideFile { ticks, deleted, checksum: xxh3_64(&bytes) }.name();
+            let (disk, new) = (&*shared.disk, format!("aside-{}.new", log.stream.shard));
+            log.calling(Worker::Writer, || {
+                // The room of half a file may be what the control log needs.
+                disk.write(&new, &bytes).or_else(|error| disk.delete(&new).and(Err(error)))?;
+                disk.rename(&new, &name).map_err(JournalError::disk("rename", &new))?;
+                disk.sync_names()
+            })?;
+        }
+        all.drain(..done);
+    }
+    Ok(())
+}

@@ -1,0 +1,158 @@
+//! Sends those ticks of a source that a cluster lacks.
+//!
+//! Two histories use the same sequences for different ticks, so all other fields are compared.
+//! A tick that the source has twice is there twice afterwards. So a merge can be repeated.
+
+use std::collections::BTreeMap;
+use zepto_client::message::{KnownDeletions, Operation};
+use zepto_client::scan::Selection;
+use zepto_client::sending::{Gauges, STALLED_AFTER, SendError, Sending};
+use zepto_client::{Client, ClientError, ProducerOptions, Refusal};
+use zepto_core::Tick;
+use zepto_core::limits::INTERN_BATCH_MAX;
+use zepto_core::slot::{Slot, slot_of};
+use zepto_core::symbols::for_cluster;
+
+/// Ticks after which a batch ends with its series.
+const BATCH_TICKS: usize = 1 << 19;
+
+/// Why not all ticks are in the cluster.
+#[derive(Debug, thiserror::Error)]
+pub enum MergeError {
+    /// The ticks of the cluster could not be read.
+    #[error(transparent)]
+    Client(#[from] ClientError),
+    /// Ticks could not be sent.
+    #[error(transparent)]
+    Send(#[from] SendError),
+    /// Owners have refused ticks.
+    #[error("ticks were refused ({0}); `zepto-host status` shows why")]
+    Refused(Refusal),
+}
+
+/// What has become of the ticks.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Merged {
+    /// Those that were sent.
+    pub sent: u64,
+    /// Those that the cluster had.
+    pub present: u64,
+    /// Those that a later deletion has selected.
+    pub deleted: u64,
+    /// Whether a source is older than the deletions that the cluster remembers.
+    pub may_undelete: bool,
+}
+
+/// A merge. Its calls block.
+pub struct Merge<'a> {
+    sending: Sending<'a>,
+    deletions: KnownDeletions,
+    /// The index of the log up to which the source has carried them out.
+    deleted: u64,
+    /// The batch: whole series of one table. The symbol of a tick is a place among the names.
+    names: Vec<String>,
+    ticks: Vec<Tick>,
+    merged: Merged,
+}
+
+impl<'a> Merge<'a> {
+    /// A merge that leaves out the ticks of these deletions.
+    pub fn new(client: &Client, deletions: KnownDeletions, gauges: &'a Gauges) -> Self {
+        let sending =
+            Sending::new(client.producer(ProducerOptions::default()), None, (0, 0), gauges);
+        let (deleted, names, ticks, merged) = Default::default();
+        Self { sending, deletions, deleted, names, ticks, merged }
+    }
+
+    /// Begins the next source, which has carried out the deletions up to an index of the log.
+    ///
+    /// # Errors
+    /// Earlier ticks are not in the cluster.
+    pub fn begin_source(&mut self, deleted: u64) -> Result<(), MergeError> {
+        self.send_batch().map(|()| self.deleted = deleted)
+    }
+
+    /// Adds a tick. Those of a series must come together.
+    ///
+    /// # Errors
+    /// Earlier ticks are not in the cluster.
+    pub fn push(&mut self, name: &str, tick: Tick) -> Result<(), MergeError> {
+        let is_same_table = self.ticks.last().is_some_and(|last| last.table == tick.table);
+        if !is_same_table || self.names.last().is_none_or(|last| last != name) {
+            let is_full = self.ticks.len() >= BATCH_TICKS || self.names.len() == INTERN_BATCH_MAX;
+            if is_full || !is_same_table {
+                self.send_batch()?;
+            }
+            self.names.push(name.to_owned());
+        }
+        self.ticks.push(Tick { symbol: self.names.len() as u32 - 1, sequence: 0, ..tick });
+        Ok(())
+    }
+
+    /// Waits until all ticks are on the disks of the cluster, also those that it had.
+    ///
+    /// # Errors
+    /// They may not be.
+    pub fn finish(mut self) -> Result<Merged, MergeError> {
+        self.send_batch()?;
+        self.sending.finish()?;
+        Ok(self.merged)
+    }
+
+    fn send_batch(&mut self) -> Result<(), MergeError> {
+        let (names, ticks) = (core::mem::take(&mut self.names), core::mem::take(&mut self.ticks));
+        if ticks.is_empty() {
+            return Ok(());
+        }
+        let (ids, count) = (self.sending.producer.symbols(&names, STALLED_AFTER)?, ticks.len());
+        let missing = self.sending.ask(|client| missing(client, names, ticks))?;
+        self.merged.present += (count - missing.len()) as u64;
+        let later = Vec::from_iter(self.deletions.list.iter().filter(|(at, _)| *at > self.deleted));
+        for tick in missing {
+            let tick = Tick { symbol: ids[tick.symbol as usize], ..tick };
+            let is_deleted =
+                |id| later.iter().any(|(_, one)| one.has_tick(tick.table, id, tick.event_time_ns));
+            if is_deleted(for_cluster(tick.symbol)) {
+                self.merged.deleted += 1;
+                continue;
+            }
+            if self.merged.sent == 0 {
+                let note =
+                    async |to: Client| to.operate(Operation::NoteRestore, STALLED_AFTER).await;
+                self.sending.ask(note)?;
+            }
+            self.sending.take(&tick)?;
+            self.merged.sent += 1;
+            self.merged.may_undelete |= self.deleted < self.deletions.forgotten;
+        }
+        self.sending.settle(STALLED_AFTER)?;
+        let refused = self.sending.producer.account().refused;
+        refused.into_keys().next().map_or(Ok(()), |reason| Err(MergeError::Refused(reason)))
+    }
+}
+
+/// The ticks of a batch that the cluster lacks.
+async fn missing(
+    client: Client,
+    names: Vec<String>,
+    mut ticks: Vec<Tick>,
+) -> Result<Vec<Tick>, ClientError> {
+    let times = || ticks.iter().map(|tick| tick.event_time_ns);
+    let times = times().min().unwrap_or(0)..=times().max().unwrap_or(0);
+    let selection = Selection { table: ticks[0].table, ..Selection::of(names.clone()) };
+    let places: BTreeMap<&str, u32> = names.iter().map(String::as_str).zip(0..).collect();
+    let mut found: BTreeMap<Slot, u64> = ticks.iter().map(|tick| (slot_of(tick), 0)).collect();
+    let mut scan = client.scan(selection.during(times)).await?;
+    while let Some(block) = scan.next_block().await? {
+        for (name, tick) in block.ticks() {
+            let Some(&symbol) = places.get(name) else { continue };
+            let count = found.get_mut(&slot_of(&Tick { symbol, sequence: 0, ..tick }));
+            count.into_iter().for_each(|count| *count += 1);
+        }
+    }
+    ticks.retain(|tick| {
+        let count = found.entry(slot_of(tick)).or_default();
+        count.checked_sub(1).map(|left| *count = left).is_none()
+    });
+    Ok(ticks)
+}

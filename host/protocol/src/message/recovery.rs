@@ -1,0 +1,33 @@
+//! Messages about losses and disks.
+
+use serde::{Deserialize, Serialize};
+use zepto_core::recovery::Forecast;
+use zepto_core::recovery::disks::DiskReport;
+use zepto_core::recovery::losses::Loss;
+use zepto_core::topology::deletions::Selector;
+
+/// What a member knows about losses and disks.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RecoveryReport {
+    /// The index of the log that it has applied.
+    pub index: u64,
+    /// The cluster has 2^bits partitions.
+    pub bits: u8,
+    /// The losses that it reports, the newest first.
+    pub losses: Vec<Loss>,
+    /// The disks that need an operator, with the names of their nodes.
+    pub disks: Vec<(String, DiskReport)>,
+    /// What `recover` would do now.
+    pub forecast: Forecast,
+    /// When ticks were last restored from a journal, as an index; zero once the losses are cleared.
+    pub restored: u64,
+}
+
+/// The deletions that the log remembers.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KnownDeletions {
+    /// Each with the index of its entry.
+    pub list: Vec<(u64, Selector)>,
+    /// Index of the last deletion that it has forgotten, or zero.
+    pub forgotten: u64,
+}

@@ -1,0 +1,207 @@
+//! A cluster goes on without ticks that a disk still has.
+
+use super::{assert_no_loss, assert_rows, crash, feed, file, found, one_copy, small};
+use core::ops::Range;
+use core::time::Duration;
+use rustix::process::Signal;
+use serde_json::Value;
+use std::fs;
+use zepto_tests::harness::{LONG, Site, data, pause};
+
+const ROWS: u64 = 10_000;
+
+/// Feeds rows from a file of their own.
+#[track_caller]
+fn feed_other(site: &Site, rows: Range<u64>) {
+    let file = site.path().join("other.csv");
+    data::write_made(&file, rows);
+    site.feed(&file).wait(LONG).code(0);
+}
+
+/// Waits until the first line of every running node's status has some words.
+#[track_caller]
+pub(super) fn wait_problem(site: &mut Site, words: &str) {
+    for node in site.running() {
+        site.until(words, |site| {
+            site.run(node, &["status"]).stdout.lines().next()?.contains(words).then_some(())
+        });
+    }
+}
+
+/// Waits until a node takes part, and knows that another one is dead.
+#[track_caller]
+fn wait_without(site: &mut Site, node: usize, dead: &str) {
+    site.own_state(node);
+    site.until("a dead node", |site| {
+        let members = site.status(node)?["members"].take();
+        members.as_array()?.iter().find(|it| it["name"] == dead && it["state"] == "DEAD").map(drop)
+    });
+}
+
+#[track_caller]
+fn restore(site: &Site, dir: &str, more: &[&str]) -> Value {
+    let dir = site.path().join(dir);
+    let command = ["journal", "restore", "--json", dir.to_str().expect("a path")];
+    site.run(0, &[&command, more].concat()).code(0).json()
+}
+
+#[track_caller]
+fn ticks(site: &mut Site) -> u64 {
+    site.until("an answer", |site| site.summary(0))["total_ticks"].as_u64().expect("a number")
+}
+
+/// a and b run, and b has silently lost the second of two feeds. c has those ticks.
+fn rolled_back() -> Site {
+    let mut site = found(small(3), "");
+    feed(&site, ROWS);
+    site.back_up(1, "journal");
+    feed(&site, 2 * ROWS);
+    // A journal notes every second how far its ticks are settled.
+    pause(Duration::from_secs(4));
+    site.end(site.all(), Signal::KILL);
+    site.roll_back(1, "journal");
+    site.start([0, 1]);
+    [0, 1].into_iter().for_each(|node| wait_without(&mut site, node, "c"));
+    site.until("all copies", |site| site.status(0).filter(|it| it["short_of_copies"] == 0));
+    assert!(ticks(&mut site) < 2 * ROWS);
+    site
+}
+
+#[test]
+fn copy_with_more_ticks_takes_over_from_a_journal_that_was_rolled_back() {
+    let mut site = rolled_back();
+    site.start([2]);
+    site.wait_calm();
+    assert_rows(&mut site, 2 * ROWS);
+    assert_no_loss(&mut site);
+    assert_eq!(feed(&site, 3 * ROWS), ROWS);
+    assert_rows(&mut site, 3 * ROWS);
+}
+
+#[test]
+fn ticks_are_set_aside_and_restored_once_the_partitions_have_others() {
+    let mut site = rolled_back();
+    feed_other(&site, 2 * ROWS..3 * ROWS);
+    site.start([2]);
+    wait_problem(&mut site, "node c has set aside");
+    crash(&mut site);
+    site.wait_calm();
+    wait_problem(&mut site, "zepto-host journal restore");
+    let missing = 3 * ROWS - ticks(&mut site);
+    assert_eq!(restore(&site, "c", &[])["ticks"], missing);
+    assert_eq!(restore(&site, "c", &[])["ticks"], 0);
+    crash(&mut site);
+    assert_rows(&mut site, 3 * ROWS);
+    site.wait_calm();
+    site.run(0, &["losses", "--clear"]).code(0);
+    site.until("no problem", |site| site.status(1).filter(|it| it["problem"].is_null()));
+}
+
+#[test]
+fn loss_stays_on_record_and_its_ticks_return_with_the_node_that_was_given_up() {
+    let mut site = one_copy(3);
+    feed(&site, ROWS);
+    site.end([2], Signal::KILL);
+    wait_without(&mut site, 0, "c");
+    site.run(0, &["recover"]).code(2).reports(&["would begin empty; in table 0: S"]);
+    site.run(0, &["recover", "--accept-loss"]).code(0);
+    site.end([0, 1], Signal::KILL);
+    site.start(site.all());
+    site.wait_calm();
+    let losses = site.run(1, &["losses", "--json"]).code(0).json();
+    let (symbols, each) =
+        (losses["losses"][0]["symbols"].as_array().unwrap(), ROWS / data::SYMBOLS);
+    let summary = site.until("an answer", |site| site.summary(0));
+    assert!(symbols.iter().all(|name| summary["symbols"][name.as_str().unwrap()].is_null()));
+    assert_eq!(
+        symbols.len() + summary["symbols"].as_object().unwrap().len(),
+        data::SYMBOLS as usize
+    );
+    site.run(1, &["export"]).reports(&["lost their ticks"]);
+
+    // What is deleted meanwhile stays deleted.
+    let deleted = symbols[0].as_str().unwrap();
+    site.run(0, &["delete", deleted, "--yes"]).code(0);
+    wait_problem(&mut site, "node c has set aside");
+    assert!(restore(&site, "c", &[])["deleted"].as_u64() >= Some(each));
+    site.feed(&file(&site, ROWS)).wait(LONG).code(1).reports(&["stored twice", "losses --clear"]);
+    site.run(0, &["losses", "--clear"]).code(0);
+    assert_eq!(feed(&site, 2 * ROWS), ROWS);
+    let rest =
+        (0..2 * ROWS).filter(|row| *row >= ROWS || format!("S{}", row % data::SYMBOLS) != deleted);
+    super::assert_summary(&mut site, &data::made_summary(rest));
+}
+
+#[test]
+fn journal_of_another_cluster_adds_only_what_is_missing() {
+    let (mut site, mut other) = (found(small(1), ""), found(small(1), ""));
+    feed(&site, ROWS);
+    feed(&other, 2 * ROWS);
+    other.feed_with(&file(&other, ROWS), &["--again"]).wait(LONG).code(0);
+    let dir = other.path().join("a").display().to_string();
+    site.run(0, &["journal", "restore", &dir]).code(1).reports(&["not of this cluster"]);
+    site.run(0, &["journal", "restore", "--all", &dir]).code(1).reports(&["a node runs"]);
+    other.end([0], Signal::KILL);
+    for sent in [2 * ROWS, 0] {
+        assert_eq!(restore(&site, &dir, &["--all"])["ticks"], sent);
+        assert_eq!(ticks(&mut site), 3 * ROWS, "ticks that were there twice are so again");
+    }
+}
+
+#[test]
+fn node_whose_symbols_have_other_ids_by_now_does_not_mix_them_up() {
+    let mut site = found(small(1), "");
+    let [log, old, journal, away] =
+        ["a/control.redb", "old", "a/journal", "away"].map(|name| site.path().join(name));
+    site.end([0], Signal::KILL);
+    fs::copy(&log, &old).unwrap();
+    site.start([0]);
+    site.wait_calm();
+    feed(&site, ROWS);
+    site.until("the names are saved", |_| {
+        fs::metadata(journal.join("symbols-0")).ok().filter(|it| it.len() > 4 * data::SYMBOLS + 64)
+    });
+    site.end([0], Signal::KILL);
+    fs::rename(old, log).unwrap();
+    fs::rename(&journal, &away).unwrap();
+    site.start([0]);
+    site.wait_calm();
+    feed_other(&site, ROWS + 1..ROWS + 2);
+    site.end([0], Signal::KILL);
+    fs::remove_dir_all(&journal).unwrap();
+    fs::rename(&away, &journal).unwrap();
+    site.start([0]);
+    site.ended(0).unwrap().code(1).reports(&["\"S0\"", "journal restore --all"]);
+    fs::rename(&journal, &away).unwrap();
+    site.start([0]);
+    site.wait_calm();
+    restore(&site, "away", &["--all"]);
+    assert_rows(&mut site, ROWS);
+}
+
+#[test]
+fn ticks_come_back_after_a_majority_has_formed_on_an_old_control_log() {
+    let mut site = found(small(3), "");
+    feed(&site, ROWS);
+    site.end(site.all(), Signal::KILL);
+    site.back_up(1, "");
+    // So many elections give c entries of every term that a and b will use.
+    for _ in 0..4 {
+        site.end(site.running(), Signal::KILL);
+        site.start([1, 2]);
+        [1, 2].into_iter().for_each(|node| wait_without(&mut site, node, "a"));
+    }
+    feed(&site, 2 * ROWS);
+    site.end([1, 2], Signal::KILL);
+    site.put_back(1, "");
+    site.start([0, 1]);
+    [0, 1].into_iter().for_each(|node| wait_without(&mut site, node, "c"));
+    site.start([2]);
+    site.ended(2).unwrap().code(1).reports(&["move only its control.redb"]);
+    fs::remove_file(site.path().join("c/control.redb")).unwrap();
+    site.start([2]);
+    site.wait_calm();
+    wait_problem(&mut site, "zepto-host journal restore");
+    ["a", "b", "c"].into_iter().for_each(|dir| drop(restore(&site, dir, &[])));
+    assert_rows(&mut site, 2 * ROWS);
+}
