@@ -22,7 +22,7 @@
 
 pub mod balance;
 pub mod breakdown;
-mod compat;
+pub mod compat;
 pub mod controllers;
 pub mod copying;
 pub mod counters;

@@ -18,7 +18,7 @@ use crate::counters::Traffic;
 use crate::duplex::Role;
 use crate::frame::{Body, Frame, Header, Kind, PayloadBudget, encode_reason};
 use crate::handler::Handler;
-use crate::lane::shared::SharedLane;
+use crate::lane::compat::SharedLane;
 use crate::lane::{LaneEnd, Receiving};
 use crate::outbox::OutFrame;
 use crate::session::{CallSlot, Session, Stage};

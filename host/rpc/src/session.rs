@@ -19,7 +19,7 @@ use crate::frame::{Kind, encode_reason};
 use crate::handler::{Handler, HandlerError, PeerInfo};
 use crate::hello::Role;
 use crate::lane::LaneEnd;
-use crate::lane::shared::SharedLane;
+use crate::lane::compat::SharedLane;
 use crate::outbox::{Class, Hold, OutFrame, Outbox, Rejected};
 use crate::server::Shared;
 

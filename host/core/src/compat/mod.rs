@@ -1,7 +1,10 @@
 //! What only clusters and logs of earlier releases need. Other code asks the predicates here; only
 //! formats compare the numbers of versions.
 
+mod restores;
 mod returns;
+
+pub use restores::{expected_before_returns, next_before_returns};
 
 use crate::version::Version;
 

@@ -67,7 +67,7 @@ impl FeedPositions {
 
     /// Takes back how far feeds were when a snapshot was made, as its ticks return. `is_back` tells
     /// whether those of a partition do. Otherwise the feeds would send all their rows again.
-    pub(super) fn bring_back(
+    pub(crate) fn bring_back(
         &mut self,
         epoch: Epoch,
         positions: &[FeedPosition],

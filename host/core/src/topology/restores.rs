@@ -3,16 +3,14 @@
 //! A [return](super::returns) is added here when it ends. Clusters of an older version have no
 //! other record: their restores are here from the beginning, and [`RestoreStep`] advances them.
 
+use super::Placement;
 use super::feeds::FeedPosition;
 use super::jobs::JobId;
 use super::returns::Source;
-use super::{Event, Member, Placement, Refused, Topology};
-use crate::limits::{JOB_TEXT_BYTES_MAX, RESTORES_KEPT_MAX};
+use crate::limits::RESTORES_KEPT_MAX;
 use crate::partitions::Partitions;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
-use std::sync::Arc;
-use zepto_abi::{Epoch, NodeId, PartitionId};
+use zepto_abi::{NodeId, PartitionId};
 
 /// Why a part has ended whose partitions were emptied again.
 pub const INTERRUPTED: &str = "nodes were stopped before all ticks had returned";
@@ -83,7 +81,7 @@ pub enum RestoreStep {
 
 /// The last restores, the oldest first.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Restores(Vec<Restore>);
+pub struct Restores(pub(crate) Vec<Restore>);
 
 impl RestorePart {
     /// The part that sends a source.
@@ -121,7 +119,7 @@ impl Restores {
     }
 
     /// Adds a restore, and forgets the oldest ones.
-    pub(super) fn push(&mut self, restore: Restore) {
+    pub(crate) fn push(&mut self, restore: Restore) {
         self.0.push(restore);
         let surplus = self.0.len().saturating_sub(RESTORES_KEPT_MAX);
         self.0.drain(..surplus);
@@ -179,7 +177,7 @@ impl Restores {
     }
 
     /// Whether the ticks of a partition have returned after an entry of the log.
-    fn has_returned(&self, partition: PartitionId, after: u64) -> bool {
+    pub(crate) fn has_returned(&self, partition: PartitionId, after: u64) -> bool {
         self.parts_with(partition, after).next().is_some()
     }
 
@@ -200,76 +198,6 @@ impl Restores {
         let own = self.after(after).filter(|restore| !restore.is_foreign);
         let parts = own.flat_map(|restore| &restore.parts);
         parts.filter(move |part| part.partitions.contains(partition))
-    }
-}
-
-impl Topology {
-    pub(super) fn restore(
-        &mut self,
-        index: u64,
-        step: &RestoreStep,
-    ) -> Result<Vec<Event>, Refused> {
-        match step {
-            RestoreStep::Begin { at_ms, is_foreign, parts, feeds } => {
-                self.check_restore(*is_foreign, parts)?;
-                let restores = &mut Arc::make_mut(&mut self.snapshots).restores;
-                let (id, at_ms, is_foreign) = (JobId(index), *at_ms, *is_foreign);
-                restores.push(Restore { id, at_ms, is_foreign, parts: parts.clone() });
-                let (restores, placement) = (&self.snapshots.restores, &self.placement);
-                let is_back = |partition: PartitionId| {
-                    let base_epoch = placement.assignments[partition.0 as usize].base_epoch;
-                    is_foreign || restores.has_returned(partition, base_epoch.0)
-                };
-                self.feeds.bring_back(Epoch(index), feeds, &self.placement, is_back);
-                let partitions = parts.iter().map(|part| part.partitions.len()).sum();
-                Ok(vec![Event::RestoreBegan(partitions)])
-            }
-            RestoreStep::End { id, node, end } => {
-                let restores = &mut Arc::make_mut(&mut self.snapshots).restores;
-                let restore = restores.0.iter_mut().find(|restore| restore.id == *id);
-                let mut parts = restore.into_iter().flat_map(|restore| &mut restore.parts);
-                let Some(part) = parts.find(|part| part.node == *node && part.end.is_none()) else {
-                    return Err(Refused::Invalid(format!("node {node} has no part in it")));
-                };
-                let end = match end {
-                    RestoreEnd::Failed(why) => {
-                        RestoreEnd::Failed(why.chars().take(JOB_TEXT_BYTES_MAX).collect())
-                    }
-                    complete => complete.clone(),
-                };
-                part.end = Some(end.clone());
-                Ok(vec![Event::RestoreEnded(*node, part.snapshot.clone(), end)])
-            }
-        }
-    }
-
-    fn check_restore(&self, is_foreign: bool, parts: &[RestorePart]) -> Result<(), Refused> {
-        let invalid = |text: String| Err(Refused::Invalid(text));
-        let restores = &self.snapshots.restores;
-        if self.placement.has_histories() {
-            return invalid("the cluster version has returns".into());
-        }
-        if parts.is_empty() {
-            return invalid("nothing returns".into());
-        }
-        if is_foreign && !restores.0.is_empty() {
-            return invalid("the cluster has restored ticks already".into());
-        }
-        let mut seen = BTreeSet::new();
-        for part in parts {
-            if !self.placement.member(part.node).is_some_and(Member::takes_part) {
-                return Err(Refused::NoMember(part.node));
-            }
-            for partition in part.partitions.iter() {
-                let assignment = self.placement.assignment(partition);
-                let has_returned = !is_foreign
-                    && assignment.is_none_or(|a| restores.has_returned(partition, a.base_epoch.0));
-                if !seen.insert(partition) || has_returned {
-                    return invalid(format!("the ticks of partition {partition} return already"));
-                }
-            }
-        }
-        Ok(())
     }
 }
 

@@ -24,12 +24,12 @@ use thiserror::Error;
 use crate::close::CloseReason;
 use crate::frame::{Kind, decode_reason, encode_reason};
 
+pub(crate) mod compat;
 mod connect;
 mod incoming;
 mod outgoing;
 mod receiving;
 mod sending;
-pub(crate) mod shared;
 mod socket;
 
 pub use incoming::{IncomingLane, OfferedLane};

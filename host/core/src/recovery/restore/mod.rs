@@ -13,14 +13,12 @@ pub use super::files::Offer;
 
 use super::files::{Folder, Saved};
 use crate::partitions::Partitions;
-use crate::topology::restores::{RestorePart, RestoreStep, Restores};
-use crate::topology::returns::{Awaited, Part, ReturnStep, Returns, Source, shortened};
+use crate::topology::returns::{Awaited, Part, ReturnStep, Source, shortened};
 use crate::topology::{Member, Placement};
 use choice::{Choice, Chosen};
 use core::time::Duration;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use zepto_abi::{NodeId, PartitionId};
 
 /// Time after the last change of members for which the leader waits for a node that it can do
@@ -90,43 +88,6 @@ pub fn next(input: &Inputs<'_>) -> Option<ReturnStep> {
     (why != returns.waits_for).then_some(ReturnStep::Wait(why))
 }
 
-/// What to propose in a cluster of a version without returns, if anything. There, a partition gets
-/// one part at most, and the log does not tell what the leader waits for.
-pub fn next_before_returns(input: &Inputs<'_>, restores: &Restores) -> Option<RestoreStep> {
-    let placement = inherited(input.placement, restores);
-    let ReturnStep::Assign { at_ms, sources, .. } =
-        next(&Inputs { placement: &placement, ..*input })?
-    else {
-        return None;
-    };
-    let oldest = sources.iter().min_by_key(|source| source.index)?;
-    let feeds = input.saved(oldest).map(|saved| saved.offer.feeds.clone()).unwrap_or_default();
-    let (is_foreign, parts) = (oldest.is_foreign, sources.iter().map(RestorePart::of).collect());
-    Some(RestoreStep::Begin { at_ms, is_foreign, parts, feeds })
-}
-
-/// The partitions that will get a part in such a cluster. Its log does not tell, so each node finds
-/// out by itself.
-pub fn expected_before_returns(input: &Inputs<'_>, restores: &Restores) -> Partitions {
-    let placement = inherited(input.placement, restores);
-    let input = Inputs { placement: &placement, is_patient: false, ..*input };
-    let is_expected = |(partition, awaited): &(PartitionId, &Awaited)| {
-        let is_earlier = |saved: &Saved| {
-            saved.offer.cluster == placement.cluster && saved.offer.index < awaited.to
-        };
-        input.all_saved().any(is_earlier)
-            && !matches!(
-                choice::choose(&input, *partition, awaited, &Chosen::default()),
-                Choice::Nothing
-            )
-    };
-    placement.returns.awaited().filter(is_expected).map(|(partition, _)| partition).collect()
-}
-
-fn inherited(placement: &Placement, restores: &Restores) -> Placement {
-    Placement { returns: Arc::new(Returns::inherited(placement, restores)), ..placement.clone() }
-}
-
 /// The offline partitions of which other nodes have saved all ticks. The log waits for the node
 /// that it knows last, but nodes that stop together leave in any order.
 fn resumable(input: &Inputs<'_>) -> Partitions {
@@ -192,11 +153,16 @@ impl<'a> Inputs<'a> {
     }
 
     /// The snapshots of all nodes that have answered.
-    fn all_saved(&self) -> impl Iterator<Item = &'a Saved> + use<'a> {
+    pub(crate) fn all_saved(&self) -> impl Iterator<Item = &'a Saved> + use<'a> {
         self.folders.values().flat_map(|folder| &folder.saved)
     }
 
-    fn saved(&self, source: &Source) -> Option<&'a Saved> {
+    /// Whether a snapshot has ticks that a partition awaits, or a missing node may have one.
+    pub(crate) fn may_get_part(&self, partition: PartitionId, awaited: &Awaited) -> bool {
+        !matches!(choice::choose(self, partition, awaited, &Chosen::default()), Choice::Nothing)
+    }
+
+    pub(crate) fn saved(&self, source: &Source) -> Option<&'a Saved> {
         let folder = self.folders.get(&source.node)?;
         folder.saved.iter().find(|saved| saved.offer.snapshot == source.snapshot)
     }

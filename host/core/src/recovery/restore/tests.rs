@@ -1,9 +1,11 @@
 //! One node, its folder, and the decisions about both. The simulator has several nodes.
 
 use super::*;
+use crate::compat::next_before_returns;
 use crate::limits::LOSS_REPORTED_MS;
 use crate::recovery::files::{Unsaved, Writer, replaced, rotated};
 use crate::topology::restores::RestoreEnd;
+use crate::topology::restores::RestoreStep;
 use crate::topology::returns::Outcome;
 use crate::topology::snapshots::SnapshotStep;
 use crate::topology::{Applied, Command, Topology};

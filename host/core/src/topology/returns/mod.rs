@@ -312,7 +312,7 @@ impl Placement {
     }
 
     /// Whether the log keeps the history of partitions.
-    pub(super) fn has_histories(&self) -> bool {
+    pub(crate) fn has_histories(&self) -> bool {
         !self.returns.histories.is_empty()
     }
 

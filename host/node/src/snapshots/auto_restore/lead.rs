@@ -1,7 +1,8 @@
 //! Asks the nodes what their folders have, and proposes what the controller decides, while this
 //! node leads the log.
 
-use super::{CHECK_EVERY, members_key, propose_restore, propose_return};
+use super::compat::of_older_program;
+use super::{CHECK_EVERY, members_key, propose_return};
 use crate::log::wait;
 use crate::snapshots::Snapshots;
 use core::time::Duration;
@@ -11,30 +12,21 @@ use std::sync::Arc;
 use tokio::time::Instant;
 use zepto_control::ControlLog;
 use zepto_core::NodeId;
-use zepto_core::lock::Lock;
-use zepto_core::partitions::Partitions;
-use zepto_core::recovery::files::{Folder, Offer, Saved};
-use zepto_core::recovery::restore::{
-    Inputs, PATIENCE, Return, expected_before_returns, next, next_before_returns,
-};
+use zepto_core::recovery::files::Folder;
+use zepto_core::recovery::restore::{Inputs, PATIENCE, Return, next};
 use zepto_core::topology::snapshots::Snapshots as Known;
 use zepto_core::topology::{Member, Placement};
 use zepto_protocol::message::{SnapshotAnswer, SnapshotRequest};
 
 /// Time for a node to look into its folder.
 const ANSWER_WITHIN: Duration = Duration::from_secs(10);
-/// Time after the last change of members for a cluster to reach the version with returns. One that
-/// does not has a node with an older program, or a dead one.
-const UPGRADE_WITHIN: Duration = Duration::from_secs(3);
-/// Time after the last change of members in which an older program that leads begins a restore.
-const OLDER_BEGINS_WITHIN: Duration = Duration::from_secs(60);
 
 /// What this node has seen.
-struct Lead {
+pub(super) struct Lead {
     /// See [`members_key`], and when it last changed.
-    members: (u64, Instant),
+    pub members: (u64, Instant),
     /// When the nodes were last asked, unless members or version have changed since.
-    asked: Option<Instant>,
+    pub asked: Option<Instant>,
 }
 
 /// Runs until the node ends.
@@ -66,11 +58,11 @@ pub(crate) async fn run(snapshots: Arc<Snapshots>) {
 }
 
 impl Lead {
-    fn is_stale(&self, after: Duration) -> bool {
+    pub fn is_stale(&self, after: Duration) -> bool {
         self.asked.is_none_or(|asked| asked.elapsed() >= after)
     }
 
-    fn input<'a>(
+    pub fn input<'a>(
         &self,
         snapshots: &Snapshots,
         placement: &'a Placement,
@@ -105,40 +97,6 @@ impl Lead {
             self.asked = None;
         }
     }
-
-    /// In a cluster of an older version, every node finds out what will return, so that its reports
-    /// are true before the log has the restore.
-    async fn step_before_returns(
-        &mut self,
-        snapshots: &Snapshots,
-        placement: &Placement,
-        known: &Known,
-    ) {
-        let unchanged_for = self.members.1.elapsed();
-        let leads = snapshots.log.is_leader();
-        let is_due = match snapshots.expected.locked().is_empty() {
-            true => self.asked.is_none() || (leads && self.is_stale(PATIENCE / 2)),
-            false => self.is_stale(if leads { CHECK_EVERY } else { PATIENCE / 2 }),
-        };
-        if !is_due || !placement.member(snapshots.node).is_some_and(Member::takes_part) {
-            return;
-        }
-        self.asked = Some(Instant::now());
-        let (folders, has_older) = folders(snapshots, placement, false).await;
-        let input = self.input(snapshots, placement, known, &folders);
-        let is_given_up = has_older && !leads && unchanged_for > OLDER_BEGINS_WITHIN;
-        *snapshots.expected.locked() = match snapshots.may_return() && !is_given_up {
-            true => expected_before_returns(&input, &known.restores),
-            false => Partitions::default(),
-        };
-        if leads
-            && unchanged_for >= UPGRADE_WITHIN
-            && !known.restores.is_sending(placement)
-            && let Some(step) = next_before_returns(&input, &known.restores)
-        {
-            propose_restore(snapshots, step).await;
-        }
-    }
 }
 
 /// Whether the cluster may still begin with the ticks of another one.
@@ -147,7 +105,7 @@ fn is_new(snapshots: &Snapshots, known: &Known) -> bool {
 }
 
 /// What the members that answer have in their folders, and whether any runs an older program.
-async fn folders(
+pub(super) async fn folders(
     snapshots: &Snapshots,
     placement: &Placement,
     has_returns: bool,
@@ -176,11 +134,4 @@ async fn folders(
     let answers = join_all(members.map(folder)).await.into_iter().flatten();
     let (folders, older): (_, Vec<bool>) = answers.unzip();
     (folders, older.contains(&true))
-}
-
-fn of_older_program(offers: Vec<Offer>) -> Folder {
-    let saved =
-        |offer| Saved { offer, ticks: u64::MAX, is_scheduled: false, writer: None, absence: None };
-    let saves = offers.iter().any(|offer| offer.stop.is_some());
-    Folder { saves, saved: offers.into_iter().map(saved).collect(), ..Folder::default() }
 }

@@ -4,14 +4,17 @@
 //! * [`lead`]: what the leader does.
 //! * [`send`]: when a node sends its parts, and what it tells the log.
 //! * [`attempt`]: one attempt to send a part.
+//! * [`compat`]: leading and sending in a cluster of an earlier release.
 
 mod attempt;
+mod compat;
 pub(super) mod lead;
 pub(super) mod send;
 
 use super::Snapshots;
 use super::leader::propose;
 use crate::refusal::refused;
+use compat::propose_restore;
 use core::time::Duration;
 use zepto_control::{Command, ControlLog};
 use zepto_core::Refusal;
@@ -19,7 +22,6 @@ use zepto_core::hash::mix;
 use zepto_core::topology::Placement;
 use zepto_core::topology::restores::{RestoreEnd, RestoreStep};
 use zepto_core::topology::returns::ReturnStep;
-use zepto_core::topology::snapshots::SnapshotStep;
 use zepto_protocol::message::SnapshotAnswer;
 use zepto_rpc::HandlerError;
 
@@ -38,11 +40,6 @@ fn members_key(placement: &Placement) -> u64 {
 /// Proposes a step of a return. Returns whether it took effect.
 async fn propose_return(snapshots: &Snapshots, step: ReturnStep) -> bool {
     propose(snapshots, Command::Return(Box::new(step))).await
-}
-
-/// The same for a restore in a cluster of an older version.
-async fn propose_restore(snapshots: &Snapshots, step: RestoreStep) -> bool {
-    propose(snapshots, Command::Snapshot(Box::new(SnapshotStep::Restore(step)))).await
 }
 
 impl Snapshots {

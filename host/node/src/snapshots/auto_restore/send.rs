@@ -1,7 +1,8 @@
 //! Sends the parts that the log has given to this node, again and again until they have ended.
 
 use super::attempt::{Attempt, Obstacle};
-use super::{CHECK_EVERY, members_key, propose_restore, propose_return};
+use super::compat::send_before_returns;
+use super::{CHECK_EVERY, members_key, propose_return};
 use crate::log::wait;
 use crate::snapshots::Snapshots;
 use core::time::Duration;
@@ -11,9 +12,8 @@ use tokio::time::Instant;
 use zepto_control::ControlLog;
 use zepto_core::lock::Lock;
 use zepto_core::recovery::restore::for_folder;
-use zepto_core::topology::restores::{INTERRUPTED, Restore, RestoreEnd, RestoreStep};
+use zepto_core::topology::Placement;
 use zepto_core::topology::returns::{Outcome, Part, PartStage, ReturnStep, shortened};
-use zepto_core::topology::{Member, Placement};
 use zepto_rpc::Backoff;
 
 /// Pauses between attempts that found no room. Each reads the files from their beginning.
@@ -70,7 +70,7 @@ pub(crate) async fn run(snapshots: Arc<Snapshots>) {
 }
 
 /// What an obstacle makes the return wait for.
-fn waits_for(snapshots: &Snapshots, obstacle: &Obstacle) -> Option<String> {
+pub(super) fn waits_for(snapshots: &Snapshots, obstacle: &Obstacle) -> Option<String> {
     let node = &snapshots.name;
     match obstacle {
         Obstacle::Folder(why) => Some(for_folder(node, why)),
@@ -126,50 +126,4 @@ async fn send_part(
         report(outcome).await;
     }
     end
-}
-
-/// The same for a restore in a cluster of an older version, if this node has a part in it.
-async fn send_before_returns(snapshots: &Snapshots, restore: &Restore) -> Result<(), Obstacle> {
-    let Some(part) = restore.open_part(snapshots.node) else { return Ok(()) };
-    let state = snapshots.log.state();
-    // An owner that is not heard may have restarted, and its partitions are about to be emptied.
-    // Ticks that wait for it would arrive after that, and the next restore would bring them again.
-    let (view, now) = (state.view(), snapshots.env.now());
-    let is_heard = |&Member { id, incarnation, .. }: &Member| {
-        (id, incarnation) == (snapshots.node, snapshots.incarnation)
-            || snapshots.opinions.silence(id, incarnation, now).is_some()
-    };
-    let is_served = |one| view.owner(one).is_some_and(|it| it.takes_part() && is_heard(it));
-    let may_send = restore.is_foreign || part.partitions.iter().all(is_served);
-    if !may_send && part.is_kept(restore, view.placement()) {
-        return Ok(());
-    }
-    let attempt = Attempt { snapshots, snapshot: &part.snapshot, partitions: &part.partitions };
-    let is_open = || {
-        let known = state.snapshots().unwrap_or_default();
-        let mut now = known.restores.iter().filter(|now| now.id == restore.id);
-        now.any(|now| now.open_part(snapshots.node) == Some(part))
-    };
-    let is_kept = || part.is_kept(restore, state.view().placement());
-    let sent = async {
-        // Partitions that were emptied again get another restore.
-        if !is_kept() {
-            return Err(Obstacle::Failed(part.partitions.clone(), INTERRUPTED.into()));
-        }
-        attempt.send(&attempt.check().await?, None, || is_open() && is_kept()).await
-    };
-    let end = match sent.await {
-        _ if !is_open() => return Ok(()),
-        Ok(ticks) => RestoreEnd::Complete(ticks),
-        Err(Obstacle::Failed(_, why)) => RestoreEnd::Failed(why),
-        Err(obstacle) => {
-            if let Some(why) = waits_for(snapshots, &obstacle) {
-                tracing::warn!("the return of ticks waits for {why}");
-            }
-            return Err(obstacle);
-        }
-    };
-    propose_restore(snapshots, RestoreStep::End { id: restore.id, node: snapshots.node, end })
-        .await;
-    Ok(())
 }
