@@ -37,6 +37,7 @@ struct faults {
     int64_t journal_write_error;
     int64_t journal_sync_ms;
     int64_t journal_stalls_after;
+    int64_t journal_read_error;
     int64_t journal_kills_at;
 };
 
@@ -204,6 +205,14 @@ ssize_t pwrite64(int file, const void *bytes, size_t length, off64_t offset) {
         length = admit(length);
     }
     return syscall(SYS_pwrite64, file, bytes, length, offset);
+}
+
+ssize_t pread64(int file, void *bytes, size_t length, off64_t offset) {
+    if (faults->journal_read_error && is_journal(file)) {
+        errno = (int)faults->journal_read_error;
+        return -1;
+    }
+    return syscall(SYS_pread64, file, bytes, length, offset);
 }
 
 static void count(const char *path) {

@@ -38,6 +38,8 @@ pub enum Fault {
     /// The journal takes this many more bytes. Then the value is [`STALLED`], and the write stands
     /// still half-way until this is zero again.
     JournalStallsAfter,
+    /// The files of the journal cannot be read. The value is the error of the system.
+    JournalReadError,
     /// The process is killed when it opens, renames or removes the so-manyth file of the journal.
     JournalKillsAt,
 }

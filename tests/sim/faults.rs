@@ -89,6 +89,10 @@ impl World {
         let rest = members.iter().filter(|member| member.id != node && member.can_hold()).count();
         if rest >= self.plan.copies {
             self.propose(Command::Leave { node, incarnation });
+            if self.log.placement().records_since().is_some() {
+                // It is refused if it overtakes the first entry.
+                self.propose(Command::KeepDrain { node, incarnation, lasts: true });
+            }
         }
     }
 

@@ -3,6 +3,8 @@
 
 use super::operations::{Operation, always, has_peers, row, start_feed};
 use super::operator::{Feed, Operator};
+use rustix::io::Errno;
+use rustix::process::Signal;
 use zepto_tests::harness::LONG;
 use zepto_tests::harness::disk::Unsynced;
 use zepto_tests::harness::faults::Fault;
@@ -21,6 +23,7 @@ pub const SLIPS: &[Operation] = &[
     row("clean-up-job", 1, always, clean_up_job),
     row("old-journal", 1, |o| o.copies > 1, old_journal),
     row("lost-control-log", 1, |o| o.site.nodes.len() > 2, lost_control_log),
+    row("bad-disk", 1, |o| o.copies > 1, bad_disk),
 ];
 
 /// Starts a feed, and waits for any moment of it. The disks are slow, so that much is not synced.
@@ -130,6 +133,34 @@ fn old_journal(o: &mut Operator) {
     o.site.put_back(nodes[0], "journal");
     o.site.nodes[nodes[0]].disk().sync();
     o.start(&nodes);
+}
+
+/// Under a feed, one disk is full, fails writes, fails the reads of a start, or is replaced.
+fn bad_disk(o: &mut Operator) {
+    let (node, feed) = (o.any_node(), start_feed(o));
+    let fail = |o: &mut Operator, fault, error: Errno| {
+        o.note(format!("{} gets {fault:?}: {error}", o.site.nodes[node].name));
+        o.site.nodes[node].disk().faults.set(fault, error.raw_os_error().into());
+    };
+    o.may_log_errors = true;
+    o.dawdle(100);
+    let kind = o.rng.below(4);
+    if kind < 2 {
+        fail(o, Fault::JournalWriteError, [Errno::NOSPC, Errno::IO][kind as usize]);
+        o.dawdle(4_000);
+    }
+    o.note("kill it, unless it has ended");
+    o.site.signal(node, Signal::KILL);
+    o.site.ended(node);
+    if kind == 2 {
+        fail(o, Fault::JournalReadError, Errno::IO);
+        o.start(&[node]);
+        o.site.ended(node).expect("a process").code(1).reports(&["Input/output error"]);
+    } else if kind == 3 {
+        o.note("remove its journal");
+        o.site.nodes[node].disk().remove_files("");
+    }
+    come_back(o, feed);
 }
 
 /// A node returns without its control log. What it sets aside is restored, which doubles nothing.

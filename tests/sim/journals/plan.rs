@@ -192,7 +192,12 @@ impl Plan {
             mishap,
         };
         let faults = match rng.below(if is_harsh { 22 } else { 14 }) {
-            0..3 => ends_of_all(self.nodes, cuts_power, rng),
+            0..3 => {
+                if for_ns.is_multiple_of(8) {
+                    self.faults.push((at.saturating_sub(for_ns), Fault::Drain { node }));
+                }
+                ends_of_all(self.nodes, cuts_power, rng)
+            }
             3 => vec![(0, end(node, cuts_power && rng.chance(500_000), rng))],
             4 => vec![(0, mishap(Mishap::Kill, rng))],
             5 if for_ns.is_multiple_of(2) => {

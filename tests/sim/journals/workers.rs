@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 use zepto_core::Incarnation;
+use zepto_core::controllers::full_disk::FullDisk;
 use zepto_core::dedupe::Producers;
 use zepto_core::time::Nanos;
 use zepto_journal::{Journal, Parts, Recorder, Worker};
@@ -17,6 +18,8 @@ use zepto_journal::{Journal, Parts, Recorder, Worker};
 const FAILED_NS_MAX: u64 = 5_000_000;
 /// The chance per million that a node checks its files in a step.
 const CHECK_PPM: u64 = 50_000;
+/// Time between two decisions about a full disk.
+const SPACE_EVERY_NS: u64 = 2_000_000;
 /// A pause of a node that is skipped in one step.
 const LONG_PAUSE_NS: u64 = 100_000_000;
 
@@ -26,6 +29,8 @@ pub struct Workers {
     threads: Vec<Thread>,
     /// When the node ends, because its journal has failed.
     ends_at: Option<u64>,
+    /// With the time of its next step.
+    full_disk: (FullDisk, u64),
 }
 
 struct Thread {
@@ -51,7 +56,7 @@ impl Workers {
             add(Worker::Checkpointer, Box::new(move |now| checkpointer.step(now)));
             ends.push((recorder, producers));
         }
-        (Self { journal, threads, ends_at: None }, ends)
+        (Self { journal, threads, ends_at: None, full_disk: <_>::default() }, ends)
     }
 
     /// Whether the journal has all ticks of its node.
@@ -117,10 +122,25 @@ impl World {
                 if is_over && self.may_lose(node) {
                     return self.end_by_disk(node);
                 }
+                self.look_at_space(node);
             }
         }
         let pause = self.pause_after(self.plan.step_ns, self.machines[node].idle);
         self.after(pause, Event::Journal(Step::Work(node, incarnation)));
+    }
+
+    /// A node leaves while its disk is full.
+    fn look_at_space(&mut self, node: usize) {
+        let (now, machine) = (self.now(), &mut self.machines[node]);
+        let workers = machine.process.as_mut().and_then(|it| it.workers.as_mut());
+        let Some(workers) = workers.filter(|it| it.full_disk.1 <= now) else { return };
+        let (view, (controller, due)) = (machine.view.load(), &mut workers.full_disk);
+        let (placement, space) = (view.placement(), workers.journal.space());
+        let me = placement.member(machine.id).filter(|me| me.incarnation == machine.incarnation);
+        *due = now + SPACE_EVERY_NS;
+        if let Some(command) = me.and_then(|me| controller.step(placement, me, space)) {
+            self.propose(command);
+        }
     }
 
     /// A node that is stopped closes its journal. Then a restart of its machine costs nothing.
