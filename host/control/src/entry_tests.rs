@@ -192,6 +192,7 @@ fn of_disks() -> Vec<(Command, &'static str)> {
         (step(RecoveryStep::Restore), "10 1d 04"),
         (disk(DiskState::Full), "10 1d 01 07 ac02 01 0164 01 05"),
         (disk(DiskState::Failed), "10 1d 01 07 ac02 01 0164 02 05"),
+        (disk(DiskState::Forked), "10 1d 01 07 ac02 01 0164 03 05"),
         (
             step(RecoveryStep::Describe { index: 3, at_ms: 4, ticks: Some(5) }),
             "10 1d 02 03 04 0105",

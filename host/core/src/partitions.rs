@@ -32,6 +32,17 @@ impl Partitions {
         self.iter().filter(|partition| !other.contains(*partition)).collect()
     }
 
+    /// Takes a partition out. Returns whether it was in the set.
+    pub fn remove(&mut self, PartitionId(id): PartitionId) -> bool {
+        let place = self.0.partition_point(|(_, last)| *last < id);
+        let Some(&(first, last)) = self.0.get(place).filter(|(first, _)| *first <= id) else {
+            return false;
+        };
+        let rest = [(first < id).then(|| (first, id - 1)), (id < last).then(|| (id + 1, last))];
+        self.0.splice(place..=place, rest.into_iter().flatten());
+        true
+    }
+
     /// Number of partitions.
     pub fn len(&self) -> usize {
         self.0.iter().map(|(first, last)| (last - first) as usize + 1).sum()
@@ -120,6 +131,16 @@ impl<'de> Deserialize<'de> for Partitions {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn removal_takes_out_exactly_one_partition() {
+        let set: Partitions = "0-2,7,9-10".parse().unwrap();
+        for partition in (0..12).map(PartitionId) {
+            let mut rest = set.clone();
+            assert_eq!(rest.remove(partition), set.contains(partition));
+            assert_eq!(rest, set.without(&Partitions::from_iter([partition])));
+        }
+    }
 
     #[test]
     fn partitions_are_written_as_ranges() {

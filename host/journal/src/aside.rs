@@ -25,7 +25,7 @@ pub(crate) struct Surplus {
 pub struct AsideFile {
     /// Their number.
     pub ticks: u64,
-    /// The deletions after this index of the control log are not carried out.
+    /// The deletions after this index of the control log are not carried out. Zero if unknown.
     pub deleted: u64,
     checksum: u64,
 }

@@ -9,6 +9,7 @@ use crate::root::Root;
 use crate::symbols::{self, FILE_NAMES};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use zepto_core::PartitionId;
 use zepto_store::Store;
 
 /// A journal that is only read.
@@ -55,8 +56,8 @@ impl Salvage {
     }
 
     /// Replays the files of one shard into an empty store with 2^`bits` partitions. Returns the
-    /// damage that may have cost ticks, and the index of the control log up to which all copies
-    /// have carried out the deletions.
+    /// damage that may have cost ticks, and the index of the control log up to which each copy
+    /// has carried out the deletions.
     ///
     /// # Errors
     /// The ticks do not fit, or a later release has written them.
@@ -66,12 +67,13 @@ impl Salvage {
         shard: u16,
         bits: u8,
         store: &mut Store,
-    ) -> Result<(Vec<String>, u64)> {
+    ) -> Result<(Vec<String>, BTreeMap<PartitionId, u64>)> {
         let (root, stream) = (Root { bits, ..Root::default() }, Stream { generation, shard });
         let mut reading = Reading::new(&self.found, &root, stream, store, (0, 1), 0);
         reading.all(&mut Recovered::default())?;
-        let deleted = reading.replay.copies.all.values().map(|copy| copy.deleted).min();
-        Ok((reading.damage, deleted.unwrap_or(0)))
+        let deleted =
+            reading.replay.copies.all.iter().map(|(id, copy)| (*id, copy.deleted)).collect();
+        Ok((reading.damage, deleted))
     }
 
     /// The name of a symbol, if the journal has it in a file that can be read.

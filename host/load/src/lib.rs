@@ -9,5 +9,6 @@ pub mod inputs;
 pub mod merge;
 pub mod pump;
 pub mod restore;
+mod restored;
 pub mod retention;
 pub mod start;

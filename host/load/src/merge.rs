@@ -4,7 +4,7 @@
 //! A tick that the source has twice is there twice afterwards. So a merge can be repeated.
 
 use std::collections::BTreeMap;
-use zepto_client::message::{KnownDeletions, Operation};
+use zepto_client::message::KnownDeletions;
 use zepto_client::scan::Selection;
 use zepto_client::sending::{Gauges, STALLED_AFTER, SendError, Sending};
 use zepto_client::{Client, ClientError, ProducerOptions, Refusal};
@@ -39,7 +39,9 @@ pub struct Merged {
     pub present: u64,
     /// Those that a later deletion has selected.
     pub deleted: u64,
-    /// Whether a source is older than the deletions that the cluster remembers.
+    /// Those that a deletion selects which may be earlier or later. They were not sent.
+    pub undecided: u64,
+    /// Whether a source may be older than the deletions that the cluster remembers.
     pub may_undelete: bool,
 }
 
@@ -47,8 +49,10 @@ pub struct Merged {
 pub struct Merge<'a> {
     sending: Sending<'a>,
     deletions: KnownDeletions,
-    /// The index of the log up to which the source has carried them out.
-    deleted: u64,
+    /// The index of the log up to which the source has carried them out, if that is known.
+    deleted: Option<u64>,
+    /// Whether ticks of the source are [`Merged::undecided`].
+    has_undecided: bool,
     /// The batch: whole series of one table. The symbol of a tick is a place among the names.
     names: Vec<String>,
     ticks: Vec<Tick>,
@@ -61,15 +65,20 @@ impl<'a> Merge<'a> {
         let sending =
             Sending::new(client.producer(ProducerOptions::default()), None, (0, 0), gauges);
         let (deleted, names, ticks, merged) = Default::default();
-        Self { sending, deletions, deleted, names, ticks, merged }
+        Self { sending, deletions, deleted, has_undecided: false, names, ticks, merged }
     }
 
-    /// Begins the next source, which has carried out the deletions up to an index of the log.
+    /// Begins a source that has carried out the deletions up to an index of the log, if known.
+    pub fn begin_source(&mut self, deleted: Option<u64>) {
+        (self.deleted, self.has_undecided) = (deleted, false);
+    }
+
+    /// Sends the rest of the source. Returns whether the cluster has or has deleted all its ticks.
     ///
     /// # Errors
-    /// Earlier ticks are not in the cluster.
-    pub fn begin_source(&mut self, deleted: u64) -> Result<(), MergeError> {
-        self.send_batch().map(|()| self.deleted = deleted)
+    /// Ticks are not in the cluster.
+    pub fn end_source(&mut self) -> Result<bool, MergeError> {
+        self.send_batch().map(|()| !self.has_undecided)
     }
 
     /// Adds a tick. Those of a series must come together.
@@ -107,23 +116,26 @@ impl<'a> Merge<'a> {
         let (ids, count) = (self.sending.producer.symbols(&names, STALLED_AFTER)?, ticks.len());
         let missing = self.sending.ask(|client| missing(client, names, ticks))?;
         self.merged.present += (count - missing.len()) as u64;
-        let later = Vec::from_iter(self.deletions.list.iter().filter(|(at, _)| *at > self.deleted));
+        let deleted = self.deleted.unwrap_or(0);
+        let later = Vec::from_iter(self.deletions.list.iter().filter(|(at, _)| *at > deleted));
         for tick in missing {
             let tick = Tick { symbol: ids[tick.symbol as usize], ..tick };
             let is_deleted =
                 |id| later.iter().any(|(_, one)| one.has_tick(tick.table, id, tick.event_time_ns));
             if is_deleted(for_cluster(tick.symbol)) {
-                self.merged.deleted += 1;
+                self.has_undecided = self.deleted.is_none();
+                match self.has_undecided {
+                    true => self.merged.undecided += 1,
+                    false => self.merged.deleted += 1,
+                }
                 continue;
             }
             if self.merged.sent == 0 {
-                let note =
-                    async |to: Client| to.operate(Operation::NoteRestore, STALLED_AFTER).await;
-                self.sending.ask(note)?;
+                self.sending.ask(crate::restored::note)?;
             }
             self.sending.take(&tick)?;
             self.merged.sent += 1;
-            self.merged.may_undelete |= self.deleted < self.deletions.forgotten;
+            self.merged.may_undelete |= deleted < self.deletions.forgotten;
         }
         self.sending.settle(STALLED_AFTER)?;
         let refused = self.sending.producer.account().refused;

@@ -68,14 +68,14 @@ pub async fn find(
 
 async fn find_among(
     client: &Client,
-    kept: &[FeedPosition],
+    all: &[FeedPosition],
     (file, options): (&dyn Origin, &Options),
     (table, again): (u16, bool),
 ) -> Result<Start, StartError> {
     let first_row = file.first_row(options)?;
     let is_of_file =
         |kept: &&FeedPosition| kept.table == table && Some(kept.first_row) == first_row;
-    let mut kept: Vec<_> = kept.iter().filter(is_of_file).copied().collect();
+    let mut kept: Vec<_> = all.iter().filter(is_of_file).copied().collect();
     if again {
         forget(client, (file, options), core::mem::take(&mut kept)).await?;
     }
@@ -90,25 +90,11 @@ async fn find_among(
         Some(from) if from.is_whole(client.view().placement()) => Earlier::Stored,
         Some(_) => Earlier::Lost,
     };
-    if let Some(from) = from.filter(|from| !from.is_whole(client.view().placement())) {
-        check_not_restored(client, &from).await?;
+    if let Some(from) = &from {
+        crate::restored::check(client, (file, options), (from, all)).await?;
     }
     let from = from.unwrap_or_else(|| client.new_feed(table, first_row.unwrap_or_default()));
     Ok(Start { from, earlier, is_inside_line, direction: options.direction })
-}
-
-/// Owners do not recognise the rows of a feed among ticks that were restored from a journal.
-async fn check_not_restored(client: &Client, from: &FeedPosition) -> Result<(), ClientError> {
-    match client.recovery().await {
-        Ok(report) if report.restored > from.since.0 => Err(ClientError::Failed(
-            "rows of this file were lost, and `journal restore` may have brought them back, so \
-             they could be stored twice; if nothing is missing, run `zepto-host losses --clear` \
-             first; otherwise delete the days of the file, and feed it with --again"
-                .into(),
-        )),
-        Ok(_) | Err(ClientError::Unsupported(_)) => Ok(()),
-        Err(error) => Err(error),
-    }
 }
 
 fn as_read(kept: &FeedPosition) -> Position {

@@ -8,7 +8,7 @@
 use crate::context::Joined;
 use crate::journal::sync::{self, AGAIN_AFTER, left};
 use crate::log::Log;
-use crate::refusal::{committed, refused};
+use crate::refusal::{catch_up, committed, refused};
 use crate::shards::{ShardPort, confirmed_ends, port_of};
 use core::time::Duration;
 use futures_util::future::join_all;
@@ -38,8 +38,7 @@ pub(crate) async fn delete(
     until: Instant,
 ) -> Result<Response, HandlerError> {
     let (log, state) = (&joined.log, joined.log.state());
-    let barrier = log.read_barrier(left(until)).await;
-    barrier.map_err(|error| refused(Refusal::NoLeader, &error.to_string()))?;
+    catch_up(log, left(until)).await?;
     if !state.version().can_delete() {
         return Ok(Response::Version { cluster: state.version(), program: Version::NEWEST });
     }
@@ -81,8 +80,7 @@ pub(crate) async fn delete(
 
 /// The deletions that the log remembers.
 pub(crate) async fn known(log: &Log, within: Duration) -> Result<Response, HandlerError> {
-    let barrier = log.read_barrier(within).await;
-    barrier.map_err(|error| refused(Refusal::NoLeader, &error.to_string()))?;
+    catch_up(log, within).await?;
     let all = Arc::clone(&log.state().view().placement().deletions);
     let list = all.after(0).map(|(index, one)| (*index, one.selector.clone())).collect();
     Ok(Response::Deletions(KnownDeletions { list, forgotten: all.forgotten }))

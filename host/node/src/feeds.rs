@@ -3,11 +3,10 @@
 use crate::context::Joined;
 use crate::journal::sync;
 use crate::log::Log;
-use crate::refusal::{committed, refused};
+use crate::refusal::{catch_up, committed};
 use core::time::Duration;
 use tokio::time::Instant;
 use zepto_control::{Command, ControlLog};
-use zepto_core::Refusal;
 use zepto_core::topology::FeedPosition;
 use zepto_core::version::Version;
 use zepto_protocol::message::Response;
@@ -45,8 +44,7 @@ pub(crate) async fn keep(
 /// Waits until this node knows everything that was decided before the call. If the cluster is too
 /// old to keep positions, returns its version as the answer.
 async fn older_cluster(log: &Log, within: Duration) -> Result<Option<Response>, HandlerError> {
-    let barrier = log.read_barrier(within).await;
-    barrier.map_err(|error| refused(Refusal::NoLeader, &error.to_string()))?;
+    catch_up(log, within).await?;
     let (cluster, program) = (log.state().version(), Version::NEWEST);
     Ok((!cluster.keeps_feed_positions()).then_some(Response::Version { cluster, program }))
 }

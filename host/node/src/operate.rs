@@ -2,7 +2,7 @@
 
 use crate::balance::plans::{check_leave, command_of as command_of_plan, undo};
 use crate::log::{Log, propose_with_retry};
-use crate::refusal::{committed, refused};
+use crate::refusal::{catch_up, committed, refused};
 use core::time::Duration;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -11,6 +11,7 @@ use zepto_control::{Command, ControlLog, Outcome, Reason};
 use zepto_core::hash::partition_of;
 use zepto_core::limits::SNAPSHOT_LABEL_MAX;
 use zepto_core::recovery::RecoveryStep;
+use zepto_core::recovery::disks::{DiskReport, DiskState};
 use zepto_core::topology::jobs::JobId;
 use zepto_core::topology::journals::JournalStep;
 use zepto_core::topology::snapshots::SnapshotStep;
@@ -32,8 +33,7 @@ pub(crate) async fn operate(
     deadline: Duration,
 ) -> Result<Response, HandlerError> {
     // This node must know everything that the operator has been shown.
-    let barrier = log.read_barrier(deadline).await;
-    barrier.map_err(|error| refused(Refusal::NoLeader, &error.to_string()))?;
+    catch_up(log, deadline).await?;
     if operation == (Operation::Balance { balancing: Balancing::Running }) {
         crate::balance::guard::resume(log, deadline).await?;
     }
@@ -131,6 +131,11 @@ fn command_of(
             Command::Recovery(Box::new(RecoveryStep::Clear(*index)))
         }
         Operation::NoteRestore => Command::Recovery(Box::new(RecoveryStep::Restore)),
+        Operation::NoteFork { node, dir } => {
+            let &Member { id, incarnation, .. } = member(placement, node)?;
+            let report = DiskReport::of(dir.clone(), DiskState::Forked, 0);
+            Command::Recovery(Box::new(RecoveryStep::Disk(id, incarnation, report)))
+        }
         Operation::JournalOn => Command::Journal(Box::new(JournalStep::On)),
         Operation::Recover { partitions } => {
             check_none_starts(placement)?;

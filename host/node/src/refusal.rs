@@ -1,12 +1,18 @@
 //! Errors for callers whose requests the node or the control log refuses.
 
-use zepto_control::{Outcome, Reason};
+use core::time::Duration;
+use zepto_control::{ControlLog, Outcome, Reason};
 use zepto_core::Refusal;
 use zepto_rpc::HandlerError;
 
 /// A refusal with its text.
 pub(crate) fn refused(reason: Refusal, text: &str) -> HandlerError {
     HandlerError::Refused(reason, text.to_owned())
+}
+
+/// Waits until this node has applied all that the log had decided before the call.
+pub(crate) async fn catch_up(log: &impl ControlLog, within: Duration) -> Result<u64, HandlerError> {
+    log.read_barrier(within).await.map_err(|error| refused(Refusal::NoLeader, &error.to_string()))
 }
 
 /// The index of a committed proposal, or the error for the client that asked for it.

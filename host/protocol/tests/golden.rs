@@ -613,6 +613,7 @@ fn of_disks() -> (Vec<Request>, Vec<Response>) {
             Request::Deletions,
             Request::Operate(Operation::NoteRestore),
             Request::Operate(Operation::ClearLosses { index: 9 }),
+            Request::Operate(Operation::NoteFork { node: "c".into(), dir: "d".into() }),
         ],
         vec![
             Response::Recovery(report),

@@ -6,6 +6,7 @@ use core::time::Duration;
 use rustix::process::Signal;
 use serde_json::Value;
 use std::fs;
+use zepto_tests::harness::faults::Fault;
 use zepto_tests::harness::{LONG, Site, data, pause};
 
 const ROWS: u64 = 10_000;
@@ -133,6 +134,27 @@ fn loss_stays_on_record_and_its_ticks_return_with_the_node_that_was_given_up() {
 }
 
 #[test]
+fn interrupted_feed_does_not_double_restored_rows() {
+    let mut site = one_copy(3);
+    // The feed stores its rows, and then waits for the disk before it keeps its position.
+    site.nodes[2].disk().faults.set(Fault::JournalSyncMillis, super::ENDLESS);
+    let interrupted = site.feed(&file(&site, 1_000));
+    site.until("all rows", |site| site.summary(0).filter(|it| it["total_ticks"] == 1_000));
+    drop(interrupted);
+    site.end([2], Signal::KILL);
+    site.nodes[2].disk().faults.clear();
+    wait_without(&mut site, 0, "c");
+    site.run(0, &["recover", "--accept-loss"]).code(0);
+    site.start([2]);
+    site.wait_calm();
+    wait_problem(&mut site, "node c has set aside");
+    restore(&site, "c", &[]);
+    site.run(0, &["losses", "--clear"]).code(0);
+    site.feed(&file(&site, 2_000)).wait(LONG).code(1).reports(&["interrupted", "--again"]);
+    assert_rows(&mut site, 1_000);
+}
+
+#[test]
 fn journal_of_another_cluster_adds_only_what_is_missing() {
     let (mut site, mut other) = (found(small(1), ""), found(small(1), ""));
     feed(&site, ROWS);
@@ -198,10 +220,30 @@ fn ticks_come_back_after_a_majority_has_formed_on_an_old_control_log() {
     [0, 1].into_iter().for_each(|node| wait_without(&mut site, node, "c"));
     site.start([2]);
     site.ended(2).unwrap().code(1).reports(&["move only its control.redb"]);
+    wait_problem(&mut site, "c/control.redb away");
     fs::remove_file(site.path().join("c/control.redb")).unwrap();
     site.start([2]);
     site.wait_calm();
-    wait_problem(&mut site, "zepto-host journal restore");
+    wait_problem(&mut site, "node c has set aside");
     ["a", "b", "c"].into_iter().for_each(|dir| drop(restore(&site, dir, &[])));
     assert_rows(&mut site, 2 * ROWS);
+}
+
+#[test]
+fn ticks_of_unknown_age_are_neither_undeleted_nor_destroyed() {
+    let mut site = small(3);
+    site.nodes[0].more.extend(["--copies".into(), "3".into()]);
+    let (mut site, each) = (found(site, ""), ROWS / data::SYMBOLS);
+    feed(&site, ROWS);
+    site.end([2], Signal::KILL);
+    fs::remove_file(site.path().join("c/control.redb")).unwrap();
+    site.start([2]);
+    site.wait_calm();
+    wait_problem(&mut site, "node c has set aside 10,000");
+    site.run(0, &["delete", "S0", "--yes"]).code(0);
+    assert_eq!(restore(&site, "c", &[])["undecided"], each);
+    assert_eq!(ticks(&mut site), ROWS - each);
+    assert_eq!(restore(&site, "c", &["--with-deleted"])["ticks"], each);
+    assert_rows(&mut site, ROWS);
+    site.until("no problem", |site| site.status(1).filter(|it| it["problem"].is_null()));
 }

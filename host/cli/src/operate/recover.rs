@@ -46,6 +46,9 @@ pub struct RecoverArgs {
     #[arg(long, value_name = "NODES", value_delimiter = ',')]
     #[arg(conflicts_with_all = ["partitions", "accept_loss"])]
     pub without: Vec<String>,
+    /// The table whose symbols are named; all tables are recovered
+    #[arg(long, value_name = "N", default_value_t = 0)]
+    pub show_table: u16,
     /// The cluster
     #[command(flatten)]
     pub cluster: ClusterArgs,
@@ -56,7 +59,7 @@ pub struct RecoverArgs {
 /// # Errors
 /// The loss is not accepted, the operation is refused, or no node answers.
 pub async fn recover(args: RecoverArgs) -> Result<(), Failure> {
-    let RecoverArgs { partitions, accept_loss, without, cluster } = args;
+    let RecoverArgs { partitions, accept_loss, without, show_table, cluster } = args;
     if !without.is_empty() {
         return decide_alone(without, &cluster).await;
     }
@@ -66,7 +69,7 @@ pub async fn recover(args: RecoverArgs) -> Result<(), Failure> {
     let offline = cluster.explain("recover", cluster.client()?.offline().await)?;
     let has_journal = cluster.explain("recover", cluster.client()?.has_journal().await)?;
     if offline.partitions > 0 {
-        cluster.explain("recover", print_forecast(cluster.client()?).await)?;
+        cluster.explain("recover", print_forecast(cluster.client()?, show_table).await)?;
     }
     if !accept_loss && offline.partitions > 0 {
         let first = match has_journal {
@@ -108,7 +111,7 @@ pub async fn recover(args: RecoverArgs) -> Result<(), Failure> {
 }
 
 /// Tells which symbols would come back, and which would not.
-async fn print_forecast(client: &Client) -> Result<(), ClientError> {
+async fn print_forecast(client: &Client, table: u16) -> Result<(), ClientError> {
     let RecoveryReport { forecast, bits, .. } = match client.recovery().await {
         Err(ClientError::Unsupported(_)) => return Ok(()),
         report => report?,
@@ -116,7 +119,7 @@ async fn print_forecast(client: &Client) -> Result<(), ClientError> {
     let kept = format!("would go on with up to {} from journals", counted(forecast.ticks, "tick"));
     let both = [(&forecast.shortened, &*kept), (&forecast.emptied, "would begin empty")];
     for (partitions, what) in both.into_iter().filter(|(partitions, _)| !partitions.is_empty()) {
-        let symbols = in_words(&client.symbols_in(0, (partitions, bits)).await?, 0);
+        let symbols = in_words(&client.symbols_in(table, (partitions, bits)).await?, table);
         eprintln!(
             "zepto-host: {} {what}; {symbols}",
             counted(partitions.len() as u64, "partition")

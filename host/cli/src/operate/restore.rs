@@ -35,13 +35,17 @@ pub struct RestoreArgs {
     /// Read the current files, too, of this or another cluster; their node must not run
     #[arg(long)]
     pub all: bool,
+    /// Also send the ticks that a deletion selects
+    #[arg(long)]
+    pub with_deleted: bool,
     /// The cluster
     #[command(flatten)]
     pub cluster: ClusterArgs,
 }
 
 /// Runs the command.
-pub(super) async fn run(RestoreArgs { dir, all, cluster }: RestoreArgs) -> Result<(), Failure> {
+pub(super) async fn run(args: RestoreArgs) -> Result<(), Failure> {
+    let RestoreArgs { dir, all, with_deleted, cluster } = args;
     let open = if all { OfflineJournal::open } else { OfflineJournal::open_beside_node };
     let mut journal = open(&dir).map_err(|why| Failure::failed(WHAT, why))?;
     let (mut signals, doing) = (Signals::listen()?, cluster.doing(WHAT));
@@ -54,18 +58,27 @@ pub(super) async fn run(RestoreArgs { dir, all, cluster }: RestoreArgs) -> Resul
         return Err(Failure::failed(&doing, text));
     }
     cluster::wait_for_return(&client, &doing, &mut signals).await?;
-    let deletions = if is_own { client.deletions().await } else { Ok(Default::default()) };
+    let deletions =
+        if is_own && !with_deleted { client.deletions().await } else { Ok(Default::default()) };
     let deletions = cluster.explain(WHAT, deletions)?;
     let work = tokio::task::spawn_blocking(move || {
         journal.restore(Merge::new(&client, deletions, &Gauges::default()), (all, is_own))
     });
     let done = signals.unless_interrupted(work).await?.unwrap_or_else(|it| Err(it.to_string()));
-    let (Merged { sent, present, deleted, may_undelete }, report) =
+    let (Merged { sent, present, deleted, undecided, may_undelete }, report) =
         done.map_err(|why| Failure::failed(&doing, format!("{why}; the command can be repeated")))?;
     if may_undelete {
         eprintln!(
-            "zepto-host: warning: the files are older than the deletions that the cluster \
+            "zepto-host: warning: the files may be older than the deletions that the cluster \
              remembers, so deleted ticks may be back"
+        );
+    }
+    if undecided > 0 {
+        eprintln!(
+            "zepto-host: warning: {} stayed in the files: a deletion selects them, and the files do \
+             not show whether they were loaded after it; add --with-deleted to bring them back, or \
+             remove the files",
+            counted(undecided, "tick")
         );
     }
     let sentence = format!(
@@ -75,6 +88,8 @@ pub(super) async fn run(RestoreArgs { dir, all, cluster }: RestoreArgs) -> Resul
         count(present),
         count(deleted)
     );
-    cluster.print(&json!({"ticks": sent, "present": present, "deleted": deleted}), &sentence)?;
+    let object =
+        json!({"ticks": sent, "present": present, "deleted": deleted, "undecided": undecided});
+    cluster.print(&object, &sentence)?;
     report.faults().map_or(Ok(()), |why| Err(Failure::failed(&doing, why)))
 }

@@ -220,8 +220,9 @@ fn damage(journal: &JournalStatus) -> Option<String> {
     let first = journal.damage.first()?;
     Some(format!(
         "this node found damage in {} of its journal when it started ({first}); other copies \
-         replace the ticks where there are any; otherwise delete the days that lack ticks, and \
-         load them with `zepto-host feed --again`; check the disk of {}",
+         replace the ticks where there are any; `zepto-host journal restore` sends what the \
+         damaged files still have; if days lack ticks even then, delete them, and load them with \
+         `zepto-host feed --again`; check the disk of {}",
         text::counted(journal.damage.len() as u64, "file"),
         journal.dir
     ))

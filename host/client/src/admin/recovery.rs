@@ -44,6 +44,7 @@ impl Problem {
     pub(super) fn of_reported((node, disk): &(String, DiskReport)) -> Option<Self> {
         let (kind, what) = match disk.state {
             DiskState::Sound => return None,
+            DiskState::Forked => return Some(Self::of_fork(node, &disk.dir)),
             DiskState::Full => (ProblemKind::FullDisk, "is full; free space in"),
             DiskState::Failed => (ProblemKind::FailedJournal, "has failed; repair that of"),
         };
@@ -55,16 +56,32 @@ impl Problem {
         Some(Self { kind, text })
     }
 
+    fn of_fork(node: &str, dir: &str) -> Self {
+        let text = format!(
+            "node {node} has decisions and perhaps ticks that the cluster lacks, as when another \
+             node was put back from a backup; move only {dir}/control.redb away, start the node \
+             with --seed, and run `zepto-host journal restore {}` on its machine",
+            quoted(dir)
+        );
+        Self { kind: ProblemKind::LostTicks, text }
+    }
+
     /// The ticks that a member has set aside, if any.
     pub fn of_aside((node, disk): &(String, DiskReport)) -> Option<Self> {
-        let is_plain = disk.dir.chars().all(|it| it.is_alphanumeric() || "/._-".contains(it));
-        let quoted = || format!("'{}'", disk.dir.replace('\'', r"'\''"));
         let text = format!(
             "node {node} has set aside {} that the cluster may lack; to bring them back, run \
              `zepto-host journal restore {}` on its machine",
             text::counted(disk.aside_ticks, "tick"),
-            if is_plain { disk.dir.clone() } else { quoted() }
+            quoted(&disk.dir)
         );
         (disk.aside_ticks > 0).then_some(Self { kind: ProblemKind::LostTicks, text })
+    }
+}
+
+/// A path as one word of a shell.
+fn quoted(path: &str) -> String {
+    match path.chars().all(|it| it.is_alphanumeric() || "/._-".contains(it)) {
+        true => path.into(),
+        false => format!("'{}'", path.replace('\'', r"'\''")),
     }
 }

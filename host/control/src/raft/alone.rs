@@ -129,14 +129,18 @@ impl Raft {
         Ok(())
     }
 
-    /// Whether a leader sends other entries than those that this peer knows to be committed. This
-    /// happens only after another peer was told to decide alone.
+    /// Whether a leader sends other entries than those that this peer knows to be committed, or its
+    /// term had another leader. This happens only after another peer was told to decide alone, or
+    /// was put back from a backup.
     pub(super) fn is_contradicted(&self, append: &AppendEntriesRequest<Types>) -> bool {
         let (vote, committed) = {
             let metrics = self.core.metrics();
             let metrics = metrics.borrow_watched();
             (metrics.vote, metrics.local_committed)
         };
+        if vote.committed && vote_term(&vote) == vote_term(&append.vote) && vote != append.vote {
+            return true;
+        }
         let Some(committed) = committed.filter(|_| append.vote >= vote) else { return false };
         let entries = append.entries.iter().map(|entry| entry.log_id);
         let sent = append.prev_log_id.into_iter().chain(entries);

@@ -4,6 +4,8 @@ use super::*;
 use crate::entry;
 use crate::testing::{activate, bootstrap, feed_position, intern};
 use proptest::prelude::*;
+use zepto_core::recovery::RecoveryStep;
+use zepto_core::recovery::disks::{DiskReport, DiskState};
 use zepto_core::topology::deletions::{Deletion, Selector};
 use zepto_core::topology::deploys::{Answer, DeployChange, DeployStep, Module};
 use zepto_core::topology::jobs::{Plan, PlannedMove, Purpose, Role};
@@ -69,6 +71,13 @@ fn with_return(topology: Topology) -> Topology {
 
 /// Two partitions that have gone on from a short journal, a deletion, and a node that is back.
 fn with_journal() -> Topology {
+    with_journal_after([])
+}
+
+/// The same, with some entries between the first start and the second.
+fn with_journal_after(between: impl IntoIterator<Item = Command>) -> Topology {
+    let between = Vec::from_iter(between);
+    let seen = 6 + between.len() as u64;
     let (node, incarnation) = (NodeId(1), Incarnation);
     let step = |step| Command::Journal(Box::new(step));
     let restart = |number: u64| {
@@ -79,11 +88,45 @@ fn with_journal() -> Topology {
         [crate::testing::join("a", number), step(JournalStep::Offer { node, incarnation, offer })]
     };
     let selector = Selector { table: 1, symbols: Some(vec![2]), first_ns: 3, last_ns: 4 };
-    let deletion = Deletion { selector, cut: vec![(PartitionId(1), 5)], seen: 6, ticks: 7 };
+    let deletion = Deletion { selector, cut: vec![(PartitionId(1), 5)], seen, ticks: 7 };
     let create = step(JournalStep::Create { cluster: 0xC1, bits: 1, copies: 1 });
     let first = [create, crate::testing::join("a", 1), activate(1, 1)];
     let second = [activate(1, 2), Command::Delete(Box::new(deletion))];
-    after(Topology::empty(), first.into_iter().chain(restart(2)).chain(second).chain(restart(3)))
+    let first = first.into_iter().chain(between);
+    after(Topology::empty(), first.chain(restart(2)).chain(second).chain(restart(3)))
+}
+
+/// The same with a loss, a surplus, an absent member, a full disk and a drain.
+fn with_recovery() -> Topology {
+    let (node, incarnation) = (NodeId(1), Incarnation(4));
+    let step = |step| Command::Recovery(Box::new(step));
+    let copy =
+        OfferedCopy { partition: PartitionId(1), base_epoch: Epoch(3), end: 12, settled: 11 };
+    let offer = JournalStep::Offer { node, incarnation, offer: Offer::new(Vec::new(), [copy]) };
+    let steps = [
+        crate::testing::join("a", 4),
+        Command::Journal(Box::new(offer)),
+        step(RecoveryStep::Disk(node, incarnation, DiskReport::of("d".into(), DiskState::Full, 5))),
+        step(RecoveryStep::Restore),
+        crate::testing::join("a", 5),
+        step(RecoveryStep::NewLog(node, Incarnation(5))),
+    ];
+    let mut all = after(with_journal_after([Command::Upgrade { version: Version::DISKS }]), steps);
+    all.placement.drained.insert(node);
+    all
+}
+
+#[test]
+fn bytes_of_losses_and_disks_are_stable() {
+    let (since, absent, new_logs, forked) = ("04", "01 01 0f 04", "01 01", "00");
+    let resumed = "02 00 01 07 01 01 00030101 01 01 01  01 01 07 01 01 01030908 01 01 01";
+    let (surplus, losses) = ("01 01 01 01030908 01 00", "01 07 01 0161 01 0001 00 00 00");
+    let (restored, disks, drained, names) = ("0e", "01 01 0164 01 05", "01 01", "01 00");
+    let pinned = [
+        since, absent, new_logs, resumed, forked, surplus, losses, restored, disks, drained, names,
+    ];
+    let bytes = hex(&encode(&with_recovery()).unwrap());
+    assert!(bytes.ends_with(&pinned.concat().replace(' ', "")), "{bytes}");
 }
 
 #[test]
@@ -157,6 +200,7 @@ fn decoding_returns_encoded_topology() {
         (2, with_return(topology())),
         (2, with_journal()),
         (2, with_plugins()),
+        (2, with_recovery()),
     ];
     for (format, topology) in topologies {
         let bytes = encode(&topology).unwrap();

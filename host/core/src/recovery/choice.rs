@@ -16,6 +16,7 @@ use crate::topology::copies::{Tally, count};
 use crate::topology::journals::{Condition, Shortened};
 use crate::topology::{Assignment, Event, Member, Placement};
 use core::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use zepto_abi::{Epoch, Incarnation, NodeId, PartitionId};
 
@@ -38,6 +39,7 @@ impl Placement {
         absent: Absent,
     ) -> Vec<Event> {
         let (mut whole, mut short, mut owned) = (Vec::new(), Vec::new(), Vec::new());
+        let mut refuted = BTreeMap::<NodeId, Vec<PartitionId>>::new();
         for (partition, holders) in self.journals.eligible.clone() {
             let old = self.assignments[partition.0 as usize];
             let is_running = |node| self.member(node).is_some_and(Member::takes_part);
@@ -77,10 +79,13 @@ impl Placement {
             };
             count(&mut owned, leader);
             let condition = best.map_or(Condition::Damaged, |(condition, _)| condition);
-            self.note_resumed(epoch, partition, (leader, condition), holders);
+            if self.note_resumed(epoch, partition, (leader, condition), holders) {
+                refuted.entry(leader).or_default().push(partition);
+            }
             self.give_to(epoch, partition, leader);
             self.lead(epoch, partition, leader);
         }
+        refuted.into_iter().for_each(|(leader, all)| self.refute((epoch, leader), all));
         let whole = whole.into_iter().map(|(node, partitions)| Event::Resumed { node, partitions });
         let short = short.into_iter();
         whole.chain(short.map(|(node, partitions)| Event::Shortened { node, partitions })).collect()

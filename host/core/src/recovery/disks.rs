@@ -1,6 +1,6 @@
 //! What members report about their disks. The log has it, so that every node can tell.
 
-use crate::topology::Refused;
+use crate::topology::{Placement, Refused};
 use serde::{Deserialize, Serialize};
 
 /// Bytes of the longest path of Linux.
@@ -27,6 +27,8 @@ pub enum DiskState {
     Full,
     /// A write has failed.
     Failed,
+    /// Its control log has decisions that the cluster lacks, so its node cannot start.
+    Forked,
 }
 
 impl DiskReport {
@@ -40,5 +42,13 @@ impl DiskReport {
             true => Ok(()),
             false => Err(Refused::Invalid(format!("a path has up to {PATH_BYTES_MAX} bytes"))),
         }
+    }
+}
+
+impl Placement {
+    /// The disks that need an operator, with the names of their nodes.
+    pub fn reported_disks(&self) -> Vec<(String, DiskReport)> {
+        let all = self.recovery.disks.iter();
+        all.filter_map(|(node, it)| Some((self.member(*node)?.name.clone(), it.clone()))).collect()
     }
 }

@@ -21,7 +21,7 @@ pub enum Fate {
 pub struct Aside {
     /// Their first sequence.
     pub from: u64,
-    /// The deletions after this index of the log are not carried out.
+    /// The deletions after this index of the log are not carried out. Zero if that is unknown.
     pub deleted: u64,
 }
 
@@ -49,7 +49,8 @@ pub fn fate(
     let can_delete = deleted >= placement.deletions.forgotten;
     // Copies that lack the same deletions get the same index, and so share a file.
     let next = placement.deletions.after(deleted).next();
-    let deleted = if can_delete { next.map_or(placement.index, |(at, _)| at - 1) } else { 0 };
+    let is_known = can_delete && !placement.may_be_forked(partition, node);
+    let deleted = if is_known { next.map_or(placement.index, |(at, _)| at - 1) } else { 0 };
     let aside = |from| (!Defect::SurplusDropped.planted()).then_some(Aside { from, deleted });
     let lacking = placement.lacking_from(node, copy).and_then(aside);
     match (is_owner, can_delete) {

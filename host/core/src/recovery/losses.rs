@@ -7,7 +7,6 @@ use crate::topology::returns::Returns;
 use crate::topology::{Event, Placement};
 use core::ops::RangeInclusive;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use zepto_abi::{NodeId, PartitionId};
 
@@ -99,11 +98,11 @@ impl Losses {
         }
     }
 
-    /// Partitions have all ticks again that they have lost with some entries.
-    pub(super) fn end(&mut self, entries: RangeInclusive<u64>, partitions: &Partitions) {
+    /// A partition has all ticks again that it has lost with some entries.
+    pub(super) fn end(&mut self, entries: RangeInclusive<u64>, partition: PartitionId) {
         for loss in self.list.iter_mut().filter(|loss| entries.contains(&loss.index)) {
-            if partitions.iter().any(|partition| loss.partitions.contains(partition)) {
-                (loss.partitions, loss.ticks) = (loss.partitions.without(partitions), None);
+            if loss.partitions.remove(partition) {
+                loss.ticks = None;
             }
         }
         self.list.retain(|loss| !loss.partitions.is_empty());
@@ -136,16 +135,10 @@ impl Placement {
         if self.recovery.losses.list.is_empty() {
             return;
         }
-        let mut back = BTreeMap::<u64, Vec<PartitionId>>::new();
         for (partition, awaited) in before.awaited() {
             if self.returns.awaits(partition).is_none() && restores.has_all(partition, awaited.to) {
-                back.entry(awaited.to).or_default().push(partition);
+                Arc::make_mut(&mut self.recovery).losses.end(awaited.to..=u64::MAX, partition);
             }
-        }
-        for (from, partitions) in back {
-            Arc::make_mut(&mut self.recovery)
-                .losses
-                .end(from..=u64::MAX, &Partitions::from_iter(partitions));
         }
     }
 }

@@ -218,7 +218,7 @@ impl Placement {
     }
 
     /// Records that a journal which was taken for whole was not.
-    fn refute(&mut self, (at, leader): (Epoch, NodeId), partitions: Vec<PartitionId>) {
+    pub(super) fn refute(&mut self, (at, leader): (Epoch, NodeId), partitions: Vec<PartitionId>) {
         let epoch = Epoch(self.index + 1);
         partitions.iter().for_each(|partition| self.note_shortened(epoch, *partition));
         self.evidence().forked.extend(&partitions);
@@ -226,16 +226,18 @@ impl Placement {
         Arc::make_mut(&mut self.recovery).losses.add(loss);
     }
 
-    /// A partition goes on from the journal of `leader`. Weighs the journals that are there.
+    /// A partition goes on from the journal of `leader`. Weighs the journals that are there, and
+    /// returns whether they [refute](Self::refute) it.
+    #[must_use]
     pub(super) fn note_resumed(
         &mut self,
         at: Epoch,
         partition: PartitionId,
         (leader, condition): (NodeId, Condition),
         holders: Vec<(NodeId, Incarnation)>,
-    ) {
+    ) -> bool {
         if self.records_since().is_none() {
-            return;
+            return false;
         }
         let (journals, base_epoch) = (Arc::clone(&self.journals), self.began(partition));
         let copy = journals.offered(leader, partition).filter(|copy| copy.base_epoch >= base_epoch);
@@ -246,18 +248,18 @@ impl Placement {
             resumed.copy.settled = copy.settled.min(from);
             self.forget_surplus(partition, leader);
         }
+        let mut is_refuted = false;
         for (&node, offer) in journals.offers.iter().filter(|(node, _)| **node != leader) {
             let Some(copy) = offer.copy(partition) else { continue };
             // A fill may have changed any other copy since it was offered.
             let is_untouched = resumed.holders.iter().any(|(holder, _)| *holder == node)
                 || !self.member(node).is_some_and(Member::takes_part);
-            if self.weigh((node, offer), copy, &resumed, is_untouched) {
-                self.refute((at, leader), vec![partition]);
-            }
+            is_refuted |= self.weigh((node, offer), copy, &resumed, is_untouched);
         }
         if !self.recovery.evidence.absent.is_empty() || !resumed.is_whole() {
             self.evidence().resumed.entry(partition).or_default().push(resumed);
         }
+        is_refuted
     }
 
     /// The first sequence of a member's copy that the owner may lack.
@@ -277,6 +279,12 @@ impl Placement {
 
     pub(crate) fn has_surplus(&self, partition: PartitionId, node: NodeId) -> bool {
         self.surplus_from(partition, node).is_some()
+    }
+
+    /// Whether nothing shows that a member's copy has followed this log, and not another history.
+    pub(super) fn may_be_forked(&self, partition: PartitionId, node: NodeId) -> bool {
+        let surplus = self.recovery.evidence.surplus.get(&(partition, node));
+        surplus.is_some_and(|it| it.from == 1 && it.copy.settled == 1)
     }
 
     /// The copy of a member is that of the partition now.
@@ -358,13 +366,13 @@ impl Placement {
         self.release(partition);
         // Readers may have seen unsettled ticks of the old owner.
         self.shorten(epoch, partition, claim.condition > Condition::Damaged);
-        self.note_resumed(epoch, partition, (to, claim.condition), Vec::new());
+        if self.note_resumed(epoch, partition, (to, claim.condition), Vec::new()) {
+            self.refute((epoch, to), vec![partition]);
+        }
         self.give_to(epoch, partition, to);
         self.lead(epoch, partition, to);
         if claim.condition == Condition::Whole {
-            Arc::make_mut(&mut self.recovery)
-                .losses
-                .end(claim.at.0..=claim.at.0, &Partitions::from_iter([partition]));
+            Arc::make_mut(&mut self.recovery).losses.end(claim.at.0..=claim.at.0, partition);
         }
         true
     }

@@ -45,6 +45,12 @@ pub struct OfflineReport {
 }
 
 impl OfflineReport {
+    /// Notes that the name of a symbol is lost, and gives it another.
+    pub(super) fn name_by_id(&mut self, symbol: u32) -> String {
+        self.unnamed.insert(symbol);
+        format!("#{symbol}")
+    }
+
     /// What may have cost ticks or names, in words.
     pub fn faults(&self) -> Option<String> {
         let unnamed = self.unnamed.first().map(|first| {
@@ -61,10 +67,10 @@ impl OfflineReport {
 
 /// The ticks of one shard.
 pub(super) struct Replayed {
-    reader: StoreReader,
-    parts: Vec<Part>,
-    /// The index of the control log up to which it has carried out the deletions.
-    pub deleted: u64,
+    pub reader: StoreReader,
+    pub parts: Vec<Part>,
+    /// The index of the control log up to which each copy has carried out the deletions.
+    pub deleted: BTreeMap<PartitionId, u64>,
 }
 
 impl OfflineJournal {
@@ -135,8 +141,8 @@ impl OfflineJournal {
             report.damage.push("the file `journal` is lost, so whole shards may be missing".into());
         }
         for shard in shards {
-            let replayed = self.replay(generation, shard, &mut report)?;
-            self.blocks(&replayed, table, &mut report.unnamed, &mut take)?;
+            let Replayed { reader, parts, .. } = self.replay(generation, shard, &mut report)?;
+            self.blocks((&reader, &parts), table, &mut report, &mut take)?;
         }
         Ok(report)
     }
@@ -144,17 +150,16 @@ impl OfflineJournal {
     /// Passes the ticks of a table to `take`, with the names of their symbols.
     pub(super) fn blocks(
         &mut self,
-        Replayed { reader, parts, .. }: &Replayed,
+        (reader, parts): (&StoreReader, &[Part]),
         table: u16,
-        unnamed: &mut BTreeSet<u32>,
+        report: &mut OfflineReport,
         mut take: impl FnMut(Block) -> Result<(), String>,
     ) -> Result<(), String> {
         scan(reader, parts, Some(table), Wanted::Ticks(ColumnSet::ALL), |mut page| {
             for series in &mut page.block.series {
-                series.name = self.symbol_name(series.symbol).unwrap_or_else(|| {
-                    unnamed.insert(series.symbol);
-                    format!("#{}", series.symbol)
-                });
+                series.name = self
+                    .symbol_name(series.symbol)
+                    .unwrap_or_else(|| report.name_by_id(series.symbol));
             }
             if page.block.is_empty() { Ok(()) } else { take(page.block) }
         })

@@ -1,12 +1,14 @@
 //! Sends a cluster the ticks that it lacks from the files of a journal.
 
-use super::offline::{OfflineJournal, OfflineReport};
+use super::offline::{OfflineJournal, OfflineReport, Replayed};
 use zepto_journal::{AsideFile, Disk};
 use zepto_load::merge::{Merge, Merged};
+use zepto_store::reading::Part;
 
 impl OfflineJournal {
     /// Merges the files that are set aside, and if `has_current`, the current ones. If `removes`,
-    /// the files `aside-*` are removed once the cluster has synced their ticks. Blocks.
+    /// the files `aside-*` are removed once the cluster has synced or deleted all their ticks.
+    /// Blocks.
     ///
     /// # Errors
     /// The cluster has not taken all ticks that could be read. No file was removed.
@@ -17,30 +19,31 @@ impl OfflineJournal {
     ) -> Result<(Merged, OfflineReport), String> {
         let (mut report, mut done) = (OfflineReport::default(), Vec::new());
         for file in AsideFile::all(&*self.folder).map_err(text)? {
-            let mut sent = merge.begin_source(file.deleted);
+            merge.begin_source(Some(file.deleted).filter(|index| *index > 0));
+            let mut sent = Ok(());
             let read = file.read(&*self.folder, |name, tick| {
-                if sent.is_ok() && name.is_empty() {
-                    report.unnamed.insert(tick.symbol);
-                    sent = merge.push(&format!("#{}", tick.symbol), tick);
-                } else if sent.is_ok() {
-                    sent = merge.push(name, tick);
-                }
+                sent = match name {
+                    "" => merge.push(&report.name_by_id(tick.symbol), tick),
+                    name => merge.push(name, tick),
+                };
                 sent.is_ok()
             });
-            sent.map_err(text)?;
-            read.map_or_else(|error| report.damage.push(text(error)), |()| done.push(file.name()));
+            let is_used_up = sent.and_then(|()| merge.end_source()).map_err(text)?;
+            match read {
+                Ok(()) => done.extend(is_used_up.then(|| file.name())),
+                Err(error) => report.damage.push(text(error)),
+            }
         }
         let mut generations = self.salvage.generations();
         generations.retain(|one, _| has_current || Some(*one) != self.salvage.current());
         for (generation, shards) in generations {
             for shard in shards {
-                let replayed = self.replay(generation, shard, &mut report)?;
-                merge.begin_source(replayed.deleted).map_err(text)?;
-                for table in core::mem::take(&mut report.tables).into_keys() {
-                    self.blocks(&replayed, table, &mut report.unnamed, |block| {
-                        block.ticks().try_for_each(|(name, it)| merge.push(name, it)).map_err(text)
-                    })?;
+                let mut replayed = self.replay(generation, shard, &mut report)?;
+                if has_current {
+                    // The node may have followed another history of the control log.
+                    replayed.deleted.clear();
                 }
+                self.merge_shard(replayed, &mut merge, &mut report)?;
             }
         }
         let merged = merge.finish().map_err(text)?;
@@ -49,6 +52,28 @@ impl OfflineJournal {
             report.damage.extend(failed.map(|error| format!("cannot remove {name}: {error}")));
         }
         Ok((merged, report))
+    }
+
+    /// Copies that have carried out the same deletions are one source.
+    fn merge_shard(
+        &mut self,
+        Replayed { reader, mut parts, deleted }: Replayed,
+        merge: &mut Merge<'_>,
+        report: &mut OfflineReport,
+    ) -> Result<(), String> {
+        let tables = core::mem::take(&mut report.tables);
+        let index = |part: &Part| deleted.get(&part.end.partition).copied();
+        parts.sort_by_key(index);
+        for parts in parts.chunk_by(|a, b| index(a) == index(b)) {
+            merge.begin_source(index(&parts[0]));
+            for table in tables.keys() {
+                self.blocks((&reader, parts), *table, report, |block| {
+                    block.ticks().try_for_each(|(name, it)| merge.push(name, it)).map_err(text)
+                })?;
+            }
+            merge.end_source().map_err(text)?;
+        }
+        Ok(())
     }
 }
 

@@ -2,7 +2,7 @@
 
 use super::NodeJournal;
 use crate::context::Joined;
-use crate::refusal::refused;
+use crate::refusal::{catch_up, refused};
 use crate::shards::ShardPort;
 use core::time::Duration;
 use futures_util::future::{join_all, try_join_all};
@@ -72,8 +72,7 @@ pub(crate) async fn members(
             None => {
                 // A member may have come that has ticks by now, or another incarnation has
                 // answered.
-                let barrier = joined.log.read_barrier(left(until)).await;
-                barrier.map_err(|error| refused(Refusal::NoLeader, &error.to_string()))?;
+                catch_up(&joined.log, left(until)).await?;
                 if incarnations(state.view().placement()) == incarnations(view.placement()) {
                     return Ok(());
                 }

@@ -19,6 +19,7 @@ use std::sync::{Arc, OnceLock};
 use tokio::time::{Instant, sleep};
 use zepto_control::datadir::DataDir;
 use zepto_control::raft::{CONTRADICTED, Raft};
+use zepto_control::state::WaitError;
 use zepto_control::{Command, ControlLog, LogError, Outcome, Reason};
 use zepto_core::limits::PROPOSE_MS;
 use zepto_core::topology::Member;
@@ -59,12 +60,11 @@ pub(crate) struct Entered {
 pub(crate) async fn enter(
     config: &Config,
     data_dir: &mut DataDir,
-    (local, joining, observer): (&Local, &Joining, &Arc<Observer>),
+    node @ (local, _, observer): (&Local, &Joining, &Arc<Observer>),
     consensus: Peers,
     tasks: &mut Tasks,
 ) -> Result<(Entered, OwnSettings, Starting), StartError> {
     let seeds = Seeds::new(config, local);
-    let known = data_dir.cluster();
     let path = data_dir.log_path();
     let (name, address) = (local.name.clone(), local.address.clone());
     let times = config.heartbeat.profile.times();
@@ -80,10 +80,10 @@ pub(crate) async fn enter(
         error => StartError::Log(error.to_string()),
     })?;
     let fresh = unstarted.is_fresh();
-    let is_alone = seeds.configured().is_empty() && !seeds.is_discovering();
     if fresh
-        && is_alone
-        && let Some(cluster) = known
+        && seeds.configured().is_empty()
+        && !seeds.is_discovering()
+        && let Some(cluster) = data_dir.cluster()
     {
         return Err(StartError::Refused(format!(
             "{} belongs to cluster {cluster:032x}, but its log is gone; give --seed with the \
@@ -97,6 +97,22 @@ pub(crate) async fn enter(
     let log = started.map_err(|error| StartError::Log(error.to_string()))?;
     tasks.keep_log(log.clone());
     disk::watch(log.clone(), observer, data_dir, tasks)?;
+    let entered = enter_with((config, data_dir), node, (log.clone(), fresh), &seeds, tasks).await;
+    if let Err(error) = &entered {
+        fork::report(error, &log, local, data_dir.path()).await;
+    }
+    entered
+}
+
+/// The steps after the log is open. A `fresh` log has never had an entry.
+async fn enter_with(
+    (config, data_dir): (&Config, &mut DataDir),
+    (local, joining, observer): (&Local, &Joining, &Arc<Observer>),
+    (log, fresh): (Log, bool),
+    seeds: &Seeds,
+    tasks: &mut Tasks,
+) -> Result<(Entered, OwnSettings, Starting), StartError> {
+    let known = data_dir.cluster();
     // Before it answers other voters, which might elect it.
     fork::check(&log, local).await?;
     joining.log.get_or_init(|| log.clone());
@@ -105,10 +121,10 @@ pub(crate) async fn enter(
     let starting = journal.replay((config, local, &log), (known, fresh), watching).await?;
     // A node that has a log, or has belonged to a cluster, must not found another one.
     let is_new = fresh && known.is_none();
-    let may_found = may_found(local, &joining.founding, &observer.condition, &seeds, config.expect);
+    let may_found = may_found(local, &joining.founding, &observer.condition, seeds, config.expect);
     let older = match is_new && seeds.is_discovering() {
         true => may_found.await,
-        false => (is_new && is_alone).then(Vec::new),
+        false => (is_new && seeds.configured().is_empty()).then(Vec::new),
     };
     let founds = older.is_some();
     if founds {
@@ -126,7 +142,7 @@ pub(crate) async fn enter(
     let time_limit = if waits { SearchTime::Unlimited(time) } else { SearchTime::Limited(time) };
     let asking = (&local.peers, &observer.condition);
     let joined = tokio::select! {
-        joined = join(&log, asking, &seeds, (&request, &mut settings), time_limit) => joined?,
+        joined = join(&log, asking, seeds, (&request, &mut settings), time_limit) => joined?,
         why = failure.reason() => return Err(StartError::Failed(why)),
     };
     settings.applied();
@@ -136,10 +152,12 @@ pub(crate) async fn enter(
     let Membership { node, cluster, index } = joined;
     data_dir.set_cluster(cluster)?;
     let caught_up = log.state().wait_for(index, CATCH_UP_WITHIN).await;
-    fork::check(&log, local).await?;
-    caught_up.map_err(|error| match fresh || log.disk_failure().is_some() {
-        true => StartError::Log(error.to_string()),
-        false => StartError::Log(format!("{error}; if the next start fails, too, {CONTRADICTED}")),
+    fork::check_caught_up(&log, local).await?;
+    caught_up.map_err(|error| match error {
+        WaitError::Ended { .. } if !fresh && log.disk_failure().is_none() => {
+            StartError::Log(format!("{error}; if the next start fails, too, {CONTRADICTED}"))
+        }
+        _ => StartError::Log(error.to_string()),
     })?;
     wait_for_members(&log, &older.unwrap_or_default()).await;
     Ok((Entered { node, cluster, log, is_new: founds }, settings, starting))

@@ -144,14 +144,11 @@ impl Snapshots {
     pub(crate) fn recovery(&self) -> RecoveryReport {
         let sight = Sight::of(self);
         let placement = sight.view.placement();
-        let disks = placement.recovery.disks.iter();
-        let disks = disks
-            .filter_map(|(node, it)| Some((placement.member(*node)?.name.clone(), it.clone())));
         RecoveryReport {
             index: placement.index,
             bits: placement.bits,
             losses: sight.losses(None, LOSS_REPORTED_MS),
-            disks: disks.collect(),
+            disks: placement.reported_disks(),
             restored: placement.recovery.restored,
             forecast: placement.forecast_recovery(),
         }

@@ -112,6 +112,13 @@ pub enum Operation {
     },
     /// Notes that ticks are restored from a journal, so that feeds do not send them again.
     NoteRestore,
+    /// A node cannot start, because its control log has decisions that the cluster lacks.
+    NoteFork {
+        /// Its name.
+        node: String,
+        /// Its data directory.
+        dir: String,
+    },
 }
 
 impl Operation {
@@ -133,7 +140,7 @@ impl Operation {
             Self::CreateSnapshot { .. } | Self::CancelSnapshot { .. } => Version::SNAPSHOTS,
             Self::Copies { .. } => Version::COPIES,
             Self::JournalOn => Version::JOURNAL,
-            Self::ClearLosses { .. } | Self::NoteRestore => Version::DISKS,
+            Self::ClearLosses { .. } | Self::NoteRestore | Self::NoteFork { .. } => Version::DISKS,
         }
     }
 }

@@ -120,6 +120,22 @@ async fn restart_keeps_applied_entries() {
     worker.join().unwrap().unwrap();
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn second_leader_of_a_term_shows_another_history() {
+    use crate::raft::wire::{Envelope, Request, encode};
+    use openraft::raft::AppendEntriesRequest;
+    let fleet = Fleet::of(&["a"]).await;
+    fleet.commit("a", bootstrap()).await;
+    let raft = fleet.raft("a");
+    let (mut vote, from) = (raft.metrics().vote, raft.id() ^ 1);
+    vote.leader_id.voted_for = from;
+    let append =
+        AppendEntriesRequest { vote, prev_log_id: None, entries: Vec::new(), leader_commit: None };
+    let message = encode(&Envelope { from, to: raft.id(), request: Request::Append(append) });
+    let contradicted = HandleError::Ended(crate::raft::CONTRADICTED.into());
+    assert_eq!(raft.handle(message.unwrap()).await, Err(contradicted));
+}
+
 /// The new voter cannot vote with the old id.
 #[tokio::test(flavor = "multi_thread")]
 async fn lost_file_makes_another_voter() {

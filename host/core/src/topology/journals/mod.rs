@@ -201,8 +201,11 @@ impl Topology {
                 if !placement.journals.is_on() || !offer.is_valid(placement) {
                     return Err(Refused::Invalid("the offer does not fit the cluster".into()));
                 }
-                Arc::make_mut(&mut placement.journals).offers.insert(*node, offer.clone());
-                placement.weigh_offer(*node, offer);
+                let offers = &mut Arc::make_mut(&mut placement.journals).offers;
+                // A node repeats its offer when it does not learn the outcome.
+                if offers.insert(*node, offer.clone()).as_ref() != Some(offer) {
+                    placement.weigh_offer(*node, offer);
+                }
                 Ok(Vec::new())
             }
         }

@@ -78,7 +78,11 @@ impl Log {
         let lives = (1..incarnation.0).map(|one| Life { incarnation: Incarnation(one), condition });
         let copies = vec![OfferedCopy { partition: P, base_epoch, end, settled: end }];
         let offer = Offer { lives: lives.collect(), copies };
-        self.ok(Command::Journal(Box::new(JournalStep::Offer { node, incarnation, offer })));
+        let offer = Command::Journal(Box::new(JournalStep::Offer { node, incarnation, offer }));
+        self.ok(offer.clone());
+        let weighed = Arc::clone(&self.0.placement.recovery);
+        self.ok(offer);
+        assert_eq!(self.0.placement.recovery, weighed, "a repeated offer changes nothing");
         self.activate(node)
     }
 

@@ -12,6 +12,7 @@ use axum::response::{IntoResponse as _, Response};
 use axum::routing::get;
 use std::sync::Arc;
 use zepto_client::admin::Report;
+use zepto_control::ControlLog;
 use zepto_core::limits::ADMIN_ANSWER_BYTES_MAX;
 
 const PLAIN: &str = "text/plain; charset=utf-8";
@@ -72,7 +73,7 @@ async fn status(State(observer): State<Arc<Observer>>) -> Response {
     let journal = Some(observer.journal_status());
     let mut report = Report::with_journal(status, emptied, gaps, &restores, journal);
     report.commit.clone_from(&observer.commit);
-    report.add_disks(&snapshots.recovery().disks);
+    report.add_disks(&joined.log.state().view().placement().reported_disks());
     report.add_second_cluster(observer.second_cluster.get());
     match serde_json::to_string(&report) {
         Ok(object) => answer(StatusCode::OK, JSON, object + "\n"),

@@ -6,7 +6,7 @@ mod modules;
 
 use crate::context::Joined;
 use crate::journal::sync::left;
-use crate::refusal::{committed, refused};
+use crate::refusal::{catch_up, committed, refused};
 use modules::Modules;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -125,8 +125,7 @@ impl Deployer {
             }
             DeployRequest::Begin { plugin, module, asked_by } => {
                 let log = &joined?.log;
-                let barrier = log.read_barrier(left(until)).await;
-                barrier.map_err(|error| refused(Refusal::NoLeader, &error.to_string()))?;
+                catch_up(log, left(until)).await?;
                 let cluster = log.state().version();
                 if !cluster.keeps_plugins() {
                     return Ok(Response::Version { cluster, program: Version::NEWEST });

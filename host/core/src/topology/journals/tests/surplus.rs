@@ -101,6 +101,19 @@ fn copy_that_has_missed_a_deletion_does_not_lead() {
 }
 
 #[test]
+fn copy_without_its_control_log_does_not_claim_to_know_the_deletions() {
+    let mut log = Log::after_rollback();
+    log.join(B);
+    let (node, incarnation) = (B, log.incarnation(B));
+    log.ok(Command::Recovery(Box::new(RecoveryStep::NewLog(node, incarnation))));
+    let copy = OfferedCopy { partition: P, base_epoch: log.p().base_epoch, end: 20, settled: 1 };
+    let offer = Offer::new(Vec::new(), [copy]);
+    log.ok(Command::Journal(Box::new(JournalStep::Offer { node, incarnation, offer })));
+    log.activate(B);
+    assert_eq!(log.fate(B), Fate::Dropped(Some(Aside { from: 1, deleted: 0 })));
+}
+
+#[test]
 fn record_of_many_losses_is_bounded() {
     let mut log = Log::after_deaths();
     log.restart(B, Short, 5);
