@@ -280,3 +280,25 @@ fn names_of_symbols_are_kept_as_they_grow() {
         disk.meddle("symbols-0", Meddling::Remove);
     }
 }
+
+#[test]
+fn backup_that_is_copied_over_a_journal_destroys_no_later_file() {
+    for (is_stopped, shards) in [(false, 1), (true, 1), (false, 2), (true, 2)] {
+        let (disk, node) = running();
+        if is_stopped {
+            node.journal.close().unwrap();
+        }
+        let old = disk.backup();
+        let mut node = Node::start(Arc::new(disk.clone()), (2, 0), shards).unwrap();
+        node.shards[0].parts.recorder.want_checkpoint();
+        (0..2).for_each(|_| add_ticks(&mut node));
+        let mixed = Backup::from_iter(disk.backup().into_iter().chain(old));
+        disk.put_back(mixed.clone());
+        let next = start(&disk, 3).unwrap();
+        assert_eq!(next.journal.lives()[0].condition, Condition::Damaged);
+        let now = disk.backup();
+        for (name, bytes) in mixed.iter().filter(|(name, _)| name.contains('.')) {
+            assert_eq!(now.get(&format!("damaged-{name}")), Some(bytes), "{name}");
+        }
+    }
+}

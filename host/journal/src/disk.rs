@@ -53,7 +53,7 @@ pub trait DiskFile: Send + Sync {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Stamp {
     pub identity: u64,
-    size: u64,
+    pub size: u64,
 }
 
 impl Stamp {

@@ -85,11 +85,11 @@ impl<'a> Reading<'a> {
             return Ok(None);
         }
         match self.confirmed(recovered) {
-            Ok(confirmed) if confirmed > end.0 => {
+            Ok((confirmed, _)) if confirmed > end.0 => {
                 let why = format!("its last {} bytes cannot be read", confirmed - end.0);
                 self.damage.push(JournalError::damaged(&end.1, why).to_string());
             }
-            Ok(_) => {}
+            Ok((_, may_be_torn)) => self.note_later_files(end.0, may_be_torn)?,
             Err(error) if self.found.salvaged.is_some() => {
                 self.damage.push(format!("{error}, so the end of the log may be missing"));
             }
@@ -102,8 +102,9 @@ impl<'a> Reading<'a> {
         Ok(Some((manifest, end.0)))
     }
 
-    /// The position up to which the log must be there. Notes whether more may have been written.
-    fn confirmed(&self, recovered: &mut Recovered) -> Result<u64> {
+    /// The position up to which the log must be there, and whether a power cut may have torn it
+    /// after that. Notes whether more may have been written.
+    fn confirmed(&self, recovered: &mut Recovered) -> Result<(u64, bool)> {
         let Self { found, root, stream, .. } = *self;
         let saved = SavedPositions::read(&*found.disk, stream, &found.stored(stream.position()))?;
         let is_same_boot = !found.boot.is_empty() && found.boot == root.boot;
@@ -112,7 +113,31 @@ impl<'a> Reading<'a> {
         let has_cache = is_same_boot && !is_remounted && !is_copy;
         recovered.is_short |= !has_cache && !root.is_stopped;
         recovered.is_copy |= is_copy && !root.is_stopped;
-        saved.get(if has_cache { Mark::Written } else { Mark::Synced })
+        let confirmed = saved.get(if has_cache { Mark::Written } else { Mark::Synced })?;
+        Ok((confirmed, !has_cache && !root.is_stopped && !is_copy))
+    }
+
+    /// A backup that is copied over a journal leaves the later files. They count as damage, since a
+    /// start would otherwise remove them.
+    fn note_later_files(&mut self, end: u64, may_be_torn: bool) -> Result<()> {
+        let Self { found, stream: own, .. } = *self;
+        for name in &found.names {
+            let Some((stream, Kind::Log(start))) = Stream::of(name) else { continue };
+            let is_later = match stream == own {
+                true => start > end && (!may_be_torn || found.salvaged.is_some()),
+                // A generation that a start has not completed has no records.
+                false if stream.generation > own.generation && found.salvaged.is_none() => {
+                    start > 0 || found.disk.stamp(name)?.size > 0
+                }
+                false => false,
+            };
+            if is_later {
+                let why = "the files before it are missing, or were replaced by older ones";
+                self.damage.push(JournalError::damaged(name, why).to_string());
+                break;
+            }
+        }
+        Ok(())
     }
 
     /// A node would give up the ticks of a file that it cannot read. A salvage changes nothing.
