@@ -12,6 +12,7 @@ use core::fmt;
 use core::sync::atomic::{AtomicU32, Ordering};
 use core::time::Duration;
 use serde::{Deserialize, Serialize};
+use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use zepto_core::lock::Lock;
 use zepto_core::topology::deploys::Deploys;
@@ -91,6 +92,9 @@ pub enum WaitError {
     },
 }
 
+/// Positions that a state remembers: one MiB.
+const HISTORY_MAX: usize = 1 << 16;
+
 /// The applied topology of this node. Shared by all threads.
 pub struct State {
     topology: RwLock<Topology>,
@@ -98,6 +102,8 @@ pub struct State {
     view_readers: Mutex<Vec<Box<dyn Fn() + Send>>>,
     symbols: AtomicU32,
     position: watch::Receiver<Position>,
+    /// The last positions that this process has reached, in order.
+    history: Mutex<VecDeque<Position>>,
 }
 
 /// The only writer of a [`State`]. When it is dropped, all waits for an index end with an error.
@@ -124,6 +130,7 @@ impl State {
             view_readers: Mutex::default(),
             symbols: AtomicU32::new(0),
             position,
+            history: Mutex::default(),
         });
         let applier = Applier {
             state: Arc::clone(&state),
@@ -148,6 +155,20 @@ impl State {
     /// Chain hash over all applied entries.
     pub fn hash(&self) -> u64 {
         self.position().hash
+    }
+
+    /// The chain hash after an earlier entry, if this process has applied that one lately.
+    pub fn hash_at(&self, index: u64) -> Option<u64> {
+        let history = self.history.locked();
+        Some(history[history.binary_search_by_key(&index, |at| at.index).ok()?].hash)
+    }
+
+    fn remember(&self, position: Position) {
+        let mut history = self.history.locked();
+        if history.len() == HISTORY_MAX {
+            history.pop_front();
+        }
+        history.push_back(position);
     }
 
     /// The current view. Symbol names and refused entries publish no new view, so its index may be
@@ -281,6 +302,7 @@ impl Applier {
             }
             (topology.apply(index, entry::digest(bytes), &command), Position::of(&topology))
         };
+        self.state.remember(position);
         if let Applied::Changed(events) = &applied {
             if !command.leaves_placement() {
                 self.changed = Some(position);
@@ -301,6 +323,7 @@ impl Applier {
             return Err(ApplyError::Gap { expected, index });
         }
         topology.pass(index);
+        self.state.remember(Position::of(&topology));
         Ok(())
     }
 
@@ -316,6 +339,7 @@ impl Applier {
                 return Err(ApplyError::Backwards { applied, index });
             }
             self.changed = Some(Position::of(&restored));
+            self.state.remember(Position::of(&restored));
             *topology = restored;
         }
         self.publish();

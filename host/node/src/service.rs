@@ -121,6 +121,7 @@ impl Service {
             }
             Request::Gaps { series } => Response::Gaps(self.parts()?.snapshots.gaps(series)),
             Request::Recovery => Response::Recovery(Box::new(self.parts()?.snapshots.recovery())),
+            Request::HashAt(index) => Response::Hash(log()?.state().hash_at(index)),
             Request::Deletions => delete::known(log()?, left).await?,
             Request::Emptied => Response::Emptied(self.observer.emptied.last()),
             Request::Retention => Response::Retention(retention(&joined()?.shards)),

@@ -614,10 +614,12 @@ fn of_disks() -> (Vec<Request>, Vec<Response>) {
             Request::Operate(Operation::NoteRestore),
             Request::Operate(Operation::ClearLosses { index: 9 }),
             Request::Operate(Operation::NoteFork { node: "c".into(), dir: "d".into() }),
+            Request::HashAt(9),
         ],
         vec![
             Response::Recovery(report),
             Response::Deletions(KnownDeletions { list, forgotten: 2 }),
+            Response::Hash(Some(3)),
         ],
     )
 }
@@ -657,7 +659,7 @@ fn requests_keep_their_access() {
     };
     assert_eq!(
         group(Access::Read),
-        "Balance Commit Deletions DeployReport Emptied FeedPositions Gaps Jobs Journal Leader \
+        "Balance Commit Deletions DeployReport Emptied FeedPositions Gaps HashAt Jobs Journal Leader \
          Loads Outlook Ping Placement PlacementNews Plugins Query Read ReadAt Recovery Retention \
          SecondCluster SnapshotList Status Version"
     );

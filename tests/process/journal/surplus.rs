@@ -218,8 +218,12 @@ fn ticks_come_back_after_a_majority_has_formed_on_an_old_control_log() {
     site.put_back(1, "");
     site.start([0, 1]);
     [0, 1].into_iter().for_each(|node| wait_without(&mut site, node, "c"));
-    site.start([2]);
-    site.ended(2).unwrap().code(1).reports(&["move only its control.redb"]);
+    // First c has the longer log, and then the shorter one. Its term would win an election.
+    for entries in [0, 200] {
+        (0..entries).for_each(|_| drop(site.run(0, &["weight", "a", "100"]).code(0)));
+        site.start([2]);
+        site.ended(2).unwrap().code(1).reports(&["move only its control.redb"]);
+    }
     wait_problem(&mut site, "c/control.redb away");
     fs::remove_file(site.path().join("c/control.redb")).unwrap();
     site.start([2]);

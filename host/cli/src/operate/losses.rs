@@ -49,12 +49,15 @@ pub async fn losses(LossesArgs { clear, table, cluster }: LossesArgs) -> Result<
     for Loss { is_shortened, nodes, partitions, at_ms, ticks, .. } in &report.losses {
         let symbols = client.symbols_in(table.table, (partitions, report.bits)).await;
         let symbols = cluster.explain(WHAT, symbols)?;
-        let had = ticks.map_or_else(|| "their ticks".into(), |ticks| counted(ticks, "tick"));
+        // The last count may be from before the first tick.
+        let ticks = ticks.filter(|ticks| *ticks > 0);
+        let had =
+            ticks.map_or_else(String::new, |it| format!(" ({} at the last count)", count(it)));
         let (kind, what) = match is_shortened {
             true => {
                 ("shortened", format!("went on from the journal of {nodes}, and may lack ticks"))
             }
-            false => ("emptied", format!("lost {had}, which only {nodes} had")),
+            false => ("emptied", format!("lost their ticks{had}, which only {nodes} had")),
         };
         let (at, number) = (time(Some(*at_ms)), counted(partitions.len() as u64, "partition"));
         lines.push(format!("{at}: {number} {what}; {}", in_words(&symbols, table.table)));

@@ -184,7 +184,12 @@ fn losses(gaps: &Gaps, journal: &JournalStatus) -> Option<String> {
     };
     let (short, empty): (Vec<&Emptied>, Vec<&Emptied>) = gaps.lost.iter().partition(is_shortened);
     let texts: Vec<String> = [lost(&empty), shortened(&short)].into_iter().flatten().collect();
-    (!texts.is_empty()).then(|| texts.join("; ") + "; `zepto-host losses` names the symbols")
+    let first = match journal.damage.is_empty() {
+        true => "",
+        false => "; but first try `zepto-host journal restore` on the damaged files of this node",
+    };
+    (!texts.is_empty())
+        .then(|| texts.join("; ") + first + "; `zepto-host losses` names the symbols")
 }
 
 /// The partitions of some losses, and the time of the newest.

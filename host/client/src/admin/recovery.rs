@@ -60,7 +60,8 @@ impl Problem {
         let text = format!(
             "node {node} has decisions and perhaps ticks that the cluster lacks, as when another \
              node was put back from a backup; move only {dir}/control.redb away, start the node \
-             with --seed, and run `zepto-host journal restore {}` on its machine",
+             with --seed, and run `zepto-host journal restore {}` on its machine; deletions since \
+             that backup are undone, so repeat them, but not the feeds",
             quoted(dir)
         );
         Self { kind: ProblemKind::LostTicks, text }

@@ -18,7 +18,8 @@ use zepto_core::lock::Lock;
 pub const CONTRADICTED: &str = "the cluster does not have the last decisions of this node, as \
     after `recover --without` or when another node was put back from a backup; move only its \
     control.redb away, and start it with the --seed of another node; it keeps all ticks of its \
-    journal, and `zepto-host status` names what is left to do";
+    journal, and `zepto-host status` names what is left to do; if most voters end like this, first \
+    let one that runs decide alone with `zepto-host recover --without`";
 
 /// Why a message has no answer. Nothing changed, unless the variant mentions it.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

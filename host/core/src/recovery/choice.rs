@@ -100,7 +100,10 @@ impl Placement {
     ) -> Option<(Condition, u64)> {
         let offer = self.journals.offers.get(&node)?;
         let copy = offer.copy(partition).filter(|copy| copy.base_epoch >= self.began(partition));
-        Some((offer.condition(incarnation)?, copy.map_or(1, |copy| copy.end)))
+        // It may have carried out deletions that this log lacks, so no copy may catch up with it.
+        let may_differ = self.copies > 1 && self.may_be_forked(partition, node);
+        let best = if may_differ { Condition::Short } else { Condition::Whole };
+        Some((offer.condition(incarnation)?.min(best), copy.map_or(1, |copy| copy.end)))
     }
 
     /// The running member that has offered the most ticks of a partition.

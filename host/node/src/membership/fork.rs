@@ -10,45 +10,47 @@ use core::time::Duration;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use std::path::Path;
-use tokio::time::{Instant, sleep};
 use zepto_control::ControlLog;
 use zepto_control::raft::{CONTRADICTED, PeerRole};
 use zepto_core::limits::PROPOSE_MS;
-use zepto_core::topology::Placement;
 use zepto_protocol::ask;
-use zepto_protocol::message::{Operation, Request, Response, Status};
+use zepto_protocol::message::{Operation, Request, Response};
 
 /// Time for the voters to answer. The start goes on if none does.
 const ANSWER_WITHIN: Duration = Duration::from_millis(500);
-/// Pause between two comparisons.
-const ASK_AGAIN_AFTER: Duration = Duration::from_millis(10);
 
-/// Compares the log with that of the first other voter that answers and follows a leader. Returns
-/// whether their lengths differ, which can hide a fork.
-pub(super) async fn check(log: &Log, local: &Local) -> Result<bool, StartError> {
+/// Compares the log with that of the first other voter that answers and follows a leader.
+pub(super) async fn check(log: &Log, local: &Local) -> Result<(), StartError> {
     let voters = other_voters(log, local);
-    let asked = voters.iter().map(|to| ask(&local.peers, to, &Request::Status, ANSWER_WITHIN));
-    let mut answers = FuturesUnordered::from_iter(asked);
+    let mut answers = FuturesUnordered::from_iter(voters.iter().map(|it| differs(log, local, it)));
     while let Some(answer) = answers.next().await {
-        if let Ok(Response::Status(other)) = answer
-            && other.log.has_leader
-        {
-            return log.state().with_topology(|own| match contradicts(&other, &own.placement) {
-                true => Err(StartError::Log(CONTRADICTED.into())),
-                false => Ok(other.topology_index != own.placement.index),
-            });
+        match answer {
+            Some(true) => return Err(StartError::Log(CONTRADICTED.into())),
+            Some(false) => break,
+            None => {}
         }
     }
-    Ok(false)
+    Ok(())
 }
 
-/// The same for a log that follows the leader, at a moment when both logs have the same length.
-pub(super) async fn check_caught_up(log: &Log, local: &Local) -> Result<(), StartError> {
-    let until = Instant::now() + ANSWER_WITHIN;
-    while check(log, local).await? && Instant::now() < until {
-        sleep(ASK_AGAIN_AFTER).await;
+/// Whether a voter is seen to have another history; `None` unless it answers and follows a leader.
+async fn differs(log: &Log, local: &Local, voter: &str) -> Option<bool> {
+    let ask = async |request| ask(&local.peers, voter, &request, ANSWER_WITHIN).await.ok();
+    let Response::Status(other) = ask(Request::Status).await? else { return None };
+    // The view is at least as new as the position.
+    let (state, own) = (log.state(), log.state().position());
+    let view = state.view();
+    if !other.log.has_leader || other.cluster != format!("{:032x}", view.placement().cluster) {
+        return None;
     }
-    Ok(())
+    if other.topology_index > own.index {
+        let answer = ask(Request::HashAt(own.index)).await;
+        return Some(matches!(answer, Some(Response::Hash(Some(hash))) if hash != own.hash));
+    }
+    // A member has applied its own join, so any log that is as long must have that, too.
+    let member = view.placement().member(other.node);
+    let lacks_join = member.is_some_and(|it| it.incarnation < other.incarnation);
+    Some(state.hash_at(other.topology_index).map_or(lacks_join, |it| it != other.topology_hash))
 }
 
 /// If a start has failed because of a fork, has the `status` of the other nodes say so: their
@@ -73,12 +75,4 @@ fn other_voters(log: &Log, local: &Local) -> Vec<String> {
     let all = log.peers().into_iter();
     let others = all.filter(|(peer, role)| *role == PeerRole::Voter && peer.name != local.name);
     others.map(|(peer, _)| peer.address).collect()
-}
-
-/// A member has applied its own join, so any log that is as long must have that, too.
-fn contradicts(other: &Status, own: &Placement) -> bool {
-    let lacks_join = own.member(other.node).is_some_and(|it| it.incarnation < other.incarnation);
-    let differs = other.topology_index == own.index && other.topology_hash != own.hash;
-    other.cluster == format!("{:032x}", own.cluster)
-        && (differs || other.topology_index <= own.index && lacks_join)
 }

@@ -152,7 +152,7 @@ async fn enter_with(
     let Membership { node, cluster, index } = joined;
     data_dir.set_cluster(cluster)?;
     let caught_up = log.state().wait_for(index, CATCH_UP_WITHIN).await;
-    fork::check_caught_up(&log, local).await?;
+    fork::check(&log, local).await?;
     caught_up.map_err(|error| match error {
         WaitError::Ended { .. } if !fresh && log.disk_failure().is_none() => {
             StartError::Log(format!("{error}; if the next start fails, too, {CONTRADICTED}"))

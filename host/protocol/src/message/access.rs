@@ -30,6 +30,7 @@ impl Request {
             | Self::SecondCluster
             | Self::Recovery
             | Self::Deletions
+            | Self::HashAt(_)
             | Self::Placement { .. }
             | Self::PlacementNews { .. }
             | Self::Query(_)

@@ -193,6 +193,8 @@ pub enum Request {
     Recovery,
     /// The deletions that the log remembers.
     Deletions,
+    /// The chain hash of the log after the entry with this index.
+    HashAt(u64),
 }
 
 impl Request {
@@ -215,9 +217,11 @@ impl Request {
             Self::Outlook | Self::Plugins | Self::Deploy(_) => Version::PLUGINS,
             Self::Read(_) | Self::ReadAt(..) => Version::SCANS,
             Self::Commit => Version::NULL_PRICES,
-            Self::SecondCluster | Self::NoteSecondCluster(_) | Self::Recovery | Self::Deletions => {
-                Version::DISKS
-            }
+            Self::SecondCluster
+            | Self::NoteSecondCluster(_)
+            | Self::Recovery
+            | Self::Deletions
+            | Self::HashAt(_) => Version::DISKS,
             Self::Journal | Self::Sync | Self::SyncNode { .. } | Self::Delete(_) | Self::Cut(_) => {
                 Version::JOURNAL
             }
@@ -397,6 +401,8 @@ pub enum Response {
     Recovery(Box<RecoveryReport>),
     /// To [`Request::Deletions`].
     Deletions(KnownDeletions),
+    /// To [`Request::HashAt`]; `None` if the node does not know it.
+    Hash(Option<u64>),
 }
 
 /// A command of an operator about plugins.

@@ -14,6 +14,18 @@ impl Log {
         log
     }
 
+    fn restart_without_log(&mut self, node: NodeId) {
+        self.join(node);
+        let incarnation = self.incarnation(node);
+        self.ok(Command::Recovery(Box::new(RecoveryStep::NewLog(node, incarnation))));
+        let copy =
+            OfferedCopy { partition: P, base_epoch: self.p().base_epoch, end: 20, settled: 1 };
+        let offer =
+            Offer::new(vec![Life { incarnation: Incarnation(1), condition: Whole }], [copy]);
+        self.ok(Command::Journal(Box::new(JournalStep::Offer { node, incarnation, offer })));
+        self.activate(node);
+    }
+
     /// The owner answers, with ticks up to `end`.
     fn answer(&mut self, end: u64) {
         assert!(self.0.placement.is_unreleased(P));
@@ -103,14 +115,16 @@ fn copy_that_has_missed_a_deletion_does_not_lead() {
 #[test]
 fn copy_without_its_control_log_does_not_claim_to_know_the_deletions() {
     let mut log = Log::after_rollback();
-    log.join(B);
-    let (node, incarnation) = (B, log.incarnation(B));
-    log.ok(Command::Recovery(Box::new(RecoveryStep::NewLog(node, incarnation))));
-    let copy = OfferedCopy { partition: P, base_epoch: log.p().base_epoch, end: 20, settled: 1 };
-    let offer = Offer::new(Vec::new(), [copy]);
-    log.ok(Command::Journal(Box::new(JournalStep::Offer { node, incarnation, offer })));
-    log.activate(B);
+    log.restart_without_log(B);
     assert_eq!(log.fate(B), Fate::Dropped(Some(Aside { from: 1, deleted: 0 })));
+}
+
+#[test]
+fn no_copy_catches_up_with_one_that_has_lost_its_control_log() {
+    let mut log = Log::after_deaths();
+    log.restart(A, Damaged, 10);
+    log.restart_without_log(B);
+    assert_eq!((log.leader(), log.0.placement.catches_up_from(A, P)), (Some(B), None));
 }
 
 #[test]
