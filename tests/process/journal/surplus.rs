@@ -168,6 +168,8 @@ fn journal_of_another_cluster_adds_only_what_is_missing() {
         assert_eq!(restore(&site, &dir, &["--all"])["ticks"], sent);
         assert_eq!(ticks(&mut site), 3 * ROWS, "ticks that were there twice are so again");
     }
+    let deleted = site.run(0, &["delete", "S0", "--yes", "--json"]).code(0).json()["ticks"].take();
+    assert_eq!(restore(&site, &dir, &["--all"])["undecided"], deleted);
 }
 
 #[test]

@@ -58,8 +58,7 @@ pub(super) async fn run(args: RestoreArgs) -> Result<(), Failure> {
         return Err(Failure::failed(&doing, text));
     }
     cluster::wait_for_return(&client, &doing, &mut signals).await?;
-    let deletions =
-        if is_own && !with_deleted { client.deletions().await } else { Ok(Default::default()) };
+    let deletions = if with_deleted { Ok(Default::default()) } else { client.deletions().await };
     let deletions = cluster.explain(WHAT, deletions)?;
     let work = tokio::task::spawn_blocking(move || {
         journal.restore(Merge::new(&client, deletions, &Gauges::default()), (all, is_own))

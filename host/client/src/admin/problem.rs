@@ -95,10 +95,11 @@ impl Problem {
         let SecondCluster { node, address, first, second, seed } = found;
         let text = format!(
             "there are two clusters: node {node} at {address} is a member of {first:032x}, but \
-             runs in {second:032x}, as after a start without seeds on an empty disk; save the \
-             ticks that it has taken with `zepto-host export --at {address} -o ticks.csv`, start it \
-             on an empty --data-dir with --seed {seed}, and feed them again; if two clusters are \
-             intended, run `zepto-host member remove {node} --at {seed}`"
+             runs in {second:032x}, as after a start without seeds on an empty disk; start it \
+             on another, empty --data-dir with --seed {seed}, and bring back the ticks that it has \
+             taken with `zepto-host journal restore --all OLD-DIR`; without a journal, first save \
+             each --table with `zepto-host export --at {address} -o ticks.csv`; if two clusters \
+             are intended, run `zepto-host member remove {node} --at {seed}`"
         );
         Self { kind: ProblemKind::SecondCluster, text }
     }

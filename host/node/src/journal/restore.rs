@@ -6,20 +6,20 @@ use zepto_load::merge::{Merge, Merged};
 use zepto_store::reading::Part;
 
 impl OfflineJournal {
-    /// Merges the files that are set aside, and if `has_current`, the current ones. If `removes`,
-    /// the files `aside-*` are removed once the cluster has synced or deleted all their ticks.
-    /// Blocks.
+    /// Merges the files that are set aside, and if `has_current`, the current ones. If the journal
+    /// `is_own` to the cluster, each file `aside-*` is removed once the cluster has synced or
+    /// deleted all its ticks. Blocks.
     ///
     /// # Errors
     /// The cluster has not taken all ticks that could be read. No file was removed.
     pub fn restore(
         &mut self,
         mut merge: Merge<'_>,
-        (has_current, removes): (bool, bool),
+        (has_current, is_own): (bool, bool),
     ) -> Result<(Merged, OfflineReport), String> {
         let (mut report, mut done) = (OfflineReport::default(), Vec::new());
         for file in AsideFile::all(&*self.folder).map_err(text)? {
-            merge.begin_source(Some(file.deleted).filter(|index| *index > 0));
+            merge.begin_source(Some(file.deleted).filter(|index| is_own && *index > 0));
             let mut sent = Ok(());
             let read = file.read(&*self.folder, |name, tick| {
                 sent = match name {
@@ -47,7 +47,7 @@ impl OfflineJournal {
             }
         }
         let merged = merge.finish().map_err(text)?;
-        for name in done.iter().filter(|_| removes) {
+        for name in done.iter().filter(|_| is_own) {
             let failed = self.folder.remove(name).err();
             report.damage.extend(failed.map(|error| format!("cannot remove {name}: {error}")));
         }
