@@ -6,6 +6,7 @@ use core::time::Duration;
 use rustix::io::Errno;
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
 use std::fs;
+use std::path::Path;
 use zepto_tests::harness::cluster::ALL_PARTITIONS;
 use zepto_tests::harness::faults::{Fault, Faults};
 use zepto_tests::harness::host::arguments;
@@ -14,6 +15,13 @@ use zepto_tests::harness::{Cluster, Feeder, Host, LONG, SOON, data, eventually, 
 
 /// Time for a node to notice that a part of it has failed, and to end.
 const END_WITHIN: Duration = Duration::from_secs(20);
+
+/// Removes a directory in which a running node may create a file meanwhile.
+fn remove_in_use(directory: &Path) {
+    while let Err(error) = fs::remove_dir_all(directory) {
+        assert_eq!(error.kind(), std::io::ErrorKind::DirectoryNotEmpty);
+    }
+}
 /// Longer than the other nodes wait for a silent one.
 const A_WHILE: Duration = Duration::from_secs(5);
 
@@ -140,7 +148,7 @@ fn removed_data_directory_ends_node() {
     let (cluster, _faults) = cluster();
     let feed = Feeder::start(cluster.get("b"));
     let directory = cluster.data_dir("a");
-    fs::remove_dir_all(&directory).expect("it exists");
+    remove_in_use(&directory);
     assert_replaced(cluster, feed, &["removed", &directory.to_string_lossy(), "start the node"]);
 }
 
@@ -150,7 +158,7 @@ fn node_without_directory_hands_over_its_ticks() {
         Cluster::start(&[["--profile", "fast"], ["--copies", "1"], ALL_PARTITIONS].concat());
     let made = data::make(cluster.path(), 100_000);
     cluster.feed(&made.file, &[]).code(0);
-    fs::remove_dir_all(cluster.data_dir("b")).expect("it exists");
+    remove_in_use(&cluster.data_dir("b"));
     cluster.take("b").process.wait(LONG).code(1).reports(&["removed", "handing over"]);
     assert_eq!(cluster.get("c").summary(), made.expected);
 }
@@ -160,7 +168,7 @@ fn only_node_goes_on_without_its_directory() {
     let cluster = Cluster::of(&["a"], &[]);
     let made = data::make(cluster.path(), 1_000);
     cluster.feed(&made.file, &[]).code(0);
-    fs::remove_dir_all(cluster.data_dir("a")).expect("it exists");
+    remove_in_use(&cluster.data_dir("a"));
     let a = cluster.get("a");
     a.process.wait_for("the only node goes on", SOON);
     assert_eq!(a.summary(), made.expected);

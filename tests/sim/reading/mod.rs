@@ -194,6 +194,8 @@ impl World {
 
     fn compare_programs(&self) -> Verdict {
         let all = (0..1 << self.plan.bits).map(PartitionId);
+        // An owner that cannot see that its disk went back uses sequences a second time.
+        let all = all.filter(|_| !self.journals.levels.is_rolled_back);
         let stored: Vec<Stored> = all.filter_map(|partition| self.stored(partition)).collect();
         for program in self.programs.iter().flatten() {
             match &program.stage {

@@ -196,6 +196,9 @@ impl Unstarted {
         }
         replaying.store(false, Ordering::Relaxed);
         core.run();
+        // Its metrics name no peers until it has taken its first step.
+        let first_step = core.with_raft_state(|_| ()).await;
+        first_step.map_err(|error| LogError::Consensus(error.to_string()))?;
         let raft = Arc::new(Raft {
             core,
             id,

@@ -3,6 +3,7 @@
 
 use core::time::Duration;
 use std::sync::Arc;
+use tokio::sync::SetOnce;
 use zepto_control::raft::{LinkFailure, Peer, PeerLink, Raft};
 use zepto_protocol::message::{Request, Response};
 use zepto_protocol::{AskError, ask, unexpected};
@@ -14,12 +15,14 @@ pub type Log = Arc<Raft>;
 /// Calls the peers of the log.
 pub struct ConsensusLink {
     peers: Peers,
+    checked: Arc<SetOnce<()>>,
 }
 
 impl ConsensusLink {
-    /// `peers` is a pool of connections that nothing else uses.
-    pub fn new(peers: Peers) -> Self {
-        Self { peers }
+    /// `peers` is a pool of connections that nothing else uses. Calls wait until the log is
+    /// `checked`: one with another history must not win an election.
+    pub fn new(peers: Peers, checked: Arc<SetOnce<()>>) -> Self {
+        Self { peers, checked }
     }
 }
 
@@ -30,6 +33,8 @@ impl PeerLink for ConsensusLink {
         request: Vec<u8>,
         deadline: Duration,
     ) -> Result<Vec<u8>, LinkFailure> {
+        let checked = tokio::time::timeout(deadline, self.checked.wait()).await;
+        checked.map_err(|_| LinkFailure::Unreachable("this node is starting".into()))?;
         match ask(&self.peers, &to.address, &Request::Consensus(request), deadline).await {
             Ok(Response::Consensus(answer)) => Ok(answer),
             Ok(other) => Err(LinkFailure::Unknown(unexpected(&other).to_string())),

@@ -16,6 +16,7 @@ use crate::start_error::StartError;
 use crate::tasks::Tasks;
 use core::time::Duration;
 use std::sync::{Arc, OnceLock};
+use tokio::sync::SetOnce;
 use tokio::time::{Instant, sleep};
 use zepto_control::datadir::DataDir;
 use zepto_control::raft::{CONTRADICTED, Raft};
@@ -43,6 +44,8 @@ const CHECK_EVERY: Duration = Duration::from_millis(50);
 pub(crate) struct Joining {
     /// The log, once it is open.
     pub log: OnceLock<Log>,
+    /// Set once the log has been compared with that of another voter.
+    checked: Arc<SetOnce<()>>,
     /// The founding state, until the node belongs to a cluster.
     pub founding: Founding,
 }
@@ -60,7 +63,7 @@ pub(crate) struct Entered {
 pub(crate) async fn enter(
     config: &Config,
     data_dir: &mut DataDir,
-    node @ (local, _, observer): (&Local, &Joining, &Arc<Observer>),
+    node @ (local, joining, observer): (&Local, &Joining, &Arc<Observer>),
     consensus: Peers,
     tasks: &mut Tasks,
 ) -> Result<(Entered, OwnSettings, Starting), StartError> {
@@ -69,8 +72,9 @@ pub(crate) async fn enter(
     let (name, address) = (local.name.clone(), local.address.clone());
     let times = config.heartbeat.profile.times();
     let events = log_events(Arc::clone(&observer.emptied));
+    let link = ConsensusLink::new(consensus, Arc::clone(&joining.checked));
     let opened = tokio::task::spawn_blocking(move || {
-        Raft::open(&path, (&name, &address), ConsensusLink::new(consensus), times, events)
+        Raft::open(&path, (&name, &address), link, times, events)
     });
     let opened = opened.await.map_err(|error| StartError::Log(error.to_string()))?;
     let (unstarted, worker) = opened.map_err(|error| match error {
@@ -113,9 +117,10 @@ async fn enter_with(
     tasks: &mut Tasks,
 ) -> Result<(Entered, OwnSettings, Starting), StartError> {
     let known = data_dir.cluster();
-    // Before it answers other voters, which might elect it.
+    // Before it talks to other voters, which might elect it.
     fork::check(&log, local).await?;
     joining.log.get_or_init(|| log.clone());
+    joining.checked.set(()).map_err(|_| StartError::Log("it was opened twice".into()))?;
     let (journal, failure) = (&observer.journal, tasks.failure());
     let watching = (&observer.condition, &failure);
     let starting = journal.replay((config, local, &log), (known, fresh), watching).await?;

@@ -87,6 +87,7 @@ async fn voters_restart_in_any_order() {
             // The entries that it has noted are there at once, without the other voters.
             assert!(raft.state().position().index <= position.index.max(before));
             assert!(!raft.is_fresh());
+            assert_eq!(raft.peers().len(), NAMES.len());
         }
         for name in order {
             fleet.raft(name).recovered(LONG).await.unwrap();
