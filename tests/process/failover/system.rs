@@ -15,6 +15,8 @@ use zepto_tests::harness::{Cluster, Feeder, Host, LONG, SOON, data, eventually, 
 
 /// Time for a node to notice that a part of it has failed, and to end.
 const END_WITHIN: Duration = Duration::from_secs(20);
+/// Longer than the other nodes wait for a silent one.
+const A_WHILE: Duration = Duration::from_secs(5);
 
 /// Removes a directory in which a running node may create a file meanwhile.
 fn remove_in_use(directory: &Path) {
@@ -22,8 +24,6 @@ fn remove_in_use(directory: &Path) {
         assert_eq!(error.kind(), std::io::ErrorKind::DirectoryNotEmpty);
     }
 }
-/// Longer than the other nodes wait for a silent one.
-const A_WHILE: Duration = Duration::from_secs(5);
 
 /// Three nodes. The first one, which leads the control log, has a system that can fail.
 fn cluster() -> (Cluster, Faults) {
