@@ -7,7 +7,7 @@ use zepto_core::time::Nanos;
 use zepto_core::view::shard_of;
 use zepto_core::{Epoch, Incarnation, PartitionId, ProducerId, Tick, hash};
 use zepto_journal::{Disk, Found, Journal, JournalError, Parts, Record, Setup};
-use zepto_store::{Store, StoreConfig, StoreReader};
+use zepto_store::{RowFilter, Store, StoreConfig, StoreReader};
 use zepto_tests::sim::feeder::{symbols, tick_of};
 use zepto_tests::sim::oracle::Content;
 
@@ -181,13 +181,23 @@ impl Shard {
             Change::Lead(epoch) => Record::Rebase { partition, base_epoch: Epoch(epoch) },
             Change::Delete(index, first_ns) => {
                 let (last_ns, below) = (first_ns + 2, end);
-                let removed =
-                    store.delete(partition, |_, it| it == symbol, first_ns..=last_ns, end);
+                let removed = store.delete(
+                    partition,
+                    |_, it| it == symbol,
+                    &RowFilter::new(first_ns..=last_ns, 0..end),
+                );
                 let removed = removed.expect("an open partition");
                 if !removed.series.is_empty() {
                     let from = removed.from;
                     recorder.record(Record::Selected { table: 0, symbol });
-                    recorder.record(Record::Delete { partition, first_ns, last_ns, from, below });
+                    recorder.record(Record::Delete {
+                        partition,
+                        first_ns,
+                        last_ns,
+                        from,
+                        below,
+                        whole_table: None,
+                    });
                 }
                 Record::Deleted { partition, index }
             }

@@ -155,7 +155,7 @@ fn of_plugins() -> Vec<(Command, &'static str)> {
 }
 
 fn deletion() -> Deletion {
-    let selector = Selector { table: 1, symbols: Some(vec![3, 300]), first_ns: 4, last_ns: 5 };
+    let selector = Selector::new(1, Some(vec![3, 300]), 4..=5);
     Deletion { selector, cut: vec![(PartitionId(6), 7)], seen: 8, ticks: 9 }
 }
 

@@ -11,7 +11,7 @@
 //! * [`controllers`]: state machines for members, copies and owners.
 //! * [`recovery`]: where the ticks of a partition come from, and which files are obsolete.
 //! * [`copying`]: how far copies are, and what they hold.
-//! * [`partitions`]: sets of partitions.
+//! * [`partitions`], [`kinds`], [`selector`]: sets of partitions, of kinds and of ticks.
 //! * [`departure`]: when a node that is told to stop may exit.
 //! * [`breakdown`]: what a node does when a part of it breaks.
 //! * [`member_settings`]: who decides about the weight and the zone of a member.
@@ -35,6 +35,7 @@ pub mod fence;
 pub mod forecast;
 pub mod hash;
 pub mod heartbeat;
+pub mod kinds;
 pub mod limits;
 pub mod lock;
 pub mod member_settings;
@@ -43,6 +44,7 @@ pub mod progress;
 pub mod recovery;
 pub mod refusals;
 pub mod room;
+pub mod selector;
 pub mod settle;
 pub mod size;
 pub mod slot;

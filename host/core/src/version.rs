@@ -47,8 +47,10 @@ impl Version {
     pub const NULL_PRICES: Self = Self(14);
     /// Since this version, the log weighs journals against each other, and keeps losses and drains.
     pub const DISKS: Self = Self(15);
+    /// Since this version, a deletion can name kinds or one tick, and subscribers learn of it.
+    pub const CORRECTIONS: Self = Self(16);
     /// The newest version that this program knows.
-    pub const NEWEST: Self = Self::DISKS;
+    pub const NEWEST: Self = Self::CORRECTIONS;
 
     /// The version after this one.
     #[must_use]

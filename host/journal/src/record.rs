@@ -6,6 +6,7 @@
 //! kind 255 and their type as flags, and their fields in order in the words 0 to 2 and 4 to 7.
 //! Unused words are zero, so there is room for more, such as the identity of a producer.
 
+use zepto_core::kinds::KindSet;
 use zepto_core::slot::{self, Expired, Slot};
 use zepto_core::{Epoch, Kind, PartitionId, ProducerId};
 
@@ -90,10 +91,21 @@ pub enum Record {
         first_ns: u64,
         /// Their last event time.
         last_ns: u64,
-        /// None of them has a lower sequence.
+        /// None that the copy had in memory has a lower sequence.
         from: u64,
         /// All have a sequence below this one.
         below: u64,
+        /// A table of which all series are selected. Earlier programs do not read this.
+        whole_table: Option<u16>,
+    },
+    /// The next deletion spares some ticks of its series and times. Since cluster version 16.
+    Narrowed {
+        /// The partition.
+        partition: PartitionId,
+        /// The first sequence that it takes.
+        first: u64,
+        /// The kinds that it takes.
+        kinds: KindSet,
     },
     /// A copy has carried out the deletions of the control log up to an index.
     Deleted {
@@ -104,38 +116,48 @@ pub enum Record {
     },
 }
 
+/// The slot of a record of this type.
+fn pack(kind: u64, fields: &[u64]) -> Slot {
+    let [a, b, c, d, e, f, g] = core::array::from_fn(|at| fields.get(at).copied().unwrap_or(0));
+    [a, b, c, kind << 56 | u64::from(Kind::CONTROL) << 48, d, e, f, g]
+}
+
 impl Record {
     /// The record as a slot.
     pub fn slot(self) -> Slot {
         let id = |partition: PartitionId| u64::from(partition.0);
-        let (kind, [a, b, c, d, e]): (u64, _) = match self {
-            Self::Producer { index, producer } => (1, [index.into(), producer.0, 0, 0, 0]),
+        match self {
+            Self::Producer { index, producer } => pack(1, &[index.into(), producer.0]),
             Self::Open { partition, base_epoch, began } => {
-                (2, [id(partition), base_epoch.0, began.0, 0, 0])
+                pack(2, &[id(partition), base_epoch.0, began.0])
             }
-            Self::Close { partition } => (3, [id(partition), 0, 0, 0, 0]),
-            Self::Fill { partition, from } => (4, [id(partition), from, 0, 0, 0]),
-            Self::Filled { partition, end } => (5, [id(partition), end, 0, 0, 0]),
+            Self::Close { partition } => pack(3, &[id(partition)]),
+            Self::Fill { partition, from } => pack(4, &[id(partition), from]),
+            Self::Filled { partition, end } => pack(5, &[id(partition), end]),
             Self::Accepted { index, partition, last } => {
-                (6, [index.into(), id(partition), last, 0, 0])
+                pack(6, &[index.into(), id(partition), last])
             }
             Self::Expired(Expired { table, symbol, below }) => {
-                (7, [table.into(), symbol.into(), below, 0, 0])
+                pack(7, &[table.into(), symbol.into(), below])
             }
-            Self::Settled { partition, end } => (8, [id(partition), end, 0, 0, 0]),
-            Self::Rebase { partition, base_epoch } => (9, [id(partition), base_epoch.0, 0, 0, 0]),
-            Self::Selected { table, symbol } => (10, [table.into(), symbol.into(), 0, 0, 0]),
-            Self::Delete { partition, first_ns, last_ns, from, below } => {
-                (11, [id(partition), first_ns, last_ns, from, below])
+            Self::Settled { partition, end } => pack(8, &[id(partition), end]),
+            Self::Rebase { partition, base_epoch } => pack(9, &[id(partition), base_epoch.0]),
+            Self::Selected { table, symbol } => pack(10, &[table.into(), symbol.into()]),
+            Self::Delete { partition, first_ns, last_ns, from, below, whole_table } => {
+                let table = whole_table.map_or(0, |table| u64::from(table) + 1);
+                pack(11, &[id(partition), first_ns, last_ns, from, below, table])
             }
-            Self::Deleted { partition, index } => (12, [id(partition), index, 0, 0, 0]),
-        };
-        [a, b, c, kind << 56 | u64::from(Kind::CONTROL) << 48, d, e, 0, 0]
+            Self::Deleted { partition, index } => pack(12, &[id(partition), index]),
+            Self::Narrowed { partition, first, kinds } => {
+                let [a, b, c, d] = kinds.words();
+                pack(13, &[id(partition), first, a, b, c, d])
+            }
+        }
     }
 
     /// The record in a slot; `None` for a tick, a row, or a type that this format does not have.
     pub fn of(slot: &Slot) -> Option<Self> {
-        let [a, b, c, head, d, e, ..] = *slot;
+        let [a, b, c, head, d, e, f, _] = *slot;
         let partition = PartitionId(a as u32);
         Some(match head >> 56 {
             _ if !slot::is_control(slot) => return None,
@@ -149,8 +171,16 @@ impl Record {
             8 => Self::Settled { partition, end: b },
             9 => Self::Rebase { partition, base_epoch: Epoch(b) },
             10 => Self::Selected { table: a as u16, symbol: b as u32 },
-            11 => Self::Delete { partition, first_ns: b, last_ns: c, from: d, below: e },
+            11 => Self::Delete {
+                partition,
+                first_ns: b,
+                last_ns: c,
+                from: d,
+                below: e,
+                whole_table: f.checked_sub(1).map(|table| table as u16),
+            },
             12 => Self::Deleted { partition, index: b },
+            13 => Self::Narrowed { partition, first: b, kinds: KindSet::of_words([c, d, e, f]) },
             _ => return None,
         })
     }
@@ -167,6 +197,7 @@ impl Record {
             | Self::Settled { partition, .. }
             | Self::Rebase { partition, .. }
             | Self::Delete { partition, .. }
+            | Self::Narrowed { partition, .. }
             | Self::Deleted { partition, .. } => Some(partition),
         }
     }

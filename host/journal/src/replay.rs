@@ -9,10 +9,11 @@ use crate::record::{ROW, Record};
 use std::collections::{BTreeMap, BTreeSet};
 use zepto_core::dedupe::Producers;
 use zepto_core::hash::partition_of;
+use zepto_core::kinds::KindSet;
 use zepto_core::slot::{self, Expired, Slot};
 use zepto_core::view::shard_of;
 use zepto_core::{Epoch, PartitionId, Tick};
-use zepto_store::{Store, StoreError};
+use zepto_store::{RowFilter, Store, StoreError};
 
 /// Records between two runs of retention.
 const EXPIRE_EVERY: u64 = 1024;
@@ -34,6 +35,8 @@ pub(crate) struct Replay<'a> {
     /// Records so far.
     count: u64,
     selected: BTreeSet<(u16, u32)>,
+    /// The first sequence and the kinds of the next deletion.
+    narrowed: Option<(u64, KindSet)>,
     /// For fills that have not ended: the highest sequence that their rows may have.
     highest_rows: BTreeMap<PartitionId, u64>,
 }
@@ -42,8 +45,19 @@ impl<'a> Replay<'a> {
     /// `wall_ns` is the time for retention by age.
     pub fn new(store: &'a mut Store, bits: u8, shard: (u16, u16), wall_ns: u64) -> Self {
         store.set_overdraft(true);
-        let (producers, copies, count, selected, highest_rows) = Default::default();
-        Self { store, bits, shard, wall_ns, producers, copies, count, selected, highest_rows }
+        let (producers, copies, count, selected, narrowed, highest_rows) = Default::default();
+        Self {
+            store,
+            bits,
+            shard,
+            wall_ns,
+            producers,
+            copies,
+            count,
+            selected,
+            narrowed,
+            highest_rows,
+        }
     }
 
     fn is_mine(&self, partition: PartitionId) -> bool {
@@ -208,10 +222,17 @@ impl<'a> Replay<'a> {
                 self.store.note_expired(ticks);
             }
             Record::Selected { table, symbol } => drop(self.selected.insert((table, symbol))),
-            Record::Delete { partition, first_ns, last_ns, below, .. } => {
+            Record::Narrowed { first, kinds, .. } => self.narrowed = Some((first, kinds)),
+            Record::Delete { partition, first_ns, last_ns, below, whole_table, .. } => {
                 let selected = core::mem::take(&mut self.selected);
-                let is_selected = |table, symbol| selected.contains(&(table, symbol));
-                self.store.delete(partition, is_selected, first_ns..=last_ns, below)?;
+                let is_selected = |table, symbol| {
+                    whole_table == Some(table) || selected.contains(&(table, symbol))
+                };
+                let (first, kinds) = self.narrowed.take().unwrap_or((0, KindSet::ALL));
+                let rows = RowFilter { times: first_ns..=last_ns, sequences: first..below, kinds };
+                // The replay may have ticks that retention had dropped, so more may change now.
+                let removed = self.store.delete(partition, is_selected, &rows)?;
+                note_change(&mut self.copies.changes, partition, removed.from);
             }
             Record::Settled { .. } | Record::Rebase { .. } | Record::Deleted { .. } => {}
         }

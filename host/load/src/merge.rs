@@ -3,6 +3,7 @@
 //! Two histories use the same sequences for different ticks, so all other fields are compared.
 //! A tick that the source has twice is there twice afterwards. So a merge can be repeated.
 
+use crate::deleted::Deleted;
 use std::collections::BTreeMap;
 use zepto_client::message::KnownDeletions;
 use zepto_client::scan::Selection;
@@ -11,7 +12,6 @@ use zepto_client::{Client, ClientError, ProducerOptions, Refusal};
 use zepto_core::Tick;
 use zepto_core::limits::INTERN_BATCH_MAX;
 use zepto_core::slot::{Slot, slot_of};
-use zepto_core::symbols::for_cluster;
 
 /// Ticks after which a batch ends with its series.
 const BATCH_TICKS: usize = 1 << 19;
@@ -51,6 +51,8 @@ pub struct Merge<'a> {
     deletions: KnownDeletions,
     /// The index of the log up to which the source has carried them out, if that is known.
     deleted: Option<u64>,
+    /// The deletions after that.
+    later: Deleted,
     /// Whether ticks of the source are [`Merged::undecided`].
     has_undecided: bool,
     /// The batch: whole series of one table. The symbol of a tick is a place among the names.
@@ -64,13 +66,15 @@ impl<'a> Merge<'a> {
     pub fn new(client: &Client, deletions: KnownDeletions, gauges: &'a Gauges) -> Self {
         let sending =
             Sending::new(client.producer(ProducerOptions::default()), None, (0, 0), gauges);
-        let (deleted, names, ticks, merged) = Default::default();
-        Self { sending, deletions, deleted, has_undecided: false, names, ticks, merged }
+        let (deleted, later, names, ticks, merged) = Default::default();
+        Self { sending, deletions, deleted, later, has_undecided: false, names, ticks, merged }
     }
 
     /// Begins a source that has carried out the deletions up to an index of the log, if known.
     pub fn begin_source(&mut self, deleted: Option<u64>) {
         (self.deleted, self.has_undecided) = (deleted, false);
+        let later = self.deletions.list.iter().filter(|(at, _)| *at > deleted.unwrap_or(0));
+        self.later = Deleted::new(later.map(|(_, selector)| selector.clone()));
     }
 
     /// Sends the rest of the source. Returns whether the cluster has or has deleted all its ticks.
@@ -117,12 +121,9 @@ impl<'a> Merge<'a> {
         let missing = self.sending.ask(|client| missing(client, names, ticks))?;
         self.merged.present += (count - missing.len()) as u64;
         let deleted = self.deleted.unwrap_or(0);
-        let later = Vec::from_iter(self.deletions.list.iter().filter(|(at, _)| *at > deleted));
         for tick in missing {
             let tick = Tick { symbol: ids[tick.symbol as usize], ..tick };
-            let is_deleted =
-                |id| later.iter().any(|(_, one)| one.has_tick(tick.table, id, tick.event_time_ns));
-            if is_deleted(for_cluster(tick.symbol)) {
+            if self.later.takes(&tick) {
                 self.has_undecided = self.deleted.is_none();
                 match self.has_undecided {
                     true => self.merged.undecided += 1,

@@ -50,15 +50,12 @@ pub(crate) async fn delete(
         let cuts = collect_cuts((joined, peers), seen, &selector, until).await?;
         let ticks = cuts.iter().map(|cut| cut.selected.ticks).sum();
         let deleted = Deleted { ticks, symbols: cuts.iter().map(|cut| cut.selected.symbols).sum() };
-        // Ticks that are lost now may be restored later.
-        let recovery = Arc::clone(&state.view().placement().recovery);
-        let may_return = recovery.losses.iter().next().is_some()
-            || recovery.disks.values().any(|disk| disk.aside_ticks > 0);
-        if request.is_dry || ticks == 0 && !may_return {
+        if request.is_dry {
             return Ok(Response::Deleted(deleted));
         }
         sync::members((joined, peers), seen, until).await?;
-        let cut = cuts.iter().filter(|cut| cut.selected.ticks > 0);
+        // Other copies, journals and snapshots may have ticks that the owner no longer has.
+        let cut = cuts.iter().filter(|cut| cut.end > 1);
         let cut = cut.map(|cut| (cut.partition, cut.end)).collect();
         let deletion = Deletion { selector: selector.clone(), cut, seen, ticks };
         let index = match log.propose(Command::Delete(Box::new(deletion)), left(until)).await {
@@ -102,7 +99,7 @@ fn selector(joined: &Joined, request: &DeleteRequest) -> Result<Option<Selector>
     let ids: BTreeSet<u32> = request.symbols.iter().map(id).collect::<Result<_, _>>()?;
     let symbols = (!request.all_symbols).then(|| ids.into_iter().collect());
     let (table, first_ns) = (request.table, request.range.from_ns);
-    Ok(request.range.last_ns().map(|last_ns| Selector { table, symbols, first_ns, last_ns }))
+    Ok(request.range.last_ns().map(|last_ns| Selector::new(table, symbols, first_ns..=last_ns)))
 }
 
 /// Asks the owners until each partition that may have selected ticks has a cut.

@@ -396,7 +396,7 @@ fn of_journals() -> (Vec<Request>, Vec<Response>) {
     let range = TimeRange { from_ns: 3, to_ns: 300 };
     let symbols = vec!["a".into()];
     let delete = DeleteRequest { table: 1, all_symbols: false, symbols, range, is_dry: false };
-    let selector = Selector { table: 1, symbols: Some(vec![2]), first_ns: 3, last_ns: 300 };
+    let selector = Selector::new(1, Some(vec![2]), 3..=300);
     let (node, incarnation, purpose) = (NODE, INCARNATION, LanePurpose::SyncedProducer);
     let requests = vec![
         Request::Journal,
@@ -606,7 +606,7 @@ fn of_disks() -> (Vec<Request>, Vec<Response>) {
         Forecast { shortened: Partitions::all(3), ticks: 7, emptied: Partitions::all(4) };
     let report =
         Box::new(RecoveryReport { index: 9, bits: 2, losses, disks, forecast, restored: 8 });
-    let list = vec![(3, Selector { table: 1, symbols: None, first_ns: 4, last_ns: 5 })];
+    let list = vec![(3, Selector::new(1, None, 4..=5))];
     (
         vec![
             Request::Recovery,

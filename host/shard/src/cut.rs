@@ -107,7 +107,8 @@ pub fn read<'a>(
 fn deletes_from(deletion: &Deletion, question: &Question, part: &Part) -> bool {
     let (selector, times) = (&deletion.selector, question.times);
     let is_selected = |symbol: &u32| selector.has_series(selector.table, *symbol);
-    deletion.below(part.end.partition).is_some()
+    deletion.sequences(part.end.partition).is_some()
+        && selector.kinds.intersects(question.kinds)
         && question.table.is_none_or(|table| table == selector.table)
         && times.from_ns <= selector.last_ns
         && times.last_ns().is_some_and(|last_ns| selector.first_ns <= last_ns)

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use zepto_abi::{PartitionId, Tick};
 use zepto_core::limits::{SEGMENT_ROWS_MIN, STAGED_ROWS};
 
+use crate::query::KindSet;
 use crate::row::pack;
 use crate::rows::Rows;
 use crate::segment::{Segment, SegmentWriter};
@@ -28,15 +29,29 @@ pub struct Removed {
     pub from: u64,
 }
 
-/// The rows to remove.
-struct Doomed {
-    times: RangeInclusive<u64>,
-    sequences: Range<u64>,
+/// The rows of a series that are removed.
+#[derive(Clone, Debug)]
+pub struct RowFilter {
+    /// Their event times.
+    pub times: RangeInclusive<u64>,
+    /// Their sequences.
+    pub sequences: Range<u64>,
+    /// Their kinds.
+    pub kinds: KindSet,
 }
 
-impl Doomed {
-    fn has(&self, time_ns: u64, sequence: u64) -> bool {
+impl RowFilter {
+    /// The rows of all kinds.
+    pub fn new(times: RangeInclusive<u64>, sequences: Range<u64>) -> Self {
+        Self { times, sequences, kinds: KindSet::ALL }
+    }
+
+    fn spans(&self, time_ns: u64, sequence: u64) -> bool {
         self.times.contains(&time_ns) && self.sequences.contains(&sequence)
+    }
+
+    fn has(&self, tick: &Tick) -> bool {
+        self.spans(tick.event_time_ns, tick.sequence) && self.kinds.contains(tick.kind)
     }
 
     /// Number of the rows of a segment that stay.
@@ -49,10 +64,17 @@ impl Doomed {
             || first >= self.sequences.end;
         if is_apart {
             rows.len()
-        } else if self.has(min_ns, first) && self.has(max_ns, end - 1) {
+        } else if self.kinds == KindSet::ALL
+            && self.spans(min_ns, first)
+            && self.spans(max_ns, end - 1)
+        {
             0
         } else {
-            (0..rows.len()).filter(|row| !self.has(rows.times[*row], rows.sequence(*row))).count()
+            let has = |row: usize| {
+                self.kinds.contains(rows.kinds[row])
+                    && self.spans(rows.times[row], rows.sequence(row))
+            };
+            (0..rows.len()).filter(|row| !has(*row)).count()
         }
     }
 }
@@ -70,8 +92,7 @@ struct Replacement {
 }
 
 impl Store {
-    /// Deletes the rows of the selected series of a partition that have one of these event times
-    /// and a sequence below `below`. A full store deletes, too.
+    /// Deletes rows of the selected series of a partition. A full store deletes, too.
     ///
     /// # Errors
     /// `NotOpen`; `Full` if the system has no memory for the edges. Nothing has changed.
@@ -79,10 +100,12 @@ impl Store {
         &mut self,
         id: PartitionId,
         is_selected: impl Fn(u16, u32) -> bool,
-        times: RangeInclusive<u64>,
-        below: u64,
+        doomed: &RowFilter,
     ) -> Result<Removed, StoreError> {
-        self.remove(id, is_selected, &Doomed { times, sequences: 0..below })
+        let before = self.shared.budget.set_overdraft(true);
+        let removed = self.try_remove(id, is_selected, doomed);
+        self.shared.budget.set_overdraft(before);
+        removed
     }
 
     /// Cuts a partition back: it loses the rows from sequence `end` on, and goes on there.
@@ -94,7 +117,7 @@ impl Store {
         if !(1..=next).contains(&end) {
             return Err(StoreError::OutOfBounds);
         }
-        self.remove(id, |_, _| true, &Doomed { times: 0..=u64::MAX, sequences: end..u64::MAX })?;
+        self.delete(id, |_, _| true, &RowFilter::new(0..=u64::MAX, end..u64::MAX))?;
         self.shared.lower_watermark(id, end);
         self.next[id.0 as usize] = Next::untouched(end);
         self.touched.retain(|touched| *touched != id.0);
@@ -104,23 +127,11 @@ impl Store {
         Ok(())
     }
 
-    fn remove(
-        &mut self,
-        id: PartitionId,
-        is_selected: impl Fn(u16, u32) -> bool,
-        doomed: &Doomed,
-    ) -> Result<Removed, StoreError> {
-        let before = self.shared.budget.set_overdraft(true);
-        let removed = self.try_remove(id, is_selected, doomed);
-        self.shared.budget.set_overdraft(before);
-        removed
-    }
-
     fn try_remove(
         &mut self,
         id: PartitionId,
         is_selected: impl Fn(u16, u32) -> bool,
-        doomed: &Doomed,
+        doomed: &RowFilter,
     ) -> Result<Removed, StoreError> {
         let local = self.partitions.get(id.0 as usize);
         let partition = local.and_then(|local| local.shared.clone()).ok_or(StoreError::NotOpen)?;
@@ -162,14 +173,14 @@ impl Store {
     }
 
     /// A series without the doomed rows; `None` if it can stay as it is.
-    fn without(&self, old: &Series, doomed: &Doomed) -> Result<Option<Replacement>, StoreError> {
+    fn without(&self, old: &Series, doomed: &RowFilter) -> Result<Option<Replacement>, StoreError> {
         let (index, view) = (old.index as usize, old.view(u64::MAX));
         let directory = old.directory();
         let all = directory.iter().flat_map(|directory| directory.segments());
         let mut segments: Vec<(&Arc<Segment>, usize)> =
             all.map(|segment| (segment, doomed.survivors(segment.rows(u64::MAX, false)))).collect();
         let (gone, staged): (Vec<&Tick>, Vec<&Tick>) =
-            view.staged().iter().partition(|tick| doomed.has(tick.event_time_ns, tick.sequence));
+            view.staged().iter().partition(|tick| doomed.has(tick));
         let touched = segments.iter().filter(|(segment, left)| *left < segment.len());
         let firsts = touched.map(|(segment, _)| segment.first_sequence);
         let from = firsts.chain(gone.iter().map(|tick| tick.sequence)).min();
@@ -212,12 +223,11 @@ impl Store {
         &self,
         old: &Segment,
         left: usize,
-        doomed: &Doomed,
+        doomed: &RowFilter,
     ) -> Result<SegmentWriter, StoreError> {
         let rows = old.rows(u64::MAX, false);
         let ticks = (0..rows.len()).map(|row| rows.tick(row, 0, 0));
-        let ticks: Vec<Tick> =
-            ticks.filter(|tick| !doomed.has(tick.event_time_ns, tick.sequence)).collect();
+        let ticks: Vec<Tick> = ticks.filter(|tick| !doomed.has(tick)).collect();
         let rows_max = left.next_power_of_two().max(SEGMENT_ROWS_MIN);
         let first = ticks.first().map_or(old.first_sequence, |tick| tick.sequence);
         let mut writer = SegmentWriter::create(&self.shared.budget, old.number, rows_max, first)?;

@@ -66,7 +66,7 @@ pub use allocator::return_large_blocks;
 pub use config::{Retention, StoreConfig};
 pub use copy::PartitionCopy;
 pub use counters::StoreCounters;
-pub use delete::Removed;
+pub use delete::{Removed, RowFilter};
 pub use error::StoreError;
 pub use held::{Columns, HeldSeries, HeldTicks, Run};
 pub use image::{Left, PartitionImage, SeriesImage};

@@ -6,7 +6,8 @@
 //! only on the ticks. Nothing here panics or overflows on values from outside: counts saturate.
 
 use serde::{Deserialize, Serialize};
-use zepto_abi::{Kind, Tick};
+use zepto_abi::Tick;
+pub use zepto_core::kinds::KindSet;
 use zepto_core::time_unit::{Contradiction, contradiction};
 
 /// A half-open range of event times: `from_ns <= t < to_ns`; [`TimeRange::NO_END`] includes all.
@@ -56,56 +57,6 @@ impl TimeRange {
 
 /// The names of the kinds that have one, by their number.
 pub const KIND_NAMES: [&str; 6] = ["other", "trade", "bid", "ask", "fill", "clear"];
-
-/// A set of tick kinds.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct KindSet([u64; 4]);
-
-impl KindSet {
-    /// Every kind.
-    pub const ALL: Self = Self([u64::MAX; 4]);
-    /// Trades only: the default of vwap, ohlcv and last.
-    pub const TRADES: Self = Self::of(Kind::TRADE);
-
-    /// The set of one kind.
-    pub const fn of(kind: u8) -> Self {
-        let mut words = [0; 4];
-        words[(kind >> 6) as usize] = 1 << (kind & 63);
-        Self(words)
-    }
-
-    /// The set of the kinds whose bits are set: bit k of word k / 64 is kind k.
-    pub const fn of_words(words: [u64; 4]) -> Self {
-        Self(words)
-    }
-
-    /// The union of two sets.
-    pub const fn union(self, other: Self) -> Self {
-        let (a, b) = (self.0, other.0);
-        Self([a[0] | b[0], a[1] | b[1], a[2] | b[2], a[3] | b[3]])
-    }
-
-    /// The only kind in the set, if there is exactly one.
-    pub fn single(&self) -> Option<u8> {
-        self.consecutive().and_then(|(first, last)| (first == last).then_some(first))
-    }
-
-    /// The first and the last kind of the set, if it has all kinds between them.
-    pub(crate) fn consecutive(&self) -> Option<(u8, u8)> {
-        let count: u32 = self.0.iter().map(|word| word.count_ones()).sum();
-        let low = self.0.iter().position(|word| *word != 0)?;
-        let high = self.0.iter().rposition(|word| *word != 0)?;
-        let first = low as u32 * 64 + self.0[low].trailing_zeros();
-        let last = high as u32 * 64 + self.0[high].ilog2();
-        (count == last - first + 1).then_some((first as u8, last as u8))
-    }
-
-    /// Whether a kind is in the set.
-    #[inline]
-    pub const fn contains(&self, kind: u8) -> bool {
-        self.0[(kind >> 6) as usize] >> (kind & 63) & 1 == 1
-    }
-}
 
 /// Set in the flags of a tick without a price, such as a bid that reports an empty side of the
 /// book. Its price and size are 0.

@@ -4,8 +4,8 @@ use proptest::prelude::*;
 use zepto_abi::{Epoch, PartitionId, Tick};
 use zepto_core::hash::partition_of;
 use zepto_core::slot::Expired;
-use zepto_store::query::TimeRange;
-use zepto_store::{Retention, Store, StoreConfig, StoreReader};
+use zepto_store::query::{KindSet, TimeRange};
+use zepto_store::{Retention, RowFilter, Store, StoreConfig, StoreReader};
 
 const P: PartitionId = PartitionId(0);
 
@@ -17,8 +17,10 @@ fn open(bytes_max: u64, retention: Retention) -> (Store, StoreReader, Vec<u32>) 
 }
 
 fn append(store: &mut Store, symbol: u32, event_time_ns: u64) -> Option<Tick> {
+    let kind = (event_time_ns % 2) as u8;
     let user = [event_time_ns % 3, 0];
-    let tick = Tick { symbol, event_time_ns, price: event_time_ns as i64, user, ..Tick::default() };
+    let tick =
+        Tick { symbol, event_time_ns, price: event_time_ns as i64, user, kind, ..Tick::default() };
     let series = store.create_series(0, symbol).ok()?;
     Some(Tick { sequence: store.append(series, &tick).ok()?, ..tick })
 }
@@ -67,11 +69,15 @@ proptest! {
                     let times = now * first / 1000..=now * last / 1000;
                     let below = next * below / 1000;
                     let has = |symbol| (0..3).any(|i| bits >> i & 1 == 1 && symbols[i] == symbol);
-                    let removed = store.delete(P, |_, symbol| has(symbol), times.clone(), below);
+                    // Some deletions take one kind, and some one tick.
+                    let kinds = if first % 3 == 0 { KindSet::TRADES } else { KindSet::ALL };
+                    let sequences = if last % 4 == 0 { below.saturating_sub(1) } else { 0 }..below;
+                    let rows = RowFilter { kinds, ..RowFilter::new(times.clone(), sequences) };
+                    let removed = store.delete(P, |_, symbol| has(symbol), &rows);
                     let from = removed.unwrap().from;
                     let is_gone = |tick: &mut Tick| {
                         let is_selected = has(tick.symbol) && times.contains(&tick.event_time_ns);
-                        is_selected && tick.sequence < below
+                        is_selected && rows.sequences.contains(&tick.sequence) && kinds.contains(tick.kind)
                     };
                     let gone: Vec<Tick> = all.extract_if(.., is_gone).collect();
                     prop_assert!(gone.iter().all(|tick| tick.sequence >= from));
@@ -102,7 +108,9 @@ fn full_store_deletes_and_has_its_memory_back() {
     let (mut store, reader, symbols) = open(4 << 20, Retention::default());
     let ticks = (0..).map_while(|time| append(&mut store, symbols[0], time)).count() as u64;
     let full = reader.counters().bytes;
-    store.delete(P, |_, _| true, 100..=ticks - 100, u64::MAX).expect("a deletion");
+    store
+        .delete(P, |_, _| true, &RowFilter::new(100..=ticks - 100, 0..u64::MAX))
+        .expect("a deletion");
     assert_eq!(store.rows(), 199);
     assert!(reader.counters().bytes < full / 20);
     assert!(append(&mut store, symbols[0], ticks).is_some());
@@ -128,7 +136,9 @@ fn retention_goes_on_after_a_deletion() {
     for time in 0..300_000 {
         append(&mut store, symbols[usize::from(time >= 20_000)], time).expect("room");
         if time == 19_999 {
-            store.delete(P, |_, _| true, 10_000..=u64::MAX, u64::MAX).expect("a deletion");
+            store
+                .delete(P, |_, _| true, &RowFilter::new(10_000..=u64::MAX, 0..u64::MAX))
+                .expect("a deletion");
         }
         store.publish();
         store.expire_surplus();

@@ -91,7 +91,7 @@ fn offer() -> Command {
 
 /// Some ticks of two symbols.
 pub(crate) fn selector() -> Selector {
-    Selector { table: 1, symbols: Some(vec![2, 300]), first_ns: 5, last_ns: u64::MAX }
+    Selector::new(1, Some(vec![2, 300]), 5..=u64::MAX)
 }
 
 fn deletion() -> Command {

@@ -178,7 +178,7 @@ impl World {
         let first_ns = 1_000 + self.rng.below(sent / 4 + 1) * self.rng.below(2);
         let last_ns = first_ns + self.rng.log_within(1, 1_000);
         let symbols = self.rng.chance(500_000).then(|| vec![symbol]);
-        let selector = Selector { table: 0, symbols, first_ns, last_ns };
+        let selector = Selector::new(0, symbols, first_ns..=last_ns);
         let deletion = Deletion { selector, cut: Vec::new(), seen: self.log.index(), ticks: 0 };
         let deleting = Deleting { deletion, ids: BTreeSet::new(), stage: Stage::Cutting };
         self.journals.requests.deleting.get_or_insert(deleting);
@@ -227,7 +227,7 @@ impl World {
             let read =
                 |(id, _): &(_, u64)| Content::read(reader_of(process)(*id), *id, self.plan.bits);
             let ticks = ends.iter().filter_map(read).flat_map(|content| content.ticks);
-            let selected = ticks.filter(|it| selector.has_tick(0, it.symbol, it.event_time_ns));
+            let selected = ticks.filter(|it| selector.covers(it));
             deleting.ids.extend(selected.map(|tick| tick.user[0]));
             answers.extend(self.ask_copies(node, &cut::to_confirm(&ends)));
         }

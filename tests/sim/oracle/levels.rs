@@ -92,7 +92,7 @@ impl Levels {
 
     /// Whether a deletion has selected the symbol and the time of a tick.
     pub fn is_selected(&self, tick: &Tick) -> bool {
-        self.selectors.iter().any(|it| it.has_tick(tick.table, tick.symbol, tick.event_time_ns))
+        self.selectors.iter().any(|it| it.covers(tick))
     }
 
     /// Whether a fault may have cost ticks.

@@ -87,7 +87,7 @@ fn with_journal_after(between: impl IntoIterator<Item = Command>) -> Topology {
         let (offer, incarnation) = (Offer { lives, copies }, incarnation(number));
         [crate::testing::join("a", number), step(JournalStep::Offer { node, incarnation, offer })]
     };
-    let selector = Selector { table: 1, symbols: Some(vec![2]), first_ns: 3, last_ns: 4 };
+    let selector = Selector::new(1, Some(vec![2]), 3..=4);
     let deletion = Deletion { selector, cut: vec![(PartitionId(1), 5)], seen, ticks: 7 };
     let create = step(JournalStep::Create { cluster: 0xC1, bits: 1, copies: 1 });
     let first = [create, crate::testing::join("a", 1), activate(1, 1)];

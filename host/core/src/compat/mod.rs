@@ -58,4 +58,9 @@ impl Version {
     pub fn weighs_disks(self) -> bool {
         self >= Self::DISKS
     }
+
+    /// Whether a deletion can name kinds, one tick, or a cut of its own.
+    pub fn can_correct(self) -> bool {
+        self >= Self::CORRECTIONS
+    }
 }

@@ -230,6 +230,7 @@ impl Command {
             Self::Change { changes, .. } if changes.iter().any(AssignmentChange::yields) => {
                 Version::DISKS
             }
+            Self::Delete(deletion) if deletion.selector.is_narrow() => Version::CORRECTIONS,
             Self::Journal(_) | Self::Delete(_) => Version::JOURNAL,
             Self::Change { changes, .. } if changes.iter().any(AssignmentChange::releases) => {
                 Version::JOURNAL

@@ -5,49 +5,21 @@
 
 use super::{Event, Placement, Refused};
 use crate::limits::{DELETED_SYMBOLS_MAX, DELETION_WORDS_MAX, DELETIONS_KEPT_MAX, TABLES_MAX};
+pub use crate::selector::Selector;
+use core::ops::Range;
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
 use std::sync::Arc;
-use zepto_abi::{Epoch, PartitionId};
+use zepto_abi::{Epoch, PartitionId, Tick};
 
 const RETURNING: &str = "ticks are returning from snapshots; wait until they are back";
-
-/// Ticks by table, symbol and event time.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Selector {
-    /// The table.
-    pub table: u16,
-    /// The ids of the symbols, in order; `None` for all.
-    pub symbols: Option<Vec<u32>>,
-    /// The first event time.
-    pub first_ns: u64,
-    /// The last event time, which is included.
-    pub last_ns: u64,
-}
-
-impl Selector {
-    /// Whether ticks of a series may be selected.
-    pub fn has_series(&self, table: u16, symbol: u32) -> bool {
-        let is_named = |symbols: &Vec<u32>| symbols.binary_search(&symbol).is_ok();
-        table == self.table && self.symbols.as_ref().is_none_or(is_named)
-    }
-
-    /// Whether a tick is selected.
-    pub fn has_tick(&self, table: u16, symbol: u32, time_ns: u64) -> bool {
-        (self.first_ns..=self.last_ns).contains(&time_ns) && self.has_series(table, symbol)
-    }
-
-    fn named(&self) -> &[u32] {
-        self.symbols.as_deref().unwrap_or_default()
-    }
-}
 
 /// An entry of the log that deletes ticks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Deletion {
     /// Which ticks.
     pub selector: Selector,
-    /// The partitions that have such ticks, in order, each with the first sequence that stays.
+    /// The partitions that may have such ticks, in order, each with the first sequence that stays.
     pub cut: Vec<(PartitionId, u64)>,
     /// The index of the log before the owners told these sequences.
     pub seen: u64,
@@ -56,10 +28,18 @@ pub struct Deletion {
 }
 
 impl Deletion {
-    /// The first sequence of a partition that stays; `None` if nothing of it is deleted.
-    pub fn below(&self, partition: PartitionId) -> Option<u64> {
+    /// The sequences of the deleted ticks in a partition; `None` if it loses none.
+    pub fn sequences(&self, partition: PartitionId) -> Option<Range<u64>> {
         let place = self.cut.binary_search_by_key(&partition, |(partition, _)| *partition);
-        Some(self.cut[place.ok()?].1)
+        let below = self.cut[place.ok()?].1;
+        let single = self.selector.single.map(|tick| tick.sequence);
+        Some(single.map_or(0..below, |only| only..below.min(only.saturating_add(1))))
+    }
+
+    /// Whether a stored tick of a partition is deleted.
+    pub fn has(&self, partition: PartitionId, tick: &Tick) -> bool {
+        self.selector.covers(tick)
+            && self.sequences(partition).is_some_and(|deleted| deleted.contains(&tick.sequence))
     }
 
     fn words(&self) -> usize {

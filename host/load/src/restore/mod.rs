@@ -5,20 +5,19 @@
 //! what the cluster has lost since.
 
 mod attempt;
-mod deleted;
 mod import;
 
 pub use import::{Begin, Import, ImportError};
 
+use crate::deleted::Deleted;
 use core::time::Duration;
-use deleted::DeletedTimes;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use zepto_client::producer::Account;
 use zepto_client::sending::{Gauges, STALLED_AFTER, SendError, Sending};
 use zepto_client::{Client, ClientError, FeedPosition, ProducerOptions};
 use zepto_core::hash::{digest, mix};
 use zepto_core::topology::deletions::Selector;
-use zepto_core::{ProducerId, Tick, symbols};
+use zepto_core::{ProducerId, Tick};
 use zepto_snapshot::SnapshotError;
 use zepto_snapshot::manifest::{Manifest, Source};
 use zepto_snapshot::read::{Selection, Ticks};
@@ -91,7 +90,7 @@ impl Restore {
     /// number, so a restore with other selectors does not continue this one.
     #[must_use]
     pub fn without(mut self, deleted: Vec<Selector>) -> Self {
-        for Selector { table, symbols, first_ns, last_ns } in &deleted {
+        for Selector { table, symbols, first_ns, last_ns, .. } in &deleted {
             let text = format!("{} {table} {symbols:?} {first_ns} {last_ns}", self.id);
             self.id = mix(digest(text.as_bytes()));
         }
@@ -205,7 +204,7 @@ impl Restore {
         sending: &mut Sending<'_>,
     ) -> Result<(), RestoreError> {
         let mut ids: Vec<u32> = Vec::new();
-        let mut deleted = DeletedTimes::new(&self.deleted);
+        let mut deleted = Deleted::new(self.deleted.clone());
         while let Ok(batch) = batches.recv() {
             let (names, ticks) = batch?;
             if !names.is_empty() {
@@ -219,7 +218,7 @@ impl Restore {
             }
             for tick in &ticks {
                 let symbol = ids.get(tick.symbol as usize).copied().unwrap_or(u32::MAX);
-                if !deleted.has(tick.table, symbols::for_cluster(symbol), tick.event_time_ns) {
+                if !deleted.takes(&Tick { symbol, ..*tick }) {
                     sending.take(&Tick { symbol, ..*tick })?;
                 }
             }

@@ -6,10 +6,11 @@
 use super::Ledger;
 use std::sync::Arc;
 use zepto_core::PartitionId;
+use zepto_core::hash::partition_of;
 use zepto_core::topology::Placement;
-use zepto_core::topology::deletions::Selector;
+use zepto_core::topology::deletions::{Deletion, Selector};
 use zepto_journal::Record;
-use zepto_store::StoreError;
+use zepto_store::{Removed, RowFilter, StoreError};
 
 impl Ledger {
     /// Notes the copies that have deletions to carry out, after the roles have changed.
@@ -52,10 +53,7 @@ impl Ledger {
         }
         let before = self.partitions[partition].deleted;
         for (index, deletion) in deletions.after(before) {
-            let below = deletion.below(partition);
-            let done =
-                below.map_or(Ok(()), |below| self.delete(partition, &deletion.selector, below));
-            if let Err(error) = done {
+            if let Err(error) = self.delete(partition, deletion) {
                 tracing::error!(%partition, %error, "cannot delete ticks; trying again");
                 self.undeleted.insert(partition);
                 break;
@@ -67,21 +65,29 @@ impl Ledger {
         }
     }
 
-    fn delete(
-        &mut self,
-        partition: PartitionId,
-        selector: &Selector,
-        below: u64,
-    ) -> Result<(), StoreError> {
-        let Selector { first_ns, last_ns, .. } = *selector;
+    /// Records the whole selection, also where no tick is left in memory: the journal may have
+    /// ticks that retention has dropped.
+    fn delete(&mut self, partition: PartitionId, deletion: &Deletion) -> Result<(), StoreError> {
+        let Some(sequences) = deletion.sequences(partition) else { return Ok(()) };
+        let selector = &deletion.selector;
+        let Selector { table, first_ns, last_ns, kinds, .. } = *selector;
+        let rows = RowFilter { times: first_ns..=last_ns, sequences, kinds };
         let is_selected = |table, symbol| selector.has_series(table, symbol);
-        let removed = self.store.delete(partition, is_selected, first_ns..=last_ns, below)?;
-        for &(table, symbol) in &removed.series {
+        let Removed { mut series, from } = self.store.delete(partition, is_selected, &rows)?;
+        if let Some(named) = &selector.symbols {
+            let bits = self.partitions.count().trailing_zeros() as u8;
+            let here = named.iter().filter(|id| partition_of(table, **id, bits) == partition);
+            series = here.map(|id| (table, *id)).collect();
+        }
+        for (table, symbol) in series {
             self.record(Record::Selected { table, symbol });
         }
-        if !removed.series.is_empty() {
-            self.record(Record::Delete { partition, first_ns, last_ns, from: removed.from, below });
+        if selector.is_narrow() {
+            self.record(Record::Narrowed { partition, first: rows.sequences.start, kinds });
         }
+        let whole_table = selector.symbols.is_none().then_some(table);
+        let below = rows.sequences.end;
+        self.record(Record::Delete { partition, first_ns, last_ns, from, below, whole_table });
         Ok(())
     }
 }

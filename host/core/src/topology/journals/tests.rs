@@ -116,7 +116,7 @@ impl Log {
     }
 
     fn delete(&mut self, seen: u64) -> Applied {
-        let selector = Selector { table: 0, symbols: None, first_ns: 0, last_ns: 9 };
+        let selector = Selector::new(0, None, 0..=9);
         self.run(Command::Delete(Box::new(Deletion {
             selector,
             cut: vec![(P, 5)],
@@ -260,7 +260,7 @@ fn log_tells_which_deletions_it_has_forgotten() {
     let mut log = Log::new();
     let first = log.0.placement.index + 1;
     for _ in 0..=crate::limits::DELETIONS_KEPT_MAX {
-        let selector = Selector { table: 0, symbols: None, first_ns: 0, last_ns: 9 };
+        let selector = Selector::new(0, None, 0..=9);
         let deletion = Deletion { selector, cut: Vec::new(), seen: first, ticks: 1 };
         log.0.apply(log.0.placement.index + 1, 1, &Command::Delete(Box::new(deletion)));
     }

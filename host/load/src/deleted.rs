@@ -1,0 +1,91 @@
+//! Recognises the ticks of a file that deletions have selected.
+
+use std::collections::{BTreeMap, BTreeSet};
+use zepto_core::Tick;
+use zepto_core::selector::Selector;
+use zepto_core::symbols::for_cluster;
+
+/// Times are grouped by their bits above these: about 20 hours.
+const PERIOD_BITS: u32 = 46;
+/// Groups whose selectors are remembered. With more, it begins again.
+const GROUPS_MAX: usize = 1 << 16;
+
+/// Some deletions. There may be thousands, of which few concern one series on one day.
+#[derive(Debug, Default)]
+pub(crate) struct Deleted {
+    selectors: Vec<Selector>,
+    /// By table, symbol and period: the indexes of the selectors that concern it.
+    groups: BTreeMap<(u16, u32, u64), Vec<usize>>,
+    /// The selectors of single ticks that have taken theirs.
+    spent: BTreeSet<usize>,
+}
+
+/// Ticks have the symbol ids of programs.
+impl Deleted {
+    pub fn new(selectors: impl IntoIterator<Item = Selector>) -> Self {
+        Self { selectors: selectors.into_iter().collect(), ..Self::default() }
+    }
+
+    /// Whether a deletion has the symbol, time and kind of a tick.
+    #[inline]
+    pub fn covers(&mut self, tick: &Tick) -> bool {
+        !self.selectors.is_empty() && self.any(tick, |_, _| true)
+    }
+
+    /// Whether a tick is deleted. Of equal ticks, the deletion of a single one takes the first.
+    #[inline]
+    pub fn takes(&mut self, tick: &Tick) -> bool {
+        if self.selectors.is_empty() {
+            return false;
+        }
+        let mut spent = core::mem::take(&mut self.spent);
+        let is_taken = self.any(tick, |index, selector| {
+            selector.single.is_none_or(|one| one.has_values_of(tick) && spent.insert(index))
+        });
+        self.spent = spent;
+        is_taken
+    }
+
+    fn any(&mut self, tick: &Tick, mut accepts: impl FnMut(usize, &Selector) -> bool) -> bool {
+        let Self { selectors, groups, .. } = self;
+        if groups.len() > GROUPS_MAX {
+            groups.clear();
+        }
+        let tick = Tick { symbol: for_cluster(tick.symbol), ..*tick };
+        let period = tick.event_time_ns >> PERIOD_BITS;
+        let concerns = |one: &Selector| {
+            (one.first_ns >> PERIOD_BITS..=one.last_ns >> PERIOD_BITS).contains(&period)
+                && one.has_series(tick.table, tick.symbol)
+        };
+        let find = || (0..selectors.len()).filter(|at| concerns(&selectors[*at])).collect();
+        let group = groups.entry((tick.table, tick.symbol, period)).or_insert_with(find);
+        group.iter().any(|at| selectors[*at].covers(&tick) && accepts(*at, &selectors[*at]))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use zepto_core::Kind;
+    use zepto_core::kinds::KindSet;
+
+    #[test]
+    fn deletions_take_their_series_times_and_kinds() {
+        let trades = Selector { kinds: KindSet::TRADES, ..Selector::new(1, None, 3..=u64::MAX) };
+        let mut deleted = Deleted::new([Selector::new(0, Some(vec![1]), 1..=2), trades]);
+        let mut takes = |table, symbol, event_time_ns, kind| {
+            deleted.takes(&Tick { table, symbol, event_time_ns, kind, ..Tick::default() })
+        };
+        assert!(takes(0, 1, 2, Kind::BID) && takes(1, 9, 1 << 60, Kind::TRADE));
+        assert!(!takes(0, 1, 3, Kind::BID) && !takes(0, 2, 2, Kind::BID));
+        assert!(!takes(1, 9, 3, Kind::BID));
+    }
+
+    #[test]
+    fn deletion_of_one_tick_spares_an_equal_one() {
+        let tick = Tick { symbol: 1, price: 5, ..Tick::default() };
+        let mut deleted = Deleted::new([Selector::of_tick(&Tick { sequence: 7, ..tick })]);
+        let taken = [Tick { price: 6, ..tick }, tick, tick].map(|tick| deleted.takes(&tick));
+        assert_eq!(taken, [false, true, false]);
+    }
+}
