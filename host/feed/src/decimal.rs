@@ -119,21 +119,25 @@ pub fn parse_any(text: &[u8], comma: bool, round: bool) -> Result<i128, DecimalF
         has_digits = true;
         let digit = u128::from(*byte - b'0');
         if value >= POWERS[MANTISSA_DIGITS] {
-            // Digits beyond these cannot be kept; in a fraction they are too fine to matter.
-            match (is_fraction, digit == 0 || round) {
-                (true, true) => continue,
-                (true, false) => return Err(DecimalFault::TooFine),
-                (false, _) => return Err(DecimalFault::Overflow),
+            // Digits beyond these cannot be kept: they are too fine, or the number is too large.
+            if digit != 0 && !round {
+                return Err(if is_fraction {
+                    DecimalFault::TooFine
+                } else {
+                    DecimalFault::Overflow
+                });
             }
+            decimals -= i128::from(!is_fraction);
+            continue;
         }
         value = value * 10 + digit;
-        decimals += i32::from(is_fraction);
+        decimals += i128::from(is_fraction);
     }
     if !has_digits {
         return Err(DecimalFault::NotANumber);
     }
-    let shift = DECIMALS as i32 + exponent - decimals;
-    let power = |shift: i32| POWERS.get(shift.unsigned_abs() as usize).copied();
+    let shift = DECIMALS as i128 + exponent - decimals;
+    let power = |shift: i128| POWERS.get(usize::try_from(shift.abs()).ok()?).copied();
     let units = match power(shift) {
         _ if value == 0 => 0,
         Some(power) if shift >= 0 => value.checked_mul(power).ok_or(DecimalFault::Overflow)?,
@@ -147,15 +151,14 @@ pub fn parse_any(text: &[u8], comma: bool, round: bool) -> Result<i128, DecimalF
     Ok(if is_negative { -units } else { units })
 }
 
-/// Reads an exponent, and limits it to a range that is beyond any price.
-fn exponent(text: &[u8]) -> Result<i32, DecimalFault> {
+fn exponent(text: &[u8]) -> Result<i128, DecimalFault> {
     let (sign, digits) = match text {
         [b'-', rest @ ..] => (-1, rest),
         [b'+', rest @ ..] => (1, rest),
         _ => (1, text),
     };
     let magnitude = parse_whole(digits).map_err(|_| DecimalFault::NotANumber)?;
-    Ok(sign * magnitude.min(1000) as i32)
+    Ok(sign * i128::from(magnitude))
 }
 
 /// A number in units of 1e-9, shown as the shortest decimal that reads back as the same number.

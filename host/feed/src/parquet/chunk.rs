@@ -3,13 +3,16 @@
 use parquet::basic::Type;
 use parquet::column::page::PageReader;
 use parquet::column::reader::{ColumnReader, ColumnReaderImpl, get_column_reader};
-use parquet::data_type::DataType;
+use parquet::data_type::{DataType, Int96};
 use parquet::errors::{ParquetError, Result};
 use parquet::schema::types::ColumnDescPtr;
 
 use super::binary::Binary;
 use super::pages::Pages;
-use crate::table::column::{Column, Meaning};
+use crate::table::column::{Column, Meaning, UNKNOWN, WIDER};
+
+const JULIAN_DAY_OF_1970: i128 = 2_440_588;
+const DAY_NS: i128 = 86_400_000_000_000;
 
 /// A column chunk that is being read.
 pub(super) struct Chunk {
@@ -48,7 +51,7 @@ fn spread<T: Copy + Default>(values: &mut Vec<T>, is_null: &[bool]) {
     }
 }
 
-/// A number in two's complement, with its highest byte first. One beyond 128 bits saturates.
+/// A number in two's complement, with its highest byte first. One beyond 128 bits is [`WIDER`].
 #[inline]
 fn big_endian(bytes: &[u8]) -> i128 {
     let sign = if bytes.first().is_some_and(|first| *first >= 0x80) { 0xff } else { 0 };
@@ -56,7 +59,14 @@ fn big_endian(bytes: &[u8]) -> i128 {
     let mut all = [sign; 16];
     all[16 - low.len()..].copy_from_slice(low);
     let fits = high.iter().all(|byte| *byte == sign) && all[0] >> 7 == sign >> 7;
-    if fits { i128::from_be_bytes(all) } else { i128::MAX }
+    if fits { i128::from_be_bytes(all) } else { WIDER }
+}
+
+/// Nanoseconds since 1970. The library's own conversion wraps after 2262.
+fn nanoseconds(time: Int96) -> i128 {
+    let words = time.data();
+    let clock_ns = i64::from(words[1].cast_signed()) << 32 | i64::from(words[0]);
+    (i128::from(words[2].cast_signed()) - JULIAN_DAY_OF_1970) * DAY_NS + i128::from(clock_ns)
 }
 
 impl Chunk {
@@ -77,6 +87,7 @@ impl Chunk {
         let levels = &mut self.levels;
         levels.clear();
         numbers.clear();
+        wide.clear();
         floats.clear();
         indexes.clear();
         let read = match &mut self.reader {
@@ -95,7 +106,7 @@ impl Chunk {
                     read_as((reader, rows, levels), numbers, |number| i64::from(number) & mask)?
                 }
                 ColumnReader::Int96ColumnReader(reader) => {
-                    read_as((reader, rows, levels), numbers, |time| time.to_nanos())?
+                    read_as((reader, rows, levels), wide, nanoseconds)?
                 }
                 ColumnReader::BoolColumnReader(reader) => {
                     read_as((reader, rows, levels), numbers, i64::from)?
@@ -106,7 +117,7 @@ impl Chunk {
                 _ => 0,
             },
         };
-        let values = numbers.len() + floats.len() + indexes.len();
+        let values = numbers.len() + wide.len() + floats.len() + indexes.len();
         is_null.clear();
         if values < rows {
             is_null.extend(levels.iter().map(|level| *level != self.present));
@@ -118,14 +129,15 @@ impl Chunk {
             _ if is_null.is_empty() => {}
             Meaning::Text | Meaning::WideDecimal(_) => spread(indexes, is_null),
             Meaning::Double | Meaning::Single => spread(floats, is_null),
+            _ if !wide.is_empty() => spread(wide, is_null),
             _ => spread(numbers, is_null),
         }
+        numbers.extend(wide.iter().map(|time_ns| i64::try_from(*time_ns).unwrap_or(UNKNOWN)));
         if let (Meaning::WideDecimal(_), Values::Binary(binary)) = (meaning, &self.reader) {
             // The dictionary is converted once.
             self.decimals.truncate(binary.entries + 1);
             let new = self.decimals.len()..texts.len();
             self.decimals.extend(new.map(|index| big_endian(texts.get(index))));
-            wide.clear();
             wide.extend(indexes.iter().map(|index| self.decimals[*index as usize]));
         }
         Ok(())

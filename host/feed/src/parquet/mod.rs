@@ -60,7 +60,8 @@ pub(super) fn start(
     let layout = typed::layout(names, &meanings, options).map_err(refused)?;
     let read = typed::choose(&layout, &meanings, &mut columns).map_err(refused)?;
     read.iter().try_for_each(|index| check_compression(&file, *index)).map_err(refused)?;
-    let rows = Rows::new(name, layout, options, Input::default())?;
+    let has_late_times = file.metadata().file_metadata().created_by() == Some("zepto");
+    let rows = Rows::new(name, layout, options, Input { has_late_times, ..Input::default() })?;
     let batch = Batch::new(columns);
     let parquet = Parquet { file, read, batch, chunks: Vec::new(), group: 0, left: 0 };
     Ok(FileFeed::new(source, Table::new(parquet, rows)))

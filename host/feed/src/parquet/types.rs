@@ -5,8 +5,8 @@ use parquet::schema::types::ColumnDescriptor;
 
 use crate::table::column::Meaning;
 
-/// The most decimals that 128 bits can have.
-const SCALE_MAX: u32 = 38;
+/// The most decimals that 256 bits can have.
+const SCALE_MAX: u32 = 76;
 
 fn nanoseconds(unit: &TimeUnit) -> i64 {
     match unit {

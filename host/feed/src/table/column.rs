@@ -4,17 +4,22 @@
 //! and is what a CSV file would have: so both are read by the same rules.
 
 use std::cell::OnceCell;
-use std::fmt::Write as _;
+use std::fmt::{Display, Write as _};
 
 use jiff::tz::Offset;
 use jiff::{SignedDuration, Timestamp};
+use num_bigint::BigInt;
 
 use super::Record;
 use crate::decimal;
 use crate::error::Place;
 
 /// Stands for a number that only its text can tell.
-pub(super) const UNKNOWN: i64 = i64::MIN;
+pub(crate) const UNKNOWN: i64 = i64::MIN;
+/// Stands for a decimal beyond 128 bits, whose bytes are in [`Column::texts`].
+pub(crate) const WIDER: i128 = i128::MIN;
+/// A longer decimal is far beyond any price, and its digits would take long to find.
+const DECIMAL_BITS_MAX: u64 = 512;
 const UNITS: f64 = 1e9;
 /// A sum with this has no bits for a fraction, and ends with the bits of the whole number.
 const SHIFT: f64 = (3u64 << 51) as f64;
@@ -103,6 +108,7 @@ impl Texts {
 pub(crate) struct Column {
     pub(crate) meaning: Meaning,
     pub(crate) numbers: Vec<i64>,
+    /// Long decimals, or times of 96 bits. Those are in `numbers` too, if they fit.
     pub(crate) wide: Vec<i128>,
     pub(crate) floats: Vec<f64>,
     /// Texts, and the index of each row's text.
@@ -192,16 +198,26 @@ impl Column {
     fn show(&self, row: usize, text: &mut String) -> std::fmt::Result {
         let number = self.numbers.get(row).copied().unwrap_or_default();
         let float = self.floats.get(row).copied().unwrap_or_default();
+        let wide = self.wide.get(row).copied().unwrap_or(number.into());
         let since_1970 = |unit_ns: i64| {
-            let time_ns = i128::from(number) * i128::from(unit_ns);
+            let time_ns = wide * i128::from(unit_ns);
             let time = SignedDuration::try_from_nanos_i128(time_ns).map(Timestamp::from_duration);
             time.and_then(Result::ok).map(|time| Offset::UTC.to_datetime(time))
         };
         match self.meaning {
             Meaning::Unsigned => write!(text, "{}", number.cast_unsigned()),
             Meaning::Truth => write!(text, "{}", number != 0),
-            Meaning::Decimal(scale) => show_decimal(number.into(), scale, text),
-            Meaning::WideDecimal(scale) => show_decimal(self.wide[row], scale, text),
+            Meaning::WideDecimal(scale) if wide == WIDER && !self.indexes.is_empty() => {
+                let wider =
+                    BigInt::from_signed_bytes_be(self.texts.get(self.indexes[row] as usize));
+                match wider.bits() {
+                    ..=DECIMAL_BITS_MAX => show_decimal(wider, scale, text),
+                    bits => write!(text, "out of range ({bits} bits)"),
+                }
+            }
+            Meaning::Decimal(scale) | Meaning::WideDecimal(scale) => {
+                show_decimal(wide, scale, text)
+            }
             // Data frames have NaN for a missing number.
             Meaning::Double | Meaning::Single if float.is_nan() => Ok(()),
             // The exponent tells that the last digits are lost.
@@ -222,16 +238,20 @@ impl Column {
                 write!(text, "{}", time.time())
             }
             Meaning::Timestamp { .. } | Meaning::Day | Meaning::Clock { .. } => {
-                write!(text, "out of range ({number})")
+                write!(text, "out of range ({wide})")
             }
             Meaning::Signed | Meaning::Absent | Meaning::Text => write!(text, "{number}"),
         }
     }
 }
 
-fn show_decimal(number: i128, scale: u32, text: &mut String) -> std::fmt::Result {
-    let (sign, scale) = (if number < 0 { "-" } else { "" }, scale as usize);
-    write!(text, "{sign}{:01$}", number.unsigned_abs(), scale + 1)?;
+fn show_decimal<T: Display + Default + Ord>(
+    number: T,
+    scale: u32,
+    text: &mut String,
+) -> std::fmt::Result {
+    let (sign, scale) = (usize::from(number < T::default()), scale as usize);
+    write!(text, "{number:00$}", sign + 1 + scale)?;
     if scale > 0 {
         text.insert(text.len() - scale, '.');
     }
@@ -343,7 +363,8 @@ impl Record for Cells<'_> {
         let values = &self.columns[column];
         let Meaning::Timestamp { unit_ns, is_utc } = values.meaning else { return None };
         let time_ns = values.numbers[self.row].checked_mul(unit_ns)?;
-        (!values.is_null(self.row)).then_some((time_ns, is_utc))
+        let fits = time_ns != UNKNOWN || values.wide.is_empty();
+        (fits && !values.is_null(self.row)).then_some((time_ns, is_utc))
     }
 
     fn has_point(&self, column: usize) -> bool {

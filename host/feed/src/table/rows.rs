@@ -38,6 +38,8 @@ pub(crate) struct Input {
     pub(crate) may_have_commas: bool,
     /// Whether symbols are spelled as in the CSV of an export.
     pub(crate) has_apostrophes: bool,
+    /// Whether negative timestamps are times after 2262, as in the files of a snapshot.
+    pub(crate) has_late_times: bool,
 }
 
 /// Makes rows of records.
@@ -78,8 +80,10 @@ impl Rows {
             account,
             order: Order::new(options.direction, input.is_pipe),
             options: options.clone(),
-            time: Times::new(layout.time, &layout, options),
-            received: layout.received.map(|time| Times::new(received(time), &layout, options)),
+            time: Times::new(layout.time, &layout, options, input),
+            received: layout
+                .received
+                .map(|time| Times::new(received(time), &layout, options, input)),
             numbers: Numbers::new(layout.scale, options.round, input.may_have_commas),
             symbols,
             books: Vec::new(),

@@ -12,7 +12,7 @@ use zepto_core::time_unit::{self, NotNanoseconds};
 use super::calendar::{self, Instants, Written, Zone};
 use super::column::{Column, Meaning};
 use super::layout::{Layout, TimeColumns};
-use super::{Bad, Record};
+use super::{Bad, Input, Record};
 use crate::decimal::{self, DecimalFault};
 use crate::error::Fault;
 use crate::options::{Options, Unit, Vendor};
@@ -40,6 +40,8 @@ pub(super) struct Times {
     has_compact_clock: bool,
     /// Whether zepto has written the times, so that any of them is right.
     is_exported: bool,
+    /// As [`Input::has_late_times`].
+    has_late_times: bool,
     /// From which time on a whole number in the column is all there is to a time.
     plain_from_ns: u64,
     /// Whether a timestamp without a zone is in UTC.
@@ -50,7 +52,12 @@ pub(super) struct Times {
 }
 
 impl Times {
-    pub(super) fn new(columns: TimeColumns, layout: &Layout, options: &Options) -> Self {
+    pub(super) fn new(
+        columns: TimeColumns,
+        layout: &Layout,
+        options: &Options,
+        input: Input,
+    ) -> Self {
         let TimeColumns { date, nanos, zone, .. } = columns;
         let has_compact_clock = layout.vendor == Some(Vendor::Taq);
         let is_utc = [Zone::Unsaid, Zone::Known(TimeZone::UTC)].contains(&layout.zone);
@@ -65,6 +72,7 @@ impl Times {
             zone_text: Vec::new(),
             has_compact_clock,
             is_exported: layout.exported.is_some() && !layout.is_strict,
+            has_late_times: input.has_late_times,
             plain_from_ns: match (has_more, has_date) {
                 (true, _) => UNKNOWN_NS,
                 (_, true) => CLOCKS_END_NS,
@@ -119,8 +127,8 @@ impl Times {
     fn of_timestamp(&self, time_ns: i64, is_utc: bool) -> Option<u64> {
         let is_plain = self.columns.nanos.is_none();
         let is_usual = time_ns > 0 && time_unit::is_nanoseconds(time_ns.cast_unsigned());
-        // Snapshots have times after 2262 as negative ones.
-        let is_whole = self.is_exported || is_plain && is_usual;
+        let is_whole =
+            self.is_exported && (time_ns >= 0 || self.has_late_times) || is_plain && is_usual;
         (is_whole && (is_utc || self.is_utc)).then_some(time_ns.cast_unsigned())
     }
 

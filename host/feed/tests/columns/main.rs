@@ -17,6 +17,7 @@ mod parquet;
 mod times;
 mod variants;
 mod vendors;
+mod wide;
 
 const UNIT: i64 = 1_000_000_000;
 /// 2024-08-08T23:54:13.937085768Z.
