@@ -2,14 +2,16 @@
 
 use core::time::Duration;
 use std::fs::{self, File};
+use std::io::Seek;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::sync::Arc;
 
 use super::options::Options;
 use super::source::Source;
 
-/// A file that was changed less long ago may have a writer that cannot be seen.
-pub const SETTLES_AFTER: Duration = Duration::from_secs(60);
+/// A file that ends within a line is watched until its last change is so old: it may have a writer
+/// that cannot be seen.
+pub const SETTLES_AFTER: Duration = Duration::from_secs(1);
 /// The link to an open file has this permission if the file is open for writing.
 const WRITES: u32 = 0o200;
 
@@ -18,7 +20,7 @@ const WRITES: u32 = 0o200;
 pub struct Unfinished {
     /// The line, counted from 1.
     pub line: u64,
-    /// Whether a process has the file open for writing. Otherwise it was changed a moment ago.
+    /// Whether a process has the file open for writing. Otherwise it was seen to grow.
     pub has_writer: bool,
 }
 
@@ -26,19 +28,15 @@ pub struct Unfinished {
 pub(crate) struct Growth {
     /// `None` if the input is complete at its end, as pipes and compressed files are.
     file: Option<Arc<File>>,
-    is_cut: bool,
+    /// Its length when it was opened.
+    bytes: Option<u64>,
     unfinished: Option<Unfinished>,
 }
 
 impl Growth {
     pub(crate) fn of(source: &Source, options: &Options) -> Self {
         let file = source.plain.clone().filter(|_| options.may_grow);
-        Self { file, is_cut: false, unfinished: None }
-    }
-
-    /// Whether a file that is not known to be complete has ended within a line.
-    pub(crate) fn is_cut(&self) -> bool {
-        self.is_cut
+        Self { file, bytes: source.total_bytes, unfinished: None }
     }
 
     pub(crate) fn unfinished(&self) -> Option<Unfinished> {
@@ -49,23 +47,32 @@ impl Growth {
     #[cold]
     pub(crate) fn holds_back(&mut self, line: u64) -> bool {
         if let (Some(file), None) = (&self.file, self.unfinished) {
-            self.is_cut = true;
-            // The writer first: one that ends meanwhile leaves a new time of change.
+            // The writer first: one that ends meanwhile leaves a new length.
             let has_writer = has_writer(file);
-            let is_held = has_writer || is_recent(file);
+            let is_held = has_writer || grows(file, self.bytes);
             self.unfinished = is_held.then_some(Unfinished { line, has_writer });
         }
         self.unfinished.is_some()
     }
 }
 
-fn is_recent(file: &File) -> bool {
-    let Ok(changed) = file.metadata().and_then(|meta| meta.modified()) else { return true };
-    // The clock of a file server may be ahead.
-    changed.elapsed().unwrap_or_else(|ahead| ahead.duration()) < SETTLES_AFTER
+/// Whether a file that was read to its end has grown since it had so many bytes, or does so soon.
+#[expect(clippy::disallowed_methods, reason = "a writer on another machine wakes nobody")]
+fn grows(mut file: &File, bytes: Option<u64>) -> bool {
+    let (Ok(read), Ok(meta)) = (file.stream_position(), file.metadata()) else { return false };
+    if meta.len() != read || bytes.is_some_and(|bytes| bytes != read) {
+        return true;
+    }
+    if let Ok(changed) = meta.modified() {
+        // The clock of a file server may be ahead.
+        let age = changed.elapsed().unwrap_or_else(|ahead| ahead.duration());
+        std::thread::sleep(SETTLES_AFTER.saturating_sub(age));
+    }
+    file.metadata().is_ok_and(|meta| meta.len() != read)
 }
 
-/// Whether one of the processes that this user may look at has the file open for writing.
+/// Whether one of the processes that this user may look at has the file open for writing. This
+/// one counts, too: a feed only reads, but a program in Python may record and feed at once.
 fn has_writer(file: &File) -> bool {
     let (Ok(own), Ok(processes)) = (file.metadata(), fs::read_dir("/proc")) else { return false };
     let descriptors =

@@ -32,7 +32,7 @@ pub struct Options {
     pub empty_side: Option<EmptySide>,
     /// The direction of the rows in time. Without it, the first rows show it.
     pub direction: Option<Direction>,
-    /// A last line without its end is left out while the file may still be written.
+    /// A last line without its end is left out if the file is open for writing, or grows.
     pub may_grow: bool,
     /// Prices are whole numbers with so many implied decimals.
     pub price_decimals: Option<u32>,

@@ -6,6 +6,7 @@
 
 use std::fs::{self, File};
 use std::io::{self, BufReader, Cursor, Read, Write};
+use std::os::fd::AsFd;
 use std::os::unix::fs::{FileExt, FileTypeExt};
 use std::path::Path;
 use std::sync::Arc;
@@ -81,7 +82,12 @@ impl Source {
     /// Opens a path for reading; `-` is standard input.
     pub(super) fn open(path: &Path) -> Result<Self, FeedError> {
         if path.as_os_str() == "-" {
-            return Self::new("standard input", Box::new(io::stdin()));
+            let source = Self::new("standard input", Box::new(io::stdin()))?;
+            // It may be a file that is still being written.
+            let open = io::stdin().as_fd().try_clone_to_owned().map(File::from).ok();
+            let open = open.filter(|open| open.metadata().is_ok_and(|meta| meta.is_file()));
+            let plain = open.filter(|_| source.compression.is_none()).map(Arc::new);
+            return Ok(Self { plain, ..source });
         }
         let file = path.display().to_string();
         let not_open = |source| FeedError::Open { file: file.clone(), source };

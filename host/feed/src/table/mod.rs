@@ -171,8 +171,8 @@ impl<R: Reader> Table<R> {
         if !goes_on.map_err(|error| self.rows.no_room(error))? {
             return step;
         }
-        if self.rows.order.is_backward() && self.reader.growth().is_some_and(Growth::is_cut) {
-            let reason = "runs backward, and its last line has no end, so its oldest rows may be \
+        if self.rows.order.is_backward() && self.unfinished().is_some() {
+            let reason = "runs backward, and is still being written, so its oldest rows may be \
                           missing; feed it when it is complete, or add --complete if it is";
             return Err(self.rows.account.unclear(Place::Line(0), reason.to_owned()));
         }

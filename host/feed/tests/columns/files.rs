@@ -1,7 +1,7 @@
 //! Files that are still being written, and folders.
 
-use core::time::Duration;
 use std::fs::{self, File};
+use std::io::Write;
 use std::path::Path;
 
 use zepto_feed::{self as feed, EmptySide, OnBadRow, Options, SETTLES_AFTER, Unfinished};
@@ -21,17 +21,47 @@ fn half_a_line_waits_while_the_file_may_grow() {
     let path = folder.path().join("live.csv");
     fs::write(&path, format!("ts_ns,symbol,price,size\n{TIME_NS},A,1,7\n{TIME_NS},A,1,34"))
         .unwrap();
-    let (found, left) = sizes(&path, true);
-    assert_eq!((found, left.map(|left| left.line)), (vec![7], Some(3)));
-    assert_eq!(sizes(&path, false), (vec![7, 34], None));
+    assert_eq!(sizes(&path, true), (vec![7, 34], None), "it was just saved");
 
     // A writer may pause for long in the middle of a line.
     let writer = File::options().append(true).open(&path).unwrap();
     let changed = writer.metadata().unwrap().modified().unwrap();
-    writer.set_modified(changed - SETTLES_AFTER - Duration::from_secs(1)).unwrap();
+    writer.set_modified(changed - SETTLES_AFTER).unwrap();
     assert_eq!(sizes(&path, true), (vec![7], Some(Unfinished { line: 3, has_writer: true })));
+    assert_eq!(sizes(&path, false), (vec![7, 34], None));
     drop(writer);
     assert_eq!(sizes(&path, true), (vec![7, 34], None));
+}
+
+/// The writer closes the file after each write, so only its length shows it.
+#[test]
+fn half_a_line_waits_if_the_file_is_seen_to_grow() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("live.csv");
+    let grow = || File::options().append(true).open(&path).unwrap().write_all(b"0").unwrap();
+    let options = Options { may_grow: true, ..Options::default() };
+    for before in [0, 20_000] {
+        let whole = format!("{TIME_NS},A,1,7\n").repeat(20_000);
+        fs::write(&path, format!("ts_ns,symbol,price,size\n{whole}{TIME_NS},A,1,34")).unwrap();
+        let (mut feed, mut found) = (feed::open(&path, &options).unwrap(), Vec::new());
+        while found.len() < before {
+            feed.next_batch(&mut found, 1).unwrap();
+        }
+        grow();
+        assert_eq!(found.len() + rows(&mut *feed).unwrap().len(), 20_000);
+        assert_eq!(feed.unfinished(), Some(Unfinished { line: 20_002, has_writer: false }));
+    }
+}
+
+#[test]
+fn backward_file_without_a_last_line_end_is_refused_only_while_it_is_written() {
+    let mut file = tempfile::NamedTempFile::new().unwrap();
+    let text = [4, 3, 2, 1].map(|n| format!("\n{},A,1,{n}", TIME_NS + n)).concat();
+    write!(file, "ts_ns,symbol,price,size{text}\n{TIME_NS},A,1,0").unwrap();
+    let mut feed =
+        feed::open(file.path(), &Options { may_grow: true, ..Options::default() }).unwrap();
+    assert!(rows(&mut *feed).unwrap_err().to_string().contains("still being written"));
+    assert_eq!(sizes(&file.into_temp_path(), true), (vec![0, 1, 2, 3, 4], None));
 }
 
 #[test]
@@ -41,6 +71,7 @@ fn every_cut_of_a_growing_file_gives_whole_rows() {
     let csv = format!("ts_ns,symbol,price,size\r\n{TIME_NS},A,1,7\r\n{TIME_NS},\"A\",1,3400\r\n");
     let json =
         [7, 3400].map(|n| format!("{{\"ts\":{TIME_NS},\"sym\":\"A\",\"px\":1,\"sz\":{n}}}\n"));
+    let _writer = File::create(&path).unwrap();
     for text in [csv, json.concat()] {
         for cut in text.len() - 30..=text.len() {
             fs::write(&path, &text[..cut]).unwrap();

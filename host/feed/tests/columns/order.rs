@@ -88,11 +88,12 @@ fn backward_file_continues_when_newer_rows_are_put_on_top() {
 }
 
 #[test]
-fn short_file_is_turned_and_one_without_its_end_is_refused() {
+fn short_file_is_turned_and_one_that_is_being_written_is_refused() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("ticks.csv");
     let all: Vec<_> = (0..5).map(|n| format!("{},S,{n},1,,,,\n", TIME_NS + n)).collect();
     fs::write(&path, backward(&all).trim_end()).unwrap();
+    let _writer = std::fs::File::options().append(true).open(&path).unwrap();
     assert!(lines_in(&path, &Options::default())[0].ends_with("trade 0 1"));
     let mut feed = feed::open(&path, &Options { may_grow: true, ..Options::default() }).unwrap();
     let error = feed.next_batch(&mut Vec::new(), 1).unwrap_err().to_string();
