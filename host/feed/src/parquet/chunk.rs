@@ -8,7 +8,6 @@ use parquet::errors::{ParquetError, Result};
 use parquet::schema::types::ColumnDescPtr;
 
 use super::binary::Binary;
-use super::pages::Pages;
 use crate::table::column::{Column, Meaning, UNKNOWN, WIDER};
 
 const JULIAN_DAY_OF_1970: i128 = 2_440_588;
@@ -71,7 +70,7 @@ fn nanoseconds(time: Int96) -> i128 {
 
 impl Chunk {
     pub(super) fn new(column: ColumnDescPtr, pages: Box<dyn PageReader>) -> Self {
-        let (present, pages) = (column.max_def_level(), Pages::checked(pages));
+        let present = column.max_def_level();
         let reader = match column.physical_type() {
             Type::BYTE_ARRAY | Type::FIXED_LEN_BYTE_ARRAY => {
                 Values::Binary(Binary::new(column, pages).into())

@@ -5,6 +5,7 @@
 
 use std::io;
 use std::path::Path;
+use std::sync::Arc;
 
 use parquet::basic::Compression;
 use parquet::errors::ParquetError;
@@ -26,6 +27,7 @@ mod binary;
 mod chunk;
 mod pages;
 mod types;
+mod unpack;
 
 /// The folder of rows whose value is missing.
 const NULL_FOLDER: &str = "__HIVE_DEFAULT_PARTITION__";
@@ -42,7 +44,8 @@ pub(super) fn start(
     let (file, bytes) = source.stored()?;
     let name = source.file.clone();
     let refused = |reason| FeedError::Header { file: name.clone(), reason };
-    let file = guarded(|| SerializedFileReader::new(Stored { file, from: 0, bytes }));
+    let stored = Stored { file, from: 0, bytes };
+    let file = guarded(|| SerializedFileReader::new(stored.clone()));
     let file = file.map_err(|error| {
         let reason = reason_of(&error);
         refused(format!("the Parquet file is cut off, damaged, or still being written: {reason}"))
@@ -63,7 +66,8 @@ pub(super) fn start(
     let has_late_times = file.metadata().file_metadata().created_by() == Some("zepto");
     let rows = Rows::new(name, layout, options, Input { has_late_times, ..Input::default() })?;
     let batch = Batch::new(columns);
-    let parquet = Parquet { file, read, batch, chunks: Vec::new(), group: 0, left: 0 };
+    let parquet =
+        Parquet { file, stored: stored.into(), read, batch, chunks: Vec::new(), group: 0, left: 0 };
     Ok(FileFeed::new(source, Table::new(parquet, rows)))
 }
 
@@ -85,17 +89,12 @@ fn constant(value: &str) -> Column {
 }
 
 fn check_compression(file: &impl FileReader, column: usize) -> Result<(), String> {
-    let chunks =
+    let mut chunks =
         file.metadata().row_groups().iter().filter_map(|group| group.columns().get(column));
-    let unread =
-        chunks.map(|chunk| chunk.compression()).find_map(|compression| match compression {
-            Compression::BROTLI(_) => Some("Brotli"),
-            Compression::LZO => Some("LZO"),
-            _ => None,
-        });
-    unread.map_or(Ok(()), |name| {
-        Err(format!("is compressed with {name}; write it with zstd, Snappy, LZ4 or gzip"))
-    })
+    match chunks.any(|chunk| chunk.compression() == Compression::LZO) {
+        true => Err("is compressed with LZO; write it with zstd, Snappy, LZ4 or gzip".into()),
+        false => Ok(()),
+    }
 }
 
 /// The words of the library, which may repeat the file.
@@ -108,6 +107,7 @@ fn reason_of(error: &ParquetError) -> String {
 /// The reader of a Parquet file.
 pub(super) struct Parquet {
     file: SerializedFileReader<Stored>,
+    stored: Arc<Stored>,
     /// The columns that are decoded.
     read: Vec<usize>,
     batch: Batch,
@@ -125,13 +125,17 @@ impl Parquet {
             if self.group == self.file.num_row_groups() {
                 return Ok(0);
             }
-            let group = self.file.get_row_group(self.group)?;
+            let group = self.file.metadata().row_group(self.group);
             self.chunks.clear();
             for index in &self.read {
-                let column = group.metadata().schema_descr().column(*index);
-                self.chunks.push(Chunk::new(column, group.get_column_page_reader(*index)?));
+                let pages = unpack::pages(
+                    &self.stored,
+                    group.column(*index),
+                    group.num_rows().try_into()?,
+                )?;
+                self.chunks.push(Chunk::new(group.schema_descr().column(*index), pages));
             }
-            (self.group, self.left) = (self.group + 1, group.metadata().num_rows().try_into()?);
+            (self.group, self.left) = (self.group + 1, group.num_rows().try_into()?);
         }
         let rows = self.left.min(BATCH_ROWS as u64) as usize;
         for (chunk, index) in self.chunks.iter_mut().zip(&self.read) {

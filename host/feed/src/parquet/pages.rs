@@ -39,6 +39,7 @@ pub(super) fn guarded<T>(call: impl FnOnce() -> Result<T>) -> Result<T> {
 }
 
 /// A file from some byte on.
+#[derive(Clone)]
 pub(super) struct Stored {
     pub(super) file: Arc<File>,
     pub(super) from: u64,
@@ -85,7 +86,9 @@ impl Pages {
     }
 
     /// The pages of a file. The library would make room for all entries that a dictionary claims.
-    pub(super) fn checked(pages: Box<dyn PageReader>) -> Box<dyn PageReader> {
+    pub(super) fn checked(
+        pages: impl Iterator<Item = Result<Page>> + Send + 'static,
+    ) -> Box<dyn PageReader> {
         let check = |page: Page| match &page {
             Page::DictionaryPage { buf, num_values, .. } if *num_values as usize > buf.len() => {
                 Err(ParquetError::General("a dictionary has more entries than bytes".into()))

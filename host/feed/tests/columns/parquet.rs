@@ -24,11 +24,13 @@ fn written(types: &[&str], rows: &[Vec<String>], seed: u64) -> Vec<u8> {
     let fields: String = types.iter().map(|field| format!("optional {field};")).collect();
     let schema =
         Arc::new(parse_message_type(&format!("message m {{{fields}}}")).expect("a schema"));
+    let gzip = Compression::GZIP(Default::default());
+    let codecs = [Compression::UNCOMPRESSED, Compression::SNAPPY, gzip, Compression::LZ4];
     let properties = WriterProperties::builder()
         .set_writer_version(
             [WriterVersion::PARQUET_1_0, WriterVersion::PARQUET_2_0][seed as usize % 2],
         )
-        .set_compression([Compression::UNCOMPRESSED, Compression::SNAPPY][seed as usize / 2 % 2])
+        .set_compression(codecs[seed as usize / 2 % codecs.len()])
         // A small dictionary overflows, and then pages have plain values.
         .set_dictionary_page_size_limit([1 << 20, 1 << 20, 40][seed as usize % 3])
         .set_data_page_row_count_limit(1500)
@@ -86,7 +88,7 @@ fn files_of_other_programs_are_read() {
         "2024-08-09T00:00:00.002Z XYZ bid -0.000012345 5000000",
         "2024-08-09T00:00:00.003Z ABC ask 61737.63 0",
     ];
-    for name in ["pandas", "polars", "duckdb", "spark"] {
+    for name in ["pandas", "polars", "duckdb", "spark", "brotli"] {
         assert_eq!(lines_in(&sample(name), &Options::default()), expected, "{name}");
         let compressed = zstd::encode_all(&*fs::read(sample(name)).unwrap(), 1).unwrap();
         assert_eq!(lines(compressed, &Options::default()), expected, "{name} in a pipe");
@@ -100,7 +102,6 @@ fn files_of_other_programs_are_read() {
 #[test]
 fn refusals_name_their_cause() {
     let (plain, duckdb) = (Options::default(), fs::read(sample("duckdb")).unwrap());
-    refused(fs::read(sample("brotli")).unwrap(), &plain, "is compressed with Brotli");
     refused(&duckdb[..duckdb.len() - 1], &plain, "cut off, damaged, or still being written");
     refused(&duckdb, &named("size=conditions.list.element", ""), "has lists");
     refused(&duckdb, &named("time=date", ""), "--columns time=date+time");
