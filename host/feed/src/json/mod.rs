@@ -58,6 +58,7 @@ pub(super) fn start(
     (0..uses.len()).filter(|at| layout.uses(*at)).for_each(|at| uses[at] = Use::Other);
     layout.numbers().for_each(|column| uses[column] = Use::Number);
     let json = Json {
+        guessed: guessed(&layout.header, &sample.keys, options),
         buffer,
         keys: sample.keys,
         values: sample.values,
@@ -72,6 +73,22 @@ pub(super) fn start(
     let rows =
         Rows::new(source.file.clone(), layout, options, Input { is_pipe, ..Input::default() });
     Ok(FileFeed::new(source, Table::new(json, rows?)))
+}
+
+/// The names in `--columns` that a key has only in another spelling, each with that key's column.
+fn guessed(header: &Header, keys: &Keys, options: &Options) -> Vec<(String, usize)> {
+    let guess = |column: &Column| match (column, &*header.find(column)) {
+        (Column::Named(name), &[at]) if !is_named(&keys.paths[at], name) => {
+            Some((name.clone(), at))
+        }
+        _ => None,
+    };
+    options.columns.iter().filter_map(|(_, column)| guess(column)).collect()
+}
+
+/// Whether a path or its last part is exactly a name.
+fn is_named(path: &str, name: &str) -> bool {
+    path == name || path.rsplit('.').next() == Some(name)
 }
 
 /// The line at the start of some input, and its bytes with its end; `None` if it has not arrived.
@@ -161,6 +178,8 @@ pub(super) struct Json {
     lines: u64,
     bytes: usize,
     ignored: Vec<Column>,
+    /// As [`guessed`] returns.
+    guessed: Vec<(String, usize)>,
     growth: Growth,
 }
 
@@ -211,10 +230,20 @@ impl Json {
     }
 
     fn find_parts(&mut self, layout: &Layout) -> Result<(), String> {
-        let Self { keys, uses, values, parts, ignored, .. } = self;
+        let Self { keys, uses, values, parts, ignored, guessed, .. } = self;
         for path in &keys.paths[uses.len()..] {
             let key = Header::nested(vec![path.clone()]);
             let is_ignored = ignored.iter().any(|column| !key.find(column).is_empty());
+            if let Some((_, at)) =
+                guessed.iter().find(|(name, _)| is_named(path, name) && !is_ignored)
+            {
+                let (key, other) = (clip(path.as_bytes()), layout.header.shown(*at));
+                return Err(format!(
+                    "the key `{key}` is not in the first lines, so `{other}` was read instead; \
+                     write `{other}` if that is right, or else delete the rows so far, and remove \
+                     the lines above this one"
+                ));
+            }
             uses.push(if key.matters(0) && !is_ignored { Use::Late } else { Use::None });
         }
         values.all.retain(|value| uses[value.column] != Use::None);

@@ -62,13 +62,40 @@ pub(super) struct Values {
 impl Values {
     /// Reads a line; `None` if it is neither an object nor a list.
     pub(super) fn read(&mut self, line: &[u8], keys: &mut Keys) -> Option<()> {
+        let line = str::from_utf8(line).ok()?;
+        self.read_strict(line, keys).or_else(|| self.read_strict(&strict(line), keys))
+    }
+
+    fn read_strict(&mut self, line: &str, keys: &mut Keys) -> Option<()> {
         self.text.clear();
         self.all.clear();
         self.path.clear();
         self.parents.clear();
         self.parents.push(0);
-        Walk { values: self, keys, part: 0, depth: 0 }.container(str::from_utf8(line).ok()?).ok()
+        Walk { values: self, keys, part: 0, depth: 0 }.container(line).ok()
     }
+}
+
+/// A line without the bare words that Python and others write for floats. `NaN` becomes null, as it
+/// is a missing value in Parquet, and `Infinity` becomes a string, which is no price.
+#[cold]
+fn strict(line: &str) -> String {
+    let is_mark = |c: char| !c.is_ascii_alphanumeric() && !matches!(c, '-' | '+');
+    let (mut strict, mut is_string, mut is_escaped) = (String::new(), false, false);
+    for piece in line.split_inclusive(is_mark) {
+        let (word, mark) = piece.split_at(piece.trim_end_matches(is_mark).len());
+        let is =
+            |name| !is_string && word.trim_start_matches(['-', '+']).eq_ignore_ascii_case(name);
+        match word {
+            _ if is("nan") => strict.extend(["null", mark]),
+            _ if is("infinity") || is("inf") => strict.extend(["\"", word, "\"", mark]),
+            _ => strict.push_str(piece),
+        }
+        let counts = !(is_escaped && word.is_empty());
+        is_string ^= counts && mark == "\"";
+        is_escaped = counts && mark == "\\";
+    }
+    strict
 }
 
 /// The visitor of an object or a list.

@@ -188,8 +188,11 @@ impl Header {
         if let Some(exact) = self.fields.iter().position(|field| field == name) {
             return vec![exact];
         }
+        let ends_so = |at: &usize| self.fields[*at].rsplit('.').next() == Some(name);
         let name = plain(name);
-        all.filter(|at| plain(&self.fields[*at]) == name || self.plain[*at] == name).collect()
+        let alike = all.filter(|at| plain(&self.fields[*at]) == name || self.plain[*at] == name);
+        let (exact, others): (Vec<_>, _) = alike.partition(ends_so);
+        if exact.is_empty() { others } else { exact }
     }
 
     /// Whether the names are exactly those of a line with commas.

@@ -27,7 +27,8 @@ fn nested_keys_are_named_with_their_case() {
     refused(text, &Options::default(), "JSON Lines: no column has the time");
     let options = named("time=data.T,symbol=data.s,price=p,size=q", "");
     assert_eq!(lines(text, &options), [READ]);
-    refused(text, &named("time=T", ""), "`T` can be `data.t` or `data.T`");
+    assert_eq!(lines(text, &named("time=T,symbol=s,price=p,size=q", "")), [READ]);
+    refused(text, &named("time=_t", ""), "`_t` can be `data.t` or `data.T`");
     let mut feed = open(text, &options).unwrap();
     rows(&mut *feed).unwrap();
     assert_eq!(feed.notes().to_string(), "1 x line without a price or size, no tick");
@@ -106,4 +107,30 @@ fn orders_and_books_are_no_trades() {
         &named("bid-price=b.0,bid-size=b.1,ask-price=a.0,ask-size=a.1", "X"),
         "two lists",
     );
+}
+
+#[test]
+fn named_key_that_comes_late_is_not_mistaken_for_its_other_case() {
+    let early = format!("{}\n", TICK.replace("price", "P")).repeat(JSON_SAMPLE_BYTES / 50);
+    let error =
+        error_with(&(early + &TICK.replace("\"price", "\"P\":1,\"p")), &named("price=p", ""));
+    assert!(error.contains("the key `p` is not in the first lines, so `P`"), "{error}");
+}
+
+#[test]
+fn bare_nan_is_missing_and_infinity_is_no_price() {
+    let plain = Options::default();
+    let unused = TICK.replace('{', r#"{"a":"\"\\","iv":NaN,"b":[-Infinity,{"c": Infinity},-nan],"#);
+    assert_eq!(lines(&unused, &plain), [READ]);
+    assert_eq!(lines(unused.replace('X', "NaN"), &plain), [READ.replace('X', "NaN")]);
+    for (price, words) in [
+        ("NaN", "price is empty"),
+        ("-Infinity", "price is not a decimal number: `-Infinity`"),
+        ("1NaN", "no whole JSON object"),
+    ] {
+        let error = error_with(&TICK.replace("61700.123456789", price), &plain);
+        assert!(error.contains(words), "{error}");
+    }
+    let quote = r#"{"time":1723161600000,"bid":NaN,"ask":2}"#;
+    assert_eq!(lines(quote, &named("", "X")), ["2024-08-09T00:00:00Z X ask 2 0"]);
 }
