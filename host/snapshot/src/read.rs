@@ -4,7 +4,7 @@
 use crate::SnapshotError;
 use crate::file::open_checked;
 use crate::manifest::{FileEntry, Source};
-use crate::schema::{self, Numbers};
+use crate::schema::{self, Numbers, narrow};
 use crate::totals;
 use crate::write::times_of;
 use parquet::column::reader::get_typed_column_reader;
@@ -179,20 +179,20 @@ impl Ticks {
     ) -> ParquetResult<()> {
         let group = file.reader.get_row_group(number)?;
         let columns = GroupColumns::read(&*group, file.is_long)?;
-        let mut last: Option<(&ByteArray, i32)> = None;
+        let mut last: Option<(&ByteArray, u16)> = None;
         let mut series = None;
         for row in 0..columns.times.len() {
             let (name, table) = (&columns.names[row], columns.tables[row]);
             if last != Some((name, table)) {
                 last = Some((name, table));
-                let (name, table) = (name.as_utf8()?, table as u16);
+                let name = name.as_utf8()?;
                 let is_wanted = self.selection.has_series(name, table)
                     && (file.excluded.is_empty()
                         || !file.excluded.contains(&(name.to_owned(), table)));
                 series = is_wanted.then(|| (self.id_of(name), table));
             }
             let Some((symbol, table)) = series else { continue };
-            let event_time_ns = columns.times[row] as u64;
+            let event_time_ns = columns.times[row];
             if !self.selection.range.contains(event_time_ns) {
                 continue;
             }
@@ -202,8 +202,8 @@ impl Ticks {
                 receive_time_ns: columns.received[row],
                 symbol,
                 table,
-                kind: columns.kinds[row] as u8,
-                flags: columns.flags[row] as u8,
+                kind: columns.kinds[row],
+                flags: columns.flags[row],
                 price: columns.prices[row],
                 size: columns.sizes[row],
                 user: [columns.user[0][row], columns.user[1][row]],
@@ -257,19 +257,19 @@ fn open_ticks(file: File) -> ParquetResult<(SerializedFileReader<File>, bool)> {
 #[derive(Default)]
 struct GroupColumns {
     names: Vec<ByteArray>,
-    tables: Vec<i32>,
-    times: Vec<i64>,
-    kinds: Vec<i32>,
+    tables: Vec<u16>,
+    times: Vec<u64>,
+    kinds: Vec<u8>,
     prices: Vec<i64>,
     sizes: Vec<u64>,
-    flags: Vec<i32>,
+    flags: Vec<u8>,
     received: Vec<u64>,
     user: [Vec<u64>; 2],
 }
 
 impl GroupColumns {
     fn read(group: &dyn RowGroupReader, is_long: bool) -> ParquetResult<Self> {
-        let rows = group.metadata().num_rows() as usize;
+        let rows = group.metadata().num_rows().try_into()?;
         let mut read = Self::default();
         get_typed_column_reader::<ByteArrayType>(group.get_column_reader(0)?).read_records(
             rows,
@@ -277,12 +277,10 @@ impl GroupColumns {
             None,
             &mut read.names,
         )?;
-        let small = [(1, &mut read.tables), (3, &mut read.kinds), (6, &mut read.flags)];
-        for (number, values) in small {
-            get_typed_column_reader::<Int32Type>(group.get_column_reader(number)?)
-                .read_records(rows, None, None, values)?;
-        }
-        read.times = read_longs(group, 2, rows, |time| time)?;
+        read.tables = read_values::<Int32Type, _>(group, (1, rows), |n| narrow(n, "table_id"))?;
+        read.kinds = read_values::<Int32Type, _>(group, (3, rows), |n| narrow(n, "kind"))?;
+        read.flags = read_values::<Int32Type, _>(group, (6, rows), |n| narrow(n, "flags"))?;
+        read.times = read_longs(group, 2, rows, i64::cast_unsigned)?;
         if is_long {
             read.prices = read_decimals(group, 4, rows, |value| i64::try_from(value).ok())?;
             read.sizes = read_decimals(group, 5, rows, |value| u64::try_from(value).ok())?;

@@ -3,6 +3,9 @@
 //! Prices and sizes are decimals with nine digits behind the point. Up to 18 digits, they are
 //! 64-bit integers, which every program reads fastest. A snapshot with longer numbers has decimals
 //! of nine bytes instead, in all of its files.
+//!
+//! Unsigned numbers and times keep their bits in Parquet's signed types. So a time after 2262 comes
+//! back exactly, but other programs read it as an early one, which `verify` reports.
 
 use parquet::basic::{Compression, Encoding, ZstdLevel};
 use parquet::errors::ParquetError;
@@ -130,10 +133,26 @@ pub(crate) fn check(file: &impl FileReader, schema: &Type) -> Result<(), Parquet
     }
 }
 
+/// A value of a column in the narrower type that the schema promises.
+pub(crate) fn narrow<T: TryFrom<i32>>(value: i32, column: &str) -> Result<T, ParquetError> {
+    let wrong = |_| ParquetError::General(format!("{value} is out of range for `{column}`"));
+    value.try_into().map_err(wrong)
+}
+
 /// Checks that all columns of a row group have as many values as it has rows.
 pub(crate) fn check_lengths(rows: usize, lengths: &[usize]) -> Result<(), ParquetError> {
     match lengths.iter().all(|length| *length == rows) {
         true => Ok(()),
         false => Err(ParquetError::General("its columns have different lengths".into())),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn value_beyond_its_column_is_an_error() {
+        assert_eq!([-1, 255, 256].map(|n| narrow::<u8>(n, "kind").ok()), [None, Some(255), None]);
     }
 }

@@ -44,6 +44,7 @@ impl Total {
         const MOST: u128 = 10u128.pow(38) - 1;
         let Aggregate { count: trades, size, notional, .. } = summary.trades;
         let fits = !summary.trades.overflow() && notional.unsigned_abs() <= MOST;
+        // It would take 2^63 ticks to exceed this.
         let volume = i128::try_from(size).unwrap_or(i128::MAX);
         let notional = fits.then_some(notional);
         let (first_ns, last_ns) = (summary.first_time_ns, summary.last_time_ns);
@@ -167,7 +168,7 @@ fn read_all(file: File) -> Result<Vec<Total>> {
     let mut totals = Vec::new();
     for number in 0..reader.num_row_groups() {
         let group = reader.get_row_group(number)?;
-        let rows = group.metadata().num_rows() as usize;
+        let rows = group.metadata().num_rows().try_into()?;
         let (mut names, mut tables, mut partitions) = (Vec::new(), Vec::new(), Vec::new());
         let (mut ticks, mut trades) = (Vec::new(), Vec::new());
         let (mut first, mut last) = (Vec::new(), Vec::new());
@@ -203,7 +204,7 @@ fn read_all(file: File) -> Result<Vec<Total>> {
         for row in 0..rows {
             totals.push(Total {
                 symbol: names[row].as_utf8()?.to_owned(),
-                table: tables[row] as u16,
+                table: schema::narrow(tables[row], "table_id")?,
                 partition: partitions[row] as u32,
                 ticks: ticks[row] as u64,
                 trades: trades[row] as u64,

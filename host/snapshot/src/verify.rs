@@ -6,7 +6,7 @@ use crate::file::open_checked;
 use crate::manifest::{Manifest, Source};
 use crate::read::{Selection, Ticks};
 use crate::totals::{self, Total};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use zepto_abi::Kind;
 use zepto_store::query::{Edge, Summary};
@@ -22,7 +22,7 @@ pub struct Verified {
     pub ticks: u64,
     /// Symbols with ticks.
     pub symbols: u64,
-    /// Those of them with event times after 2262, which other programs read as earlier times.
+    /// Those of them with event or receive times after 2262, which other programs misread.
     pub symbols_after_2262: u64,
 }
 
@@ -62,14 +62,14 @@ pub fn verify(directory: &Path, manifest: &Manifest) -> Result<Verified, Snapsho
             part: part.clone(),
             partitions: part.partitions.clone(),
         };
-        let found = summarize(&source)?;
+        let (found, late) = summarize(&source)?;
+        verified.symbols_after_2262 += late;
         for file in part.total_files() {
             let path = directory.join(&file.path);
             for total in totals::read(directory, file)? {
                 compare(&path, &total, &found)?;
                 verified.ticks += total.ticks;
                 verified.symbols += 1;
-                verified.symbols_after_2262 += u64::from(i64::try_from(total.last_ns).is_err());
             }
         }
         let ticks: u64 = found.values().map(|summary| summary.ticks).sum();
@@ -104,14 +104,18 @@ fn compare(path: &Path, total: &Total, found: &Summaries) -> Result<(), Snapshot
     }
 }
 
-/// Adds up the ticks of a part, one by one.
-fn summarize(source: &Source) -> Result<Summaries, SnapshotError> {
+/// Adds up the ticks of a part, one by one. Also counts the series with a time after 2262.
+fn summarize(source: &Source) -> Result<(Summaries, u64), SnapshotError> {
     let mut ticks = Ticks::new(core::slice::from_ref(source), Selection::default())?;
     let (mut batch, mut found) = (Vec::new(), BTreeMap::<(u32, u16), Summary>::new());
+    let mut late = BTreeSet::new();
     while ticks.next_batch(&mut batch)? {
         for same in batch.chunk_by(|a, b| (a.symbol, a.table) == (b.symbol, b.table)) {
             let summary = found.entry((same[0].symbol, same[0].table)).or_default();
             summary.ticks += same.len() as u64;
+            if same.iter().any(|t| i64::try_from(t.event_time_ns | t.receive_time_ns).is_err()) {
+                late.insert((same[0].symbol, same[0].table));
+            }
             let times = || same.iter().map(|tick| tick.event_time_ns);
             let first = summary.first_time_ns.into_iter().chain(times().min()).min();
             (summary.first_time_ns, summary.last_time_ns) =
@@ -125,5 +129,5 @@ fn summarize(source: &Source) -> Result<Summaries, SnapshotError> {
     }
     let named =
         |((symbol, table), summary)| ((ticks.names()[symbol as usize].clone(), table), summary);
-    Ok(found.into_iter().map(named).collect())
+    Ok((found.into_iter().map(named).collect(), late.len() as u64))
 }

@@ -285,10 +285,38 @@ fn empty_snapshot_has_files_without_rows() {
 
 #[test]
 fn times_after_2262_come_back_and_are_counted() {
-    let (base, mut all) = (tempfile::tempdir().unwrap(), ticks(3, 1));
+    let (base, mut all) = (tempfile::tempdir().unwrap(), ticks(4, 1));
+    all[2].receive_time_ns = u64::MAX;
     (all[0].event_time_ns, all[1].event_time_ns) = (1 << 63, u64::MAX - 1);
     let (directory, manifest) = snapshot_of(base.path(), &all);
-    assert_eq!(verify(&directory, &manifest).unwrap().symbols_after_2262, 2);
+    assert_eq!(verify(&directory, &manifest).unwrap().symbols_after_2262, 3);
+    assert_eq!(read(&[directory], Selection::default()), expected(&all));
+}
+
+#[test]
+fn numbers_of_every_width_come_back() {
+    let tick = |n: u64| {
+        let bits = |seed| xxhash_rust::xxh3::xxh3_64_with_seed(&n.to_le_bytes(), seed);
+        Tick {
+            // Each day is a file, so there are few.
+            event_time_ns: bits(0) & !(u64::MAX >> 2) | bits(1) >> 24,
+            receive_time_ns: bits(2) >> (n % 64),
+            price: bits(3).cast_signed() >> (n % 61),
+            size: bits(4) >> (n % 59),
+            table: (n % 2) as u16,
+            kind: (bits(5) % 255) as u8,
+            flags: bits(6) as u8,
+            user: [n, bits(7)],
+            ..Tick::default()
+        }
+    };
+    let (all, (mut store, reader)) = ((0..2000).map(tick).collect::<Vec<_>>(), store());
+    all.iter().for_each(|tick| append(&mut store, tick));
+    store.publish();
+    let base = tempfile::tempdir().unwrap();
+    directory::begin(base.path(), "n", "aa").unwrap();
+    let part = written(base.path(), "1-0", sources(&reader, 0..4), true);
+    let directory = complete(base.path(), vec![("a", part, "0-3".parse().unwrap())]);
     assert_eq!(read(&[directory], Selection::default()), expected(&all));
 }
 
