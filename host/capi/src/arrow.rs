@@ -81,7 +81,7 @@ const _: () = assert!(size_of::<ArrowArray>() == size_of::<FFI_ArrowArray>());
 /// Exports ticks as Arrow columns: sequence, event_time and receive_time (timestamps, ns, UTC),
 /// symbol, table, kind, flags, price and size (in units of 1e-9), user0, user1. The consumer calls
 /// `release` on both structs, as Arrow requires; `ticks` may be freed earlier. A time after
-/// 2262-04-11, where the timestamps of Arrow end, becomes `INT64_MAX`.
+/// 2262-04-11, where the timestamps of Arrow end, is `ZEPTO_E_TOO_BIG`.
 /// [any thread] [callback-safe]
 ///
 /// # Safety
@@ -116,6 +116,7 @@ pub unsafe extern "C" fn zepto_ticks_to_arrow_with(
             return Err(Failure::null("schema or array"));
         }
         check_flags(flags, ZEPTO_ARROW_NULLS | ZEPTO_ARROW_NAMES)?;
+        check_times(ticks.rows())?;
         let exported = export(ticks, flags);
         let (values, types) = exported.map_err(|error| Failure::new(ZEPTO_E_INTERNAL, error))?;
         // SAFETY: guaranteed by the caller; both types are the struct of Arrow's specification.
@@ -126,6 +127,13 @@ pub unsafe extern "C" fn zepto_ticks_to_arrow_with(
     };
     // SAFETY: `error` may be NULL.
     unsafe { call(None, core::ptr::null_mut(), body) }
+}
+
+/// Arrow's times have a sign, so they end before those of ticks.
+fn check_times(rows: &[zepto_tick]) -> Result<(), Failure> {
+    let fits = |tick: &zepto_tick| i64::try_from(tick.event_time_ns | tick.receive_time_ns).is_ok();
+    let text = "a tick has a time after 2262-04-11, where Arrow's timestamps end; read the rows";
+    if rows.iter().all(fits) { Ok(()) } else { Err(Failure::new(ZEPTO_E_TOO_BIG, text)) }
 }
 
 fn export(
@@ -157,8 +165,7 @@ fn columns(rows: &[zepto_tick], has_nulls: bool) -> Vec<(Field, ArrayRef)> {
         named(name, Arc::new(PrimitiveArray::<T>::from_iter_values(rows.iter().map(value))), false)
     }
     let times = |value: &dyn Fn(&zepto_tick) -> Option<u64>| -> ArrayRef {
-        // Arrow's times have a sign. One that is too late for that becomes the latest.
-        let times = rows.iter().map(|tick| value(tick).map(|ns| ns.try_into().unwrap_or(i64::MAX)));
+        let times = rows.iter().map(|tick| value(tick).map(u64::cast_signed));
         Arc::new(times.collect::<PrimitiveArray<TimestampNanosecondType>>().with_timezone("UTC"))
     };
     let received =
@@ -189,13 +196,16 @@ fn columns(rows: &[zepto_tick], has_nulls: bool) -> Vec<(Field, ArrayRef)> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use arrow_array::cast::AsArray;
 
     #[test]
-    fn time_after_2262_does_not_become_an_early_one() {
-        let tick = |ns| zepto_tick { event_time_ns: ns, receive_time_ns: ns, ..Default::default() };
-        for (_, times) in &columns(&[tick(7), tick(1 << 63)], false)[1..3] {
-            assert_eq!(times.as_primitive::<TimestampNanosecondType>().values(), &[7, i64::MAX]);
-        }
+    fn time_after_2262_is_an_error() {
+        let fits = |(event_time_ns, receive_time_ns)| {
+            let tick = zepto_tick { event_time_ns, receive_time_ns, ..Default::default() };
+            check_times(&[tick]).is_ok()
+        };
+        assert_eq!(
+            [(u64::MAX >> 1, 7), (1 << 63, 7), (7, 1 << 63)].map(fits),
+            [true, false, false]
+        );
     }
 }
