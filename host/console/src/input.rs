@@ -4,7 +4,7 @@ use std::str::FromStr;
 
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
-use jiff::civil::Date;
+use jiff::civil::{Date, Time};
 use jiff::tz::TimeZone;
 use zepto_feed::decimal;
 use zepto_feed::{Clock, Column, Direction, EmptySide, OnBadRow, Options, Role, Unit, Vendor};
@@ -46,9 +46,13 @@ pub struct InputArgs {
     /// since 1970 are always UTC [default: the vendor's, or UTC]
     #[arg(long, value_name = "ZONE", value_parser = parse_zone, allow_hyphen_values = true)]
     pub timezone: Option<TimeZone>,
-    /// Date of all rows, for a file that has only times of day
+    /// Date on which the file begins, if it has only times of day
     #[arg(long, value_name = "YYYY-MM-DD")]
     pub date: Option<Date>,
+    /// Time at which the day of the file starts on --date, such as 18:00; earlier times are of the
+    /// next day [default: as the order of the rows shows]
+    #[arg(long, value_name = "HH:MM", requires = "date")]
+    pub day_start: Option<Time>,
     /// What an empty side of a quote means [default: gone if quotes have sizes, else unchanged]
     #[arg(long, value_name = "gone|unchanged", value_parser = parse_empty_side)]
     pub empty_side: Option<EmptySide>,
@@ -83,6 +87,7 @@ impl InputArgs {
             time_format: self.time_format.clone(),
             zone: self.timezone.clone(),
             date: self.date,
+            day_start: self.day_start,
             empty_side: self.empty_side,
             direction: self.order,
             may_grow: false,

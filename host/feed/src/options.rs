@@ -3,7 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use jiff::civil::Date;
+use jiff::civil::{Date, Time};
 use jiff::tz::TimeZone;
 use zepto_core::time_unit::TimeUnit;
 
@@ -26,8 +26,10 @@ pub struct Options {
     pub time_format: Option<String>,
     /// The zone of dates and times of day that have none.
     pub zone: Option<TimeZone>,
-    /// The date of every row, for a file that has only times of day.
+    /// The date on which a file begins that has only times of day.
     pub date: Option<Date>,
+    /// Earlier times of day are of the day after `date`. Without it, the order of the rows decides.
+    pub day_start: Option<Time>,
     /// What an empty side of a quote means. Without it, a side is gone if quotes have sizes.
     pub empty_side: Option<EmptySide>,
     /// The direction of the rows in time. Without it, the first rows show it.

@@ -2,6 +2,8 @@
 
 use std::path::PathBuf;
 
+use jiff::civil::Time;
+
 use crate::position::{self, Found, Position};
 use crate::source::{Content, Source};
 use crate::{Feed, FeedError, Options, Place};
@@ -24,6 +26,12 @@ pub trait Origin: Send + Sync {
         let mut all = Vec::new();
         if !in_rows.is_empty() {
             all.extend(position::furthest_in_rows(&in_rows, &mut *self.open(options)?));
+            if options.date.is_some() && options.day_start.is_none() {
+                // Earlier releases gave all rows one date. Their feeds continue, too.
+                let one_day = Options { day_start: Some(Time::midnight()), ..options.clone() };
+                let earlier = position::furthest_in_rows(&in_rows, &mut *self.open(&one_day)?);
+                all = Vec::from_iter(all.into_iter().chain(earlier).max_by_key(|at| at.position));
+            }
         }
         all.extend(self.furthest_in_bytes(&in_bytes)?);
         Ok(all)

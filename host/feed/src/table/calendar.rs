@@ -28,7 +28,7 @@ pub(super) enum Zone {
 /// A date with a time of day, and what it says about its zone.
 #[derive(Debug)]
 pub(super) struct Written {
-    time: DateTime,
+    pub(super) time: DateTime,
     offset: Option<Offset>,
     zone: Option<TimeZone>,
 }

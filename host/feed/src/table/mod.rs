@@ -29,6 +29,7 @@ mod facts;
 mod header;
 mod kinds;
 mod layout;
+mod midnight;
 mod numbers;
 mod order;
 mod rows;

@@ -12,12 +12,14 @@ use super::numbers::{Numbers, Scale, UNDEFINED, UNDEFINED_SIZE};
 use super::order::{Order, Turn};
 use super::symbols::Symbols;
 use super::times::Times;
-use super::{Bad, Record, facts};
+use super::{Bad, Record, facts, midnight};
 use crate::Row;
 use crate::error::{BadRow, Fault, FeedError, Place, clip};
 use crate::file::{Account, Fact};
 use crate::options::{EmptySide, Options, Vendor};
 use crate::quotes::{Book, Level};
+
+const HALF_DAY_NS: u64 = 43_200_000_000_000;
 
 /// What a record says. It becomes up to three rows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,6 +58,8 @@ pub(crate) struct Rows {
     books: Vec<Book>,
     /// Whether the first record was compared with the layout.
     is_checked: bool,
+    /// Whether a note says that dates may be wrong.
+    has_warned: bool,
 }
 
 impl Rows {
@@ -88,6 +92,7 @@ impl Rows {
             symbols,
             books: Vec::new(),
             is_checked: false,
+            has_warned: false,
             layout,
         })
     }
@@ -215,7 +220,27 @@ impl Rows {
             let note = "time that occurs twice in its zone, placed by the order of the rows";
             self.account.notes.count(note);
         }
+        if self.options.date.is_some() {
+            self.note_day(record.place(), &row);
+        }
         Ok(row)
+    }
+
+    /// Counts a row of the day after `--date`, and names the first whose day is unclear.
+    #[inline(never)]
+    fn note_day(&mut self, place: Place, row: &Row) {
+        if self.options.day_start.is_some() {
+            return;
+        }
+        if core::mem::take(&mut self.time.midnight.was_next_day) {
+            self.account.notes.count("time after midnight, given the next day's date");
+        }
+        let are_apart = row.receive_time_ns != 0
+            && row.receive_time_ns.abs_diff(row.event_time_ns) > HALF_DAY_NS;
+        if !self.has_warned && (self.time.midnight.is_unclear || are_apart) {
+            self.has_warned = true;
+            self.account.notes.count(midnight::warning(place));
+        }
     }
 
     /// Whether a record was neither cancelled nor replaced. In the codes of the consolidated tape,

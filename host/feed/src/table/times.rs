@@ -7,15 +7,17 @@
 use jiff::SignedDuration;
 use jiff::civil::Time;
 use jiff::tz::TimeZone;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 use zepto_core::time_unit::{self, NotNanoseconds};
 
 use super::calendar::{self, Instants, Written, Zone};
 use super::column::{Column, Meaning};
 use super::layout::{Layout, TimeColumns};
+use super::midnight::Midnight;
 use super::{Bad, Input, Record};
 use crate::decimal::{self, DecimalFault};
 use crate::error::Fault;
-use crate::options::{Options, Unit, Vendor};
+use crate::options::{Direction, Options, Role, Unit, Vendor};
 
 /// 2200-01-01. A later time is a date without separators, such as 20240808235413, or a mistake.
 const LATEST_NS: u64 = 7_258_118_400_000_000_000;
@@ -31,8 +33,11 @@ pub(super) struct Times {
     unit: Unit,
     /// The form of the times, as for `strptime`.
     form: Option<String>,
-    /// The date of all records.
+    /// The date on which the records begin.
     date: Option<String>,
+    pub(super) midnight: Midnight,
+    /// The columns that make the symbol, if there is such a date.
+    symbol: Vec<usize>,
     pub(super) zone: Zone,
     /// The text of the last record's zone.
     zone_text: Vec<u8>,
@@ -63,11 +68,19 @@ impl Times {
         let is_utc = [Zone::Unsaid, Zone::Known(TimeZone::UTC)].contains(&layout.zone);
         let has_date = date.is_some() || options.date.is_some();
         let has_more = has_compact_clock || nanos.is_some() || options.time_format.is_some();
+        // A file of TAQ has one day of the calendar.
+        let day_start = options.day_start.or(has_compact_clock.then(Time::midnight));
+        let is_symbol =
+            |role: &str| matches!(role.parse(), Ok(Role::Symbol | Role::Prefix | Role::Suffix));
+        let symbol =
+            layout.used.iter().filter(|(role, _)| options.date.is_some() && is_symbol(role));
         Self {
             columns,
             unit: layout.unit,
             form: options.time_format.clone(),
             date: options.date.map(|date| date.to_string()),
+            midnight: Midnight::new(day_start, options.direction == Some(Direction::Backward)),
+            symbol: symbol.map(|(_, column)| *column).collect(),
             zone: layout.zone.clone(),
             zone_text: Vec::new(),
             has_compact_clock,
@@ -158,7 +171,8 @@ impl Times {
         };
         let text = |column| str::from_utf8(record.text(column)).map_err(|_| Fault::TimeNotANumber);
         let day = date.map(text).transpose().map_err(blamed)?;
-        let time_ns = self.parse(day, text(time).map_err(blamed)?).map_err(blamed)?;
+        let symbol = self.symbol.iter().fold(0, |sum, at| xxh3_64_with_seed(record.text(*at), sum));
+        let time_ns = self.parse(day, text(time).map_err(blamed)?, symbol).map_err(blamed)?;
         let Some(column) = nanos.filter(|column| !record.is_empty(*column)) else {
             return Ok(time_ns);
         };
@@ -175,16 +189,18 @@ impl Times {
         Some(())
     }
 
-    /// Reads a whole time, or a time of day.
-    fn parse(&mut self, day: Option<&str>, text: &str) -> Result<u64, Fault> {
+    /// Reads a whole time, or a time of day. `symbol` is a checksum.
+    fn parse(&mut self, day: Option<&str>, text: &str, symbol: u64) -> Result<u64, Fault> {
+        let mut has_own_date = day.is_some() || self.date.is_none();
         let day = day.or(self.date.as_deref());
         let is_number = !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit() || b == b'.');
-        let written = match (&self.form, day) {
+        let mut written = match (&self.form, day) {
             (Some(form), day) => {
                 self.text.clear();
                 let zeros = missing_zeros(form, text).ok_or(Fault::TimeDigits)?;
                 self.text.extend(day.into_iter().flat_map(|day| [day, " "]).chain([zeros, text]));
                 let written = Written::in_form(form, &self.text);
+                has_own_date |= written.is_none();
                 written.or_else(|| Written::in_form(form, text)).ok_or(Fault::TimeForm)?
             }
             (None, day) if calendar::is_clock(text) || is_number && self.has_compact_clock => {
@@ -195,7 +211,10 @@ impl Times {
             }
             (None, _) if is_date(text) => match self.unit {
                 Unit::Since1970(unit) => return Err(Fault::TimeUnit(unit)),
-                _ => Written::read(text, &mut self.text)?,
+                _ => {
+                    has_own_date = true;
+                    Written::read(text, &mut self.text)?
+                }
             },
             (None, None) => return number(text.as_bytes(), self.unit),
             (None, Some(_)) => {
@@ -212,6 +231,9 @@ impl Times {
         // A column with zones may leave them out where the time has one.
         if self.columns.zone.is_some() && self.zone_text.is_empty() && !written.has_zone() {
             return Err(Fault::ZoneUnknown);
+        }
+        if !has_own_date && self.midnight.is_next_day(written.time.time(), symbol) {
+            written.time = written.time.tomorrow().map_err(|_| Fault::TimeOutOfRange)?;
         }
         self.instants.of(&written, &self.zone)
     }

@@ -213,3 +213,79 @@ fn zone_in_a_name_or_a_title_is_not_ignored() {
     }
     assert_eq!(times("Time (UTC)", &local, &first), ["2024-08-09T09:30:00Z"]);
 }
+
+fn dated() -> Options {
+    Options { date: Some(jiff::civil::date(2024, 3, 10)), ..Options::default() }
+}
+
+/// For rows such as `A23:59`: the days after the date, and whether the feed warns.
+fn days(rows: &str, options: &Options) -> (String, bool) {
+    let rows = rows.split(' ').map(|row| format!("{},{},1,1\n", &row[..1], &row[1..]));
+    let text = format!("symbol,time,price,size\n{}", rows.collect::<String>());
+    let mut feed = crate::open(&text, options).expect("a header");
+    crate::rows(&mut *feed).expect("rows");
+    let days = lines(&text, options).iter().map(|line| &line[9..10]).collect();
+    (days, feed.notes().to_string().contains("dates may be wrong"))
+}
+
+#[test]
+fn times_after_midnight_have_the_next_date_or_a_warning() {
+    for (rows, expected, warns) in [
+        ("A18:00 A23:59 A00:01 A09:00 A17:00", "00111", false),
+        ("A23:58 A23:59 A00:00 A23:57 A00:01", "00101", false),
+        ("A23:57 B23:58 A23:59 C00:01 B00:02", "00011", false),
+        ("A09:30 A09:29 A09:31 A16:00", "0000", false),
+        // Sorted by symbol.
+        ("A00:02 A12:00 A23:59 B00:01 B12:00", "00000", false),
+        ("A23:58 A23:59 B00:01", "000", true),
+        ("A18:00 A23:00 A01:00 B18:30 B02:00", "00101", true),
+        // More than a day, a long pause, no order, and backward.
+        ("A00:01 A12:00 A23:59 A00:02", "0000", true),
+        ("A17:00 A18:00 A09:00", "000", true),
+        ("A15:00 A09:00 A23:00 A01:00", "0000", true),
+        ("A00:01 A23:59 A23:58", "000", true),
+        ("A08:00 A07:00 A23:00", "000", true),
+    ] {
+        assert_eq!(days(rows, &dated()), (expected.into(), warns), "{rows}");
+    }
+}
+
+#[test]
+fn next_date_has_its_own_offset_in_every_form() {
+    // The clocks skip 02:30 on the first day.
+    let local = Options { zone: parse_zone("America/New_York"), ..dated() };
+    let formed = Options { time_format: Some("%F %H%M%S".into()), ..local.clone() };
+    let counted = Options { time_unit: Some(zepto_feed::Unit::ALL[0].0), ..local.clone() };
+    for (values, options) in
+        [(["23:00", "02:30"], local), (["230000", "23000"], formed), (["82800", "9000"], counted)]
+    {
+        assert_eq!(
+            times("time", &values, &options),
+            ["2024-03-11T03:00:00Z", "2024-03-11T06:30:00Z"]
+        );
+    }
+}
+
+#[test]
+fn start_of_the_day_decides_in_any_order() {
+    let from = |start: &str| Options { day_start: start.parse().ok(), ..dated() };
+    assert_eq!(days("A01:00 B18:00 B17:59", &from("18:00")), ("101".into(), false));
+    assert_eq!(days("A23:58 A23:59 A00:01", &from("00:00")), ("000".into(), false));
+    assert_eq!(days("A2024-03-10T01:00", &from("18:00")), ("0".into(), false));
+}
+
+#[test]
+fn feed_that_gave_all_rows_one_date_continues() {
+    use zepto_feed::{OnBadRow, Origin};
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("night.csv");
+    std::fs::write(&path, file("time", &["23:58", "23:59", "00:01"])).unwrap();
+    for on_bad_row in [OnBadRow::Fail, OnBadRow::Skip] {
+        let now = Options { on_bad_row, ..dated() };
+        let earlier = Options { day_start: "00:00".parse().ok(), ..now.clone() };
+        let mut feed = path.open(&earlier).unwrap();
+        crate::rows(&mut *feed).unwrap();
+        assert_eq!(path.first_row(&now).unwrap(), path.first_row(&earlier).unwrap());
+        assert_eq!(path.furthest(&now, &[feed.position().unwrap()]).unwrap().len(), 1);
+    }
+}
