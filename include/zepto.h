@@ -38,7 +38,7 @@
 #define ZEPTO_ABI_MAJOR 1
 
 // Minor version of the interface: adds functions and fields.
-#define ZEPTO_ABI_MINOR 9
+#define ZEPTO_ABI_MINOR 10
 
 // Success.
 #define ZEPTO_OK 0
@@ -254,6 +254,10 @@
 // producer that its thread owns.
 #define ZEPTO_EVENT_ENDED 7
 
+// Ticks were deleted: `zepto_event_has_deleted` tells which. Some of them may have been delivered,
+// or still be on their way. Since 1.10.
+#define ZEPTO_EVENT_DELETED 8
+
 // Begin with the stored ticks also if `from_ns` is 0: with all of them. Since 1.8.
 #define ZEPTO_SUBSCRIBE_PAST 1
 
@@ -289,6 +293,9 @@ typedef struct zepto_client zepto_client;
 
 // An error of a failed call. Free it with `zepto_error_free`.
 typedef struct zepto_error zepto_error;
+
+// What an event points to, apart from its ticks.
+typedef struct zepto_event_details zepto_event_details;
 
 // The members at one index of the control log. Free it with `zepto_members_free`.
 typedef struct zepto_members zepto_members;
@@ -561,16 +568,6 @@ typedef struct zepto_selection {
 // not throw. Functions that are not [callback-safe] fail in it.
 typedef void (*zepto_ticks_fn)(void *user, const struct zepto_tick *ticks, size_t count);
 
-// Options of a subscriber. Zero the struct and set the fields you need. Since 1.8.
-typedef struct zepto_subscriber_options {
-  // `sizeof` of this struct.
-  uint32_t struct_size;
-  // `ZEPTO_SUBSCRIBE_*`.
-  uint32_t flags;
-  // Maximum ticks in an event; 0 is the default.
-  uint64_t limit;
-} zepto_subscriber_options;
-
 // An event of a subscriber. Since 1.8.
 typedef struct zepto_event {
   // `sizeof` of this struct.
@@ -581,13 +578,25 @@ typedef struct zepto_event {
   const struct zepto_tick *ticks;
   // Number of ticks.
   size_t count;
-  // For a gap or an interruption: what happened. Otherwise empty.
+  // For a gap, an interruption or a deletion: what happened. Otherwise empty.
   struct zepto_str text;
   // The partition of a gap.
   uint32_t partition;
   // The symbol id of a gap, or 0 if any symbol of the partition may have it.
   uint32_t symbol;
+  // For `zepto_event_has_deleted`. Since 1.10.
+  const struct zepto_event_details *details;
 } zepto_event;
+
+// Options of a subscriber. Zero the struct and set the fields you need. Since 1.8.
+typedef struct zepto_subscriber_options {
+  // `sizeof` of this struct.
+  uint32_t struct_size;
+  // `ZEPTO_SUBSCRIBE_*`.
+  uint32_t flags;
+  // Maximum ticks in an event; 0 is the default.
+  uint64_t limit;
+} zepto_subscriber_options;
 
 // Called with an event, which is valid only during the call. The function must not throw. It may
 // call every function, also those that are not [callback-safe], but cannot free a subscription or
@@ -669,7 +678,7 @@ typedef struct ArrowArrayStream {
 
 #endif  // ARROW_C_STREAM_INTERFACE
 
-// The ticks to delete, of all kinds. Zero the struct and set the fields you need. Since 1.7.
+// The ticks to delete. Zero the struct and set the fields you need. Since 1.7.
 typedef struct zepto_deletion {
   // `sizeof` of this struct.
   uint32_t struct_size;
@@ -687,6 +696,10 @@ typedef struct zepto_deletion {
   uint64_t to_ns;
   // Time for the answer, ns; 0 is 10 seconds.
   uint64_t timeout_ns;
+  // Kinds of ticks: bit k % 64 of word k / 64 selects kind k. All zero selects all. Since 1.10.
+  uint64_t kinds[4];
+  // Only the tick of one symbol with this sequence; 0 is any. Since 1.10.
+  uint64_t sequence;
 } zepto_deletion;
 
 // Called with a log line: level, module of the library, and text. Both texts are valid only during
@@ -1373,6 +1386,15 @@ zepto_status zepto_subscribe(const struct zepto_client *client,
 // `subscription` must be NULL or a valid handle, and must not be used afterwards.
 ZEPTO_API zepto_status zepto_subscription_free(struct zepto_subscription *subscription);
 
+// Returns 1 if the event is a `ZEPTO_EVENT_DELETED` that has taken this delivered tick, otherwise
+// 0. Ticks that replace the deleted ones are not taken. Since 1.10. [any thread] [callback-safe]
+//
+// Requirements:
+// `event` must be NULL or still valid, and `tick` NULL or readable.
+ZEPTO_API
+uint32_t zepto_event_has_deleted(const struct zepto_event *event,
+                                 const struct zepto_tick *tick);
+
 // Subscribes to ticks: to those from now on, or with `from_ns` to the stored ones from that event
 // time and then to the new ones. None is skipped or repeated, also across moves and failovers; a
 // gap is an event. A prefix or all symbols also cover later names. A slow subscriber delays no
@@ -1442,7 +1464,7 @@ zepto_status zepto_subscribe_events(const struct zepto_client *client,
 // Exports ticks as Arrow columns: sequence, event_time and receive_time (timestamps, ns, UTC),
 // symbol, table, kind, flags, price and size (in units of 1e-9), user0, user1. The consumer calls
 // `release` on both structs, as Arrow requires; `ticks` may be freed earlier. A time after
-// 2262-04-11, where the timestamps of Arrow end, becomes `INT64_MAX`.
+// 2262-04-11, where the timestamps of Arrow end, is `ZEPTO_E_TOO_BIG`.
 // [any thread] [callback-safe]
 //
 // Requirements:

@@ -458,6 +458,7 @@ struct event : zepto_event {
   const tick *begin() const noexcept { return ticks; }
   const tick *end() const noexcept { return ticks + count; }
   bool is_gap() const noexcept { return kind == ZEPTO_EVENT_DROPPED || kind == ZEPTO_EVENT_LOST; }
+  bool has_deleted(const tick &t) const noexcept { return zepto_event_has_deleted(this, &t) != 0; }
   std::string_view why() const noexcept { return detail::view(text); }
 };
 
@@ -493,7 +494,7 @@ class subscriber {
   detail::owned<zepto_subscriber, zepto_subscriber_free> handle_;
 };
 
-// The ticks to delete, of all kinds.
+// The ticks to delete.
 struct deletion {
   std::vector<std::string> symbols;  // empty only with all_symbols
   uint64_t from_ns = 0;
@@ -501,6 +502,8 @@ struct deletion {
   uint16_t table = 0;
   bool all_symbols = false;
   nanoseconds timeout{};  // 0 is 10 seconds
+  std::vector<uint8_t> kinds{};  // empty selects all kinds
+  uint64_t sequence = 0;  // only this tick of one symbol; 0 is any
 };
 
 // Something that is wrong in the cluster.
@@ -845,6 +848,8 @@ class client {
     d.flags = which.all_symbols ? ZEPTO_DELETION_ALL_SYMBOLS : 0u;
     d.from_ns = which.from_ns;
     d.to_ns = which.to_ns;
+    for (const uint8_t kind : which.kinds) d.kinds[kind / 64] |= uint64_t{1} << (kind % 64);
+    d.sequence = which.sequence;
     d.timeout_ns = detail::ns_or_default(which.timeout);
     uint64_t ticks = 0;
     detail::call(function, handle_.get(), &d, &ticks);

@@ -4,11 +4,12 @@ use crate::journal::{
     assert_rows, assert_summary, crash, cut_power, feed, file, found, journaled, kill_all,
     one_copy, small, stalled_feed, wait_checkpoint,
 };
+use crate::overlap::{exported, rows};
 use core::ops::Range;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use zepto_tests::harness::data::{self, START_NS, SYMBOLS};
-use zepto_tests::harness::{LONG, Site};
+use zepto_tests::harness::{LONG, SOON, Site};
 
 const ROWS: u64 = 100_000;
 /// Rows that begin and end within segments, and have whole segments between them.
@@ -89,7 +90,9 @@ fn restored_ticks_are_deleted_and_restored_again() {
     site.run(0, &restore[..3]).code(0);
     site.run(0, &restore).code(1).reports(&["stored twice"]);
     delete(&site, "--all-symbols --yes");
-    site.run(0, &restore[..3]).code(0).reports(&["--again"]);
+    site.run(0, &restore[..3]).code(0);
+    assert_rows(&mut site, 1_000);
+    delete(&site, "--all-symbols --yes");
     site.run(0, &restore).code(0);
     assert_rows(&mut site, 1_000);
 }
@@ -219,4 +222,68 @@ fn deletion_is_refused_while_a_partition_is_offline() {
     site.run(0, &["delete", "--all-symbols", "--yes"]).code(1).reports(&["offline", "node c"]);
     site.start([2]);
     assert_rows(&mut site, 1_000);
+}
+
+/// A trade, a bid, and three trades of one time, of which two are equal.
+const MIXED: &str = "1,A,trade,10 2,A,bid,9 3,A,trade,99 3,A,trade,99 3,A,trade,11";
+
+/// Deletes the bid and one of the equal trades.
+fn delete_narrowly(site: &Site) {
+    assert_eq!(delete(site, "A --sequence 3")["ticks"], 1);
+    assert_eq!(delete(site, "A --sequence 3 --kinds bid --yes")["ticks"], 0);
+    assert_eq!(delete(site, "A --sequence 3 --yes")["ticks"], 1);
+    assert_eq!(delete(site, "A --sequence 3 --yes")["ticks"], 0);
+    assert_eq!(delete(site, "--all-symbols --kinds bid,ask --yes")["ticks"], 1);
+    site.run(0, &["delete", "A", "B", "--sequence", "3"]).code(2);
+}
+
+#[test]
+fn one_kind_and_one_tick_stay_deleted_in_journals_and_snapshots() {
+    for has_journal in [true, false] {
+        let mut site = small(2);
+        // No journal: ticks then return from a snapshot, which has no sequences.
+        site.has_journal = has_journal;
+        site.restore = "latest";
+        let mut site = found(site, "");
+        site.feed(&rows(&site, "mixed", MIXED)).wait(LONG).code(0);
+        site.run(0, &["snapshot", "create"]).code(0);
+        delete_narrowly(&site);
+        let left = "1,A,trade,10 3,A,trade,99 3,A,trade,11";
+        assert_eq!(exported(&site), left);
+        crash(&mut site);
+        site.until("ticks", |site| site.summary(0).filter(|it| it["total_ticks"] != 0));
+        site.wait_calm();
+        assert_eq!(exported(&site), left);
+    }
+}
+
+#[test]
+fn subscriber_is_told_of_its_deletions() {
+    let site = found(small(1), "");
+    site.feed(&rows(&site, "mixed", &format!("{MIXED} 4,B,trade,1"))).wait(LONG).code(0);
+    let watch = site.spawn(&["watch", "A", "--from", "2020-01-01", "--at", &site.nodes[0].address]);
+    watch.wait_for("all stored ticks are shown", SOON);
+    delete(&site, "B --yes");
+    delete_narrowly(&site);
+    watch.wait_for("deleted 1 tick of A with sequence 3", SOON);
+    watch.wait_for("deleted 1 tick of all symbols", SOON);
+    assert_eq!(watch.stderr().matches("deleted").count(), 2, "{}", watch.stderr());
+}
+
+/// Only a has retention, so as an owner it counts none of the ticks that b still has.
+#[test]
+fn ticks_that_only_a_replica_or_a_journal_has_are_deleted() {
+    let mut site = small(2);
+    site.nodes[0].config = "[retention]\nticks_per_symbol = 100\n".into();
+    site.found();
+    site.wait_calm();
+    feed(&site, ROWS);
+    site.until("retention", |site| site.summary(0).filter(|it| it["total_ticks"] != ROWS));
+    let first_rows = format!("--all-symbols {}", times(0..1_000));
+    delete(&site, &format!("{first_rows} --yes"));
+    assert_eq!(site.status(1).expect("a status")["store"]["rows"], ROWS - 1_000);
+    site.nodes[0].config.clear();
+    crash(&mut site);
+    site.wait_calm();
+    assert_eq!(delete(&site, &first_rows)["ticks"], 0);
 }

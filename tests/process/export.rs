@@ -271,3 +271,28 @@ fn real_file_comes_back_from_its_export() {
         .map(|words| shell.output(&format!("zepto-host export {words} | cut -d, -f1-9 | cksum")));
     assert_eq!(first, second);
 }
+
+/// The export asks a, and only the owner b has retention.
+#[test]
+fn export_fails_if_retention_has_taken_ticks_from_it() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let config = directory.path().join("b.toml");
+    fs::write(&config, "[retention]\nticks_per_symbol = 20000\n").expect("a file");
+    let a = Host::start("a", &directory.path().join("a"), &[], &["--copies", "1"]);
+    let flags = ["--config", config.to_str().expect("a path")];
+    let b = Host::start("b", &directory.path().join("b"), &[&a.address], &flags);
+    b.wait_ready();
+    let shell = Shell(directory.path(), &a);
+    data::write_made(&directory.path().join("made.csv"), 0..1_000_000);
+    data::write_made(&directory.path().join("later.csv"), 1_000_000..1_040_000);
+    shell.output("zepto-host drain a; zepto-host feed made.csv");
+    // While the reader waits, new ticks push out the old ones of the symbol that comes last.
+    let script = "last=$(zepto-host export | tail -1 | cut -d, -f1)
+        zepto-host export | {
+            read -r; read -r
+            zepto-host feed later.csv --symbol $last
+            while [ $(zepto-host query count $last) -gt 50000 ]; do sleep 0.1; done
+            wc -l
+        }";
+    shell.run(script).code(1).reports(&["the export lacks", "retention"]);
+}

@@ -63,31 +63,31 @@ fn feeding_again_stores_no_row_twice() {
     feed(&["--again"], &[], [5, 0, 10]);
     // A row that is stored has changed.
     write(&["1", "9", "3"]);
-    feed(&[], &["has changed since it was fed"], [3, 0, 13]);
+    feed(&[], &["has changed since it was fed"], [1, 2, 11]);
     // The same rows in another table, and with another symbol.
-    feed(&["--table", "1"], &[], [3, 0, 13]);
-    feed(&["--symbol", "B"], &[], [3, 0, 16]);
+    feed(&["--table", "1"], &[], [3, 0, 11]);
+    feed(&["--symbol", "B"], &[], [3, 0, 14]);
     // An option that the error named, and that changes no row before it.
     write(&["5", "0.30000000000000004"]);
     cluster.feed(&file, &[]).code(1).reports(&["add --round", "the 1 rows before it are stored"]);
-    feed(&["--round"], &["continues after row 1"], [1, 1, 18]);
+    feed(&["--round"], &["continues after row 1"], [1, 1, 16]);
     // The file is still being written.
     let grow = |end: &str| {
         let text = format!("{}{}5,A,trade,6,7\n{end}", data::HEADER, data::START_NS / 10);
         fs::write(&file, text).expect("a file");
     };
     grow(&format!("{},A,trade,6,1", data::START_NS));
-    let cut = cluster.feed(&file, &[]).code(1).reports(&["prices.csv:3", "no end", "--complete"]);
-    assert_eq!((cut.acknowledged(), &cut.last_json()["unfinished_line"]), (1, &json!(3)));
     let writer = fs::File::options().append(true).open(&file).expect("a file");
-    feed(&[], &["a process is writing the file"], [0, 1, 19]);
+    let cut = cluster.feed(&file, &[]).code(0).reports(&["prices.csv:3", "no end", "--complete"]);
+    assert_eq!((cut.acknowledged(), &cut.last_json()["unfinished_line"]), (1, &json!(3)));
+    feed(&[], &["a process is writing the file"], [0, 1, 17]);
     drop(writer);
     grow(&format!("{},A,trade,6,1000\n{0},A,trade,6,2", data::START_NS));
-    feed(&["--complete"], &["has no end"], [2, 1, 21]);
+    feed(&[], &["has no end"], [2, 1, 19]);
     let ticks = exported(&cluster, "A");
     assert!(ticks.contains(",trade,6,1000,") && !ticks.contains(",trade,6,1,"), "{ticks}");
     grow(&format!("{},A,trade,6,1000\n{0},A,trade,6,25\n", data::START_NS));
-    feed(&[], &["the row keeps its old values"], [0, 3, 21]);
+    feed(&[], &["the row keeps its old values"], [0, 3, 19]);
 }
 
 /// The ticks of a symbol as CSV.
@@ -193,7 +193,9 @@ fn killed_feed_continues_exactly() {
         feed.signal(Signal::KILL);
         feed.wait(SOON).killed_by(Signal::KILL);
     }
-    cluster.feed(&made.file, &[]).code(0);
+    let fed = cluster.feed(&made.file, &[]).code(0);
+    let before = fed.last_json()["stored_before"].as_u64().expect("a number");
+    assert!(before > 0 && before + fed.acknowledged() == 3_000_000, "{}", fed.stdout);
     assert_eq!(cluster.get("c").summary(), made.expected);
 }
 

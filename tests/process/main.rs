@@ -19,6 +19,7 @@ mod kubernetes;
 mod memory;
 mod nights;
 mod operator;
+mod overlap;
 mod packaged;
 mod plugins;
 mod queries;

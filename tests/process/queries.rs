@@ -96,3 +96,20 @@ fn silent_owner_is_named() {
     let query = ["query", "summary", "--at", at, "--timeout", "4s"];
     run(query, SOON).code(1).reports(&["node \"b\""]);
 }
+
+#[test]
+fn partial_count_has_the_owners_whose_replica_is_paused() {
+    // The second number of symbols is read in pages.
+    for symbols in [100, 20_000] {
+        let cluster = Cluster::start(&[]);
+        let file = cluster.path().join("ticks.csv");
+        data::write(&file, (0..symbols).map(|n| (format!("S{n}"), (data::START_NS, 1, 1))));
+        cluster.feed(&file, &[]).code(0);
+        cluster.get("c").process.signal(rustix::process::Signal::STOP);
+        let query = ["query", "count", "--partial", "--timeout", "3s", "--csv"];
+        let counted = cluster.get("a").run(&query).reports(&["node \"c\""]);
+        let ticks = counted.stdout.lines().nth(1).and_then(|line| line.split(',').nth(1));
+        let ticks: u64 = ticks.expect("a count").parse().expect("a number");
+        assert!((symbols / 2..symbols).contains(&ticks), "{ticks}: {}", counted.stderr);
+    }
+}

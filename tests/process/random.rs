@@ -6,6 +6,7 @@
 //! `docs/testing.md` has the environment variables that choose seeds and operations.
 
 mod account;
+mod corrections;
 mod deploys;
 mod export;
 mod folders;

@@ -5,8 +5,6 @@ use crate::tree::{File, files, top};
 
 /// The texts that name tests.
 const PROMISES: &[&str] = &["docs/testing.md", "docs/metrics.md"];
-/// The section of the guarantees whose items promise nothing.
-const NO_PROMISES: &str = "What is not guaranteed";
 /// A word in backticks with so many underscores is the name of a test.
 const SENTENCE: usize = 2;
 
@@ -63,8 +61,7 @@ fn every_test_and_place_that_a_promise_names_exists() {
 /// The items of a page that begin with a bold title, as (title, the rest).
 fn promises(text: &str) -> Vec<(&str, String)> {
     let mut found: Vec<(&str, String)> = Vec::new();
-    let sections = text.split("\n## ").filter(|section| !section.starts_with(NO_PROMISES));
-    for line in sections.flat_map(str::lines) {
+    for line in text.lines() {
         let item = line.trim_start_matches(|c: char| c.is_ascii_digit());
         let item = item.strip_prefix("* **").or_else(|| item.strip_prefix(". **"));
         if let Some((title, rest)) = item.and_then(|item| item.split_once("**")) {
@@ -101,8 +98,7 @@ fn every_promise_has_tests() {
 
 #[test]
 fn a_promise_without_tests_is_a_violation() {
-    let guarantees =
-        format!("1. **A.** a\n* **B.** b\n* **C.** c\n\n## {NO_PROMISES}\n* **D.** d\n");
+    let guarantees = "1. **A.** a\n* **B.** b\n* **C.** c\n";
     let testing = "* **A.** How.\n  * Tests: the\n    `a_is_kept`\n\
         * **B.** By `host/b`.\n  * Tests: none\n* **E.** How.\n  * Tests: `e_is_kept`\n";
     let expected = [
@@ -110,7 +106,7 @@ fn a_promise_without_tests_is_a_violation() {
         "docs/testing.md: name the tests of \"C.\"",
         "docs/guarantees.md: no promise \"E.\"",
     ];
-    assert_eq!(untested(&guarantees, testing), expected);
+    assert_eq!(untested(guarantees, testing), expected);
 }
 
 /// Where the links of a page lead, with their lines; not those to other sites.

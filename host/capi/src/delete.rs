@@ -7,11 +7,12 @@ use crate::sized::{self, extensible};
 use crate::status::*;
 use crate::text::zepto_str;
 use ::zepto_client::admin::Symbols;
+use ::zepto_client::query::KindSet;
 
 /// Select all symbols of the table. Then `symbols_len` must be 0.
 pub const ZEPTO_DELETION_ALL_SYMBOLS: u32 = 1;
 
-/// The ticks to delete, of all kinds. Zero the struct and set the fields you need. Since 1.7.
+/// The ticks to delete. Zero the struct and set the fields you need. Since 1.7.
 #[derive(Clone, Copy)]
 #[repr(C)]
 pub struct zepto_deletion {
@@ -31,8 +32,12 @@ pub struct zepto_deletion {
     pub to_ns: u64,
     /// Time for the answer, ns; 0 is 10 seconds.
     pub timeout_ns: u64,
+    /// Kinds of ticks: bit k % 64 of word k / 64 selects kind k. All zero selects all. Since 1.10.
+    pub kinds: [u64; 4],
+    /// Only the tick of one symbol with this sequence; 0 is any. Since 1.10.
+    pub sequence: u64,
 }
-extensible!(zepto_deletion = 48);
+extensible!(zepto_deletion = 88, at first 48);
 
 /// Counts the ticks that `zepto_delete` would delete now. Since 1.7.
 /// [any thread] [not callback-safe]
@@ -83,7 +88,13 @@ unsafe fn count_or_delete(
         // SAFETY: guaranteed by the caller.
         let deletion = unsafe { sized::read(deletion) }?;
         // SAFETY: guaranteed by the caller.
-        let symbols = unsafe { symbols_of(&deletion) }?;
+        let mut symbols = unsafe { symbols_of(&deletion) }?;
+        if deletion.kinds != [0; 4] {
+            symbols = symbols.of_kinds(KindSet::of_words(deletion.kinds));
+        }
+        if deletion.sequence != 0 {
+            symbols = symbols.at_sequence(deletion.sequence);
+        }
         let range = range_of(deletion.from_ns, deletion.to_ns);
         let client = shared.client.within(timeout_of(deletion.timeout_ns));
         let deleted = match deletes {

@@ -1,11 +1,12 @@
 //! What a subscriber tells a program.
 
-use crate::sized::extensible;
+use crate::sized::{self, extensible};
 use crate::text::zepto_str;
 use crate::tick::zepto_tick;
 use ::zepto_client::Subscriber;
-use ::zepto_client::subscriber::{Event, GapReason};
+use ::zepto_client::subscriber::{Deletion, Event, GapReason};
 use core::fmt::Write as _;
+use zepto_core::slot::tick_of;
 
 /// Ticks. Those of a symbol come in the order in which their owner took them, once the declared
 /// number of copies have them.
@@ -23,6 +24,16 @@ pub const ZEPTO_EVENT_RESUMED: u32 = 6;
 /// The last call of a callback, while its subscription is freed: the time to flush or detach a
 /// producer that its thread owns.
 pub const ZEPTO_EVENT_ENDED: u32 = 7;
+/// Ticks were deleted: `zepto_event_has_deleted` tells which. Some of them may have been delivered,
+/// or still be on their way. Since 1.10.
+pub const ZEPTO_EVENT_DELETED: u32 = 8;
+
+/// What an event points to, apart from its ticks.
+#[derive(Default)]
+pub struct zepto_event_details {
+    text: String,
+    deletion: Option<Box<Deletion>>,
+}
 
 /// An event of a subscriber. Since 1.8.
 #[derive(Clone, Copy)]
@@ -36,24 +47,41 @@ pub struct zepto_event {
     pub ticks: *const zepto_tick,
     /// Number of ticks.
     pub count: usize,
-    /// For a gap or an interruption: what happened. Otherwise empty.
+    /// For a gap, an interruption or a deletion: what happened. Otherwise empty.
     pub text: zepto_str,
     /// The partition of a gap.
     pub partition: u32,
     /// The symbol id of a gap, or 0 if any symbol of the partition may have it.
     pub symbol: u32,
+    /// For `zepto_event_has_deleted`. Since 1.10.
+    pub details: *const zepto_event_details,
 }
-extensible!(zepto_event = 48);
+extensible!(zepto_event = 56, at first 48);
 
 impl zepto_event {
     pub(crate) fn plain(kind: u32) -> Self {
         let (struct_size, ticks) = (size_of::<Self>() as u32, core::ptr::null());
-        Self { struct_size, kind, ticks, count: 0, text: zepto_str::EMPTY, partition: 0, symbol: 0 }
+        Self {
+            struct_size,
+            kind,
+            ticks,
+            count: 0,
+            text: zepto_str::EMPTY,
+            partition: 0,
+            symbol: 0,
+            details: core::ptr::null(),
+        }
     }
 
-    /// The result points into `subscriber` and `text`.
-    pub(crate) fn of(event: Event, subscriber: &Subscriber, text: &mut String) -> Self {
+    /// The result points into `subscriber` and `details`.
+    pub(crate) fn of(
+        event: Event,
+        subscriber: &Subscriber,
+        details: &mut zepto_event_details,
+    ) -> Self {
+        let zepto_event_details { text, deletion } = details;
         text.clear();
+        *deletion = None;
         let event = match event {
             Event::Ticks => {
                 let ticks = zepto_tick::all(subscriber.ticks());
@@ -73,8 +101,31 @@ impl zepto_event {
                 Self::plain(ZEPTO_EVENT_INTERRUPTED)
             }
             Event::Resumed => Self::plain(ZEPTO_EVENT_RESUMED),
+            Event::Deleted(deleted) => {
+                *text = deletion.insert(deleted).to_string();
+                Self::plain(ZEPTO_EVENT_DELETED)
+            }
             _ => Self::plain(0),
         };
-        Self { text: zepto_str::of(text), ..event }
+        Self { text: zepto_str::of(text), details, ..event }
     }
+}
+
+/// Returns 1 if the event is a `ZEPTO_EVENT_DELETED` that has taken this delivered tick, otherwise
+/// 0. Ticks that replace the deleted ones are not taken. Since 1.10. [any thread] [callback-safe]
+///
+/// # Safety
+/// `event` must be NULL or still valid, and `tick` NULL or readable.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn zepto_event_has_deleted(
+    event: *const zepto_event,
+    tick: *const zepto_tick,
+) -> u32 {
+    // SAFETY: guaranteed by the caller.
+    let Ok(event) = (unsafe { sized::read(event) }) else { return 0 };
+    // SAFETY: guaranteed by the caller.
+    let deletion = unsafe { event.details.as_ref() }.and_then(|it| it.deletion.as_ref());
+    // SAFETY: guaranteed by the caller.
+    let both = deletion.zip(unsafe { tick.as_ref() });
+    both.is_some_and(|(deletion, tick)| deletion.has(&tick_of(tick.slot()))).into()
 }

@@ -98,11 +98,14 @@ unsafe fn size_of<T: Extensible>(at: *const T) -> Result<usize, Failure> {
 /// Declares an extensible struct and its size in version 1.0.
 macro_rules! extensible {
     ($name:ident = $size:literal) => {
+        extensible!($name = $size, at first $size);
+    };
+    ($name:ident = $size:literal, at first $first:literal) => {
         const _: () = assert!(core::mem::size_of::<$name>() == $size);
         // SAFETY: it has only numbers, pointers and texts, no padding, and its size comes first.
         unsafe impl $crate::sized::Extensible for $name {
             const NAME: &'static str = stringify!($name);
-            const FIRST_SIZE: usize = $size;
+            const FIRST_SIZE: usize = $first;
         }
     };
 }

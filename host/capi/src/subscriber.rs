@@ -2,7 +2,7 @@
 
 use crate::client::{Shared, zepto_client};
 use crate::error::{Failure, check_flags, zepto_error};
-use crate::event::{ZEPTO_EVENT_ENDED, zepto_event};
+use crate::event::{ZEPTO_EVENT_ENDED, zepto_event, zepto_event_details};
 use crate::handle::{HandleState, Out, catch_panic, not_in_callback};
 use crate::listener::{Listener, User};
 use crate::selection::{ParsedSelection, with_selection, zepto_selection};
@@ -38,8 +38,8 @@ extensible!(zepto_subscriber_options = 16);
 /// A subscriber. Free it with `zepto_subscriber_free`.
 pub struct zepto_subscriber {
     state: HandleState,
-    /// With the text of its last event.
-    subscriber: Mutex<(Subscriber, String)>,
+    /// With the details of its last event.
+    subscriber: Mutex<(Subscriber, zepto_event_details)>,
     waker: Waker,
     /// Keeps the threads of the client running, so it is dropped last.
     _shared: Arc<Shared>,
@@ -48,13 +48,13 @@ pub struct zepto_subscriber {
 impl zepto_subscriber {
     /// Runs the body of a function for one thread at a time. It makes no texts for errors, because
     /// programs poll in a loop.
-    fn with(&self, body: impl FnOnce(&mut Subscriber, &mut String) -> i32) -> i32 {
+    fn with(&self, body: impl FnOnce(&mut Subscriber, &mut zepto_event_details) -> i32) -> i32 {
         if !self.state.is_open() {
             return self.state.status();
         }
         let Ok(mut locked) = self.subscriber.try_lock() else { return ZEPTO_E_BAD_STATE };
-        let (subscriber, text) = &mut *locked;
-        catch_panic(Some(&self.state), || body(subscriber, text)).unwrap_or(ZEPTO_E_PANIC)
+        let (subscriber, details) = &mut *locked;
+        catch_panic(Some(&self.state), || body(subscriber, details)).unwrap_or(ZEPTO_E_PANIC)
     }
 }
 
@@ -112,7 +112,7 @@ pub unsafe extern "C" fn zepto_subscriber_open(
         out.put(zepto_subscriber {
             state: HandleState::new(),
             waker: subscriber.waker(),
-            subscriber: Mutex::new((subscriber, String::new())),
+            subscriber: Mutex::new((subscriber, zepto_event_details::default())),
             _shared: Arc::clone(shared),
         })
     };
@@ -145,12 +145,12 @@ pub unsafe extern "C" fn zepto_subscriber_next(
     if write(zepto_event::plain(0)) != ZEPTO_OK {
         return ZEPTO_E_INVALID;
     }
-    handle.with(|subscriber, text| {
+    handle.with(|subscriber, details| {
         let event = match timeout_ns {
             0 => subscriber.poll(),
             ns => subscriber.wait(Duration::from_nanos(ns)),
         };
-        event.map_or(ZEPTO_E_TIMEOUT, |event| write(zepto_event::of(event, subscriber, text)))
+        event.map_or(ZEPTO_E_TIMEOUT, |event| write(zepto_event::of(event, subscriber, details)))
     })
 }
 
@@ -232,10 +232,10 @@ pub unsafe extern "C" fn zepto_subscribe_events(
         let run = move |user: User, is_ended: &dyn Fn() -> bool| {
             // SAFETY: the caller guarantees that `user` fits the function until it is dropped.
             let call = |event| unsafe { take(user.get(), &raw const event) };
-            let mut text = String::new();
+            let mut details = zepto_event_details::default();
             while !is_ended() {
                 if let Some(event) = subscriber.wait(Duration::MAX) {
-                    call(zepto_event::of(event, &subscriber, &mut text));
+                    call(zepto_event::of(event, &subscriber, &mut details));
                 }
             }
             call(zepto_event::plain(ZEPTO_EVENT_ENDED));

@@ -35,6 +35,8 @@
 
 pub mod admin;
 mod ask;
+#[doc(hidden)]
+pub mod blocking;
 mod client;
 mod connect;
 mod durability;

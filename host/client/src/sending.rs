@@ -203,6 +203,29 @@ impl<'a> Sending<'a> {
         }
     }
 
+    /// Passes the next row of a feed, which an earlier feed has stored after its last position.
+    ///
+    /// # Errors
+    /// The feed takes no rows.
+    pub fn pass_found(&mut self, tick: &Tick) -> Result<(), SendError> {
+        self.producer
+            .pass_found(tick)
+            .map_err(|error| SendError::Ingest { row: self.row, error })?;
+        self.row += 1;
+        Ok(())
+    }
+
+    /// Sets the number of the next row, for rows that are sent out of turn and without a position.
+    pub fn go_to(&mut self, row: u64) {
+        debug_assert!(self.from.is_none(), "the rows of a feed are counted");
+        self.row = row;
+    }
+
+    /// Lets [`Self::finish`] also report the losses since an earlier view.
+    pub fn rely_on(&mut self, view: Arc<View>) {
+        self.begun = view;
+    }
+
     #[inline]
     fn offer(&mut self, tick: &Tick) -> Result<(), IngestError> {
         if self.row < self.unsent {

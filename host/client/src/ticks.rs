@@ -91,6 +91,10 @@ impl TickProducer {
         taken
     }
 
+    pub(crate) fn pass_found<T: AsSlot>(&mut self, tick: &T) -> Result<(), IngestError> {
+        self.producer.pass_found(&for_cluster(tick)?)
+    }
+
     /// As [`Producer::feed_position`].
     pub fn feed_position(&self, bytes: u64, checksum: u64) -> Option<FeedPosition> {
         self.producer.feed_position(bytes, checksum)

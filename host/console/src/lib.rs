@@ -9,6 +9,7 @@ pub mod feed;
 pub mod format;
 pub mod input;
 pub mod launch;
+pub mod overlap;
 pub mod pumped;
 pub mod secret;
 pub mod signal;

@@ -42,6 +42,7 @@ use zepto_console::format;
 use zepto_console::pumped::report_skipped;
 use zepto_console::signal::Signals;
 use zepto_feed::{self as feed, Feed, FeedError, GeneratedFeed};
+use zepto_load::overlap::Gate;
 use zepto_load::pump::{self, BATCH_ROWS, Gauges, PumpError, Pumped, Target};
 
 /// Time to check whether a failure was caused by a node that ended.
@@ -300,12 +301,13 @@ async fn feed_all(
         let mut tally = Tally::new();
         let rows_per_s = plan.map(|plan| plan.rows_per_s);
         let target = Target { table: TABLE, rows_per_s, ..Target::default() };
-        let pumped = pump::pump(producer, &mut *feed, target, &gauges, |sent| {
-            tally.add(sent.names, sent.rows);
-            if let Some(outage) = &outage {
-                outage.sent(sent);
-            }
-        });
+        let pumped =
+            pump::pump(producer, &mut *feed, target, &mut Gate::default(), &gauges, |sent| {
+                tally.add(sent.names, sent.rows);
+                if let Some(outage) = &outage {
+                    outage.sent(sent);
+                }
+            });
         Fed { pumped, tally, feed }
     });
     let fed = feeding.await.map_err(|error| Failure::failed("demo: feeding", error))?;

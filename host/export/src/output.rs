@@ -73,17 +73,26 @@ impl Output {
         self.file.try_clone()
     }
 
-    /// Gives a regular file its name. If it replaces another one, it is synced first, so that a
-    /// loss of power leaves one of the two.
+    /// Gives a regular file its name. It is on the disk afterwards, so its ticks may be deleted.
     ///
     /// # Errors
-    /// The system refuses. An earlier file is then unchanged.
+    /// The system refuses. The name then leads to a whole file, or to none.
     pub fn complete(self) -> io::Result<()> {
         let Some((hidden, path)) = self.names else { return Ok(()) };
-        if path.exists() {
-            self.file.sync_data()?;
+        self.file.sync_data()?;
+        hidden.persist(&path)?;
+        match File::open(directory(&path)).and_then(|directory| directory.sync_all()) {
+            // Some folders may only be written to, and some file systems sync none.
+            Err(error)
+                if matches!(
+                    error.kind(),
+                    io::ErrorKind::PermissionDenied | io::ErrorKind::InvalidInput
+                ) =>
+            {
+                Ok(())
+            }
+            synced => synced,
         }
-        Ok(hidden.persist(path)?)
     }
 }
 

@@ -4,14 +4,14 @@
 //! A tick that the source has twice is there twice afterwards. So a merge can be repeated.
 
 use crate::deleted::Deleted;
-use std::collections::BTreeMap;
-use zepto_client::message::KnownDeletions;
-use zepto_client::scan::Selection;
+use crate::overlap::compare::{Comparison, Equality};
+use crate::overlap::{Names, OverlapError};
+use zepto_client::blocking::Blocking;
+use zepto_client::message::{KnownDeletions, Operation};
 use zepto_client::sending::{Gauges, STALLED_AFTER, SendError, Sending};
-use zepto_client::{Client, ClientError, ProducerOptions, Refusal};
-use zepto_core::Tick;
+use zepto_client::{Client, ClientError, FeedPosition, ProducerOptions, Refusal};
 use zepto_core::limits::INTERN_BATCH_MAX;
-use zepto_core::slot::{Slot, slot_of};
+use zepto_core::{ProducerId, Tick};
 
 /// Ticks after which a batch ends with its series.
 const BATCH_TICKS: usize = 1 << 19;
@@ -20,6 +20,9 @@ const BATCH_TICKS: usize = 1 << 19;
 #[derive(Debug, thiserror::Error)]
 pub enum MergeError {
     /// The ticks of the cluster could not be read.
+    #[error(transparent)]
+    Overlap(#[from] OverlapError),
+    /// The control log does not answer.
     #[error(transparent)]
     Client(#[from] ClientError),
     /// Ticks could not be sent.
@@ -47,6 +50,7 @@ pub struct Merged {
 
 /// A merge. Its calls block.
 pub struct Merge<'a> {
+    cluster: Blocking<'a>,
     sending: Sending<'a>,
     deletions: KnownDeletions,
     /// The index of the log up to which the source has carried them out, if that is known.
@@ -63,11 +67,21 @@ pub struct Merge<'a> {
 
 impl<'a> Merge<'a> {
     /// A merge that leaves out the ticks of these deletions.
-    pub fn new(client: &Client, deletions: KnownDeletions, gauges: &'a Gauges) -> Self {
+    pub fn new(client: &'a Client, deletions: KnownDeletions, gauges: &'a Gauges) -> Self {
         let sending =
             Sending::new(client.producer(ProducerOptions::default()), None, (0, 0), gauges);
         let (deleted, later, names, ticks, merged) = Default::default();
-        Self { sending, deletions, deleted, later, has_undecided: false, names, ticks, merged }
+        Self {
+            cluster: Blocking { client, gauges },
+            sending,
+            deletions,
+            deleted,
+            later,
+            has_undecided: false,
+            names,
+            ticks,
+            merged,
+        }
     }
 
     /// Begins a source that has carried out the deletions up to an index of the log, if known.
@@ -118,7 +132,7 @@ impl<'a> Merge<'a> {
             return Ok(());
         }
         let (ids, count) = (self.sending.producer.symbols(&names, STALLED_AFTER)?, ticks.len());
-        let missing = self.sending.ask(|client| missing(client, names, ticks))?;
+        let missing = missing(self.cluster, Names { texts: &names, ids: &ids }, ticks)?;
         self.merged.present += (count - missing.len()) as u64;
         let deleted = self.deleted.unwrap_or(0);
         for tick in missing {
@@ -132,7 +146,7 @@ impl<'a> Merge<'a> {
                 continue;
             }
             if self.merged.sent == 0 {
-                self.sending.ask(crate::restored::note)?;
+                self.sending.ask(note_restore)?;
             }
             self.sending.take(&tick)?;
             self.merged.sent += 1;
@@ -144,28 +158,33 @@ impl<'a> Merge<'a> {
     }
 }
 
+/// Notes that a restore begins to send ticks. Programs of cluster version 15 do not compare a file
+/// after a loss; they refuse it if its position was written before that of this feed of no file.
+async fn note_restore(client: Client) -> Result<(), ClientError> {
+    let mark = FeedPosition { feed: ProducerId(1), ..client.new_feed(0, 0) };
+    client.keep_feed_position(&mark, STALLED_AFTER).await?;
+    client.operate(Operation::NoteRestore, STALLED_AFTER).await.map(drop)
+}
+
 /// The ticks of a batch that the cluster lacks.
-async fn missing(
-    client: Client,
-    names: Vec<String>,
-    mut ticks: Vec<Tick>,
-) -> Result<Vec<Tick>, ClientError> {
-    let times = || ticks.iter().map(|tick| tick.event_time_ns);
-    let times = times().min().unwrap_or(0)..=times().max().unwrap_or(0);
-    let selection = Selection { table: ticks[0].table, ..Selection::of(names.clone()) };
-    let places: BTreeMap<&str, u32> = names.iter().map(String::as_str).zip(0..).collect();
-    let mut found: BTreeMap<Slot, u64> = ticks.iter().map(|tick| (slot_of(tick), 0)).collect();
-    let mut scan = client.scan(selection.during(times)).await?;
-    while let Some(block) = scan.next_block().await? {
-        for (name, tick) in block.ticks() {
-            let Some(&symbol) = places.get(name) else { continue };
-            let count = found.get_mut(&slot_of(&Tick { symbol, sequence: 0, ..tick }));
-            count.into_iter().for_each(|count| *count += 1);
-        }
+fn missing(
+    cluster: Blocking<'_>,
+    names: Names<'_>,
+    ticks: Vec<Tick>,
+) -> Result<Vec<Tick>, OverlapError> {
+    let mut comparison = Comparison::new(cluster, Equality::Exact);
+    for (sequence, tick) in (0..).zip(&ticks) {
+        comparison.holds(names, &Tick { sequence, ..*tick })?;
     }
-    ticks.retain(|tick| {
-        let count = found.entry(slot_of(tick)).or_default();
-        count.checked_sub(1).map(|left| *count = left).is_none()
-    });
-    Ok(ticks)
+    let mut stored = vec![false; ticks.len()];
+    comparison.finish(names, |tick, is_stored| {
+        stored[tick.sequence as usize] = is_stored;
+        Ok(())
+    })?;
+    Ok(ticks
+        .into_iter()
+        .zip(stored)
+        .filter(|(_, is_stored)| !is_stored)
+        .map(|(tick, _)| tick)
+        .collect())
 }

@@ -14,6 +14,7 @@ use zepto_core::time::Nanos;
 use zepto_feed::{Exchanges, Feed, FeedError, Position, Row};
 
 use crate::exchanges;
+use crate::overlap::{Gate, Names, OverlapError};
 
 pub use zepto_client::sending::{Gauges, SendError};
 
@@ -73,6 +74,18 @@ pub enum PumpError {
     /// Not all rows were sent or acknowledged.
     #[error(transparent)]
     Send(#[from] SendError),
+    /// Rows could not be compared with the stored ticks, and were not sent.
+    #[error(transparent)]
+    Overlap(OverlapError),
+}
+
+impl From<OverlapError> for PumpError {
+    fn from(error: OverlapError) -> Self {
+        match error {
+            OverlapError::Send(error) => Self::Send(error),
+            error => Self::Overlap(error),
+        }
+    }
 }
 
 /// The result of sending a feed.
@@ -93,6 +106,12 @@ pub struct Pumped {
 }
 
 impl Pumped {
+    /// The result for a feed whose rows were all stored before.
+    pub fn nothing(rows: u64) -> Self {
+        let (account, ids, elapsed) = Default::default();
+        Self { account, not_sent: 0, ids, rows, elapsed, end: Ok(()) }
+    }
+
     /// Rows that were sent and have no outcome: they may be stored.
     pub fn unknown(&self) -> u64 {
         self.account.in_flight + self.account.parked - self.not_sent
@@ -106,26 +125,35 @@ pub fn pump(
     producer: TickProducer,
     feed: &mut dyn Feed,
     target: Target,
+    gate: &mut Gate<'_>,
     gauges: &Gauges,
     mut sent: impl FnMut(Sent<'_>),
 ) -> Pumped {
-    if target.from.is_none() {
+    if target.from.is_none() && gate.record.is_none() {
         feed.forgo_positions();
     }
     let started = producer.now();
     let rows = (target.first_row, target.skip_rows);
-    let sending = Sending::new(producer, target.from, rows, gauges);
-    let mut pump = Pump { sending, target, ids: Vec::new(), tags: Vec::new() };
+    let mut sending = Sending::new(producer, target.from, rows, gauges);
+    gate.view.iter().for_each(|view| sending.rely_on(view.clone()));
+    let mut pump = Pump { sending, target, rows: 0, ids: Vec::new(), tags: Vec::new() };
     let mut first = None;
-    let fed = pump.feed(feed, &mut first, &mut sent);
+    let mut fed = pump.feed(feed, gate, &mut first, &mut sent);
+    if matches!(fed, Ok(()) | Err(PumpError::Feed(_))) {
+        let names = Names { texts: feed.names(), ids: &pump.ids };
+        fed = gate.release(&mut pump.sending, names).map_err(PumpError::from).and(fed);
+    }
     // After an error, wait for the rows that were sent, unless the user interrupted.
     let settled = match fed {
         Ok(()) => pump.sending.settle(STALLED_AFTER).and_then(|()| pump.sending.finish()),
         Err(PumpError::Send(SendError::Stopped | SendError::Stalled)) => Ok(()),
         Err(_) => pump.sending.settle(FAILED_SETTLES_WITHIN),
     };
-    let Pump { mut sending, ids, .. } = pump;
-    let rows = sending.row() - target.first_row;
+    let Pump { mut sending, ids, rows, .. } = pump;
+    if let (Some(record), Some(Position { bytes, checksum })) = (&mut gate.record, feed.position())
+    {
+        *record = FeedPosition { bytes, checksum, rows, ..*record };
+    }
     if target.from.is_some() && rows > 0 {
         keep_position(&mut sending, feed);
     }
@@ -133,6 +161,25 @@ pub fn pump(
     let account = sending.producer.account();
     let not_sent = sending.producer.never_sent();
     Pumped { account, not_sent, ids, rows, elapsed, end: fed.and(settled.map_err(PumpError::from)) }
+}
+
+/// The row with a number as a [`Gate`] takes it. `tag` is that of its exchange.
+#[inline]
+pub(crate) fn tick_of(row: &Row, table: u16, number: u64, tag: u64) -> Tick {
+    let Row { event_time_ns, receive_time_ns, symbol, kind, flags, price, size, .. } = *row;
+    let user = [row.first_word.unwrap_or(number), row.word | tag];
+    Tick {
+        sequence: number,
+        event_time_ns,
+        receive_time_ns,
+        symbol,
+        table,
+        kind,
+        flags,
+        price,
+        size,
+        user,
+    }
 }
 
 fn keep_position(sending: &mut Sending<'_>, feed: &mut dyn Feed) {
@@ -150,6 +197,8 @@ pub fn batch_rows(rows_per_s: Option<u64>) -> usize {
 struct Pump<'a> {
     sending: Sending<'a>,
     target: Target,
+    /// Rows that the gate has taken.
+    rows: u64,
     /// By index of the feed's names: the cluster's id.
     ids: Vec<u32>,
     /// By the same index: the tag of the exchange. Empty for most feeds.
@@ -160,6 +209,7 @@ impl Pump<'_> {
     fn feed(
         &mut self,
         feed: &mut dyn Feed,
+        gate: &mut Gate<'_>,
         first: &mut Option<Nanos>,
         sent: &mut impl FnMut(Sent<'_>),
     ) -> Result<(), PumpError> {
@@ -169,6 +219,7 @@ impl Pump<'_> {
             rows.clear();
             self.await_turn(*first)?;
             let read = feed.next_batch(&mut rows, batch_rows);
+            gate.rows_read += rows.len() as u64;
             self.learn(feed)?;
             first.get_or_insert(self.sending.producer.now());
             if !rows.is_empty() && self.sending.is_keep_due() {
@@ -177,9 +228,14 @@ impl Pump<'_> {
                 keep_position(&mut self.sending, feed);
                 self.sending.check_known()?;
             }
-            let before = self.sending.row();
-            let taken = rows.iter().try_for_each(|row| self.take(row));
-            let rows = &rows[..(self.sending.row() - before) as usize];
+            let before = self.rows;
+            let names = Names { texts: feed.names(), ids: &self.ids };
+            let taken = rows.iter().try_for_each(|row| {
+                let tag = self.tags.get(row.symbol as usize).copied().unwrap_or(0);
+                let tick = tick_of(row, self.target.table, self.target.first_row + self.rows, tag);
+                gate.take(&mut self.sending, names, &tick).map(|()| self.rows += 1)
+            });
+            let rows = &rows[..(self.rows - before) as usize];
             sent(Sent { names: feed.names(), ids: &self.ids, rows });
             let reported = self.sending.report(feed.progress().done);
             taken?;
@@ -199,7 +255,7 @@ impl Pump<'_> {
     /// With a rate limit, waits until the next batch is due.
     fn await_turn(&mut self, first: Option<Nanos>) -> Result<(), PumpError> {
         let (Some(rate), Some(first)) = (self.target.rows_per_s, first) else { return Ok(()) };
-        let due_ns = u128::from(self.sending.row() - self.target.first_row) * 1_000_000_000;
+        let due_ns = u128::from(self.rows) * 1_000_000_000;
         let due = Duration::from_nanos((due_ns / u128::from(rate.max(1))) as u64);
         loop {
             let left = due.saturating_sub(self.sending.producer.now().since(first));
@@ -225,24 +281,6 @@ impl Pump<'_> {
         }
         self.ids.extend(ids);
         Ok(())
-    }
-
-    #[inline]
-    fn take(&mut self, row: &Row) -> Result<(), SendError> {
-        let tag = self.tags.get(row.symbol as usize).copied().unwrap_or(0);
-        let tick = Tick {
-            event_time_ns: row.event_time_ns,
-            receive_time_ns: row.receive_time_ns,
-            symbol: self.ids.get(row.symbol as usize).copied().unwrap_or(u32::MAX),
-            table: self.target.table,
-            kind: row.kind,
-            flags: row.flags,
-            price: row.price,
-            size: row.size,
-            user: [row.first_word.unwrap_or(self.sending.row()), row.word | tag],
-            ..Tick::default()
-        };
-        self.sending.take(&tick)
     }
 }
 

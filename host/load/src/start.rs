@@ -1,5 +1,7 @@
 //! Where the feed of a file starts: behind the rows that an earlier feed of the same bytes stored.
 
+use crate::overlap::OverlapError;
+use crate::overlap::record::Mark;
 use core::time::Duration;
 use zepto_client::{Client, ClientError, FeedPosition};
 use zepto_feed::{Direction, FeedError, Options, Origin, Position};
@@ -7,30 +9,19 @@ use zepto_feed::{Direction, FeedError, Options, Origin, Position};
 /// Time for the control log to tell the positions of feeds.
 const POSITIONS_WITHIN: Duration = Duration::from_secs(10);
 
-/// Where a feed starts, and why.
-#[derive(Clone, Copy, Debug)]
-pub struct Start {
-    /// The position for [`Target::from`](crate::pump::Target::from).
-    pub from: FeedPosition,
-    /// What earlier feeds of the file have left.
-    pub earlier: Earlier,
+/// What earlier feeds of a file have left.
+#[derive(Clone, Debug)]
+pub(crate) struct Start {
+    /// The checksum of its first row.
+    pub first_row: u64,
+    /// The positions of all files that begin with this row.
+    pub kept: Vec<FeedPosition>,
+    /// The furthest of them that fits the file.
+    pub from: Option<FeedPosition>,
     /// The last stored row came from a line without an end, which has more characters now.
     pub is_inside_line: bool,
     /// The direction in which the file is read, if it is not for its rows to show.
     pub direction: Option<Direction>,
-}
-
-/// What earlier feeds of a file have left.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Earlier {
-    /// No rows.
-    Nothing,
-    /// Rows of a file that has changed since, so all its rows are sent.
-    Changed,
-    /// Rows of which some may be lost since; these are sent again.
-    Lost,
-    /// The rows before the position.
-    Stored,
 }
 
 /// Why the start of a feed is unknown.
@@ -42,13 +33,28 @@ pub enum StartError {
     /// The cluster does not tell the positions, or is too old to keep any.
     #[error(transparent)]
     Cluster(#[from] ClientError),
+    /// The file cannot be compared with the stored ticks.
+    #[error(transparent)]
+    Overlap(#[from] OverlapError),
+    /// A replacement of the same input was interrupted.
+    #[error(
+        "a replacement with these rows was interrupted, so old and new ticks may be stored side by \
+         side; add --overlap replace to complete it"
+    )]
+    Replacing,
+    /// The input has changed since it was fed, and the caller refuses that.
+    #[error(
+        "it begins like an input that is stored, but is shorter or has other rows, so some would \
+         be stored twice; add --overlap skip or --overlap replace, or --again to send all rows"
+    )]
+    Changed,
 }
 
 /// Finds where the feed of a file into a table starts; with `again`, at its first row.
 ///
 /// A feed that was begun from the top of its file goes on that way, even if the file runs backward:
 /// earlier releases knew no other way, and rows are known by their numbers.
-pub async fn find(
+pub(crate) async fn find(
     client: &Client,
     (file, options): (&dyn Origin, &Options),
     table: u16,
@@ -59,7 +65,7 @@ pub async fn find(
         let forward = crate::inputs::forward(options);
         let start = find_among(client, &kept, (file, &forward), (table, again)).await?;
         // An interrupted feed may have stored rows beyond its first position, too.
-        if kept.iter().any(|kept| kept.feed == start.from.feed) {
+        if start.from.is_some() {
             return Ok(start);
         }
     }
@@ -84,17 +90,8 @@ async fn find_among(
     let from =
         kept.iter().filter(|kept| place(kept).is_some()).max_by_key(|kept| kept.rows).copied();
     let is_inside_line = from.as_ref().and_then(place).is_some_and(|at| at.is_inside_line);
-    let earlier = match from {
-        None if !kept.is_empty() => Earlier::Changed,
-        None | Some(FeedPosition { rows: 0, .. }) => Earlier::Nothing,
-        Some(from) if from.is_whole(client.view().placement()) => Earlier::Stored,
-        Some(_) => Earlier::Lost,
-    };
-    if let Some(from) = &from {
-        crate::restored::check(client, (file, options), (from, all)).await?;
-    }
-    let from = from.unwrap_or_else(|| client.new_feed(table, first_row.unwrap_or_default()));
-    Ok(Start { from, earlier, is_inside_line, direction: options.direction })
+    let first_row = first_row.unwrap_or_default();
+    Ok(Start { first_row, kept, from, is_inside_line, direction: options.direction })
 }
 
 fn as_read(kept: &FeedPosition) -> Position {
@@ -108,14 +105,15 @@ async fn forget(
     (file, options): (&dyn Origin, &Options),
     mut kept: Vec<FeedPosition>,
 ) -> Result<(), StartError> {
+    let mut fitting: Vec<_> = kept.extract_if(.., |one| Mark::of(one).is_some()).collect();
     while let Some(found) =
         file.furthest(options, &kept.iter().map(as_read).collect::<Vec<_>>())?.pop()
     {
-        let fitting: Vec<_> = kept.extract_if(.., |one| as_read(one) == found.position).collect();
-        for FeedPosition { feed, table, .. } in fitting {
-            let of_no_file = FeedPosition { feed, ..client.new_feed(table, 0) };
-            client.keep_feed_position(&of_no_file, POSITIONS_WITHIN).await?;
-        }
+        fitting.extend(kept.extract_if(.., |one| as_read(one) == found.position));
+    }
+    for FeedPosition { feed, table, .. } in fitting {
+        let of_no_file = FeedPosition { feed, ..client.new_feed(table, 0) };
+        client.keep_feed_position(&of_no_file, POSITIONS_WITHIN).await?;
     }
     Ok(())
 }

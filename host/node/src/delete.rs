@@ -1,6 +1,7 @@
 //! Deletes ticks. Any member leads a deletion:
 //!
 //! 1. The owners tell the *cut*: how far their partitions are on all copies, and what is selected.
+//!    For a deletion of some kinds or one tick, and for a replacement, the client asks them.
 //! 2. All members sync their journals, so that no sequence below the cut is ever used again.
 //! 3. One entry of the log says what is deleted ([`zepto_core::topology::deletions`]).
 //! 4. All members confirm that they have carried it out.
@@ -53,26 +54,77 @@ pub(crate) async fn delete(
         if request.is_dry {
             return Ok(Response::Deleted(deleted));
         }
-        sync::members((joined, peers), seen, until).await?;
         // Other copies, journals and snapshots may have ticks that the owner no longer has.
         let cut = cuts.iter().filter(|cut| cut.end > 1);
         let cut = cut.map(|cut| (cut.partition, cut.end)).collect();
         let deletion = Deletion { selector: selector.clone(), cut, seen, ticks };
-        let index = match log.propose(Command::Delete(Box::new(deletion)), left(until)).await {
-            // A node has failed meanwhile.
-            Outcome::Refused { why: Reason::Topology(Refused::Changed { .. }), .. } => continue,
-            outcome => committed(outcome)?,
-        };
-        return match sync::members((joined, peers), index, until).await {
-            Ok(()) => Ok(Response::Deleted(deleted)),
-            Err(HandlerError::Refused(_, why) | HandlerError::Unknown(why)) => {
-                Err(HandlerError::Unknown(format!(
-                    "the deletion of {ticks} ticks is decided, and not every node has confirmed it \
-                     ({why}); each one carries it out as soon as it can"
-                )))
-            }
-        };
+        // Otherwise a node has failed meanwhile.
+        if decide((joined, peers), deletion, until).await?.is_ok() {
+            return Ok(Response::Deleted(deleted));
+        }
     }
+}
+
+/// Deletes the ticks below the cut of a client.
+pub(crate) async fn below(
+    (joined, peers): (&Joined, &Peers),
+    deletion: Deletion,
+    until: Instant,
+) -> Result<Response, HandlerError> {
+    let (state, begun) = (joined.log.state(), Instant::now());
+    catch_up(&joined.log, left(until)).await?;
+    if !state.version().can_correct() {
+        return Ok(Response::Version { cluster: state.version(), program: Version::NEWEST });
+    }
+    let hindrance = |partition| state.view().placement().hinders_deletion(partition);
+    while begun.elapsed() < HINDERED_MAX && deletion.cut.iter().any(|it| hindrance(it.0).is_some())
+    {
+        sleep(AGAIN_AFTER).await;
+    }
+    let Err(partition) = decide((joined, peers), deletion, until).await? else {
+        return Ok(Response::Deleted(Deleted::default()));
+    };
+    let changed = || format!("partition {partition} has begun again meanwhile; try again");
+    let why = hindrance(partition).unwrap_or_else(changed);
+    Err(refused(Refusal::Offline, &format!("no ticks are deleted: {why}")))
+}
+
+/// Steps 2 to 4. The inner error is a partition whose cut no longer holds.
+async fn decide(
+    (joined, peers): (&Joined, &Peers),
+    deletion: Deletion,
+    until: Instant,
+) -> Result<Result<(), PartitionId>, HandlerError> {
+    let ticks = deletion.ticks;
+    sync::members((joined, peers), deletion.seen, until).await?;
+    let index = match joined.log.propose(Command::Delete(Box::new(deletion)), left(until)).await {
+        Outcome::Refused { why: Reason::Topology(Refused::Changed { partition, .. }), .. } => {
+            return Ok(Err(partition));
+        }
+        outcome => committed(outcome)?,
+    };
+    match sync::members((joined, peers), index, until).await {
+        Ok(()) => Ok(Ok(())),
+        Err(HandlerError::Refused(_, why) | HandlerError::Unknown(why)) => {
+            Err(HandlerError::Unknown(format!(
+                "the deletion of {ticks} ticks is decided, and not every node has confirmed it \
+                 ({why}); each one carries it out as soon as it can"
+            )))
+        }
+    }
+}
+
+/// The deletions after an index, once this node has applied the log up to another one.
+pub(crate) async fn after(
+    log: &Log,
+    index: u64,
+    applied: u64,
+    within: Duration,
+) -> Result<Response, HandlerError> {
+    let known = log.state().wait_for(applied, within).await;
+    known.map_err(|error| refused(Refusal::NotReady, &error.to_string()))?;
+    let view = log.state().view();
+    Ok(Response::DeletionsAfter(view.placement().deletions.after(index).cloned().collect()))
 }
 
 /// The deletions that the log remembers.

@@ -20,6 +20,7 @@ pub(crate) async fn answer(
     let (log, left) = (&joined.log, deadline.saturating_duration_since(Instant::now()));
     let answer = match request {
         ReadRequest::Ends(partitions) => queries.ends(&partitions).await?,
+        ReadRequest::PartialEnds(partitions) => queries.partial_ends(&partitions, deadline).await?,
         ReadRequest::Step(step) => return queries.page(step, deadline).await,
         ReadRequest::Subscribe(request) => {
             lanes.subscribe(request).await?;

@@ -122,6 +122,9 @@ impl Service {
             Request::Gaps { series } => Response::Gaps(self.parts()?.snapshots.gaps(series)),
             Request::Recovery => Response::Recovery(Box::new(self.parts()?.snapshots.recovery())),
             Request::HashAt(index) => Response::Hash(log()?.state().hash_at(index)),
+            Request::DeletionsAfter { after, applied } => {
+                delete::after(log()?, after, applied, left).await?
+            }
             Request::Deletions => delete::known(log()?, left).await?,
             Request::Emptied => Response::Emptied(self.observer.emptied.last()),
             Request::Retention => Response::Retention(retention(&joined()?.shards)),
@@ -213,6 +216,9 @@ impl Service {
             }
 
             // The group depends on what is inside.
+            Request::DeleteBelow(deletion) => {
+                delete::below(members()?, *deletion, deadline).await?
+            }
             Request::Delete(request) => delete::delete(members()?, request, deadline).await?,
             Request::Deploy(request) => {
                 self.deployer()?.answer(joined(), request, deadline).await?

@@ -11,7 +11,7 @@ use zepto_core::recovery::disks::{DiskReport, DiskState};
 use zepto_core::recovery::files::{Folder, Saved, Unsaved, Writer};
 use zepto_core::recovery::losses::Loss;
 use zepto_core::recovery::restore::Offer;
-use zepto_core::topology::deletions::Selector;
+use zepto_core::topology::deletions::{Deletion, Selector};
 use zepto_core::topology::deploys::{self, Module, Stage};
 use zepto_core::topology::jobs::{PlannedMove, Role};
 use zepto_core::topology::{Balancing, Command, FeedPosition, MemberState, Topology};
@@ -592,6 +592,7 @@ fn examples() -> Vec<(Vec<Request>, Vec<Response>)> {
             of_commit,
             of_second,
             of_disks(),
+            of_corrections(),
         ])
         .collect()
 }
@@ -621,6 +622,25 @@ fn of_disks() -> (Vec<Request>, Vec<Response>) {
             Response::Deletions(KnownDeletions { list, forgotten: 2 }),
             Response::Hash(Some(3)),
         ],
+    )
+}
+
+fn of_corrections() -> (Vec<Request>, Vec<Response>) {
+    let tick = zepto_core::Tick { sequence: 5, symbol: 2, kind: 1, price: 9, ..Default::default() };
+    let deletion = Deletion {
+        selector: Selector::of_tick(&tick),
+        cut: vec![(PARTITION, 6)],
+        seen: 7,
+        ticks: 1,
+    };
+    (
+        vec![
+            Request::DeleteBelow(Box::new(deletion.clone())),
+            Request::DeletionsAfter { after: 3, applied: 4 },
+            Request::SubQuery(SubQuery::PartialSummary { ownership: 8 }),
+            Request::Read(ReadRequest::PartialEnds([PARTITION].into_iter().collect())),
+        ],
+        vec![Response::DeletionsAfter(vec![(4, deletion)])],
     )
 }
 
@@ -659,9 +679,9 @@ fn requests_keep_their_access() {
     };
     assert_eq!(
         group(Access::Read),
-        "Balance Commit Deletions DeployReport Emptied FeedPositions Gaps HashAt Jobs Journal Leader \
-         Loads Outlook Ping Placement PlacementNews Plugins Query Read ReadAt Recovery Retention \
-         SecondCluster SnapshotList Status Version"
+        "Balance Commit Deletions DeletionsAfter DeployReport Emptied FeedPositions Gaps HashAt \
+         Jobs Journal Leader Loads Outlook Ping Placement PlacementNews Plugins Query Read ReadAt \
+         Recovery Retention SecondCluster SnapshotList Status Version"
     );
     assert_eq!(
         group(Access::Write),
@@ -669,7 +689,7 @@ fn requests_keep_their_access() {
     );
     assert_eq!(
         group(Access::Operate),
-        "DecideAlone Delete DeployBegin DeployUpload MakePlan Operate Plugin SnapshotCancelReturn \
-         SnapshotDelete SnapshotMayRestore"
+        "DecideAlone Delete DeleteBelow DeployBegin DeployUpload MakePlan Operate Plugin \
+         SnapshotCancelReturn SnapshotDelete SnapshotMayRestore"
     );
 }

@@ -154,13 +154,21 @@ impl Connection {
         batch(py.detach(|| answers::bars(&series.symbol, &bars, zone)))
     }
 
-    fn delete(&self, py: Python<'_>, filter: Filter, is_dry: bool) -> PyResult<u64> {
+    fn delete(
+        &self,
+        py: Python<'_>,
+        filter: Filter,
+        sequence: Option<u64>,
+        is_dry: bool,
+    ) -> PyResult<u64> {
         let (client, times) =
             (self.client()?.within(self.timeout.max(DELETE_WITHIN)), filter.times());
         let symbols = match filter.symbols {
             Some(names) => admin::Symbols::named(filter.table, names),
             None => admin::Symbols::all(filter.table),
         };
+        let symbols = filter.kinds.into_iter().fold(symbols, admin::Symbols::of_kinds);
+        let symbols = sequence.into_iter().fold(symbols, admin::Symbols::at_sequence);
         if is_dry {
             return Ok(call(py, client.count_to_delete(symbols, times))?.ticks);
         }

@@ -5,12 +5,14 @@ use clap::Parser;
 use pyo3::prelude::*;
 use zepto_console::feed::Plan;
 use zepto_console::input::InputArgs;
+use zepto_console::overlap::OverlapArgs;
 use zepto_feed::Column;
+use zepto_load::route::Choices;
 
 /// `zepto_client._writing.Settings`.
 #[derive(FromPyObject)]
 pub(crate) struct Settings {
-    /// The flags of `feed` that say how rows are read, apart from the next two.
+    /// The flags of `feed` that say how rows are read and sent, apart from the next two.
     flags: Vec<String>,
     columns: Vec<(String, String)>,
     ignore: Vec<String>,
@@ -25,6 +27,8 @@ pub(crate) struct Settings {
 struct Flags {
     #[command(flatten)]
     reading: InputArgs,
+    #[command(flatten)]
+    overlap: OverlapArgs,
 }
 
 impl Settings {
@@ -41,6 +45,9 @@ impl Settings {
             let role = role.parse().map_err(invalid::<String>("columns"))?;
             options.columns.push((role, column(text)));
         }
-        Ok(Plan { options, table: self.table, again: self.again, ..Plan::default() })
+        let Self { table, again, .. } = *self;
+        let overlap = flags.overlap.overlap.unwrap_or_default();
+        Plan::new(Choices { options, table, overlap, again, ..Choices::default() })
+            .map_err(InputError::new_err)
     }
 }

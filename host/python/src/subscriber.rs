@@ -34,6 +34,7 @@ struct State {
     ticks: Vec<Tick>,
     gaps: Vec<Gap>,
     interruption: Option<String>,
+    deletions: Vec<String>,
 }
 
 impl Subscriber {
@@ -75,7 +76,8 @@ impl Subscriber {
 
     /// Collects what has arrived. Returns the ids whose names it must [`learn`](Self::learn).
     fn poll(&self, py: Python<'_>) -> PyResult<Vec<u32>> {
-        let State { subscribers, behind, names, ticks, gaps, interruption } = &mut *self.state()?;
+        let State { subscribers, behind, names, ticks, gaps, interruption, deletions } =
+            &mut *self.state()?;
         let _entered = runtime(py)?.enter();
         // Each is first in turn, so that a busy one does not starve the others.
         subscribers.rotate_left(1);
@@ -90,6 +92,7 @@ impl Subscriber {
                     Some(Event::Gap(gap)) => gaps.push(gap),
                     Some(Event::CaughtUp) => *behind = behind.saturating_sub(1),
                     Some(Event::Interrupted(why)) => *interruption = Some(why),
+                    Some(Event::Deleted(deletion)) => deletions.push(deletion.to_string()),
                     Some(_) => {}
                     None => break,
                 }
@@ -114,6 +117,10 @@ impl Subscriber {
 
     fn take_interruption(&self) -> PyResult<Option<String>> {
         Ok(self.state()?.interruption.take())
+    }
+
+    fn take_deletions(&self) -> PyResult<Vec<String>> {
+        Ok(core::mem::take(&mut self.state()?.deletions))
     }
 
     fn take_gaps(&self) -> PyResult<Option<String>> {

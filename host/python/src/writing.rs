@@ -16,9 +16,10 @@ use tokio::sync::{Notify, watch};
 use zepto_arrow::RecordBatchReader as _;
 use zepto_client::Client;
 use zepto_client::admin::Problem;
+use zepto_client::blocking::Blocking;
 use zepto_client::sending::Gauges;
 use zepto_console::failure::Failure;
-use zepto_console::feed::{Plan, check_lines};
+use zepto_console::feed::Plan;
 use zepto_console::pumped::skipped;
 use zepto_core::lock::Lock;
 use zepto_feed::{Column, Frame};
@@ -64,24 +65,21 @@ impl Shared {
 
     fn send(&self, client: &Client, mut plan: Plan, inputs: Vec<Input>) -> Result<(), Failure> {
         self.lengths.locked().1 = inputs.iter().map(|input| input.length).sum();
-        let (say, mut lacks_line) = (self.say(), false);
-        for input in inputs {
+        let (say, count) = (self.say(), inputs.len());
+        for (input, number) in inputs.into_iter().zip(1..) {
             let length = input.length.unwrap_or(0);
-            let ready = self.unless_stopped(async {
+            self.unless_stopped(async {
                 let waiting = client.wait_for_return(|gaps| {
                     Problem::of_gaps(gaps).iter().for_each(|why| say(format!("waiting: {why}")));
                 });
-                waiting.await.map_err(|error| Failure::of_client("feed", &error))?;
-                plan.prepare(client, input, &say).await
+                waiting.await.map_err(|error| Failure::of_client("feed", &error))
             })?;
-            if self.gauges.is_stopped() {
-                return Err(Failure::Interrupted);
-            }
-            let sent = ready.send(&self.gauges, &say);
+            let sent =
+                plan.send(Blocking { client, gauges: &self.gauges }, input, number == count, &say)?;
             self.report.locked().outcomes.push(sent.json().to_string());
             skipped(&*sent.feed).for_each(&say);
             let is_reversed = sent.feed.facts().iter().any(|(name, _)| *name == "order");
-            if is_reversed && plan.options.direction.is_none() {
+            if is_reversed && plan.choices.options.direction.is_none() {
                 say(format!(
                     "{} seems to begin with its newest row, so rows with equal times were sent in \
                      reverse; to decide that, add --order forward or --order backward",
@@ -89,12 +87,10 @@ impl Shared {
                 ));
             }
             self.unless_stopped(sent.check(client))?;
-            plan.advance(&sent);
             self.gauges.next_input();
             self.lengths.locked().0 += length;
-            lacks_line |= sent.lacks_line;
         }
-        check_lines(lacks_line)
+        Ok(())
     }
 }
 
@@ -140,12 +136,13 @@ impl Writing {
         settings: Settings,
     ) -> PyResult<Self> {
         // The labels of a frame may be numbers, so a number is no position.
-        let plan = settings.plan(|label| Column::Named(label.into()))?;
-        let plan = Plan { refuses_changed: true, ..plan };
+        let mut plan = settings.plan(|label| Column::Named(label.into()))?;
+        plan.choices.refuses_changed = true;
+        plan.counts_rest = true;
         Self::begin(py, connection, plan, move |plan, shared| {
             let (schema, batches) = (table.0.schema(), table.0.collect::<Result<_, _>>());
             let frame = Frame::new(schema, batches.map_err(|error| error.to_string())?);
-            Ok(vec![frame::input(frame, &plan.options, settings.once, &shared.gauges)?])
+            Ok(vec![frame::input(frame, &plan.choices.options, settings.once, &shared.gauges)?])
         })
     }
 

@@ -57,3 +57,12 @@ def test_close_ends_a_loop_that_waits(db, node):
         assert loop(subscription) == []
         with pytest.raises(zepto_client.ClosedError):
             client.symbols()
+
+
+def test_deletion_of_one_tick_is_a_warning(db):
+    db.write(one(symbol=["ES"]))
+    with db.subscribe("ES") as subscription:
+        assert db.delete("ES", kinds="ask") == 0
+        assert db.delete("ES", sequence=db.last("ES").sequence) == 1
+        with pytest.raises(zepto_client.DeletionWarning, match="1 tick of ES"):
+            subscription.get(timeout=60)

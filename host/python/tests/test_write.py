@@ -184,15 +184,28 @@ def test_time_without_a_zone_is_refused_among_others(db, make):
 
 def test_write_appends_unless_the_frame_is_remembered(db):
     table = generate(100, seed=77)
-    assert [db.write(rows).stored for rows in (table, table[:0], table)] == [100, 0, 100]
+    with pytest.warns(WriteWarning, match="100 rows fell into.*overlap='skip'"):
+        assert [db.write(rows).stored for rows in (table, table[:0], table)] == [100, 0, 100]
     db.delete(all_symbols=True)
     db.write(table[:60], once=True)
     with pytest.warns(WriteWarning, match="continues after row 60.*again=True"):
         assert db.write(table, once=True).stored_before == 60
     with pytest.raises(InputError, match="stored twice.*again=True"):
-        db.write(table[:60], once=True)
+        db.write(table[:80], once=True)
     assert_same(db.ticks(), table)
-    assert db.write(table, once=True, again=True).stored == 100
+    with pytest.warns(WriteWarning, match="fell into"):
+        assert db.write(table, once=True, again=True).stored == 100
+
+
+def test_write_skips_or_replaces_what_is_stored(db):
+    table = generate(100, seed=78)
+    db.write(table[:60])
+    skipped = db.write(table, overlap="skip")
+    assert (skipped.stored, skipped.stored_before) == (40, 60)
+    assert db.write(table, overlap="replace").replaced == 100
+    assert_same(db.ticks(), table)
+    with pytest.raises(InputError, match="append, skip or replace"):
+        db.write(table, overlap="merge")
 
 
 def test_all_columns_survive_pandas(db):

@@ -19,6 +19,7 @@ from ._writing import ReadOptions
 from .errors import (
     ClosedError,
     DeniedError,
+    DeletionWarning,
     Error,
     ForkError,
     GapWarning,
@@ -41,6 +42,7 @@ __all__ = [
     "Client",
     "ClosedError",
     "DeniedError",
+    "DeletionWarning",
     "Error",
     "ForkError",
     "GapWarning",

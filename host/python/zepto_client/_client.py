@@ -30,7 +30,7 @@ from ._rows import HeldRows, Rows, SqlResult
 from ._session import Session
 from ._subscription import Subscription
 from ._ticks import Ticks
-from ._writing import ReadOptions, settings_of
+from ._writing import Overlap, ReadOptions, settings_of
 from .errors import InputError
 
 Path: TypeAlias = str | os.PathLike[str]
@@ -92,6 +92,7 @@ class Client:
         table: int = 0,
         once: bool = False,
         again: bool = False,
+        overlap: Overlap = "append",
         **options: Unpack[ReadOptions],
     ) -> Written:
         """Appends the rows of a frame. Returns when all copies and their journals have them.
@@ -100,7 +101,10 @@ class Client:
             frame: one of pandas, polars or Arrow, or a dict of columns.
             once: have the cluster remember the frame, as it does a file. The same call then stores
                 only what is missing, as after an interruption.
-            again: with `once`, send all rows nevertheless, as after their deletion.
+            again: with `once`, send all rows nevertheless.
+            overlap: what happens where the cluster has ticks of the same symbols, kinds and times.
+                "append" adds all rows and warns, "skip" adds those that are missing, and "replace"
+                deletes those ticks once the rows are stored.
             options: how the rows are read; see `ReadOptions`. Columns are found by their names.
 
         Raises:
@@ -111,7 +115,7 @@ class Client:
         >>> db.write(frame, symbol="X", columns={"time": "when"}, timezone="UTC", round=True).stored
         1
         """
-        settings = settings_of(options, table, once=once, again=again, complete=True)
+        settings = settings_of(options, table, overlap, once=once, again=again, complete=True)
         rows = _frames.plain(_frames.to_arrow(frame))
         begin = partial(_native.Writing.of_frame, self._session.connection(), rows, settings)
         return _writing.run(begin, self._session.progress, " rows")
@@ -122,13 +126,14 @@ class Client:
         *,
         table: int = 0,
         again: bool = False,
+        overlap: Overlap = "append",
         complete: bool = False,
         **options: Unpack[ReadOptions],
     ) -> Written:
         """Sends files or folders of CSV, JSON Lines, Parquet or DBN, as `zepto-host feed` does.
 
         A file that was fed before continues after its last stored row, unless `again` is set.
-        `complete` sends a last line without its end. For `options`, see `ReadOptions`.
+        `complete` sends a last line without its end. For `overlap` and `options`, see `write`.
 
         >>> db.ticks().to_polars().write_parquet("ticks.parquet")
         >>> db.feed("ticks.parquet", table=1).stored
@@ -138,7 +143,7 @@ class Client:
         paths = [os.path.expanduser(one) for one in given]
         if not paths:
             raise InputError("path: the list is empty; name a file or a folder")
-        settings = settings_of(options, table, once=True, again=again, complete=complete)
+        settings = settings_of(options, table, overlap, once=True, again=again, complete=complete)
         begin = partial(_native.Writing.of_files, self._session.connection(), paths, settings)
         return _writing.run(begin, self._session.progress, "B")
 
@@ -352,6 +357,8 @@ class Client:
         start: Time = None,
         end: Time = None,
         *,
+        kinds: Kinds | None = None,
+        sequence: int | None = None,
         all_symbols: bool = False,
         dry_run: bool = False,
         timezone: Zone = "UTC",
@@ -359,15 +366,18 @@ class Client:
     ) -> int:
         """Deletes ticks for good, and returns their number. `dry_run` only counts them.
 
-        It takes whole names, or `all_symbols`, and no prefixes.
+        It takes whole names, or `all_symbols`, and no prefixes. `kinds` spares the other kinds, and
+        `sequence` selects one tick of one symbol.
 
         >>> db.delete("ES", start="2024-07-01 13:31")
         1
         """
         if all_symbols is not (symbols is None):
             raise InputError("name the symbols to delete, or give all_symbols=True, but not both")
-        selected = filter_of(symbols, start, end, None, timezone, table)
-        return self._session.connection().delete(selected, dry_run)
+        if sequence is not None and not 0 <= sequence < 2**64:
+            raise InputError(f"sequence={sequence!r}: give the sequence of a stored tick")
+        selected = filter_of(symbols, start, end, kinds, timezone, table)
+        return self._session.connection().delete(selected, sequence, dry_run)
 
     def status(self) -> dict[str, Any]:
         """What `zepto-host status --json` prints. `problem` is None if nothing is wrong.

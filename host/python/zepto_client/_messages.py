@@ -17,7 +17,7 @@ PROGRESS_EVERY_MS = 100
 _SWITCHES = "skip-bad|round|again|complete"
 _VALUED = (
     "columns|ignore|symbol|kind|time-unit|time-format|timezone|date|empty-side|order|price-scale"
-    "|day-start|format|time"
+    "|day-start|format|time|overlap"
 )
 # Between backticks stands text of the user. The small words after a flag are not its value.
 _FLAG = re.compile(

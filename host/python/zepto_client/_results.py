@@ -29,7 +29,7 @@ class Written:
     stored: int
     """Ticks that all copies have."""
     stored_before: int
-    """Ticks that were not sent, because an earlier call has stored them."""
+    """Ticks that were not sent, because the cluster has them."""
     skipped: int
     """Malformed rows that `skip_bad` has left out."""
     refused: dict[str, int]
@@ -37,4 +37,10 @@ class Written:
     unknown: int
     """Ticks that were sent, and may be stored or not."""
     not_sent: int
-    """Ticks that still waited for their node at the end."""
+    """Ticks that still waited for their node at the end, and the rest of a frame after an error."""
+    overlapping: int = 0
+    """Ticks that were added in times which their symbols and kinds already had."""
+    replaced: int = 0
+    """Earlier ticks that `overlap="replace"` has deleted."""
+    deleted_since: int = 0
+    """Ticks that an earlier call has stored, and that stay deleted."""

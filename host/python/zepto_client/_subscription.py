@@ -11,7 +11,7 @@ from typing import Self
 from . import _native
 from ._messages import warn
 from ._rows import HeldRows, Rows
-from .errors import ClosedError, Error, GapWarning, InterruptionWarning
+from .errors import ClosedError, DeletionWarning, Error, GapWarning, InterruptionWarning
 
 # The system takes a timeout of 32 bits.
 _WAIT_MAX_S = 86_400.0
@@ -120,6 +120,8 @@ class Subscription:
         _, subscriber = self._parts()
         if gaps := subscriber.take_gaps():
             warn(GapWarning, f"the subscription misses ticks: {gaps}")
+        for deletion in subscriber.take_deletions():
+            warn(DeletionWarning, f"the cluster has {deletion}")
         if why := subscriber.take_interruption():
             warn(InterruptionWarning, f"the subscription waits: {why}")
         batch = subscriber.take_ticks()

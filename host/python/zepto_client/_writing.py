@@ -16,6 +16,8 @@ from .errors import InputError, UnavailableError, WriteError, WriteWarning
 # Time for an interrupted write to count its ticks. It cannot while it waits for input.
 _STOP_WITHIN_MS = 1000
 
+Overlap = Literal["append", "skip", "replace"]
+
 
 class ReadOptions(TypedDict, total=False):
     """How `write` and `feed` read rows: the flags of `zepto-host feed`."""
@@ -36,6 +38,8 @@ class ReadOptions(TypedDict, total=False):
     """The form of times that are texts, as for `strptime`."""
     date: str | datetime.date
     """The date of times of day."""
+    day_start: str | datetime.time
+    """Earlier times of day are of the day after `date`."""
     time: Literal["event", "recv"]
     """The time that orders ticks and bars."""
     round: bool
@@ -66,10 +70,10 @@ class Settings:
 
 
 def settings_of(
-    options: ReadOptions, table: int, *, once: bool, again: bool, complete: bool
+    options: ReadOptions, table: int, overlap: Overlap, *, once: bool, again: bool, complete: bool
 ) -> Settings:
     """Checks the names of the options. The native part checks their values."""
-    known, flags = ReadOptions.__annotations__, []
+    known, flags = ReadOptions.__annotations__, [f"--overlap={overlap}"]
     for name, value in options.items():
         flag = "--" + name.replace("_", "-")
         if name not in known:
@@ -133,7 +137,7 @@ def _written(report: "_native.Report") -> Written:
     outcomes = [json.loads(outcome) for outcome in report["outcomes"]]
 
     def total(key: str) -> int:
-        return sum(outcome[key] for outcome in outcomes)
+        return sum(outcome[key] or 0 for outcome in outcomes)
 
     return Written(
         stored=total("acked"),
@@ -142,4 +146,7 @@ def _written(report: "_native.Report") -> Written:
         refused=dict(sum((Counter(outcome["refused"]) for outcome in outcomes), Counter[str]())),
         unknown=total("unknown"),
         not_sent=total("not_sent"),
+        overlapping=total("overlapping"),
+        replaced=total("replaced"),
+        deleted_since=total("deleted_since"),
     )

@@ -66,6 +66,10 @@ class GapWarning(ZeptoWarning):
     """An answer or a subscription may lack acknowledged ticks."""
 
 
+class DeletionWarning(ZeptoWarning):
+    """Ticks were deleted that a subscription may have delivered."""
+
+
 class InterruptionWarning(ZeptoWarning):
     """A subscription gets no ticks of some symbols for now. It keeps trying, and skips none."""
 

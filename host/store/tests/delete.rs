@@ -77,7 +77,8 @@ proptest! {
                     let from = removed.unwrap().from;
                     let is_gone = |tick: &mut Tick| {
                         let is_selected = has(tick.symbol) && times.contains(&tick.event_time_ns);
-                        is_selected && rows.sequences.contains(&tick.sequence) && kinds.contains(tick.kind)
+                        let has_kind = kinds.contains(tick.kind);
+                        is_selected && has_kind && rows.sequences.contains(&tick.sequence)
                     };
                     let gone: Vec<Tick> = all.extract_if(.., is_gone).collect();
                     prop_assert!(gone.iter().all(|tick| tick.sequence >= from));

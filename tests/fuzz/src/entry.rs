@@ -94,6 +94,17 @@ pub(crate) fn selector() -> Selector {
     Selector::new(1, Some(vec![2, 300]), 5..=u64::MAX)
 }
 
+/// The deletion of one tick.
+pub(crate) fn narrow_deletion() -> Deletion {
+    let tick = zepto_core::Tick { sequence: 5, symbol: 2, kind: 1, ..Default::default() };
+    Deletion {
+        selector: Selector::of_tick(&tick),
+        cut: vec![(PartitionId(3), 7)],
+        seen: 7,
+        ticks: 1,
+    }
+}
+
 fn deletion() -> Command {
     let cut = vec![(PartitionId(3), 7), (PartitionId(4), 2)];
     Command::Delete(Box::new(Deletion { selector: selector(), cut, seen: 7, ticks: 6 }))
@@ -116,6 +127,7 @@ fn journal_steps() -> Vec<Command> {
         Command::KeepDrain { node, incarnation, lasts: true },
         offer(),
         deletion(),
+        Command::Delete(Box::new(narrow_deletion())),
         Command::Activate { node, incarnation },
         Command::DeclareDead { node, incarnation },
         Command::Change { node, incarnation, changes },

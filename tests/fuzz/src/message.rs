@@ -126,6 +126,8 @@ fn requests() -> Vec<Request> {
         })),
         Request::Recovery,
         Request::Deletions,
+        Request::DeleteBelow(Box::new(crate::entry::narrow_deletion())),
+        Request::DeletionsAfter { after: 3, applied: 300 },
         Request::Operate(Operation::ClearLosses { index: 7 }),
         Request::Sync,
         Request::SyncNode { index: 300 },

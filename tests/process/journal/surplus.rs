@@ -125,7 +125,7 @@ fn loss_stays_on_record_and_its_ticks_return_with_the_node_that_was_given_up() {
     site.run(0, &["delete", deleted, "--yes"]).code(0);
     wait_problem(&mut site, "node c has set aside");
     assert!(restore(&site, "c", &[])["deleted"].as_u64() >= Some(each));
-    site.feed(&file(&site, ROWS)).wait(LONG).code(1).reports(&["stored twice", "losses --clear"]);
+    assert_eq!(feed(&site, ROWS), 0);
     site.run(0, &["losses", "--clear"]).code(0);
     assert_eq!(feed(&site, 2 * ROWS), ROWS);
     let rest =
@@ -150,8 +150,8 @@ fn interrupted_feed_does_not_double_restored_rows() {
     wait_problem(&mut site, "node c has set aside");
     restore(&site, "c", &[]);
     site.run(0, &["losses", "--clear"]).code(0);
-    site.feed(&file(&site, 2_000)).wait(LONG).code(1).reports(&["interrupted", "--again"]);
-    assert_rows(&mut site, 1_000);
+    assert_eq!(feed(&site, 2_000), 1_000);
+    assert_rows(&mut site, 2_000);
 }
 
 #[test]

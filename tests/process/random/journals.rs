@@ -16,6 +16,7 @@ pub const ALL: &[Operation] = &[
     row("power-cut", 6, always, power_cut),
     row("one-power-cut", 4, |o| o.copies > 1, one_power_cut),
     row("delete", 6, always, delete),
+    row("correct", 4, always, super::corrections::correct),
 ];
 
 /// Each of these comes once in such a cluster, between the other operations.

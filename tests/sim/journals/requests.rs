@@ -13,6 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::mpsc::Receiver;
 use zepto_core::defect::Defect;
+use zepto_core::kinds::KindSet;
 use zepto_core::topology::deletions::{Deletion, Selector};
 use zepto_core::topology::{Applied, Command, FeedPosition};
 use zepto_core::{Incarnation, NodeId, PartitionId};
@@ -178,7 +179,10 @@ impl World {
         let first_ns = 1_000 + self.rng.below(sent / 4 + 1) * self.rng.below(2);
         let last_ns = first_ns + self.rng.log_within(1, 1_000);
         let symbols = self.rng.chance(500_000).then(|| vec![symbol]);
-        let selector = Selector::new(0, symbols, first_ns..=last_ns);
+        let mut selector = Selector::new(0, symbols, first_ns..=last_ns);
+        if last_ns.is_multiple_of(3) && self.log.topology().version.can_correct() {
+            selector.kinds = KindSet::TRADES;
+        }
         let deletion = Deletion { selector, cut: Vec::new(), seen: self.log.index(), ticks: 0 };
         let deleting = Deleting { deletion, ids: BTreeSet::new(), stage: Stage::Cutting };
         self.journals.requests.deleting.get_or_insert(deleting);

@@ -1079,6 +1079,36 @@ static void test_journal(void) {
   EXPECT(zepto_producer_free(producer) == ZEPTO_OK);
 }
 
+/* Deletes the first tick of a symbol in table 7, which a subscriber has. */
+static void delete_one_tick(const zepto_str *name) {
+  const zepto_selection selection = {
+    .struct_size = sizeof selection, .table = 7, .symbols = name, .symbols_len = 1 };
+  const zepto_subscriber_options past = { sizeof past, ZEPTO_SUBSCRIBE_PAST, 0 };
+  zepto_deletion one = { .struct_size = sizeof one, .table = 7, .symbols = name, .symbols_len = 1 };
+  zepto_event event = { .struct_size = sizeof event };
+  zepto_subscriber *subscriber;
+  zepto_tick first;
+  uint64_t ticks = 0;
+  GIVES(ZEPTO_OK, zepto_subscriber_open(client, &selection, &past, &subscriber, &error));
+  EXPECT(zepto_subscriber_next(subscriber, 30 * SECOND, &event) == ZEPTO_OK && event.count > 0);
+  first = event.ticks[0];
+  EXPECT(!zepto_event_has_deleted(&event, &first) && !zepto_event_has_deleted(NULL, NULL));
+  one.sequence = first.sequence;
+  one.kinds[1] = 1;
+  GIVES(ZEPTO_OK, zepto_delete(client, &one, &ticks, &error));
+  EXPECT(ticks == 0);
+  one.kinds[1] = 0;
+  GIVES(ZEPTO_OK, zepto_delete(client, &one, &ticks, &error));
+  EXPECT(ticks == 1);
+  while (zepto_subscriber_next(subscriber, 30 * SECOND, &event) == ZEPTO_OK) {
+    if (event.kind == ZEPTO_EVENT_DELETED) break;
+  }
+  EXPECT(zepto_event_has_deleted(&event, &first));
+  first.sequence++;
+  EXPECT(!zepto_event_has_deleted(&event, &first));
+  EXPECT(zepto_subscriber_free(subscriber) == ZEPTO_OK);
+}
+
 /* Deletes the ticks of test_journal. */
 static void test_deletion(void) {
   const zepto_str names[] = { str("abi:KEPT"), str("abi:no such name") };
@@ -1103,6 +1133,7 @@ static void test_deletion(void) {
   EXPECT(ticks == 3);
   GIVES(ZEPTO_OK, zepto_count(client, &query, &ticks, &error));
   EXPECT(ticks == 7);
+  delete_one_tick(names);
   GIVES(ZEPTO_OK, zepto_delete(client, &all, NULL, &error));
   GIVES(ZEPTO_OK, zepto_count(client, &query, &ticks, &error));
   EXPECT(ticks == 0);

@@ -106,7 +106,7 @@ AT(zepto_gaps, returning_partitions, 4);
 AT(zepto_gaps, lost_at_ns, 8);
 AT(zepto_gaps, generation, 16);
 
-HOLDS(sizeof(zepto_deletion) == 48);
+HOLDS(sizeof(zepto_deletion) == 88);
 AT(zepto_deletion, struct_size, 0);
 AT(zepto_deletion, table, 4);
 AT(zepto_deletion, symbols, 8);
@@ -115,6 +115,8 @@ AT(zepto_deletion, flags, 20);
 AT(zepto_deletion, from_ns, 24);
 AT(zepto_deletion, to_ns, 32);
 AT(zepto_deletion, timeout_ns, 40);
+AT(zepto_deletion, kinds, 48);
+AT(zepto_deletion, sequence, 80);
 
 HOLDS(sizeof(zepto_selection) == 104);
 AT(zepto_selection, struct_size, 0);
@@ -134,7 +136,7 @@ AT(zepto_subscriber_options, struct_size, 0);
 AT(zepto_subscriber_options, flags, 4);
 AT(zepto_subscriber_options, limit, 8);
 
-HOLDS(sizeof(zepto_event) == 48);
+HOLDS(sizeof(zepto_event) == 56);
 AT(zepto_event, struct_size, 0);
 AT(zepto_event, kind, 4);
 AT(zepto_event, ticks, 8);
@@ -142,6 +144,7 @@ AT(zepto_event, count, 16);
 AT(zepto_event, text, 24);
 AT(zepto_event, partition, 40);
 AT(zepto_event, symbol, 44);
+AT(zepto_event, details, 48);
 
 HOLDS(ZEPTO_OK == 0);
 HOLDS(ZEPTO_E_INVALID == -1);

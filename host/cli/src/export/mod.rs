@@ -110,8 +110,17 @@ async fn export(
             .await
     };
     let doing = args.cluster.doing("export");
-    let ticks = gaps::with_warning(client, series.as_ref(), (&doing, "export"), work).await?;
+    let (ticks, missed) =
+        gaps::with_warning(client, series.as_ref(), (&doing, "export"), work).await?;
     args.file.on_output(|| output.complete()).await?;
+    if missed > 0 {
+        let why = format!(
+            "the export lacks {} that retention dropped before their symbols were read; read \
+             faster, or begin later with --from",
+            format::counted(missed, "tick")
+        );
+        return Err(Failure::failed(&doing, why));
+    }
     Ok(ticks)
 }
 
@@ -125,12 +134,13 @@ struct Scans<'a> {
 }
 
 impl Scans<'_> {
-    /// Writes all ticks, and counts them. The outer error is one of reading.
+    /// Writes all ticks, and counts them and those that retention took. The outer
+    /// error is one of reading.
     async fn write(
         &self,
         output: &Output,
         format: Format,
-    ) -> Result<Result<u64, ExportError>, Failure> {
+    ) -> Result<Result<(u64, u64), ExportError>, Failure> {
         let cluster = &self.args.cluster;
         let file = output.file().map_err(|error| self.args.file.failure(error.into()))?;
         let bar = match output.is_terminal() {
@@ -168,13 +178,6 @@ impl Scans<'_> {
             }
         }
         bar.finish_and_clear();
-        if missed > 0 {
-            eprintln!(
-                "zepto-host: warning: the export lacks {} that retention dropped before their \
-                 symbols were read; read faster, or begin later with --from",
-                format::counted(missed, "tick")
-            );
-        }
-        Ok(writer.finish().await.map(|()| ticks))
+        Ok(writer.finish().await.map(|()| (ticks, missed)))
     }
 }

@@ -7,19 +7,22 @@ use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
 use zepto_client::Durability;
+use zepto_client::blocking::Blocking;
 
 use crate::{cluster, progress};
 use zepto_console::argument::{TableArgs, addresses};
 use zepto_console::failure::Failure;
-use zepto_console::feed::{Plan, check_lines, unfinished, unreadable};
+use zepto_console::feed::{Plan, unfinished, unreadable};
 use zepto_console::format;
 use zepto_console::input::InputArgs;
+use zepto_console::overlap::OverlapArgs;
 use zepto_console::pumped::report_skipped;
 use zepto_console::secret::SecretArgs;
 use zepto_console::signal::Signals;
 use zepto_feed::Options;
 use zepto_load::inputs::Input;
 use zepto_load::pump::Gauges;
+use zepto_load::route::Choices;
 
 mod preview;
 
@@ -32,6 +35,8 @@ Examples:
   zepto-host feed export.csv --columns time=when,price=last --dry-run
   zepto-host feed trades/ --timezone America/New_York --to localhost:9000
   zepto-host feed stream.jsonl --columns time=T,symbol=s,price=p,size=q --to localhost:9000
+  zepto-host feed month.csv --overlap skip --to localhost:9000
+  zepto-host feed corrected-day.csv --overlap replace --to localhost:9000
   live | zepto-host feed - --to localhost:9000
 
 Files are CSV, JSON Lines, Parquet or DBN (Databento), plain or compressed with zstd, gzip or zip.
@@ -54,6 +59,9 @@ pub struct FeedArgs {
     /// Send all rows, also those that an earlier feed of the same file has stored
     #[arg(long)]
     pub again: bool,
+    /// What happens to ticks of the same times
+    #[command(flatten)]
+    pub overlap: OverlapArgs,
     /// Send a last line without its end, although the file may still be written
     #[arg(long)]
     pub complete: bool,
@@ -97,22 +105,26 @@ pub enum Level {
 }
 
 impl FeedArgs {
-    fn plan(&self) -> Plan {
+    fn plan(&self) -> Result<Plan, Failure> {
         let may_grow = !self.complete;
-        Plan {
+        let plan = Plan::new(Choices {
             options: Options { keeps_first_word: true, may_grow, ..self.reading.options() },
             table: self.table.table,
-            // A dry run leaves no positions, so it takes any number of files.
-            again: self.again || self.dry_run,
+            overlap: self.overlap.overlap.unwrap_or_default(),
+            again: self.again,
             refuses_changed: false,
-            durability: match if self.memory_only { Level::Memory } else { self.durability } {
-                Level::Memory => Durability::Memory,
-                Level::Replicated => Durability::Replicated,
-                Level::Synced => Durability::Synced,
-            },
             first_row: self.rows_from,
             skip_rows: self.skip_rows,
-        }
+        });
+        let mut plan = plan.map_err(|why| Failure::Usage(format!("feed: {why}")))?;
+        // A dry run leaves no positions, so it takes any number of files.
+        plan.choices.again |= self.dry_run;
+        plan.durability = match if self.memory_only { Level::Memory } else { self.durability } {
+            Level::Memory => Durability::Memory,
+            Level::Replicated => Durability::Replicated,
+            Level::Synced => Durability::Synced,
+        };
+        Ok(plan)
     }
 }
 
@@ -121,37 +133,32 @@ impl FeedArgs {
 /// # Errors
 /// Some rows were not acknowledged, or no node answers.
 pub async fn run(args: FeedArgs) -> Result<(), Failure> {
-    let inputs = args.plan().inputs(&args.files, &say)?;
-    check_lines(match args.dry_run {
-        true => show_all(inputs, &args)?,
-        false => send_all(inputs, &args).await?,
-    })
+    let plan = args.plan()?;
+    let inputs = plan.inputs(&args.files, &say)?;
+    if !args.dry_run {
+        return send_all(plan, inputs, &args).await;
+    }
+    for Input { name, rows, .. } in inputs {
+        let mut feed = rows.open(&plan.choices.options).map_err(unreadable)?;
+        preview::show(&name, &mut *feed, &args)?;
+        unfinished(&name, &*feed, &say);
+    }
+    Ok(())
 }
 
 fn say(message: String) {
     eprintln!("zepto-host: {message}");
 }
 
-/// Shows the files. Returns whether a line would be left out of one that may be complete.
-fn show_all(inputs: Vec<Input>, args: &FeedArgs) -> Result<bool, Failure> {
-    inputs.into_iter().try_fold(false, |lacks_line, Input { name, rows, .. }| {
-        let mut feed = rows.open(&args.plan().options).map_err(unreadable)?;
-        preview::show(&name, &mut *feed, args)?;
-        Ok(unfinished(&name, &*feed, &say) || lacks_line)
-    })
-}
-
-/// Sends the files. Returns whether a line was left out of one that may be complete.
-async fn send_all(inputs: Vec<Input>, args: &FeedArgs) -> Result<bool, Failure> {
+async fn send_all(mut plan: Plan, inputs: Vec<Input>, args: &FeedArgs) -> Result<(), Failure> {
     let mut signals = Signals::listen()?;
     let doing = format!("feed to {}", args.to.join(", "));
     let client = cluster::connect(("feed", &doing), (&args.to, &args.secret), &mut signals).await?;
     let (count, total) = (inputs.len(), inputs.iter().map(|input| input.length).sum());
-    let (mut plan, mut done, mut lacks_line) = (args.plan(), 0, false);
+    let mut done = 0;
     for (input, number) in inputs.into_iter().zip(1..) {
         cluster::wait_for_return(&client, &doing, &mut signals).await?;
         let bytes = input.length.unwrap_or(0);
-        let ready = plan.prepare(&client, input, &say).await?;
         // The bar goes on where that of the last file has ended.
         let bar = progress::bar(total, progress::BYTES).with_position(done);
         let file = if count > 1 { format!("file {number} of {count}: ") } else { String::new() };
@@ -159,9 +166,15 @@ async fn send_all(inputs: Vec<Input>, args: &FeedArgs) -> Result<bool, Failure> 
             let [sent, acked] = [gauges.sent(), gauges.settled()].map(format::count);
             format!("{file}{sent} rows sent, {acked} acknowledged, ")
         };
-        let shown = bar.clone();
-        let send = move |gauges: &Gauges| ready.send(gauges, &|text| shown.suspend(|| say(text)));
-        let sent = progress::while_sending((&bar, message), &mut signals, send).await?;
+        let (shown, sender) = (bar.clone(), client.clone());
+        let send = move |gauges: &Gauges| {
+            let cluster = Blocking { client: &sender, gauges };
+            let sent =
+                plan.send(cluster, input, number == count, &|text| shown.suspend(|| say(text)));
+            sent.map(|sent| (plan, sent))
+        };
+        let sent;
+        (plan, sent) = progress::while_sending((&bar, message), &mut signals, send).await??;
         report_skipped(&*sent.feed);
         format::print(&match (args.json, count) {
             (true, _) => format!("{}\n", sent.json()),
@@ -169,8 +182,7 @@ async fn send_all(inputs: Vec<Input>, args: &FeedArgs) -> Result<bool, Failure> 
             _ => format!("{}: {}\n", sent.name, sent.sentence()),
         })?;
         sent.check(&client).await?;
-        plan.advance(&sent);
-        (done, lacks_line) = (done + bytes, lacks_line || sent.lacks_line);
+        done += bytes;
     }
-    Ok(lacks_line)
+    Ok(())
 }

@@ -1,4 +1,4 @@
-//! `zepto-host delete`: counts or deletes ticks by table, symbol and event time.
+//! `zepto-host delete`: counts or deletes ticks by table, symbol, event time and kind.
 
 use core::time::Duration;
 
@@ -7,24 +7,27 @@ use jiff::tz::TimeZone;
 use serde_json::json;
 use zepto_client::ClientError;
 use zepto_client::admin::{Deleted, Symbols};
+use zepto_client::query::KindSet;
 
 use crate::cluster::ClusterArgs;
 use crate::times::{self, TimeArgs};
-use zepto_console::argument::{TableArgs, parse_wait, parse_zone};
+use zepto_console::argument::{TableArgs, parse_kinds, parse_wait, parse_zone};
 use zepto_console::failure::Failure;
 use zepto_console::format;
 
-/// Delete ticks by symbol and time
+/// Delete ticks by symbol, time and kind, or one tick
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "\
 Examples:
   zepto-host delete ES NQ --at localhost:9000                 how many ticks would be deleted
   zepto-host delete ES --from 2024-08-08 --to 2024-08-09 --yes --at localhost:9000
+  zepto-host delete ES --kinds trade --from 2024-08-08 --yes  the quotes stay
+  zepto-host delete ES --sequence 4711 --yes                  one bad print
   zepto-host delete --all-symbols --table 3 --yes --at localhost:9000
 
 Nothing is deleted without --yes. Times are event times, written as for `query`; the range includes
---from but not --to. Ticks that arrive later stay. Feeds keep their positions, so `feed --again`
-loads the same file again. Snapshots keep the ticks: `snapshot restore` brings them back, but an
+--from but not --to. Ticks that arrive later stay. Feeding the same file brings nothing back without
+`--overlap skip`. Snapshots keep the ticks: `snapshot restore` brings them back, but an
 automatic return leaves them out.")]
 pub struct DeleteArgs {
     /// Names of the symbols
@@ -42,6 +45,12 @@ pub struct DeleteArgs {
     /// Time zone of times that are written without one, such as America/New_York [default: UTC]
     #[arg(long, value_name = "ZONE", value_parser = parse_zone)]
     pub timezone: Option<TimeZone>,
+    /// Only these kinds: trade, bid, ask, fill, clear, other, 0 to 254 [default: all]
+    #[arg(long, value_name = "KIND,...", value_parser = parse_kinds)]
+    pub kinds: Option<KindSet>,
+    /// Only the tick of one symbol with this sequence, which `export` and `query range` show
+    #[arg(long, value_name = "N", conflicts_with = "all_symbols")]
+    pub sequence: Option<u64>,
     /// Delete the ticks for good; without it, they are only counted
     #[arg(long)]
     pub yes: bool,
@@ -62,10 +71,17 @@ pub async fn delete(args: DeleteArgs) -> Result<(), Failure> {
     let range = times::selected(args.times, &args.timezone.unwrap_or(TimeZone::UTC));
     let range = range.map_err(|why| Failure::Usage(format!("delete: {why}")))?;
     let range = range.from_ns..range.to_ns;
+    if args.sequence.is_some() && args.symbols.len() > 1 {
+        return Err(Failure::Usage(
+            "delete: --sequence belongs to one symbol; name only that".into(),
+        ));
+    }
     let symbols = match args.all_symbols {
         true => Symbols::all(table),
         false => Symbols::named(table, args.symbols),
     };
+    let symbols = symbols.of_kinds(args.kinds.unwrap_or(KindSet::ALL));
+    let symbols = args.sequence.into_iter().fold(symbols, Symbols::at_sequence);
     let client = cluster.client()?.within(args.timeout);
     let answer = match args.yes {
         true => client.delete(symbols, range).await,

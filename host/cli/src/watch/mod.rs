@@ -158,6 +158,7 @@ async fn show(
                 eprintln!("zepto-host: warning: {}", gap.describe(&shown.names));
             }
             Event::Interrupted(why) => eprintln!("zepto-host: waiting: {why}"),
+            Event::Deleted(deletion) => eprintln!("zepto-host: warning: {deletion}"),
             Event::Resumed => eprintln!("zepto-host: ticks arrive again"),
             _ => {}
         }

@@ -1,11 +1,16 @@
-//! Deletes ticks by table, symbol and event time.
+//! Deletes ticks by table, symbol, event time and kind, or one by its sequence.
 
-use crate::ask::{answer, impossible};
+use crate::ask::{answer, impossible, mismatch};
 use crate::message::{DeleteRequest, Deleted, Request, Response};
-use crate::query::{check_table, time_range};
+use crate::query::{KindSet, check_table, time_range};
+use crate::scan::{self, ColumnSet, Cut, Selection};
 use crate::{Client, ClientError};
 use core::ops::RangeBounds;
+use std::collections::BTreeSet;
+use zepto_core::Tick;
 use zepto_core::limits::DELETED_SYMBOLS_MAX;
+use zepto_core::symbols::for_cluster;
+use zepto_core::topology::deletions::{Deletion, Selector};
 use zepto_core::version::Version;
 
 /// Some or all symbols of one table. A name converts to that symbol of table 0.
@@ -14,17 +19,31 @@ pub struct Symbols {
     table: u16,
     /// `None` for all.
     names: Option<Vec<String>>,
+    kinds: KindSet,
+    sequence: Option<u64>,
 }
 
 impl Symbols {
     /// These symbols: at least one, and at most 4,096.
     pub fn named(table: u16, names: impl IntoIterator<Item = impl Into<String>>) -> Self {
-        Self { table, names: Some(names.into_iter().map(Into::into).collect()) }
+        Self { names: Some(names.into_iter().map(Into::into).collect()), ..Self::all(table) }
     }
 
     /// All symbols of the table.
     pub fn all(table: u16) -> Self {
-        Self { table, names: None }
+        Self { table, names: None, kinds: KindSet::ALL, sequence: None }
+    }
+
+    /// Only their ticks of these kinds.
+    #[must_use]
+    pub fn of_kinds(self, kinds: KindSet) -> Self {
+        Self { kinds, ..self }
+    }
+
+    /// Only the tick with this sequence. Exactly one symbol must be named.
+    #[must_use]
+    pub fn at_sequence(self, sequence: u64) -> Self {
+        Self { sequence: Some(sequence), ..self }
     }
 
     fn request(
@@ -32,9 +51,12 @@ impl Symbols {
         range: impl RangeBounds<u64>,
         is_dry: bool,
     ) -> Result<DeleteRequest, ClientError> {
-        let Self { table, names } = self;
+        let Self { table, names, sequence, .. } = self;
         check_table(table)?;
         match names.as_ref().map(Vec::len) {
+            None | Some(2..) if sequence.is_some() => {
+                Err(impossible("a sequence belongs to one symbol; name exactly one".into()))
+            }
             Some(0) => Err(impossible("no symbol is named; name one, or select all".into())),
             Some(named) if named > DELETED_SYMBOLS_MAX => Err(impossible(format!(
                 "{named} symbols are named; delete at most {DELETED_SYMBOLS_MAX} at a time"
@@ -66,7 +88,7 @@ impl Client {
         symbols: impl Into<Symbols>,
         range: impl RangeBounds<u64>,
     ) -> Result<Deleted, ClientError> {
-        self.ask_deletion(symbols.into().request(range, true)?).await
+        self.ask_deletion(symbols.into(), range, true).await
     }
 
     /// Deletes the ticks in a range of event times for good, and returns when all running copies
@@ -80,6 +102,7 @@ impl Client {
     /// println!("{} ticks", client.count_to_delete("ES", open_ns..close_ns).await?.ticks);
     /// client.delete("ES", open_ns..close_ns).await?;
     /// client.delete(Symbols::all(3), ..open_ns).await?;
+    /// client.delete(Symbols::from("ES").at_sequence(4711), ..).await?;
     /// # Ok(()) }
     /// ```
     ///
@@ -92,12 +115,92 @@ impl Client {
         symbols: impl Into<Symbols>,
         range: impl RangeBounds<u64>,
     ) -> Result<Deleted, ClientError> {
-        self.ask_deletion(symbols.into().request(range, false)?).await
+        self.ask_deletion(symbols.into(), range, false).await
     }
 
-    async fn ask_deletion(&self, request: DeleteRequest) -> Result<Deleted, ClientError> {
+    /// As [`Client::delete`], but it spares the ticks that have arrived after a cut.
+    ///
+    /// # Errors
+    /// As there. It is also refused if a partition has lost ticks since the cut.
+    pub async fn delete_at(
+        &self,
+        cut: &Cut,
+        symbols: Symbols,
+        range: impl RangeBounds<u64>,
+    ) -> Result<Deleted, ClientError> {
+        self.delete_scanned(Some(cut), symbols, range, false).await
+    }
+
+    /// Checks that the cluster knows [`Client::delete_at`], and deletions of kinds or one tick.
+    ///
+    /// # Errors
+    /// [`ClientError::Unsupported`] while a node runs an older program.
+    pub async fn check_corrections(&self) -> Result<(), ClientError> {
+        self.allow_time_for(Version::CORRECTIONS).await?;
+        match self.cluster_version().await? {
+            cluster if cluster.can_correct() => Ok(()),
+            cluster => Err(mismatch(&Response::Version { cluster, program: Version::NEWEST })),
+        }
+    }
+
+    async fn ask_deletion(
+        &self,
+        symbols: Symbols,
+        range: impl RangeBounds<u64>,
+        is_dry: bool,
+    ) -> Result<Deleted, ClientError> {
+        if symbols.kinds != KindSet::ALL || symbols.sequence.is_some() {
+            return self.delete_scanned(None, symbols, range, is_dry).await;
+        }
+        let request = symbols.request(range, is_dry)?;
         self.allow_time_for(Version::JOURNAL).await?;
         answer!(self.ask(Request::Delete(request)).await?, Response::Deleted(deleted) => deleted)
+    }
+
+    /// Finds and counts the ticks with a scan, and deletes them below its cut or an earlier one.
+    async fn delete_scanned(
+        &self,
+        cut: Option<&Cut>,
+        symbols: Symbols,
+        range: impl RangeBounds<u64>,
+        is_dry: bool,
+    ) -> Result<Deleted, ClientError> {
+        let Symbols { table, kinds, sequence, .. } = symbols;
+        let DeleteRequest { all_symbols, symbols: names, range: times, .. } =
+            symbols.request(range, is_dry)?;
+        self.check_corrections().await?;
+        let Some(last_ns) = times.last_ns() else { return Ok(Deleted::default()) };
+        let ids = BTreeSet::from_iter(self.known_ids(&names).await?);
+        let ids = (!all_symbols).then(|| Vec::from_iter(ids));
+        let mut selector = Selector { kinds, ..Selector::new(table, ids, times.from_ns..=last_ns) };
+        let symbols = if all_symbols { scan::Symbols::All } else { scan::Symbols::Named(names) };
+        let columns = if sequence.is_some() { ColumnSet::ALL } else { ColumnSet::SEQUENCE };
+        let mut scan =
+            self.uncounted_scan(None, Selection { table, symbols, times, kinds, columns }).await?;
+        let (cut, view) = scan.part_of(cut)?;
+        let (mut deleted, mut last_symbol) = (Deleted::default(), None);
+        while let Some(block) = scan.next_block().await? {
+            for (_, tick) in block.ticks() {
+                let symbol = for_cluster(tick.symbol);
+                if sequence == Some(tick.sequence) {
+                    selector = Selector::of_tick(&Tick { symbol, ..tick });
+                }
+                if sequence.is_none_or(|only| only == tick.sequence)
+                    && cut.has(view.partition(table, symbol), tick.sequence)
+                {
+                    deleted.ticks += 1;
+                    deleted.symbols += u64::from(last_symbol.replace(symbol) != Some(symbol));
+                }
+            }
+        }
+        if is_dry || sequence.is_some() && selector.single.is_none() {
+            return Ok(deleted);
+        }
+        let ends = cut.ends.iter().filter(|end| end.sequence > 1);
+        let ends = ends.map(|end| (end.partition, end.sequence)).collect();
+        let deletion = Deletion { selector, cut: ends, seen: cut.index, ticks: deleted.ticks };
+        let response = self.ask(Request::DeleteBelow(Box::new(deletion))).await?;
+        answer!(response, Response::Deleted(_) => deleted)
     }
 }
 

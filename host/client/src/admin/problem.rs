@@ -217,8 +217,8 @@ fn shortened(losses: &[&Emptied]) -> Option<String> {
     Some(format!(
         "{partitions} may lack the last ticks before a power cut or damage to a journal, noticed \
          at {at}; after a power cut, repeat the feeds that were running then; after damage or \
-         `recover`, earlier ticks may be missing, too: delete their days, and load them with \
-         `zepto-host feed --again`"
+         `recover`, earlier ticks may be missing, too: load their files with \
+         `zepto-host feed --overlap skip`"
     ))
 }
 
@@ -227,8 +227,8 @@ fn damage(journal: &JournalStatus) -> Option<String> {
     Some(format!(
         "this node found damage in {} of its journal when it started ({first}); other copies \
          replace the ticks where there are any; `zepto-host journal restore` sends what the \
-         damaged files still have; if days lack ticks even then, delete them, and load them with \
-         `zepto-host feed --again`; check the disk of {}",
+         damaged files still have; if days lack ticks even then, load their files with \
+         `zepto-host feed --overlap skip`; check the disk of {}",
         text::counted(journal.damage.len() as u64, "file"),
         journal.dir
     ))

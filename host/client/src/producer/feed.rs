@@ -7,7 +7,7 @@
 //!   partition began empty meanwhile, they are sent again.
 //! * *The producer tells each owner where its numbers continue.* An owner may have forgotten the
 //!   producer while no lane was open. Then it cannot know which rows it has stored after the
-//!   position, and stores these a second time.
+//!   position, so the caller looks for these, and passes them, too.
 //! * *The first refused row ends the feed.* Its number is never given to another row.
 //!
 //! If two producers send the same feed at the same time, owners refuse the one that opened its
@@ -31,6 +31,8 @@ pub(super) struct Feed {
     passed: u64,
     /// How many of them were sent again.
     repeated: u64,
+    /// Rows after the position that were found in the cluster.
+    found: u64,
     /// Why a row was refused.
     refused: Option<Refusal>,
 }
@@ -67,7 +69,7 @@ impl<L: Lanes> Producer<L> {
         debug_assert!(self.windows.is_empty(), "lanes know the id of the producer");
         self.ids = vec![from.feed];
         let begun = Arc::clone(&self.installed);
-        self.feed = Some(Feed { from, begun, passed: 0, repeated: 0, refused: None });
+        self.feed = Some(Feed { from, begun, passed: 0, repeated: 0, found: 0, refused: None });
         self.update_fast_path();
     }
 
@@ -105,11 +107,25 @@ impl<L: Lanes> Producer<L> {
         Ok(())
     }
 
+    /// Counts a row after the position that an earlier producer is known to have stored. No row of
+    /// its partition may have been sent before it.
+    ///
+    /// # Errors
+    /// The feed takes no rows.
+    pub fn pass_found<T: AsSlot>(&mut self, tick: &T) -> Result<(), IngestError> {
+        let feed = self.feed.as_mut().ok_or(IngestError::Misplaced)?;
+        feed.check()?;
+        feed.found += 1;
+        let (table, symbol) = tick.series();
+        self.streams[self.installed.partition(table, symbol).0 as usize].sequence += 1;
+        Ok(())
+    }
+
     /// The position behind all rows that the feed has taken; `None` unless all of them are
     /// acknowledged. `bytes` and `checksum` say which input it is; see [`FeedPosition::bytes`].
     pub fn feed_position(&self, bytes: u64, checksum: u64) -> Option<FeedPosition> {
         let feed = self.feed.as_ref().filter(|feed| feed.check().is_ok() && self.is_final())?;
-        let rows = feed.from.rows + self.account.accepted - feed.repeated;
+        let rows = feed.from.rows + feed.found + self.account.accepted - feed.repeated;
         Some(FeedPosition { bytes, checksum, rows, since: feed.since(), ..feed.from })
     }
 

@@ -1,5 +1,6 @@
 //! Cuts: how far partitions were when their owners were asked.
 
+use super::Scan;
 use super::owners::{Failed, Owners, running_owner};
 use crate::ask::impossible;
 use crate::message::{Missing, ReadAnswer, ReadRequest};
@@ -8,6 +9,7 @@ use crate::{Client, ClientError};
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use tokio::time::Instant;
 use zepto_core::partitions::Partitions;
 use zepto_core::topology::Member;
@@ -30,6 +32,12 @@ pub struct Cut {
 }
 
 impl Cut {
+    /// Whether the tick with this sequence in a partition is one of the cut.
+    pub fn has(&self, partition: PartitionId, sequence: u64) -> bool {
+        let place = self.ends.binary_search_by_key(&partition, |end| end.partition);
+        place.is_ok_and(|place| sequence < self.ends[place].sequence)
+    }
+
     /// Whether it has partitions of this cluster, in order and each once.
     pub(super) fn fits(&self, view: &View) -> bool {
         self.cluster == view.placement().cluster
@@ -54,12 +62,26 @@ impl Client {
     }
 }
 
+impl Scan {
+    /// What another cut, or else its own, has of the partitions that the scan reads; and its view.
+    pub(crate) fn part_of(&self, other: Option<&Cut>) -> Result<(Cut, Arc<View>), ClientError> {
+        let (own, view) = (&*self.start.cut, Arc::clone(&self.start.owners.view));
+        let mut cut =
+            Some(other.unwrap_or(own).clone()).filter(|it| it.fits(&view)).ok_or_else(foreign)?;
+        cut.ends.retain(|end| own.has(end.partition, 0));
+        Ok((cut, view))
+    }
+}
+
 impl Owners {
     /// Takes a cut of some partitions. For a partial client, it lacks those whose owners have
     /// failed, and these are named.
     pub async fn cut(&mut self, mut left: Partitions) -> Result<(Cut, Vec<Missing>), ClientError> {
         let until = Instant::now() + self.client.timeout;
         let (mut ends, mut index, mut rounds) = (BTreeMap::new(), u64::MAX, 0);
+        let may_ask_log =
+            self.client.is_partial && self.client.cluster_version().await?.has_partial_parts();
+        let request = if may_ask_log { ReadRequest::PartialEnds } else { ReadRequest::Ends };
         let failures = loop {
             let mut failures: BTreeMap<String, Failed> = BTreeMap::new();
             let mut running: BTreeMap<NodeId, &Member> = BTreeMap::new();
@@ -71,7 +93,7 @@ impl Owners {
             }
             // The view may be a moment old, as that of a client that has just connected.
             let is_offline = !failures.is_empty() && rounds >= OFFLINE_ROUNDS;
-            let ask = |owner| self.ask(owner, ReadRequest::Ends(left.clone()));
+            let ask = |owner| self.ask(owner, request(left.clone()));
             let asked: Vec<_> = running.into_values().map(ask).collect();
             for answer in join_all(asked).await {
                 match answer {

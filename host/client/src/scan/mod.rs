@@ -33,8 +33,6 @@ pub use split::Split;
 pub use zepto_store::query::{KindSet, TimeRange};
 pub use zepto_store::reading::{Block, BlockSeries, ColumnSet, Count};
 
-use crate::ask::if_supported;
-use crate::message::{Request, Response, Retention};
 use crate::query::{check_table, time_range};
 use crate::task::Task;
 use crate::{Client, ClientError};
@@ -82,7 +80,7 @@ pub struct Scan {
     start: Pages,
     reading: Option<Reading>,
     is_over: bool,
-    /// The ticks at the beginning, if retention may drop some, and those that were returned.
+    /// The ticks at the beginning, and those that were returned.
     counted: Option<u64>,
     returned: u64,
 }
@@ -121,18 +119,25 @@ impl Client {
         Ok(all)
     }
 
+    /// Any owner may have retention, also one that takes over later. So every scan counts first.
     async fn new_scan(&self, cut: Option<&Cut>, selection: Selection) -> Result<Scan, ClientError> {
+        let scan = self.uncounted_scan(cut, selection).await?;
+        Ok(Scan { counted: Some(scan.count().await?), ..scan })
+    }
+
+    /// A scan whose [`Scan::missed`] is always zero.
+    #[doc(hidden)]
+    pub async fn uncounted_scan(
+        &self,
+        cut: Option<&Cut>,
+        selection: Selection,
+    ) -> Result<Scan, ClientError> {
         let start = self.begin(cut, &selection, Wanted::Ticks(selection.columns)).await?;
         // Only the cut of a split may lack partitions.
         if cut.is_some_and(|cut| cut.ends.len() != start.owners.view.partitions()) {
             return Err(cut::foreign());
         }
-        let mut scan = Scan::new(selection, start, None);
-        let limits = if_supported(self.ask(Request::Retention).await)?;
-        if limits != Some(Response::Retention(Retention::default())) {
-            scan.counted = Some(scan.count().await?);
-        }
-        Ok(scan)
+        Ok(Scan::new(selection, start, None))
     }
 
     async fn begin(

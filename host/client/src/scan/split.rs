@@ -19,7 +19,7 @@ pub struct Split {
     /// The partitions of the selection, at least.
     cut: Cut,
     selection: Selection,
-    /// The ticks that it had at first, if retention may drop some.
+    /// The ticks that it had at first.
     counted: Option<u64>,
 }
 

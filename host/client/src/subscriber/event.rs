@@ -1,5 +1,6 @@
 //! What a subscriber is told.
 
+use super::Deletion;
 use core::fmt;
 use std::collections::BTreeMap;
 
@@ -19,6 +20,8 @@ pub enum Event {
     Interrupted(String),
     /// The interruption is over.
     Resumed,
+    /// Ticks were deleted. Some of them may have been delivered, or still be on their way.
+    Deleted(Box<Deletion>),
 }
 
 /// Ticks that a subscriber does not get. It comes before the later ticks of the symbol.

@@ -15,6 +15,7 @@
 //! # }
 //! ```
 
+mod deletions;
 mod event;
 mod opener;
 mod prefix;
@@ -22,6 +23,7 @@ mod receiver;
 mod start;
 mod waker;
 
+pub use deletions::Deletion;
 pub use event::{Event, Gap, GapReason};
 pub use receiver::{Lanes, Receiver, WantedLane};
 pub use start::SubscriberOptions;
@@ -34,6 +36,7 @@ use arc_swap::{ArcSwap, Cache};
 use core::cell::Cell;
 use core::fmt;
 use core::time::Duration;
+use deletions::Deletions;
 use opener::Opener;
 use prefix::Prefix;
 use std::os::fd::{AsFd, BorrowedFd};
@@ -69,6 +72,7 @@ pub struct Subscriber {
     ticks: Vec<Tick>,
     ticks_max: usize,
     prefix: Option<Prefix>,
+    deletions: Deletions,
     /// An event that waits for the names of new symbols.
     held: Option<Event>,
 }
@@ -79,6 +83,7 @@ impl Subscriber {
         receiver: Receiver<Opener>,
         poller: Arc<Poller>,
         prefix: Option<Prefix>,
+        deletions: Deletions,
         ticks_max: usize,
     ) -> Self {
         Self {
@@ -92,6 +97,7 @@ impl Subscriber {
             ticks: Vec::new(),
             ticks_max,
             prefix,
+            deletions,
             held: None,
         }
     }
@@ -179,6 +185,9 @@ impl Subscriber {
     }
 
     fn take(&mut self) -> Option<Event> {
+        if let Some(deletion) = self.deletions.poll() {
+            return Some(Event::Deleted(Box::new(deletion)));
+        }
         let Self { receiver, views, ticks, ticks_max, prefix, held, poller, .. } = self;
         let view = views.load();
         let Some(prefix) = prefix else { return receiver.poll(view, ticks, *ticks_max) };

@@ -1,5 +1,6 @@
 //! Begins a subscriber: finds its symbols, takes a cut, and opens its lanes.
 
+use super::deletions::Deletions;
 use super::opener::Opener;
 use super::prefix::Prefix;
 use super::{Receiver, Subscriber};
@@ -55,7 +56,7 @@ impl Client {
     /// subscribers, or has too many; or the client was not made by [`Client::connect`].
     pub async fn subscriber(&self, options: SubscriberOptions) -> Result<Subscriber, ClientError> {
         let SubscriberOptions { table, symbols, kinds, from_ns, issues_symbols, ticks_max } =
-            options;
+            options.clone();
         check_table(table)?;
         if self.view().index() == 0 {
             return Err(impossible("a subscriber needs a client that follows the cluster".into()));
@@ -68,7 +69,8 @@ impl Client {
             Some(_) => Partitions::all(owners.view.partitions() as u32),
             None => named.keys().copied().collect(),
         };
-        let places = owners.cut(partitions).await?.0.ends.into_iter().map(|end| {
+        let (cut, _) = owners.cut(partitions).await?;
+        let places = cut.ends.into_iter().map(|end| {
             Place::first(end, from_ns.is_some(), named.remove(&end.partition).unwrap_or_default())
         });
         let interest = Interest { table, kinds, from_ns: from_ns.unwrap_or(0), symbols_from };
@@ -84,8 +86,10 @@ impl Client {
             (Symbols::Prefix(text), Some(known)) => Some(Prefix::new(client.clone(), text, known)),
             _ => None,
         };
+        let deletions = Deletions::follow(client.clone(), options, cut.index, Arc::clone(&poller));
         let receiver = Receiver::new(terms, from_ns.is_some(), opener);
-        let mut subscriber = Subscriber::new(&client, receiver, poller, prefix, ticks_max.max(1));
+        let mut subscriber =
+            Subscriber::new(&client, receiver, poller, prefix, deletions, ticks_max.max(1));
         subscriber.open(Instant::now() + self.timeout).await?;
         Ok(subscriber)
     }

@@ -1,41 +1,41 @@
-//! The steps of a feed, with their messages: find the inputs, prepare each, send it, and check it.
+//! The steps of a feed, with their messages: find the inputs, send each, and check it.
 //!
 //! A front end decides on which thread they run, and `say` shows a message to its user.
 
 use std::path::PathBuf;
 
+use tokio::runtime::Handle;
+use zepto_client::blocking::Blocking;
 use zepto_client::{Client, ClientError, Durability, FeedPosition, ProducerOptions, TickProducer};
 use zepto_core::limits::FEED_POSITIONS_MAX;
-use zepto_feed::{Feed, FeedError, Options, Origin};
+use zepto_feed::{Feed, FeedError};
 use zepto_load::inputs::{self, Input, Rows};
-use zepto_load::pump::{self, Gauges, Target};
+use zepto_load::overlap::{Gate, Overlap, Replacement};
+use zepto_load::pump::{self, BATCH_ROWS, Pumped, Target};
 use zepto_load::retention::Watch;
-use zepto_load::start::{self, Earlier, Start, StartError};
+use zepto_load::route::{Choices, Earlier, Route};
+use zepto_load::start::StartError;
 
 use crate::failure::Failure;
 use crate::format;
-pub use outcome::{Outcome, check_lines, unfinished};
+use crate::overlap::{check_again, warnings};
+use crate::pumped::unacknowledged;
+use outcome::HALF_REPLACED;
+pub use outcome::{Outcome, unfinished};
 
 mod outcome;
 mod retention;
 
 /// How inputs are read and sent.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub struct Plan {
-    /// How they are read.
-    pub options: Options,
-    /// The table.
-    pub table: u16,
-    /// Whether rows are sent that an earlier feed has stored.
-    pub again: bool,
-    /// Whether an input that has changed since it was fed is refused, instead of sent as a new one.
-    pub refuses_changed: bool,
+    /// What the user asks for.
+    pub choices: Choices,
     /// When a row is acknowledged.
     pub durability: Durability,
-    /// The number of the next input's first row.
-    pub first_row: u64,
-    /// Rows at the beginning of the next input that are not sent.
-    pub skip_rows: u64,
+    /// Whether the rows after an error are read and counted, as those of a frame in memory.
+    pub counts_rest: bool,
+    replacement: Option<Replacement>,
 }
 
 /// The failure of a feed whose input cannot be read.
@@ -44,46 +44,133 @@ pub fn unreadable(error: FeedError) -> Failure {
 }
 
 impl Plan {
+    /// The plan for some choices, unless they contradict each other.
+    pub fn new(choices: Choices) -> Result<Self, &'static str> {
+        check_again(choices.overlap, choices.again)?;
+        if choices.skip_rows > 0 && choices.overlap != Overlap::Append {
+            return Err("--overlap skip and replace need all rows; leave out --skip-rows");
+        }
+        Ok(Self {
+            choices,
+            durability: Durability::default(),
+            counts_rest: false,
+            replacement: None,
+        })
+    }
+
     /// The files that some paths stand for. The beginning of each is checked.
     pub fn inputs(&self, paths: &[PathBuf], say: &impl Fn(String)) -> Result<Vec<Input>, Failure> {
         let files = inputs::files(paths).map_err(unreadable)?;
-        if files.len() > FEED_POSITIONS_MAX && !self.again {
+        if files.len() > FEED_POSITIONS_MAX
+            && !self.choices.again
+            && self.choices.overlap == Overlap::Append
+        {
             let [files, most] = [files.len(), FEED_POSITIONS_MAX].map(|n| format::count(n as u64));
             let why = format!(
                 "there are {files} files, and the cluster remembers {most}, so a repetition would \
-                 store rows twice; feed a part of them at a time, or add --again to send all rows"
+                 store rows twice; add --overlap skip, or --again to send all rows"
             );
             return Err(Failure::failed("feed", why));
         }
         let empty = |error| say(format!("{error}; going on with the other files"));
-        inputs::check(files, &self.options, empty).map_err(unreadable)
+        inputs::check(files, &self.choices.options, empty).map_err(unreadable)
     }
 
-    /// Finds where an input continues, and opens it and its producer.
-    pub async fn prepare(
-        &self,
-        client: &Client,
-        Input { name, rows, .. }: Input,
+    /// Sends an input, on a thread that may block, and goes on to the next one. With the last one,
+    /// a replacement deletes the old ticks. An error means that no row of this input was sent.
+    pub fn send(
+        &mut self,
+        cluster: Blocking<'_>,
+        input: Input,
+        is_last: bool,
         say: &impl Fn(String),
-    ) -> Result<Ready, Failure> {
-        let Self { mut options, table, again, first_row, skip_rows, .. } = self.clone();
-        let from = match &rows {
-            Rows::Remembered(origin) if skip_rows == 0 => {
-                start(self, client, (&name, &**origin), &mut options, say).await?
-            }
-            _ => None,
-        };
-        let feed = rows.open(&options).map_err(unreadable)?;
-        let producer = self.producer(client, from).await;
-        let producer = producer.map_err(|error| Failure::of_client("feed", &error))?;
+    ) -> Result<Outcome, Failure> {
+        let Input { name, rows, .. } = input;
+        let follows_another = self.replacement.is_some();
+        let begun = self.begin(cluster, rows).map_err(|error| match error {
+            _ if cluster.gauges.is_stopped() => Failure::Interrupted,
+            _ if follows_another => Failure::failed("feed", format!("{error}; {HALF_REPLACED}")),
+            StartError::Feed(error) => unreadable(error),
+            StartError::Cluster(error) => Failure::of_client("feed", &error),
+            StartError::Changed => Failure::Usage(format!("{name}: {error}")),
+            error => Failure::failed("feed", format!("{name}: {error}")),
+        });
+        let (route, producer) = begun?;
+        explain(&name, &route, say);
+        let Choices { table, first_row, skip_rows, overlap, again, .. } = self.choices;
+        let can_repeat = route.is_remembered() || overlap != Overlap::Append;
+        let Route { mut feed, mut gate, from, .. } = route;
         let target = Target { table, first_row, skip_rows, from, rows_per_s: None };
-        let watch = Watch::begin(client, &target).await;
-        Ok(Ready { name, feed, producer, target, watch, again })
+        let mut watch = Handle::current().block_on(Watch::begin(cluster.client, &target));
+        // A pipe may never end.
+        let reports_early = feed.progress().total.is_none();
+        let pumped = match producer {
+            None => Pumped::nothing(from.map_or(0, |from| from.rows)),
+            Some(producer) => {
+                pump::pump(producer, &mut *feed, target, &mut gate, cluster.gauges, |sent| {
+                    if watch.note(sent.rows) && reports_early {
+                        retention::report(&watch, say);
+                    }
+                })
+            }
+        };
+        let (mut closed, mut unread) = (Ok(()), 0);
+        if pumped.end.is_ok() && unacknowledged(&pumped).is_none() {
+            closed = self.close(cluster, &mut gate, feed.names(), is_last);
+        } else if self.counts_rest && !cluster.gauges.is_stopped() {
+            let known =
+                pumped.account.accepted + gate.counts.stored_before + gate.counts.deleted_since;
+            unread = (gate.rows_read + count_rest(&mut *feed)).saturating_sub(known);
+        }
+        unfinished(&name, &*feed, say);
+        retention::report(&watch, say);
+        let counts = gate.counts;
+        warnings(&name, &counts, overlap).into_iter().for_each(say);
+        self.choices.first_row += pumped.rows;
+        self.choices.skip_rows = 0;
+        let is_stopped = cluster.gauges.is_stopped();
+        Ok(Outcome {
+            name,
+            pumped,
+            feed,
+            counts,
+            unread,
+            closed,
+            watch,
+            overlap,
+            again,
+            can_repeat,
+            is_stopped,
+        })
     }
 
-    /// Goes on to the input after this one.
-    pub fn advance(&mut self, sent: &Outcome) {
-        (self.first_row, self.skip_rows) = (self.first_row + sent.pumped.rows, 0);
+    /// The route of an input, and its producer if it has rows to send.
+    fn begin<'a>(
+        &mut self,
+        cluster: Blocking<'a>,
+        rows: Rows,
+    ) -> Result<(Route<'a>, Option<TickProducer>), StartError> {
+        if self.choices.overlap == Overlap::Replace && self.replacement.is_none() {
+            self.replacement = Some(Replacement::begin(cluster)?);
+        }
+        let route = Route::find(cluster, rows, &self.choices)?;
+        let open = || cluster.wait(self.producer(cluster.client, route.from));
+        let producer = (!route.is_complete).then(open).transpose()?;
+        Ok((route, producer))
+    }
+
+    fn close(
+        &mut self,
+        cluster: Blocking<'_>,
+        gate: &mut Gate<'_>,
+        names: &[String],
+        is_last: bool,
+    ) -> Result<(), ClientError> {
+        gate.close(cluster, names, self.replacement.as_mut())?;
+        if let Some(replacement) = self.replacement.take_if(|_| is_last) {
+            gate.counts.replaced = replacement.finish(cluster)?;
+        }
+        Ok(())
     }
 
     async fn producer(
@@ -100,79 +187,35 @@ impl Plan {
     }
 }
 
-/// An input that can be sent.
-pub struct Ready {
-    name: String,
-    feed: Box<dyn Feed>,
-    producer: TickProducer,
-    target: Target,
-    watch: Watch,
-    again: bool,
-}
-
-impl Ready {
-    /// Sends the rows, on a thread that may block.
-    pub fn send(self, gauges: &Gauges, say: &impl Fn(String)) -> Outcome {
-        let Self { name, mut feed, producer, target, mut watch, again } = self;
-        // A pipe may never end.
-        let reports_early = feed.progress().total.is_none();
-        let pumped = pump::pump(producer, &mut *feed, target, gauges, |sent| {
-            if watch.note(sent.rows) && reports_early {
-                retention::report(&watch, say);
-            }
-        });
-        let lacks_line = unfinished(&name, &*feed, say);
-        retention::report(&watch, say);
-        Outcome { name, pumped, feed, lacks_line, from: target.from, watch, again }
-    }
-}
-
-/// Says where the feed of a file starts, and sets its direction. `None` if a node of the cluster
-/// runs a program that keeps no positions.
-async fn start(
-    plan: &Plan,
-    client: &Client,
-    (name, origin): (&str, &dyn Origin),
-    options: &mut Options,
-    say: &impl Fn(String),
-) -> Result<Option<FeedPosition>, Failure> {
-    let found = start::find(client, (origin, options), plan.table, plan.again).await;
-    let Start { from, earlier, is_inside_line, direction } = match found {
-        Ok(start) => start,
-        Err(StartError::Cluster(ClientError::Unsupported(_))) => return Ok(None),
-        Err(StartError::Cluster(error)) => {
-            return Err(Failure::of_client("feed: positions of earlier feeds", &error));
-        }
-        Err(StartError::Feed(error)) => return Err(unreadable(error)),
-    };
-    options.direction = direction;
-    match earlier {
+/// Says what earlier feeds of an input have left.
+fn explain(name: &str, route: &Route<'_>, say: &impl Fn(String)) {
+    match route.earlier {
         Earlier::Nothing => {}
-        Earlier::Changed if plan.refuses_changed => {
-            return Err(Failure::Usage(format!(
-                "{name} begins like one that is stored, but is shorter or has other rows, so some \
-                 would be stored twice; delete the earlier rows, and add --again"
-            )));
-        }
         Earlier::Changed => say(format!(
-            "{name} has changed since it was fed, or other flags give other rows: it \
-             is a new feed, and all its rows are sent, also those that are stored already"
+            "{name} begins like a file that was fed before, or has changed since it was fed: only \
+             rows that the cluster lacks are sent, and earlier versions of rows stay; \
+             --overlap replace removes those"
         )),
-        Earlier::Lost => {
-            say(format!("{name} was fed before; rows that may be lost since are sent again"))
-        }
-        Earlier::Stored => say(format!(
+        Earlier::Unsure => say(format!(
+            "{name} was fed before; it is compared with the stored ticks, and lost rows are sent \
+             again"
+        )),
+        Earlier::Stored(rows) => say(format!(
             "{name} continues after row {}, the last one that was stored; use --again \
              to send all rows",
-            format::count(from.rows),
+            format::count(rows),
         )),
     }
-    if is_inside_line {
+    if route.is_inside_line {
         say(format!(
             "{name}: the last stored row came from a line without an end, which has \
-             more characters now; the row keeps its old values: delete the rows of the file, and \
-             feed it with --again"
+             more characters now; the row keeps its old values; --overlap replace corrects it"
         ));
     }
-    Ok(Some(from))
+}
+
+/// Reads the rest of a feed, and counts its rows.
+fn count_rest(feed: &mut dyn Feed) -> u64 {
+    let next = || feed.next_batch(&mut Vec::new(), BATCH_ROWS).ok().filter(|rows| *rows > 0);
+    core::iter::from_fn(next).sum::<usize>() as u64
 }

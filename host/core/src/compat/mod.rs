@@ -49,6 +49,11 @@ impl Version {
         self >= Self::PLUGINS
     }
 
+    /// Whether all nodes answer scans.
+    pub fn can_scan(self) -> bool {
+        self >= Self::SCANS
+    }
+
     /// Whether snapshots may have null prices.
     pub fn has_null_prices(self) -> bool {
         self >= Self::NULL_PRICES
@@ -57,6 +62,11 @@ impl Version {
     /// Whether the log weighs journals against each other, and keeps losses and drains.
     pub fn weighs_disks(self) -> bool {
         self >= Self::DISKS
+    }
+
+    /// Whether owners answer partial queries while one of their replicas is silent.
+    pub fn has_partial_parts(self) -> bool {
+        self >= Self::CORRECTIONS
     }
 
     /// Whether a deletion can name kinds, one tick, or a cut of its own.

@@ -259,7 +259,7 @@ impl Event {
             Self::Shortened { node, partitions } => format!(
                 "TICKS MAY BE MISSING: {} has {} back from a journal that lost power or is \
                  damaged, and no node has a whole one; after a power cut, repeat the running \
-                 feeds; after damage, delete the last ticks and feed them with --again",
+                 feeds; after damage, feed the files with --overlap skip",
                 name(*node),
                 count(*partitions)
             ),

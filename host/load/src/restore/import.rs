@@ -1,10 +1,13 @@
 //! A restore that an operator asks for. The cluster may have some of the ticks already, so it is
 //! checked first.
 
-use super::Restore;
 use super::attempt::Attempt;
+use super::{Restore, RestoreError, Restored};
+use crate::overlap::record::{self, Mark};
+use crate::overlap::{Counts, Gate, Overlap, Replacement};
 use core::time::Duration;
 use std::collections::BTreeMap;
+use zepto_client::blocking::Blocking;
 use zepto_client::query::Summary;
 use zepto_client::{Client, ClientError, FeedPosition};
 use zepto_snapshot::SnapshotError;
@@ -21,7 +24,7 @@ const SUMMARY_WITHIN: Duration = Duration::from_secs(60);
 pub struct Import {
     /// The files that are read.
     pub choice: Choice,
-    /// Sends the ticks, after [`Import::check`] and [`Import::announce`].
+    /// Reads and sends the ticks.
     pub restore: Restore,
     /// The totals of the selected symbols.
     pub totals: Vec<Total>,
@@ -35,6 +38,10 @@ pub struct Begin {
     pub from: Option<FeedPosition>,
     /// Symbols of which the cluster has ticks from the same time, which may be the same ticks.
     pub twice: Vec<String>,
+    /// What happens to such ticks. It is `Skip` if those of an earlier restore may be gone.
+    pub overlap: Overlap,
+    /// The mark of an earlier comparison or replacement.
+    recorded: Option<FeedPosition>,
 }
 
 /// Why an import cannot begin.
@@ -47,10 +54,13 @@ pub enum ImportError {
     #[error(
         "the cluster has ticks from an earlier restore of this snapshot, which has read other \
          copies of its files, so they would be stored twice; to continue, name the directories \
-         that it has read, in the same order, and replace damaged files from a backup; or restore \
-         into an empty cluster"
+         that it has read, in the same order, and replace damaged files from a backup; or add \
+         --overlap skip"
     )]
     OtherCopies,
+    /// A replacement with the same ticks was interrupted.
+    #[error("{}", crate::start::StartError::Replacing)]
+    Replacing,
 }
 
 impl Import {
@@ -74,23 +84,86 @@ impl Import {
         Ok((ticks, all.names().len() as u64))
     }
 
-    /// Finds what the cluster has already. With `add`, ticks from the same time do not matter.
-    /// With `again`, it begins with the first tick, also after an earlier restore of the same
-    /// ticks.
+    /// Finds what the cluster has already. With an `overlap`, ticks from the same time are no
+    /// obstacle. With `again`, it begins with the first tick, also after an earlier restore of the
+    /// same ticks.
     pub async fn check(
         &self,
         client: &Client,
-        add: bool,
+        overlap: Option<Overlap>,
         again: bool,
     ) -> Result<Begin, ImportError> {
+        let kept = client.feed_positions(ANSWER_WITHIN).await?;
+        let is_mine =
+            |kept: &FeedPosition| kept.first_row == self.restore.id && record::is_record(kept);
+        let recorded = kept.into_iter().find(is_mine);
+        let add = overlap.is_some();
+        let mut overlap = overlap.unwrap_or_default();
+        if overlap != Overlap::Replace
+            && recorded.as_ref().and_then(Mark::of) == Some(Mark::Replacing)
+        {
+            return Err(ImportError::Replacing);
+        }
         let from = self.restore.earlier(client, ANSWER_WITHIN).await?.filter(|_| !again);
+        if overlap == Overlap::Append
+            && !again
+            && (recorded.is_some() || may_lack(client, from).await?)
+        {
+            overlap = Overlap::Skip;
+        }
+        if overlap != Overlap::Append {
+            return Ok(Begin { from: None, twice: Vec::new(), overlap, recorded });
+        }
         let is_other = self.attempt.follows_another(client, ANSWER_WITHIN).await?;
         let is_safe = !is_other && (from.is_some() || add);
         let twice = if is_safe { Vec::new() } else { self.stored(client).await? };
         if is_other && !twice.is_empty() {
             return Err(ImportError::OtherCopies);
         }
-        Ok(Begin { from, twice })
+        Ok(Begin { from, twice, overlap, recorded })
+    }
+
+    /// Sends the ticks, after [`Import::check`] and [`Import::announce`].
+    ///
+    /// # Errors
+    /// No tick was sent.
+    pub fn run(
+        &self,
+        cluster: Blocking<'_>,
+        begin: &Begin,
+    ) -> Result<(Restored, Counts), ClientError> {
+        let mut replacement =
+            (begin.overlap == Overlap::Replace).then(|| Replacement::begin(cluster)).transpose()?;
+        let mut gate = Gate::open(cluster);
+        let mut from = None;
+        // After a comparison or a replacement, every later restore of these ticks compares.
+        let position =
+            begin.recorded.unwrap_or_else(|| record::new(cluster.client, 0, self.restore.id));
+        match begin.overlap {
+            Overlap::Append => {
+                let new = || self.restore.new_position(cluster.client);
+                gate.passed = from.insert(begin.from.unwrap_or_else(new)).rows;
+                gate.counts.stored_before = gate.passed;
+            }
+            Overlap::Skip => {
+                record::keep(cluster, &Mark::Comparing.on(position))?;
+                gate.skip_stored(cluster);
+            }
+            Overlap::Replace => {
+                record::keep(cluster, &Mark::Replacing.on(position))?;
+                gate.record = Some(Mark::Comparing.on(position));
+            }
+        }
+        let mut restored = self.restore.send_all(cluster, from, from, &mut gate);
+        // To a restore that continues, its own earlier ticks would look like an overlap.
+        if restored.end.is_ok() && restored.account.refused.is_empty() && begin.from.is_none() {
+            let closed = gate.close(cluster, &restored.names, replacement.as_mut());
+            match closed.and_then(|()| replacement.map_or(Ok(0), |old| old.finish(cluster))) {
+                Ok(replaced) => gate.counts.replaced = replaced,
+                Err(error) => restored.end = Err(RestoreError::Unfinished(error)),
+            }
+        }
+        Ok((restored, gate.counts))
     }
 
     /// Asks the snapshot hook about the snapshot at this path, and has the cluster keep which
@@ -118,6 +191,15 @@ impl Import {
             })
         };
         Ok(self.totals.iter().filter(is_stored).map(|total| total.symbol.clone()).collect())
+    }
+}
+
+/// Whether ticks of an earlier restore may be lost or deleted, and the nodes can show which.
+async fn may_lack(client: &Client, from: Option<FeedPosition>) -> Result<bool, ClientError> {
+    let Some(from) = from else { return Ok(false) };
+    match client.deletions().await {
+        Err(ClientError::Unsupported(_)) => Ok(false),
+        known => Ok(!known?.list.is_empty() || !from.is_whole(client.view().placement())),
     }
 }
 

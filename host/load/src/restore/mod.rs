@@ -10,8 +10,10 @@ mod import;
 pub use import::{Begin, Import, ImportError};
 
 use crate::deleted::Deleted;
+use crate::overlap::{Gate, Names, OverlapError};
 use core::time::Duration;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
+use zepto_client::blocking::Blocking;
 use zepto_client::producer::Account;
 use zepto_client::sending::{Gauges, STALLED_AFTER, SendError, Sending};
 use zepto_client::{Client, ClientError, FeedPosition, ProducerOptions};
@@ -54,6 +56,21 @@ pub enum RestoreError {
     /// Not all ticks were sent or acknowledged.
     #[error(transparent)]
     Send(#[from] SendError),
+    /// Ticks could not be compared with the stored ones, and were not sent.
+    #[error(transparent)]
+    Overlap(OverlapError),
+    /// All ticks are stored, but old ones may be left, or the cluster has not noted the end.
+    #[error("all ticks are stored, but the restore is not complete: {0}")]
+    Unfinished(#[source] ClientError),
+}
+
+impl From<OverlapError> for RestoreError {
+    fn from(error: OverlapError) -> Self {
+        match error {
+            OverlapError::Send(error) => Self::Send(error),
+            error => Self::Overlap(error),
+        }
+    }
 }
 
 /// The result of a restore.
@@ -65,6 +82,8 @@ pub struct Restored {
     pub ticks: u64,
     /// The error that ended it, if any.
     pub end: Result<(), RestoreError>,
+    /// The symbols that were read.
+    names: Vec<String>,
 }
 
 type Batch = Result<(Vec<String>, Vec<Tick>), SnapshotError>;
@@ -133,37 +152,38 @@ impl Restore {
     /// Sends the ticks, and waits until each is acknowledged or refused; with a journal, also until
     /// they are synced. Call it on a thread that may block, not in a Tokio task.
     pub fn run(&self, client: &Client, from: Option<FeedPosition>, gauges: &Gauges) -> Restored {
-        let new = || FeedPosition { checksum: self.id, ..client.new_feed(0, self.id) };
-        let from = from.unwrap_or_else(new);
-        self.send_all(client, from, Some(from), gauges)
+        let from = Some(from.unwrap_or_else(|| self.new_position(client)));
+        self.send_all(Blocking { client, gauges }, from, from, &mut Gate::default())
+    }
+
+    fn new_position(&self, client: &Client) -> FeedPosition {
+        FeedPosition { checksum: self.id, ..client.new_feed(0, self.id) }
     }
 
     /// The same under a producer id that no other ticks have. It sends all ticks and keeps no
     /// position: owners recognise those that they have.
     pub fn run_as(&self, client: &Client, producer: ProducerId, gauges: &Gauges) -> Restored {
-        self.send_all(
-            client,
-            FeedPosition { feed: producer, ..client.new_feed(0, 0) },
-            None,
-            gauges,
-        )
+        let feed = FeedPosition { feed: producer, ..client.new_feed(0, 0) };
+        self.send_all(Blocking { client, gauges }, Some(feed), None, &mut Gate::default())
     }
 
     fn send_all(
         &self,
-        client: &Client,
-        feed: FeedPosition,
+        Blocking { client, gauges }: Blocking<'_>,
+        feed: Option<FeedPosition>,
         from: Option<FeedPosition>,
-        gauges: &Gauges,
+        gate: &mut Gate<'_>,
     ) -> Restored {
-        let options = ProducerOptions { feed: Some(feed), ..ProducerOptions::default() };
+        let options = ProducerOptions { feed, ..ProducerOptions::default() };
         let mut sending = Sending::new(client.producer(options), from, (0, 0), gauges);
+        gate.view.iter().for_each(|view| sending.rely_on(view.clone()));
+        let (mut names, mut ticks) = (Vec::new(), 0);
         let (full, batches) = sync_channel(BATCHES);
         let sent = std::thread::scope(|scope| {
             scope.spawn(move || self.read(&full));
             // When the sender gives up, the reader must not wait for it.
             let batches = batches;
-            self.send(&batches, &mut sending)
+            self.send(&batches, &mut sending, gate, &mut names, &mut ticks)
         });
         let settled = match &sent {
             Err(RestoreError::Send(SendError::Stalled)) => Ok(()),
@@ -172,7 +192,7 @@ impl Restore {
         };
         let end = sent.and(settled).and_then(|()| Ok(sending.finish()?));
         sending.keep_position(sending.row(), self.id);
-        Restored { account: sending.producer.account(), ticks: sending.row(), end }
+        Restored { account: sending.producer.account(), ticks, end, names }
     }
 
     /// Reads ahead of the sender.
@@ -202,6 +222,9 @@ impl Restore {
         &self,
         batches: &Receiver<Batch>,
         sending: &mut Sending<'_>,
+        gate: &mut Gate<'_>,
+        texts: &mut Vec<String>,
+        rows: &mut u64,
     ) -> Result<(), RestoreError> {
         let mut ids: Vec<u32> = Vec::new();
         let mut deleted = Deleted::new(self.deleted.clone());
@@ -210,20 +233,20 @@ impl Restore {
             if !names.is_empty() {
                 let new = sending.producer.symbols(&names, INTERN_WITHIN);
                 ids.extend(new.map_err(RestoreError::Symbols)?);
+                texts.extend(names);
             }
             if sending.is_keep_due() {
                 sending.prepare_position()?;
                 sending.keep_position(sending.row(), self.id);
                 sending.check_known()?;
             }
-            for tick in &ticks {
-                let symbol = ids.get(tick.symbol as usize).copied().unwrap_or(u32::MAX);
-                if !deleted.takes(&Tick { symbol, ..*tick }) {
-                    sending.take(&Tick { symbol, ..*tick })?;
-                }
+            let names = Names { texts, ids: &ids };
+            for tick in ticks.iter().filter(|tick| !deleted.takes(&names.resolve(tick))) {
+                gate.take(sending, names, &Tick { sequence: *rows, ..*tick })?;
+                *rows += 1;
             }
-            sending.report(sending.row())?;
+            sending.report(*rows)?;
         }
-        Ok(())
+        Ok(gate.release(sending, Names { texts, ids: &ids })?)
     }
 }

@@ -98,13 +98,18 @@ impl<L: ControlLog> Coordinator<L> {
         F: Future<Output = Result<PartialResult, HandlerError>>,
     {
         let mut gathered = Gathered::default();
+        let may_ask_log = partial && self.log.state().version().has_partial_parts();
         loop {
             let view = self.log.state().view();
             let answers = gathered.missing(&view).into_iter().map(|owner| {
                 let target = move |view: &View| {
                     let owner = running_owner(view, owner)?.id;
                     let ownership = view.ownership(owner);
-                    Ok(Target { owner, ownership, part: SubQuery::Summary { ownership } })
+                    let part = match may_ask_log {
+                        true => SubQuery::PartialSummary { ownership },
+                        false => SubQuery::Summary { ownership },
+                    };
+                    Ok(Target { owner, ownership, part })
                 };
                 let answer = self.ask_owner(target, until, &local);
                 async move { (owner, answer.await) }

@@ -9,6 +9,7 @@ mod admission;
 mod coordinator;
 mod gather;
 mod owner;
+mod partial;
 mod scan;
 
 pub(crate) use admission::Queries;

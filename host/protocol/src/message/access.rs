@@ -30,6 +30,7 @@ impl Request {
             | Self::SecondCluster
             | Self::Recovery
             | Self::Deletions
+            | Self::DeletionsAfter { .. }
             | Self::HashAt(_)
             | Self::Placement { .. }
             | Self::PlacementNews { .. }
@@ -51,6 +52,7 @@ impl Request {
             Self::Delete(request) if request.is_dry => Access::Read,
             Self::Operate(_)
             | Self::Delete(_)
+            | Self::DeleteBelow(_)
             | Self::Deploy(DeployRequest::Upload { .. } | DeployRequest::Begin { .. })
             | Self::DecideAlone { .. }
             | Self::MakePlan { .. }

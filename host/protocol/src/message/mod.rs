@@ -48,6 +48,7 @@ pub use zepto_store::Retention;
 use encoding::bounded_names;
 use serde::{Deserialize, Serialize};
 use zepto_core::copying::{Contents, ContentsOf, CopyProgress};
+use zepto_core::topology::deletions::Deletion;
 use zepto_core::topology::{Balancing, FeedPosition, Placement};
 use zepto_core::version::Version;
 use zepto_core::{Incarnation, NodeId, PartitionId};
@@ -195,6 +196,15 @@ pub enum Request {
     Deletions,
     /// The chain hash of the log after the entry with this index.
     HashAt(u64),
+    /// Deletes ticks below a cut that the client has taken.
+    DeleteBelow(Box<Deletion>),
+    /// The deletions after an index, once the node has applied the log up to another one.
+    DeletionsAfter {
+        /// The first index.
+        after: u64,
+        /// The second one.
+        applied: u64,
+    },
 }
 
 impl Request {
@@ -215,6 +225,11 @@ impl Request {
             Self::PlacementNews { .. } => Version::PLACEMENT_NEWS,
             Self::Retention => Version::RETURNS,
             Self::Outlook | Self::Plugins | Self::Deploy(_) => Version::PLUGINS,
+            Self::DeleteBelow(_)
+            | Self::DeletionsAfter { .. }
+            | Self::SubQuery(SubQuery::PartialSummary { .. })
+            | Self::Read(ReadRequest::PartialEnds(_))
+            | Self::ReadAt(_, ReadRequest::PartialEnds(_)) => Version::CORRECTIONS,
             Self::Read(_) | Self::ReadAt(..) => Version::SCANS,
             Self::Commit => Version::NULL_PRICES,
             Self::SecondCluster
@@ -376,7 +391,7 @@ pub enum Response {
         /// Whether the cluster keeps journals. If not, no tick is on a disk.
         has_journal: bool,
     },
-    /// To [`Request::Delete`].
+    /// To [`Request::Delete`], and empty to [`Request::DeleteBelow`].
     Deleted(Deleted),
     /// To [`Request::Cut`]: the partitions that the node owns among those that were named.
     Cut(Vec<PartitionCut>),
@@ -403,6 +418,8 @@ pub enum Response {
     Deletions(KnownDeletions),
     /// To [`Request::HashAt`]; `None` if the node does not know it.
     Hash(Option<u64>),
+    /// To [`Request::DeletionsAfter`]: each with the index of its entry.
+    DeletionsAfter(Vec<(u64, Deletion)>),
 }
 
 /// A command of an operator about plugins.
@@ -504,7 +521,7 @@ pub struct JoinRequest {
 /// The partition of an owner's part of a query; `None` for a summary.
 pub fn partition_of(query: &SubQuery, bits: u8) -> Option<PartitionId> {
     match query {
-        SubQuery::Summary { .. } => None,
+        SubQuery::PartialSummary { .. } | SubQuery::Summary { .. } => None,
         SubQuery::Series { table, symbol, .. } => {
             Some(zepto_core::hash::partition_of(*table, *symbol, bits))
         }

@@ -106,6 +106,12 @@ pub enum SubQuery {
         /// What to return.
         of: SeriesQuery,
     },
+    /// As [`Self::Summary`], for a partial answer: the log may confirm the owner for a silent
+    /// replica.
+    PartialSummary {
+        /// As there.
+        ownership: u64,
+    },
 }
 
 /// One owner's part of an answer.

@@ -30,6 +30,8 @@ pub enum ReadRequest {
         /// refuses. Without it, the node catches up if it can.
         issued: Option<u32>,
     },
+    /// As [`Self::Ends`], for a partial answer: the log may confirm the owner for a silent replica.
+    PartialEnds(Partitions),
 }
 
 /// The answer to a [`ReadRequest`] of the same name.

@@ -8,8 +8,10 @@ use std::sync::Arc;
 use clap::Args;
 use jiff::tz::TimeZone;
 use serde_json::json;
+use zepto_client::blocking::Blocking;
 use zepto_client::sending::{Gauges, SendError};
 use zepto_core::limits::TABLES_MAX;
+use zepto_load::overlap::{Counts, Overlap};
 use zepto_load::restore::{Begin, Import, ImportError, RestoreError, Restored};
 use zepto_snapshot::choice::{Choice, choose};
 use zepto_snapshot::read::Selection;
@@ -20,6 +22,7 @@ use crate::times::{self, TimeArgs};
 use zepto_console::argument::{WrittenTime, parse_time};
 use zepto_console::failure::Failure;
 use zepto_console::format;
+use zepto_console::overlap::{self, OverlapArgs};
 use zepto_console::pumped::explain_refusals;
 use zepto_console::signal::Signals;
 
@@ -55,10 +58,13 @@ pub struct RestoreArgs {
     /// Show how much would be restored; send nothing
     #[arg(long)]
     pub dry_run: bool,
-    /// Restore although the cluster has ticks of the same symbols and times, which may be the same
-    #[arg(long)]
+    /// What happens to ticks of the same times
+    #[command(flatten)]
+    pub overlap: OverlapArgs,
+    /// The same as --overlap append; without either flag, an overlap is refused
+    #[arg(long, conflicts_with = "overlap")]
     pub add: bool,
-    /// Send all ticks, also those that an earlier restore has stored, as after a deletion
+    /// Send all ticks, also those that an earlier restore has stored
     #[arg(long)]
     pub again: bool,
     /// The cluster
@@ -78,6 +84,9 @@ impl RestoreArgs {
 pub(super) async fn restore(args: RestoreArgs) -> Result<(), Failure> {
     let doing = args.cluster.doing("snapshot restore");
     let selection = args.selection()?;
+    let asked = args.overlap.overlap.or(args.add.then_some(Overlap::Append));
+    let checked = overlap::check_again(asked.unwrap_or_default(), args.again);
+    checked.map_err(|why| Failure::Usage(format!("snapshot restore: {why}")))?;
     let failed = |error| Failure::failed("snapshot restore", error);
     let choice = choose(&args.directories, &selection).map_err(failed)?;
     warn(&choice);
@@ -90,36 +99,42 @@ pub(super) async fn restore(args: RestoreArgs) -> Result<(), Failure> {
     let ClusterArgs { at, secret, .. } = &args.cluster;
     let client = cluster::connect(("restore", &doing), (at, secret), &mut signals).await?;
     cluster::wait_for_return(&client, &doing, &mut signals).await?;
-    let begin = import.check(&client, args.add, args.again).await.map_err(|error| match error {
+    let begin = import.check(&client, asked, args.again).await.map_err(|error| match error {
         ImportError::Cluster(error) => Failure::of_client(&doing, &error),
-        ImportError::OtherCopies => Failure::failed(&doing, error),
+        ImportError::OtherCopies | ImportError::Replacing => Failure::failed(&doing, error),
     })?;
     if args.dry_run {
         return preview(&args, &import, &begin);
     }
-    let Begin { from, twice } = begin;
+    let Begin { ref twice, overlap, .. } = begin;
     if let Some(first) = twice.first() {
         let text = format!(
             "the cluster has ticks of {} from the same time, such as {first}; they may be the \
-             same, and would be stored twice; add --add to restore them nevertheless",
+             same, and would be stored twice; add --overlap skip for those that are missing, \
+             --overlap replace, or --add for all",
             format::counted(twice.len() as u64, "symbol"),
         );
         return Err(Failure::failed(&doing, text));
-    }
-    if let Some(from) = from.filter(|from| from.rows > 0) {
-        eprintln!(
-            "zepto-host: an earlier restore has stored {}; if they were deleted since, use --again",
-            format::counted(from.rows, "tick"),
-        );
     }
     let announced = import.announce(&client, &args.directories[0].display().to_string()).await;
     announced.map_err(|error| Failure::of_client(&doing, &error))?;
     let ticks = import.totals.iter().map(|total| total.ticks).sum();
     let bar = progress::bar(Some(ticks), progress::COUNT);
     let (inside, sender) = (Arc::clone(&import), client.clone());
-    let send = move |gauges: &Gauges| inside.restore.run(&sender, from, gauges);
-    let restored = progress::while_sending((&bar, |_| String::new()), &mut signals, send).await?;
-    let reported = report(&args, &import.choice, &restored, bar.elapsed());
+    let send = move |gauges: &Gauges| {
+        let restored = inside.run(Blocking { client: &sender, gauges }, &begin);
+        (restored, gauges.is_stopped())
+    };
+    let (restored, is_stopped) =
+        progress::while_sending((&bar, |_| String::new()), &mut signals, send).await?;
+    let unless_stopped = |failure| if is_stopped { Failure::Interrupted } else { failure };
+    let (restored, counts) =
+        restored.map_err(|error| unless_stopped(Failure::of_client(&doing, &error)))?;
+    for warning in overlap::warnings("the snapshot", &counts, overlap) {
+        eprintln!("zepto-host: {warning}");
+    }
+    let reported =
+        report(&args, &import.choice, &restored, &counts, bar.elapsed()).map_err(unless_stopped);
     explain_refusals(&client, &restored.account, reported).await?;
     let kept = import.restore.keep_feeds(&client, DECIDE_WITHIN).await;
     kept.map_err(|error| Failure::of_client(&doing, &error))
@@ -147,7 +162,7 @@ fn damaged(choice: &Choice) -> Vec<String> {
 
 /// Counts what would be restored.
 fn preview(args: &RestoreArgs, import: &Import, begin: &Begin) -> Result<(), Failure> {
-    let (Import { choice, .. }, Begin { from, twice }) = (import, begin);
+    let (Import { choice, .. }, Begin { from, twice, overlap, .. }) = (import, begin);
     let counted = import.count().map_err(|error| Failure::failed("snapshot restore", error));
     let (ticks, symbols) = counted?;
     let (name, before) = (&choice.manifest.name, from.map_or(0, |from| from.rows));
@@ -168,6 +183,11 @@ fn preview(args: &RestoreArgs, import: &Import, begin: &Begin) -> Result<(), Fai
         format::counted(ticks, "tick"),
         format::counted(symbols, "symbol"),
     );
+    text += match overlap {
+        Overlap::Append => "",
+        Overlap::Skip => "those that the cluster has would be left out\n",
+        Overlap::Replace => "stored ticks of the same symbols, kinds and times would be deleted\n",
+    };
     if before > 0 {
         text += &format!("an earlier restore has stored {} of them\n", format::count(before));
     }
@@ -182,14 +202,15 @@ fn report(
     args: &RestoreArgs,
     choice: &Choice,
     restored: &Restored,
+    counts: &Counts,
     elapsed: Duration,
 ) -> Result<(), Failure> {
-    let Restored { account, ticks, end } = restored;
+    let Restored { account, ticks, end, .. } = restored;
     let name = &choice.manifest.name;
     let refused = account.refused_total();
     let unknown = account.in_flight + account.parked;
     if args.cluster.json {
-        let object = json!({
+        let mut object = json!({
             "name": name,
             "ticks": ticks,
             "sent": account.accepted,
@@ -200,14 +221,16 @@ fn report(
             "damaged": damaged(choice),
             "missing_partitions": choice.missing.len(),
         });
+        overlap::add_json(&mut object, counts);
         format::print(&format!("{object}\n"))?;
     } else {
         format::print(&format!(
-            "snapshot {name}: {} sent, {} acknowledged in {} ({} ticks/s)\n",
+            "snapshot {name}: {} sent, {} acknowledged in {} ({} ticks/s){}\n",
             format::counted(account.accepted, "tick"),
             format::count(account.settled),
             format::seconds(elapsed),
             format::count(format::per_second(account.settled, elapsed)),
+            overlap::clauses(counts),
         ))?;
     }
     let again = "repeat the command to continue";

@@ -50,6 +50,8 @@ pub struct Queries {
     shared: Summaries<Vec<u8>>,
     /// This node's parts of summaries.
     parts: Summaries<PartialResult>,
+    /// Those of partial ones, which must not queue behind a part that waits for a replica.
+    partial_parts: Summaries<PartialResult>,
 }
 
 impl Queries {
@@ -61,6 +63,7 @@ impl Queries {
         let is_behind = move || shards.iter().any(ShardPort::is_behind);
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         Arc::new(Self {
+            partial_parts: Summaries::default(),
             newest: Queue::new(QUERIES_MAX),
             others: Queue::new(QUERIES_MAX),
             scans: Scans::new(cores, is_behind),
@@ -110,6 +113,16 @@ impl Queries {
         self.owner.ends(partitions).await
     }
 
+    /// The same for a partial answer.
+    pub async fn partial_ends(
+        &self,
+        partitions: &Partitions,
+        deadline: Instant,
+    ) -> Result<ReadAnswer, HandlerError> {
+        let view = self.owner.confirmed_view(&self.coordinator.log, deadline).await?;
+        Ok(self.owner.ends_in(&view, partitions))
+    }
+
     /// The encoded page of a scan.
     pub async fn page(&self, step: Step, deadline: Instant) -> Result<Vec<u8>, HandlerError> {
         let (owner, is_short) = (Arc::clone(&self.owner), step.question.wanted == Wanted::Last);
@@ -135,6 +148,16 @@ impl Queries {
                     block(move || owner.summaries(&view)).await
                 };
                 self.parts.answer(ownership, read).await
+            }
+            SubQuery::PartialSummary { ownership } => {
+                let owner = Arc::clone(&self.owner);
+                let view = owner.confirmed_view(&self.coordinator.log, deadline).await?;
+                if view.ownership(owner.me) != ownership {
+                    return Err(
+                        (Refusal::StaleEpoch, "this node has another view".to_owned()).into()
+                    );
+                }
+                self.partial_parts.answer(ownership, || block(move || owner.summaries(&view))).await
             }
             SubQuery::Series { table, symbol, epoch, range, of } => {
                 let scan = self.owner.series((table, symbol), epoch, range, of).await?;

@@ -132,7 +132,7 @@ impl Attempt<'_> {
             }
         };
         *snapshots.sending.locked() = None;
-        let Restored { account, ticks, end } = sent.map_err(|error| cluster(&error))?;
+        let Restored { account, ticks, end, .. } = sent.map_err(|error| cluster(&error))?;
         match (end, account.refused.keys().next()) {
             (Ok(()), None) => Ok(ticks),
             (Err(RestoreError::Send(SendError::Stopped)), _) => Err(Obstacle::Stopped),

@@ -1,0 +1,79 @@
+//! The flag `--overlap`, and the messages about ticks that the cluster had.
+
+use crate::format::{count, counted};
+use clap::Args;
+use serde_json::{Value, json};
+use zepto_load::overlap::{Counts, Overlap};
+
+/// The flag.
+#[derive(Args, Clone, Copy, Debug)]
+pub struct OverlapArgs {
+    /// Where the cluster has ticks of the same symbols, kinds and times: append adds all and warns,
+    /// skip adds what is missing, replace deletes the old ticks afterwards
+    #[arg(long, value_name = "append|skip|replace")]
+    pub overlap: Option<Overlap>,
+}
+
+/// Refuses `--again` beside `--overlap skip`.
+pub fn check_again(overlap: Overlap, again: bool) -> Result<(), &'static str> {
+    match overlap == Overlap::Skip && again {
+        true => Err("--again sends all rows, and --overlap skip only missing ones; leave one out"),
+        false => Ok(()),
+    }
+}
+
+/// Adds the counts to a JSON object.
+pub fn add_json(object: &mut Value, counts: &Counts) {
+    object["stored_before"] = json!(counts.stored_before);
+    object["deleted_since"] = json!(counts.deleted_since);
+    object["overlapping"] = json!(counts.unchecked.is_none().then_some(counts.overlapping));
+    object["replaced"] = json!(counts.replaced);
+}
+
+/// The counts that are not zero, for the end of a sentence.
+pub fn clauses(counts: &Counts) -> String {
+    let all = [
+        (counts.stored_before, "stored before"),
+        (counts.deleted_since, "deleted since"),
+        (counts.replaced, "replaced"),
+    ];
+    let shown = all.iter().filter(|(ticks, _)| *ticks > 0);
+    shown.map(|(ticks, what)| format!("; {} {what}", count(*ticks))).collect()
+}
+
+/// What the user should know about an input.
+pub fn warnings(name: &str, counts: &Counts, overlap: Overlap) -> Vec<String> {
+    let overlapping = match overlap {
+        Overlap::Replace => {
+            "fell into times that an earlier file of this command has, too; if the files overlap, \
+             replace with one at a time"
+        }
+        _ => {
+            "fell into times that these symbols and kinds already had, and may be there twice now; \
+             --overlap replace leaves only these rows, and next time --overlap skip adds only what \
+             is missing"
+        }
+    };
+    let all = [
+        (counts.overlapping, overlapping),
+        (
+            counts.deleted_since,
+            "that an earlier feed had stored stayed deleted; --overlap skip brings back what is \
+             missing, and --again sends all rows",
+        ),
+        (
+            counts.revived,
+            "that an earlier deletion may have taken came back with the lost ones; if so, repeat \
+             the deletion",
+        ),
+        (
+            counts.concurrent,
+            "of another producer arrived in these symbols and times meanwhile; if it sends the \
+             same rows, let it end and feed with --overlap replace",
+        ),
+    ];
+    let shown = all.iter().filter(|(rows, _)| *rows > 0);
+    let shown = shown.map(|(rows, what)| format!("{name}: {} {what}", counted(*rows, "row")));
+    let unchecked = |why| format!("{name} was not checked for an overlap with stored ticks: {why}");
+    shown.chain(counts.unchecked.as_ref().map(unchecked)).collect()
+}

@@ -1,0 +1,234 @@
+//! Finds which ticks of an input the cluster has. Equal ticks are legitimate, so each stored tick
+//! stands for one of the input. Both sides are sorted in temporary files.
+
+use super::extent::Extent;
+use super::sorter::{Sorted, Sorter};
+use super::{Names, OverlapError, grown};
+use std::collections::BTreeMap;
+use zepto_client::ClientError;
+use zepto_client::blocking::Blocking;
+use zepto_client::scan::{Selection, TimeRange};
+use zepto_core::Tick;
+use zepto_core::hash::mix;
+use zepto_core::slot::{slot_of, tick_of};
+use zepto_core::time_unit::is_nanoseconds;
+
+/// When two ticks count as the same one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Equality {
+    /// All fields but the sequence are equal.
+    Exact,
+    /// Symbol, time, kind, price and size are equal: two downloads may differ in all else. Ticks
+    /// that differ only in the number of their row are paired first.
+    Market,
+}
+
+/// The time, a digest of what [`Equality::Market`] compares, one of the rest, and the row.
+type Key = [u64; 4];
+
+impl Equality {
+    fn key(self, tick: &Tick, row: u64) -> Key {
+        let digest = |words: &[u64]| words.iter().fold(0, |state, word| mix(state ^ word));
+        let series =
+            u64::from(tick.symbol) << 32 | u64::from(tick.table) << 8 | u64::from(tick.kind);
+        let market = digest(&[series, tick.price.cast_unsigned(), tick.size]);
+        let number = if self == Self::Exact { tick.user[0] } else { 0 };
+        let rest = digest(&[tick.flags.into(), tick.receive_time_ns, tick.user[1], number]);
+        [tick.event_time_ns, market, rest, row]
+    }
+
+    /// The rows of the input that no stored tick stands for.
+    fn missing(
+        self,
+        mut sides: Sides,
+        check: impl Fn() -> Result<(), ClientError>,
+    ) -> Result<Sorted<1>, OverlapError> {
+        if self == Self::Market {
+            sides = sides.unpaired(&check)?;
+        }
+        let mut unpaired = sides.unpaired(&check)?.input.finish()?;
+        let mut rows = Sorter::default();
+        while let Some([.., row]) = unpaired.pop()? {
+            rows.push([row])?;
+        }
+        Ok(rows.finish()?)
+    }
+}
+
+#[derive(Default)]
+struct Sides {
+    input: Sorter<4>,
+    stored: Sorter<4>,
+}
+
+impl Sides {
+    /// Removes pairs of equal keys, the earliest rows first. The others lose their second digest.
+    fn unpaired(self, check: impl Fn() -> Result<(), ClientError>) -> Result<Self, OverlapError> {
+        let coarse = |[time_ns, market, _, row]: Key| [time_ns, market, 0, row];
+        let mut input = self.input.finish()?;
+        let mut stored = self.stored.finish()?;
+        let mut left = Self::default();
+        while let Some(key) = input.pop()? {
+            check()?;
+            while let Some(other) = stored.pop_if(|other| other[..3] < key[..3])? {
+                left.stored.push(coarse(other))?;
+            }
+            if stored.pop_if(|other| other[..3] == key[..3])?.is_none() {
+                left.input.push(coarse(key))?;
+            }
+        }
+        while let Some(other) = stored.pop()? {
+            left.stored.push(coarse(other))?;
+        }
+        Ok(left)
+    }
+}
+
+/// A comparison that takes the ticks of an input.
+pub(crate) struct Comparison<'a> {
+    cluster: Blocking<'a>,
+    equality: Equality,
+    /// By table and name: the first and the last stored time, before any tick of it was sent.
+    bounds: Vec<Vec<Option<(u64, u64)>>>,
+    /// By name: the last time of the ticks that were passed.
+    passed_ns: Vec<u64>,
+    held: Sorter<8>,
+    extent: Extent,
+    sides: Sides,
+}
+
+impl<'a> Comparison<'a> {
+    pub fn new(cluster: Blocking<'a>, equality: Equality) -> Self {
+        let (bounds, passed_ns, held, extent, sides) = Default::default();
+        Self { cluster, equality, bounds, passed_ns, held, extent, sides }
+    }
+
+    /// Whether the time of a tick is among those that the cluster has of its series.
+    #[inline]
+    pub fn may_have(&mut self, names: Names<'_>, tick: &Tick) -> Result<bool, ClientError> {
+        let bounds = grown(&mut self.bounds, tick.table.into());
+        if bounds.len() <= tick.symbol as usize {
+            bounds.extend(bounds_of(self.cluster, tick.table, &names.texts[bounds.len()..])?);
+        }
+        let has = |(first_ns, last_ns)| (first_ns..=last_ns).contains(&tick.event_time_ns);
+        Ok(bounds[tick.symbol as usize].is_some_and(has))
+    }
+
+    /// Holds a tick back if the cluster may have it. Otherwise it is missing, and may be sent now.
+    #[inline]
+    pub fn holds(&mut self, names: Names<'_>, tick: &Tick) -> Result<bool, OverlapError> {
+        if !self.may_have(names, tick)? {
+            return Ok(false);
+        }
+        self.extent.add(tick);
+        self.held.push(slot_of(tick))?;
+        self.sides.input.push(self.equality.key(&names.resolve(tick), tick.sequence))?;
+        Ok(true)
+    }
+
+    /// Notes a tick of the input that is known to be stored.
+    pub fn pass(&mut self, tick: &Tick) {
+        let passed_ns = grown(&mut self.passed_ns, tick.symbol as usize);
+        *passed_ns = tick.event_time_ns.max(*passed_ns);
+    }
+
+    /// Gives the held ticks in the order of their rows, each with whether the cluster has it.
+    /// Returns how many other ticks it had in their times, later than those that were passed.
+    pub fn finish(
+        self,
+        names: Names<'_>,
+        mut give: impl FnMut(&Tick, bool) -> Result<(), OverlapError>,
+    ) -> Result<u64, OverlapError> {
+        let Self { cluster, equality, bounds, passed_ns, held, extent, mut sides } = self;
+        let indexes: BTreeMap<u32, usize> = names.ids.iter().copied().zip(0..).collect();
+        let is_between = |tick: &Tick, index: usize| {
+            let last_ns = bounds[usize::from(tick.table)][index].map(|(_, last_ns)| last_ns);
+            passed_ns.get(index) < Some(&tick.event_time_ns) && Some(tick.event_time_ns) <= last_ns
+        };
+        let mut others = 0;
+        for mut selection in extent.selections(names.texts) {
+            if !is_nanoseconds(selection.times.from_ns) {
+                // Owners would take the times of a simulation for a wrong unit.
+                selection.times = TimeRange::ALL;
+            }
+            let mut scan =
+                cluster.persist(|| cluster.client.uncounted_scan(None, selection.clone()))?;
+            while let Some(block) = cluster.wait(scan.next_block())? {
+                for (_, tick) in block.ticks() {
+                    others += u64::from(
+                        indexes.get(&tick.symbol).is_some_and(|at| is_between(&tick, *at)),
+                    );
+                    sides.stored.push(equality.key(&tick, 0))?;
+                }
+            }
+        }
+        let mut missing = equality.missing(sides, || cluster.check())?;
+        let mut held = held.finish()?;
+        while let Some(slot) = held.pop()? {
+            cluster.check()?;
+            let tick = tick_of(&slot);
+            let is_stored = missing.pop_if(|[row]| *row == tick.sequence)?.is_none();
+            others -= u64::from(is_stored && is_between(&tick, tick.symbol as usize));
+            give(&tick, is_stored)?;
+        }
+        Ok(others)
+    }
+}
+
+#[cold]
+fn bounds_of(
+    cluster: Blocking<'_>,
+    table: u16,
+    names: &[String],
+) -> Result<Vec<Option<(u64, u64)>>, ClientError> {
+    let summaries = cluster.persist(async || {
+        let selection = Selection { table, ..Selection::of(names.to_vec()) };
+        cluster.client.uncounted_scan(None, selection).await?.summaries().await
+    })?;
+    let summaries = BTreeMap::from_iter(summaries);
+    let of = |name| summaries.get(name).and_then(|it| it.first_time_ns.zip(it.last_time_ns));
+    Ok(names.iter().map(of).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Ticks with so few values that many are equal.
+    fn ticks(seed: u64) -> Vec<Tick> {
+        let tick = |row: u64| {
+            let [time, size, word, number] =
+                [1u64, 2, 3, 4].map(|n| mix(seed << 32 | row << 3 | n));
+            Tick {
+                event_time_ns: time % 40,
+                size: size % 3,
+                user: [number % 2, word % 3],
+                ..Tick::default()
+            }
+        };
+        (0..mix(seed) % 1_000).map(tick).collect()
+    }
+
+    #[test]
+    fn each_stored_tick_stands_for_one_row() {
+        for (seed, equality) in (0..60).zip([Equality::Exact, Equality::Market].into_iter().cycle())
+        {
+            let mut rows: Vec<(u64, Tick)> = (0..).zip(ticks(seed)).collect();
+            let mut stored = ticks(seed + 100);
+            let mut sides = Sides::default();
+            rows.iter().for_each(|(row, tick)| sides.input.push(equality.key(tick, *row)).unwrap());
+            stored.iter().for_each(|tick| sides.stored.push(equality.key(tick, 0)).unwrap());
+            // The user words from this one on are compared.
+            for from in if equality == Equality::Exact { 0..1 } else { 1..3 } {
+                let values = |it: &Tick| (it.event_time_ns, it.size, it.user[from..].to_vec());
+                rows.retain(|(_, tick)| {
+                    let equal = stored.iter().position(|other| values(other) == values(tick));
+                    equal.map(|at| stored.swap_remove(at)).is_none()
+                });
+            }
+            let mut missing = equality.missing(sides, || Ok(())).unwrap();
+            let found = core::iter::from_fn(|| missing.pop().unwrap());
+            assert!(found.eq(rows.iter().map(|(row, _)| [*row])), "seed {seed}");
+        }
+    }
+}

@@ -1,0 +1,219 @@
+//! Decides for each tick of an input whether it is sent.
+
+use super::compare::{Comparison, Equality};
+use super::extent::Extent;
+use super::{Counts, Names, OverlapError, Replacement, grown, record, review};
+use crate::deleted::Deleted;
+use core::time::Duration;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use zepto_client::blocking::Blocking;
+use zepto_client::scan::{Cut, Selection};
+use zepto_client::sending::Sending;
+use zepto_client::{ClientError, FeedPosition};
+use zepto_core::Tick;
+use zepto_core::view::View;
+
+/// Time for the cut before an input. Only a warning depends on it.
+const CUT_WITHIN: Duration = Duration::from_secs(2);
+
+/// The rows at the beginning of an input that an earlier feed has stored. Of those that are gone,
+/// only the lost ones are sent again.
+pub(crate) struct FedBefore {
+    pub position: FeedPosition,
+    /// The number of the first row after them.
+    pub end: u64,
+    /// All deletions that the cluster remembers.
+    pub deleted: Deleted,
+    /// Those that count also in partitions with a loss.
+    pub respected: Deleted,
+}
+
+/// The way of one input into the cluster. The default sends all ticks, and asks nothing.
+#[derive(Default)]
+pub struct Gate<'a> {
+    /// The counts so far.
+    pub counts: Counts,
+    /// The rows that a feed has read, also those that an error has kept from the gate.
+    pub rows_read: u64,
+    /// With a comparison, only missing ticks are sent.
+    comparison: Option<Comparison<'a>>,
+    pub(crate) fed_before: Option<FedBefore>,
+    /// The sender passes the rows below this number.
+    pub(crate) passed: u64,
+    /// By partition: how many of the next rows an interrupted feed has stored.
+    pub(crate) found: Vec<u64>,
+    /// The position to keep at the end, if the sender keeps none.
+    pub(crate) record: Option<FeedPosition>,
+    /// The view and the cut before the input.
+    pub(crate) view: Option<Arc<View>>,
+    cut: Option<Cut>,
+    skips: bool,
+    /// The ticks that were sent.
+    extent: Extent,
+    sent: u64,
+    /// By name: the last time of the rows that were passed.
+    passed_ns: Vec<u64>,
+}
+
+impl<'a> Gate<'a> {
+    /// A gate that sends all ticks, and finds out afterwards what they overlap.
+    pub(crate) fn open(cluster: Blocking<'a>) -> Self {
+        let mut gate = Self { view: Some(cluster.client.view()), ..Self::default() };
+        gate.cut = gate.checked(cluster.wait(cluster.client.within(CUT_WITHIN).cut()));
+        gate
+    }
+
+    /// Lets only those ticks through that the cluster lacks.
+    pub(crate) fn skip_stored(&mut self, cluster: Blocking<'a>) {
+        self.comparison = Some(Comparison::new(cluster, Equality::Market));
+        self.skips = true;
+    }
+
+    #[inline]
+    pub(crate) fn take(
+        &mut self,
+        sending: &mut Sending<'_>,
+        names: Names<'_>,
+        tick: &Tick,
+    ) -> Result<(), OverlapError> {
+        if let Some(comparison) = &mut self.comparison {
+            return match comparison.holds(names, tick)? {
+                true => Ok(()),
+                false => self.take_missing(sending, names, tick),
+            };
+        }
+        if tick.sequence < self.passed {
+            sending.take(&names.resolve(tick))?;
+        } else if self.is_found(names, tick) {
+            sending.pass_found(&names.resolve(tick))?;
+            self.counts.stored_before += 1;
+        } else {
+            return self.send(sending, names, tick);
+        }
+        let passed_ns = grown(&mut self.passed_ns, tick.symbol as usize);
+        *passed_ns = tick.event_time_ns.max(*passed_ns);
+        Ok(())
+    }
+
+    #[inline]
+    fn is_found(&mut self, names: Names<'_>, tick: &Tick) -> bool {
+        let Some(view) = self.view.as_ref().filter(|_| !self.found.is_empty()) else {
+            return false;
+        };
+        let found = &mut self.found[names.partition(tick, view).0 as usize];
+        found.checked_sub(1).map(|left| *found = left).is_some()
+    }
+
+    #[inline]
+    fn send(
+        &mut self,
+        sending: &mut Sending<'_>,
+        names: Names<'_>,
+        tick: &Tick,
+    ) -> Result<(), OverlapError> {
+        self.extent.add(tick);
+        self.sent += 1;
+        Ok(sending.take(&names.resolve(tick))?)
+    }
+
+    fn take_missing(
+        &mut self,
+        sending: &mut Sending<'_>,
+        names: Names<'_>,
+        tick: &Tick,
+    ) -> Result<(), OverlapError> {
+        if let (Some(before), Some(view)) = (&mut self.fed_before, &self.view)
+            && tick.sequence < before.end
+        {
+            let is_kept = before.position.is_kept(names.partition(tick, view), view.placement());
+            let is_selected = before.deleted.covers(&names.resolve(tick));
+            if is_selected && (is_kept || before.respected.covers(&names.resolve(tick))) {
+                self.counts.deleted_since += 1;
+                return Ok(());
+            }
+            if is_kept {
+                // Retention has dropped it.
+                self.counts.stored_before += 1;
+                return Ok(());
+            }
+            self.counts.revived += u64::from(is_selected);
+        }
+        sending.go_to(tick.sequence);
+        self.send(sending, names, tick)
+    }
+
+    /// At the end of the input: sends those of the held ticks that the cluster lacks.
+    pub(crate) fn release(
+        &mut self,
+        sending: &mut Sending<'_>,
+        names: Names<'_>,
+    ) -> Result<(), OverlapError> {
+        let Some(comparison) = self.comparison.take() else { return Ok(()) };
+        comparison.finish(names, |tick, is_stored| {
+            self.counts.stored_before += u64::from(is_stored);
+            if is_stored { Ok(()) } else { self.take_missing(sending, names, tick) }
+        })?;
+        Ok(())
+    }
+
+    /// Completes the counts, and has the cluster remember the input; a replacement does that at its
+    /// end. Call it only when all ticks are acknowledged and synced.
+    ///
+    /// # Errors
+    /// The cluster has not kept the position.
+    pub fn close(
+        &mut self,
+        cluster: Blocking<'_>,
+        names: &[String],
+        replacement: Option<&mut Replacement>,
+    ) -> Result<(), ClientError> {
+        let selections = self.extent.selections(names);
+        let replaced = replacement.as_ref().map(|replacement| &replacement.cut);
+        let reviewed = cluster.wait(self.review(cluster, names, &selections, replaced));
+        self.checked(reviewed);
+        match (replacement, self.record) {
+            (Some(replacement), position) => replacement.add(selections, position),
+            (None, Some(position)) => record::keep(cluster, &position)?,
+            (None, None) => {}
+        }
+        Ok(())
+    }
+
+    async fn review(
+        &mut self,
+        Blocking { client, .. }: Blocking<'_>,
+        names: &[String],
+        selections: &[Selection],
+        replaced: Option<&Cut>,
+    ) -> Result<(), ClientError> {
+        let Some(cut) = &self.cut else { return Ok(()) };
+        let passed_ns: BTreeMap<&str, u64> =
+            names.iter().map(String::as_str).zip(self.passed_ns.iter().copied()).collect();
+        let mut added = 0;
+        for selection in selections {
+            let count =
+                async |cut| client.uncounted_scan(cut, selection.clone()).await?.count().await;
+            let before = count(Some(cut)).await?;
+            if self.skips || replaced.is_some() {
+                added += count(None).await?.saturating_sub(before);
+            }
+            let going = if replaced.is_some() { count(replaced).await? } else { 0 };
+            if before > going && !self.skips {
+                self.counts.overlapping +=
+                    review::overlapping(client, selection, cut, replaced, &passed_ns).await?;
+            }
+        }
+        self.counts.concurrent = added.saturating_sub(self.sent);
+        Ok(())
+    }
+
+    /// Notes why a check has failed. Nodes of earlier releases cannot be checked at all.
+    fn checked<T>(&mut self, result: Result<T, ClientError>) -> Option<T> {
+        match &result {
+            Ok(_) | Err(ClientError::Unsupported(_)) => {}
+            Err(error) => self.counts.unchecked = Some(error.to_string()),
+        }
+        result.ok()
+    }
+}

@@ -1,0 +1,116 @@
+//! Inputs whose ticks fall into times that the cluster already has.
+//!
+//! Every tick of an input goes through a [`Gate`], which sends it, leaves it out, or holds it back
+//! for a comparison with the stored ticks. A [`Replacement`] deletes the old ticks afterwards.
+//!
+//! Until it is sent, the `symbol` of a tick is an index into the [`Names`] of its input, and its
+//! `sequence` is the number of its row.
+
+pub(crate) mod compare;
+mod extent;
+pub(crate) mod gate;
+pub(crate) mod record;
+mod replace;
+mod review;
+mod sorter;
+
+pub use gate::Gate;
+pub use replace::Replacement;
+
+use core::str::FromStr;
+use zepto_client::ClientError;
+use zepto_client::sending::SendError;
+use zepto_core::symbols::for_cluster;
+use zepto_core::view::View;
+use zepto_core::{PartitionId, Tick};
+
+/// What happens where the cluster has ticks of the same symbols, kinds and times.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Overlap {
+    /// All ticks are added.
+    #[default]
+    Append,
+    /// Only those that the cluster lacks are added.
+    Skip,
+    /// All are added, and then the old ones are deleted.
+    Replace,
+}
+
+impl FromStr for Overlap {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        match text {
+            "append" => Ok(Self::Append),
+            "skip" => Ok(Self::Skip),
+            "replace" => Ok(Self::Replace),
+            _ => Err("write append, skip or replace"),
+        }
+    }
+}
+
+/// How the ticks of an input relate to those of the cluster.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Counts {
+    /// Ticks that were not sent, because they were stored before.
+    pub stored_before: u64,
+    /// Ticks that were not sent, because they were stored and then deleted.
+    pub deleted_since: u64,
+    /// Ticks that were sent again after a loss, although an earlier deletion selects them.
+    pub revived: u64,
+    /// Ticks that were added between the first and the last old tick of their symbol and kind, as
+    /// far as these are within the times of the input.
+    pub overlapping: u64,
+    /// Ticks that other producers have stored in its symbols, kinds and times meanwhile.
+    pub concurrent: u64,
+    /// Why the last two are unknown.
+    pub unchecked: Option<String>,
+    /// Old ticks that a replacement has deleted.
+    pub replaced: u64,
+}
+
+/// Why ticks could not be compared or sent.
+#[derive(Debug, thiserror::Error)]
+pub enum OverlapError {
+    /// The cluster does not give its ticks.
+    #[error("cannot compare with the stored ticks: {0}")]
+    Cluster(#[from] ClientError),
+    /// The temporary files have no room.
+    #[error(
+        "a temporary file for the comparison has failed: {0}; set TMPDIR to a folder with room"
+    )]
+    Temporary(#[from] std::io::Error),
+    /// A tick was not taken.
+    #[error(transparent)]
+    Send(#[from] SendError),
+}
+
+/// The symbols of an input so far.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Names<'a> {
+    pub texts: &'a [String],
+    /// The id of each.
+    pub ids: &'a [u32],
+}
+
+impl Names<'_> {
+    /// A tick as it is sent.
+    #[inline]
+    pub fn resolve(&self, tick: &Tick) -> Tick {
+        let symbol = self.ids.get(tick.symbol as usize).copied().unwrap_or(u32::MAX);
+        Tick { symbol, sequence: 0, ..*tick }
+    }
+
+    pub fn partition(&self, tick: &Tick, view: &View) -> PartitionId {
+        view.partition(tick.table, for_cluster(self.resolve(tick).symbol))
+    }
+}
+
+/// The item at an index of a list, which grows as needed.
+#[inline]
+fn grown<T: Default>(list: &mut Vec<T>, index: usize) -> &mut T {
+    if list.len() <= index {
+        list.resize_with(index + 1, T::default);
+    }
+    &mut list[index]
+}

@@ -1,0 +1,44 @@
+//! The positions of inputs that were compared, or have replaced other ticks.
+//!
+//! Their ticks are sent without the numbers of a feed, so nothing can continue them half-way. The
+//! cluster keeps a mark while they run, and their position when they are complete.
+
+use zepto_client::blocking::Blocking;
+use zepto_client::sending::STALLED_AFTER;
+use zepto_client::{Client, ClientError, FeedPosition};
+use zepto_core::ProducerId;
+
+/// The checksum of a position without bytes. No input fits it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Mark {
+    Comparing = 1,
+    Replacing = 2,
+}
+
+impl Mark {
+    pub fn of(position: &FeedPosition) -> Option<Self> {
+        let is_it = |mark: &Self| position.bytes == 0 && position.checksum == *mark as u64;
+        [Self::Comparing, Self::Replacing].into_iter().find(is_it)
+    }
+
+    pub fn on(self, position: FeedPosition) -> FeedPosition {
+        FeedPosition { bytes: 0, rows: 0, checksum: self as u64, ..position }
+    }
+}
+
+/// A position whose id no producer uses, so that it may be written over. The id shows that: its low
+/// half is that of the first row.
+pub(crate) fn new(client: &Client, table: u16, first_row: u64) -> FeedPosition {
+    let position = client.new_feed(table, first_row);
+    let feed = ProducerId(position.feed.0 << 32 | u64::from(first_row as u32));
+    FeedPosition { feed, ..position }
+}
+
+/// Whether [`new`] has made a position.
+pub(crate) fn is_record(position: &FeedPosition) -> bool {
+    position.feed.0 as u32 == position.first_row as u32
+}
+
+pub(crate) fn keep(cluster: Blocking<'_>, position: &FeedPosition) -> Result<(), ClientError> {
+    cluster.wait(cluster.client.keep_feed_position(position, STALLED_AFTER))
+}

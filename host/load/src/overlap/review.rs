@@ -1,0 +1,55 @@
+//! Counts the new ticks that lie among old ones.
+
+use std::collections::BTreeMap;
+use zepto_client::scan::{ColumnSet, Cut, Selection};
+use zepto_client::{Client, ClientError};
+use zepto_core::symbols::for_cluster;
+
+/// The ticks of one series and kind so far.
+#[derive(Default)]
+struct Tally {
+    /// The time of the last old tick.
+    old_ns: Option<u64>,
+    /// New ticks after it, which count if another old one follows.
+    pending: u64,
+}
+
+/// The selected ticks after a cut whose times are from the first to the last old tick of their
+/// symbol and kind. Ticks that are being `replaced` are not old ones, nor those up to the time at
+/// which a file continues.
+pub(super) async fn overlapping(
+    client: &Client,
+    selection: &Selection,
+    cut: &Cut,
+    replaced: Option<&Cut>,
+    passed_ns: &BTreeMap<&str, u64>,
+) -> Result<u64, ClientError> {
+    let columns = ColumnSet(ColumnSet::SEQUENCE.0 | ColumnSet::TIME.0 | ColumnSet::KIND.0);
+    let mut scan = client.uncounted_scan(None, Selection { columns, ..selection.clone() }).await?;
+    let view = client.view();
+    let mut kinds = BTreeMap::<u8, Tally>::new();
+    let (mut symbol, mut own_ns, mut count) = (None, None, 0);
+    while let Some(block) = scan.next_block().await? {
+        // They come by time, and within one time the old ones first.
+        for (name, tick) in block.ticks() {
+            if symbol.replace(tick.symbol) != Some(tick.symbol) {
+                kinds.clear();
+                own_ns = passed_ns.get(name).copied();
+            }
+            let partition = view.partition(tick.table, for_cluster(tick.symbol));
+            let is_below = |cut: &Cut| cut.has(partition, tick.sequence);
+            let tally = kinds.entry(tick.kind).or_default();
+            if !is_below(cut) {
+                match tally.old_ns {
+                    Some(old_ns) if old_ns == tick.event_time_ns => count += 1,
+                    Some(_) => tally.pending += 1,
+                    None => {}
+                }
+            } else if !replaced.is_some_and(is_below) && own_ns < Some(tick.event_time_ns) {
+                count += core::mem::take(&mut tally.pending);
+                tally.old_ns = Some(tick.event_time_ns);
+            }
+        }
+    }
+    Ok(count)
+}

@@ -1,0 +1,229 @@
+//! How the rows of an input reach the cluster, given what earlier feeds have left.
+//!
+//! Where it can, a feed goes *by numbers*: it keeps positions, and owners recognise its rows, also
+//! from two commands at once. After an edit, a deletion or a loss, the numbers may stand for other
+//! rows. Then it goes *by comparison* with the stored ticks, as `skip` always does.
+
+use crate::inputs::{Rows, check_whole};
+use crate::overlap::record::{self, Mark};
+use crate::overlap::{Gate, Overlap};
+use crate::start::{self, Start, StartError};
+use crate::survey::{Findings, Survey};
+use zepto_client::blocking::Blocking;
+use zepto_client::{ClientError, FeedPosition};
+use zepto_core::Epoch;
+use zepto_feed::{Feed, Options, Origin};
+
+/// What the user asks for.
+#[derive(Clone, Debug, Default)]
+pub struct Choices {
+    /// How inputs are read.
+    pub options: Options,
+    /// The table.
+    pub table: u16,
+    /// What happens where the cluster has ticks already.
+    pub overlap: Overlap,
+    /// Whether rows are sent that an earlier feed has stored.
+    pub again: bool,
+    /// Whether an input that has changed since it was fed is refused, instead of compared.
+    pub refuses_changed: bool,
+    /// The number of the next input's first row.
+    pub first_row: u64,
+    /// Rows at the beginning of the next input that are not sent.
+    pub skip_rows: u64,
+}
+
+/// What earlier feeds of a file have left.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Earlier {
+    /// No rows, or they do not matter.
+    Nothing,
+    /// Rows of a file that begins with the same row, and goes on otherwise.
+    Changed,
+    /// Rows of which some may be lost, edited or deleted since.
+    Unsure,
+    /// This many rows at its beginning.
+    Stored(u64),
+}
+
+/// An input that can be sent.
+pub struct Route<'a> {
+    /// Its rows.
+    pub feed: Box<dyn Feed>,
+    /// Decides which of them are sent.
+    pub gate: Gate<'a>,
+    /// The position for [`Target::from`](crate::pump::Target::from), if it goes by numbers.
+    pub from: Option<FeedPosition>,
+    /// What earlier feeds have left.
+    pub earlier: Earlier,
+    /// Whether that is all: the feed is at its end, and nothing is to be sent.
+    pub is_complete: bool,
+    /// The last stored row came from a line without an end, which has more characters now.
+    pub is_inside_line: bool,
+}
+
+impl<'a> Route<'a> {
+    /// Finds the route of an input. It may read all of it.
+    ///
+    /// # Errors
+    /// No row can be sent.
+    pub fn find(cluster: Blocking<'a>, rows: Rows, choices: &Choices) -> Result<Self, StartError> {
+        if let (Rows::Remembered(file), 0) = (&rows, choices.skip_rows) {
+            let input = (&**file, &choices.options);
+            match cluster.wait(start::find(cluster.client, input, choices.table, choices.again)) {
+                // A node runs a program that keeps no positions.
+                Err(StartError::Cluster(ClientError::Unsupported(_))) => {}
+                start => return Planner::new(cluster, &**file, choices, start?).route(),
+            }
+        }
+        let mut route = Self::new(rows.open(&choices.options)?, Gate::open(cluster));
+        route.gate.passed = choices.first_row + choices.skip_rows;
+        if choices.overlap == Overlap::Skip {
+            route.gate.skip_stored(cluster);
+        }
+        Ok(route)
+    }
+
+    fn new(feed: Box<dyn Feed>, gate: Gate<'a>) -> Self {
+        Self {
+            feed,
+            gate,
+            from: None,
+            earlier: Earlier::Nothing,
+            is_complete: false,
+            is_inside_line: false,
+        }
+    }
+
+    /// Whether the same command completes the input after an interruption.
+    pub fn is_remembered(&self) -> bool {
+        self.from.is_some() || self.gate.record.is_some()
+    }
+}
+
+/// Finds the route of a file.
+struct Planner<'a, 'b> {
+    cluster: Blocking<'a>,
+    file: &'b dyn Origin,
+    choices: &'b Choices,
+    options: Options,
+    start: Start,
+}
+
+impl<'a, 'b> Planner<'a, 'b> {
+    fn new(
+        cluster: Blocking<'a>,
+        file: &'b dyn Origin,
+        choices: &'b Choices,
+        start: Start,
+    ) -> Self {
+        let options = Options { direction: start.direction, ..choices.options.clone() };
+        Self { cluster, file, choices, options, start }
+    }
+
+    fn route(&self) -> Result<Route<'a>, StartError> {
+        let Self { cluster, choices, start, .. } = self;
+        if choices.overlap == Overlap::Replace {
+            // Half a replacement leaves ticks twice, so a malformed file begins none.
+            check_whole(self.file, &self.options, || cluster.gauges.is_stopped())?;
+            return self.unnumbered(Gate::open(*cluster), Some(Mark::Replacing));
+        }
+        if start.kept.iter().any(|kept| Mark::of(kept) == Some(Mark::Replacing)) {
+            return Err(StartError::Replacing);
+        }
+        if choices.overlap == Overlap::Skip {
+            return self.compared(Gate::open(*cluster), Earlier::Nothing);
+        }
+        let can_scan =
+            || cluster.persist(|| cluster.client.cluster_version()).map(|it| it.can_scan());
+        match start.from {
+            None if !start.kept.is_empty() && (choices.refuses_changed || can_scan()?) => {
+                self.changed(Gate::open(*cluster))
+            }
+            Some(from) if can_scan()? => self.continued(from),
+            from => {
+                let new = || cluster.client.new_feed(choices.table, start.first_row);
+                Ok(self.numbered(self.open()?, Gate::open(*cluster), from.unwrap_or_else(new)))
+            }
+        }
+    }
+
+    fn continued(&self, mut from: FeedPosition) -> Result<Route<'a>, StartError> {
+        let Self { cluster, choices, start, .. } = self;
+        let mut gate = Gate::open(*cluster);
+        let view = cluster.client.view();
+        let survey = Survey::new(*cluster, &view, from, choices.first_row)?;
+        if from.is_whole(view.placement()) {
+            let mut feed = self.open()?;
+            let Findings { reading, deleted, found } = survey.examine(&mut *feed)?;
+            let goes_further =
+                |kept: &FeedPosition| (kept.rows, kept.bytes) > (from.rows, from.bytes);
+            if reading.has_more && start.kept.iter().any(goes_further) {
+                return self.changed(gate);
+            }
+            if let Some(found) = found {
+                gate.found = found;
+                gate.counts.deleted_since = deleted;
+                if !reading.has_more && !reading.has_failed {
+                    // The cluster forgets the positions first that were written longest ago.
+                    gate.record = Some(from);
+                    return Ok(Route { is_complete: true, ..self.numbered(feed, gate, from) });
+                }
+                if record::is_record(&from) {
+                    from.feed = cluster.client.new_feed(0, 0).feed;
+                } else if reading.has_more && from.rows > 0 && start.kept.len() == 1 {
+                    // This may be a month, and the position that of its first day.
+                    record::keep(*cluster, &FeedPosition { feed: self.new_record().feed, ..from })?;
+                    record::keep(*cluster, &from)?;
+                }
+                return Ok(self.numbered(self.open()?, gate, from));
+            }
+        }
+        gate.fed_before = Some(survey.fed_before(&mut *self.open()?)?);
+        self.compared(gate, Earlier::Unsure)
+    }
+
+    fn numbered(&self, feed: Box<dyn Feed>, mut gate: Gate<'a>, from: FeedPosition) -> Route<'a> {
+        gate.passed = self.choices.first_row + from.rows;
+        gate.counts.stored_before = from.rows - gate.counts.deleted_since;
+        let earlier = if from.rows > 0 { Earlier::Stored(from.rows) } else { Earlier::Nothing };
+        let is_inside_line = self.start.is_inside_line;
+        Route { from: Some(from), earlier, is_inside_line, ..Route::new(feed, gate) }
+    }
+
+    fn changed(&self, gate: Gate<'a>) -> Result<Route<'a>, StartError> {
+        match self.choices.refuses_changed {
+            true => Err(StartError::Changed),
+            false => self.compared(gate, Earlier::Changed),
+        }
+    }
+
+    fn compared(&self, mut gate: Gate<'a>, earlier: Earlier) -> Result<Route<'a>, StartError> {
+        gate.skip_stored(self.cluster);
+        // Any position with the same first row lets the next feed look for the rows of this one.
+        let mark = self.start.kept.is_empty().then_some(Mark::Comparing);
+        Ok(Route { earlier, ..self.unnumbered(gate, mark)? })
+    }
+
+    fn unnumbered(&self, mut gate: Gate<'a>, mark: Option<Mark>) -> Result<Route<'a>, StartError> {
+        let Start { kept, from, .. } = &self.start;
+        // A command that is repeated every minute must not push other positions out of the log.
+        let marked = kept.iter().copied().find(|kept| Mark::of(kept).is_some());
+        let earlier = from.filter(|from| record::is_record(from) && kept.len() > 1);
+        let mut position = marked.or(earlier).unwrap_or_else(|| self.new_record());
+        position.since = Epoch(self.cluster.client.view().index());
+        if let Some(mark) = mark {
+            record::keep(self.cluster, &mark.on(position))?;
+        }
+        gate.record = Some(position);
+        Ok(Route::new(self.open()?, gate))
+    }
+
+    fn new_record(&self) -> FeedPosition {
+        record::new(self.cluster.client, self.choices.table, self.start.first_row)
+    }
+
+    fn open(&self) -> Result<Box<dyn Feed>, StartError> {
+        Ok(self.file.open(&self.options)?)
+    }
+}

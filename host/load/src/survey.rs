@@ -1,0 +1,196 @@
+//! Reads a file that was fed before, to find out what the cluster has of it now.
+
+use crate::deleted::Deleted;
+use crate::overlap::compare::{Comparison, Equality};
+use crate::overlap::gate::FedBefore;
+use crate::overlap::{Names, OverlapError};
+use crate::pump::{BATCH_ROWS, tick_of};
+use zepto_client::blocking::Blocking;
+use zepto_client::message::KnownDeletions;
+use zepto_client::sending::STALLED_AFTER;
+use zepto_client::{ClientError, FeedPosition, Tick};
+use zepto_core::limits::FEED_SAMPLE_ROWS;
+use zepto_core::selector::Selector;
+use zepto_core::view::View;
+use zepto_feed::{Feed, Row};
+
+/// A file, and the position that fits it.
+pub(crate) struct Survey<'a> {
+    cluster: Blocking<'a>,
+    view: &'a View,
+    from: FeedPosition,
+    /// The number of its first row.
+    first_row: u64,
+    deletions: KnownDeletions,
+}
+
+/// What a reading has shown.
+#[derive(Default)]
+pub(crate) struct Reading {
+    ids: Vec<u32>,
+    /// Whether there are rows after the position.
+    pub has_more: bool,
+    /// Whether the last feed was about to send some of these.
+    was_interrupted: bool,
+    /// Whether it has ended at an error, which the feed will report.
+    pub has_failed: bool,
+}
+
+/// What a cluster without a loss has of a file.
+pub(crate) struct Findings {
+    pub reading: Reading,
+    /// Rows before the position that are deleted.
+    pub deleted: u64,
+    /// By partition: how many of the rows after the position are stored. `None` if these are not
+    /// the first ones, or some may be deleted: then owners would take missing rows for repeated.
+    pub found: Option<Vec<u64>>,
+}
+
+/// The deletions that the log remembers. Nodes of earlier releases do not tell them.
+fn deletions(cluster: Blocking<'_>) -> Result<KnownDeletions, ClientError> {
+    match cluster.persist(|| cluster.client.deletions()) {
+        Err(ClientError::Unsupported(_)) => Ok(KnownDeletions::default()),
+        known => known,
+    }
+}
+
+impl<'a> Survey<'a> {
+    pub fn new(
+        cluster: Blocking<'a>,
+        view: &'a View,
+        from: FeedPosition,
+        first_row: u64,
+    ) -> Result<Self, ClientError> {
+        Ok(Self { cluster, view, from, first_row, deletions: deletions(cluster)? })
+    }
+
+    fn end(&self) -> u64 {
+        self.first_row + self.from.rows
+    }
+
+    fn selectors(&self, has_index: impl Fn(u64) -> bool) -> impl Iterator<Item = Selector> {
+        let all = self.deletions.list.iter().filter(|(_, one)| one.table == self.from.table);
+        all.filter(move |(index, _)| has_index(*index)).map(|(_, one)| one.clone())
+    }
+
+    /// The deletions with some indexes. Those that the log has forgotten may have taken anything.
+    fn deleted(&self, has_index: impl Fn(u64) -> bool) -> Deleted {
+        let is_unknown = self.deletions.forgotten > self.from.since.0;
+        let anything = is_unknown.then(|| Selector::new(self.from.table, None, 0..=u64::MAX));
+        Deleted::new(self.selectors(has_index).chain(anything))
+    }
+
+    /// Compares the rows that a deletion selects, and those after the position.
+    pub fn examine(&self, feed: &mut dyn Feed) -> Result<Findings, OverlapError> {
+        // When partitions begin again without a loss, `since` moves past the earlier deletions.
+        let renewed = self.view.placement().assignments.iter().map(|it| it.base_epoch.0).max();
+        let mut later = self.deleted(|index| index > self.from.since.0 || Some(index) < renewed);
+        let mut any = self.deleted(|_| true);
+        let mut selected = Comparison::new(self.cluster, Equality::Market);
+        let mut rest = Comparison::new(self.cluster, Equality::Exact);
+        let mut first_missing = vec![u64::MAX; self.view.partitions()];
+        let (mut deleted, mut is_rest_selected) = (0, false);
+        let reading = self.read(feed, |names, row, tick| {
+            if tick.sequence >= self.end() {
+                is_rest_selected = is_rest_selected || later.covers(&names.resolve(tick));
+                if !rest.holds(names, tick)? {
+                    let first = &mut first_missing[names.partition(tick, self.view).0 as usize];
+                    *first = tick.sequence.min(*first);
+                }
+                return Ok(());
+            }
+            rest.pass(tick);
+            if row.first_word.is_some() {
+                // It has no row number, so it may equal a later row.
+                rest.holds(names, tick)?;
+            }
+            deleted += u64::from(any.covers(&names.resolve(tick)) && !selected.holds(names, tick)?);
+            Ok(())
+        })?;
+        let names = Names { texts: feed.names(), ids: &reading.ids };
+        selected.finish(names, |_, is_stored| {
+            deleted += u64::from(!is_stored);
+            Ok(())
+        })?;
+        let mut found = vec![0; self.view.partitions()];
+        // The first rows are read ahead, so their bytes prove nothing once the file has grown.
+        let may_be_sent = reading.was_interrupted || self.from.rows < FEED_SAMPLE_ROWS as u64;
+        let mut can_continue = !(is_rest_selected && may_be_sent);
+        if reading.has_more && can_continue {
+            let others = rest.finish(names, |tick, is_stored| {
+                let at = names.partition(tick, self.view).0 as usize;
+                match is_stored {
+                    _ if tick.sequence < self.end() => {}
+                    true if tick.sequence < first_missing[at] => found[at] += 1,
+                    true => can_continue = false,
+                    false => first_missing[at] = tick.sequence.min(first_missing[at]),
+                }
+                Ok(())
+            })?;
+            // They may be rows that were edited since, or that had other numbers.
+            can_continue &= others == 0 || !reading.was_interrupted;
+        }
+        Ok(Findings { reading, deleted, found: can_continue.then_some(found) })
+    }
+
+    /// Which rows before the position stay out of a comparison.
+    ///
+    /// A deletion from before the last feed of the file may be older or younger than its rows. It
+    /// counts, unless the loss has left nothing of the file.
+    pub fn fed_before(&self, feed: &mut dyn Feed) -> Result<FedBefore, OverlapError> {
+        let since = self.from.since.0;
+        let mut has_survivors = false;
+        if self.selectors(|index| index <= since).next().is_some() {
+            let mut stored = Comparison::new(self.cluster, Equality::Market);
+            self.read(feed, |names, _, tick| {
+                let is_lost =
+                    !self.from.is_kept(names.partition(tick, self.view), self.view.placement());
+                has_survivors = has_survivors || is_lost && stored.may_have(names, tick)?;
+                Ok(())
+            })?;
+        }
+        let respected = Deleted::new(self.selectors(|index| has_survivors || index > since));
+        Ok(FedBefore {
+            position: self.from,
+            end: self.end(),
+            deleted: self.deleted(|_| true),
+            respected,
+        })
+    }
+
+    fn read(
+        &self,
+        feed: &mut dyn Feed,
+        mut give: impl FnMut(Names<'_>, &Row, &Tick) -> Result<(), OverlapError>,
+    ) -> Result<Reading, OverlapError> {
+        let (mut reading, mut rows, mut number) = (Reading::default(), Vec::new(), self.first_row);
+        while !reading.has_failed {
+            self.cluster.check()?;
+            rows.clear();
+            // One batch ends with the first row after the position.
+            let most = self.end().checked_sub(number).map_or(usize::MAX, |left| left as usize + 1);
+            reading.has_failed = feed.next_batch(&mut rows, most.min(BATCH_ROWS)).is_err();
+            if rows.is_empty() {
+                break;
+            }
+            if let new @ [_, ..] = &feed.names()[reading.ids.len()..] {
+                reading
+                    .ids
+                    .extend(self.cluster.wait(self.cluster.client.intern(new, STALLED_AFTER))?);
+            }
+            let (names, exchanges) =
+                (Names { texts: feed.names(), ids: &reading.ids }, feed.exchanges());
+            for row in &rows {
+                let tag = exchanges.map_or(0, |all| all.tag(row.symbol as usize));
+                give(names, row, &tick_of(row, self.from.table, number, tag))?;
+                number += 1;
+            }
+            if number > self.end() && !core::mem::replace(&mut reading.has_more, true) {
+                // A feed that goes on keeps the bytes of the rows that it sends next.
+                reading.was_interrupted = self.from.rows == 0
+                    || feed.position().is_some_and(|at| at.bytes <= self.from.bytes);
+            }
+        }
+        Ok(reading)
+    }
+}

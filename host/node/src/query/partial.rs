@@ -1,0 +1,59 @@
+//! An owner's part of a partial answer.
+//!
+//! Replicas confirm that an owner has not been replaced. One silent node has replicas of nearly
+//! every owner, and would silence them all. So here the control log may confirm it instead.
+
+use super::owner::Owner;
+use crate::log::Log;
+use crate::refusal::{catch_up, refused};
+use crate::shards::{confirm, port_of};
+use core::time::Duration;
+use futures_util::FutureExt as _;
+use futures_util::future::select_ok;
+use std::sync::Arc;
+use tokio::time::{Instant, sleep};
+use zepto_core::partitions::Partitions;
+use zepto_core::view::View;
+use zepto_core::{PartitionId, Refusal};
+use zepto_protocol::message::ReadAnswer;
+use zepto_rpc::HandlerError;
+use zepto_shard::cut;
+
+/// Time for the replicas before the log is asked, too.
+const REPLICAS_WITHIN: Duration = Duration::from_millis(100);
+/// Time for the log. Its leader may be the silent node, and a later attempt finds the next one.
+const LOG_WITHIN: Duration = Duration::from_millis(500);
+
+impl Owner {
+    /// A view in which this node still owned its partitions after the call began.
+    pub async fn confirmed_view(
+        &self,
+        log: &Log,
+        until: Instant,
+    ) -> Result<Arc<View>, HandlerError> {
+        let view = self.state.view();
+        let owned: Vec<PartitionId> = view.placement().owned_by(self.me).collect();
+        let by_replicas = async { Ok(confirm(&self.shards, &view, &owned).await?) };
+        let by_log = async {
+            while Instant::now() < until {
+                sleep(REPLICAS_WITHIN).await;
+                if catch_up(log, LOG_WITHIN).await.is_ok() {
+                    return Ok(());
+                }
+            }
+            Err(refused(Refusal::NotReady, "neither its replicas nor the control log answer"))
+        };
+        select_ok([by_replicas.boxed(), by_log.boxed()]).await?;
+        if self.state.view().ownership(self.me) != view.ownership(self.me) {
+            return Err(refused(Refusal::NotReady, "its partitions are moving"));
+        }
+        Ok(view)
+    }
+
+    /// The ends of those of some partitions that this node owns in such a view.
+    pub fn ends_in(&self, view: &View, asked: &Partitions) -> ReadAnswer {
+        let mut ends = cut::ends(view, self.me, |id| port_of(&self.shards, id).reader());
+        ends.retain(|(partition, _)| asked.contains(*partition));
+        ReadAnswer::Ends { index: view.index(), ends: cut::with_lives(view, &ends) }
+    }
+}

@@ -1,0 +1,172 @@
+//! Files and snapshots whose ticks fall into times that the cluster has.
+
+use crate::journal::{assert_rows, crash, feed, file, found, journaled, kill_all, small};
+use serde_json::Value;
+use std::path::{Path, PathBuf};
+use zepto_tests::harness::data::{self, HEADER, START_NS};
+use zepto_tests::harness::faults::Fault;
+use zepto_tests::harness::{LONG, Site};
+
+const SKIP: &[&str] = &["--overlap", "skip"];
+const REPLACE: &[&str] = &["--overlap", "replace"];
+const DAY_1: &str = "1,A,trade,10 2,A,trade,11";
+const DAY_2: &str = "3,A,trade,12 3,A,trade,12";
+/// It has a third trade that equals two of the second day.
+const MONTH: &str = "1,A,trade,10 2,A,trade,11 3,A,trade,12 3,A,trade,12 3,A,trade,12 4,A,trade,9";
+
+/// Writes a file. Each row has a digit for its time, then symbol, kind and price.
+pub fn rows(site: &Site, name: &str, rows: &str) -> PathBuf {
+    let lines: String = rows.split(' ').map(|row| format!("{}{row},1\n", START_NS / 10)).collect();
+    let file = site.path().join(format!("{name}.csv"));
+    std::fs::write(&file, format!("{HEADER}{lines}")).expect("a file");
+    file
+}
+
+/// All ticks in the same form, by symbol and time.
+pub fn exported(site: &Site) -> String {
+    let all = site.run(0, &["export"]).code(0).stdout;
+    let mut ticks: Vec<Vec<&str>> = all.lines().skip(1).map(|it| it.split(',').collect()).collect();
+    ticks.sort_by_key(|fields| fields[0]);
+    let digit = |time: &str| time.chars().rfind(char::is_ascii_digit).expect("a time");
+    let row = |it: &Vec<&str>| format!("{},{},{},{}", digit(it[1]), it[0], it[2], it[3]);
+    ticks.iter().map(row).collect::<Vec<_>>().join(" ")
+}
+
+/// Those counts of a report that are not zero.
+fn counts(report: &Value) -> String {
+    let keys = ["acked", "stored_before", "deleted_since", "overlapping", "replaced"];
+    let shown =
+        keys.iter().filter(|key| report[key] != 0).map(|key| format!("{key} {}", report[key]));
+    shown.collect::<Vec<_>>().join(", ")
+}
+
+#[track_caller]
+fn send(site: &Site, file: &Path, more: &[&str]) -> String {
+    counts(&site.feed_with(file, more).wait(LONG).code(0).last_json())
+}
+
+#[track_caller]
+fn load(site: &Site, text: &str, more: &[&str]) -> String {
+    send(site, &rows(site, "ticks", text), more)
+}
+
+/// Kills a feed and the node when the cluster has so many ticks, which are not synced.
+fn interrupt(site: &mut Site, file: &Path, more: &[&str], ticks: u64) {
+    site.nodes[0].disk().faults.set(Fault::JournalSyncMillis, i64::MAX);
+    let feed = site.feed_with(file, more);
+    site.until("the rows", |site| site.summary(0).filter(|it| it["total_ticks"] == ticks));
+    drop(feed);
+    kill_all(site);
+    site.start([0]);
+    site.wait_calm();
+}
+
+#[test]
+fn append_warns_of_an_overlap_and_knows_each_file_again() {
+    let site = found(small(1), "");
+    assert_eq!([DAY_1, DAY_2].map(|day| load(&site, day, &[])), ["acked 2"; 2]);
+    let month = site.feed(&rows(&site, "month", MONTH)).wait(LONG).code(0);
+    let month = month.reports(&["3 rows fell into times", "--overlap skip"]);
+    assert_eq!(counts(&month.last_json()), "acked 4, stored_before 2, overlapping 3");
+    assert_eq!([DAY_1, DAY_2].map(|day| load(&site, day, &[])), ["stored_before 2"; 2]);
+    assert_eq!(load(&site, MONTH, &[]), "stored_before 6");
+    // Another kind, another symbol, and a gap between two days.
+    assert_eq!(load(&site, "2,A,bid,1 2,B,trade,1", &[]), "acked 2");
+    assert_eq!(["9,A,trade,1", "7,A,trade,1"].map(|day| load(&site, day, &[])), ["acked 1"; 2]);
+    // A corrected first row.
+    assert_eq!(load(&site, "1,A,trade,7 2,A,trade,11", &[]), "acked 2, overlapping 2");
+}
+
+#[test]
+fn skip_stores_what_is_missing_and_counts_equal_ticks() {
+    let site = found(small(3), "");
+    assert_eq!([DAY_1, DAY_2].map(|day| load(&site, day, SKIP)), ["acked 2"; 2]);
+    assert_eq!(load(&site, MONTH, SKIP), "acked 2, stored_before 4");
+    assert_eq!([SKIP, &[]].map(|more| load(&site, MONTH, more)), ["stored_before 6"; 2]);
+    let grown = format!("{MONTH} 4,A,trade,9");
+    assert_eq!(load(&site, &grown, &[]), "acked 1, stored_before 6");
+    assert_eq!(exported(&site), grown);
+}
+
+#[test]
+fn feed_counts_deleted_rows_and_only_skip_brings_them_back() {
+    let mut site = found(small(1), "");
+    feed(&site, 300_000);
+    site.run(0, &["delete", "S1", "--yes"]).code(0);
+    site.run(0, &["delete", "S2", "--to", &(START_NS + 500).to_string(), "--yes"]).code(0);
+    let grown = file(&site, 400_000);
+    assert_eq!(send(&site, &grown, &[]), "acked 100000, stored_before 293990, deleted_since 6010");
+    assert_eq!(send(&site, &grown, &[]), "stored_before 393990, deleted_since 6010");
+    assert_eq!(send(&site, &grown, SKIP), "acked 6010, stored_before 393990");
+    assert_rows(&mut site, 400_000);
+}
+
+#[test]
+fn interrupted_feed_has_true_counts_after_a_deletion() {
+    let mut site = journaled(1, "");
+    let made = file(&site, 1_000);
+    interrupt(&mut site, &made, &[], 1_000);
+    site.run(0, &["delete", "S1", "--yes"]).code(0);
+    assert_eq!(send(&site, &made, &[]), "acked 20, stored_before 980");
+    assert_rows(&mut site, 1_000);
+}
+
+#[test]
+fn row_that_is_inserted_after_a_kill_is_stored() {
+    let mut site = journaled(1, "");
+    let made = site.path().join("ticks.csv");
+    data::write_made(&made, (0..30_000).filter(|row| *row != 25_000));
+    interrupt(&mut site, &made, &[], 29_999);
+    assert_eq!(send(&site, &file(&site, 30_000), &[]), "acked 1, stored_before 29999");
+    assert_rows(&mut site, 30_000);
+}
+
+#[test]
+fn replace_takes_only_its_symbols_kinds_and_times() {
+    let mut site = found(small(3), "");
+    load(&site, &format!("{MONTH} 3,A,bid,8 3,B,trade,5 3,B,bid,4 3,C,trade,1"), &[]);
+    let corrected = "2,A,trade,21 2,B,bid,3 3,A,trade,22";
+    assert_eq!(load(&site, corrected, REPLACE), "acked 3, replaced 5");
+    assert_eq!(load(&site, corrected, REPLACE), "acked 3, replaced 3");
+    assert_eq!(load(&site, corrected, &[]), "stored_before 3");
+    site.feed_with(&rows(&site, "bad", "2,A,trade,1 3,A,trade,x"), REPLACE).wait(LONG).code(1);
+    crash(&mut site);
+    site.wait_calm();
+    let of_a = "1,A,trade,10 2,A,trade,21 3,A,bid,8 3,A,trade,22 4,A,trade,9";
+    assert_eq!(exported(&site), format!("{of_a} 2,B,bid,3 3,B,trade,5 3,C,trade,1"));
+}
+
+#[test]
+fn files_of_one_command_do_not_replace_each_other() {
+    let site = found(small(1), "");
+    load(&site, MONTH, &[]);
+    let other = rows(&site, "other", "2,A,trade,2 4,A,trade,4");
+    load(&site, "1,A,trade,1 3,A,trade,3", &[other.to_str().expect("a path"), "--overlap=replace"]);
+    assert_eq!(exported(&site), "1,A,trade,1 2,A,trade,2 3,A,trade,3 4,A,trade,4");
+}
+
+#[test]
+fn interrupted_replace_keeps_the_old_ticks_and_can_be_repeated() {
+    let mut site = journaled(1, "");
+    load(&site, DAY_1, &[]);
+    let corrected = rows(&site, "corrected", "1,A,trade,20 2,A,trade,21");
+    interrupt(&mut site, &corrected, REPLACE, 4);
+    site.feed(&corrected).wait(LONG).code(1).reports(&["interrupted", "--overlap replace"]);
+    assert_eq!(send(&site, &corrected, REPLACE), "acked 2, replaced 4");
+    assert_eq!(exported(&site), "1,A,trade,20 2,A,trade,21");
+}
+
+#[test]
+fn restore_skips_replaces_and_appends() {
+    let site = found(small(1), "");
+    load(&site, MONTH, &[]);
+    let made = site.run(0, &["snapshot", "create", "--json"]).code(0).json();
+    let command = ["snapshot", "restore", made["stored"][0][1].as_str().expect("a path"), "--json"];
+    let restore = |more: &[&str]| counts(&site.run(0, &[&command, more].concat()).code(0).json());
+    site.run(0, &command).code(1).reports(&["--overlap skip"]);
+    assert_eq!(restore(&["--overlap", "append"]), "acked 6, overlapping 6");
+    assert_eq!(restore(REPLACE), "acked 6, replaced 12");
+    load(&site, "3,A,trade,12", REPLACE);
+    assert_eq!(restore(SKIP), "acked 2, stored_before 4");
+    assert_eq!(exported(&site), MONTH);
+}

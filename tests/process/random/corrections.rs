@@ -1,0 +1,128 @@
+//! Overlapping downloads, corrected days and bad prints. They have a table and an account of their
+//! own: few different ticks, most of them several times, in no order.
+
+use super::operator::Operator;
+use std::collections::BTreeSet;
+use zepto_tests::harness::LONG;
+use zepto_tests::harness::data::{HEADER, START_NS};
+
+const KINDS: [&str; 2] = ["trade", "bid"];
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Print {
+    symbol: String,
+    kind: String,
+    /// Nanoseconds after the start.
+    time: u64,
+    price: u64,
+}
+
+/// Some corrections in a row. The table is empty before and afterwards.
+pub fn correct(o: &mut Operator) {
+    let mut due = Vec::new();
+    for _ in 0..5 {
+        match o.rng.below(if due.is_empty() { 2 } else { 4 }) {
+            0 => skip(o, &mut due),
+            1 => replace(o, &mut due),
+            2 => delete_kind(o, &mut due),
+            _ => delete_one(o, &mut due),
+        }
+        if o.one_in(4) {
+            crash(o);
+        }
+        due.sort();
+        let found: Vec<Print> = stored(o).into_iter().map(|(print, _)| print).collect();
+        assert!(found == due, "{} corrected ticks differ from the {} due", found.len(), due.len());
+    }
+    assert_eq!(delete(o, &["--all-symbols"]), due.len());
+}
+
+fn skip(o: &mut Operator, due: &mut Vec<Print>) {
+    let mut unpaired = due.clone();
+    for print in feed(o, "skip") {
+        match unpaired.binary_search(&print) {
+            Ok(at) => drop(unpaired.remove(at)),
+            Err(_) => due.push(print),
+        }
+    }
+}
+
+fn replace(o: &mut Operator, due: &mut Vec<Print>) {
+    let new = feed(o, "replace");
+    let series: BTreeSet<_> = new.iter().map(|it| (&it.symbol, &it.kind)).collect();
+    let times = new.iter().map(|it| it.time).min()..=new.iter().map(|it| it.time).max();
+    due.retain(|it| !(series.contains(&(&it.symbol, &it.kind)) && times.contains(&Some(it.time))));
+    due.extend(new);
+}
+
+fn delete_kind(o: &mut Operator, due: &mut Vec<Print>) {
+    let Print { kind, time, .. } = o.rng.pick(due).clone();
+    let ticks = due.extract_if(.., |it| it.kind == kind && it.time >= time).count();
+    let from = (START_NS + time).to_string();
+    assert_eq!(delete(o, &["--all-symbols", "--kinds", &kind, "--from", &from]), ticks);
+}
+
+fn delete_one(o: &mut Operator, due: &mut Vec<Print>) {
+    let at = o.rng.below(due.len() as u64) as usize;
+    let (_, sequence) = stored(o).swap_remove(at);
+    assert_eq!(delete(o, &[&due.remove(at).symbol, "--sequence", &sequence]), 1);
+}
+
+/// Feeds a new file. In half of the cases, a first attempt is killed, alone or with all nodes.
+fn feed(o: &mut Operator, overlap: &str) -> Vec<Print> {
+    let (rows, first, kinds) = (o.rng.log_within(5, 20_000), o.rng.below(200), o.rng.within(1, 2));
+    o.note(format!("feed {rows} rows with --overlap {overlap}"));
+    let print = |_| Print {
+        symbol: format!("C{}", o.rng.below(8)),
+        kind: KINDS[o.rng.below(kinds) as usize].into(),
+        time: first + o.rng.below(150),
+        price: o.rng.within(1, 3),
+    };
+    let prints: Vec<Print> = (0..rows).map(print).collect();
+    let line =
+        |it: &Print| format!("{},{},{},{},1\n", START_NS + it.time, it.symbol, it.kind, it.price);
+    let file = o.site.path().join("correction.csv");
+    std::fs::write(&file, HEADER.to_owned() + &String::from_iter(prints.iter().map(line)))
+        .expect("a file");
+    let flags = ["--table", "1", "--overlap", overlap];
+    if o.one_in(2) {
+        let attempt = o.site.feed_with(&file, &flags);
+        o.dawdle(120);
+        o.note("kill the feed");
+        drop(attempt);
+        if o.one_in(2) {
+            crash(o);
+        }
+    }
+    o.site.feed_with(&file, &flags).wait(LONG).code(0);
+    prints
+}
+
+fn crash(o: &mut Operator) {
+    let nodes = o.all_nodes();
+    o.kill(&nodes);
+    o.start(&nodes);
+    o.settle();
+}
+
+fn delete(o: &mut Operator, words: &[&str]) -> usize {
+    o.note(format!("delete {}", words.join(" ")));
+    let command = [&["delete", "--table", "1", "--yes", "--json"], words].concat();
+    let at = o.any_node();
+    o.site.run(at, &command).code(0).json()["ticks"].as_u64().expect("a number") as usize
+}
+
+/// The ticks of the table in order, each with its sequence.
+fn stored(o: &mut Operator) -> Vec<(Print, String)> {
+    let at = o.any_node();
+    let read = |line: &str| {
+        let fields: Vec<&str> = line.split(',').collect();
+        let time = fields[1][20..29].parse().expect("nanoseconds");
+        let price = fields[3].parse().expect("a price");
+        (Print { symbol: fields[0].into(), kind: fields[2].into(), time, price }, fields[9].into())
+    };
+    let lines = o.site.run(at, &["export", "--table", "1"]).code(0).stdout;
+    let mut all: Vec<_> = lines.lines().skip(1).map(read).collect();
+    all.sort();
+    all
+}
