@@ -106,10 +106,10 @@ pub struct Pumped {
 }
 
 impl Pumped {
-    /// The result for a feed whose rows were all stored before.
-    pub fn nothing(rows: u64) -> Self {
+    /// The result for a feed that sends nothing, because so many rows were stored before.
+    pub fn nothing(rows: u64, end: Result<(), PumpError>) -> Self {
         let (account, ids, elapsed) = Default::default();
-        Self { account, not_sent: 0, ids, rows, elapsed, end: Ok(()) }
+        Self { account, not_sent: 0, ids, rows, elapsed, end }
     }
 
     /// Rows that were sent and have no outcome: they may be stored.

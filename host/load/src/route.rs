@@ -9,10 +9,14 @@ use crate::overlap::record::{self, Mark};
 use crate::overlap::{Gate, Overlap};
 use crate::start::{self, Start, StartError};
 use crate::survey::{Findings, Survey};
+use core::time::Duration;
 use zepto_client::blocking::Blocking;
 use zepto_client::{ClientError, FeedPosition};
 use zepto_core::Epoch;
 use zepto_feed::{Feed, Options, Origin};
+
+/// Time for the control log to keep the copy of a position.
+const COPY_WITHIN: Duration = Duration::from_secs(2);
 
 /// What the user asks for.
 #[derive(Clone, Debug, Default)]
@@ -63,17 +67,26 @@ pub struct Route<'a> {
 }
 
 impl<'a> Route<'a> {
-    /// Finds the route of an input. It may read all of it.
+    /// Finds the route of an input. It may read all of it. If the gauges are stopped by then, the
+    /// route serves only the report, and must not be sent.
     ///
     /// # Errors
     /// No row can be sent.
     pub fn find(cluster: Blocking<'a>, rows: Rows, choices: &Choices) -> Result<Self, StartError> {
         if let (Rows::Remembered(file), 0) = (&rows, choices.skip_rows) {
             let input = (&**file, &choices.options);
-            match cluster.wait(start::find(cluster.client, input, choices.table, choices.again)) {
-                // A node runs a program that keeps no positions.
-                Err(StartError::Cluster(ClientError::Unsupported(_))) => {}
-                start => return Planner::new(cluster, &**file, choices, start?).route(),
+            let start =
+                cluster.wait(start::find(cluster.client, input, choices.table, choices.again));
+            // Otherwise a node runs a program that keeps no positions.
+            if !matches!(start, Err(StartError::Positions(ClientError::Unsupported(_)))) {
+                return match start
+                    .and_then(|start| Planner::new(cluster, &**file, choices, start).route())
+                {
+                    Err(_) if cluster.gauges.is_stopped() => {
+                        Ok(Self::new(rows.open(&choices.options)?, Gate::default()))
+                    }
+                    route => route,
+                };
             }
         }
         let mut route = Self::new(rows.open(&choices.options)?, Gate::open(cluster));
@@ -173,8 +186,7 @@ impl<'a, 'b> Planner<'a, 'b> {
                     from.feed = cluster.client.new_feed(0, 0).feed;
                 } else if reading.has_more && from.rows > 0 && start.kept.len() == 1 {
                     // This may be a month, and the position that of its first day.
-                    record::keep(*cluster, &FeedPosition { feed: self.new_record().feed, ..from })?;
-                    record::keep(*cluster, &from)?;
+                    self.keep_copy(from);
                 }
                 return Ok(self.numbered(self.open()?, gate, from));
             }
@@ -217,6 +229,16 @@ impl<'a, 'b> Planner<'a, 'b> {
         }
         gate.record = Some(position);
         Ok(Route::new(self.open()?, gate))
+    }
+
+    /// Without the copy, its file would only have to be compared. So the feed goes on in any case.
+    fn keep_copy(&self, position: FeedPosition) {
+        let copy = FeedPosition { feed: self.new_record().feed, ..position };
+        if let Err(error) =
+            self.cluster.wait(self.cluster.client.keep_feed_position(&copy, COPY_WITHIN))
+        {
+            tracing::debug!(%error, "the earlier position of a file was not kept");
+        }
     }
 
     fn new_record(&self) -> FeedPosition {

@@ -31,6 +31,9 @@ pub enum StartError {
     #[error(transparent)]
     Feed(#[from] FeedError),
     /// The cluster does not tell the positions, or is too old to keep any.
+    #[error("positions of earlier feeds: {0}")]
+    Positions(#[source] ClientError),
+    /// Another call of the cluster has failed.
     #[error(transparent)]
     Cluster(#[from] ClientError),
     /// The file cannot be compared with the stored ticks.
@@ -60,7 +63,7 @@ pub(crate) async fn find(
     table: u16,
     again: bool,
 ) -> Result<Start, StartError> {
-    let kept = client.feed_positions(POSITIONS_WITHIN).await?;
+    let kept = client.feed_positions(POSITIONS_WITHIN).await.map_err(StartError::Positions)?;
     if options.direction.is_none() {
         let forward = crate::inputs::forward(options);
         let start = find_among(client, &kept, (file, &forward), (table, again)).await?;

@@ -16,7 +16,6 @@ pub const ALL: &[Operation] = &[
     row("power-cut", 6, always, power_cut),
     row("one-power-cut", 4, |o| o.copies > 1, one_power_cut),
     row("delete", 6, always, delete),
-    row("correct", 4, always, super::corrections::correct),
 ];
 
 /// Each of these comes once in such a cluster, between the other operations.
@@ -25,6 +24,7 @@ pub const SLIPS: &[Operation] = &[
     row("old-journal", 1, |o| o.copies > 1, old_journal),
     row("lost-control-log", 1, |o| o.site.nodes.len() > 2, lost_control_log),
     row("bad-disk", 1, |o| o.copies > 1, bad_disk),
+    row("correct", 1, always, super::corrections::correct),
 ];
 
 /// Starts a feed, and waits for any moment of it. The disks are slow, so that much is not synced.

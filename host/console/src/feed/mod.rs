@@ -11,7 +11,7 @@ use zepto_core::limits::FEED_POSITIONS_MAX;
 use zepto_feed::{Feed, FeedError};
 use zepto_load::inputs::{self, Input, Rows};
 use zepto_load::overlap::{Gate, Overlap, Replacement};
-use zepto_load::pump::{self, BATCH_ROWS, Pumped, Target};
+use zepto_load::pump::{self, BATCH_ROWS, Pumped, SendError, Target};
 use zepto_load::retention::Watch;
 use zepto_load::route::{Choices, Earlier, Route};
 use zepto_load::start::StartError;
@@ -91,6 +91,9 @@ impl Plan {
             _ if cluster.gauges.is_stopped() => Failure::Interrupted,
             _ if follows_another => Failure::failed("feed", format!("{error}; {HALF_REPLACED}")),
             StartError::Feed(error) => unreadable(error),
+            StartError::Positions(error) => {
+                Failure::of_client("feed: positions of earlier feeds", &error)
+            }
             StartError::Cluster(error) => Failure::of_client("feed", &error),
             StartError::Changed => Failure::Usage(format!("{name}: {error}")),
             error => Failure::failed("feed", format!("{name}: {error}")),
@@ -105,7 +108,10 @@ impl Plan {
         // A pipe may never end.
         let reports_early = feed.progress().total.is_none();
         let pumped = match producer {
-            None => Pumped::nothing(from.map_or(0, |from| from.rows)),
+            None if cluster.gauges.is_stopped() => {
+                Pumped::nothing(0, Err(SendError::Stopped.into()))
+            }
+            None => Pumped::nothing(from.map_or(0, |from| from.rows), Ok(())),
             Some(producer) => {
                 pump::pump(producer, &mut *feed, target, &mut gate, cluster.gauges, |sent| {
                     if watch.note(sent.rows) && reports_early {
@@ -155,8 +161,8 @@ impl Plan {
         }
         let route = Route::find(cluster, rows, &self.choices)?;
         let open = || cluster.wait(self.producer(cluster.client, route.from));
-        let producer = (!route.is_complete).then(open).transpose()?;
-        Ok((route, producer))
+        let producer = (!route.is_complete).then(open).transpose();
+        Ok((route, if cluster.gauges.is_stopped() { None } else { producer? }))
     }
 
     fn close(

@@ -60,7 +60,8 @@ impl<'a> Gate<'a> {
     /// A gate that sends all ticks, and finds out afterwards what they overlap.
     pub(crate) fn open(cluster: Blocking<'a>) -> Self {
         let mut gate = Self { view: Some(cluster.client.view()), ..Self::default() };
-        gate.cut = gate.checked(cluster.wait(cluster.client.within(CUT_WITHIN).cut()));
+        let cut = cluster.wait(cluster.client.within(CUT_WITHIN).cut());
+        gate.cut = if cluster.gauges.is_stopped() { None } else { gate.checked(cut) };
         gate
     }
 
