@@ -5,3 +5,4 @@ mod crashes;
 mod disks;
 mod format;
 mod node;
+mod retention;

@@ -7,7 +7,7 @@ use zepto_core::time::Nanos;
 use zepto_core::view::shard_of;
 use zepto_core::{Epoch, Incarnation, PartitionId, ProducerId, Tick, hash};
 use zepto_journal::{Disk, Found, Journal, JournalError, Parts, Record, Setup};
-use zepto_store::{RowFilter, Store, StoreConfig, StoreReader};
+use zepto_store::{Retention, RowFilter, Store, StoreConfig, StoreReader};
 use zepto_tests::sim::feeder::{symbols, tick_of};
 use zepto_tests::sim::oracle::Content;
 
@@ -50,7 +50,7 @@ pub struct Holding {
 }
 
 pub struct Shard {
-    store: Store,
+    pub store: Store,
     reader: StoreReader,
     pub parts: Parts,
 }
@@ -70,14 +70,19 @@ pub fn partitions() -> impl Iterator<Item = PartitionId> {
 
 impl Node {
     /// Starts an incarnation on a machine that has booted so many times.
-    pub fn start(
+    pub fn start(disk: Arc<dyn Disk>, life: (u64, u64), shards: u16) -> Result<Self, JournalError> {
+        Self::start_with(disk, life, shards, Retention::default())
+    }
+
+    /// The same with a retention for each shard.
+    pub fn start_with(
         disk: Arc<dyn Disk>,
         (incarnation, boots): (u64, u64),
         shards: u16,
+        retention: Retention,
     ) -> Result<Self, JournalError> {
         let found = Found::read(disk, "a", &boots.to_string())?;
-        let config =
-            StoreConfig { partition_bits: BITS, bytes_max: 64 << 20, retention: <_>::default() };
+        let config = StoreConfig { partition_bits: BITS, bytes_max: 64 << 20, retention };
         let (mut stores, mut recovered) = (Vec::new(), Vec::new());
         for shard in 0..shards {
             let (mut store, reader) = zepto_store::open(config).expect("a store");

@@ -443,7 +443,8 @@ fn draw_retention(focus: Focus, rng: &mut Rng) -> Retention {
     let all = Retention::default();
     match focus {
         Focus::Retention if rng.chance(700_000) => {
-            Retention { bytes_max: Some(rng.log_within(2_000, 40_000)), ..all }
+            // Each series takes about 1,000 bytes.
+            Retention { bytes_max: Some(4_000 + rng.log_within(2_000, 40_000)), ..all }
         }
         Focus::Retention => Retention { rows_per_series_max: Some(rng.log_within(4, 200)), ..all },
         _ => all,

@@ -205,7 +205,8 @@ impl World {
         }
         self.durability.at_end(&contents, self.lost_data || self.has_retention())?;
         if self.has_retention() {
-            return retention::at_end(&contents, &self.feeders[0].series);
+            let may_empty = self.plan.retention.bytes_max.is_some();
+            return retention::at_end(&contents, &self.feeders[0].series, may_empty);
         }
         self.check_snapshots()?;
         for feeder in self.feeders.iter().filter(|feeder| feeder.is_done()) {

@@ -294,7 +294,7 @@ pub const SEGMENT_ROWS_MAX: usize = 1024;
 pub const STAGED_ROWS: usize = 8;
 /// Segments in one group of a series' directory.
 pub const GROUP_SEGMENTS_MAX: usize = 64;
-/// Segments that one call of the store's expiry may drop.
+/// Segments that one call of the store's expiry may drop by count or age.
 pub const EXPIRE_SEGMENTS_MAX: usize = 64;
 /// Series that one call of the store's expiry may visit.
 pub const EXPIRE_SERIES_MAX: usize = 64;

@@ -15,6 +15,14 @@ pub fn usable(limit: u64) -> u64 {
     limit - (limit / 32).min(RESERVE_MAX)
 }
 
+/// The bytes up to which a store takes copies if its retention keeps `kept` bytes. The rest is for
+/// new ticks, until retention has made room for them. `None` if retention never does.
+pub fn ceiling(limit: u64, kept: Option<u64>) -> Option<u64> {
+    let usable = usable(limit);
+    let spare = usable.checked_sub(kept?)?;
+    Some(usable - (spare / 2).clamp(usable / 64, usable / 10))
+}
+
 /// The memory of a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Memory {
@@ -22,18 +30,22 @@ pub struct Memory {
     pub used: u64,
     /// Bytes that it may use.
     pub limit: u64,
-    /// Its retention drops ticks before the limit is reached, so there is always room.
-    pub makes_room: bool,
+    /// Bytes that its retention keeps.
+    pub kept: Option<u64>,
 }
 
 impl Memory {
-    /// Whether the member is full once it uses this many bytes.
+    /// Whether the member has no room for copies once it uses this many bytes.
     pub fn is_full_at(&self, bytes: u64) -> bool {
-        !self.makes_room && bytes >= usable(self.limit)
+        bytes >= self.room()
+    }
+
+    fn room(&self) -> u64 {
+        ceiling(self.limit, self.kept).unwrap_or(usable(self.limit))
     }
 
     fn free(&self) -> u64 {
-        if self.makes_room { u64::MAX } else { usable(self.limit).saturating_sub(self.used) }
+        self.room().saturating_sub(self.used)
     }
 }
 
@@ -109,7 +121,7 @@ mod tests {
         let placement = Forecast::of(cluster(6, 2, limits.len() as u32)).after;
         let memory = |(node, limit): (NodeId, &u64)| {
             let held = placement.assignments.iter().filter(|a| a.holds(node)).count() as u64;
-            (node, Memory { used: held * MIB, limit: limit * MIB, makes_room: false })
+            (node, Memory { used: held * MIB, limit: limit * MIB, kept: None })
         };
         let members = (1..).map(NodeId).zip(limits).map(memory).collect();
         let partitions = (0..64).map(|partition| (PartitionId(partition), MIB)).collect();
@@ -122,8 +134,8 @@ mod tests {
         assert_eq!(sizes.missing(&placement, &[], 2), 0);
         assert_eq!(sizes.missing(&placement, &[NodeId(3)], 2), 16 * MIB);
         assert_eq!(sizes.missing(&placement, &[], 3), 32 * MIB);
-        sizes.members.values_mut().for_each(|memory| memory.makes_room = true);
-        assert_eq!(sizes.missing(&placement, &[], 3), 0);
+        sizes.members.values_mut().for_each(|memory| memory.kept = Some(10 * MIB));
+        assert_eq!(sizes.missing(&placement, &[], 3), 42 * MIB, "retention needs a reserve");
     }
 
     #[test]

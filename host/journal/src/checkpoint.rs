@@ -38,6 +38,7 @@ pub(crate) struct Image {
     pub changes: Changes,
     /// The ticks in the store.
     pub rows: u64,
+    pub has_retention: bool,
 }
 
 /// For copies that were being filled: by table and symbol, the end of the ticks in the layers.
@@ -179,7 +180,7 @@ impl Checkpointer {
         let saved_end = |partition| self.manifest.copies.get(&partition).map_or(0, |one| one.end);
         let (mut copies, mut all) = (BTreeMap::new(), Vec::<(PartitionId, SeriesImage)>::new());
         for (partition, state, image) in image.copies {
-            let retained = Some(Retained { kept_from: image.kept_from, ..Retained::default() });
+            let retained = Some(Retained::new(image.kept_from, image.forgotten));
             copies.insert(partition, SavedCopy { state, end: image.end, retained });
             all.extend(image.into_series().into_iter().map(|series| (partition, series)));
         }
@@ -207,12 +208,15 @@ impl Checkpointer {
             }
             if let Some(retained) = &mut copy.retained {
                 retained.kept_from = retained.kept_from.max(left.expired_below);
-                retained.firsts.insert(series.key(), left.first);
+                // The layers may have ticks from before retention removed the series.
+                let forgotten = retained.forgotten().map_or(0, |ticks| ticks.below);
+                let first = left.expired_below.max(left.first.min(forgotten));
+                retained.firsts.insert(series.key(), first);
             }
         }
         files.finish()?;
         for copy in copies.values_mut() {
-            copy.retained.take_if(|retained| retained.kept_from <= 1);
+            copy.retained.take_if(|retained| retained.kept_from <= 1 && !image.has_retention);
         }
         let Files { layer, next_file, .. } = files;
         let mut layers = kept.unwrap_or_default();

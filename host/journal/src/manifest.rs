@@ -5,7 +5,12 @@
 use crate::copies::CopyState;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use zepto_core::slot::Expired;
 use zepto_core::{PartitionId, ProducerId};
+
+/// Marks the table of one entry of [`Retained::firsts`]. No series has such a table, so earlier
+/// releases pass over it.
+const FORGOTTEN: u16 = 1 << 15;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Manifest {
@@ -25,7 +30,7 @@ pub(crate) struct SavedCopy {
     pub state: CopyState,
     /// The next sequence of the partition.
     pub end: u64,
-    /// What retention has left; `None` if it has dropped nothing.
+    /// What retention has left; `None` if there is none, and nothing was dropped.
     pub retained: Option<Retained>,
 }
 
@@ -34,7 +39,7 @@ pub(crate) struct SavedCopy {
 pub(crate) struct Retained {
     /// No tick from this sequence on was dropped.
     pub kept_from: u64,
-    /// By table and symbol: the first sequence that is left. Other series have nothing left.
+    /// By table and symbol: the ticks from this sequence on are left. Other series have none.
     pub firsts: BTreeMap<(u16, u32), u64>,
 }
 
@@ -63,6 +68,28 @@ pub(crate) struct SavedFile {
     /// The xxh3 of all bytes.
     pub checksum: u64,
     pub rows: u64,
+}
+
+impl Retained {
+    /// Without series, but with the last one that retention has removed.
+    pub fn new(kept_from: u64, Expired { table, symbol, below }: Expired) -> Self {
+        Self { kept_from, firsts: [((table | FORGOTTEN, symbol), below)].into() }
+    }
+
+    /// The last series that retention has removed; `None` in a manifest of an earlier release.
+    pub fn forgotten(&self) -> Option<Expired> {
+        let (&(table, symbol), &below) = self.firsts.range((FORGOTTEN, 0)..).next()?;
+        Some(Expired { table: table & !FORGOTTEN, symbol, below })
+    }
+
+    /// Each series, with the ticks that it may have lost.
+    pub fn series(&self) -> impl Iterator<Item = Expired> {
+        self.firsts.range(..(FORGOTTEN, 0)).map(|(&(table, symbol), first)| Expired {
+            table,
+            symbol,
+            below: self.kept_from.min(*first),
+        })
+    }
 }
 
 impl Manifest {

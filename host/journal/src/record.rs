@@ -69,6 +69,15 @@ pub enum Record {
         /// The sequence.
         end: u64,
     },
+    /// Retention has dropped ticks. Earlier releases read this as a `Settled` that changes nothing.
+    Dropped {
+        /// The partition.
+        partition: PartitionId,
+        /// How far it is settled already.
+        settled: u64,
+        /// The ticks.
+        ticks: Expired,
+    },
     /// A copy leads, and may have another base epoch.
     Rebase {
         /// The partition.
@@ -141,6 +150,9 @@ impl Record {
                 pack(7, &[table.into(), symbol.into(), below])
             }
             Self::Settled { partition, end } => pack(8, &[id(partition), end]),
+            Self::Dropped { partition, settled, ticks: Expired { table, symbol, below } } => {
+                pack(8, &[id(partition), settled, below, table.into(), symbol.into()])
+            }
             Self::Rebase { partition, base_epoch } => pack(9, &[id(partition), base_epoch.0]),
             Self::Selected { table, symbol } => pack(10, &[table.into(), symbol.into()]),
             Self::Delete { partition, first_ns, last_ns, from, below, whole_table } => {
@@ -168,6 +180,10 @@ impl Record {
             5 => Self::Filled { partition, end: b },
             6 => Self::Accepted { index: a as u32, partition: PartitionId(b as u32), last: c },
             7 => Self::Expired(Expired { table: a as u16, symbol: b as u32, below: c }),
+            8 if c > 0 => {
+                let ticks = Expired { table: d as u16, symbol: e as u32, below: c };
+                Self::Dropped { partition, settled: b, ticks }
+            }
             8 => Self::Settled { partition, end: b },
             9 => Self::Rebase { partition, base_epoch: Epoch(b) },
             10 => Self::Selected { table: a as u16, symbol: b as u32 },
@@ -195,6 +211,7 @@ impl Record {
             | Self::Filled { partition, .. }
             | Self::Accepted { partition, .. }
             | Self::Settled { partition, .. }
+            | Self::Dropped { partition, .. }
             | Self::Rebase { partition, .. }
             | Self::Delete { partition, .. }
             | Self::Narrowed { partition, .. }

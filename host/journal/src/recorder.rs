@@ -127,6 +127,16 @@ impl Recorder {
         }
     }
 
+    /// Records what the retention of a store has just dropped.
+    #[inline]
+    pub fn dropped(&mut self, store: &Store) {
+        for (partition, ticks) in store.dropped() {
+            if let Some(&CopyState { settled, .. }) = self.copy(partition) {
+                self.record(Record::Dropped { partition, settled, ticks });
+            }
+        }
+    }
+
     /// Keeps the copies in the journal as they are, whatever the shard drops from now on. The log
     /// has declared this incarnation dead, and the next one will offer them.
     pub fn seal(&mut self) {
@@ -301,6 +311,7 @@ impl Recorder {
             producers: saved.collect(),
             changes: core::mem::take(&mut self.copies.changes),
             rows: store.rows(),
+            has_retention: store.has_retention(),
             position: 0,
         }
     }

@@ -4,7 +4,7 @@
 //! partitions of its store, and leaves out all others.
 
 use crate::copies::{Copies, note_change};
-use crate::manifest::{Layer, Manifest};
+use crate::manifest::{Layer, Manifest, Retained};
 use crate::record::{ROW, Record};
 use std::collections::{BTreeMap, BTreeSet};
 use zepto_core::dedupe::Producers;
@@ -74,6 +74,11 @@ impl<'a> Replay<'a> {
             if self.is_mine(partition) {
                 self.store.open_partition(partition, Epoch(0), 1)?;
                 self.copies.all.insert(partition, copy.state);
+                // With retention, the size of segments depends on the number of series.
+                for Expired { table, symbol, .. } in copy.retained.iter().flat_map(Retained::series)
+                {
+                    self.store.create_series(table, symbol)?;
+                }
             }
         }
         for saved in &manifest.producers {
@@ -92,7 +97,7 @@ impl<'a> Replay<'a> {
         (manifest, layer): (&Manifest, &Layer),
         ticks: impl Iterator<Item = Tick>,
     ) -> Result {
-        let mut known = (None, 0..0);
+        let (mut known, mut forgotten) = ((None, 0..0), 0);
         for tick in ticks {
             let key = (tick.table, tick.symbol);
             if known.0 != Some(key) {
@@ -103,10 +108,17 @@ impl<'a> Replay<'a> {
                     None => Some(0),
                 });
                 let both = first.zip(layer.ranges.get(&partition));
+                // An earlier release does not say which series retention has removed.
+                let retained = copy.and_then(|copy| copy.retained.as_ref());
+                let unlisted = retained.filter(|it| first.is_none() && it.forgotten().is_none());
+                forgotten = unlisted.map_or(0, |retained| retained.kept_from);
                 known = (Some(key), both.map_or(0..0, |(first, (_, to))| first..*to));
             }
             if known.1.contains(&tick.sequence) {
                 self.store.backfill(&tick)?;
+            } else if forgotten > 0 {
+                let below = tick.sequence.saturating_add(1).min(forgotten);
+                self.store.note_forgotten(Expired { table: key.0, symbol: key.1, below });
             }
         }
         self.check_room()
@@ -122,9 +134,12 @@ impl<'a> Replay<'a> {
             self.store.raise_watermark(partition, copy.end)?;
             if let Some(retained) = &copy.retained {
                 self.store.note_kept_from(partition, retained.kept_from);
-                for (&(table, symbol), first) in &retained.firsts {
-                    let below = retained.kept_from.min(*first);
-                    self.store.note_expired(Expired { table, symbol, below });
+                let forgotten = retained.forgotten();
+                forgotten.into_iter().for_each(|ticks| self.store.note_forgotten(ticks));
+                // Up to there, a series that has lost nothing looks like one that has.
+                let below = forgotten.map_or(0, |ticks| ticks.below);
+                for ticks in retained.series().filter(|ticks| ticks.below > below) {
+                    self.store.note_expired(ticks);
                 }
             }
             if copy.state.is_filling {
@@ -146,7 +161,8 @@ impl<'a> Replay<'a> {
             }
             self.count += 1;
             if self.count.is_multiple_of(EXPIRE_EVERY) {
-                self.expire();
+                let limit = self.store.bytes().1;
+                self.store.expire_in_replay(self.wall_ns, limit.saturating_add(limit / 10));
                 self.check_room()?;
             }
         }
@@ -221,6 +237,7 @@ impl<'a> Replay<'a> {
                 self.store.drop_series(ticks.table, ticks.symbol);
                 self.store.note_expired(ticks);
             }
+            Record::Dropped { ticks, .. } => self.store.drop_again(ticks),
             Record::Selected { table, symbol } => drop(self.selected.insert((table, symbol))),
             Record::Narrowed { first, kinds, .. } => self.narrowed = Some((first, kinds)),
             Record::Delete { partition, first_ns, last_ns, below, whole_table, .. } => {
@@ -247,14 +264,6 @@ impl<'a> Replay<'a> {
         }
     }
 
-    /// Retention is not recorded: it runs again.
-    fn expire(&mut self) {
-        if self.store.has_retention() {
-            self.store.publish();
-            while self.store.expire(self.wall_ns) + self.store.expire_surplus() > 0 {}
-        }
-    }
-
     fn check_room(&self) -> Result {
         let (used, limit) = self.store.bytes();
         let most = limit.saturating_add(limit / 10 + OVERDRAFT_BYTES);
@@ -276,8 +285,7 @@ impl<'a> Replay<'a> {
             }
         }
         records.iter().try_for_each(|record| self.record(*record))?;
-        self.store.publish();
-        self.expire();
+        self.store.end_replay(self.wall_ns)?;
         self.store.set_overdraft(false);
         Ok(records)
     }

@@ -87,7 +87,7 @@ const EXPIRE_EVERY: Duration = Duration::from_millis(10);
 /// Replicated ticks after which more copies note their settled ticks. By the clock alone, ticks at
 /// full speed would fill the memory before retention may drop them.
 const SETTLE_EVERY_TICKS: u64 = 1024;
-/// Pause after a round that found no surplus ticks to drop: replicas or a snapshot may need them.
+/// Pause after a round that could drop none of the surplus ticks, because they are unsettled.
 const SURPLUS_AGAIN_AFTER: Duration = Duration::from_millis(1);
 /// Time between two checks whether commit watermarks are still needed.
 const WATERMARKS_EVERY: Duration = Duration::from_millis(10);
@@ -212,9 +212,9 @@ impl<T: Transport, P: Transport> Shard<T, P> {
             self.ledger.settle_copies();
         }
         if now.since(self.no_surplus) >= SURPLUS_AGAIN_AFTER {
-            match self.ledger.store.expire_surplus() {
-                0 => self.no_surplus = now,
-                _ => work += 1,
+            match self.ledger.expire_surplus() {
+                None => self.no_surplus = now,
+                Some(ticks) => work += usize::from(ticks > 0),
             }
         }
         if now.since(self.expired) >= EXPIRE_EVERY {
@@ -223,7 +223,7 @@ impl<T: Transport, P: Transport> Shard<T, P> {
                 self.ledger.keep_senders(view.placement(), now);
             }
             self.ledger.settle_copies();
-            work += usize::from(self.ledger.store.expire(wall_ns) > 0);
+            work += usize::from(self.ledger.expire(wall_ns) > 0);
         }
         work
     }

@@ -349,6 +349,9 @@ impl<X: Transport> OwnerLane<X> {
                 if ledger.store.is_full() || !ledger.disk_refuses() {
                     ledger.store.count_refused(refused.into());
                 }
+                if refused > 0 {
+                    ledger.store.make_room_for_copies();
+                }
                 match (ledger.is_full(), ledger.store.has_room_for(bytes)) {
                     (true, _) => Step::Answer(Refusal::Overloaded),
                     (false, false) => Step::Answer(Refusal::LimitReached),

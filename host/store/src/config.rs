@@ -23,8 +23,9 @@ pub struct Retention {
     /// Maximum number of rows of a series. The newest rows up to this number are kept, so a series
     /// holds up to one segment more.
     pub rows_per_series_max: Option<u64>,
-    /// Maximum size of the whole store. Above it, the segments that were filled first are dropped,
-    /// whatever their series. It has no effect unless it is below `StoreConfig::bytes_max`.
+    /// Maximum size of all segments and series. Above it, new ticks push out those with the oldest
+    /// event times, also the last ones of a series. Copied rows come on top of it for a while. It
+    /// has no effect unless it is below `StoreConfig::bytes_max`.
     pub bytes_max: Option<u64>,
     /// Maximum age of an event time in nanoseconds. A segment is dropped when all its ticks, and
     /// those of the segments before it, are older. A tick from the future is as old as the next

@@ -8,6 +8,7 @@ use core::ops::Range;
 use std::sync::Arc;
 
 use zepto_abi::{PartitionId, Tick};
+use zepto_core::hash::partition_of;
 use zepto_core::limits::{FIRST_SEQUENCE_MAX, STAGED_ROWS};
 use zepto_core::slot::Expired;
 
@@ -15,13 +16,15 @@ use crate::row::pack;
 use crate::series::Series;
 use crate::since::first_from;
 use crate::store::Next;
-use crate::{Store, StoreError};
+use crate::{SeriesIndex, Store, StoreError};
 
 /// A copy in progress. It excludes ticks that are appended after it began. It holds no ticks, so
 /// that retention goes on however slow the copy is.
 #[derive(Debug)]
 pub struct PartitionCopy {
     series: Vec<Arc<Series>>,
+    /// Stands for the series that retention has removed, until it was read.
+    forgotten: Option<Expired>,
     /// Number of series that were read completely.
     done: usize,
     /// Rows below this sequence are not part of the copy.
@@ -35,7 +38,7 @@ pub struct PartitionCopy {
 impl PartitionCopy {
     /// Whether everything was read.
     pub fn is_done(&self) -> bool {
-        self.done == self.series.len()
+        self.done == self.series.len() && self.forgotten.is_none()
     }
 
     /// Passes up to `max` further rows to `give`: one series after another, each in order of
@@ -43,6 +46,9 @@ impl PartitionCopy {
     ///
     /// Ends early if retention has dropped the next rows, and returns these.
     pub fn read(&mut self, max: usize, mut give: impl FnMut(&Tick)) -> Option<Expired> {
+        if max > 0 && self.forgotten.is_some() {
+            return self.forgotten.take();
+        }
         let mut left = max;
         while left > 0 && self.done < self.series.len() {
             let series = &self.series[self.done];
@@ -97,10 +103,13 @@ impl Store {
     /// `range`. `None` if the partition is not open.
     pub fn copy_partition(&self, id: PartitionId, range: Range<u64>) -> Option<PartitionCopy> {
         let end = range.end.min(self.next_sequence(id)?);
-        let partition = self.partitions[id.0 as usize].shared.as_ref()?;
+        let local = &self.partitions[id.0 as usize];
+        let partition = local.shared.as_ref()?;
         let begin = range.start;
         let series = if begin < end { partition.all_series() } else { Vec::new() };
-        Some(PartitionCopy { series, done: 0, begin, from: begin, end })
+        let below = local.forgotten_below.min(end);
+        let forgotten = (below > begin).then(|| Expired { below, ..local.forgotten() });
+        Some(PartitionCopy { series, forgotten, done: 0, begin, from: begin, end })
     }
 
     /// Adds a row that already has a sequence, which must be above those of all other rows of its
@@ -110,6 +119,18 @@ impl Store {
     /// `OutOfBounds`: the table or symbol is beyond its limit, or the row is out of order.
     /// `NotOpen`, `Full`. The row is not stored.
     pub fn backfill(&mut self, tick: &Tick) -> Result<(), StoreError> {
+        self.on_credit(|store| store.add_row(tick))
+    }
+
+    /// Like [`create_series`](Self::create_series), for a copy that is being filled.
+    ///
+    /// # Errors
+    /// The same.
+    pub fn backfill_series(&mut self, table: u16, symbol: u32) -> Result<SeriesIndex, StoreError> {
+        self.on_credit(|store| store.create_series(table, symbol))
+    }
+
+    fn add_row(&mut self, tick: &Tick) -> Result<(), StoreError> {
         let index = self.create_series(tick.table, tick.symbol)?.0 as usize;
         if self.cursors[index].staged as usize == STAGED_ROWS {
             self.make_room(index)?;
@@ -131,18 +152,25 @@ impl Store {
     /// Drops all rows of a series, because the source of the copy has dropped later ones.
     pub fn drop_series(&mut self, table: u16, symbol: u32) {
         if let Some(series) = self.series(table, symbol) {
-            let rows = self.drop_all(series.0 as usize);
+            let rows = self.on_credit(|store| store.drop_all(series.0 as usize));
             self.shared.counters.appended.set(self.appended);
             self.shared.counters.closed.add(rows);
         }
     }
 
     /// Notes ticks that the source of the copy has dropped, so that further copies and
-    /// [`kept_from`](Self::kept_from) know of them. The series must exist and have none of them.
+    /// [`kept_from`](Self::kept_from) know of them. The series must have none of them.
     pub fn note_expired(&mut self, ticks: Expired) {
-        if let Some(series) = self.series(ticks.table, ticks.symbol) {
-            self.note_dropped(series.0 as usize, ticks.below);
+        match self.series(ticks.table, ticks.symbol) {
+            Some(series) => self.note_dropped(series.0 as usize, ticks.below),
+            None => self.note_forgotten(ticks),
         }
+    }
+
+    /// Notes that retention has removed whole series of a partition, the last one with these ticks.
+    pub fn note_forgotten(&mut self, ticks: Expired) {
+        let id = partition_of(ticks.table, ticks.symbol, self.shared.partition_bits);
+        self.partitions[id.0 as usize].note_forgotten(ticks);
     }
 
     /// Checks that there is memory to [`backfill`](Self::backfill) this number of rows to each
@@ -156,7 +184,7 @@ impl Store {
     ) -> Result<(), StoreError> {
         let mut bytes = 0;
         for ((table, symbol), rows) in rows {
-            let index = self.create_series(table, symbol)?.0 as usize;
+            let index = self.backfill_series(table, symbol)?.0 as usize;
             // Staged rows may have to move into columns too.
             let staged = self.cursors[index].staged as usize;
             if staged + rows > STAGED_ROWS {
@@ -180,6 +208,13 @@ impl Store {
         }
         self.next[id.0 as usize] = Next::untouched(next_sequence);
         self.touched.retain(|touched| *touched != id.0);
+        // A series without rows stands for all that retention has removed at the source.
+        let local = &mut self.partitions[id.0 as usize];
+        if let Some(partition) = local.shared.as_ref().filter(|_| local.kept_from > 1) {
+            let all = partition.series_list();
+            let empty = all.iter().filter(|series| series.view(u64::MAX).first_time().is_none());
+            empty.for_each(|series| local.note_forgotten(series.expired()));
+        }
         Ok(())
     }
 }

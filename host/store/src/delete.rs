@@ -102,10 +102,12 @@ impl Store {
         is_selected: impl Fn(u16, u32) -> bool,
         doomed: &RowFilter,
     ) -> Result<Removed, StoreError> {
-        let before = self.shared.budget.set_overdraft(true);
-        let removed = self.try_remove(id, is_selected, doomed);
-        self.shared.budget.set_overdraft(before);
-        removed
+        self.remove(id, |series| is_selected(series.table, series.symbol).then(|| doomed.clone()))
+    }
+
+    /// Removes the rows of a partition that count as dropped by retention.
+    pub(crate) fn remove_expired(&mut self, id: PartitionId) -> Result<Removed, StoreError> {
+        self.remove(id, |series| Some(RowFilter::new(0..=u64::MAX, 0..series.expired_below())))
     }
 
     /// Cuts a partition back: it loses the rows from sequence `end` on, and goes on there.
@@ -117,7 +119,9 @@ impl Store {
         if !(1..=next).contains(&end) {
             return Err(StoreError::OutOfBounds);
         }
-        self.delete(id, |_, _| true, &RowFilter::new(0..=u64::MAX, end..u64::MAX))?;
+        self.on_credit(|store| {
+            store.remove(id, |_| Some(RowFilter::new(0..=u64::MAX, end..u64::MAX)))
+        })?;
         self.shared.lower_watermark(id, end);
         self.next[id.0 as usize] = Next::untouched(end);
         self.touched.retain(|touched| *touched != id.0);
@@ -127,18 +131,27 @@ impl Store {
         Ok(())
     }
 
+    fn remove(
+        &mut self,
+        id: PartitionId,
+        doomed: impl Fn(&Series) -> Option<RowFilter>,
+    ) -> Result<Removed, StoreError> {
+        let before = self.shared.budget.set_overdraft(true);
+        let removed = self.try_remove(id, doomed);
+        self.shared.budget.set_overdraft(before);
+        removed
+    }
+
     fn try_remove(
         &mut self,
         id: PartitionId,
-        is_selected: impl Fn(u16, u32) -> bool,
-        doomed: &RowFilter,
+        doomed: impl Fn(&Series) -> Option<RowFilter>,
     ) -> Result<Removed, StoreError> {
         let local = self.partitions.get(id.0 as usize);
         let partition = local.and_then(|local| local.shared.clone()).ok_or(StoreError::NotOpen)?;
         let (mut kept, mut replacements) = (Vec::new(), Vec::new());
         for old in partition.all_series() {
-            let is_selected = is_selected(old.table, old.symbol);
-            match if is_selected { self.without(&old, doomed)? } else { None } {
+            match doomed(&old).map_or(Ok(None), |doomed| self.without(&old, &doomed))? {
                 Some(new) => {
                     let has_rows = new.tail.rows + u64::from(new.staged) > 0;
                     kept.extend(has_rows.then(|| new.series.clone()));
@@ -165,7 +178,7 @@ impl Store {
                 self.replace(new);
             } else {
                 let local = &mut self.partitions[id.0 as usize];
-                local.forgotten_below = local.forgotten_below.max(new.series.expired_below());
+                local.note_forgotten(new.series.expired());
                 self.remove_series(&new.series);
             }
         }
@@ -217,8 +230,7 @@ impl Store {
         Ok(Some(Replacement { series, tail, keeps_writer, staged, removed, from }))
     }
 
-    /// A segment with the `left` rows of another one that stay. It takes over its number, and so
-    /// its age.
+    /// A segment with the `left` rows of another one that stay. It takes over its number.
     fn copy(
         &self,
         old: &Segment,
@@ -251,7 +263,7 @@ impl Store {
         if keeps_writer {
             tail.writer = old.writer;
         }
-        self.expiry.adopt(index, &mut tail, &series);
+        self.expiry.adopt(index, &mut tail);
         self.tails[index] = tail;
         let cursor = &mut self.cursors[index];
         (cursor.series, cursor.staged) = (Some(series), staged);

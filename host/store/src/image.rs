@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use zepto_abi::{PartitionId, Tick};
+use zepto_core::slot::Expired;
 
 use crate::Store;
 use crate::partition::SeriesList;
@@ -19,6 +20,8 @@ pub struct PartitionImage {
     pub end: u64,
     /// See [`Store::kept_from`].
     pub kept_from: u64,
+    /// See [`Store::note_forgotten`]. Its sequence is zero if no series was removed.
+    pub forgotten: Expired,
     series: Listed,
 }
 
@@ -60,7 +63,12 @@ impl Store {
             true => Listed::Filling(partition.all_series().into_iter().map(with_end).collect()),
             false => Listed::Whole(partition.series_list()),
         };
-        Some(PartitionImage { end, kept_from: local.kept_from, series })
+        Some(PartitionImage {
+            end,
+            kept_from: local.kept_from,
+            forgotten: local.forgotten(),
+            series,
+        })
     }
 }
 

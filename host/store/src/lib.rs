@@ -18,6 +18,7 @@
 mod age;
 #[cfg_attr(target_env = "gnu", expect(unsafe_code, reason = "a setting of the C library"))]
 mod allocator;
+mod allowance;
 #[expect(unsafe_code, reason = "memory on huge pages")]
 mod arena;
 mod bars;
@@ -35,6 +36,7 @@ mod index;
 mod lifecycle;
 mod load;
 mod merge;
+mod oldest;
 mod partition;
 mod pause;
 mod prepare;
@@ -44,6 +46,7 @@ mod race;
 mod range;
 mod reader;
 pub mod reading;
+mod replay;
 mod retention;
 mod room;
 mod row;

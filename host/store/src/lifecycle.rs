@@ -51,9 +51,8 @@ impl Store {
         self.shared.budget.set_overdraft(before);
         let partition = partition?;
         let (first_sequence, shared) = (next_sequence, Some(partition.clone()));
-        let (series, emptied, kept_from) = (0, 0, next_sequence);
         self.partitions[id.0 as usize] =
-            Local { shared, first_sequence, series, emptied, kept_from, forgotten_below: 0 };
+            Local { shared, first_sequence, kept_from: next_sequence, ..Local::default() };
         self.next[id.0 as usize] = Next::untouched(next_sequence);
         self.shared.open(partition, next_sequence);
         self.shared.counters.partitions.add(1);
@@ -74,7 +73,7 @@ impl Store {
         let mut rows = 0;
         for series in all_series {
             let staged = self.cursors[series.index as usize].staged;
-            let tail = self.remove_series(&series);
+            let tail = self.on_credit(|store| store.remove_series(&series));
             rows += tail.rows + u64::from(staged - tail.moved);
             closed.push((series, tail));
         }
@@ -101,12 +100,12 @@ impl Store {
     }
 
     /// Notes that a series of a partition has lost all its rows. Removes the empty series of the
-    /// partition once they may be half of all: so they cost little, and so does their removal. If a
-    /// symbol gets ticks again, it gets a new series.
+    /// partition once they may be a sixteenth of all: so they cost little, and so does their
+    /// removal. If a symbol gets ticks again, it gets a new series.
     pub(crate) fn note_emptied(&mut self, id: PartitionId) {
         let local = &mut self.partitions[id.0 as usize];
         local.emptied += 1;
-        if 2 * local.emptied < local.series {
+        if 16 * local.emptied < local.series {
             return;
         }
         let Some(partition) = local.shared.clone() else { return };
@@ -115,6 +114,10 @@ impl Store {
             self.cursors[index].staged > 0 || self.tails[index].rows > 0
         };
         let (used, empty): (Vec<_>, Vec<_>) = partition.all_series().into_iter().partition(is_used);
+        // Some have got rows again since they were emptied.
+        for index in used.iter().map(|series| series.index as usize) {
+            self.expiry.queue.add(index, &mut self.tails[index]);
+        }
         let kept = used.len() as u32;
         if partition.replace_series(used).is_err() {
             // There is no memory for the smaller table. Try again with the next empty series.
@@ -122,8 +125,7 @@ impl Store {
         }
         let local = &mut self.partitions[id.0 as usize];
         (local.series, local.emptied) = (kept, 0);
-        let expired = empty.iter().map(|series| series.expired_below());
-        local.forgotten_below = expired.fold(local.forgotten_below, u64::max);
+        empty.iter().for_each(|series| local.note_forgotten(series.expired()));
         self.shared.counters.series.sub(empty.len() as u64);
         for series in empty {
             self.remove_series(&series);
@@ -215,6 +217,7 @@ impl Store {
             self.tails.push(Tail::default());
         }
         self.tables[usize::from(table)].insert(symbol, index);
+        self.expiry.queue.add(index as usize, &mut self.tails[index as usize]);
         self.shared.counters.series.add(1);
         Ok(SeriesIndex(index))
     }

@@ -238,7 +238,7 @@ impl Reading {
             self.series_left -= 1;
             let view = series.view(end);
             match within {
-                Some((_, unread)) if series.expired_below() > unread => {
+                Some((_, unread)) if series.expired_below().max(series.first_sequence) > unread => {
                     return Err(StepError::Overtaken);
                 }
                 None if part.symbols.is_some() => {

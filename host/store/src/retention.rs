@@ -4,25 +4,25 @@
 //! watermark stays, because that row may not be acknowledged yet. Each call does a bounded amount
 //! of work, so that a shard can make it between two batches. A reader that holds a dropped segment
 //! keeps its memory in use. The budget still counts that memory, but retention by bytes does not:
-//! otherwise a slow reader would make it drop everything.
+//! otherwise a slow reader would make it drop everything. `allowance` says how many bytes
+//! stay, and `oldest` which ones go.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 use zepto_abi::PartitionId;
+use zepto_core::hash::partition_of;
 use zepto_core::limits::{EXPIRE_SEGMENTS_MAX, EXPIRE_SERIES_MAX, SEGMENT_ROWS_MAX};
+use zepto_core::slot::Expired;
 
 use crate::age::Kept;
+use crate::allowance::Allowance;
+use crate::oldest::Queue;
 use crate::segment::Segment;
-use crate::series::Series;
 use crate::tail::Tail;
 use crate::{Retention, Store};
 
 /// About the bytes of a row in a segment.
 const ROW_BYTES: u64 = 48;
-/// Most series that one call sets aside because of their watermarks.
-const SET_ASIDE_MAX: usize = 1024;
-/// Most of them that one call tries again.
-const TRY_AGAIN_MAX: usize = SET_ASIDE_MAX / 4;
 
 /// The state of retention between two calls. Its lists grow only with the number of series.
 #[derive(Debug)]
@@ -30,12 +30,12 @@ pub(crate) struct Expiry {
     retention: Retention,
     /// Bytes of all segments in the directories.
     pub(crate) bytes: u64,
-    /// The oldest full segment of each series: its number, which is lower for older segments, and
-    /// the series. Used only if bytes are limited.
-    oldest: BTreeMap<u64, u32>,
-    /// Entries that left `oldest` because a watermark holds them up. At the replica of a quiet
-    /// owner that may last for hours, and they must not hide the segments behind them.
-    set_aside: VecDeque<(u64, u32)>,
+    pub(crate) queue: Queue,
+    pub(crate) allowance: Allowance,
+    /// The time of the last call that had one.
+    pub(crate) now_ns: u64,
+    /// What the last call has dropped.
+    dropped: Vec<Expired>,
     /// Series with a new segment, whose rows have to be counted. Used only if rows are limited.
     grown: VecDeque<u32>,
     /// The series at which the search for old ticks continues.
@@ -47,14 +47,16 @@ impl Expiry {
         Self {
             retention,
             bytes: 0,
-            oldest: BTreeMap::new(),
-            set_aside: VecDeque::new(),
+            queue: Queue::new(retention.bytes_max.is_some()),
+            allowance: Allowance::default(),
+            now_ns: 0,
+            dropped: Vec::new(),
             grown: VecDeque::new(),
             next_series: 0,
         }
     }
 
-    /// The most rows of a new segment. Retention cannot drop the segments that are being filled, so
+    /// The most rows of a new segment. A segment that is being filled goes only with its series, so
     /// these may take only half of the limit in bytes.
     #[inline(always)]
     pub(crate) fn segment_limit(&self, series: usize) -> usize {
@@ -63,11 +65,9 @@ impl Expiry {
         rows.min(SEGMENT_ROWS_MAX as u64) as usize
     }
 
-    /// Notes that a series has a new segment, and that the segment `full` before it is full.
-    pub(crate) fn note_growth(&mut self, index: usize, full: u64, tail: &mut Tail) {
-        if self.retention.bytes_max.is_some() && tail.oldest.is_none() {
-            self.set_oldest(index, tail, Some(full));
-        }
+    /// Notes that a series has a new segment behind a full one, with event times up to `newest_ns`.
+    pub(crate) fn note_growth(&mut self, index: usize, tail: &mut Tail, newest_ns: u64) {
+        self.queue.note_growth(index, tail, newest_ns);
         if self.retention.rows_per_series_max.is_some() && !tail.grown {
             tail.grown = true;
             self.grown.push_back(index as u32);
@@ -77,25 +77,13 @@ impl Expiry {
     /// Notes that all segments of a series are gone.
     pub(crate) fn forget(&mut self, index: usize, tail: &mut Tail) {
         self.bytes -= tail.bytes();
-        self.set_oldest(index, tail, None);
+        self.queue.set(index, tail, None);
     }
 
     /// Notes the segments of a series that takes the place of a forgotten one.
-    pub(crate) fn adopt(&mut self, index: usize, tail: &mut Tail, series: &Series) {
+    pub(crate) fn adopt(&mut self, index: usize, tail: &mut Tail) {
         self.bytes += tail.bytes();
-        let first = series.directory().and_then(|all| Some(all.segments().next()?.number));
-        self.set_oldest(index, tail, first.filter(|_| tail.full_bytes > 0));
-    }
-
-    /// Sets the oldest full segment of a series, or that there is none.
-    fn set_oldest(&mut self, index: usize, tail: &mut Tail, oldest: Option<u64>) {
-        if let Some(before) = tail.oldest {
-            self.oldest.remove(&before);
-        }
-        tail.oldest = oldest.filter(|_| self.retention.bytes_max.is_some());
-        if let Some(number) = tail.oldest {
-            self.oldest.insert(number, index as u32);
-        }
+        self.queue.add(index, tail);
     }
 }
 
@@ -105,49 +93,46 @@ impl Store {
         self.expiry.retention != Retention::default()
     }
 
-    /// Drops ticks beyond the limits of [`Retention`], at most 64 segments, and returns how many
-    /// ticks it dropped. `now_ns` is the current time on the clock of the event times. Call this
-    /// regularly: each call checks only some of the series.
+    /// Drops some ticks beyond the limits of [`Retention`], and returns how many. `now_ns` is the
+    /// current time on the clock of the event times. Call this regularly: each call checks only
+    /// some of the series.
     pub fn expire(&mut self, now_ns: u64) -> u64 {
+        let rows = self.expire_by_count_and_age(now_ns);
         self.try_again();
+        rows + self.by_bytes().0
+    }
+
+    /// Drops the oldest ticks while there are more bytes than [`Retention::bytes_max`] allows. Call
+    /// this often: it returns at once if there are not. Returns how many ticks it dropped, or
+    /// `None` if watermarks hold up all of them.
+    #[inline]
+    pub fn expire_surplus(&mut self) -> Option<u64> {
+        self.expiry.dropped.clear();
+        let (rows, is_stuck) = self.by_bytes();
+        (rows > 0 || !is_stuck).then_some(rows)
+    }
+
+    /// What the last call of [`Self::expire`] or [`Self::expire_surplus`] has dropped.
+    #[inline]
+    pub fn dropped(&self) -> impl Iterator<Item = (PartitionId, Expired)> {
+        let partition =
+            |it: &Expired| partition_of(it.table, it.symbol, self.shared.partition_bits);
+        self.expiry.dropped.iter().map(move |ticks| (partition(ticks), *ticks))
+    }
+
+    pub(crate) fn expire_by_count_and_age(&mut self, now_ns: u64) -> u64 {
+        self.expiry.dropped.clear();
+        self.expiry.now_ns = now_ns;
         let mut left = EXPIRE_SEGMENTS_MAX;
-        let Retention { rows_per_series_max, bytes_max, age_max_ns } = self.expiry.retention;
+        let Retention { rows_per_series_max, age_max_ns, .. } = self.expiry.retention;
         let by_count = rows_per_series_max.map_or(0, |max| self.by_count(max, &mut left));
-        let by_bytes = bytes_max.map_or(0, |max| self.by_bytes(max, &mut left));
         let kept = age_max_ns.and_then(|max| Kept::at(now_ns, max));
         let by_age = kept.map_or(0, |kept| self.by_age(kept, &mut left));
         let counters = &self.shared.counters;
         counters.appended.set(self.appended);
         counters.expired_by_count.add(by_count);
-        counters.expired_by_bytes.add(by_bytes);
         counters.expired_by_age.add(by_age);
-        by_count + by_bytes + by_age
-    }
-
-    /// Drops the oldest ticks while there are more bytes than [`Retention::bytes_max`]. Call this
-    /// often: it returns at once if there are not. Returns how many ticks it dropped.
-    #[inline]
-    pub fn expire_surplus(&mut self) -> u64 {
-        match self.expiry.retention.bytes_max {
-            Some(bytes_max) if self.expiry.bytes > bytes_max => {
-                if self.expiry.oldest.is_empty() {
-                    self.try_again();
-                }
-                let rows = self.by_bytes(bytes_max, &mut { EXPIRE_SEGMENTS_MAX });
-                self.shared.counters.expired_by_bytes.add(rows);
-                rows
-            }
-            _ => 0,
-        }
-    }
-
-    /// Returns some series that were set aside to their places among the oldest.
-    fn try_again(&mut self) {
-        let Expiry { set_aside, oldest, .. } = &mut self.expiry;
-        let is_current = |(number, index): &(u64, u32)| {
-            self.tails.get(*index as usize).is_some_and(|tail| tail.oldest == Some(*number))
-        };
-        oldest.extend(set_aside.drain(..set_aside.len().min(TRY_AGAIN_MAX)).filter(is_current));
+        by_count + by_age
     }
 
     fn by_count(&mut self, rows_max: u64, left: &mut usize) -> u64 {
@@ -170,21 +155,14 @@ impl Store {
         rows
     }
 
-    fn by_bytes(&mut self, bytes_max: u64, left: &mut usize) -> u64 {
-        let mut rows = 0;
-        for _ in 0..SET_ASIDE_MAX {
-            if self.expiry.bytes <= bytes_max || *left == 0 {
-                break;
-            }
-            let Some((number, index)) = self.expiry.oldest.first_key_value() else { break };
-            let (number, index) = (*number, *index as usize);
-            let dropped = self.drop_full(index, left, |segment| segment.number == number);
-            if dropped.held_up {
-                self.expiry.set_aside.extend(self.expiry.oldest.remove_entry(&number));
-            }
-            rows += dropped.rows;
-        }
-        rows
+    /// Returns the dropped rows, and whether watermarks hold up a surplus.
+    #[inline]
+    fn by_bytes(&mut self) -> (u64, bool) {
+        let Some(limit) = self.expiry.retention.bytes_max else { return (0, false) };
+        let allowed = self.allowed(limit);
+        let (rows, goes_on) = self.drop_oldest(allowed);
+        self.shared.counters.expired_by_bytes.add(rows);
+        (rows, !goes_on && self.held() > allowed)
     }
 
     fn by_age(&mut self, kept: Kept, left: &mut usize) -> u64 {
@@ -209,7 +187,7 @@ impl Store {
 
     /// Drops the oldest segments of a series while `drop` returns true, except the segment being
     /// filled.
-    fn drop_full(
+    pub(crate) fn drop_full(
         &mut self,
         index: usize,
         left: &mut usize,
@@ -239,13 +217,12 @@ impl Store {
             full.next();
         }
         if count > 0 {
-            let oldest = full.peek().map(|segment| segment.number);
             series.note_expired(end);
             series.drop_oldest(&directory, count);
             tail.rows -= dropped.rows;
             tail.full_bytes -= bytes;
             self.expiry.bytes -= bytes;
-            self.expiry.set_oldest(index, tail, oldest);
+            self.expiry.dropped.push(series.expired());
             self.note_dropped(index, end);
         }
         dropped
@@ -253,7 +230,7 @@ impl Store {
 
     /// Drops all rows of a series that no longer gets ticks, if only the segment being filled and
     /// staged rows are left.
-    fn drop_rest(&mut self, index: usize) -> u64 {
+    pub(crate) fn drop_rest(&mut self, index: usize) -> u64 {
         let (cursor, tail) = (&self.cursors[index], &self.tails[index]);
         let Some(series) = &cursor.series else { return 0 };
         if tail.writer.as_ref().is_some_and(|writer| tail.rows != writer.segment().len() as u64) {
@@ -264,6 +241,7 @@ impl Store {
         if rows == 0 || end > self.shared.watermark(partition) {
             return 0;
         }
+        self.expiry.dropped.push(Expired { below: end, ..series.expired() });
         self.drop_all(index);
         self.note_emptied(partition);
         rows
@@ -280,6 +258,7 @@ impl Store {
         cursor.staged = 0;
         let mut tail = self.tails[index].clear();
         self.expiry.forget(index, &mut tail);
+        self.expiry.queue.add(index, &mut self.tails[index]);
         self.note_dropped(index, end);
         rows
     }
@@ -300,8 +279,8 @@ impl Store {
 
 /// The result of dropping the oldest segments of a series.
 #[derive(Debug, Default)]
-struct Dropped {
-    rows: u64,
+pub(crate) struct Dropped {
+    pub(crate) rows: u64,
     /// More segments should be dropped, but the limit of this call or the watermark prevents it.
     held_up: bool,
 }
@@ -359,7 +338,7 @@ mod tests {
                 store.append(*index, &tick).unwrap();
             }
             store.publish();
-            while store.expire_surplus() > 0 {}
+            while store.expire_surplus() > Some(0) {}
         }
     }
 }

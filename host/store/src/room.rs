@@ -14,11 +14,6 @@ impl Store {
         self.shared.budget.is_full()
     }
 
-    /// Whether the store is not full after it has taken `bytes` more.
-    pub fn has_room_for(&self, bytes: u64) -> bool {
-        self.shared.budget.has_room_for(bytes)
-    }
-
     /// Refuses a tick if the store is full, and counts it.
     ///
     /// # Errors

@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 use arc_swap::ArcSwapOption;
 use zepto_abi::Tick;
 use zepto_core::limits::STAGED_ROWS;
+use zepto_core::slot::Expired;
 
 use crate::StoreError;
 use crate::budget::Budget;
@@ -31,6 +32,8 @@ pub(crate) struct Series {
     /// Retention has dropped all rows below this sequence, here or where they were copied from.
     /// Zero if it has dropped none. Raised before the rows go.
     expired_below: AtomicU64,
+    /// Rows of this symbol below this sequence were in an earlier series, which was removed.
+    pub(crate) first_sequence: u64,
     pub(crate) table: u16,
     pub(crate) symbol: u32,
     /// The writer's index of this series.
@@ -55,6 +58,7 @@ impl Series {
             directory: ArcSwapOption::empty(),
             ordered: AtomicBool::new(true),
             expired_below: AtomicU64::new(0),
+            first_sequence,
             table,
             symbol,
             index,
@@ -101,6 +105,10 @@ impl Series {
 
     pub(crate) fn expired_below(&self) -> u64 {
         self.expired_below.load(Relaxed)
+    }
+
+    pub(crate) fn expired(&self) -> Expired {
+        Expired { table: self.table, symbol: self.symbol, below: self.expired_below() }
     }
 
     pub(crate) fn note_expired(&self, below: u64) {

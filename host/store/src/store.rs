@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use zepto_abi::{PartitionId, Tick};
 use zepto_core::limits::{PARTITION_BITS_MAX, SEGMENT_ROWS_MIN, STAGED_ROWS, TABLES_MAX};
+use zepto_core::slot::Expired;
 
 use crate::budget::Budget;
 use crate::index::{NO_SERIES, SymbolIndex};
@@ -105,6 +106,22 @@ pub(crate) struct Local {
     pub(crate) kept_from: u64,
     /// The same for the series that were removed when they had lost all their rows.
     pub(crate) forgotten_below: u64,
+    /// Table and symbol of the one among them that had the last row.
+    pub(crate) last_forgotten: (u16, u32),
+}
+
+impl Local {
+    pub(crate) fn forgotten(&self) -> Expired {
+        let (table, symbol) = self.last_forgotten;
+        Expired { table, symbol, below: self.forgotten_below }
+    }
+
+    pub(crate) fn note_forgotten(&mut self, Expired { table, symbol, below }: Expired) {
+        if below > self.forgotten_below {
+            (self.forgotten_below, self.last_forgotten) = (below, (table, symbol));
+            self.kept_from = self.kept_from.max(below);
+        }
+    }
 }
 
 /// Creates a store without partitions, and its first reader.
@@ -288,10 +305,10 @@ impl Store {
                 if budget.has_overdraft() && !budget.has_room_for(most_bytes(limit) as u64) {
                     limit = SEGMENT_ROWS_MIN;
                 }
-                let (full, begun) =
+                let (has_full, begun) =
                     tail.begin_segment(series, budget, self.segments, from, limit)?;
-                if let Some(full) = full {
-                    self.expiry.note_growth(index, full, tail);
+                if has_full {
+                    self.expiry.note_growth(index, tail, begun.max_time_ns);
                 }
                 self.segments += 1;
                 pushed = begun;

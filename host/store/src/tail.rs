@@ -6,6 +6,7 @@ use zepto_core::limits::{SEGMENT_ROWS_MAX, SEGMENT_ROWS_MIN};
 
 use crate::StoreError;
 use crate::budget::Budget;
+use crate::oldest::Place;
 use crate::pause::pause;
 use crate::row::SEQUENCE;
 use crate::segment::{Pushed, Segment, SegmentWriter, most_bytes};
@@ -20,8 +21,8 @@ pub(crate) struct Tail {
     pub(crate) rows: u64,
     /// Bytes of the earlier segments, which are full.
     pub(crate) full_bytes: u64,
-    /// Number of the oldest full segment, if retention has noted it.
-    pub(crate) oldest: Option<u64>,
+    /// Its place in the queue of retention by bytes.
+    pub(crate) place: Option<Place>,
     /// Staged rows that are already in columns. Not zero only after a move that was refused
     /// halfway.
     pub(crate) moved: u32,
@@ -41,9 +42,9 @@ impl Tail {
         }
     }
 
-    /// Begins a new segment for rows that did not fit, and adds at least one. Returns the number of
-    /// the previous segment, now full, and a summary of the added rows. `limit` is the most rows of
-    /// the new one. On `Full` nothing has changed.
+    /// Begins a new segment for rows that did not fit, and adds at least one. Returns whether there
+    /// is a previous segment, now full, and a summary of the added rows. `limit` is the most rows
+    /// of the new one. On `Full` nothing has changed.
     pub(crate) fn begin_segment(
         &mut self,
         series: &Series,
@@ -51,7 +52,7 @@ impl Tail {
         number: u64,
         from: usize,
         limit: usize,
-    ) -> Result<(Option<u64>, Pushed), StoreError> {
+    ) -> Result<(bool, Pushed), StoreError> {
         let first_sequence = series.staging.word(from, SEQUENCE);
         let rows_max = segment_rows(self.rows, limit);
         let mut writer = SegmentWriter::create(budget, number, rows_max, first_sequence)?;
@@ -59,7 +60,7 @@ impl Tail {
         series.push_segment(writer.segment().clone());
         let full = self.writer.replace(writer);
         self.full_bytes += full.as_ref().map_or(0, |full| full.bytes() as u64);
-        Ok((full.map(|full| full.segment().number), pushed))
+        Ok((full.is_some(), pushed))
     }
 
     /// Notes that the next staged rows are in columns now.

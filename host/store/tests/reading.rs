@@ -182,3 +182,15 @@ fn dropped_ticks_are_noted_once_also_when_their_series_is_gone() {
     assert_eq!(Note::of(&note.slot(PARTITION)), Some((PARTITION, note)));
     assert!(filled.past(&interest, place(51, vec![symbol(0)]), 9).is_empty());
 }
+
+#[test]
+fn scan_fails_if_its_series_was_dropped_and_has_begun_again() {
+    let mut filled = Filled::new(Retention { bytes_max: Some(50_000), ..Retention::default() });
+    filled.append((0..100).map(|time| (0, time)));
+    let (mut step, mut ticks) = (filled.first_step(TimeRange::ALL, KindSet::ALL, 10), Vec::new());
+    assert_eq!(filled.read(&mut step, &mut ticks), Ok(true));
+    filled.append((100..5_000).map(|time| (1, time)));
+    filled.store.expire(0);
+    filled.append([(0, 5_000)]);
+    assert_eq!(filled.read(&mut step, &mut ticks), Err(StepError::Overtaken));
+}

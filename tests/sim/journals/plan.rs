@@ -148,7 +148,7 @@ impl Plan {
         self.step_ns = rng.log_within(40 * US, 300 * US);
         let has_retention = rng.chance(150_000);
         if has_retention {
-            let bytes_max = Some(rng.log_within(2_000, 20_000));
+            let bytes_max = Some(4_000 + rng.log_within(2_000, 20_000));
             self.retention = Retention { bytes_max, ..Retention::default() };
         }
         let journals = JournalPlan {

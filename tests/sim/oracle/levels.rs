@@ -206,15 +206,11 @@ impl Levels {
         Ok(())
     }
 
-    /// Whether retention may have dropped a tick: its producer has no earlier one in the series,
-    /// and the series has others.
+    /// Whether retention may have dropped a tick: its producer has no earlier one in the series.
     fn is_dropped(&self, tick: &Tick, content: &Content) -> bool {
-        let series = || content.ticks.iter().filter(|other| other.symbol == tick.symbol);
+        let mut series = content.ticks.iter().filter(|other| other.symbol == tick.symbol);
         let earlier = tick.user[0] >> 32 << 32..tick.user[0];
-        let is_oldest = !series().any(|other| earlier.contains(&other.user[0]));
-        // An owner does not name the ticks that it had dropped before a deletion.
-        let may_be_empty = !self.selectors.is_empty() || !self.reported.is_empty();
-        is_oldest && (may_be_empty || series().next().is_some()) || self.is_selected(tick)
+        !series.any(|other| earlier.contains(&other.user[0])) || self.is_selected(tick)
     }
 
     /// Checks that the owners have all rows of a feed that were not deleted.

@@ -20,12 +20,15 @@ pub fn check(content: &Content, sent: &Sent) -> Verdict {
     })
 }
 
-/// Checks the partitions of the final owners.
-pub fn at_end(contents: &[Content], sent: &Sent) -> Verdict {
+/// Checks the partitions of the final owners. Only a limit in bytes `may_empty` a series.
+pub fn at_end(contents: &[Content], sent: &Sent, may_empty: bool) -> Verdict {
     sent.iter().try_for_each(|(symbol, sent)| {
-        ensure(Oracle::Retention, ids(contents, *symbol).last() == sent.last(), || {
-            format!("symbol {symbol} lacks its newest ticks")
-        })
+        let stored = ids(contents, *symbol);
+        ensure(
+            Oracle::Retention,
+            stored.last() == sent.last() || may_empty && stored.is_empty(),
+            || format!("symbol {symbol} lacks its newest ticks"),
+        )
     })
 }
 

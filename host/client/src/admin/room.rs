@@ -6,7 +6,7 @@ use crate::{Client, ClientError};
 use core::time::Duration;
 use futures_util::future::join_all;
 use zepto_core::forecast::Forecast;
-use zepto_core::room::{Memory, Sizes};
+use zepto_core::room::{Memory, Sizes, ceiling};
 use zepto_core::topology::{Member, Placement};
 use zepto_core::{NodeId, text};
 
@@ -29,7 +29,8 @@ impl Shortage {
     pub(super) fn of(forecast: &Forecast, leaving: &[NodeId], sizes: &Sizes) -> Option<Self> {
         let Forecast { before, after } = forecast;
         let needs = sizes.overfull(forecast).into_iter().filter_map(|(node, bytes)| {
-            let (name, limit) = (&before.member(node)?.name, sizes.members.get(&node)?.limit);
+            let (name, memory) = (&before.member(node)?.name, sizes.members.get(&node)?);
+            let limit = ceiling(memory.limit, memory.kept).unwrap_or(memory.limit);
             Some(format!("{name} would need {} and has {}", text::bytes(bytes), text::bytes(limit)))
         });
         let needs = needs.collect::<Vec<_>>().join(", ");
@@ -79,17 +80,10 @@ impl Client {
         let ask = async |Member { id, address, .. }: &Member| {
             // Without a time to measure, the answer may be some seconds old.
             let load = self.at(address).load(1, 0).await.ok()?;
-            let kept = match self.retention_at(address, self.timeout).await {
-                Ok(retention) => retention.bytes_max,
-                // An older program does not tell, but its counters show whether it drops ticks.
-                Err(_) => {
-                    let status = self.status_at(address, self.timeout).await;
-                    status.is_ok_and(|status| status.store.expired_by_bytes > 0).then_some(0)
-                }
-            };
+            let retention = self.retention_at(address, self.timeout).await;
+            let kept = retention.ok().and_then(|retention| retention.bytes_max);
             let (used, limit) = (load.used_bytes, load.capacity_bytes);
-            let makes_room = kept.is_some_and(|bytes| bytes < limit);
-            Some((*id, Memory { used, limit, makes_room }, load.partitions))
+            Some((*id, Memory { used, limit, kept }, load.partitions))
         };
         let members = placement.members.iter().filter(|member| member.takes_part());
         let mut sizes = Sizes::default();

@@ -101,6 +101,7 @@ impl Ledger {
         let placement = view.placement();
         self.deletions = Arc::clone(&placement.deletions);
         self.follow_journals(me, placement);
+        self.follow_failures(placement);
         for partition in self.partitions.ids() {
             let (next, epoch) = (PartitionRole::of(view, me, partition), view.epoch(partition));
             let base_epoch = placement.assignment(partition).map_or(Epoch(0), |one| one.base_epoch);

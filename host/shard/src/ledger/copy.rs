@@ -168,7 +168,7 @@ impl Ledger {
         if is_new_copy && self.disk_refuses() {
             return Err(Refusal::Overloaded);
         }
-        let room = if is_new_copy { self.store.check_room() } else { Ok(()) };
+        let room = if is_new_copy { self.store.check_room_for_copy() } else { Ok(()) };
         let stored = room.and_then(|()| self.store.backfill(&slot::tick_of(row)));
         stored.map_err(|error| refusal(&error))?;
         self.journal.iter_mut().for_each(|journal| journal.row(row));
@@ -184,7 +184,7 @@ impl Ledger {
     ) -> Result<(), Refusal> {
         self.is_filled_by(partition, lane)?;
         let Expired { table, symbol, below } = ticks;
-        let series = self.store.create_series(table, symbol).map_err(|error| refusal(&error))?;
+        let series = self.store.backfill_series(table, symbol).map_err(|error| refusal(&error))?;
         let Some(fill) = self.partitions.fill_mut(partition) else {
             return Err(Refusal::StaleEpoch);
         };

@@ -10,6 +10,7 @@ mod copy;
 mod deletions;
 mod journal;
 mod partitions;
+mod retention;
 mod returns;
 
 use super::incoming::Laps;
@@ -70,6 +71,8 @@ pub(super) struct Ledger {
     marked: Vec<PartitionId>,
     /// The partition at which [`Self::settle_copies`] continues.
     next_copy: usize,
+    /// Whether partitions are short of copies since a member has failed.
+    replaces_lost_copies: bool,
     /// The block of the journal that has all ticks from before the view.
     installed_block: u64,
     deletions: Arc<Deletions>,
@@ -101,6 +104,7 @@ impl Ledger {
             replicated: false,
             marked: Vec::new(),
             next_copy: 0,
+            replaces_lost_copies: false,
             installed_block: 0,
             deletions: Arc::default(),
             undeleted: BTreeSet::new(),
