@@ -14,6 +14,7 @@ mod journals;
 mod nights;
 mod operations;
 mod operator;
+mod retention;
 mod subscriber;
 
 use deploys::Deploys;
@@ -52,7 +53,8 @@ impl Settings {
         let without = variable("WITHOUT").unwrap_or_default();
         let without: Vec<String> = without.split_terminator(',').map(Into::into).collect();
         for name in without.iter().filter(|name| !EXTRAS.contains(&name.as_str())) {
-            let mut all = operations::ALL.iter().chain(journals::ALL).chain(journals::SLIPS);
+            let all = operations::ALL.iter().chain(journals::ALL).chain(journals::SLIPS);
+            let mut all = all.chain([&retention::LAST]);
             assert!(all.any(|known| known.name == name), "no operation {name}");
         }
         Self {
@@ -103,6 +105,10 @@ fn operate(o: &mut Operator, seed: u64) {
                 run(o, slip);
             }
         }
+    }
+    let last = &retention::LAST;
+    if o.settings.has(last.name) && (last.is_possible)(o) {
+        run(o, last);
     }
     o.check_logs();
 }

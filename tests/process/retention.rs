@@ -1,9 +1,13 @@
 //! Retention makes room in time and drops only the oldest ticks, whatever happens to the nodes.
 
+use crate::journal;
+use rustix::process::Signal;
+use serde_json::Value;
 use std::fs;
+use std::ops::Range;
 use tempfile::NamedTempFile;
 use zepto_tests::harness::cluster::ALL_PARTITIONS;
-use zepto_tests::harness::{Cluster, Feeder, LONG, SOON, data, eventually};
+use zepto_tests::harness::{Cluster, Feeder, LONG, SOON, Site, data, eventually};
 
 /// Three nodes with little memory, and their configuration file.
 fn small_cluster() -> (Cluster, NamedTempFile) {
@@ -43,7 +47,7 @@ fn retention_goes_on_while_nodes_come_and_go() {
     cluster.take("b").kill();
     cluster.nodes.push(cluster.node("b"));
     cluster.wait_balanced(4);
-    cluster.get("a").run(&["drain", "c", "--timeout", "120s"]).code(0);
+    cluster.get("a").run(&["drain", "c", "--force", "--timeout", "120s"]).code(0);
     let (fed, rows) = feed.finish();
     assert_eq!(fed.code(0).acknowledged(), rows);
     // Every fiftieth row belongs to a symbol. Each symbol has its newest rows, without a hole.
@@ -96,4 +100,81 @@ fn tick_from_future_does_not_stop_retention() {
     assert_eq!(cluster.get("a").ticks(), 1);
     cluster.feed(&made.file, &[]).code(0);
     eventually("all ticks are dropped", SOON, || (cluster.get("a").ticks() == 0).then_some(()));
+}
+
+/// Nodes that keep so many MiB of so much memory.
+fn site_with(nodes: usize, kept: u64, memory: u64) -> Site {
+    let journal = "[journal]\ncheckpoint_bytes = \"4MiB\"";
+    let config = format!("memory = '{memory}MiB'\n{journal}\n[retention]\nbytes = '{kept}MiB'\n");
+    journal::found(journal::small(nodes), &config)
+}
+
+fn restart(site: &mut Site, nodes: Range<usize>) {
+    assert!(site.end(nodes.clone(), Signal::TERM));
+    site.start(nodes);
+    site.wait_calm();
+}
+
+fn summary(site: &mut Site) -> Value {
+    site.until("an answer", |site| site.summary(0))
+}
+
+#[test]
+fn orderly_operations_make_retention_drop_nothing() {
+    let (mut site, mut rows) = (site_with(3, 24, 64), 620_000);
+    journal::feed(&site, rows);
+    for node in site.all() {
+        assert!(site.end([node], Signal::TERM));
+        rows += journal::feed(&site, rows + 5_000);
+        site.start([node]);
+        site.wait_calm();
+    }
+    site.run(0, &["drain", "c"]).code(0);
+    assert!(site.status(0).expect("a status")["store"]["bytes"].as_u64() > Some(24 << 20));
+    site.run(0, &["drain", "c", "--cancel"]).code(0);
+    restart(&mut site, 0..3);
+    journal::assert_rows(&mut site, rows);
+}
+
+#[test]
+fn drain_that_would_drop_ticks_does_not_begin() {
+    let mut site = site_with(3, 24, 26);
+    journal::feed(&site, 650_000);
+    site.run(0, &["drain", "c"]).code(1).reports(&["do not fit"]);
+    journal::assert_rows(&mut site, 650_000);
+}
+
+#[test]
+fn old_ticks_go_first_after_a_restart() {
+    let mut site = site_with(1, 12, 64);
+    journal::feed(&site, 500_000);
+    let before = summary(&mut site);
+    restart(&mut site, 0..1);
+    journal::assert_summary(&mut site, &before);
+    journal::feed(&site, 620_000);
+    let after = summary(&mut site);
+    let time = |row| data::made_summary(row..row + 1)["symbols"]["S0"]["first_ts_ns"].as_u64();
+    for (name, symbol) in after["symbols"].as_object().expect("symbols") {
+        let first = symbol["first_ts_ns"].as_u64();
+        assert!((time(250_000)..time(450_000)).contains(&first), "{name}: {symbol}");
+    }
+}
+
+#[test]
+fn retention_drops_the_symbols_of_old_days() {
+    let mut site = site_with(1, 12, 16);
+    for day in 0..15 {
+        let time = data::START_NS + day * 86_400_000_000_000;
+        let row = |row| format!("{},D{day}-{},trade,1,1\n", time + row, row % 1_000);
+        let (file, rows) = (site.path().join(format!("{day}.csv")), (0..20_000).map(row));
+        fs::write(&file, data::HEADER.to_owned() + &rows.collect::<String>()).expect("a file");
+        assert_eq!(site.feed(&file).wait(LONG).code(0).acknowledged(), 20_000);
+    }
+    let all = summary(&mut site);
+    for symbol in 0..1_000 {
+        let ticks = |day| all["symbols"][format!("D{day}-{symbol}")]["ticks"].as_u64();
+        assert_eq!([5, 12, 14].map(ticks), [None, Some(20), Some(20)]);
+    }
+    restart(&mut site, 0..1);
+    journal::assert_summary(&mut site, &all);
 }

@@ -164,6 +164,11 @@ fn restart_with(o: &mut Operator, mib: u64) {
     if !has_peers(o) || o.one_in(2) {
         return nights::calm(o);
     }
+    restart_all(o);
+}
+
+/// Restarts one node after another.
+pub fn restart_all(o: &mut Operator) {
     for node in o.all_nodes() {
         o.stop(&[node]);
         o.start(&[node]);
