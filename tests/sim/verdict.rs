@@ -60,7 +60,9 @@ impl World {
                     self.sever_backfill(node);
                 }
                 Seen::Control { node, control: Control::Expired { ticks, .. }, refused: false } => {
-                    let ids = retention::expired(ticks, &self.feeders[0].series, self.plan.bits);
+                    let may_empty = self.plan.retention.bytes_max.is_some();
+                    let (sent, bits) = (&self.feeders[0].series, self.plan.bits);
+                    let ids = retention::expired(ticks, sent, bits, may_empty);
                     let incarnation = self.machines[node.0 as usize - 1].incarnation;
                     self.durability.expired(node, incarnation, &ids);
                 }

@@ -380,6 +380,7 @@ impl<T: Transport, P: Transport> Shard<T, P> {
             let dropped = self
                 .ledger
                 .drop_commit_watermarks(|partition| lanes.is_fully_replicated(partition));
+            self.ledger.release_empty_series(|partition| lanes.is_confirmed(partition));
             self.replica_lanes.queue_watermarks(&dropped);
             self.subscribers.recheck(&mut self.ledger);
             work += dropped.len();

@@ -105,7 +105,8 @@ impl Store {
     pub(crate) fn note_emptied(&mut self, id: PartitionId) {
         let local = &mut self.partitions[id.0 as usize];
         local.emptied += 1;
-        if 16 * local.emptied < local.series {
+        let are_needed = local.unsent_from.is_some_and(|from| from < local.kept_from);
+        if 16 * local.emptied < local.series || are_needed {
             return;
         }
         let Some(partition) = local.shared.clone() else { return };
@@ -129,6 +130,14 @@ impl Store {
         self.shared.counters.series.sub(empty.len() as u64);
         for series in empty {
             self.remove_series(&series);
+        }
+    }
+
+    /// Says from which sequence on other copies may lack rows of a partition. Once retention drops
+    /// such rows, empty series stay, so that a repair can name each one that has lost rows.
+    pub fn keep_empty_series(&mut self, id: PartitionId, from: Option<u64>) {
+        if let Some(local) = self.partitions.get_mut(id.0 as usize) {
+            local.unsent_from = from;
         }
     }
 

@@ -108,6 +108,8 @@ pub(crate) struct Local {
     pub(crate) forgotten_below: u64,
     /// Table and symbol of the one among them that had the last row.
     pub(crate) last_forgotten: (u16, u32),
+    /// See [`Store::keep_empty_series`].
+    pub(crate) unsent_from: Option<u64>,
 }
 
 impl Local {

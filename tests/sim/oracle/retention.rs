@@ -32,14 +32,15 @@ pub fn at_end(contents: &[Content], sent: &Sent, may_empty: bool) -> Verdict {
     })
 }
 
-/// The ids of dropped ticks, in a cluster with 2^`bits` partitions.
-pub fn expired(ticks: Expired, sent: &Sent, bits: u8) -> Vec<u64> {
+/// The ids of dropped ticks, in a cluster with 2^`bits` partitions. Where retention `may_empty`
+/// series, one record stands for all that it has removed.
+pub fn expired(ticks: Expired, sent: &Sent, bits: u8, may_empty: bool) -> Vec<u64> {
     let partition = |symbol: u32| partition_of(0, symbol, bits);
     let series = sent.iter().filter(|(symbol, _)| partition(**symbol) == partition(ticks.symbol));
     let symbols: BTreeMap<u64, u32> =
         series.flat_map(|(symbol, ids)| ids.iter().map(|id| (*id, *symbol))).collect();
     let below = symbols.into_iter().take(ticks.below as usize - 1);
-    below.filter(|(_, symbol)| *symbol == ticks.symbol).map(|(id, _)| id).collect()
+    below.filter(|(_, symbol)| may_empty || *symbol == ticks.symbol).map(|(id, _)| id).collect()
 }
 
 fn ids(contents: &[Content], symbol: u32) -> Vec<u64> {

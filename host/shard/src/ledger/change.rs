@@ -31,6 +31,7 @@ impl Ledger {
 
     pub(super) fn set_commit_watermark(&mut self, partition: PartitionId, from: Option<u64>) {
         self.partitions[partition].commit_watermark = from;
+        self.store.keep_empty_series(partition, from);
         self.uncommitted.remove(&partition);
         self.uncommitted.extend(from.map(|_| partition));
     }

@@ -1,6 +1,7 @@
 //! Runs the retention of the store, and records what it drops.
 
 use super::Ledger;
+use zepto_core::PartitionId;
 use zepto_core::topology::{Assignment, Member, MemberState, Placement};
 
 impl Ledger {
@@ -20,6 +21,14 @@ impl Ledger {
         let ticks = self.store.expire_surplus();
         self.journal.iter_mut().for_each(|journal| journal.dropped(&self.store));
         ticks
+    }
+
+    /// Lets the store remove empty series again where all repairs are done. A commit watermark may
+    /// last much longer.
+    pub fn release_empty_series(&mut self, is_confirmed: impl Fn(PartitionId) -> bool) {
+        for &partition in self.uncommitted.iter().filter(|it| is_confirmed(**it)) {
+            self.store.keep_empty_series(partition, None);
+        }
     }
 
     /// Compares the next placement with the installed one. The copies of a member that dies without
