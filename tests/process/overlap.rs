@@ -34,7 +34,7 @@ pub fn exported(site: &Site) -> String {
 
 /// Those counts of a report that are not zero.
 fn counts(report: &Value) -> String {
-    let keys = ["acked", "stored_before", "deleted_since", "overlapping", "replaced"];
+    let keys = ["acked", "stored_before", "deleted_since", "missing", "overlapping", "replaced"];
     let shown =
         keys.iter().filter(|key| report[key] != 0).map(|key| format!("{key} {}", report[key]));
     shown.collect::<Vec<_>>().join(", ")
@@ -107,7 +107,8 @@ fn interrupted_feed_has_true_counts_after_a_deletion() {
     let made = file(&site, 1_000);
     interrupt(&mut site, &made, &[], 1_000);
     site.run(0, &["delete", "S1", "--yes"]).code(0);
-    assert_eq!(send(&site, &made, &[]), "acked 20, stored_before 980");
+    let fed = site.feed(&made).wait(LONG).code(0).reports(&["20 rows that a deletion"]);
+    assert_eq!(counts(&fed.last_json()), "acked 20, stored_before 980");
     assert_rows(&mut site, 1_000);
 }
 
@@ -169,4 +170,41 @@ fn restore_skips_replaces_and_appends() {
     load(&site, "3,A,trade,12", REPLACE);
     assert_eq!(restore(SKIP), "acked 2, stored_before 4");
     assert_eq!(exported(&site), MONTH);
+}
+
+#[test]
+fn restore_replaces_only_the_times_that_it_has_of_each_table() {
+    let site = found(small(1), "");
+    load(&site, DAY_1, &[]);
+    load(&site, MONTH, &["--table", "1"]);
+    let made = site.run(0, &["snapshot", "create", "--json"]).code(0).json();
+    load(&site, DAY_2, &[]);
+    let path = made["stored"][0][1].as_str().expect("a path");
+    site.run(0, &["snapshot", "restore", path, "--overlap=replace"]).code(0);
+    assert_eq!(exported(&site), format!("{DAY_1} {DAY_2}"));
+}
+
+/// Writes a file whose rows have these further columns, and times from one on.
+fn columns(site: &Site, header: &str, rows: &[&str]) -> PathBuf {
+    let lines = rows.iter().zip(START_NS + 1..).map(|(row, time)| format!("{time},A,{row}\n"));
+    let text = format!("ts_ns,symbol,{header}\n{}", String::from_iter(lines));
+    let file = site.path().join("columns.csv");
+    std::fs::write(&file, text).expect("a file");
+    file
+}
+
+#[test]
+fn replace_reaches_a_last_quote_that_has_not_changed() {
+    let site = found(small(1), "");
+    send(&site, &columns(&site, "bid,ask", &["10,11", "10,1100"]), &[]);
+    send(&site, &columns(&site, "bid,ask", &["10,11", "10,11"]), REPLACE);
+    assert_eq!(exported(&site), "1,A,bid,10 1,A,ask,11");
+}
+
+#[test]
+fn rows_that_other_flags_give_are_not_counted_as_stored() {
+    let site = found(small(1), "");
+    let file = columns(&site, "price,size,other", &["1,1,1", "2,1,5", "3,1,3"]);
+    send(&site, &file, &[]);
+    assert_eq!(send(&site, &file, &["--columns", "price=other"]), "stored_before 2, missing 1");
 }

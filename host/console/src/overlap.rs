@@ -26,6 +26,7 @@ pub fn check_again(overlap: Overlap, again: bool) -> Result<(), &'static str> {
 pub fn add_json(object: &mut Value, counts: &Counts) {
     object["stored_before"] = json!(counts.stored_before);
     object["deleted_since"] = json!(counts.deleted_since);
+    object["missing"] = json!(counts.missing);
     object["overlapping"] = json!(counts.unchecked.is_none().then_some(counts.overlapping));
     object["replaced"] = json!(counts.replaced);
 }
@@ -35,6 +36,7 @@ pub fn clauses(counts: &Counts) -> String {
     let all = [
         (counts.stored_before, "stored before"),
         (counts.deleted_since, "deleted since"),
+        (counts.missing, "missing"),
         (counts.replaced, "replaced"),
     ];
     let shown = all.iter().filter(|(ticks, _)| *ticks > 0);
@@ -58,13 +60,18 @@ pub fn warnings(name: &str, counts: &Counts, overlap: Overlap) -> Vec<String> {
         (counts.overlapping, overlapping),
         (
             counts.deleted_since,
-            "that an earlier feed had stored stayed deleted; --overlap skip brings back what is \
-             missing, and --again sends all rows",
+            "that an earlier feed had stored stayed deleted or replaced; --overlap skip brings \
+             back what is missing, and --again sends all rows",
         ),
         (
             counts.revived,
-            "that an earlier deletion may have taken came back with the lost ones; if so, repeat \
-             the deletion",
+            "that a deletion or replacement has selected got stored; they may have been lost, new \
+             or deleted on purpose, so check whether they belong there",
+        ),
+        (
+            counts.missing,
+            "of an earlier feed could not be found, and stayed out: retention or a deletion took \
+             them, or other flags gave other rows then; --overlap skip adds them",
         ),
         (
             counts.concurrent,

@@ -22,6 +22,12 @@ pub async fn explain_refusals(
             let full = client.within(ROOM_WITHIN).explain_overload().await;
             Err(Failure::Failed(format!("{text}; {full}")))
         }
+        Err(Failure::Failed(text)) if account.refused.contains_key(&Refusal::UnknownProducer) => {
+            Err(Failure::Failed(format!(
+                "{text}; if over a thousand files or producers have begun within ten minutes, wait \
+                 that long and repeat the command"
+            )))
+        }
         sent => sent,
     }
 }

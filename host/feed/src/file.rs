@@ -57,6 +57,11 @@ pub trait Format: Send {
         None
     }
 
+    /// As [`Feed::last_quote_ns`].
+    fn last_quote_ns(&self) -> Option<u64> {
+        None
+    }
+
     /// As [`Feed::unfinished`].
     fn unfinished(&self) -> Option<Unfinished> {
         None
@@ -166,6 +171,10 @@ impl<F: Format> Feed for FileFeed<F> {
 
     fn unfinished(&self) -> Option<Unfinished> {
         self.format.unfinished()
+    }
+
+    fn last_quote_ns(&self) -> Option<u64> {
+        self.format.last_quote_ns()
     }
 
     fn facts(&self) -> Vec<Fact> {

@@ -165,6 +165,11 @@ pub trait Feed: Send {
         None
     }
 
+    /// The latest time of a quote so far. One that has not changed makes no row.
+    fn last_quote_ns(&self) -> Option<u64> {
+        None
+    }
+
     /// The last line, if it was left out; see [`Options::may_grow`].
     fn unfinished(&self) -> Option<Unfinished> {
         None

@@ -20,6 +20,10 @@ impl Quotes {
         Self(HashMap::with_hasher(FixedState::with_seed(SEED)))
     }
 
+    pub(super) fn last_ns(&self) -> Option<u64> {
+        self.0.values().map(|book| book.last_ns).max()
+    }
+
     #[inline]
     pub(super) fn of(&mut self, book: u64) -> &mut Book {
         self.0.entry(book).or_default()
@@ -28,7 +32,11 @@ impl Quotes {
 
 /// The bid and ask that were given out last. A side that was never given out is absent.
 #[derive(Clone, Copy, Default)]
-pub(super) struct Book([Option<Level>; 2]);
+pub(super) struct Book {
+    sides: [Option<Level>; 2],
+    /// The latest time of a quote, changed or not.
+    pub(super) last_ns: u64,
+}
 
 impl Book {
     /// Appends a tick for each side that changed; an absent side has not. `row` has everything but
@@ -41,9 +49,12 @@ impl Book {
         words: [u64; 2],
         out: &mut Vec<Row>,
     ) {
+        self.last_ns = self.last_ns.max(row.event_time_ns);
         for (side, kind) in [(0, Kind::BID), (1, Kind::ASK)] {
-            let Some(level) = sides[side].filter(|_| self.0[side] != sides[side]) else { continue };
-            self.0[side] = Some(level);
+            let Some(level) = sides[side].filter(|_| self.sides[side] != sides[side]) else {
+                continue;
+            };
+            self.sides[side] = Some(level);
             let (price, size) = level.unwrap_or_default();
             let empty = if level.is_none() { NO_PRICE } else { 0 };
             out.push(Row { kind, price, size, flags: row.flags | empty, word: words[side], ..row });

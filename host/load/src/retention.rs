@@ -31,6 +31,8 @@ pub struct Watch {
     unsent: u64,
     /// Rows that are older than the limit.
     pub too_old: u64,
+    /// Rows that were seen to be gone after the feed.
+    pub gone: u64,
     /// By index of the feed's names.
     rows: Vec<u64>,
 }
@@ -57,6 +59,7 @@ impl Watch {
             bytes: nodes.iter().try_fold(0, add).and_then(|sum| sum.checked_div(copies)),
             unsent: target.from.map_or(target.skip_rows, |from| from.rows),
             too_old: 0,
+            gone: 0,
             rows: Vec::new(),
         }
     }
@@ -94,6 +97,8 @@ impl Watch {
     /// The least number of the other rows that do not fit the limits in bytes.
     pub fn too_large(&self) -> u64 {
         let rows = self.rows.iter().sum::<u64>() - self.too_many();
-        self.bytes.map_or(0, |bytes| rows.saturating_sub(bytes / TICK_BYTES_MIN))
+        // The oldest times go first, so an old day may go however small it is.
+        let gone = self.gone.saturating_sub(self.too_old + self.too_many());
+        self.bytes.map_or(0, |bytes| rows.saturating_sub(bytes / TICK_BYTES_MIN).max(gone))
     }
 }

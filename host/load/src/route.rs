@@ -6,7 +6,7 @@
 
 use crate::inputs::{Rows, check_whole};
 use crate::overlap::record::{self, Mark};
-use crate::overlap::{Gate, Overlap};
+use crate::overlap::{Counts, Gate, Overlap};
 use crate::start::{self, Start, StartError};
 use crate::survey::{Findings, Survey};
 use core::time::Duration;
@@ -168,15 +168,21 @@ impl<'a, 'b> Planner<'a, 'b> {
         let survey = Survey::new(*cluster, &view, from, choices.first_row)?;
         if from.is_whole(view.placement()) {
             let mut feed = self.open()?;
-            let Findings { reading, deleted, found } = survey.examine(&mut *feed)?;
+            let Findings { reading, counts, differing, found } = survey.examine(&mut *feed)?;
             let goes_further =
                 |kept: &FeedPosition| (kept.rows, kept.bytes) > (from.rows, from.bytes);
             if reading.has_more && start.kept.iter().any(goes_further) {
                 return self.changed(gate);
             }
+            if reading.was_interrupted {
+                gate.suspected = survey.deleted_since();
+            }
             if let Some(found) = found {
                 gate.found = found;
-                gate.counts.deleted_since = deleted;
+                gate.counts = Counts { unchecked: gate.counts.unchecked, ..counts };
+                if let Some(sums) = differing {
+                    survey.count_absent(&mut *self.open()?, &sums, &mut gate.counts)?;
+                }
                 if !reading.has_more && !reading.has_failed {
                     // The cluster forgets the positions first that were written longest ago.
                     gate.record = Some(from);
@@ -197,17 +203,21 @@ impl<'a, 'b> Planner<'a, 'b> {
 
     fn numbered(&self, feed: Box<dyn Feed>, mut gate: Gate<'a>, from: FeedPosition) -> Route<'a> {
         gate.passed = self.choices.first_row + from.rows;
-        gate.counts.stored_before = from.rows - gate.counts.deleted_since;
+        gate.counts.stored_before = from.rows.saturating_sub(gate.counts.left_out());
         let earlier = if from.rows > 0 { Earlier::Stored(from.rows) } else { Earlier::Nothing };
         let is_inside_line = self.start.is_inside_line;
         Route { from: Some(from), earlier, is_inside_line, ..Route::new(feed, gate) }
     }
 
-    fn changed(&self, gate: Gate<'a>) -> Result<Route<'a>, StartError> {
-        match self.choices.refuses_changed {
-            true => Err(StartError::Changed),
-            false => self.compared(gate, Earlier::Changed),
+    fn changed(&self, mut gate: Gate<'a>) -> Result<Route<'a>, StartError> {
+        if self.choices.refuses_changed {
+            return Err(StartError::Changed);
         }
+        if let Some(first) = self.start.kept.iter().min_by_key(|kept| kept.since) {
+            let view = self.cluster.client.view();
+            gate.suspected = Survey::new(self.cluster, &view, *first, 0)?.deleted_since();
+        }
+        self.compared(gate, Earlier::Changed)
     }
 
     fn compared(&self, mut gate: Gate<'a>, earlier: Earlier) -> Result<Route<'a>, StartError> {

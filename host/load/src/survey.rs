@@ -1,9 +1,10 @@
 //! Reads a file that was fed before, to find out what the cluster has of it now.
 
 use crate::deleted::Deleted;
+use crate::overlap::checksums::Checksums;
 use crate::overlap::compare::{Comparison, Equality};
 use crate::overlap::gate::FedBefore;
-use crate::overlap::{Names, OverlapError};
+use crate::overlap::{Counts, Names, OverlapError};
 use crate::pump::{BATCH_ROWS, tick_of};
 use zepto_client::blocking::Blocking;
 use zepto_client::message::KnownDeletions;
@@ -31,7 +32,7 @@ pub(crate) struct Reading {
     /// Whether there are rows after the position.
     pub has_more: bool,
     /// Whether the last feed was about to send some of these.
-    was_interrupted: bool,
+    pub was_interrupted: bool,
     /// Whether it has ended at an error, which the feed will report.
     pub has_failed: bool,
 }
@@ -39,8 +40,10 @@ pub(crate) struct Reading {
 /// What a cluster without a loss has of a file.
 pub(crate) struct Findings {
     pub reading: Reading,
-    /// Rows before the position that are deleted.
-    pub deleted: u64,
+    /// Rows before the position that are absent, because the cluster has nothing of their times.
+    pub counts: Counts,
+    /// Where further ones may be, if anywhere.
+    pub differing: Option<Checksums>,
     /// By partition: how many of the rows after the position are stored. `None` if these are not
     /// the first ones, or some may be deleted: then owners would take missing rows for repeated.
     pub found: Option<Vec<u64>>,
@@ -80,17 +83,18 @@ impl<'a> Survey<'a> {
         Deleted::new(self.selectors(has_index).chain(anything))
     }
 
-    /// Compares the rows that a deletion selects, and those after the position.
+    /// Sums up the rows before the position, and compares those after it.
     pub fn examine(&self, feed: &mut dyn Feed) -> Result<Findings, OverlapError> {
         // When partitions begin again without a loss, `since` moves past the earlier deletions.
         let renewed = self.view.placement().assignments.iter().map(|it| it.base_epoch.0).max();
         let mut later = self.deleted(|index| index > self.from.since.0 || Some(index) < renewed);
         let mut any = self.deleted(|_| true);
-        let mut selected = Comparison::new(self.cluster, Equality::Market);
+        let mut sums = Checksums::new();
+        let mut counts = Counts::default();
         let mut rest = Comparison::new(self.cluster, Equality::Exact);
         let mut first_missing = vec![u64::MAX; self.view.partitions()];
-        let (mut deleted, mut is_rest_selected) = (0, false);
-        let reading = self.read(feed, |names, row, tick| {
+        let mut is_rest_selected = false;
+        let reading = self.read(feed, u64::MAX, |names, row, tick| {
             if tick.sequence >= self.end() {
                 is_rest_selected = is_rest_selected || later.covers(&names.resolve(tick));
                 if !rest.holds(names, tick)? {
@@ -104,14 +108,13 @@ impl<'a> Survey<'a> {
                 // It has no row number, so it may equal a later row.
                 rest.holds(names, tick)?;
             }
-            deleted += u64::from(any.covers(&names.resolve(tick)) && !selected.holds(names, tick)?);
+            match rest.may_have(names, tick)? {
+                true => sums.add(names, tick),
+                false => counts.add_absent(any.covers(&names.resolve(tick))),
+            }
             Ok(())
         })?;
         let names = Names { texts: feed.names(), ids: &reading.ids };
-        selected.finish(names, |_, is_stored| {
-            deleted += u64::from(!is_stored);
-            Ok(())
-        })?;
         let mut found = vec![0; self.view.partitions()];
         // The first rows are read ahead, so their bytes prove nothing once the file has grown.
         let may_be_sent = reading.was_interrupted || self.from.rows < FEED_SAMPLE_ROWS as u64;
@@ -130,7 +133,40 @@ impl<'a> Survey<'a> {
             // They may be rows that were edited since, or that had other numbers.
             can_continue &= others == 0 || !reading.was_interrupted;
         }
-        Ok(Findings { reading, deleted, found: can_continue.then_some(found) })
+        let differing =
+            (can_continue && sums.subtract_stored(self.cluster, names)?).then_some(sums);
+        Ok(Findings { reading, counts, differing, found: can_continue.then_some(found) })
+    }
+
+    /// Reads the rows before the position again, and counts the absent ones where the sums differ.
+    pub fn count_absent(
+        &self,
+        feed: &mut dyn Feed,
+        sums: &Checksums,
+        counts: &mut Counts,
+    ) -> Result<(), OverlapError> {
+        let mut comparison = Comparison::new(self.cluster, Equality::Market);
+        comparison.within = Some(sums);
+        let reading = self.read(feed, self.end(), |names, _, tick| {
+            if sums.differ_at(&names.resolve(tick)) {
+                comparison.holds(names, tick)?;
+            }
+            Ok(())
+        })?;
+        let names = Names { texts: feed.names(), ids: &reading.ids };
+        let mut deleted = self.deleted(|_| true);
+        comparison.finish(names, |tick, is_stored| {
+            if !is_stored {
+                counts.add_absent(deleted.covers(&names.resolve(tick)));
+            }
+            Ok(())
+        })?;
+        Ok(())
+    }
+
+    /// The deletions since the last feed began.
+    pub fn deleted_since(&self) -> Deleted {
+        Deleted::new(self.selectors(|index| index > self.from.since.0))
     }
 
     /// Which rows before the position stay out of a comparison.
@@ -142,7 +178,7 @@ impl<'a> Survey<'a> {
         let mut has_survivors = false;
         if self.selectors(|index| index <= since).next().is_some() {
             let mut stored = Comparison::new(self.cluster, Equality::Market);
-            self.read(feed, |names, _, tick| {
+            self.read(feed, self.end(), |names, _, tick| {
                 let is_lost =
                     !self.from.is_kept(names.partition(tick, self.view), self.view.placement());
                 has_survivors = has_survivors || is_lost && stored.may_have(names, tick)?;
@@ -158,13 +194,15 @@ impl<'a> Survey<'a> {
         })
     }
 
+    /// Gives the rows with numbers below `end`.
     fn read(
         &self,
         feed: &mut dyn Feed,
+        end: u64,
         mut give: impl FnMut(Names<'_>, &Row, &Tick) -> Result<(), OverlapError>,
     ) -> Result<Reading, OverlapError> {
         let (mut reading, mut rows, mut number) = (Reading::default(), Vec::new(), self.first_row);
-        while !reading.has_failed {
+        while !reading.has_failed && number < end {
             self.cluster.check()?;
             rows.clear();
             // One batch ends with the first row after the position.
@@ -180,7 +218,7 @@ impl<'a> Survey<'a> {
             }
             let (names, exchanges) =
                 (Names { texts: feed.names(), ids: &reading.ids }, feed.exchanges());
-            for row in &rows {
+            for row in rows.iter().take((end - number) as usize) {
                 let tag = exchanges.map_or(0, |all| all.tag(row.symbol as usize));
                 give(names, row, &tick_of(row, self.from.table, number, tag))?;
                 number += 1;

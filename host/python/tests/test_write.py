@@ -239,5 +239,5 @@ def test_every_flag_in_a_message_of_the_reader_is_an_argument():
     sources = "".join(file.read_text() for file in (TOP / "host/feed/src").rglob("*.rs"))
     flags = set(re.findall(r"(?<= )--[a-z][a-z-]+", sources))
     arguments = {with_arguments(flag).removesuffix("=True") for flag in flags}
-    assert len(flags) > 10 and arguments <= {*ReadOptions.__annotations__, "complete"}
+    assert len(flags) > 10 and arguments <= {*ReadOptions.__annotations__, "complete", "again"}
     assert with_arguments("`a --round`; leave --format out") == "`a --round`; leave format out"

@@ -44,3 +44,5 @@ class Written:
     """Earlier ticks that `overlap="replace"` has deleted."""
     deleted_since: int = 0
     """Ticks that an earlier call has stored, and that stay deleted."""
+    missing: int = 0
+    """Ticks that an earlier call has stored, and that are gone for another reason."""

@@ -149,4 +149,5 @@ def _written(report: "_native.Report") -> Written:
         overlapping=total("overlapping"),
         replaced=total("replaced"),
         deleted_since=total("deleted_since"),
+        missing=total("missing"),
     )

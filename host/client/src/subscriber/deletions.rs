@@ -15,6 +15,7 @@ use zepto_core::hash::partition_of;
 use zepto_core::symbols::{for_cluster, for_programs};
 use zepto_core::topology::deletions::Deletion as Entry;
 use zepto_core::{Tick, text};
+use zepto_store::query::KIND_NAMES;
 use zepto_transport::waiting::Poller;
 
 /// Names that the text of a deletion has.
@@ -73,11 +74,18 @@ impl fmt::Display for Deletion {
             1..=NAMES_SHOWN => f.write_str(&self.names.join(", "))?,
             count => f.write_str(&text::counted(count as u64, "symbol"))?,
         }
+        if self.kinds() != KindSet::ALL && self.entry.selector.single.is_none() {
+            let name = |kind: u8| {
+                KIND_NAMES.get(usize::from(kind)).map_or(kind.to_string(), |it| (*it).into())
+            };
+            let kinds = (0..=u8::MAX).filter(|kind| self.kinds().contains(*kind)).map(name);
+            write!(f, " ({})", Vec::from_iter(kinds).join(", "))?;
+        }
         match (self.entry.selector.single, self.times().into_inner()) {
             (Some(tick), _) => write!(f, " with sequence {}", tick.sequence),
             (None, (0, u64::MAX)) => Ok(()),
             (None, (first_ns, u64::MAX)) => write!(f, " from time {first_ns} on"),
-            (None, (first_ns, last_ns)) => write!(f, " from time {first_ns} to {last_ns}"),
+            (None, (first_ns, last_ns)) => write!(f, " from time {first_ns} through {last_ns}"),
         }
     }
 }

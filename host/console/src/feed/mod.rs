@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use tokio::runtime::Handle;
 use zepto_client::blocking::Blocking;
 use zepto_client::{Client, ClientError, Durability, FeedPosition, ProducerOptions, TickProducer};
-use zepto_core::limits::FEED_POSITIONS_MAX;
+use zepto_core::limits::{FEED_POSITIONS_MAX, PRODUCERS_PER_SHARD_MAX};
 use zepto_feed::{Feed, FeedError};
 use zepto_load::inputs::{self, Input, Rows};
 use zepto_load::overlap::{Gate, Overlap, Replacement};
@@ -25,6 +25,9 @@ pub use outcome::{Outcome, unfinished};
 
 mod outcome;
 mod retention;
+
+/// Each file has a producer, and a replacement must not run out of them half-way.
+const REPLACING_FILES_MAX: usize = PRODUCERS_PER_SHARD_MAX / 2;
 
 /// How inputs are read and sent.
 #[derive(Clone, Debug)]
@@ -69,6 +72,12 @@ impl Plan {
             let why = format!(
                 "there are {files} files, and the cluster remembers {most}, so a repetition would \
                  store rows twice; add --overlap skip, or --again to send all rows"
+            );
+            return Err(Failure::failed("feed", why));
+        }
+        if files.len() > REPLACING_FILES_MAX && self.choices.overlap == Overlap::Replace {
+            let why = format!(
+                "at most {REPLACING_FILES_MAX} files replace together; feed a part of them at a time"
             );
             return Err(Failure::failed("feed", why));
         }
@@ -124,10 +133,10 @@ impl Plan {
         if pumped.end.is_ok() && unacknowledged(&pumped).is_none() {
             closed = self.close(cluster, &mut gate, feed.names(), is_last);
         } else if self.counts_rest && !cluster.gauges.is_stopped() {
-            let known =
-                pumped.account.accepted + gate.counts.stored_before + gate.counts.deleted_since;
+            let known = pumped.account.accepted + gate.counts.left_out();
             unread = (gate.rows_read + count_rest(&mut *feed)).saturating_sub(known);
         }
+        watch.gone = gate.counts.gone;
         unfinished(&name, &*feed, say);
         retention::report(&watch, say);
         let counts = gate.counts;
@@ -135,6 +144,9 @@ impl Plan {
         self.choices.first_row += pumped.rows;
         self.choices.skip_rows = 0;
         let is_stopped = cluster.gauges.is_stopped();
+        if is_stopped && overlap == Overlap::Replace {
+            say(HALF_REPLACED.into());
+        }
         Ok(Outcome {
             name,
             pumped,

@@ -246,6 +246,10 @@ impl Format for Dbn {
         Some(self.digest.position())
     }
 
+    fn last_quote_ns(&self) -> Option<u64> {
+        self.records.quotes.last_ns()
+    }
+
     fn facts(&self) -> Vec<Fact> {
         let schema = match self.records.schema {
             Some(Some(schema)) => format!("schema {schema}"),

@@ -45,8 +45,8 @@ pub(super) struct Midnight {
 pub(super) fn warning(place: Place) -> String {
     format!(
         "jump of the time of day at {place}, so dates may be wrong: if the file passes midnight, \
-         delete its rows and say when its day starts, such as --day-start 18:00; if not, add \
-         --day-start 00:00"
+         delete its rows, add --again and say when its day starts, such as --day-start 18:00; \
+         if not, add --day-start 00:00"
     )
 }
 

@@ -222,6 +222,10 @@ impl<R: Reader> Format for Table<R> {
         self.rows.order.share().or_else(|| self.reader.share())
     }
 
+    fn last_quote_ns(&self) -> Option<u64> {
+        self.rows.books.iter().map(|book| book.last_ns).max()
+    }
+
     fn unfinished(&self) -> Option<Unfinished> {
         self.reader.growth()?.unfinished()
     }

@@ -55,7 +55,7 @@ pub(crate) struct Rows {
     pub(super) numbers: Numbers,
     symbols: Symbols,
     /// By symbol.
-    books: Vec<Book>,
+    pub(super) books: Vec<Book>,
     /// Whether the first record was compared with the layout.
     is_checked: bool,
     /// Whether a note says that dates may be wrong.

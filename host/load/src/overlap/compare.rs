@@ -1,17 +1,17 @@
 //! Finds which ticks of an input the cluster has. Equal ticks are legitimate, so each stored tick
 //! stands for one of the input. Both sides are sorted in temporary files.
 
+use super::checksums::Checksums;
 use super::extent::Extent;
 use super::sorter::{Sorted, Sorter};
 use super::{Names, OverlapError, grown};
 use std::collections::BTreeMap;
 use zepto_client::ClientError;
 use zepto_client::blocking::Blocking;
-use zepto_client::scan::{Selection, TimeRange};
+use zepto_client::scan::Selection;
 use zepto_core::Tick;
 use zepto_core::hash::mix;
 use zepto_core::slot::{slot_of, tick_of};
-use zepto_core::time_unit::is_nanoseconds;
 
 /// When two ticks count as the same one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,15 +26,21 @@ pub(crate) enum Equality {
 /// The time, a digest of what [`Equality::Market`] compares, one of the rest, and the row.
 type Key = [u64; 4];
 
+fn digest(words: &[u64]) -> u64 {
+    words.iter().fold(0, |state, word| mix(state ^ word))
+}
+
+/// A digest of what [`Equality::Market`] compares.
+pub(super) fn market_digest(tick: &Tick) -> u64 {
+    let series = u64::from(tick.symbol) << 32 | u64::from(tick.table) << 8 | u64::from(tick.kind);
+    digest(&[series, tick.event_time_ns, tick.price.cast_unsigned(), tick.size])
+}
+
 impl Equality {
     fn key(self, tick: &Tick, row: u64) -> Key {
-        let digest = |words: &[u64]| words.iter().fold(0, |state, word| mix(state ^ word));
-        let series =
-            u64::from(tick.symbol) << 32 | u64::from(tick.table) << 8 | u64::from(tick.kind);
-        let market = digest(&[series, tick.price.cast_unsigned(), tick.size]);
         let number = if self == Self::Exact { tick.user[0] } else { 0 };
         let rest = digest(&[tick.flags.into(), tick.receive_time_ns, tick.user[1], number]);
-        [tick.event_time_ns, market, rest, row]
+        [tick.event_time_ns, market_digest(tick), rest, row]
     }
 
     /// The rows of the input that no stored tick stands for.
@@ -88,6 +94,8 @@ impl Sides {
 pub(crate) struct Comparison<'a> {
     cluster: Blocking<'a>,
     equality: Equality,
+    /// If set, stored ticks count only where these differ.
+    pub within: Option<&'a Checksums>,
     /// By table and name: the first and the last stored time, before any tick of it was sent.
     bounds: Vec<Vec<Option<(u64, u64)>>>,
     /// By name: the last time of the ticks that were passed.
@@ -100,7 +108,7 @@ pub(crate) struct Comparison<'a> {
 impl<'a> Comparison<'a> {
     pub fn new(cluster: Blocking<'a>, equality: Equality) -> Self {
         let (bounds, passed_ns, held, extent, sides) = Default::default();
-        Self { cluster, equality, bounds, passed_ns, held, extent, sides }
+        Self { cluster, equality, within: None, bounds, passed_ns, held, extent, sides }
     }
 
     /// Whether the time of a tick is among those that the cluster has of its series.
@@ -139,29 +147,20 @@ impl<'a> Comparison<'a> {
         names: Names<'_>,
         mut give: impl FnMut(&Tick, bool) -> Result<(), OverlapError>,
     ) -> Result<u64, OverlapError> {
-        let Self { cluster, equality, bounds, passed_ns, held, extent, mut sides } = self;
+        let Self { cluster, equality, within, bounds, passed_ns, held, extent, mut sides } = self;
         let indexes: BTreeMap<u32, usize> = names.ids.iter().copied().zip(0..).collect();
         let is_between = |tick: &Tick, index: usize| {
             let last_ns = bounds[usize::from(tick.table)][index].map(|(_, last_ns)| last_ns);
             passed_ns.get(index) < Some(&tick.event_time_ns) && Some(tick.event_time_ns) <= last_ns
         };
         let mut others = 0;
-        for mut selection in extent.selections(names.texts) {
-            if !is_nanoseconds(selection.times.from_ns) {
-                // Owners would take the times of a simulation for a wrong unit.
-                selection.times = TimeRange::ALL;
+        extent.scan(cluster, names.texts, |tick| {
+            if within.is_some_and(|sums| !sums.differ_at(tick)) {
+                return Ok(());
             }
-            let mut scan =
-                cluster.persist(|| cluster.client.uncounted_scan(None, selection.clone()))?;
-            while let Some(block) = cluster.wait(scan.next_block())? {
-                for (_, tick) in block.ticks() {
-                    others += u64::from(
-                        indexes.get(&tick.symbol).is_some_and(|at| is_between(&tick, *at)),
-                    );
-                    sides.stored.push(equality.key(&tick, 0))?;
-                }
-            }
-        }
+            others += u64::from(indexes.get(&tick.symbol).is_some_and(|at| is_between(tick, *at)));
+            sides.stored.push(equality.key(tick, 0))
+        })?;
         let mut missing = equality.missing(sides, || cluster.check())?;
         let mut held = held.finish()?;
         while let Some(slot) = held.pop()? {

@@ -39,6 +39,8 @@ pub struct Gate<'a> {
     /// With a comparison, only missing ticks are sent.
     comparison: Option<Comparison<'a>>,
     pub(crate) fed_before: Option<FedBefore>,
+    /// Deletions that may have taken other rows, of which no position tells.
+    pub(crate) suspected: Deleted,
     /// The sender passes the rows below this number.
     pub(crate) passed: u64,
     /// By partition: how many of the next rows an interrupted feed has stored.
@@ -50,7 +52,7 @@ pub struct Gate<'a> {
     cut: Option<Cut>,
     skips: bool,
     /// The ticks that were sent.
-    extent: Extent,
+    pub(crate) extent: Extent,
     sent: u64,
     /// By name: the last time of the rows that were passed.
     passed_ns: Vec<u64>,
@@ -129,16 +131,13 @@ impl<'a> Gate<'a> {
         {
             let is_kept = before.position.is_kept(names.partition(tick, view), view.placement());
             let is_selected = before.deleted.covers(&names.resolve(tick));
-            if is_selected && (is_kept || before.respected.covers(&names.resolve(tick))) {
-                self.counts.deleted_since += 1;
-                return Ok(());
-            }
-            if is_kept {
-                // Retention has dropped it.
-                self.counts.stored_before += 1;
+            if is_kept || before.respected.covers(&names.resolve(tick)) {
+                self.counts.add_absent(is_selected);
                 return Ok(());
             }
             self.counts.revived += u64::from(is_selected);
+        } else {
+            self.counts.revived += u64::from(self.suspected.covers(&names.resolve(tick)));
         }
         sending.go_to(tick.sequence);
         self.send(sending, names, tick)
@@ -191,30 +190,30 @@ impl<'a> Gate<'a> {
         let Some(cut) = &self.cut else { return Ok(()) };
         let passed_ns: BTreeMap<&str, u64> =
             names.iter().map(String::as_str).zip(self.passed_ns.iter().copied()).collect();
+        let mut stored = 0;
         let mut added = 0;
         for selection in selections {
             let count =
                 async |cut| client.uncounted_scan(cut, selection.clone()).await?.count().await;
             let before = count(Some(cut)).await?;
-            if self.skips || replaced.is_some() {
-                added += count(None).await?.saturating_sub(before);
-            }
+            let now = count(None).await?;
+            stored += now;
+            added += now.saturating_sub(before);
             let going = if replaced.is_some() { count(replaced).await? } else { 0 };
             if before > going && !self.skips {
                 self.counts.overlapping +=
                     review::overlapping(client, selection, cut, replaced, &passed_ns).await?;
             }
         }
-        self.counts.concurrent = added.saturating_sub(self.sent);
+        self.counts.gone = self.sent.saturating_sub(stored);
+        if self.skips || replaced.is_some() {
+            self.counts.concurrent = added.saturating_sub(self.sent);
+        }
         Ok(())
     }
 
-    /// Notes why a check has failed. Nodes of earlier releases cannot be checked at all.
+    /// Notes why a check has failed.
     fn checked<T>(&mut self, result: Result<T, ClientError>) -> Option<T> {
-        match &result {
-            Ok(_) | Err(ClientError::Unsupported(_)) => {}
-            Err(error) => self.counts.unchecked = Some(error.to_string()),
-        }
-        result.ok()
+        result.inspect_err(|error| self.counts.unchecked = Some(error.to_string())).ok()
     }
 }

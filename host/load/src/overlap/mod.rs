@@ -6,6 +6,7 @@
 //! Until it is sent, the `symbol` of a tick is an index into the [`Names`] of its input, and its
 //! `sequence` is the number of its row.
 
+pub(crate) mod checksums;
 pub(crate) mod compare;
 mod extent;
 pub(crate) mod gate;
@@ -56,7 +57,11 @@ pub struct Counts {
     pub stored_before: u64,
     /// Ticks that were not sent, because they were stored and then deleted.
     pub deleted_since: u64,
-    /// Ticks that were sent again after a loss, although an earlier deletion selects them.
+    /// Ticks that were not sent, because they were stored, and that are missing for another reason.
+    pub missing: u64,
+    /// The least number of the sent ticks that were gone at the end, as by retention.
+    pub gone: u64,
+    /// Ticks that were sent, although they may have been stored and deleted before.
     pub revived: u64,
     /// Ticks that were added between the first and the last old tick of their symbol and kind, as
     /// far as these are within the times of the input.
@@ -67,6 +72,18 @@ pub struct Counts {
     pub unchecked: Option<String>,
     /// Old ticks that a replacement has deleted.
     pub replaced: u64,
+}
+
+impl Counts {
+    /// The ticks that were left out on purpose.
+    pub fn left_out(&self) -> u64 {
+        self.stored_before + self.deleted_since + self.missing
+    }
+
+    /// Counts a tick of an earlier feed that the cluster no longer has.
+    pub(crate) fn add_absent(&mut self, is_deleted: bool) {
+        *if is_deleted { &mut self.deleted_since } else { &mut self.missing } += 1;
+    }
 }
 
 /// Why ticks could not be compared or sent.

@@ -186,7 +186,10 @@ fn preview(args: &RestoreArgs, import: &Import, begin: &Begin) -> Result<(), Fai
     text += match overlap {
         Overlap::Append => "",
         Overlap::Skip => "those that the cluster has would be left out\n",
-        Overlap::Replace => "stored ticks of the same symbols, kinds and times would be deleted\n",
+        Overlap::Replace => {
+            "stored ticks of these symbols and kinds would be deleted, from the first to the last \
+             restored time of each table\n"
+        }
     };
     if before > 0 {
         text += &format!("an earlier restore has stored {} of them\n", format::count(before));

@@ -1,0 +1,58 @@
+//! Shows without temporary files that the cluster has some ticks, or where it may not.
+
+use super::compare::market_digest;
+use super::extent::Extent;
+use super::{Names, OverlapError};
+use zepto_client::blocking::Blocking;
+use zepto_core::Tick;
+use zepto_core::hash::mix;
+
+const BUCKETS: usize = 1 << 16;
+/// The ticks of a symbol share a bucket if their times differ only in these bits: about a second.
+const PERIOD_BITS: u32 = 30;
+
+/// For each bucket with ticks of an input: the sum of their digests, less those of stored ticks.
+pub(crate) struct Checksums {
+    sums: Vec<Option<u64>>,
+    extent: Extent,
+}
+
+fn bucket(tick: &Tick) -> usize {
+    mix(u64::from(tick.symbol) << (u64::BITS - PERIOD_BITS) | tick.event_time_ns >> PERIOD_BITS)
+        as usize
+        % BUCKETS
+}
+
+impl Checksums {
+    pub fn new() -> Self {
+        Self { sums: vec![None; BUCKETS], extent: Extent::default() }
+    }
+
+    #[inline]
+    pub fn add(&mut self, names: Names<'_>, tick: &Tick) {
+        self.extent.add(tick);
+        let tick = names.resolve(tick);
+        let sum = self.sums[bucket(&tick)].get_or_insert(0);
+        *sum = sum.wrapping_add(market_digest(&tick));
+    }
+
+    /// Subtracts the stored ticks. Returns whether any bucket differs.
+    pub fn subtract_stored(
+        &mut self,
+        cluster: Blocking<'_>,
+        names: Names<'_>,
+    ) -> Result<bool, OverlapError> {
+        self.extent.scan(cluster, names.texts, |tick| {
+            if let Some(sum) = &mut self.sums[bucket(tick)] {
+                *sum = sum.wrapping_sub(market_digest(tick));
+            }
+            Ok(())
+        })?;
+        Ok(self.sums.iter().flatten().any(|sum| *sum != 0))
+    }
+
+    /// Whether the bucket of a tick differs. The tick has the id of its symbol.
+    pub fn differ_at(&self, tick: &Tick) -> bool {
+        self.sums[bucket(tick)].is_some_and(|sum| sum != 0)
+    }
+}
