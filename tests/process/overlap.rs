@@ -208,3 +208,15 @@ fn rows_that_other_flags_give_are_not_counted_as_stored() {
     send(&site, &file, &[]);
     assert_eq!(send(&site, &file, &["--columns", "price=other"]), "stored_before 2, missing 1");
 }
+
+#[test]
+fn interrupted_feed_does_not_bring_back_what_retention_has_dropped() {
+    let mut site = journaled(1, "");
+    site.nodes[0].config = "[retention]\nticks_per_symbol = 100\n".into();
+    let made = file(&site, 30_000);
+    interrupt(&mut site, &made, &[], 30_000);
+    let kept =
+        site.until("retention", |site| site.summary(0).filter(|it| it["total_ticks"] != 30_000));
+    send(&site, &made, &[]);
+    assert_eq!(site.summary(0), Some(kept));
+}

@@ -81,6 +81,6 @@ pub fn warnings(name: &str, counts: &Counts, overlap: Overlap) -> Vec<String> {
     ];
     let shown = all.iter().filter(|(rows, _)| *rows > 0);
     let shown = shown.map(|(rows, what)| format!("{name}: {} {what}", counted(*rows, "row")));
-    let unchecked = |why| format!("{name} was not checked for an overlap with stored ticks: {why}");
+    let unchecked = |why| format!("{name} was not checked for overlapping or missing ticks: {why}");
     shown.chain(counts.unchecked.as_ref().map(unchecked)).collect()
 }

@@ -132,6 +132,10 @@ pub fn pump(
     if target.from.is_none() && gate.record.is_none() {
         feed.forgo_positions();
     }
+    if target.from.is_some_and(|from| !from.is_whole(producer.view().placement())) {
+        // The rows that were found may have been lost since.
+        gate.found.clear();
+    }
     let started = producer.now();
     let rows = (target.first_row, target.skip_rows);
     let mut sending = Sending::new(producer, target.from, rows, gauges);

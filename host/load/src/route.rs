@@ -8,7 +8,7 @@ use crate::inputs::{Rows, check_whole};
 use crate::overlap::record::{self, Mark};
 use crate::overlap::{Counts, Gate, Overlap};
 use crate::start::{self, Start, StartError};
-use crate::survey::{Findings, Survey};
+use crate::survey::{Reading, Survey};
 use core::time::Duration;
 use zepto_client::blocking::Blocking;
 use zepto_client::{ClientError, FeedPosition};
@@ -166,37 +166,41 @@ impl<'a, 'b> Planner<'a, 'b> {
         let mut gate = Gate::open(*cluster);
         let view = cluster.client.view();
         let survey = Survey::new(*cluster, &view, from, choices.first_row)?;
-        if from.is_whole(view.placement()) {
-            let mut feed = self.open()?;
-            let Findings { reading, counts, differing, found } = survey.examine(&mut *feed)?;
-            let goes_further =
-                |kept: &FeedPosition| (kept.rows, kept.bytes) > (from.rows, from.bytes);
-            if reading.has_more && start.kept.iter().any(goes_further) {
-                return self.changed(gate);
-            }
-            if reading.was_interrupted {
-                gate.suspected = survey.deleted_since();
-            }
-            if let Some(found) = found {
-                gate.found = found;
-                gate.counts = Counts { unchecked: gate.counts.unchecked, ..counts };
-                if let Some(sums) = differing {
-                    survey.count_absent(&mut *self.open()?, &sums, &mut gate.counts)?;
-                }
-                if !reading.has_more && !reading.has_failed {
-                    // The cluster forgets the positions first that were written longest ago.
-                    gate.record = Some(from);
-                    return Ok(Route { is_complete: true, ..self.numbered(feed, gate, from) });
-                }
-                if record::is_record(&from) {
-                    from.feed = cluster.client.new_feed(0, 0).feed;
-                } else if reading.has_more && from.rows > 0 && start.kept.len() == 1 {
-                    // This may be a month, and the position that of its first day.
-                    self.keep_copy(from);
-                }
-                return Ok(self.numbered(self.open()?, gate, from));
-            }
+        if !from.is_whole(view.placement()) {
+            return self.unsure(gate, &survey);
         }
+        let mut feed = self.open()?;
+        let mut findings = survey.examine(&mut *feed)?;
+        let Reading { has_more, has_failed, was_interrupted, .. } = findings.reading;
+        if has_more
+            && start.kept.iter().any(|kept| (kept.rows, kept.bytes) > (from.rows, from.bytes))
+        {
+            return self.changed(gate);
+        }
+        if was_interrupted {
+            gate.suspected = survey.deleted_since();
+        }
+        let Some(found) = findings.found.take() else { return self.unsure(gate, &survey) };
+        gate.found = found;
+        // Retention may overtake this scan, on which only counts depend.
+        let failure = survey.count_absent(&mut findings, feed.names(), || self.open()).err();
+        let unchecked = failure.map(|error| error.to_string()).or(gate.counts.unchecked);
+        gate.counts = Counts { unchecked, ..findings.counts };
+        if !has_more && !has_failed {
+            // The cluster forgets the positions first that were written longest ago.
+            gate.record = Some(from);
+            return Ok(Route { is_complete: true, ..self.numbered(feed, gate, from) });
+        }
+        if record::is_record(&from) {
+            from.feed = cluster.client.new_feed(0, 0).feed;
+        } else if has_more && from.rows > 0 && start.kept.len() == 1 {
+            // This may be a month, and the position that of its first day.
+            self.keep_copy(from);
+        }
+        Ok(self.numbered(self.open()?, gate, from))
+    }
+
+    fn unsure(&self, mut gate: Gate<'a>, survey: &Survey<'_>) -> Result<Route<'a>, StartError> {
         gate.fed_before = Some(survey.fed_before(&mut *self.open()?)?);
         self.compared(gate, Earlier::Unsure)
     }
@@ -228,7 +232,10 @@ impl<'a, 'b> Planner<'a, 'b> {
     }
 
     fn unnumbered(&self, mut gate: Gate<'a>, mark: Option<Mark>) -> Result<Route<'a>, StartError> {
-        let Start { kept, from, .. } = &self.start;
+        let Start { kept, from, first_row, .. } = &self.start;
+        if *first_row == 0 {
+            return Ok(Route::new(self.open()?, gate));
+        }
         // A command that is repeated every minute must not push other positions out of the log.
         let marked = kept.iter().copied().find(|kept| Mark::of(kept).is_some());
         let earlier = from.filter(|from| record::is_record(from) && kept.len() > 1);

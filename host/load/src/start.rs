@@ -12,7 +12,7 @@ const POSITIONS_WITHIN: Duration = Duration::from_secs(10);
 /// What earlier feeds of a file have left.
 #[derive(Clone, Debug)]
 pub(crate) struct Start {
-    /// The checksum of its first row.
+    /// The checksum of its first row; zero if it has none.
     pub first_row: u64,
     /// The positions of all files that begin with this row.
     pub kept: Vec<FeedPosition>,

@@ -6,6 +6,7 @@ use crate::overlap::compare::{Comparison, Equality};
 use crate::overlap::gate::FedBefore;
 use crate::overlap::{Counts, Names, OverlapError};
 use crate::pump::{BATCH_ROWS, tick_of};
+use crate::start::StartError;
 use zepto_client::blocking::Blocking;
 use zepto_client::message::KnownDeletions;
 use zepto_client::sending::STALLED_AFTER;
@@ -42,8 +43,8 @@ pub(crate) struct Findings {
     pub reading: Reading,
     /// Rows before the position that are absent, because the cluster has nothing of their times.
     pub counts: Counts,
-    /// Where further ones may be, if anywhere.
-    pub differing: Option<Checksums>,
+    /// The sums of the other rows before the position.
+    sums: Checksums,
     /// By partition: how many of the rows after the position are stored. `None` if these are not
     /// the first ones, or some may be deleted: then owners would take missing rows for repeated.
     pub found: Option<Vec<u64>>,
@@ -94,10 +95,12 @@ impl<'a> Survey<'a> {
         let mut rest = Comparison::new(self.cluster, Equality::Exact);
         let mut first_missing = vec![u64::MAX; self.view.partitions()];
         let mut is_rest_selected = false;
+        let mut is_trimmed = false;
         let reading = self.read(feed, u64::MAX, |names, row, tick| {
             if tick.sequence >= self.end() {
                 is_rest_selected = is_rest_selected || later.covers(&names.resolve(tick));
                 if !rest.holds(names, tick)? {
+                    is_trimmed |= rest.is_before_stored(tick);
                     let first = &mut first_missing[names.partition(tick, self.view).0 as usize];
                     *first = tick.sequence.min(*first);
                 }
@@ -125,7 +128,8 @@ impl<'a> Survey<'a> {
                 match is_stored {
                     _ if tick.sequence < self.end() => {}
                     true if tick.sequence < first_missing[at] => found[at] += 1,
-                    true => can_continue = false,
+                    // Owners still know the numbers of the rows that retention has dropped.
+                    true => can_continue = is_trimmed && reading.was_interrupted,
                     false => first_missing[at] = tick.sequence.min(first_missing[at]),
                 }
                 Ok(())
@@ -133,18 +137,22 @@ impl<'a> Survey<'a> {
             // They may be rows that were edited since, or that had other numbers.
             can_continue &= others == 0 || !reading.was_interrupted;
         }
-        let differing =
-            (can_continue && sums.subtract_stored(self.cluster, names)?).then_some(sums);
-        Ok(Findings { reading, counts, differing, found: can_continue.then_some(found) })
+        Ok(Findings { reading, counts, sums, found: can_continue.then_some(found) })
     }
 
-    /// Reads the rows before the position again, and counts the absent ones where the sums differ.
+    /// Completes the counts of absent rows. Where the sums differ from those of the stored ticks,
+    /// it reads the rows before the position again.
     pub fn count_absent(
         &self,
-        feed: &mut dyn Feed,
-        sums: &Checksums,
-        counts: &mut Counts,
-    ) -> Result<(), OverlapError> {
+        findings: &mut Findings,
+        texts: &[String],
+        open: impl Fn() -> Result<Box<dyn Feed>, StartError>,
+    ) -> Result<(), StartError> {
+        let Findings { reading, counts, sums, .. } = findings;
+        if !sums.subtract_stored(self.cluster, Names { texts, ids: &reading.ids })? {
+            return Ok(());
+        }
+        let feed = &mut *open()?;
         let mut comparison = Comparison::new(self.cluster, Equality::Market);
         comparison.within = Some(sums);
         let reading = self.read(feed, self.end(), |names, _, tick| {

@@ -122,6 +122,12 @@ impl<'a> Comparison<'a> {
         Ok(bounds[tick.symbol as usize].is_some_and(has))
     }
 
+    /// Whether a tick that was not held is earlier than the stored ones of its series.
+    pub fn is_before_stored(&self, tick: &Tick) -> bool {
+        let bounds = self.bounds[usize::from(tick.table)][tick.symbol as usize];
+        bounds.is_some_and(|(first_ns, _)| tick.event_time_ns < first_ns)
+    }
+
     /// Holds a tick back if the cluster may have it. Otherwise it is missing, and may be sent now.
     #[inline]
     pub fn holds(&mut self, names: Names<'_>, tick: &Tick) -> Result<bool, OverlapError> {
