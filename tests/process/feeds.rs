@@ -87,7 +87,7 @@ fn feeding_again_stores_no_row_twice() {
     let ticks = exported(&cluster, "A");
     assert!(ticks.contains(",trade,6,1000,") && !ticks.contains(",trade,6,1,"), "{ticks}");
     grow(&format!("{},A,trade,6,1000\n{0},A,trade,6,25\n", data::START_NS));
-    feed(&[], &["the row keeps its old values"], [0, 3, 19]);
+    feed(&[], &["the row keeps its old values", "1 row of an earlier feed"], [0, 2, 19]);
 }
 
 /// The ticks of a symbol as CSV.

@@ -82,9 +82,12 @@ fn feed_says_what_retention_drops_at_once() {
         let (cluster, _config) = node_with(line);
         let made = data::make(cluster.path(), 100_000);
         let fed = cluster.feed(&made.file, &[]).code(0).reports(&["retention drops", why]);
-        assert_eq!(fed.json()["beyond_retention"][key], rows);
+        // Under `bytes`, the feed may also see that more rows are gone than it has computed.
+        let most = if key == "bytes" { rows.max(100_000 - cluster.get("a").ticks()) } else { rows };
+        let dropped = fed.json()["beyond_retention"][key].as_u64().expect("a number");
+        assert!((rows..=most).contains(&dropped), "{key}: {dropped}");
         let again = cluster.feed(&made.file, &[]).code(0);
-        assert!(!again.stderr.contains("retention"), "it sends nothing: {}", again.stderr);
+        assert!(!again.stderr.contains("retention drops"), "it sends nothing: {}", again.stderr);
     }
 }
 

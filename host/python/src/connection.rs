@@ -105,10 +105,10 @@ impl Connection {
         let client = self.client()?;
         let selection = call(py, filter.selection(client))?;
         let scan = match cut {
-            Some(Cut(cut)) => call(py, client.scan_at(cut, selection))?,
-            None => call(py, client.scan(selection))?,
+            Some(Cut(cut)) => wait(py, client.scan_at(cut, selection))?,
+            None => wait(py, client.scan(selection))?,
         };
-        encode(&scan.whole())
+        encode(&scan.map_err(errors::of_scan)?.whole())
     }
 
     fn summary(&self, py: Python<'_>, filter: Filter) -> PyResult<Batch> {

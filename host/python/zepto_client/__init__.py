@@ -18,8 +18,8 @@ from ._ticks import Ticks
 from ._writing import ReadOptions
 from .errors import (
     ClosedError,
-    DeniedError,
     DeletionWarning,
+    DeniedError,
     Error,
     ForkError,
     GapWarning,
@@ -41,8 +41,8 @@ __version__ = _version("zepto-client")
 __all__ = [
     "Client",
     "ClosedError",
-    "DeniedError",
     "DeletionWarning",
+    "DeniedError",
     "Error",
     "ForkError",
     "GapWarning",
