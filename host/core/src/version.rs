@@ -49,8 +49,10 @@ impl Version {
     pub const DISKS: Self = Self(15);
     /// Since this version, a deletion can name kinds or one tick, and subscribers learn of it.
     pub const CORRECTIONS: Self = Self(16);
+    /// Since this version, the log keeps the claims of writers, and owners refuse earlier holders.
+    pub const CLAIMS: Self = Self(17);
     /// The newest version that this program knows.
-    pub const NEWEST: Self = Self::CORRECTIONS;
+    pub const NEWEST: Self = Self::CLAIMS;
 
     /// The version after this one.
     #[must_use]
