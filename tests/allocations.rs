@@ -1,6 +1,6 @@
 //! The path of a replicated tick allocates nothing: producer, owner and replica, over shared memory
 //! and over TCP with the secret, and with journals. The allocator counts for the whole process, so
-//! this is one test.
+//! its tests run one at a time. Nor do producers that have ended keep their places.
 
 use arc_swap::ArcSwap;
 use core::time::Duration;
@@ -9,11 +9,13 @@ use std::alloc::System;
 use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
-use std::sync::Arc;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
+use std::sync::{Arc, Mutex};
 use tokio::runtime::Runtime;
 use zepto_client::message::{LanePurpose, LaneRequest};
 use zepto_client::producer::{Lanes, Producer};
+use zepto_core::limits::PRODUCERS_PER_SHARD_MAX;
+use zepto_core::slot::{Control, slot_of};
 use zepto_core::time::Nanos;
 use zepto_core::topology::{Command, Topology};
 use zepto_core::view::{Destination, View};
@@ -31,6 +33,7 @@ use zepto_transport::{LaneSpec, Shm};
 
 #[global_allocator]
 static ALLOCATOR: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
+static ALONE: Mutex<()> = Mutex::new(());
 
 const SLOTS: u32 = 1024;
 const INCARNATION: Incarnation = Incarnation(1);
@@ -210,7 +213,41 @@ fn allocations(lane: fn(Destination) -> Lane, journals: Option<&Path>) -> usize 
 
 #[test]
 fn replicated_batches_allocate_nothing() {
+    let _alone = ALONE.lock();
     assert_eq!([allocations(shared_lane, None), allocations(tcp_lane, None)], [0, 0]);
     let journals = tempfile::tempdir().expect("a folder");
     assert_eq!(allocations(shared_lane, Some(journals.path())), 0);
+}
+
+#[test]
+fn replica_forgets_producers_that_have_ended() {
+    let _alone = ALONE.lock();
+    let views = Arc::new(ArcSwap::from_pointee(view()));
+    let [(to_owner, mut owner), (to_replica, mut replica)] = [1, 2].map(|node| {
+        let (sender, commands) = sync_channel(4);
+        (sender, shard(node, &views, commands, None).0)
+    });
+    let lane = |node| shared_lane(Destination { node: NodeId(node), shard: 0 });
+    let (copies, terms) = (lane(2), OwnerLaneTerms { node: NodeId(1), incarnation: INCARNATION });
+    assert!(to_owner.send(ShardCommand::ReplicaLane(copies.0)).is_ok());
+    assert!(to_replica.send(ShardCommand::OwnerLane(copies.1, terms)).is_ok());
+    let (opened, receiver) = lane(1);
+    assert!(to_owner.send(ShardCommand::ProducerLane(receiver, Default::default())).is_ok());
+    let (mut sender, mut now) = (opened.sender, Nanos(0));
+    // Each takes the place of the one before, and sends its first tick.
+    for id in 1..=3 * PRODUCERS_PER_SHARD_MAX as u64 {
+        let bind = Control::BindProducer { index: 0, producer: ProducerId(id) };
+        for slot in [bind.slot(), slot_of(&Tick { sequence: 1, ..Tick::default() })] {
+            sender.push(&slot).expect("room");
+        }
+        sender.publish();
+        for _ in 0..10 {
+            now = now.after(Duration::from_millis(100));
+            owner.do_work(now, 0);
+            replica.do_work(now, 0);
+        }
+        let settled = sender.poll().expect("a lane").settled;
+        assert_eq!((settled, replica.counters().replicated), (2 * id, id));
+        sender.release(settled);
+    }
 }

@@ -120,5 +120,7 @@ codes! {
         NotReady = 14, "not ready";
         /// A fixed limit is reached.
         LimitReached = 15, "limit reached";
+        /// Another process has taken over the name of the producer, or its turn.
+        Fenced = 16, "another process has taken over";
     }
 }

@@ -22,6 +22,7 @@ mod operator;
 mod overlap;
 mod packaged;
 mod plugins;
+mod producers;
 mod queries;
 mod random;
 mod rebalance;

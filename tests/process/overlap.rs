@@ -1,7 +1,9 @@
 //! Files and snapshots whose ticks fall into times that the cluster has.
 
-use crate::journal::{assert_rows, crash, feed, file, found, journaled, kill_all, small};
+use crate::journal::{assert_rows, crash, feed, file, found, journaled, kill_all, one_copy, small};
+use rustix::process::Signal;
 use serde_json::Value;
+use std::io::Write;
 use std::path::{Path, PathBuf};
 use zepto_tests::harness::data::{self, HEADER, START_NS};
 use zepto_tests::harness::faults::Fault;
@@ -219,4 +221,60 @@ fn interrupted_feed_does_not_bring_back_what_retention_has_dropped() {
         site.until("retention", |site| site.summary(0).filter(|it| it["total_ticks"] != 30_000));
     send(&site, &made, &[]);
     assert_eq!(site.summary(0), Some(kept));
+}
+
+#[test]
+fn commands_that_begin_together_store_each_row_once() {
+    let mut site = found(small(3), "");
+    let made = file(&site, 200_000);
+    let together =
+        |site: &Site, more| [(); 3].map(|()| site.feed_with(&made, more)).map(|it| it.wait(LONG));
+    // All but one may give way.
+    together(&site, &[]);
+    send(&site, &made, &[]);
+    assert_rows(&mut site, 200_000);
+    for (more, acked) in [(SKIP, 4_000), (REPLACE, 600_000)] {
+        site.run(0, &["delete", "S1", "--yes"]).code(0);
+        let ended = together(&site, more).map(|it| it.code(0).last_json()["acked"].as_u64());
+        assert_eq!(ended.into_iter().sum::<Option<u64>>(), Some(acked));
+        assert_rows(&mut site, 200_000);
+    }
+}
+
+#[test]
+fn paused_command_loses_its_turn_and_stores_nothing_afterwards() {
+    let mut site = found(small(1), "");
+    let made = file(&site, 40_000);
+    let text = std::fs::read(&made).expect("the rows");
+    let (most, rest) = text.split_at(text.len() - 1_000);
+    let mut paused = site.feed_with(Path::new("-"), REPLACE);
+    let mut pipe = paused.take_stdin();
+    pipe.write_all(most).expect("a reader");
+    site.until("rows", |site| site.summary(0).filter(|it| it["total_ticks"] != 0));
+    let next = site.feed_with(&made, SKIP);
+    next.wait_for("waiting for another command", LONG);
+    paused.signal(Signal::STOP);
+    next.wait(LONG).code(0);
+    paused.signal(Signal::CONT);
+    // It may have ended already.
+    drop((pipe.write_all(rest), pipe));
+    paused.wait(LONG).code(1).reports(&["lost its turn"]);
+    assert_rows(&mut site, 40_000);
+}
+
+#[test]
+fn file_is_known_after_the_restore_of_a_snapshot_that_lacks_some_of_its_rows() {
+    let mut site = one_copy(3);
+    feed(&site, 1_000);
+    site.end([2], Signal::KILL);
+    let left = site.until("the other rows", |site| {
+        site.run(0, &["recover", "--accept-loss"]);
+        site.summary(0)?["total_ticks"].as_u64()
+    });
+    let made = site.run(0, &["snapshot", "create", "--json"]).code(0).json();
+    let [a, b] = [0, 1].map(|node| made["stored"][node][1].as_str().expect("a path"));
+    let mut other = found(small(1), "");
+    other.run(0, &["snapshot", "restore", a, b]).code(0);
+    assert_eq!(feed(&other, 1_000), 1_000 - left);
+    assert_rows(&mut other, 1_000);
 }

@@ -16,7 +16,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 use zepto_client::producer::{IngestError, Lanes, Producer};
 use zepto_core::hash::partition_of;
-use zepto_core::topology::FeedPosition;
+use zepto_core::topology::writers::{Numbers, Writer, WriterStep};
+use zepto_core::topology::{Command, FeedPosition};
 use zepto_core::view::{Destination, View};
 use zepto_core::{Epoch, Incarnation, Kind, ProducerId, Refusal, Tick};
 use zepto_transport::mailbox::Opened;
@@ -37,6 +38,10 @@ pub struct Exchange {
     pub pending: BTreeSet<(usize, Destination)>,
     /// Answers by producer.
     pub answers: Vec<VecDeque<Result<Opened<SimTransport>, Destination>>>,
+    /// By named producer: the entry that keeps its next position.
+    pub keeps: BTreeMap<usize, Command>,
+    /// By named producer: the position that the log has after that entry.
+    pub kept: BTreeMap<usize, u64>,
 }
 
 /// Requests lanes for one producer.
@@ -57,6 +62,14 @@ impl Lanes for SimLanes {
 
     fn poll(&mut self) -> Option<Result<Opened<SimTransport>, Destination>> {
         self.exchange.borrow_mut().answers[self.producer].pop_front()
+    }
+
+    fn keep_position(&mut self, holder: u64, step: WriterStep) {
+        self.exchange.borrow_mut().keeps.insert(self.producer, Command::Writer { holder, step });
+    }
+
+    fn poll_position(&mut self) -> Option<Result<u64, Refusal>> {
+        self.exchange.borrow_mut().kept.remove(&self.producer).map(Ok)
     }
 }
 
@@ -90,6 +103,8 @@ pub struct Feeder {
     pub refused: Option<Refusal>,
     /// The symbols of its ticks.
     pub symbols: Vec<u32>,
+    /// How the producer began, if it has a name. Its positions are numbers of rows.
+    pub named: Option<Writer>,
     /// Every position that the program has kept.
     kept: Vec<FeedPosition>,
     exchange: Rc<RefCell<Exchange>>,
@@ -124,6 +139,7 @@ impl Feeder {
             sent: 0,
             rows: Vec::new(),
             refused: None,
+            named: None,
             kept: vec![start],
             exchange: Rc::clone(exchange),
             symbols: symbols_of(if plan.has_kinds { MIXED } else { SYMBOLS }, bits),
@@ -145,6 +161,15 @@ impl Feeder {
         self.accepted.clear();
         self.series.clear();
         (self.sent, self.refused) = (0, None);
+    }
+
+    /// Replaces the producer with the next holder of its name.
+    pub fn continue_named(&mut self, (writer, numbers): &(Writer, Numbers), view: Arc<View>) {
+        self.continue_at(new_feed(writer.producer), view);
+        self.producer.continue_named(writer, numbers);
+        (self.sent, self.named) = (writer.position, Some(writer.clone()));
+        self.exchange.borrow_mut().keeps.remove(&self.number);
+        self.exchange.borrow_mut().kept.remove(&self.number);
     }
 
     /// The position behind all rows, once they are acknowledged.
@@ -188,6 +213,13 @@ impl Feeder {
                     break;
                 }
                 Err(error) => return Err(format!("the producer rejected a valid tick: {error}")),
+            }
+        }
+        if self.named.is_some() {
+            match self.producer.mark(self.sent).and_then(|()| self.producer.hurry()) {
+                Ok(()) | Err(IngestError::Busy) => {}
+                Err(IngestError::Refused(reason)) => self.refused = Some(reason),
+                Err(error) => return Err(format!("the producer rejected a valid mark: {error}")),
             }
         }
         // A program does not publish after every burst.

@@ -9,6 +9,7 @@ use super::rng::Rng;
 use std::sync::Arc;
 use zepto_core::topology::jobs::Jobs;
 use zepto_core::topology::snapshots::Snapshots;
+use zepto_core::topology::writers::Writers;
 use zepto_core::topology::{
     Applied, Assignment, Balancing, Command, FeedPositions, Placement, Topology,
 };
@@ -83,6 +84,11 @@ impl Log {
         let (mut topology, index) = (self.topology.clone(), self.index() + 1);
         topology.apply(index, index, command);
         topology.placement
+    }
+
+    /// The named producers.
+    pub fn writers(&self) -> &Writers {
+        &self.topology.writers
     }
 
     /// Index of the last entry.

@@ -132,9 +132,9 @@ fn check_first(producer: &TickProducer, tick: &zepto_tick) -> Result<(), zepto_s
 fn status_of(error: IngestError) -> zepto_status {
     match error {
         IngestError::Busy => ZEPTO_E_BUSY,
-        IngestError::Offline => ZEPTO_E_REFUSED,
+        IngestError::Offline | IngestError::Refused(_) => ZEPTO_E_REFUSED,
         IngestError::UnknownSymbol => ZEPTO_E_NOT_FOUND,
-        IngestError::Malformed => ZEPTO_E_INVALID,
+        IngestError::Malformed | IngestError::Position => ZEPTO_E_INVALID,
         _ => ZEPTO_E_INTERNAL,
     }
 }

@@ -7,7 +7,7 @@ use crate::export::{self, ExportArgs};
 use crate::feed::{self, FeedArgs};
 use crate::operate::{
     self, CopiesArgs, DeleteArgs, DrainArgs, JournalArgs, LossesArgs, MemberArgs, PinArgs,
-    RebalanceArgs, RecoverArgs, SnapshotArgs, UnpinArgs, WeightArgs, ZoneArgs,
+    ProducersArgs, RebalanceArgs, RecoverArgs, SnapshotArgs, UnpinArgs, WeightArgs, ZoneArgs,
 };
 use crate::plugin::{self, PluginArgs};
 use crate::query::{self, QueryArgs};
@@ -39,6 +39,7 @@ pub enum Command {
     Copies(CopiesArgs),
     Recover(RecoverArgs),
     Losses(LossesArgs),
+    Producers(ProducersArgs),
     Journal(JournalArgs),
     Snapshot(SnapshotArgs),
     Plugin(PluginArgs),
@@ -67,6 +68,7 @@ impl Command {
                 Self::Copies(args) => operate::copies(args).await,
                 Self::Recover(args) => operate::recover(args).await,
                 Self::Losses(args) => operate::losses(args).await,
+                Self::Producers(args) => operate::producers(args).await,
                 Self::Journal(args) => operate::journal(args).await,
                 Self::Snapshot(args) => operate::snapshot(args).await,
                 Self::Plugin(args) => plugin::plugin(args).await,

@@ -82,6 +82,14 @@ fn is_about_member(error: &ClientError, has_time: bool) -> bool {
     }
 }
 
+/// Whether the error passes when nodes have started.
+pub(crate) fn is_down(error: &ClientError) -> bool {
+    matches!(
+        error,
+        ClientError::Unreachable(_) | ClientError::Refused { reason: Refusal::Offline, .. }
+    )
+}
+
 fn has_time_for_another(until: Instant) -> bool {
     until.saturating_duration_since(Instant::now()) > TIME_FOR_ANOTHER
 }
@@ -187,7 +195,10 @@ impl Client {
             let asked = self.ask_any(request, each, until).await;
             let left = until.saturating_duration_since(Instant::now());
             match asked {
-                Err(error) if error.is_transient() && left > TRY_PAUSES.first => {
+                Err(error)
+                    if (error.is_transient() || self.is_patient && is_down(&error))
+                        && left > TRY_PAUSES.first =>
+                {
                     tracing::debug!(%error, "asking again");
                     tokio::time::sleep(TRY_PAUSES.pause(failures, random()).min(left / 2)).await;
                     failures += 1;

@@ -1,7 +1,8 @@
 //! The calls of a client for a thread that may block, and that another one can stop.
 
+use crate::ask::is_down;
 use crate::sending::{Gauges, STALLED_AFTER};
-use crate::{Client, ClientError, Refusal};
+use crate::{Client, ClientError};
 use core::pin::pin;
 use core::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
@@ -45,11 +46,7 @@ impl Blocking<'_> {
         &self,
         calls: impl AsyncFn() -> Result<T, ClientError>,
     ) -> Result<T, ClientError> {
-        use ClientError::{Refused, Unreachable};
-        let may_pass = |error: &ClientError| {
-            error.is_transient()
-                || matches!(error, Unreachable(_) | Refused { reason: Refusal::Offline, .. })
-        };
+        let may_pass = |error: &ClientError| error.is_transient() || is_down(error);
         self.wait(async {
             let until = Instant::now() + STALLED_AFTER;
             loop {

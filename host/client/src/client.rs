@@ -64,6 +64,8 @@ pub struct Client {
     pub(crate) given: Option<Arc<[String]>>,
     pub(crate) timeout: Duration,
     pub(crate) is_partial: bool,
+    /// Whether a request that may be repeated also waits for nodes that start.
+    pub(crate) is_patient: bool,
 }
 
 /// What the clones of a client share.
@@ -125,7 +127,12 @@ impl Client {
             has_met_stranger: AtomicBool::new(false),
             index: watch::Sender::new(0),
         });
-        Self { inner, given, timeout: TIMEOUT_DEFAULT, is_partial: false }
+        Self { inner, given, timeout: TIMEOUT_DEFAULT, is_partial: false, is_patient: false }
+    }
+
+    /// The same client, for calls that must outlast a restart of all nodes.
+    pub(crate) fn patient(&self) -> Self {
+        Self { is_patient: true, ..self.clone() }
     }
 
     /// The same client, which asks only the member at this address.
@@ -210,7 +217,7 @@ impl Client {
     }
 
     pub(crate) fn new_producer(&self, level: Durability, options: ProducerOptions) -> TickProducer {
-        let connector = Connector::new(Arc::clone(&self.inner), options.lane_slots, level);
+        let connector = Connector::new(self.clone(), options.lane_slots, level);
         let views = Arc::clone(&self.inner.views);
         let mut producer = Producer::new(ProducerId(random()), views, connector);
         if let Some(position) = options.feed {

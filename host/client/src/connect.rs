@@ -3,10 +3,10 @@
 //! Tasks do the waiting; the producer only starts them and polls for results. They wake it when a
 //! lane has opened, and when the view has changed.
 
-use crate::Durability;
 use crate::client::Inner;
 use crate::producer::Lanes;
 use crate::task::Task;
+use crate::{Client, Durability, Refusal};
 use core::time::Duration;
 use std::collections::BTreeSet;
 use std::io;
@@ -15,6 +15,7 @@ use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use tokio::sync::oneshot;
 use zepto_core::Incarnation;
 use zepto_core::limits::{MEMBERS_MAX, SHARDS_MAX};
+use zepto_core::topology::writers::WriterStep;
 use zepto_core::view::{Destination, View};
 use zepto_protocol::lane::open_lane;
 use zepto_protocol::message::LaneRequest;
@@ -29,7 +30,7 @@ type Answer = Result<Opened<Shm>, Destination>;
 
 /// Opens lanes for one producer.
 pub struct Connector {
-    client: Arc<Inner>,
+    client: Client,
     lane_slots: u32,
     durability: Durability,
     pending: BTreeSet<Destination>,
@@ -38,16 +39,40 @@ pub struct Connector {
     answers: (SyncSender<Answer>, Receiver<Answer>),
     /// What the producer sleeps on, and the task that wakes it for new views.
     poller: Option<(Arc<Poller>, Task)>,
-    /// The number of issued symbol ids, and the task that asks for it.
-    symbols: Option<(oneshot::Receiver<u32>, Task)>,
+    /// The number of issued symbol ids.
+    symbols: Question<u32>,
+    /// The position that the log has kept.
+    position: Question<Result<u64, Refusal>>,
+}
+
+/// An answer to come, and the task that asks for it.
+type Question<T> = Option<(oneshot::Receiver<T>, Task)>;
+
+fn take_answer<T>(question: &mut Question<T>) -> Option<T> {
+    let answer = question.as_mut()?.0.try_recv().ok()?;
+    *question = None;
+    Some(answer)
 }
 
 impl Connector {
-    pub(crate) fn new(client: Arc<Inner>, lane_slots: u32, durability: Durability) -> Self {
+    pub(crate) fn new(client: Client, lane_slots: u32, durability: Durability) -> Self {
         // Each destination has at most one pending answer.
         let answers = sync_channel(MEMBERS_MAX * SHARDS_MAX as usize);
-        let (pending, failed, poller, symbols) = Default::default();
-        Self { client, lane_slots, durability, pending, failed, answers, poller, symbols }
+        let (pending, failed, poller, symbols, position) = Default::default();
+        Self { client, lane_slots, durability, pending, failed, answers, poller, symbols, position }
+    }
+
+    fn ask<T: Send + 'static>(
+        &mut self,
+        call: impl Future<Output = T> + Send + 'static,
+    ) -> Question<T> {
+        let (poller, (answer, answered)) = (self.poller().ok().cloned(), oneshot::channel());
+        let task = self.client.inner.runtime.spawn(async move {
+            if answer.send(call.await).is_ok() {
+                poller.iter().for_each(|poller| poller.wake());
+            }
+        });
+        Some((answered, Task(task)))
     }
 
     /// What the producer sleeps on. It is made when it is first needed, which fails while the
@@ -58,7 +83,7 @@ impl Connector {
         }
         let poller = Poller::new().map_err(io::Error::other)?;
         let woken = Arc::clone(&poller);
-        let task = on_new_views(&self.client, move || woken.wake());
+        let task = on_new_views(&self.client.inner, move || woken.wake());
         Ok(&self.poller.insert((poller, task)).0)
     }
 }
@@ -90,7 +115,7 @@ impl Lanes for Connector {
             slots: self.lane_slots,
             purpose: self.durability.purpose(),
         };
-        let (client, address) = (Arc::clone(&self.client), member.address.clone());
+        let (client, address) = (Arc::clone(&self.client.inner), member.address.clone());
         let (node, has_failed) = (member.name.clone(), self.failed.contains(&to));
         let answer = self.answers.0.clone();
         let task = async move {
@@ -119,7 +144,7 @@ impl Lanes for Connector {
             drop(answer.try_send(opened));
             poller.wake();
         };
-        self.client.runtime.spawn(task);
+        self.client.inner.runtime.spawn(task);
     }
 
     fn poll(&mut self) -> Option<Answer> {
@@ -137,19 +162,20 @@ impl Lanes for Connector {
     }
 
     fn count_symbols(&mut self, wanted: u32) {
-        let (client, poller) = (Arc::clone(&self.client), self.poller().ok().cloned());
-        let (answer, answered) = oneshot::channel();
-        let task = self.client.runtime.spawn(async move {
-            if answer.send(client.count_symbols(wanted).await).is_ok() {
-                poller.iter().for_each(|poller| poller.wake());
-            }
-        });
-        self.symbols = Some((answered, Task(task)));
+        let client = Arc::clone(&self.client.inner);
+        self.symbols = self.ask(async move { client.count_symbols(wanted).await });
     }
 
     fn poll_symbols(&mut self) -> Option<u32> {
-        let issued = self.symbols.as_mut()?.0.try_recv().ok()?;
-        self.symbols = None;
-        Some(issued)
+        take_answer(&mut self.symbols)
+    }
+
+    fn keep_position(&mut self, holder: u64, step: WriterStep) {
+        let client = self.client.clone();
+        self.position = self.ask(async move { client.keep_position(holder, step).await });
+    }
+
+    fn poll_position(&mut self) -> Option<Result<u64, Refusal>> {
+        take_answer(&mut self.position)
     }
 }

@@ -49,19 +49,21 @@ impl Client {
         options: ProducerOptions,
     ) -> Result<TickProducer, ClientError> {
         if durability == Durability::Synced {
-            let first = match self.journal().await?.map(|journal| journal.state) {
-                Some(JournalState::Off) => Some(""),
-                None => Some("upgrade all nodes, then "),
-                Some(_) => None,
-            };
-            if let Some(first) = first {
-                return Err(ClientError::Unsupported(format!(
-                    "the durability \"synced\" needs a journal; {first}switch it on with \
-                     `zepto-host journal on`"
-                )));
-            }
+            self.check_journal("the durability \"synced\"").await?;
         }
         Ok(self.new_producer(durability, options))
+    }
+
+    /// Fails if the cluster has no journal, which `what` needs.
+    pub(crate) async fn check_journal(&self, what: &str) -> Result<(), ClientError> {
+        let first = match self.journal().await?.map(|journal| journal.state) {
+            Some(JournalState::Off) => "",
+            None => "upgrade all nodes, then ",
+            Some(_) => return Ok(()),
+        };
+        Err(ClientError::Unsupported(format!(
+            "{what} needs a journal; {first}switch it on with `zepto-host journal on`"
+        )))
     }
 
     /// Waits until all ticks that were acknowledged before, to any producer, are on the disks of

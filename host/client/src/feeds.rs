@@ -1,4 +1,4 @@
-//! The positions of feeds, which the control log keeps so that a feed can continue.
+//! What the control log keeps for writers: the positions of feeds, names and turns.
 
 use crate::ask::{LOG_TRY, answer};
 use crate::message::{Request, Response};
@@ -6,7 +6,11 @@ use crate::real::random;
 use crate::{Client, ClientError, FeedPosition};
 use core::time::Duration;
 use tokio::time::Instant;
+use zepto_core::topology::writers::{Numbers, Scope, Writer, WriterStep};
 use zepto_core::{Epoch, ProducerId};
+
+/// Time for one member to carry out a step that syncs all disks.
+const SYNC_TRY: Duration = Duration::from_secs(30);
 
 impl Client {
     /// The start of a feed into a table. `first_row` is a checksum of the first row that the input
@@ -50,5 +54,34 @@ impl Client {
         let until = Instant::now() + within;
         let request = Request::KeepFeedPosition(*position);
         answer!(self.ask_again(&request, LOG_TRY, until).await?, Response::FeedPositionKept => ())
+    }
+
+    pub(crate) async fn writers(&self, until: Instant) -> Result<Vec<Writer>, ClientError> {
+        answer!(self.ask_again(&Request::Writers, LOG_TRY, until).await?, Response::Writers(all) => all)
+    }
+
+    /// The index of the last sign of life of a writer that excludes a scope, if there is one.
+    pub(crate) async fn held_at(
+        &self,
+        scope: &Scope,
+        until: Instant,
+    ) -> Result<Option<Epoch>, ClientError> {
+        let all = self.writers(until).await?;
+        Ok(all.iter().filter(|it| it.scope.excludes(scope)).map(|it| it.renewed).max())
+    }
+
+    /// Returns the writer after a step, if it holds its scope.
+    pub(crate) async fn step(
+        &self,
+        holder: u64,
+        step: WriterStep,
+        until: Instant,
+    ) -> Result<Option<(Writer, Numbers)>, ClientError> {
+        let each = match step {
+            WriterStep::Keep { .. } | WriterStep::Take { scope: Scope::Turn(_), .. } => SYNC_TRY,
+            _ => LOG_TRY,
+        };
+        let response = self.ask_again(&Request::Writer(holder, step), each, until).await?;
+        answer!(response, Response::Writer(held) => held)
     }
 }

@@ -43,6 +43,7 @@ mod durability;
 mod feeds;
 mod follow;
 pub mod message;
+mod named;
 mod patterns;
 mod placement;
 pub mod producer;
@@ -55,11 +56,14 @@ pub mod subscriber;
 mod symbols;
 mod task;
 mod ticks;
+#[doc(hidden)]
+pub mod turn;
 mod waiting;
 
 pub use client::{Client, ClientOptions};
 pub use connect::Connector;
 pub use durability::Durability;
+pub use named::ProducerName;
 pub use placement::NodeChange;
 pub use subscribe::Subscription;
 pub use subscriber::{Subscriber, SubscriberOptions};

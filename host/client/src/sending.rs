@@ -2,7 +2,7 @@
 //!
 //! For a thread that may block: the one that feeds a file, or restores a snapshot.
 
-use crate::producer::{Account, IngestError};
+use crate::producer::{Account, IngestError, KEEP_EVERY};
 use crate::{Client, ClientError, FeedPosition, TickProducer};
 use core::time::Duration;
 use std::sync::Arc;
@@ -19,8 +19,6 @@ use zepto_core::{symbols, text};
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 /// Time without any acknowledgement after which sending ends.
 pub const STALLED_AFTER: Duration = Duration::from_secs(30);
-/// Time between two positions that the cluster keeps. Each waits until all rows are acknowledged.
-const KEEP_EVERY: Duration = Duration::from_secs(2);
 /// Time between two attempts to send a lost row again.
 const PASS_EVERY: Duration = Duration::from_millis(1);
 /// Time for the control log to keep a position.
@@ -157,11 +155,12 @@ pub struct Sending<'a> {
 impl<'a> Sending<'a> {
     /// Begins with row `first`. The first `skip` rows are not sent, nor those before `from`.
     pub fn new(
-        producer: TickProducer,
+        mut producer: TickProducer,
         from: Option<FeedPosition>,
         (first, skip): (u64, u64),
         gauges: &'a Gauges,
     ) -> Self {
+        producer.producer.refuse_offline();
         let progress = Progress { settled: 0, at: producer.now() };
         let unsent = first + from.map_or(skip, |from| from.rows);
         let client = producer.client().clone();
@@ -435,6 +434,29 @@ impl<'a> Sending<'a> {
     /// [`SendError::Unknown`].
     pub fn check_known(&mut self) -> Result<(), SendError> {
         self.unknown.take().map_or(Ok(()), |why| Err(SendError::Unknown(why)))
+    }
+
+    /// After the first position of a new input: gives way to a sender of the same input that has
+    /// begun a moment earlier. Each has its own id, so owners would store the rows of both.
+    ///
+    /// # Errors
+    /// [`SendError::Replaced`] or [`SendError::Unknown`].
+    pub fn check_alone(&mut self) -> Result<(), SendError> {
+        let Some(own) = self.from else { return Ok(()) };
+        let kept =
+            self.ask(|client| async move { client.patient().feed_positions(STALLED_AFTER).await });
+        let mut kept = kept.map_err(|error| SendError::Unknown(error.to_string()))?;
+        kept.retain(|other| (other.table, other.first_row) == (own.table, own.first_row));
+        if kept.first().is_none_or(|it| it.feed == own.feed) && kept.iter().all(|it| it.rows == 0) {
+            return Ok(());
+        }
+        // A repetition has to continue the other one.
+        self.from = None;
+        let of_no_input = FeedPosition { first_row: 0, ..own };
+        match self.producer.keep_feed_position(&of_no_input, KEEP_WITHIN) {
+            Ok(()) => Err(SendError::Replaced { row: self.row }),
+            Err(error) => Err(SendError::Unknown(error.to_string())),
+        }
     }
 
     /// Starts to wait for acknowledgements. The time that reading took does not count.

@@ -50,9 +50,9 @@ impl Default for ProducerOptions {
 
 /// An idempotent producer, for one thread at a time. Dropping it abandons unsettled ticks.
 pub struct TickProducer {
-    producer: Producer<Connector>,
+    pub(crate) producer: Producer<Connector>,
     client: Client,
-    waiting: Waiting,
+    pub(crate) waiting: Waiting,
 }
 
 impl TickProducer {
@@ -73,7 +73,7 @@ impl TickProducer {
     /// # Errors
     /// A name is invalid, or the log cannot be reached.
     pub fn symbols(&mut self, names: &[String], within: Duration) -> Result<Vec<u32>, ClientError> {
-        let (client, names) = (self.client.clone(), names.to_vec());
+        let (client, names) = (self.client.patient(), names.to_vec());
         let ids = self.wait_for(async move { client.intern(&names, within).await })?;
         self.producer.know_symbols(self.client.symbols());
         Ok(ids)
@@ -119,7 +119,7 @@ impl TickProducer {
     /// # Errors
     /// Acknowledged ticks may not be on the disks.
     pub fn sync(&mut self, within: Duration) -> Result<bool, ClientError> {
-        let client = self.client.within(within);
+        let client = self.client.patient().within(within);
         self.wait_for(async move { client.sync().await })
     }
 

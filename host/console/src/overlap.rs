@@ -5,6 +5,10 @@ use clap::Args;
 use serde_json::{Value, json};
 use zepto_load::overlap::{Counts, Overlap};
 
+/// The message of a command that waits for its turn.
+pub const WAITS_FOR_TURN: &str =
+    "waiting for another command that compares or replaces ticks of the same table";
+
 /// The flag.
 #[derive(Args, Clone, Copy, Debug)]
 pub struct OverlapArgs {

@@ -28,6 +28,11 @@ pub async fn explain_refusals(
                  that long and repeat the command"
             )))
         }
+        Err(Failure::Failed(text)) if account.refused.contains_key(&Refusal::Fenced) => {
+            Err(Failure::Failed(format!(
+                "{text}; this command was silent for too long, and lost its turn"
+            )))
+        }
         sent => sent,
     }
 }

@@ -14,6 +14,7 @@ use zepto_core::topology::restores::{RestoreEnd, RestorePart, RestoreStep};
 use zepto_core::topology::returns::{FeedNumbers, Outcome, ReturnStep, Source};
 use zepto_core::topology::snapshots::SnapshotStep;
 use zepto_core::topology::strategy::{Call, Change, Choice};
+use zepto_core::topology::writers::WriterStep;
 use zepto_core::topology::{AssignmentChange, Balancing, ChangeKind};
 use zepto_core::{Epoch, Incarnation, NodeId, PartitionId, ProducerId};
 
@@ -123,6 +124,7 @@ fn every_command() -> Vec<(Command, &'static str)> {
             Command::KeepDrain { node: NodeId(7), incarnation: Incarnation(300), lasts: true },
             "10 1e 07 ac02 01",
         ),
+        (Command::Writer { holder: 300, step: WriterStep::Renew }, "12 1f ac02 01"),
     ]
 }
 
@@ -303,6 +305,7 @@ fn number(command: &Command) -> usize {
         Command::Strategy(_) => 28,
         Command::Recovery(_) => 29,
         Command::KeepDrain { .. } => 30,
+        Command::Writer { .. } => 31,
     }
 }
 
@@ -319,7 +322,7 @@ fn bytes_of_every_command_are_stable() {
         assert_eq!(hex(&bytes), pinned.replace(' ', ""), "{command:?}");
         assert_eq!(decode(&bytes).as_ref(), Ok(command));
     }
-    assert_eq!(commands.len(), 31);
+    assert_eq!(commands.len(), 32);
     let snapshots = snapshot_steps().into_iter();
     let snapshots = snapshots.map(|(step, pinned)| (Command::Snapshot(Box::new(step)), pinned));
     let returns = return_steps().into_iter();

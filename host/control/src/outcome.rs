@@ -122,6 +122,7 @@ impl Subject {
             | Command::Deploy(_)
             | Command::Recovery(_)
             | Command::KeepDrain { .. }
+            | Command::Writer { .. }
             | Command::Strategy(_) => Vec::new(),
             Command::Join { name, .. } => vec![match placement.member_named(name) {
                 Some(member) => Self::Member(member.id),

@@ -10,7 +10,8 @@ use crate::limits::{PARTITION_BITS_MAX, PRODUCERS_PER_SHARD_MAX};
 use crate::time::Nanos;
 use core::time::Duration;
 use hashbrown::HashMap;
-use zepto_abi::{PartitionId, ProducerId, Refusal};
+use std::collections::BTreeSet;
+use zepto_abi::{Epoch, PartitionId, ProducerId, Refusal};
 
 /// What the owner does with a tick.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,12 +54,22 @@ pub struct Sequences {
     lanes: u32,
     /// The producer's current lane: the newest one that introduced it.
     session: u32,
+    /// The fencing token of that lane, or zero.
+    token: Epoch,
     pages: Vec<Option<Box<[u64; PAGE]>>>,
 }
 
 impl Sequences {
     fn new(producer: ProducerId, seen: Nanos) -> Self {
-        Self { producer, seen, is_replayed: false, lanes: 0, session: 0, pages: Vec::new() }
+        Self {
+            producer,
+            seen,
+            is_replayed: false,
+            lanes: 0,
+            session: 0,
+            token: Epoch(0),
+            pages: Vec::new(),
+        }
     }
 
     /// The last accepted sequences that are not zero.
@@ -82,9 +93,9 @@ impl Sequences {
 
     /// Notes that a lane introduced the producer. Lanes are numbered in the order of opening. Slots
     /// that still arrive over an older lane, which the producer has given up, no longer count, not
-    /// even an introduction.
-    pub fn begin_session(&mut self, lane: u32) {
-        self.session = self.session.max(lane);
+    /// even an introduction. A lane with a later token is newer than all others.
+    pub fn begin_session(&mut self, token: Epoch, lane: u32) {
+        (self.token, self.session) = (self.token, self.session).max((token, lane));
     }
 
     /// Whether a lane is the producer's current one.
@@ -138,6 +149,8 @@ pub struct Producers {
     index: HashMap<u64, u32, foldhash::fast::FixedState>,
     slots: Vec<Option<Sequences>>,
     max: usize,
+    /// Those that are never forgotten.
+    pinned: BTreeSet<ProducerId>,
 }
 
 impl Default for Producers {
@@ -153,7 +166,17 @@ impl Producers {
     /// Room for `max` producers.
     pub fn new(max: usize) -> Self {
         let hasher = foldhash::fast::FixedState::with_seed(0x7a65_7074_6f00_0001);
-        Self { index: HashMap::with_hasher(hasher), slots: Vec::new(), max }
+        Self {
+            index: HashMap::with_hasher(hasher),
+            slots: Vec::new(),
+            max,
+            pinned: BTreeSet::new(),
+        }
+    }
+
+    /// Sets the producers that are never forgotten, however long they are idle.
+    pub fn pin(&mut self, producers: impl IntoIterator<Item = ProducerId>) {
+        self.pinned = producers.into_iter().collect();
     }
 
     /// Binds a producer in one more lane, and returns its index here. A new producer is added.
@@ -263,7 +286,8 @@ impl Producers {
             self.slots.push(None);
             return Some(self.slots.len() as u32 - 1);
         }
-        let (index, oldest) = *self.by_age().first()?;
+        let (index, oldest) =
+            self.by_age().into_iter().find(|(_, one)| !self.pinned.contains(&one.producer))?;
         let is_idle = oldest.is_replayed || now.since(oldest.seen) >= Self::IDLE;
         let index = Some(index as usize).filter(|_| oldest.lanes == 0 && is_idle)?;
         if let Some(old) = self.slots[index].take() {
@@ -277,6 +301,18 @@ impl Producers {
 mod tests {
     use super::*;
     use proptest::prelude::*;
+
+    #[test]
+    fn pinned_producer_is_never_forgotten() {
+        let mut producers = Producers::new(2);
+        producers.pin([ProducerId(1)]);
+        for id in 1..10 {
+            let now = Nanos(0).after(Producers::IDLE * id);
+            let index = producers.bind(ProducerId(id.into()), now).unwrap();
+            producers.unbind(index, now);
+        }
+        assert_eq!(producers.index_of(ProducerId(1)), Some(0));
+    }
 
     #[test]
     fn duplicates_and_gaps_are_detected() {

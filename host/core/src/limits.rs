@@ -143,6 +143,12 @@ pub const SHARD_COMMANDS_MAX: usize = 1024;
 pub const PRODUCERS_PER_LANE_MAX: u32 = 256;
 /// Producers whose sequences one shard remembers.
 pub const PRODUCERS_PER_SHARD_MAX: usize = 1024;
+/// Names of producers. Shards never forget these producers.
+pub const PRODUCER_NAMES_MAX: usize = PRODUCERS_PER_SHARD_MAX / 2;
+/// Bytes of such a name.
+pub const PRODUCER_NAME_BYTES_MAX: usize = 128;
+/// Sequences in the positions of all named producers: one for each partition with ticks of each.
+pub const POSITION_NUMBERS_MAX: usize = PRODUCER_NAMES_MAX << PARTITION_BITS_DEFAULT;
 /// Ticks that one producer holds back for partitions without an owner.
 pub const PARKED_TICKS_MAX: usize = 1 << 16;
 /// Ticks whose outcomes one producer remembers if asked to, a power of two.
@@ -490,7 +496,7 @@ const _: () = {
         SYMBOLS_MAX as usize * (SYMBOL_NAME_BYTES_MAX + 1)
             + FEED_POSITIONS_MAX * 64
             + (1 << PARTITION_BITS_MAX) * (10 + 5 * COPIES_MAX + 256)
-            + FEED_NUMBERS_MAX * 16
+            + (FEED_NUMBERS_MAX + POSITION_NUMBERS_MAX) * 16
             + DELETION_WORDS_MAX * 16
             + MEMBERS_MAX * 1024
             + DEPLOYS_MAX * (MEMBERS_MAX * 6 + 2 * DEPLOY_WHY_BYTES_MAX)

@@ -9,8 +9,9 @@ use serde::ser::{SerializeMap, SerializeTuple};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use zepto_abi::Refusal;
 
-/// One place for each known reason, and one for all others.
-const PLACES: usize = Refusal::ALL.len() + 1;
+/// One place for each of these, and one for all others. Released messages fix their number.
+const COUNTED: &[Refusal] = Refusal::ALL.split_at(15).0;
+const PLACES: usize = COUNTED.len() + 1;
 /// The name of the last place.
 const OTHER: &str = "Other";
 
@@ -39,13 +40,13 @@ pub struct Refusals([u64; PLACES]);
 
 /// The place of a reason, by its code. Unknown reasons share the last place.
 pub fn place_of(code: u16) -> usize {
-    let known = Refusal::ALL.iter().position(|reason| reason.code() == code);
+    let known = COUNTED.iter().position(|reason| reason.code() == code);
     known.unwrap_or(PLACES - 1)
 }
 
 /// The name of a place in the status and in metrics.
 fn name_of(place: usize) -> String {
-    Refusal::ALL.get(place).map_or_else(|| OTHER.to_owned(), |reason| format!("{reason:?}"))
+    COUNTED.get(place).map_or_else(|| OTHER.to_owned(), |reason| format!("{reason:?}"))
 }
 
 impl Refusals {

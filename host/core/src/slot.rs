@@ -41,11 +41,13 @@ const UNSETTLED: u8 = 7;
 const CONTINUE: u8 = 8;
 const ROOM: u8 = 9;
 const SYNC: u8 = 10;
+const TOKEN: u8 = 11;
 
 /// A control record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Control {
-    /// The following ticks with this index come from this producer.
+    /// The following ticks with this index come from this producer. To a replica, the id zero says
+    /// that the index is free.
     BindProducer {
         /// The producer's index in this lane.
         index: u32,
@@ -145,6 +147,9 @@ pub enum Control {
     /// The replica acknowledges this record once all earlier ones are on its disk. Only with
     /// journals.
     Sync,
+    /// The ticks of this lane count only while the view has this
+    /// [token](crate::topology::writers). It comes before the first producer.
+    Token(Epoch),
 }
 
 /// The oldest ticks of a series, which retention has dropped. A copy must drop those that it has,
@@ -248,6 +253,7 @@ pub fn control_of(slot: &Slot) -> Result<Control, UnknownControl> {
         }),
         ROOM => Ok(Control::Room { bytes: slot[0], refused: slot[1] as u32 }),
         SYNC => Ok(Control::Sync),
+        TOKEN => Ok(Control::Token(Epoch(slot[0]))),
         unknown => Err(UnknownControl(unknown)),
     }
 }
@@ -282,6 +288,7 @@ impl Control {
             }
             Self::Room { bytes, refused } => (ROOM, [bytes, refused as u64, 0, 0, 0]),
             Self::Sync => (SYNC, [0; 5]),
+            Self::Token(token) => (TOKEN, [token.0, 0, 0, 0, 0]),
         };
         [words[0], words[1], words[2], head(record), words[3], words[4], 0, 0]
     }
@@ -289,7 +296,7 @@ impl Control {
     /// The partition that the record is about, if any.
     pub const fn partition(&self) -> Option<PartitionId> {
         match *self {
-            Self::BindProducer { .. } | Self::Room { .. } | Self::Sync => None,
+            Self::BindProducer { .. } | Self::Room { .. } | Self::Sync | Self::Token(_) => None,
             Self::BindPartition { partition, .. }
             | Self::BeginFill { partition, .. }
             | Self::Accepted { partition, .. }
@@ -424,6 +431,7 @@ mod tests {
                 from: 5,
             },
             Control::Sync,
+            Control::Token(Epoch(7)),
             Control::Accepted { index: 3, partition: PartitionId(9), last: u64::MAX },
             Control::Rows { partition: PartitionId(9), count: u32::MAX, digest: 5 },
             Control::Expired {

@@ -232,6 +232,9 @@ impl Pump<'_> {
                 self.sending.prepare_position()?;
                 keep_position(&mut self.sending, feed);
                 self.sending.check_known()?;
+                if core::mem::take(&mut gate.is_first) {
+                    self.sending.check_alone()?;
+                }
             }
             let before = self.rows;
             let names = Names { texts: feed.names(), ids: &self.ids };

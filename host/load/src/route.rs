@@ -156,7 +156,9 @@ impl<'a, 'b> Planner<'a, 'b> {
             Some(from) if can_scan()? => self.continued(from),
             from => {
                 let new = || cluster.client.new_feed(choices.table, start.first_row);
-                Ok(self.numbered(self.open()?, Gate::open(*cluster), from.unwrap_or_else(new)))
+                let mut gate = Gate::open(*cluster);
+                gate.is_first = start.kept.is_empty() && !choices.again;
+                Ok(self.numbered(self.open()?, gate, from.unwrap_or_else(new)))
             }
         }
     }

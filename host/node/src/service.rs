@@ -130,6 +130,7 @@ impl Service {
             Request::Retention => Response::Retention(retention(&joined()?.shards)),
             Request::Journal => Response::Journal(Box::new(self.observer.journal_status())),
             Request::FeedPositions => feeds::positions(log()?, left).await?,
+            Request::Writers => feeds::writers(log()?, left).await?,
             Request::Balance => {
                 let placement = Box::new(log()?.state().view().placement().clone());
                 Response::Balance { balancing: log()?.state().balancing(), placement }
@@ -153,6 +154,9 @@ impl Service {
             }
             Request::KeepFeedPosition(position) => {
                 feeds::keep(members()?, position, deadline).await?
+            }
+            Request::Writer(holder, step) => {
+                feeds::step(members()?, holder, step, deadline).await?
             }
             Request::Sync => {
                 Response::Synced { has_journal: sync::cluster(members()?, deadline).await? }

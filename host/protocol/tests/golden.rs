@@ -593,6 +593,7 @@ fn examples() -> Vec<(Vec<Request>, Vec<Response>)> {
             of_second,
             of_disks(),
             of_corrections(),
+            of_writers(),
         ])
         .collect()
 }
@@ -644,6 +645,21 @@ fn of_corrections() -> (Vec<Request>, Vec<Response>) {
     )
 }
 
+fn of_writers() -> (Vec<Request>, Vec<Response>) {
+    use zepto_core::topology::writers::{Scope, Writer, WriterStep};
+    let numbers = || [(PARTITION, 6)].into();
+    let take = WriterStep::Take { scope: Scope::Turn(Some(2)), seen: Epoch(3) };
+    let keep = WriterStep::Keep { position: 5, numbers: numbers() };
+    let steps = [take, WriterStep::Renew, keep, WriterStep::End].map(|it| Request::Writer(7, it));
+    let (scope, producer) = (Scope::Name("a".into()), ProducerId(9));
+    let writer =
+        Writer { scope, holder: 7, token: Epoch(3), renewed: Epoch(4), producer, position: 5 };
+    (
+        [Request::Writers].into_iter().chain(steps).collect(),
+        vec![Response::Writers(vec![writer.clone()]), Response::Writer(Some((writer, numbers())))],
+    )
+}
+
 #[test]
 fn released_messages_keep_their_bytes() {
     let mut text = String::new();
@@ -681,11 +697,11 @@ fn requests_keep_their_access() {
         group(Access::Read),
         "Balance Commit Deletions DeletionsAfter DeployReport Emptied FeedPositions Gaps HashAt \
          Jobs Journal Leader Loads Outlook Ping Placement PlacementNews Plugins Query Read ReadAt \
-         Recovery Retention SecondCluster SnapshotList Status Version"
+         Recovery Retention SecondCluster SnapshotList Status Version Writers"
     );
     assert_eq!(
         group(Access::Write),
-        "Intern KeepFeedPosition LaneProducer LaneSyncedProducer Sync"
+        "Intern KeepFeedPosition LaneProducer LaneSyncedProducer Sync Writer"
     );
     assert_eq!(
         group(Access::Operate),

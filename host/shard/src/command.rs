@@ -54,8 +54,8 @@ pub enum ShardCommand<T: Transport, P: Transport = T> {
     Drain,
     /// Begins a journal, which was switched on while the shard ran.
     Journal(Box<Recorder>),
-    /// Answers once the shard has carried out the view with this index, with its deletions, and has
-    /// synced all its ticks, if the cluster keeps journals.
+    /// Answers once the shard has carried out the view with this index, with its deletions and
+    /// fences, and has synced all its ticks, if the cluster keeps journals.
     Sync(u64, Reply<()>),
 }
 

@@ -73,6 +73,7 @@ use syncs::Syncs;
 use zepto_core::copying::CopyProgress;
 use zepto_core::counters::ShardCounters;
 use zepto_core::dedupe::Producers;
+use zepto_core::limits::PRODUCERS_PER_SHARD_MAX;
 use zepto_core::time::Nanos;
 use zepto_core::topology::AssignmentChange;
 use zepto_core::view::{Destination, View};
@@ -91,7 +92,8 @@ const SETTLE_EVERY_TICKS: u64 = 1024;
 const SURPLUS_AGAIN_AFTER: Duration = Duration::from_millis(1);
 /// Time between two checks whether commit watermarks are still needed.
 const WATERMARKS_EVERY: Duration = Duration::from_millis(10);
-
+/// Time between two rounds in which replicas learn which producers have ended.
+const RELEASE_EVERY: Duration = Duration::from_secs(1);
 /// Time between two records of how far partitions are settled. A copy that returns gets the ticks
 /// of about this time again.
 const RECORD_SETTLED_EVERY: Duration = Duration::from_secs(1);
@@ -135,6 +137,7 @@ pub struct Shard<T: Transport, P: Transport = T> {
     contents: ContentsQuestions,
     commands: Commands<ShardCommand<T, P>>,
     expired: Nanos,
+    released: Nanos,
     /// When the last round found no surplus ticks to drop.
     no_surplus: Nanos,
     /// The number of replicated ticks at the last step of [`SETTLE_EVERY_TICKS`].
@@ -169,6 +172,7 @@ impl<T: Transport, P: Transport> Shard<T, P> {
             contents: ContentsQuestions::default(),
             commands,
             expired: Nanos(0),
+            released: Nanos(0),
             no_surplus: Nanos(0),
             settled_at: 0,
             watermarks_checked: Nanos(0),
@@ -203,7 +207,10 @@ impl<T: Transport, P: Transport> Shard<T, P> {
         work += self.subscribers.deliver(&mut self.ledger, &self.replica_lanes);
         work += self.barriers.advance(&mut self.ledger, &mut self.replica_lanes, now);
         work += self.contents.advance(&self.ledger);
-        work += usize::from(self.ledger.delete_next()) + self.syncs.advance(&mut self.ledger);
+        work += usize::from(self.ledger.delete_next());
+        let lanes = &self.producer_lanes;
+        work +=
+            self.syncs.advance(&mut self.ledger, || lanes.iter().any(ProducerLane::hides_ticks));
         self.keep_journal(now);
         if self.ledger.counters.replicated - self.settled_at >= SETTLE_EVERY_TICKS
             && self.ledger.store.has_retention()
@@ -222,10 +229,24 @@ impl<T: Transport, P: Transport> Shard<T, P> {
             if let Some(view) = self.ledger.view.clone() {
                 self.ledger.keep_senders(view.placement(), now);
             }
+            self.release_producers(now);
             self.ledger.settle_copies();
             work += usize::from(self.ledger.expire(wall_ns) > 0);
         }
         work
+    }
+
+    /// Lets replicas forget the producers that have no lane here.
+    fn release_producers(&mut self, now: Nanos) {
+        if now.since(self.released) >= RELEASE_EVERY {
+            self.released = now;
+            let mut active = [false; PRODUCERS_PER_SHARD_MAX];
+            self.producer_lanes
+                .iter()
+                .flat_map(ProducerLane::bound)
+                .for_each(|at| active[at as usize] = true);
+            self.replica_lanes.lanes.iter_mut().for_each(|lane| lane.keep_producers(&active));
+        }
     }
 
     /// Acknowledges to owners what the journal has, and gives it the rest of a round.
@@ -361,6 +382,7 @@ impl<T: Transport, P: Transport> Shard<T, P> {
         self.replica_lanes.install(&view, &self.ledger);
         self.recheck();
         self.owner_lanes.iter_mut().for_each(|lane| lane.install(&view));
+        self.producer_lanes.iter_mut().for_each(|lane| lane.install(&view));
         self.subscribers.install(&mut self.ledger);
         self.ledger.view = Some(view);
         1

@@ -7,6 +7,7 @@
 //! until they are synced.
 
 use super::ledger::Ledger;
+use super::replica_lane::NO_PRODUCER;
 use super::role::PartitionRole;
 use super::terms::{LaneEnd, LaneOrigin};
 use core::time::Duration;
@@ -280,12 +281,16 @@ impl<X: Transport> OwnerLane<X> {
                 if self.producers.len() <= place {
                     self.producers.resize(place + 1, UNBOUND);
                 }
+                let old = core::mem::replace(&mut self.producers[place], UNBOUND);
+                if old != UNBOUND {
+                    ledger.producers.unbind(old, now);
+                }
+                if producer == NO_PRODUCER {
+                    return Ok(Step::Done);
+                }
                 match ledger.producers.bind(producer, now) {
                     Ok(bound) => {
-                        let old = core::mem::replace(&mut self.producers[place], bound);
-                        if old != UNBOUND {
-                            ledger.producers.unbind(old, now);
-                        }
+                        self.producers[place] = bound;
                         Step::Done
                     }
                     Err(reason) => Step::Refuse(reason),
@@ -365,7 +370,7 @@ impl<X: Transport> OwnerLane<X> {
                 Step::Done
             }
             // Only producers send it.
-            Control::Continue { .. } => return Err(LaneEnd::BadControl),
+            Control::Continue { .. } | Control::Token(_) => return Err(LaneEnd::BadControl),
         })
     }
 

@@ -9,7 +9,8 @@ use zepto_core::limits::{FIRST_SEQUENCE_MAX, LANE_BATCH, PRODUCERS_PER_LANE_MAX}
 use zepto_core::settle::Settling;
 use zepto_core::slot::{self, Control, Slot};
 use zepto_core::time::Nanos;
-use zepto_core::{PartitionId, ProducerId, Refusal};
+use zepto_core::view::View;
+use zepto_core::{Epoch, PartitionId, ProducerId, Refusal};
 use zepto_transport::Transport;
 use zepto_transport::mailbox::LaneReceiver;
 
@@ -28,9 +29,12 @@ pub(super) struct ProducerLane<X: Transport> {
     bound: Vec<Option<Bound>>,
     settling: Settling,
     recheck: Option<Recheck>,
-    /// Partitions whose copies changed while acknowledged ticks of the level `memory` waited for
-    /// them. Nobody sends these ticks again, so the lane itself has to make them readable.
+    /// Partitions whose copies changed while ticks waited for them that nobody may send again:
+    /// those of the level `memory`, or with a token. The lane itself has to make them readable.
     hidden: BTreeSet<PartitionId>,
+    token: Option<Epoch>,
+    /// Once the token is no longer valid: what the lane had bound.
+    fenced: Option<Vec<Option<Bound>>>,
 }
 
 /// Slots to check again before anything settles: this shard may no longer own their partitions, or
@@ -44,14 +48,36 @@ struct Recheck {
 /// What happened to a slot.
 enum Step {
     Done,
-    /// Try again later: the lane of a replica, or the list of refusals, is full.
+    /// Try again later: the lane of a replica, or the list of refusals, is full; or the view is old.
     Wait,
 }
 
 impl<X: Transport> ProducerLane<X> {
     pub fn new(number: u32, lane: LaneReceiver<X>, terms: ProducerLaneTerms) -> Self {
         let (bound, settling) = (Vec::new(), Settling::default());
-        Self { number, lane, terms, bound, settling, recheck: None, hidden: BTreeSet::new() }
+        Self {
+            number,
+            lane,
+            terms,
+            bound,
+            settling,
+            recheck: None,
+            hidden: BTreeSet::new(),
+            token: None,
+            fenced: None,
+        }
+    }
+
+    /// Refuses all further ticks if a view lacks the token of the lane.
+    pub fn install(&mut self, view: &View) {
+        if self.token.is_some_and(|token| !view.placement().tokens.contains_key(&token)) {
+            self.fenced.get_or_insert_default().append(&mut self.bound);
+        }
+    }
+
+    /// Whether the lane is fenced, and has stored ticks that readers do not see.
+    pub fn hides_ticks(&self) -> bool {
+        self.fenced.is_some() && !(self.settling.is_empty() && self.hidden.is_empty())
     }
 
     pub fn set_parked(&mut self, parked: bool) {
@@ -65,7 +91,8 @@ impl<X: Transport> ProducerLane<X> {
 
     /// The shard's indices of the producers that this lane has bound.
     pub fn bound(&self) -> impl Iterator<Item = u32> + '_ {
-        self.bound.iter().flatten().map(|bound| bound.index)
+        let earlier = self.fenced.iter().flatten();
+        self.bound.iter().chain(earlier).flatten().map(|bound| bound.index)
     }
 
     /// Published, taken and settled slots since the lane was opened.
@@ -191,11 +218,17 @@ impl<X: Transport> ProducerLane<X> {
         let mut has_batch = false;
         self.hidden.retain(|&partition| {
             let is_ready = match ledger.role(partition) {
-                _ if ledger.is_unreleased(partition) => false,
+                _ if ledger.is_unreleased(partition) => {
+                    if self.fenced.is_some() {
+                        // Syncs wait for these ticks.
+                        ledger.demand_release(partition);
+                    }
+                    false
+                }
                 PartitionRole::SoleOwner => true,
                 PartitionRole::Owner => {
                     replica_lanes.admits(partition, true).is_ok()
-                        && replica_lanes.has_room(partition, false)
+                        && replica_lanes.has_room(partition, self.terms.is_synced)
                 }
                 _ => false,
             };
@@ -214,6 +247,7 @@ impl<X: Transport> ProducerLane<X> {
     /// If the list of refusals is full, the lane waits until the sender has read some.
     #[cold]
     fn refuse(&mut self, at: u64, reason: Refusal, ledger: &mut Ledger) -> Step {
+        let reason = if self.fenced.is_some() { Refusal::Fenced } else { reason };
         if self.lane.refuse(at, 1, reason.code()).is_err() {
             return Step::Wait;
         }
@@ -242,6 +276,15 @@ impl<X: Transport> ProducerLane<X> {
     #[cold]
     fn execute(&mut self, slot: &Slot, ledger: &mut Ledger, now: Nanos) -> Result<Step, LaneEnd> {
         match slot::control_of(slot) {
+            Ok(_) if self.fenced.is_some() => {}
+            Ok(Control::Token(token)) if self.bound.is_empty() => {
+                let Some(view) = ledger.view.as_ref().filter(|view| view.index() >= token.0) else {
+                    // No tick is taken yet, so a sender that has left needs no answer.
+                    return if self.lane.is_left() { Err(LaneEnd::HungUp) } else { Ok(Step::Wait) };
+                };
+                self.token = Some(token);
+                self.install(view);
+            }
             Ok(Control::BindProducer { index, producer }) if index < PRODUCERS_PER_LANE_MAX => {
                 self.bind(index as usize, producer, ledger, now);
             }
@@ -266,7 +309,10 @@ impl<X: Transport> ProducerLane<X> {
         }
         // If there is no room for the producer, its ticks are refused with `UnknownProducer`.
         self.bound[index] = ledger.producers.bind(producer, now).ok().and_then(|index| {
-            ledger.producers.get_mut(index)?.begin_session(self.number);
+            ledger
+                .producers
+                .get_mut(index)?
+                .begin_session(self.token.unwrap_or_default(), self.number);
             Some(Bound { index, lane: self.number })
         });
         if let Some(view) = ledger.view.clone() {
@@ -340,7 +386,7 @@ impl<X: Transport> ProducerLane<X> {
         let uncommitted = &earlier | uncommitted;
         self.settling.forget(|partition| {
             let is_void = !ledger.owns(partition) || uncommitted.contains(&partition);
-            if is_void && self.terms.memory_only {
+            if is_void && (self.terms.memory_only || self.token.is_some()) {
                 self.hidden.insert(partition);
             }
             is_void

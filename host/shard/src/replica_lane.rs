@@ -17,6 +17,8 @@ use zepto_transport::{LaneError, Transport};
 
 /// Slots that a tick may need: two bind records, a commit watermark, and the tick.
 const SLOTS_PER_TICK: u64 = 4;
+/// The id at a free index. To an earlier release, it is one more producer.
+pub(super) const NO_PRODUCER: ProducerId = ProducerId(0);
 
 pub(super) struct ReplicaLane<T: Transport> {
     /// Never reused for another lane.
@@ -245,10 +247,27 @@ impl<T: Transport> ReplicaLane<T> {
             return;
         }
         if self.producers.len() <= place {
-            self.producers.resize(place + 1, ProducerId(0));
+            self.producers.resize(place + 1, NO_PRODUCER);
         }
         self.producers[place] = producer;
         self.push(&Control::BindProducer { index, producer }.slot());
+    }
+
+    /// Frees the indexes of inactive producers, as far as there is room. The replica cannot forget
+    /// a producer while a lane knows it. A copy that is being filled counts by these indexes.
+    pub fn keep_producers(&mut self, active: &[bool]) {
+        if self.backfill.has_unsent() {
+            return;
+        }
+        let before = self.head();
+        for index in (0..self.producers.len() as u32).filter(|index| !active[*index as usize]) {
+            if self.has_slot() {
+                self.introduce(index, NO_PRODUCER);
+            }
+        }
+        if self.head() > before {
+            self.publish();
+        }
     }
 
     /// Writes a slot that the current batch waits for. The caller has checked the room.
@@ -328,6 +347,11 @@ impl<T: Transport> ReplicaLane<T> {
                 let control = slot::is_control(&slot).then(|| slot::control_of(&slot));
                 if let Some(Ok(Control::Room { .. })) = control {
                     self.memory.note_refusal(index, reason);
+                }
+                if let Some(Ok(Control::BindProducer { index, .. })) = control
+                    && let Some(known) = self.producers.get_mut(index as usize)
+                {
+                    *known = NO_PRODUCER;
                 }
                 let partition = match control {
                     None => Some(ledger.partition_of(&slot)),

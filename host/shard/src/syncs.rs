@@ -27,12 +27,13 @@ impl Syncs {
         self.0.push_back(Waiting { index, block: None, answer });
     }
 
-    /// Answers those whose wait is over; returns how many.
-    pub fn advance(&mut self, ledger: &mut Ledger) -> usize {
+    /// Answers those whose wait is over; returns how many. `hides_ticks` tells whether a writer that
+    /// was fenced has ticks that are not readable yet.
+    pub fn advance(&mut self, ledger: &mut Ledger, hides_ticks: impl Fn() -> bool) -> usize {
         let before = self.0.len();
         for _ in 0..before {
             let Some(mut waiting) = self.0.pop_front() else { break };
-            match waiting.is_over(ledger) {
+            match waiting.is_over(ledger) && !hides_ticks() {
                 true => (waiting.answer)(()),
                 false => self.0.push_back(waiting),
             }

@@ -11,6 +11,7 @@ use zepto_core::topology::deletions::{Deletion, Selector};
 use zepto_core::topology::deploys::{Answer, DeployChange, DeployStep, Module};
 use zepto_core::topology::journals::{Condition, JournalStep, Life, Offer, OfferedCopy};
 use zepto_core::topology::returns::{FeedNumbers, Outcome, ReturnStep, Source};
+use zepto_core::topology::writers::{Scope, WriterStep};
 use zepto_core::topology::{
     Applied, AssignmentChange, Balancing, ChangeKind, Command, FeedPosition, Topology,
 };
@@ -125,6 +126,14 @@ fn journal_steps() -> Vec<Command> {
             DiskReport::of("d".into(), DiskState::Full, 5),
         ))),
         Command::KeepDrain { node, incarnation, lasts: true },
+        Command::Writer {
+            holder: 7,
+            step: WriterStep::Take { scope: Scope::Name("a".into()), seen: Epoch(1) },
+        },
+        Command::Writer {
+            holder: 7,
+            step: WriterStep::Keep { position: 9, numbers: [(PartitionId(1), 3)].into() },
+        },
         offer(),
         deletion(),
         Command::Delete(Box::new(narrow_deletion())),

@@ -79,10 +79,10 @@ fn producer_goes_on_in_every_shortened_partition() {
     cut_power(&mut site);
     site.start([0]);
     site.wait_calm();
-    // The first tick after the loss is refused in each partition.
-    let lucky = send();
+    // Without the newest view, it would number a tick behind the lost ones.
+    runtime.block_on(client.feed_positions(SOON)).expect("a view");
     assert_eq!(send(), 1_000);
-    assert_eq!(site.until("an answer", |site| site.summary(0))["total_ticks"], 2_000 + lucky);
+    assert_eq!(site.until("an answer", |site| site.summary(0))["total_ticks"], 2_000);
 }
 
 #[test]

@@ -3,10 +3,12 @@
 
 use super::operator::Operator;
 use std::collections::BTreeSet;
+use zepto_client::{Client, ClientOptions, Kind, Tick};
 use zepto_tests::harness::LONG;
-use zepto_tests::harness::data::{HEADER, START_NS};
+use zepto_tests::harness::data::{HEADER, START_NS, UNIT};
 
 const KINDS: [&str; 2] = ["trade", "bid"];
+const SYMBOLS: u64 = 8;
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Print {
@@ -21,10 +23,11 @@ struct Print {
 pub fn correct(o: &mut Operator) {
     let mut due = Vec::new();
     for _ in 0..5 {
-        match o.rng.below(if due.is_empty() { 2 } else { 4 }) {
+        match o.rng.below(if due.is_empty() { 3 } else { 5 }) {
             0 => skip(o, &mut due),
             1 => replace(o, &mut due),
-            2 => delete_kind(o, &mut due),
+            2 => produce(o, &mut due),
+            3 => delete_kind(o, &mut due),
             _ => delete_one(o, &mut due),
         }
         if o.one_in(4) {
@@ -55,6 +58,45 @@ fn replace(o: &mut Operator, due: &mut Vec<Print>) {
     due.extend(new);
 }
 
+/// A named producer is dropped at any point of its source, alone or with all nodes.
+fn produce(o: &mut Operator, due: &mut Vec<Print>) {
+    let (prints, runtime) = (prints(o), tokio::runtime::Runtime::new().expect("a runtime"));
+    for is_last in [false, false, true] {
+        let at = o.any_node();
+        let connecting = Client::connect(ClientOptions::new([&o.site.nodes[at].address]), LONG);
+        let client = runtime.block_on(connecting).expect("a client").within(LONG);
+        let opening = client.named_producer("desk", Default::default(), Default::default());
+        let mut producer = runtime.block_on(opening).expect("a producer");
+        let names = Vec::from_iter((0..SYMBOLS).map(|number| format!("C{number}")));
+        let ids = producer.symbols(&names, LONG).expect("ids");
+        let (first, all) = (producer.position(), prints.len() as u64);
+        let end = if is_last { all } else { o.rng.within(first, all) };
+        let committed = if is_last { all } else { o.rng.within(first, end) };
+        o.note(format!("a named producer sends {first}..{end}, and commits {committed}"));
+        for (print, position) in prints[first as usize..end as usize].iter().zip(first + 1..) {
+            let tick = Tick {
+                table: 1,
+                symbol: ids[names.binary_search(&print.symbol).expect("a name")],
+                kind: if print.kind == "trade" { Kind::TRADE } else { Kind::BID },
+                event_time_ns: START_NS + print.time,
+                price: (print.price * UNIT) as i64,
+                size: UNIT,
+                ..Tick::default()
+            };
+            producer.ingest_wait(&tick, LONG).and_then(|()| producer.mark(position)).expect("room");
+            if position == committed {
+                producer.commit(LONG).expect("a commit");
+            }
+        }
+        if is_last {
+            assert!(runtime.block_on(client.forget_producer("desk")).expect("an answer"));
+        } else if o.one_in(3) {
+            crash(o);
+        }
+    }
+    due.extend(prints);
+}
+
 fn delete_kind(o: &mut Operator, due: &mut Vec<Print>) {
     let Print { kind, time, .. } = o.rng.pick(due).clone();
     let ticks = due.extract_if(.., |it| it.kind == kind && it.time >= time).count();
@@ -68,17 +110,21 @@ fn delete_one(o: &mut Operator, due: &mut Vec<Print>) {
     assert_eq!(delete(o, &[&due.remove(at).symbol, "--sequence", &sequence]), 1);
 }
 
-/// Feeds a new file. In half of the cases, a first attempt is killed, alone or with all nodes.
-fn feed(o: &mut Operator, overlap: &str) -> Vec<Print> {
+fn prints(o: &mut Operator) -> Vec<Print> {
     let (rows, first, kinds) = (o.rng.log_within(5, 20_000), o.rng.below(200), o.rng.within(1, 2));
-    o.note(format!("feed {rows} rows with --overlap {overlap}"));
     let print = |_| Print {
-        symbol: format!("C{}", o.rng.below(8)),
+        symbol: format!("C{}", o.rng.below(SYMBOLS)),
         kind: KINDS[o.rng.below(kinds) as usize].into(),
         time: first + o.rng.below(150),
         price: o.rng.within(1, 3),
     };
-    let prints: Vec<Print> = (0..rows).map(print).collect();
+    (0..rows).map(print).collect()
+}
+
+/// Feeds a new file. In half of the cases, a first attempt is killed, alone or with all nodes.
+fn feed(o: &mut Operator, overlap: &str) -> Vec<Print> {
+    let prints = prints(o);
+    o.note(format!("feed {} rows with --overlap {overlap}", prints.len()));
     let line =
         |it: &Print| format!("{},{},{},{},1\n", START_NS + it.time, it.symbol, it.kind, it.price);
     let file = o.site.path().join("correction.csv");
@@ -94,7 +140,9 @@ fn feed(o: &mut Operator, overlap: &str) -> Vec<Print> {
             crash(o);
         }
     }
+    let rival = o.one_in(3).then(|| o.site.feed_with(&file, &flags));
     o.site.feed_with(&file, &flags).wait(LONG).code(0);
+    rival.into_iter().for_each(|rival| drop(rival.wait(LONG).code(0)));
     prints
 }
 

@@ -89,7 +89,12 @@ impl World {
         self.durability.at_end(&contents, true)?;
         for feeder in self.feeders.iter().filter(|feeder| feeder.is_done()) {
             if feeder.plan.is_feed && !self.has_retention() {
-                levels.check_feed((1..=feeder.sent).map(|row| feeder.id_of(row)), &contents)?;
+                // A named producer cannot go back before its position when a whole disk is lost.
+                let is_emptied = |(id, _)| self.log.placement().began(id).0 > self.log.first;
+                let named =
+                    feeder.named.as_ref().filter(|_| self.log.assignments().any(is_emptied));
+                let first = named.map_or(0, |writer| writer.position) + 1;
+                levels.check_feed((first..=feeder.sent).map(|row| feeder.id_of(row)), &contents)?;
             }
             let refused = feeder.producer.account().refused;
             let has_cause = self.lost_data || self.journals.may_refuse || feeder.plan.memory_only;

@@ -15,8 +15,9 @@ use std::sync::mpsc::Receiver;
 use zepto_core::defect::Defect;
 use zepto_core::kinds::KindSet;
 use zepto_core::topology::deletions::{Deletion, Selector};
-use zepto_core::topology::{Applied, Command, FeedPosition};
-use zepto_core::{Incarnation, NodeId, PartitionId};
+use zepto_core::topology::writers::{Scope, WriterStep};
+use zepto_core::topology::{Applied, Command};
+use zepto_core::{Epoch, Incarnation, NodeId, PartitionId};
 use zepto_shard::{ShardCommand, cut};
 
 /// Parts in which a feed is sent. After each one, it has a position.
@@ -26,7 +27,7 @@ const FEED_PARTS: u64 = 16;
 #[derive(Default)]
 pub(super) struct Requests {
     /// By producer: a position that waits for its sync.
-    positions: BTreeMap<usize, (FeedPosition, Sync)>,
+    positions: BTreeMap<usize, (Command, Sync)>,
     deleting: Option<Deleting>,
 }
 
@@ -133,23 +134,54 @@ impl World {
         }
     }
 
-    /// Lets each feed send its first part.
+    /// Lets each feed send its first part. Every second one has a name instead, and never waits.
     pub(super) fn begin_feeds(&mut self) {
-        for feeder in self.feeders.iter_mut().filter(|feeder| feeder.plan.is_feed) {
-            feeder.goal = feeder.plan.ticks / FEED_PARTS;
+        let has_names = self.log.version().keeps_writers()
+            && self.plan.journals.is_some_and(|it| it.is_on)
+            && !self.has_retention();
+        for producer in 0..self.feeders.len() {
+            let plan = self.feeders[producer].plan;
+            if plan.is_feed && has_names && plan.step_ns.is_multiple_of(2) {
+                self.take_name(producer);
+            } else if plan.is_feed {
+                self.feeders[producer].goal = plan.ticks / FEED_PARTS;
+            }
         }
+    }
+
+    fn take_name(&mut self, producer: usize) {
+        let (holder, scope) = (self.rng.bits(), Scope::Name(producer.to_string()));
+        let step = WriterStep::Take { scope, seen: Epoch(self.log.index()) };
+        self.commit(&Command::Writer { holder, step });
+        let held = self.log.writers().get(holder).expect("the name");
+        self.feeders[producer].continue_named(held, Arc::clone(self.log.view(self.log.index())));
+    }
+
+    /// The entry for the position that a feed has now, if any.
+    fn next_position(&mut self, producer: usize) -> Option<Command> {
+        let feeder = &mut self.feeders[producer];
+        if feeder.named.is_some() {
+            return self.exchange.borrow().keeps.get(&producer).cloned();
+        }
+        let position = feeder.position().filter(|_| feeder.is_done() && !self.healed)?;
+        feeder.goal += feeder.plan.ticks / FEED_PARTS;
+        Some(Command::KeepFeedPosition { position })
+    }
+
+    fn propose_position(&mut self, producer: usize, entry: Command) {
+        let Command::Writer { holder, .. } = entry else { return self.propose(entry) };
+        self.commit(&entry);
+        let (writer, _) = self.log.writers().get(holder).expect("the name");
+        self.exchange.borrow_mut().keeps.remove(&producer);
+        self.exchange.borrow_mut().kept.insert(producer, writer.position);
     }
 
     /// Keeps the position of a feed after each part, once its rows are synced.
     fn keep_position(&mut self, producer: usize) {
-        let feeder = &mut self.feeders[producer];
-        let position = feeder.position().filter(|_| feeder.is_done() && !self.healed);
-        if position.is_some() {
-            feeder.goal += feeder.plan.ticks / FEED_PARTS;
-        }
+        let position = self.next_position(producer);
         let waiting = self.journals.requests.positions.remove(&producer);
-        if let Some(position) = position.filter(|_| Defect::PositionBeforeSync.planted()) {
-            return self.propose(Command::KeepFeedPosition { position });
+        if let Some(position) = position.clone().filter(|_| Defect::PositionBeforeSync.planted()) {
+            return self.propose_position(producer, position);
         }
         let waiting = waiting.or_else(|| Some((position?, self.sync_cluster()?)));
         let Some((position, mut sync)) = waiting else { return };
@@ -157,7 +189,7 @@ impl World {
             Progress::Waits => {
                 drop(self.journals.requests.positions.insert(producer, (position, sync)))
             }
-            Progress::Done => self.propose(Command::KeepFeedPosition { position }),
+            Progress::Done => self.propose_position(producer, position),
             Progress::Failed => {}
         }
     }
@@ -165,6 +197,9 @@ impl World {
     /// Starts the program of a feed again, at the position that the log has.
     pub(in crate::sim) fn continue_from_log(&mut self, producer: usize) {
         self.journals.requests.positions.remove(&producer);
+        if self.feeders[producer].named.is_some() {
+            return self.take_name(producer);
+        }
         let (feed, index) = (self.feeders[producer].producer.id(), self.log.index());
         let kept = self.log.feeds_at(index).iter().find(|position| position.feed == feed).copied();
         let (position, now) = (kept.unwrap_or(new_feed(feed)), self.now());

@@ -1,5 +1,5 @@
 //! The commands for operators: `rebalance`, `drain`, `member`, `pin`, `unpin`, `weight`, `zone`,
-//! `copies`, `delete`, `journal`, `snapshot`, `losses` and `recover`.
+//! `copies`, `delete`, `journal`, `snapshot`, `losses`, `producers` and `recover`.
 
 mod copies;
 mod delete;
@@ -7,6 +7,7 @@ mod drain;
 mod journal;
 mod losses;
 mod member;
+mod producers;
 mod rebalance;
 mod recover;
 mod restore;
@@ -30,6 +31,7 @@ pub(crate) use journal::journal_lines;
 pub use journal::{JournalArgs, journal};
 pub use losses::{LossesArgs, losses};
 pub use member::{MemberArgs, member};
+pub use producers::{ProducersArgs, producers};
 pub use rebalance::{RebalanceArgs, rebalance};
 pub use recover::{RecoverArgs, recover};
 pub use snapshot::{SnapshotArgs, snapshot};

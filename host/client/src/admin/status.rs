@@ -198,7 +198,7 @@ impl Client {
 
     /// Gives the cluster a moment to reach a version: it is raised shortly after the cluster is
     /// founded, and after its last node is upgraded. An older cluster then refuses the request.
-    pub(super) async fn allow_time_for(&self, version: Version) -> Result<(), ClientError> {
+    pub(crate) async fn allow_time_for(&self, version: Version) -> Result<(), ClientError> {
         let until = Instant::now() + RAISED_WITHIN.min(self.timeout / 2);
         while self.cluster_version().await? < version && Instant::now() < until {
             tokio::time::sleep(TRY_PAUSES.first).await;

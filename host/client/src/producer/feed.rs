@@ -47,11 +47,6 @@ impl Feed {
         }
     }
 
-    /// Notes that a row was refused.
-    pub fn end(&mut self, reason: Refusal) {
-        self.refused.get_or_insert(reason);
-    }
-
     /// Whether a row was refused. Then not all earlier numbers of its partition are acknowledged.
     pub fn is_over(&self) -> bool {
         self.refused.is_some()
@@ -68,6 +63,7 @@ impl<L: Lanes> Producer<L> {
     pub fn continue_feed(&mut self, from: FeedPosition) {
         debug_assert!(self.windows.is_empty(), "lanes know the id of the producer");
         self.ids = vec![from.feed];
+        self.refuse_offline();
         let begun = Arc::clone(&self.installed);
         self.feed = Some(Feed { from, begun, passed: 0, repeated: 0, found: 0, refused: None });
         self.update_fast_path();
@@ -127,6 +123,20 @@ impl<L: Lanes> Producer<L> {
         let feed = self.feed.as_ref().filter(|feed| feed.check().is_ok() && self.is_final())?;
         let rows = feed.from.rows + feed.found + self.account.accepted - feed.repeated;
         Some(FeedPosition { bytes, checksum, rows, since: feed.since(), ..feed.from })
+    }
+
+    /// Ends a feed, because a row was refused.
+    pub(super) fn end(&mut self, reason: Refusal) {
+        if let Some(feed) = &mut self.feed {
+            feed.refused.get_or_insert(reason);
+            self.update_fast_path();
+        }
+    }
+
+    /// Why the feed takes no more rows.
+    #[inline]
+    pub fn ended(&self) -> Option<Refusal> {
+        self.feed.as_ref()?.refused
     }
 
     /// While the feed takes no rows, each tick has to pass [`Feed::check`].

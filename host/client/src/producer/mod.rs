@@ -12,19 +12,21 @@
 //! * *the view moves a partition*: new ticks wait until the old lane has settled the earlier ones,
 //!   which keeps the order.
 //! * *an owner dies*: the unsettled ticks of its lane wait for the next owner of their partition.
+//! * *a partition is offline*: its ticks wait here. When too many do, `ingest` returns `Busy`.
 //! * *a tick is refused for good*: it is counted with its reason, and so are the ticks that were
 //!   sent after it in its partition. Numbering continues from there.
 //! * *numbering cannot continue*, because an owner has lost acknowledged ticks or their numbers,
 //!   or a lane broke before it had settled numbers that would be used again: the partition
 //!   continues under a new producer id, from one. So no number ever means two ticks.
 //! * *a symbol id is newer than all that the producer knows*: see `unconfirmed`.
-//! * *the ticks are the rows of a feed*: see `feed`.
+//! * *the ticks are the rows of a feed*: see `feed`, and `marks` if the producer has a name.
 //!
 //! One thread owns the producer. It never blocks and never reads a clock; the client adds
 //! deadlines.
 
 mod account;
 mod feed;
+mod marks;
 mod parked;
 mod refused;
 mod resend;
@@ -40,6 +42,7 @@ pub use window::Observer;
 use arc_swap::{ArcSwap, Cache};
 use core::time::Duration;
 use feed::Feed;
+use marks::Marks;
 use parked::{Parked, Waiting};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -49,8 +52,9 @@ use zepto_core::defect::Defect;
 use zepto_core::limits::PARKED_TICKS_MAX;
 use zepto_core::slot::{self, AsSlot, Slot};
 use zepto_core::time::Nanos;
+use zepto_core::topology::writers::WriterStep;
 use zepto_core::view::{Destination, OFFLINE, View};
-use zepto_core::{Incarnation, Kind, PartitionId, ProducerId, Refusal};
+use zepto_core::{Epoch, Incarnation, Kind, PartitionId, ProducerId, Refusal};
 use zepto_transport::Transport;
 use zepto_transport::mailbox::Opened;
 
@@ -72,6 +76,14 @@ pub trait Lanes {
     fn poll_symbols(&mut self) -> Option<u32> {
         None
     }
+
+    /// Has the cluster sync its ticks, and then keep the position of a named producer.
+    fn keep_position(&mut self, _holder: u64, _step: WriterStep) {}
+
+    /// Returns once the position that the log has after [`Lanes::keep_position`].
+    fn poll_position(&mut self) -> Option<Result<u64, Refusal>> {
+        None
+    }
 }
 
 /// Why a tick was not taken. The producer did not change.
@@ -81,7 +93,8 @@ pub enum IngestError {
     /// The window is full. Poll, and try again.
     #[error("busy: the window is full")]
     Busy,
-    /// No running member owns the partition.
+    /// No running member owns the partition, and the producer does not wait for one: it sends a
+    /// feed, or its client does not follow the cluster.
     #[error("the partition is offline")]
     Offline,
     /// The cluster has not issued the symbol id.
@@ -97,8 +110,13 @@ pub enum IngestError {
     /// A continued feed passes the rows before its position, and ingests those after it.
     #[error("the row is on the other side of the feed position")]
     Misplaced,
+    /// The producer has no name, or a mark is not above the one before it.
+    #[error("a mark needs a producer with a name, and a position above the last one")]
+    Position,
 }
 
+/// Time between two positions that the cluster keeps of a feed or a named producer.
+pub(crate) const KEEP_EVERY: Duration = Duration::from_secs(2);
 /// Longest sleep while a lane has answers that nobody wakes the producer for, as a node of an
 /// earlier release does.
 const POLL_EVERY: Duration = Duration::from_micros(50);
@@ -160,6 +178,10 @@ pub struct Producer<L: Lanes> {
     /// While the cluster is asked for its symbols: the last ticket before the question.
     counted_for: Option<u64>,
     feed: Option<Feed>,
+    marks: Option<Box<Marks>>,
+    /// The fencing token with which lanes begin.
+    token: Option<Epoch>,
+    refuses_offline: bool,
     now: Nanos,
     account: Account,
     observer: Option<Observer>,
@@ -189,12 +211,26 @@ impl<L: Lanes> Producer<L> {
             fast_symbols: 0,
             counted_for: None,
             feed: None,
+            marks: None,
+            token: None,
+            refuses_offline: false,
             now: Nanos(0),
             account: Account::default(),
             observer: None,
             tickets: None,
             refused: None,
         }
+    }
+
+    /// Has owners take ticks only while a token is valid. Must be called before a lane is open.
+    pub(crate) fn set_token(&mut self, token: Epoch) {
+        debug_assert!(self.windows.is_empty(), "lanes begin with the token");
+        self.token = Some(token);
+    }
+
+    /// Takes no ticks for offline partitions, so that the caller can name the row and give up.
+    pub(crate) fn refuse_offline(&mut self) {
+        self.refuses_offline = true;
     }
 
     /// Calls `observer` with every acknowledged tick, in the poll that reads the acknowledgement.
@@ -307,6 +343,7 @@ impl<L: Lanes> Producer<L> {
             self.publish();
             self.poll(self.now);
         }
+        self.ended().map_or(Ok(()), |reason| Err(IngestError::Refused(reason)))?;
         self.install();
         // The first view from the log has more partitions than the empty one before it.
         let partition = self.installed.partition(table, symbol);
@@ -321,7 +358,10 @@ impl<L: Lanes> Producer<L> {
     /// Takes a tick that cannot be sent yet.
     fn park(&mut self, partition: PartitionId, slot: Slot) -> Result<(), IngestError> {
         if self.installed.destination(partition) == OFFLINE {
-            return Err(IngestError::Offline);
+            if self.refuses_offline || self.installed.index() == 0 {
+                return Err(IngestError::Offline);
+            }
+            self.account.parked_for = Some(Refusal::Offline);
         }
         if self.parked_count >= PARKED_TICKS_MAX {
             self.poll(self.now);
@@ -353,6 +393,7 @@ impl<L: Lanes> Producer<L> {
         for index in 0..self.windows.len() {
             work += self.poll_lane(index);
         }
+        work += self.poll_marks();
         if !self.parked.is_empty() {
             work += self.send_parked();
         }
@@ -372,7 +413,7 @@ impl<L: Lanes> Producer<L> {
         }
         let retry = |parked: &Parked| parked.after.map(|(at, _)| at).filter(|at| *at > self.now);
         let pause = |parked| retry(parked).map_or(REQUEST_EVERY, |at| at.since(self.now));
-        self.parked.values().map(pause).min()
+        self.parked.values().map(pause).chain(self.next_mark()).min()
     }
 
     /// What opens the lanes.
@@ -426,12 +467,13 @@ impl<L: Lanes> Producer<L> {
         if let (0, Some(feed)) = (self.installed.index(), &mut self.feed) {
             feed.begun = Arc::clone(&view);
         }
-        self.installed = view;
+        let before = core::mem::replace(&mut self.installed, view);
         for index in 0..self.windows.len() {
             if self.windows[index].as_ref().is_some_and(|window| !self.is_current(window)) {
                 self.abandon(index);
             }
         }
+        self.leave_lost_numbers(&before);
         self.redirect_all();
         1
     }
@@ -487,7 +529,7 @@ impl<L: Lanes> Producer<L> {
         while let Some(opened) = self.lanes.poll() {
             match opened {
                 Ok(opened) if !self.has_lane(opened.to) => {
-                    let opened = Window::new(opened, &self.ids, self.tickets.is_some());
+                    let opened = Window::new(opened, self.token, &self.ids, self.tickets.is_some());
                     let Ok(window) = opened else { continue };
                     if !self.is_current(&window) {
                         continue;

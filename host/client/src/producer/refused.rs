@@ -116,10 +116,7 @@ impl<L: Lanes> Producer<L> {
         parked.rewind = Some(parked.rewind.map_or(rewind, |earlier| earlier.min(rewind)));
         parked.until = Some((lane, window.head()));
         self.refuse(&tick, cause);
-        if let Some(feed) = &mut self.feed {
-            feed.end(cause);
-            self.update_fast_path();
-        }
+        self.end(cause);
     }
 
     /// Takes back ticks that were refused for now, with all later ones of their partitions, which

@@ -4,6 +4,7 @@ use super::{Lanes, NO_LANE, Producer, Stream};
 use zepto_core::hash::mix;
 use zepto_core::limits::PRODUCERS_PER_LANE_MAX;
 use zepto_core::slot::Control;
+use zepto_core::view::View;
 use zepto_core::{PartitionId, ProducerId, Refusal};
 
 impl<L: Lanes> Producer<L> {
@@ -77,6 +78,27 @@ impl<L: Lanes> Producer<L> {
             self.streams[slot].lane = lane;
         }
         (dropped + sent) as u64
+    }
+
+    /// Lets partitions that have begun again since an earlier view go on under a new id. Their
+    /// owners would refuse new ticks whose numbers follow lost ones.
+    pub(super) fn leave_lost_numbers(&mut self, before: &View) {
+        let both =
+            before.placement().assignments.iter().zip(&self.installed.placement().assignments);
+        for ((partition, stream), (was, is)) in
+            (0..).map(PartitionId).zip(&mut self.streams).zip(both)
+        {
+            if was.base_epoch == is.base_epoch || stream.sequence == 0 || self.feed.is_some() {
+                continue;
+            }
+            let parked = self.parked.entry(partition).or_default();
+            let lane = parked.begun.unwrap_or(core::mem::replace(&mut stream.lane, NO_LANE));
+            if let Some(Some(window)) = self.windows.get(lane as usize) {
+                parked.until = Some((lane, window.head()));
+            }
+            parked.rewind.get_or_insert(stream.sequence);
+            parked.new_id = true;
+        }
     }
 
     /// Once everything after a refused tick is settled: drops ticks that can no longer be accepted,

@@ -9,7 +9,7 @@ use super::tickets::Tickets;
 use std::collections::BTreeSet;
 use zepto_core::slot::{self, Control, Slot};
 use zepto_core::view::Destination;
-use zepto_core::{Incarnation, ProducerId, Refusal};
+use zepto_core::{Epoch, Incarnation, ProducerId, Refusal};
 use zepto_transport::mailbox::{LaneSender, Opened};
 use zepto_transport::{Cursors, Full, LaneError, Transport};
 
@@ -32,17 +32,26 @@ pub(super) struct Window<T: Transport> {
     /// Number of producer ids that the lane knows.
     introduced: u32,
     settled: u64,
+    /// A position of a named producer waits for the slots below this.
+    pub marked: u64,
     /// The ticket of each slot, if there are tickets.
     tickets: Option<Box<[u64]>>,
 }
 
 impl<T: Transport> Window<T> {
     /// Takes over an open lane, and introduces the producer in its first slots.
-    pub fn new(opened: Opened<T>, ids: &[ProducerId], has_tickets: bool) -> Result<Self, Full> {
+    pub fn new(
+        opened: Opened<T>,
+        token: Option<Epoch>,
+        ids: &[ProducerId],
+        has_tickets: bool,
+    ) -> Result<Self, Full> {
         let Opened { to, incarnation, sender } = opened;
         let tickets = has_tickets.then(|| vec![0; sender.capacity() as usize].into_boxed_slice());
         let (excluded, introduced, settled) = (BTreeSet::new(), 0, 0);
-        let mut window = Self { to, incarnation, sender, excluded, introduced, settled, tickets };
+        let mut window =
+            Self { to, incarnation, sender, excluded, introduced, settled, marked: 0, tickets };
+        token.map_or(Ok(()), |token| window.control(Control::Token(token)))?;
         window.introduce(ids)?;
         Ok(window)
     }
@@ -199,6 +208,11 @@ impl<T: Transport> Window<T> {
         self.sender.head()
     }
 
+    /// An index that all unsettled ticks are below.
+    pub fn ticks_end(&self) -> u64 {
+        if self.in_flight() > 0 { self.head() } else { 0 }
+    }
+
     /// Slots below this are settled.
     pub fn settled(&self) -> u64 {
         self.settled
@@ -241,7 +255,7 @@ mod tests {
             incarnation: Incarnation(1),
             sender: LaneSender::new(sender, Counted(Arc::clone(&wakeups))),
         };
-        let mut window = Window::new(opened, &[], false).unwrap();
+        let mut window = Window::new(opened, None, &[], false).unwrap();
         window.push(&[0; 8]).unwrap();
         window.publish();
         assert_eq!(receiver.poll().unwrap(), 1);

@@ -6,10 +6,11 @@ use std::path::PathBuf;
 
 use tokio::runtime::Handle;
 use zepto_client::blocking::Blocking;
+use zepto_client::turn::Turn;
 use zepto_client::{Client, ClientError, Durability, FeedPosition, ProducerOptions, TickProducer};
 use zepto_core::limits::{FEED_POSITIONS_MAX, PRODUCERS_PER_SHARD_MAX};
 use zepto_feed::{Feed, FeedError};
-use zepto_load::inputs::{self, Input, Rows};
+use zepto_load::inputs::{self, Input};
 use zepto_load::overlap::{Gate, Overlap, Replacement};
 use zepto_load::pump::{self, BATCH_ROWS, Pumped, SendError, Target};
 use zepto_load::retention::Watch;
@@ -18,7 +19,7 @@ use zepto_load::start::StartError;
 
 use crate::failure::Failure;
 use crate::format;
-use crate::overlap::{check_again, warnings};
+use crate::overlap::{WAITS_FOR_TURN, check_again, warnings};
 use crate::pumped::unacknowledged;
 use outcome::HALF_REPLACED;
 pub use outcome::{Outcome, unfinished};
@@ -30,7 +31,7 @@ mod retention;
 const REPLACING_FILES_MAX: usize = PRODUCERS_PER_SHARD_MAX / 2;
 
 /// How inputs are read and sent.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub struct Plan {
     /// What the user asks for.
     pub choices: Choices,
@@ -39,6 +40,7 @@ pub struct Plan {
     /// Whether the rows after an error are read and counted, as those of a frame in memory.
     pub counts_rest: bool,
     replacement: Option<Replacement>,
+    turn: Option<Turn>,
 }
 
 /// The failure of a feed whose input cannot be read.
@@ -58,6 +60,7 @@ impl Plan {
             durability: Durability::default(),
             counts_rest: false,
             replacement: None,
+            turn: None,
         })
     }
 
@@ -94,9 +97,25 @@ impl Plan {
         is_last: bool,
         say: &impl Fn(String),
     ) -> Result<Outcome, Failure> {
-        let Input { name, rows, .. } = input;
+        let sent = self.send_input(cluster, input, is_last, say);
+        let is_whole = |it: &Outcome| is_acknowledged(&it.pumped) && it.closed.is_ok();
+        let goes_on = !is_last
+            && self.choices.overlap != Overlap::Append
+            && sent.as_ref().is_ok_and(is_whole);
+        self.turn.take_if(|_| !goes_on).into_iter().for_each(Turn::end);
+        sent
+    }
+
+    fn send_input(
+        &mut self,
+        cluster: Blocking<'_>,
+        input: Input,
+        is_last: bool,
+        say: &impl Fn(String),
+    ) -> Result<Outcome, Failure> {
+        let name = input.name.clone();
         let follows_another = self.replacement.is_some();
-        let begun = self.begin(cluster, rows).map_err(|error| match error {
+        let begun = self.begin(cluster, input, say).map_err(|error| match error {
             _ if cluster.gauges.is_stopped() => Failure::Interrupted,
             _ if follows_another => Failure::failed("feed", format!("{error}; {HALF_REPLACED}")),
             StartError::Feed(error) => unreadable(error),
@@ -130,7 +149,7 @@ impl Plan {
             }
         };
         let (mut closed, mut unread) = (Ok(()), 0);
-        if pumped.end.is_ok() && unacknowledged(&pumped).is_none() {
+        if is_acknowledged(&pumped) {
             closed = self.close(cluster, &mut gate, feed.names(), is_last);
         } else if self.counts_rest && !cluster.gauges.is_stopped() {
             let known = pumped.account.accepted + gate.counts.left_out();
@@ -166,15 +185,39 @@ impl Plan {
     fn begin<'a>(
         &mut self,
         cluster: Blocking<'a>,
-        rows: Rows,
+        Input { rows, length, .. }: Input,
+        say: &impl Fn(String),
     ) -> Result<(Route<'a>, Option<TickProducer>), StartError> {
+        match self.choices.overlap {
+            Overlap::Append => {}
+            // A pipe may never end, and would keep all other commands waiting.
+            Overlap::Skip if length.is_none() => self.turn.take().into_iter().for_each(Turn::end),
+            Overlap::Skip | Overlap::Replace => self.take_turn(cluster, say)?,
+        }
         if self.choices.overlap == Overlap::Replace && self.replacement.is_none() {
             self.replacement = Some(Replacement::begin(cluster)?);
         }
-        let route = Route::find(cluster, rows, &self.choices)?;
+        let mut route = Route::find(cluster, rows, &self.choices)?;
+        if matches!(route.earlier, Earlier::Changed | Earlier::Unsure) {
+            self.take_turn(cluster, say)?;
+            route.gate.begin_now(cluster);
+        }
         let open = || cluster.wait(self.producer(cluster.client, route.from));
         let producer = (!route.is_complete).then(open).transpose();
         Ok((route, if cluster.gauges.is_stopped() { None } else { producer? }))
+    }
+
+    fn take_turn(
+        &mut self,
+        cluster: Blocking<'_>,
+        say: &impl Fn(String),
+    ) -> Result<(), ClientError> {
+        if self.turn.is_none() {
+            let waits = || say(WAITS_FOR_TURN.into());
+            self.turn =
+                cluster.wait(Turn::take(cluster.client, Some(self.choices.table), waits))?;
+        }
+        Ok(())
     }
 
     fn close(
@@ -201,8 +244,15 @@ impl Plan {
             Durability::Memory if client.has_journal().await? => Durability::Replicated,
             level => level,
         };
-        client.producer_for(level, ProducerOptions { feed, ..Default::default() }).await
+        let options = ProducerOptions { feed, ..Default::default() };
+        let mut producer = client.producer_for(level, options).await?;
+        self.turn.iter().for_each(|turn| turn.bind(&mut producer));
+        Ok(producer)
     }
+}
+
+fn is_acknowledged(pumped: &Pumped) -> bool {
+    pumped.end.is_ok() && unacknowledged(pumped).is_none()
 }
 
 /// Says what earlier feeds of an input have left.

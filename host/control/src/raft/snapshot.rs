@@ -5,7 +5,8 @@
 //! has the feed positions and the state of the balancing after the placement, from version 4 on
 //! also the jobs, from version 5 on the snapshots of ticks, from version 6 on whether the
 //! number of copies is still open, from version 10 on the return of ticks, from version 11 on
-//! journals and deletions, and from version 12 on deploys and the state of the strategy. From
+//! journals and deletions, from version 12 on deploys and the state of the strategy, from version
+//! 15 on losses, disks and drains, and from version 17 on the writers that must be alone. From
 //! version 6 on, the first name may be empty: no symbol has its id.
 //! Clusters of version 1 use format 1, because their members may know no other. The format is
 //! stable, on disk and on the wire. A snapshot is not trusted more than a message: [`decode`]
@@ -112,6 +113,9 @@ fn extend_without_names(mut bytes: Vec<u8>, topology: &Topology) -> Result<Vec<u
     if *version >= Version::DISKS {
         let both = (&*placement.recovery, &placement.drained);
         bytes = postcard::to_extend(&both, bytes).map_err(malformed)?;
+    }
+    if *version >= Version::CLAIMS {
+        bytes = postcard::to_extend(&topology.writers, bytes).map_err(malformed)?;
     }
     Ok(bytes)
 }
@@ -241,6 +245,11 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<Topology, SnapshotError> {
         ((recovery, topology.placement.drained), body) = take(body)?;
         recovery.check(&topology.placement).map_err(malformed)?;
         topology.placement.recovery = Arc::new(recovery);
+    }
+    if version >= Version::CLAIMS {
+        (topology.writers, body) = take(body)?;
+        topology.writers.check(&topology.placement).map_err(malformed)?;
+        topology.placement.tokens = topology.writers.tokens();
     }
     let (count, mut body) = take::<u32>(body)?;
     if count > SYMBOLS_MAX {

@@ -73,4 +73,9 @@ impl Version {
     pub fn can_correct(self) -> bool {
         self >= Self::CORRECTIONS
     }
+
+    /// Whether the log keeps named producers and turns.
+    pub fn keeps_writers(self) -> bool {
+        self >= Self::CLAIMS
+    }
 }

@@ -77,7 +77,7 @@ pub fn plan(
     Plan {
         writer,
         ends: own.iter().map(|last| (last.partition, last.end)).collect(),
-        feeds: feeds.iter().filter(|position| placement.has_rows(position)).copied().collect(),
+        feeds: feeds.for_snapshot(placement),
         numbers: numbers.collect(),
         unsaved: (!partitions.is_empty()).then_some(Unsaved { index, writer, partitions }),
     }

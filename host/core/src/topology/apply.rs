@@ -123,6 +123,9 @@ impl Topology {
             Command::KeepFeedPosition { position } => {
                 self.feeds.apply(epoch, *position).map(|()| Vec::new())
             }
+            Command::Writer { holder, step } => {
+                self.writers.apply(epoch, *holder, step, placement).map(|()| Vec::new())
+            }
             Command::Balance { balancing } => {
                 self.set_balancing(epoch, *balancing);
                 Ok(vec![Event::Balancing(*balancing)])

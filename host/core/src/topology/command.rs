@@ -8,6 +8,7 @@ use super::journals::JournalStep;
 use super::returns::ReturnStep;
 use super::snapshots::SnapshotStep;
 use super::strategy;
+use super::writers::WriterStep;
 use crate::recovery::RecoveryStep;
 use crate::symbols::SymbolError;
 use crate::version::Version;
@@ -199,6 +200,13 @@ pub enum Command {
         /// Whether it does.
         lasts: bool,
     },
+    /// Admits, advances or ends a writer that must be alone.
+    Writer {
+        /// Random bits that identify it.
+        holder: u64,
+        /// The step.
+        step: WriterStep,
+    },
 }
 
 /// Whether partitions and copies move to give every member its share. Replicas take over and are
@@ -224,6 +232,7 @@ impl Command {
             | Self::CancelJob { .. }
             | Self::LimitBalancing { .. } => Version::JOBS,
             Self::Snapshot(_) => Version::SNAPSHOTS,
+            Self::Writer { .. } => Version::CLAIMS,
             Self::Return(_) => Version::RETURNS,
             Self::Deploy(_) | Self::Strategy(_) => Version::PLUGINS,
             Self::Recovery(_) | Self::KeepDrain { .. } => Version::DISKS,
@@ -271,8 +280,11 @@ impl Command {
         }
     }
 
-    /// Whether the entry never changes members, owners or copies.
+    /// Whether the entry never changes members, owners, copies or anything else that shards follow.
     pub fn leaves_placement(&self) -> bool {
+        if let Self::Writer { step, .. } = self {
+            return !step.changes_tokens();
+        }
         matches!(
             self,
             Self::Intern { .. }

@@ -29,6 +29,10 @@ pub struct FeedPosition {
 }
 
 impl FeedPosition {
+    /// The checksum of a position without bytes that says: the cluster has some rows of the input,
+    /// and only a comparison shows which.
+    pub const TO_COMPARE: u64 = 1;
+
     /// Whether all partitions still have their rows of the feed.
     pub fn is_whole(&self, placement: &Placement) -> bool {
         placement.assignments.iter().all(|assignment| assignment.base_epoch <= self.since)
@@ -101,6 +105,23 @@ impl FeedPositions {
         for position in self.0.iter_mut().filter(|position| position.since >= kept_since) {
             position.since = position.since.max(epoch);
         }
+    }
+
+    /// The positions for a snapshot of ticks. One that has lost rows only says that its input is
+    /// known, under another id: a restore must not take it for whole, nor overwrite the true one.
+    pub fn for_snapshot(&self, placement: &Placement) -> Vec<FeedPosition> {
+        let saved = |position: &FeedPosition| match position {
+            _ if placement.has_rows(position) => Some(*position),
+            FeedPosition { bytes: 0, .. } => {
+                (position.checksum == FeedPosition::TO_COMPARE).then_some(*position)
+            }
+            _ => {
+                let (feed, checksum) = (ProducerId(!position.feed.0), FeedPosition::TO_COMPARE);
+                Some(FeedPosition { feed, bytes: 0, rows: 0, checksum, ..*position })
+            }
+        };
+        let mut ids = BTreeSet::new();
+        self.iter().filter_map(saved).filter(|position| ids.insert(position.feed)).collect()
     }
 
     /// All positions, the oldest first.

@@ -19,6 +19,7 @@ pub mod restores;
 pub mod returns;
 pub mod snapshots;
 pub mod strategy;
+pub mod writers;
 
 pub use apply::Applied;
 pub use check::Violation;
@@ -39,6 +40,7 @@ use serde::{Deserialize, Serialize};
 use snapshots::Snapshots;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use writers::{Tokens, Writers};
 use zepto_abi::{Epoch, Incarnation, NodeId, PartitionId};
 
 /// The state of a member, as the log has decided it.
@@ -203,6 +205,9 @@ pub struct Placement {
     /// The members that go on leaving after a crash. Clients do not get it.
     #[serde(skip)]
     pub drained: BTreeSet<NodeId>,
+    /// The tokens of [`Topology::writers`]. Clients do not get it.
+    #[serde(skip)]
+    pub tokens: Arc<Tokens>,
 }
 
 /// All replicated control state.
@@ -230,6 +235,8 @@ pub struct Topology {
     pub deploys: Arc<Deploys>,
     /// What every leader must know about the migration strategy.
     pub strategy: strategy::State,
+    /// Named producers, and commands that have a turn.
+    pub writers: Writers,
 }
 
 impl Placement {
@@ -283,6 +290,7 @@ impl Topology {
             deletions: Arc::default(),
             recovery: Arc::default(),
             drained: BTreeSet::new(),
+            tokens: Arc::default(),
         };
         let (symbols, feeds) = (Symbols::default(), FeedPositions::default());
         let (version, balancing) = (Version::FIRST, Balancing::default());
@@ -300,6 +308,7 @@ impl Topology {
             copies_are_open,
             deploys: Arc::default(),
             strategy: strategy::State::default(),
+            writers: Writers::default(),
         }
     }
 }

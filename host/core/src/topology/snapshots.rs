@@ -230,7 +230,10 @@ impl Topology {
                     begun_ms: *at_ms,
                     deadline_ms: *deadline_ms,
                     stage: Stage::Preparing,
-                    feeds: self.feeds.iter().filter(is_kept).copied().collect(),
+                    feeds: match self.version.keeps_writers() {
+                        true => self.feeds.for_snapshot(placement),
+                        false => self.feeds.iter().filter(is_kept).copied().collect(),
+                    },
                 });
                 let surplus = snapshots.list.len().saturating_sub(SNAPSHOTS_KEPT_MAX);
                 snapshots.list.drain(..surplus);

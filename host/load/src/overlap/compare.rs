@@ -4,7 +4,7 @@
 use super::checksums::Checksums;
 use super::extent::Extent;
 use super::sorter::{Sorted, Sorter};
-use super::{Names, OverlapError, grown};
+use super::{Names, OverlapError, Passed, grown};
 use std::collections::BTreeMap;
 use zepto_client::ClientError;
 use zepto_client::blocking::Blocking;
@@ -98,8 +98,7 @@ pub(crate) struct Comparison<'a> {
     pub within: Option<&'a Checksums>,
     /// By table and name: the first and the last stored time, before any tick of it was sent.
     bounds: Vec<Vec<Option<(u64, u64)>>>,
-    /// By name: the last time of the ticks that were passed.
-    passed_ns: Vec<u64>,
+    passed_ns: Passed,
     held: Sorter<8>,
     extent: Extent,
     sides: Sides,
@@ -142,8 +141,7 @@ impl<'a> Comparison<'a> {
 
     /// Notes a tick of the input that is known to be stored.
     pub fn pass(&mut self, tick: &Tick) {
-        let passed_ns = grown(&mut self.passed_ns, tick.symbol as usize);
-        *passed_ns = tick.event_time_ns.max(*passed_ns);
+        self.passed_ns.add(tick);
     }
 
     /// Gives the held ticks in the order of their rows, each with whether the cluster has it.
@@ -157,7 +155,8 @@ impl<'a> Comparison<'a> {
         let indexes: BTreeMap<u32, usize> = names.ids.iter().copied().zip(0..).collect();
         let is_between = |tick: &Tick, index: usize| {
             let last_ns = bounds[usize::from(tick.table)][index].map(|(_, last_ns)| last_ns);
-            passed_ns.get(index) < Some(&tick.event_time_ns) && Some(tick.event_time_ns) <= last_ns
+            passed_ns.0.get(index) < Some(&tick.event_time_ns)
+                && Some(tick.event_time_ns) <= last_ns
         };
         let mut others = 0;
         extent.scan(cluster, names.texts, |tick| {

@@ -2,7 +2,7 @@
 
 use super::compare::{Comparison, Equality};
 use super::extent::Extent;
-use super::{Counts, Names, OverlapError, Replacement, grown, record, review};
+use super::{Counts, Names, OverlapError, Passed, Replacement, record, review};
 use crate::deleted::Deleted;
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -47,6 +47,8 @@ pub struct Gate<'a> {
     pub(crate) found: Vec<u64>,
     /// The position to keep at the end, if the sender keeps none.
     pub(crate) record: Option<FeedPosition>,
+    /// Whether the cluster knew no feed of the input, so that another one must not begin beside it.
+    pub(crate) is_first: bool,
     /// The view and the cut before the input.
     pub(crate) view: Option<Arc<View>>,
     cut: Option<Cut>,
@@ -54,8 +56,7 @@ pub struct Gate<'a> {
     /// The ticks that were sent.
     pub(crate) extent: Extent,
     sent: u64,
-    /// By name: the last time of the rows that were passed.
-    passed_ns: Vec<u64>,
+    passed_ns: Passed,
 }
 
 impl<'a> Gate<'a> {
@@ -71,6 +72,11 @@ impl<'a> Gate<'a> {
     pub(crate) fn skip_stored(&mut self, cluster: Blocking<'a>) {
         self.comparison = Some(Comparison::new(cluster, Equality::Market));
         self.skips = true;
+    }
+
+    /// Takes a new cut, after a wait for other commands.
+    pub fn begin_now(&mut self, cluster: Blocking<'a>) {
+        Self { view: self.view, cut: self.cut, counts: self.counts, .. } = Self::open(cluster);
     }
 
     #[inline]
@@ -94,8 +100,7 @@ impl<'a> Gate<'a> {
         } else {
             return self.send(sending, names, tick);
         }
-        let passed_ns = grown(&mut self.passed_ns, tick.symbol as usize);
-        *passed_ns = tick.event_time_ns.max(*passed_ns);
+        self.passed_ns.add(tick);
         Ok(())
     }
 
@@ -189,7 +194,7 @@ impl<'a> Gate<'a> {
     ) -> Result<(), ClientError> {
         let Some(cut) = &self.cut else { return Ok(()) };
         let passed_ns: BTreeMap<&str, u64> =
-            names.iter().map(String::as_str).zip(self.passed_ns.iter().copied()).collect();
+            names.iter().map(String::as_str).zip(self.passed_ns.0.iter().copied()).collect();
         let mut stored = 0;
         let mut added = 0;
         for selection in selections {

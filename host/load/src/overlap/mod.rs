@@ -123,6 +123,18 @@ impl Names<'_> {
     }
 }
 
+/// By name: the last time of the rows that an earlier feed has stored.
+#[derive(Default)]
+struct Passed(Vec<u64>);
+
+impl Passed {
+    #[inline]
+    fn add(&mut self, tick: &Tick) {
+        let last_ns = grown(&mut self.0, tick.symbol as usize);
+        *last_ns = tick.event_time_ns.max(*last_ns);
+    }
+}
+
 /// The item at an index of a list, which grows as needed.
 #[inline]
 fn grown<T: Default>(list: &mut Vec<T>, index: usize) -> &mut T {

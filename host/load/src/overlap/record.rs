@@ -11,7 +11,7 @@ use zepto_core::ProducerId;
 /// The checksum of a position without bytes. No input fits it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Mark {
-    Comparing = 1,
+    Comparing = FeedPosition::TO_COMPARE as isize,
     Replacing = 2,
 }
 

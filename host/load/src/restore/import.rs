@@ -9,6 +9,7 @@ use core::time::Duration;
 use std::collections::BTreeMap;
 use zepto_client::blocking::Blocking;
 use zepto_client::query::Summary;
+use zepto_client::turn::Turn;
 use zepto_client::{Client, ClientError, FeedPosition};
 use zepto_snapshot::SnapshotError;
 use zepto_snapshot::choice::Choice;
@@ -42,6 +43,7 @@ pub struct Begin {
     pub overlap: Overlap,
     /// The mark of an earlier comparison or replacement.
     recorded: Option<FeedPosition>,
+    again: bool,
 }
 
 /// Why an import cannot begin.
@@ -112,7 +114,7 @@ impl Import {
             overlap = Overlap::Skip;
         }
         if overlap != Overlap::Append {
-            return Ok(Begin { from: None, twice: Vec::new(), overlap, recorded });
+            return Ok(Begin { from: None, twice: Vec::new(), overlap, recorded, again });
         }
         let is_other = self.attempt.follows_another(client, ANSWER_WITHIN).await?;
         let is_safe = !is_other && (from.is_some() || add);
@@ -120,10 +122,11 @@ impl Import {
         if is_other && !twice.is_empty() {
             return Err(ImportError::OtherCopies);
         }
-        Ok(Begin { from, twice, overlap, recorded })
+        Ok(Begin { from, twice, overlap, recorded, again })
     }
 
-    /// Sends the ticks, after [`Import::check`] and [`Import::announce`].
+    /// Sends the ticks, after [`Import::check`] and [`Import::announce`]. Calls `waits` if another
+    /// command has the turn.
     ///
     /// # Errors
     /// No tick was sent.
@@ -131,6 +134,22 @@ impl Import {
         &self,
         cluster: Blocking<'_>,
         begin: &Begin,
+        waits: impl FnOnce(),
+    ) -> Result<(Restored, Counts), ClientError> {
+        let turn = match begin.overlap {
+            Overlap::Append => None,
+            _ => cluster.wait(Turn::take(cluster.client, self.restore.selection.table, waits))?,
+        };
+        let sent = self.send(cluster, begin, turn.as_ref());
+        turn.into_iter().for_each(Turn::end);
+        sent
+    }
+
+    fn send(
+        &self,
+        cluster: Blocking<'_>,
+        begin: &Begin,
+        turn: Option<&Turn>,
     ) -> Result<(Restored, Counts), ClientError> {
         let mut replacement =
             (begin.overlap == Overlap::Replace).then(|| Replacement::begin(cluster)).transpose()?;
@@ -144,6 +163,7 @@ impl Import {
                 let new = || self.restore.new_position(cluster.client);
                 gate.passed = from.insert(begin.from.unwrap_or_else(new)).rows;
                 gate.counts.stored_before = gate.passed;
+                gate.is_first = begin.from.is_none() && !begin.again;
             }
             Overlap::Skip => {
                 record::keep(cluster, &Mark::Comparing.on(position))?;
@@ -154,7 +174,7 @@ impl Import {
                 gate.record = Some(Mark::Comparing.on(position));
             }
         }
-        let mut restored = self.restore.send_all(cluster, from, from, &mut gate);
+        let mut restored = self.restore.send_all(cluster, turn, from, from, &mut gate);
         // To a restore that continues, its own earlier ticks would look like an overlap.
         if restored.end.is_ok() && restored.account.refused.is_empty() && begin.from.is_none() {
             let closed = gate.close(cluster, &restored.names, replacement.as_mut());

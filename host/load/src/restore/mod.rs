@@ -16,6 +16,7 @@ use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use zepto_client::blocking::Blocking;
 use zepto_client::producer::Account;
 use zepto_client::sending::{Gauges, STALLED_AFTER, SendError, Sending};
+use zepto_client::turn::Turn;
 use zepto_client::{Client, ClientError, FeedPosition, ProducerOptions};
 use zepto_core::hash::{digest, mix};
 use zepto_core::topology::deletions::Selector;
@@ -153,7 +154,7 @@ impl Restore {
     /// they are synced. Call it on a thread that may block, not in a Tokio task.
     pub fn run(&self, client: &Client, from: Option<FeedPosition>, gauges: &Gauges) -> Restored {
         let from = Some(from.unwrap_or_else(|| self.new_position(client)));
-        self.send_all(Blocking { client, gauges }, from, from, &mut Gate::default())
+        self.send_all(Blocking { client, gauges }, None, from, from, &mut Gate::default())
     }
 
     fn new_position(&self, client: &Client) -> FeedPosition {
@@ -164,18 +165,20 @@ impl Restore {
     /// position: owners recognise those that they have.
     pub fn run_as(&self, client: &Client, producer: ProducerId, gauges: &Gauges) -> Restored {
         let feed = FeedPosition { feed: producer, ..client.new_feed(0, 0) };
-        self.send_all(Blocking { client, gauges }, Some(feed), None, &mut Gate::default())
+        self.send_all(Blocking { client, gauges }, None, Some(feed), None, &mut Gate::default())
     }
 
     fn send_all(
         &self,
         Blocking { client, gauges }: Blocking<'_>,
+        turn: Option<&Turn>,
         feed: Option<FeedPosition>,
         from: Option<FeedPosition>,
         gate: &mut Gate<'_>,
     ) -> Restored {
         let options = ProducerOptions { feed, ..ProducerOptions::default() };
         let mut sending = Sending::new(client.producer(options), from, (0, 0), gauges);
+        turn.iter().for_each(|turn| turn.bind(&mut sending.producer));
         gate.view.iter().for_each(|view| sending.rely_on(view.clone()));
         let (mut names, mut ticks) = (Vec::new(), 0);
         let (full, batches) = sync_channel(BATCHES);
@@ -239,6 +242,9 @@ impl Restore {
                 sending.prepare_position()?;
                 sending.keep_position(sending.row(), self.id);
                 sending.check_known()?;
+                if core::mem::take(&mut gate.is_first) {
+                    sending.check_alone()?;
+                }
             }
             let names = Names { texts, ids: &ids };
             for tick in ticks.iter().filter(|tick| !deleted.takes(&names.resolve(tick))) {

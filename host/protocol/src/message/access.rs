@@ -42,13 +42,16 @@ impl Request {
             | Self::Retention
             | Self::Journal
             | Self::FeedPositions
+            | Self::Writers
             | Self::Balance
             | Self::Jobs { .. }
             | Self::Outlook
             | Self::Plugins
             | Self::Deploy(DeployRequest::Report { .. })
             | Self::Loads { .. } => Access::Read,
-            Self::Intern { .. } | Self::KeepFeedPosition(_) | Self::Sync => Access::Write,
+            Self::Intern { .. } | Self::KeepFeedPosition(_) | Self::Sync | Self::Writer(..) => {
+                Access::Write
+            }
             Self::Delete(request) if request.is_dry => Access::Read,
             Self::Operate(_)
             | Self::Delete(_)

@@ -49,6 +49,7 @@ use encoding::bounded_names;
 use serde::{Deserialize, Serialize};
 use zepto_core::copying::{Contents, ContentsOf, CopyProgress};
 use zepto_core::topology::deletions::Deletion;
+use zepto_core::topology::writers::{Numbers, Writer, WriterStep};
 use zepto_core::topology::{Balancing, FeedPosition, Placement};
 use zepto_core::version::Version;
 use zepto_core::{Incarnation, NodeId, PartitionId};
@@ -205,6 +206,10 @@ pub enum Request {
         /// The second one.
         applied: u64,
     },
+    /// The named producers, and the holders of turns.
+    Writers,
+    /// A step of the writer with these random bits.
+    Writer(u64, WriterStep),
 }
 
 impl Request {
@@ -213,6 +218,7 @@ impl Request {
         match self {
             Self::Version => Version::IN_LOG,
             Self::FeedPositions | Self::KeepFeedPosition(_) => Version::FEED_POSITIONS,
+            Self::Writers | Self::Writer(..) => Version::CLAIMS,
             Self::Balance => Version::BALANCING,
             Self::Jobs { .. }
             | Self::Copies
@@ -420,6 +426,11 @@ pub enum Response {
     Hash(Option<u64>),
     /// To [`Request::DeletionsAfter`]: each with the index of its entry.
     DeletionsAfter(Vec<(u64, Deletion)>),
+    /// To [`Request::Writers`].
+    Writers(Vec<Writer>),
+    /// To [`Request::Writer`]: the writer afterwards, if it holds its scope. Only the step that
+    /// takes a scope gets the numbers.
+    Writer(Option<(Writer, Numbers)>),
 }
 
 /// A command of an operator about plugins.

@@ -101,6 +101,7 @@ impl Ledger {
         }
         let placement = view.placement();
         self.deletions = Arc::clone(&placement.deletions);
+        self.producers.pin(placement.tokens.values().copied());
         self.follow_journals(me, placement);
         self.follow_failures(placement);
         for partition in self.partitions.ids() {

@@ -33,7 +33,7 @@ impl Ledger {
     /// Refuses the ticks of a producer in all its lanes.
     fn silence(&mut self, producer: ProducerId) {
         let known = self.producers.index_of(producer).and_then(|at| self.producers.get_mut(at));
-        known.into_iter().for_each(|known| known.begin_session(u32::MAX));
+        known.into_iter().for_each(|known| known.begin_session(Epoch(u64::MAX), u32::MAX));
     }
 
     /// Whether a partition takes the ticks of a producer.
@@ -44,13 +44,18 @@ impl Ledger {
 
     #[cold]
     fn is_sender(&mut self, partition: PartitionId, bound: Bound) -> bool {
-        let one = &mut self.partitions[partition];
+        let one = &self.partitions[partition];
         if one.is_unreleased() {
-            self.has_new_demand |= one.gate == Gate::Unreleased;
-            one.gate = Gate::Demanded;
+            self.demand_release(partition);
             return false;
         }
         self.producers.get_mut(bound.index).is_some_and(|it| one.senders.contains(&it.producer()))
+    }
+
+    /// Asks the log to let an unreleased partition go on.
+    pub fn demand_release(&mut self, partition: PartitionId) {
+        let before = core::mem::replace(&mut self.partitions[partition].gate, Gate::Demanded);
+        self.has_new_demand |= before == Gate::Unreleased;
     }
 
     /// Tells owned partitions which rows of a feed came back with their ticks.

@@ -122,7 +122,8 @@ pub(super) async fn restore(args: RestoreArgs) -> Result<(), Failure> {
     let bar = progress::bar(Some(ticks), progress::COUNT);
     let (inside, sender) = (Arc::clone(&import), client.clone());
     let send = move |gauges: &Gauges| {
-        let restored = inside.run(Blocking { client: &sender, gauges }, &begin);
+        let waits = || eprintln!("zepto-host: {}", overlap::WAITS_FOR_TURN);
+        let restored = inside.run(Blocking { client: &sender, gauges }, &begin, waits);
         (restored, gauges.is_stopped())
     };
     let (restored, is_stopped) =

@@ -200,7 +200,10 @@ impl Topology {
 
     /// Updates the jobs after an entry that took effect.
     pub(in super::super) fn advance_jobs(&mut self, epoch: Epoch, command: &Command) {
-        let is_note = matches!(command, Command::Recovery(_) | Command::KeepDrain { .. });
+        let is_note = matches!(
+            command,
+            Command::Recovery(_) | Command::KeepDrain { .. } | Command::Writer { .. }
+        );
         if !self.version.keeps_jobs() || command.leaves_placement() || is_note {
             return;
         }

@@ -1,0 +1,158 @@
+//! Producers across restarts of nodes, and of their own programs.
+
+use crate::journal::{assert_rows, cut_power, found, journaled, small};
+use core::ops::Range;
+use rustix::process::Signal;
+use serde_json::json;
+use tokio::runtime::Runtime;
+use zepto_client::producer::IngestError;
+use zepto_client::{
+    Client, ClientError, ClientOptions, Durability, Kind, Refusal, Tick, TickProducer,
+};
+use zepto_tests::harness::data::{START_NS, SYMBOLS, UNIT};
+use zepto_tests::harness::faults::Fault;
+use zepto_tests::harness::{LONG, SOON, Site, eventually};
+
+/// A program whose source has the rows of a made file.
+struct Program {
+    client: Client,
+    ids: Vec<u32>,
+    runtime: Runtime,
+}
+
+impl Program {
+    fn new(site: &Site) -> Self {
+        let runtime = Runtime::new().expect("a runtime");
+        let options = ClientOptions::new(site.nodes.iter().map(|node| &node.address));
+        let client =
+            runtime.block_on(Client::connect(options, SOON)).expect("a client").within(LONG);
+        let names: Vec<String> = (0..SYMBOLS).map(|number| format!("S{number}")).collect();
+        Self { ids: runtime.block_on(client.intern(&names, SOON)).expect("ids"), client, runtime }
+    }
+
+    fn open(&self, level: Durability) -> Result<TickProducer, ClientError> {
+        self.runtime.block_on(self.client.named_producer("itch", level, Default::default()))
+    }
+
+    fn named(&self) -> TickProducer {
+        self.open(Durability::Replicated).expect("a producer")
+    }
+
+    fn send(&self, producer: &mut TickProducer, rows: Range<u64>) {
+        for row in rows {
+            let (symbol, price) = (self.ids[(row % SYMBOLS) as usize], ((row + 1) * UNIT) as i64);
+            let tick = Tick { symbol, price, size: 2 * UNIT, kind: Kind::TRADE, ..Tick::default() };
+            producer.ingest(&Tick { event_time_ns: START_NS + row, ..tick }).expect("room");
+        }
+    }
+
+    /// Sends the rows from the producer's position on.
+    fn commit(&self, producer: &mut TickProducer, end: u64) {
+        self.send(producer, producer.position()..end);
+        producer.mark(end).expect("a mark");
+        producer.commit(LONG).expect("a commit");
+    }
+}
+
+fn without_journal() -> Site {
+    let mut site = small(1);
+    site.nodes[0].more.extend(["--journal".into(), "off".into()]);
+    found(site, "")
+}
+
+#[test]
+fn producer_keeps_its_ticks_while_all_nodes_are_down() {
+    let sites: [(fn() -> Site, Signal); 3] = [
+        (|| found(small(1), ""), Signal::TERM),
+        (|| found(small(3), ""), Signal::KILL),
+        (without_journal, Signal::TERM),
+    ];
+    for (site, signal) in sites {
+        let mut site = site();
+        let program = Program::new(&site);
+        let mut producer = program.client.producer(Default::default());
+        program.send(&mut producer, 0..500);
+        assert_eq!(producer.flush(LONG).settled, 500);
+        site.end(site.all(), signal);
+        producer.rest(SOON / 50);
+        program.send(&mut producer, 500..1_000);
+        std::thread::scope(|scope| {
+            scope.spawn(|| {
+                assert_eq!(
+                    producer.symbols(&["S0".into()], LONG).expect("an id"),
+                    program.ids[..1]
+                );
+                assert_eq!(producer.flush(LONG).settled, 1_000, "{:?}", producer.account());
+            });
+            site.start(site.all());
+        });
+        assert_rows(&mut site, 1_000);
+    }
+}
+
+#[test]
+fn second_producer_with_a_name_fences_the_first_and_doubles_nothing() {
+    let mut site = found(small(3), "");
+    let program = Program::new(&site);
+    let mut first = program.named();
+    program.commit(&mut first, 100);
+    program.send(&mut first, 100..300);
+    assert_eq!([99, 100].map(|position| first.mark(position)), [Err(IngestError::Position); 2]);
+    assert_eq!(first.flush(LONG).settled, 300);
+
+    let mut second = program.named();
+    assert_eq!(second.position(), 100);
+    // This position is among the ticks that are stored already.
+    program.commit(&mut second, 200);
+    program.send(&mut first, 300..900);
+    assert_eq!(first.flush(LONG).refused, [(Refusal::Fenced, 600)].into());
+    assert_eq!(first.mark(900), Err(IngestError::Refused(Refusal::Fenced)));
+
+    site.end(site.all(), Signal::KILL);
+    site.start(site.all());
+    program.commit(&mut program.named(), 400);
+    assert_rows(&mut site, 400);
+    let listed = site.run(0, &["producers", "--json"]).code(0).json();
+    assert_eq!(listed, json!({"producers": [{"name": "itch", "position": 400}]}));
+    site.run(0, &["producers", "--forget", "itch"]).code(0);
+    site.run(0, &["producers", "--forget", "itch"]).code(1).reports(&["no producer is called"]);
+    assert_eq!(program.named().position(), 0);
+}
+
+#[test]
+fn named_producer_sends_again_what_a_power_cut_has_lost() {
+    let mut site = journaled(1, "");
+    let program = Program::new(&site);
+    let mut producer = program.named();
+    program.commit(&mut producer, 100);
+    site.nodes[0].disk().faults.set(Fault::JournalSyncMillis, i64::MAX);
+    program.send(&mut producer, 100..300);
+    producer.mark(300).expect("a mark");
+    assert_eq!(producer.flush(LONG).settled, 300);
+    cut_power(&mut site);
+    site.start([0]);
+    assert!(matches!(producer.commit(LONG), Err(ClientError::Refused { .. })));
+
+    let mut producer = program.named();
+    assert_eq!(producer.position(), 100);
+    for end in [200, 300] {
+        program.send(&mut producer, end - 100..end);
+        producer.mark(end).expect("a mark");
+    }
+    eventually("the last mark is kept without a commit", LONG, || {
+        producer.poll();
+        (producer.position() == 300).then_some(())
+    });
+    assert_rows(&mut site, 300);
+}
+
+#[test]
+fn name_is_refused_where_ticks_may_be_lost_unnoticed() {
+    let site = without_journal();
+    let program = Program::new(&site);
+    for (level, words) in
+        [(Durability::Memory, "durability"), (Durability::Replicated, "journal on")]
+    {
+        assert!(program.open(level).is_err_and(|error| error.to_string().contains(words)));
+    }
+}
