@@ -71,8 +71,21 @@ impl Failed {
         Self::new(PluginStatus::Io, error)
     }
 
+    /// Adds the full name whose lookup has failed.
+    fn of(self, name: &str) -> Self {
+        Self::new(self.status, format!("{} (asked for {name})", self.why))
+    }
+
     fn not_found() -> Self {
         Self::new(PluginStatus::NotFound, "no such name, or no record of this type")
+    }
+}
+
+/// A file of the system's resolver; empty if there is none.
+fn read_setting(path: &str) -> Result<Vec<u8>, Failed> {
+    match std::fs::read(path) {
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(Vec::new()),
+        read => read.map_err(|error| Failed::io(format!("{path}: {error}"))),
     }
 }
 

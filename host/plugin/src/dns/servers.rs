@@ -1,14 +1,14 @@
 //! Asks name servers for records: those of /etc/resolv.conf with its search domains, or the one of
 //! a grant. A part of an answer is never returned.
 
-use super::{Failed, Found};
+use super::{Failed, Found, read_setting};
 use crate::grant::DnsGrant;
 use core::time::Duration;
 use simple_dns::header_buffer as header;
 use simple_dns::rdata::RData;
 use simple_dns::{CLASS, Name, Packet, PacketFlag, Question, RCODE, ResourceRecord, TYPE};
 use std::io;
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpStream, UdpSocket};
 use zepto_abi::plugin::PluginStatus;
@@ -19,6 +19,8 @@ const RESOLV_CONF: &str = "/etc/resolv.conf";
 const ANSWER_WITHIN: Duration = Duration::from_secs(5);
 /// Most times that each server is asked for one name.
 const ATTEMPTS_MAX: u32 = 5;
+/// Longest chain of aliases. They may form a circle.
+const ALIASES_MAX: usize = 32;
 
 /// Name servers, and how to ask them.
 #[derive(Debug)]
@@ -42,12 +44,8 @@ impl Servers {
 
     /// The servers that the system has now.
     pub async fn of_system() -> Result<Self, Failed> {
-        let read = tokio::task::spawn_blocking(|| std::fs::read(RESOLV_CONF));
-        match read.await.map_err(Failed::io)? {
-            Ok(text) => Ok(Self::configured(&text)),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Self::configured(&[])),
-            Err(error) => Err(Failed::io(format!("{RESOLV_CONF}: {error}"))),
-        }
+        let read = || Ok(Self::configured(&read_setting(RESOLV_CONF)?));
+        tokio::task::spawn_blocking(read).await.map_err(Failed::io)?
     }
 
     /// Reads a resolv.conf. Like the C library, it passes over what it does not know.
@@ -56,7 +54,7 @@ impl Servers {
         let servers = config.get_nameservers_or_local().into_iter();
         let search = config.get_last_search_or_domain().map(|domain| domain.trim_matches('.'));
         Self {
-            addresses: servers.map(|ip| SocketAddr::new(ip.into(), DnsGrant::PORT)).collect(),
+            addresses: servers.map(address_of).collect(),
             search: search.filter(|domain| !domain.is_empty()).map(str::to_owned).collect(),
             dots: config.ndots as usize,
             attempts: config.attempts.clamp(1, ATTEMPTS_MAX),
@@ -76,21 +74,19 @@ impl Servers {
         all
     }
 
-    /// The records of the first candidate that has any. After a failure, a name does not count as
-    /// missing.
+    /// The records of the first candidate that has any. A failure ends the search, since the next
+    /// domain may be that of another cluster.
     pub async fn records(&mut self, name: &str, kind: TYPE) -> Result<Vec<Found>, Failed> {
-        let mut failure = None;
         for candidate in self.candidates(name) {
             // With its search domain, a name may be too long to exist.
-            let Ok(name) = Name::new(&candidate) else { continue };
-            match self.ask_all(&Question::new(name, kind.into(), CLASS::IN.into(), false)).await {
-                Ok(found) if found.is_empty() => {}
-                Ok(found) => return Ok(found),
-                Err(failed) if failed.status == PluginStatus::Timeout => return Err(failed),
-                Err(failed) => failure = failure.or(Some(failed)),
+            let Ok(full) = Name::new(&candidate) else { continue };
+            let question = Question::new(full, kind.into(), CLASS::IN.into(), false);
+            let found = self.ask_all(&question).await.map_err(|failed| failed.of(&candidate))?;
+            if !found.is_empty() {
+                return Ok(found);
             }
         }
-        Err(failure.unwrap_or_else(Failed::not_found))
+        Err(Failed::not_found())
     }
 
     /// Asks one server after another until one answers. That one is asked first from then on.
@@ -126,6 +122,12 @@ impl Servers {
         }
         read(&over_tcp(server, &query).await?, id, question)
     }
+}
+
+/// The address of a server, with its interface if it has one, as in `fe80::1%eth0`.
+fn address_of(ip: resolv_conf::ScopedIp) -> SocketAddr {
+    let scoped = (ip.to_string(), DnsGrant::PORT).to_socket_addrs();
+    scoped.into_iter().flatten().next().unwrap_or(SocketAddr::new(ip.into(), DnsGrant::PORT))
 }
 
 async fn over_udp(server: SocketAddr, query: &[u8], id: u16) -> io::Result<Vec<u8>> {
@@ -173,8 +175,31 @@ fn read(answer: &[u8], id: u16, question: &Question<'_>) -> io::Result<Vec<Found
     if !is_answer || !packet.questions.iter().any(is_asked) {
         return wrong("its answer belongs to another query".into());
     }
-    let records = packet.answers.iter().filter(|record| record.match_qtype(question.qtype));
+    let has = |kind| packet.name_servers.iter().any(|record| record.rdata.type_code() == kind);
+    let is_empty = packet.answers.is_empty() && packet.rcode() == RCODE::NoError;
+    if is_empty && has(TYPE::NS) && !has(TYPE::SOA) {
+        return wrong("it only refers to other servers; name one that resolves the name".into());
+    }
+    let names = aliases(&question.qname, &packet.answers);
+    let records = packet.answers.iter().filter(|record| {
+        record.match_qtype(question.qtype) && names.contains(&lower(&record.name))
+    });
     Ok(records.filter_map(found).collect())
+}
+
+fn lower(name: &Name<'_>) -> String {
+    name.to_string().to_ascii_lowercase()
+}
+
+/// A name, and those to which the aliases of an answer lead from there.
+fn aliases(name: &Name<'_>, records: &[ResourceRecord<'_>]) -> Vec<String> {
+    let next = |name: &String| {
+        records.iter().find_map(|record| match &record.rdata {
+            RData::CNAME(to) if lower(&record.name) == *name => Some(lower(to)),
+            _ => None,
+        })
+    };
+    core::iter::successors(Some(lower(name)), next).take(ALIASES_MAX).collect()
 }
 
 fn found(record: &ResourceRecord<'_>) -> Option<Found> {

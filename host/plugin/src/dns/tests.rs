@@ -2,7 +2,7 @@
 
 use super::servers::Servers;
 use super::*;
-use simple_dns::rdata::{A, AAAA, CNAME, RData, SRV};
+use simple_dns::rdata::{A, AAAA, CNAME, NS, RData, SRV};
 use simple_dns::{CLASS, Name, Packet, PacketFlag, RCODE, ResourceRecord};
 use std::net::{Ipv6Addr, SocketAddr};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -21,13 +21,23 @@ fn answer(query: &[u8]) -> Vec<u8> {
     let mut reply = Packet::parse(query).unwrap().into_reply();
     let name = reply.questions[0].qname.clone();
     let mut records = Vec::new();
+    let of = |name, data| ResourceRecord::new(Name::new(name).unwrap(), CLASS::IN, 30, data);
+    let alias = |to| RData::CNAME(CNAME(Name::new(to).unwrap()));
     match name.to_string().as_str() {
         "both.test" | "a.node" => records.extend([
-            RData::CNAME(CNAME(Name::new("alias.test").unwrap())),
+            alias("alias.test"),
             RData::A(A { address: 0x7f00_0002 }),
             RData::AAAA(AAAA { address: Ipv6Addr::LOCALHOST.into() }),
         ]),
         "one.test" => records.push(srv("a.node", 9001)),
+        "mixed.test" => reply.answers.extend([
+            of("B.test", srv("a.node", 1)),
+            of("b.test", alias("mixed.test")),
+            of("mixed.test", alias("b.test")),
+            of("c.test", alias("d.test")),
+            of("d.test", srv("a.node", 2)),
+        ]),
+        "referred.test" => reply.name_servers.push(of("test", RData::NS(NS(name.clone())))),
         "none.test" => records.push(srv(".", 0)),
         "many.test" => records.extend((1..=500).map(|port| srv(&format!("n{port}.node"), port))),
         "cut.test" => {
@@ -112,6 +122,7 @@ async fn missing_records_differ_from_failures() {
             ("both.test", PluginStatus::NotFound, "no such"),
             ("none.test", PluginStatus::NotFound, "no such"),
             ("a.broken", PluginStatus::Io, "ServerFailure"),
+            ("referred.test", PluginStatus::Io, "refers to other servers"),
             ("cut.test", PluginStatus::Io, "more records than fit"),
             ("other.test", PluginStatus::Io, "another query"),
             ("short.test", PluginStatus::Io, "malformed"),
@@ -135,10 +146,38 @@ async fn search_domains_are_tried_in_order() {
     assert_eq!(pod.candidates("z.y"), ["z.y.a.local.", "z.y.b.", "z.y."]);
     assert_eq!(pod.candidates("z.y.x"), ["z.y.x.", "z.y.x.a.local.", "z.y.x.b."]);
     assert_eq!(pod.candidates("z."), ["z."]);
-    let mut servers = servers(&[server().await], "search empty broken test");
-    assert_eq!(servers.records("one", TYPE::SRV).await.unwrap()[0].port, 9001);
-    let failed = servers.records("unknown", TYPE::SRV).await.unwrap_err();
-    assert_eq!(failed.status, PluginStatus::Io, "the domain that fails may have it");
+}
+
+#[tokio::test]
+async fn failure_ends_the_search() {
+    let library = |name: &str| match name {
+        "one.test." => Ok(vec![Found::default()]),
+        "one.broken." => Err(Failed::io("no")),
+        _ => Err(Failed::not_found()),
+    };
+    let failed = Err(PluginStatus::Io);
+    for (config, expected) in [("search empty test broken", Ok(1)), ("search broken test", failed)]
+    {
+        let mut servers = servers(&[server().await], config);
+        let addresses = system::search("one", &servers.candidates("one"), library);
+        for found in [addresses, servers.records("one", TYPE::SRV).await] {
+            assert_eq!(found.map(|all| all.len()).map_err(|failed| failed.status), expected);
+        }
+    }
+    let is_listed = |name| system::is_listed("10.0.0.1 a B # c\n::1 d", name, AddrFamily::Inet);
+    assert_eq!(["b", "c", "d"].map(is_listed), [true, false, false]);
+}
+
+#[tokio::test]
+async fn only_records_of_the_name_and_its_aliases_count() {
+    let found = Servers::one(server().await).records("mixed.test", TYPE::SRV).await.unwrap();
+    assert!(found.iter().map(|found| found.port).eq([1]), "{found:?}");
+}
+
+#[test]
+fn server_keeps_its_interface() {
+    let servers = Servers::configured(b"nameserver fe80::1%7");
+    assert_eq!(servers.addresses[0].to_string(), "[fe80::1%7]:53");
 }
 
 #[tokio::test]
