@@ -14,7 +14,7 @@ pub(super) const MODULE: &str = "wasi_snapshot_preview1";
 
 /// The functions that only return an error.
 const CLOSED: &str = "fd_advise fd_allocate fd_close fd_datasync fd_fdstat_set_flags \
-    fd_fdstat_set_rights fd_filestat_get fd_filestat_set_size fd_filestat_set_times fd_pread \
+    fd_fdstat_set_rights fd_filestat_set_size fd_filestat_set_times fd_pread \
     fd_prestat_dir_name fd_prestat_get fd_pwrite fd_read fd_readdir fd_renumber fd_seek fd_sync \
     fd_tell path_create_directory path_filestat_get path_filestat_set_times path_link path_open \
     path_readlink path_remove_directory path_rename path_symlink path_unlink_file proc_raise \
@@ -29,6 +29,8 @@ const WRITE_BYTES_MAX: usize = 16 << 10;
 const SUBSCRIPTIONS_MAX: u32 = 64;
 const SUBSCRIPTION_BYTES: usize = 48;
 const EVENT_BYTES: usize = 32;
+/// The type of file that both streams have.
+const CHARACTER_DEVICE: u8 = 2;
 /// Random bytes between two looks at the deadline.
 const RANDOM_STEP: usize = 1024;
 /// What the first `random_get` of an instance gets without the grant. Runtimes seed their hash
@@ -108,6 +110,7 @@ offered! {
     environ_get(pointers: u32, texts: u32)
     environ_sizes_get(count: u32, bytes: u32)
     fd_fdstat_get(fd: u32, out: u32)
+    fd_filestat_get(fd: u32, out: u32)
     fd_write(fd: u32, buffers: u32, count: u32, out: u32)
     poll_oneoff(subscriptions: u32, events: u32, count: u32, out: u32)
     random_get(buffer: u32, len: u32)
@@ -165,11 +168,17 @@ impl Call<'_> {
 
     /// Describes both streams as terminals, so that a libc writes each line when it is complete.
     fn fd_fdstat_get(&mut self, fd: u32, out: u32) -> Done {
-        const CHARACTER_DEVICE: u8 = 2;
         const RIGHT_TO_WRITE: u8 = 1 << 6;
         stream_of(fd).ok_or(Errno::BadDescriptor)?;
         let mut status = [0; 24];
         (status[0], status[8]) = (CHARACTER_DEVICE, RIGHT_TO_WRITE);
+        self.write(out, &status)
+    }
+
+    fn fd_filestat_get(&mut self, fd: u32, out: u32) -> Done {
+        stream_of(fd).ok_or(Errno::BadDescriptor)?;
+        let mut status = [0; 64];
+        status[16] = CHARACTER_DEVICE;
         self.write(out, &status)
     }
 
@@ -191,7 +200,7 @@ impl Call<'_> {
         Ok(())
     }
 
-    /// Sleeps until the first subscription is due. One for a descriptor fails at once.
+    /// Sleeps until the first subscription is due. One for a descriptor ends at once.
     fn poll_oneoff(&mut self, subscriptions: u32, events: u32, count: u32, out: u32) -> Done {
         if !(1..=SUBSCRIPTIONS_MAX).contains(&count) {
             return Err(self.refuse("too_big", "no subscription, or too many", Errno::Invalid));
@@ -219,11 +228,14 @@ impl Call<'_> {
 
     /// Nanoseconds until a subscription of `poll_oneoff` is due.
     fn due_in(&self, subscription: &[u8]) -> Result<u64, Errno> {
-        let (is_clock, is_absolute) = (subscription[8] == 0, subscription[40] & 1 != 0);
-        if !is_clock {
-            return Err(Errno::BadDescriptor);
-        }
-        let now = self.now(number(&subscription[16..20]) as u32)?;
+        const CLOCK: u8 = 0;
+        const WRITABLE: u8 = 2;
+        let (id, is_absolute) = (number(&subscription[16..20]) as u32, subscription[40] & 1 != 0);
+        let now = match subscription[8] {
+            CLOCK => self.now(id)?,
+            WRITABLE if stream_of(id).is_some() => return Ok(0),
+            _ => return Err(Errno::BadDescriptor),
+        };
         let time = number(&subscription[24..32]);
         Ok(if is_absolute { time.saturating_sub(now) } else { time })
     }

@@ -17,12 +17,13 @@ const INVALID: i32 = 28;
 const NOT_CAPABLE: i32 = 76;
 
 /// The imports of the test modules, with their parameters.
-const IMPORTS: [(&str, &str); 13] = [
+const IMPORTS: [(&str, &str); 14] = [
     ("args_sizes_get", "i32 i32"),
     ("clock_res_get", "i32 i32"),
     ("clock_time_get", "i32 i64 i32"),
     ("environ_sizes_get", "i32 i32"),
     ("fd_fdstat_get", "i32 i32"),
+    ("fd_filestat_get", "i32 i32"),
     ("fd_prestat_get", "i32 i32"),
     ("fd_read", "i32 i32 i32 i32"),
     ("fd_write", "i32 i32 i32 i32"),
@@ -218,6 +219,15 @@ fn short_sleep_returns_its_event() {
     let of_input = "(i32.store8 (i32.const 24) (i32.const 1)) (call $sleep (i64.const -1)) drop";
     let code = format!("{of_input} (i32.load16_u (i32.const 72))");
     assert_eq!(run(&code, &[]).0, BAD_DESCRIPTOR, "waiting for a descriptor fails at once");
+}
+
+#[test]
+fn standard_output_is_a_device_that_is_always_writable() {
+    assert_eq!(run(&then_load(&call("fd_filestat_get", &[1, 512]), 528), &[]).0, 2);
+    let output =
+        "(i32.store8 (i32.const 24) (i32.const 2)) (i32.store (i32.const 32) (i32.const 1))";
+    let code = format!("{output} (call $sleep (i64.const -1)) drop (i32.load (i32.const 72))");
+    assert_eq!(run(&code, &[]).0, 2 << 16, "an event of this type, without an error");
 }
 
 #[test]
