@@ -13,6 +13,7 @@ struct Discovery {
     /// Id, host and port of each node.
     nodes: Vec<(String, String, u16)>,
     revision: u64,
+    request: Option<Token>,
 }
 
 fn read_nodes(list: &Value) -> Result<Vec<(String, String, u16)>, Error> {
@@ -24,18 +25,35 @@ fn read_nodes(list: &Value) -> Result<Vec<(String, String, u16)>, Error> {
     nodes.ok_or_else(|| Error::invalid("nodes must be a list, each with id, host and port"))
 }
 
-impl Plugin for Discovery {
-    const ABOUT: About = About::discovery(env!("CARGO_PKG_NAME"), env!("CARGO_PKG_VERSION"), "me")
-        .uses(capability::HTTP);
-
-    fn open(_: &Host, open: &Open<'_>) -> Result<Self, Error> {
-        let config = if open.config.is_empty() { "{}" } else { open.config };
+impl Discovery {
+    fn read(json: &str) -> Result<Self, Error> {
+        let config = if json.is_empty() { "{}" } else { json };
         let config: Value =
             serde_json::from_str(config).map_err(|error| Error::invalid(error.to_string()))?;
         let url = serde_json::from_value(config["url"].clone())
             .map_err(|_| Error::invalid("url must be a text"))?;
         let nodes = config.get("nodes").map(read_nodes).transpose()?.unwrap_or_default();
-        Ok(Self { url, nodes, revision: 0 })
+        Ok(Self { url, nodes, revision: 0, request: None })
+    }
+}
+
+impl Plugin for Discovery {
+    const ABOUT: About = About::discovery(env!("CARGO_PKG_NAME"), env!("CARGO_PKG_VERSION"), "me")
+        .uses(capability::HTTP);
+
+    fn open(_: &Host, open: &Open<'_>) -> Result<Self, Error> {
+        Self::read(open.config)
+    }
+
+    /// Replaces the settings, if all of the new ones are valid.
+    fn config(&mut self, host: &Host, json: &str) -> Result<(), Error> {
+        let Self { url, nodes, .. } = Self::read(json)?;
+        (self.url, self.nodes) = (url, nodes);
+        host.clear_timer(ASK_TIMER);
+        if let Some(request) = self.request.take() {
+            host.cancel(request);
+        }
+        self.start(host)
     }
 
     fn start(&mut self, host: &Host) -> Result<(), Error> {
@@ -56,7 +74,8 @@ impl Plugin for Discovery {
     /// The answer arrives later, at [`Self::http`].
     fn timer(&mut self, host: &Host, _: u64) -> Result<(), Error> {
         let Some(url) = &self.url else { return Ok(()) };
-        host.http(&Request { method: "GET", url, timeout_ms: 5000, ..Request::default() })?;
+        let request = Request { method: "GET", url, timeout_ms: 5000, ..Request::default() };
+        self.request = Some(host.http(&request)?);
         Ok(())
     }
 

@@ -15,11 +15,14 @@ typedef struct list {
   node nodes[NODES_MAX];
   uint32_t count;
 } list;
+typedef struct server {
+  char url[1024];
+} server;
 
 static zp_ctx ctx;
-static char url[1024];
+static server source;
 static list known, fresh;
-static uint64_t revision, buffer[16384];
+static uint64_t revision, request, buffer[16384];
 
 /* Replaces the known nodes, if all of the new ones are valid. */
 static int32_t read_nodes(zp_text nodes) {
@@ -45,15 +48,14 @@ static int32_t report(void) {
 }
 
 static int32_t start(void) {
-  if (!url[0]) return report();
+  if (!source.url[0]) return report();
   int32_t status = zp_timer(ctx, ASK_TIMER, 1, 10 * SECOND);
   return status == ZP_OK && known.count != 0 ? report() : status;
 }
 
 /* The answer arrives later, as ZP_EV_HTTP. */
 static int32_t ask(void) {
-  uint64_t token;
-  return zp_http_get(ctx, url, zp_text_of(url).n, 5000, &token);
+  return zp_http_get(ctx, source.url, zp_text_of(source.url).n, 5000, &request);
 }
 
 static int32_t answered(const zp_http_resp *answer) {
@@ -64,14 +66,30 @@ static int32_t answered(const zp_http_resp *answer) {
   return status == ZP_OK ? report() : status;
 }
 
+/* Replaces the settings, if all of the new ones are valid. */
+static int32_t configure(zp_text config) {
+  server next = {""};
+  zp_text url = zp_json_get(config, "url");
+  if (url.n != 0 && zp_json_text(url, next.url, sizeof next.url, NULL) != ZP_OK)
+    return zp_fail(ctx, ZP_E_INVALID, "url must be a text");
+  int32_t status = read_nodes(zp_json_get(config, "nodes"));
+  if (status == ZP_OK) source = next;
+  return status;
+}
+
+static int32_t reconfigure(zp_text config) {
+  int32_t status = configure(config);
+  if (status != ZP_OK) return status;
+  zp_cancel(ctx, ASK_TIMER); /* either may have ended */
+  zp_cancel(ctx, request);
+  return start();
+}
+
 int64_t zp_plugin_open_v1(zp_ctx c, const void *message, uint32_t len) {
   const zp_open *open = zp_open_of(message, len);
   if (!open) return ZP_E_INVALID;
   ctx = c;
-  zp_text config = zp_span_of(&open->h, open->config), given = zp_json_get(config, "url");
-  if (given.n != 0 && zp_json_text(given, url, sizeof url, NULL) != ZP_OK)
-    return zp_fail(ctx, ZP_E_INVALID, "url must be a text");
-  int32_t status = read_nodes(zp_json_get(config, "nodes"));
+  int32_t status = configure(zp_span_of(&open->h, open->config));
   return status == ZP_OK ? 1 : status; /* a handle of your choice, or a negative status */
 }
 
@@ -84,6 +102,8 @@ int32_t zp_plugin_event_v1(int64_t handle, const void *message, uint32_t len) {
     case ZP_EV_DISC_RESYNC: return report();
     case ZP_EV_TIMER: return ask();
     case ZP_EV_HTTP: return answered(zp_http_resp_of(message, len));
+    case ZP_EV_CONFIG:
+      return zp_reply(ctx, event->token, reconfigure(zp_span_of(&event->h, event->body)), NULL, 0);
     case ZP_EV_STOP:
     case ZP_EV_HEALTH: return zp_reply(ctx, event->token, ZP_OK, NULL, 0);
     default: return ZP_E_UNSUPPORTED;

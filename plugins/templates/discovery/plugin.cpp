@@ -39,6 +39,7 @@ class discovery {
       case ZP_EV_DISC_RESYNC: return report();
       case ZP_EV_TIMER: return ask();
       case ZP_EV_HTTP: return answered(zp_http_resp_of(&event, len));
+      case ZP_EV_CONFIG: return zp_reply(ctx_, event.token, reconfigure(event), nullptr, 0);
       case ZP_EV_STOP:
       case ZP_EV_HEALTH: return zp_reply(ctx_, event.token, ZP_OK, nullptr, 0);
       default: return ZP_E_UNSUPPORTED;
@@ -50,6 +51,18 @@ class discovery {
     std::string id, host;
     int64_t port = 0;
   };
+
+  // Replaces the settings, if all of the new ones are valid.
+  int32_t reconfigure(const zp_event &event) {
+    discovery next(ctx_);
+    const int32_t status = next.configure(zp_span_of(&event.h, event.body));
+    if (status != ZP_OK) return status;
+    zp_cancel(ctx_, ask_timer);  // either may have ended
+    zp_cancel(ctx_, request_);
+    url_ = std::move(next.url_);
+    nodes_ = std::move(next.nodes_);
+    return start();
+  }
 
   // Replaces the known nodes, if all of the new ones are valid.
   int32_t read_nodes(zp_text list) {
@@ -80,10 +93,7 @@ class discovery {
   }
 
   // The answer arrives later, as ZP_EV_HTTP.
-  int32_t ask() {
-    uint64_t token;
-    return zp_http_get(ctx_, url_.data(), url_.size(), 5000, &token);
-  }
+  int32_t ask() { return zp_http_get(ctx_, url_.data(), url_.size(), 5000, &request_); }
 
   int32_t answered(const zp_http_resp *answer) {
     if (zp_http_check(ctx_, answer) != ZP_OK) return ZP_E_IO;
@@ -96,7 +106,7 @@ class discovery {
   zp_ctx ctx_;
   std::string url_;
   std::vector<node> nodes_;
-  uint64_t revision_ = 0;
+  uint64_t revision_ = 0, request_ = 0;
 };
 
 std::optional<discovery> instance;

@@ -21,18 +21,30 @@ fn read_hours(busy: &Value) -> Result<Range<u64>, Error> {
     }
 }
 
-impl Plugin for Hook {
-    const ABOUT: About = About::snapshot(env!("CARGO_PKG_NAME"), env!("CARGO_PKG_VERSION"), "me")
-        .uses(capability::HTTP);
-
-    fn open(_: &Host, open: &Open<'_>) -> Result<Self, Error> {
-        let config = if open.config.is_empty() { "{}" } else { open.config };
+impl Hook {
+    fn read(json: &str) -> Result<Self, Error> {
+        let config = if json.is_empty() { "{}" } else { json };
         let config: Value =
             serde_json::from_str(config).map_err(|error| Error::invalid(error.to_string()))?;
         let busy_hours = config.get("busy").map(read_hours).transpose()?.unwrap_or_default();
         let url = serde_json::from_value(config["url"].clone())
             .map_err(|_| Error::invalid("url must be a text"))?;
         Ok(Self { busy_hours, url })
+    }
+}
+
+impl Plugin for Hook {
+    const ABOUT: About = About::snapshot(env!("CARGO_PKG_NAME"), env!("CARGO_PKG_VERSION"), "me")
+        .uses(capability::HTTP);
+
+    fn open(_: &Host, open: &Open<'_>) -> Result<Self, Error> {
+        Self::read(open.config)
+    }
+
+    /// Replaces the settings, if all of the new ones are valid.
+    fn config(&mut self, _: &Host, json: &str) -> Result<(), Error> {
+        *self = Self::read(json)?;
+        Ok(())
     }
 
     fn start(&mut self, _: &Host) -> Result<(), Error> {

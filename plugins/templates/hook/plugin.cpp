@@ -43,6 +43,7 @@ class hook {
       case ZP_EV_SNAP_BEGIN: return may_begin(event);
       case ZP_EV_SNAP_COMMIT: return complete(zp_snap_of(&event, len));
       case ZP_EV_HTTP: return answered(zp_http_resp_of(&event, len));
+      case ZP_EV_CONFIG: return zp_reply(ctx_, event.token, reconfigure(event), nullptr, 0);
       case ZP_EV_STOP:
       case ZP_EV_HEALTH: return zp_reply(ctx_, event.token, ZP_OK, nullptr, 0);
       default: return ZP_E_UNSUPPORTED;  // forbids nothing
@@ -50,6 +51,14 @@ class hook {
   }
 
  private:
+  // Replaces the settings, if all of the new ones are valid.
+  int32_t reconfigure(const zp_event &event) {
+    hook next(ctx_);
+    const int32_t status = next.configure(zp_span_of(&event.h, event.body));
+    if (status == ZP_OK) *this = std::move(next);
+    return status;
+  }
+
   int32_t may_begin(const zp_event &event) {
     const nanoseconds now(event.wall_ns), midnight = now - now % hours(24);
     const nanoseconds from = midnight + hours(from_hour_), until = midnight + hours(until_hour_);

@@ -17,20 +17,32 @@ struct Strategy {
     symbols: Vec<String>,
 }
 
-impl Plugin for Strategy {
-    const ABOUT: About = About::migration(env!("CARGO_PKG_NAME"), env!("CARGO_PKG_VERSION"), "me");
-
-    fn open(_: &Host, open: &Open<'_>) -> Result<Self, Error> {
-        if open.config.is_empty() {
+impl Strategy {
+    fn read(json: &str) -> Result<Self, Error> {
+        if json.is_empty() {
             return Ok(Self::default());
         }
         let config: Value =
-            serde_json::from_str(open.config).map_err(|error| Error::invalid(error.to_string()))?;
+            serde_json::from_str(json).map_err(|error| Error::invalid(error.to_string()))?;
         let node = serde_json::from_value(config["node"].clone())
             .map_err(|_| Error::invalid("node must be the id of a node"))?;
         let symbols: Option<_> = serde_json::from_value(config["symbols"].clone())
             .map_err(|_| Error::invalid("symbols must be a list of names"))?;
         Ok(Self { node, symbols: symbols.unwrap_or_default() })
+    }
+}
+
+impl Plugin for Strategy {
+    const ABOUT: About = About::migration(env!("CARGO_PKG_NAME"), env!("CARGO_PKG_VERSION"), "me");
+
+    fn open(_: &Host, open: &Open<'_>) -> Result<Self, Error> {
+        Self::read(open.config)
+    }
+
+    /// Replaces the settings, if all of the new ones are valid.
+    fn config(&mut self, _: &Host, json: &str) -> Result<(), Error> {
+        *self = Self::read(json)?;
+        Ok(())
     }
 
     fn start(&mut self, _: &Host) -> Result<(), Error> {

@@ -43,6 +43,7 @@ class strategy {
     switch (event.h.kind) {
       case ZP_EV_START: return ZP_OK;
       case ZP_EV_MIG_PLAN: return plan(event.token, zp_plan_req_of(&event, len));
+      case ZP_EV_CONFIG: return zp_reply(ctx_, event.token, reconfigure(event), nullptr, 0);
       case ZP_EV_STOP:
       case ZP_EV_HEALTH: return zp_reply(ctx_, event.token, ZP_OK, nullptr, 0);
       default: return ZP_E_UNSUPPORTED;
@@ -50,6 +51,14 @@ class strategy {
   }
 
  private:
+  // Replaces the settings, if all of the new ones are valid.
+  int32_t reconfigure(const zp_event &event) {
+    strategy next(ctx_);
+    const int32_t status = next.configure(zp_span_of(&event.h, event.body));
+    if (status == ZP_OK) *this = std::move(next);
+    return status;
+  }
+
   int32_t plan(uint64_t token, const zp_plan_req *request) {
     if (!request) return ZP_E_INVALID;
     std::vector<uint64_t> buffer(64 + symbols_.size() * sizeof(zp_move) / 8);

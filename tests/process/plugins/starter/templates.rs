@@ -1,6 +1,7 @@
 //! The nine plugins of `plugin new` build for both targets, and do what their README says.
 
 use super::succeeds;
+use rustix::process::Signal;
 use serde_json::{Value, json};
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -9,7 +10,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use zepto_tests::harness::process::zepto_host;
-use zepto_tests::harness::{Ended, LONG, Process, SOON, eventually, run, skipped, system};
+use zepto_tests::harness::{Ended, Host, LONG, Process, SOON, eventually, run, skipped, system};
 
 const KINDS: [&str; 3] = ["discovery", "strategy", "hook"];
 const WASM: &str = "wasm32-unknown-unknown";
@@ -82,8 +83,46 @@ fn works(kind: &str, folder: &Path, file: &Path) {
     }
 }
 
+/// Checks that a plugin in a node takes a valid configuration, and nothing of an invalid one.
+fn takes_new_configuration(kind: &str, file: &Path) {
+    let home = tempfile::tempdir().expect("a directory");
+    let other = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let port = other.local_addr().expect("an address").port();
+    // Each kind reads its own keys.
+    let config = home.path().join("config.json");
+    let write = |json: Value| fs::write(&config, json.to_string()).expect("a file");
+    write(json!({"node": "none"}));
+    let (plugin, own) = (format!("p={}", file.display()), format!("p=@{}", config.display()));
+    let mut more = vec!["--allow-native", "--plugin", &plugin, "--plugin-config", &own];
+    more.extend(["--partition-bits", "4", "--limit", "p:event=10s"]);
+    more.extend(if kind == "discovery" { &["--expect", "1"][..] } else { &[] });
+    let node = Host::start("a", &home.path().join("a"), &[], &more);
+    node.wait_ready();
+    let busy = |until| json!({"from_hour": 0, "until_hour": until});
+    let nodes = json!([{"id": "b", "host": "127.0.0.1", "port": port}]);
+    for (json, words) in [
+        (json!({"node": "a", "busy": busy(24), "nodes": nodes}), "new configuration"),
+        (json!({"node": "x", "busy": busy(0), "url": 1, "symbols": 1}), "stays in force"),
+    ] {
+        write(json);
+        node.process.signal(Signal::HUP);
+        node.process.wait_for(words, SOON);
+    }
+    node.process.wait_for(" must be a ", SOON);
+    let (command, words) = match kind {
+        "discovery" => ("plugin list --json", r#""nodes":1"#),
+        "strategy" => ("rebalance plan --strategy p --json", "belong on one node"),
+        _ => ("snapshot create", "the busy hours"),
+    };
+    eventually(words, SOON, || {
+        let ended = node.run(&Vec::from_iter(command.split(' ')));
+        (ended.stdout + &ended.stderr).contains(words).then_some(())
+    });
+}
+
 /// Checks what other configurations make a plugin do.
 fn follows_configuration(kind: &str, file: &Path) {
+    takes_new_configuration(kind, file);
     let tried = |config: Value| start(file, &config.to_string(), &[]).wait(LONG);
     match kind {
         "discovery" => {
