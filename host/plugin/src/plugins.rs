@@ -52,6 +52,14 @@ pub struct StartPluginError {
     pub error: LoadError,
 }
 
+/// A deployed version with which a plugin starts.
+pub struct Deployed {
+    /// Its module.
+    pub file: PluginFile,
+    /// If it is on probation, the file to which a failure returns.
+    pub before: Option<PathBuf>,
+}
+
 /// Receives the version in service after a replacement, or why there was none.
 type Replaced = oneshot::Sender<Result<String, String>>;
 
@@ -93,7 +101,7 @@ pub async fn start(
 /// As for [`start`].
 pub async fn start_deployed(
     configs: &[PluginConfig],
-    mut deployed: BTreeMap<String, PluginFile>,
+    mut deployed: BTreeMap<String, Deployed>,
     around: &Surroundings,
     loader: &Arc<Loader>,
 ) -> Result<(Plugins, Vec<Manager>), StartPluginError> {
@@ -103,12 +111,19 @@ pub async fn start_deployed(
         let name = config.called();
         let failed = |error| StartPluginError { name: name.clone(), error };
         let mut opened = None;
-        if let Some(file) = deployed.remove(&name) {
+        if let Some(Deployed { file, before }) = deployed.remove(&name) {
             let warn = |error: &LoadError| {
                 tracing::warn!(plugin = name, %error, "the deployed version does not open");
             };
             opened = open(config, file, around, loader).await.inspect_err(warn).ok();
             running.extend(opened.is_some().then(|| name.clone()));
+            if let Some(((manager, _), before)) = opened.as_mut().zip(before) {
+                let resumed = async { manager.resume_probation(read(&before).await?).await };
+                if let Err(error) = resumed.await {
+                    let text = "the probation ends, because the version before does not open";
+                    tracing::warn!(plugin = name, %error, "{text}");
+                }
+            }
         }
         let (manager, handle) = match opened {
             Some(opened) => opened,

@@ -133,6 +133,28 @@ fn one_refusal_rolls_all_back() {
     deploy(&site, &needy).code(1).reports(&["deployed already, but node c does not run it"]);
 }
 
+#[test]
+fn probation_outlasts_restarts() {
+    let (mut site, _) = prepare(1);
+    found(&mut site);
+    let (good, weak) = (Version::new(&site, "good"), Version::with(&site, "TRAP", "0x140"));
+    deploy(&site, &good).code(0);
+    deploy(&site, &weak).code(0);
+    let restart = |site: &mut Site, signal| {
+        site.end([0], signal);
+        site.start([0]);
+        site.wait_calm();
+        listed(site, 0)["state"].clone()
+    };
+    assert_eq!([Signal::TERM, Signal::KILL].map(|how| restart(&mut site, how)), ["probation"; 2]);
+    site.run(0, &["snapshot", "create"]).code(0);
+    site.until("the deploy is rolled back", |site| {
+        site.nodes[0].log().contains("it failed on probation").then_some(())
+    });
+    assert_eq!(restart(&mut site, Signal::TERM), "running");
+    assert_eq!(running(&site), [json!(good.sha256)]);
+}
+
 /// Begins a deploy that hangs in the turn of the third node, until that is killed.
 fn hang(site: &Site, version: &Version) -> (Process, PathBuf) {
     let pipe = version.kept(site, 2, "upload");

@@ -22,7 +22,6 @@ use deploy::Deployer;
 use std::path::Path;
 use std::sync::Arc;
 use zepto_core::Refusal;
-use zepto_core::topology::deploys::Module;
 use zepto_plugin::config::PluginConfig;
 use zepto_plugin::context::Partitions;
 use zepto_plugin::manager::Spawn;
@@ -53,16 +52,13 @@ pub(crate) async fn start(
     let loader = plugins::loader(&around).map_err(failed)?;
     let ticker = Arc::clone(loader.engines().ticker());
     tasks.thread("zepto-ticks", move |stop| ticker.run(stop))?;
-    let deployed = deployer.last_run().await;
-    let started =
-        plugins::start_deployed(&config.plugins, deployed.clone(), &around, &loader).await;
+    let deployed = deployer.last_run(&config.plugins).await;
+    let started = plugins::start_deployed(&config.plugins, deployed, &around, &loader).await;
     let (plugins, managers) = started.map_err(|error| StartError::Plugin(error.to_string()))?;
     for manager in managers {
         tasks.spawn(manager.run());
     }
-    for (name, file) in deployed.iter().filter(|(name, _)| plugins.is_deployed(name)) {
-        deployer.show(name, Some(Module { sha256: file.sha256.0 }), None);
-    }
+    deployer.started(&plugins);
     local.plugins.get_or_init(|| Arc::new(plugins));
     Ok(deployer)
 }

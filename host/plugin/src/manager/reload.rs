@@ -96,7 +96,22 @@ impl Manager {
         Ok(())
     }
 
-    async fn replace(&mut self, file: PluginFile) -> Result<(), LoadError> {
+    /// Begins a probation again that a restart of the node has interrupted. Call it before
+    /// [`Self::run`], with the version to which a failure returns.
+    pub(crate) async fn resume_probation(&mut self, before: PluginFile) -> Result<(), LoadError> {
+        self.parts.config.check_hash(before.sha256)?;
+        let mut old = self.open_other(before).await?;
+        old.release().await;
+        self.begin_probation(old);
+        Ok(())
+    }
+
+    fn begin_probation(&mut self, old: Live) {
+        self.previous = Some((old, Nanos(self.env.now().0 + PLUGIN_PROBATION_MS * MS)));
+    }
+
+    /// Opens another version beside the one in service.
+    async fn open_other(&mut self, file: PluginFile) -> Result<Live, LoadError> {
         let (loader, setting) = (Arc::clone(&self.parts.loader), self.parts.setting.clone());
         let loading = tokio::task::spawn_blocking(move || loader.load(&file, &setting));
         let loaded = loading.await.map_err(|error| LoadError::System(error.to_string()))??;
@@ -104,7 +119,12 @@ impl Manager {
             let text = "its kinds differ from those of the version in service";
             return Err(LoadError::Kind(text.into()));
         }
-        let (mut next, _) = self.open_instance(&loaded).await?;
+        Ok(self.open_instance(&loaded).await?.0)
+    }
+
+    async fn replace(&mut self, file: PluginFile) -> Result<(), LoadError> {
+        let mut next = self.open_other(file).await?;
+        let loaded = next.loaded.clone();
         if let Err(error) = self.hand_over(&loaded, &mut next).await {
             next.close().await;
             return Err(error);
@@ -166,7 +186,7 @@ impl Manager {
         }
         if let Some(mut old) = old {
             self.send_stop(&mut old).await;
-            self.previous = Some((old, Nanos(self.env.now().0 + PLUGIN_PROBATION_MS * MS)));
+            self.begin_probation(old);
         }
         let plugin = &self.parts.setting.name;
         tracing::info!(plugin, sha256 = %loaded.sha256, "new version in service");

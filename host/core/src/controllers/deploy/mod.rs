@@ -7,6 +7,7 @@
 
 use crate::time::Nanos;
 use crate::topology::deploys::{Answer, Deploy, DeployChange, Module, shorten};
+use serde::{Deserialize, Serialize};
 use zepto_abi::NodeId;
 
 /// Pause after the first failure. It doubles with each further one.
@@ -48,15 +49,23 @@ struct Failure {
     retry_at: Nanos,
 }
 
+/// A probation that is not over. The member keeps it on its disk, for the next start.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Probation {
+    /// The version on probation.
+    pub module: Module,
+    /// The version to which a failure returns; `None` for the configured file.
+    pub before: Option<Module>,
+    /// The deploy that a failure rolls back, if the member has switched in its turn.
+    pub turn_of: Option<u64>,
+}
+
 /// One plugin of a member that allows its deploys.
 #[derive(Clone, Debug)]
 pub struct Follower {
     me: NodeId,
     runs: Option<Module>,
-    /// The version to which a failed probation returns.
-    before: Option<Module>,
-    /// The deploy in whose turn `runs` was put into service.
-    tried_for: Option<u64>,
+    probation: Option<Probation>,
     /// The deploy whose probation has failed here, and why.
     fallen: Option<(u64, String)>,
     failure: Option<Failure>,
@@ -81,13 +90,18 @@ fn answer(deploy: &Deploy, node: NodeId, answer: Answer, why: &str) -> Option<De
 
 impl Follower {
     /// A member that has started with this version; `None` for the configured file.
-    pub fn new(me: NodeId, runs: Option<Module>) -> Self {
-        Self { me, runs, before: None, tried_for: None, fallen: None, failure: None }
+    pub fn new(me: NodeId, runs: Option<Module>, probation: Option<Probation>) -> Self {
+        Self { me, runs, probation, fallen: None, failure: None }
     }
 
     /// The deployed version in service.
     pub fn runs(&self) -> Option<Module> {
         self.runs
+    }
+
+    /// Its probation, until that is over.
+    pub fn probation(&self) -> Option<Probation> {
+        self.probation
     }
 
     /// Why the member does not run the version that it should.
@@ -99,6 +113,12 @@ impl Follower {
         deploy.map_or((0, None), |deploy| (deploy.id, deploy.wanted_on(self.me)))
     }
 
+    /// Whether the version in service is that of a deploy which was rolled back.
+    fn is_withdrawn(&self, deploy: Option<&Deploy>) -> bool {
+        let is_of = |one: &Deploy| self.runs == one.module && self.runs != one.wanted_on(self.me);
+        self.runs.is_some() && deploy.is_some_and(is_of)
+    }
+
     /// What to do, given the last deploy of the plugin.
     pub fn next(&mut self, deploy: Option<&Deploy>, now: Nanos) -> Action {
         let attempt @ (_, wanted) = self.attempt(deploy);
@@ -106,13 +126,10 @@ impl Follower {
         if let Some(change) = deploy.and_then(|deploy| self.answer(deploy, wanted)) {
             return Action::Propose(change);
         }
-        let is_withdrawn = deploy.is_some_and(|deploy| self.runs == deploy.module)
-            && self.runs.is_some()
-            && self.runs != wanted;
         match (&self.failure, wanted) {
             (Some(failure), _) if failure.retry_at > now => Action::Rest(Some(failure.retry_at)),
             (None, _) if self.runs == wanted => Action::Rest(None),
-            (_, Some(module)) if !is_withdrawn => Action::Advance(module),
+            (_, Some(module)) if !self.is_withdrawn(deploy) => Action::Advance(module),
             _ => Action::Return(wanted),
         }
     }
@@ -137,9 +154,16 @@ impl Follower {
     pub fn switched(&mut self, deploy: Option<&Deploy>) {
         let (id, wanted) = self.attempt(deploy);
         if self.runs != wanted {
-            self.before = core::mem::replace(&mut self.runs, wanted);
-            self.tried_for = deploy.is_some_and(|one| one.is_turn_of(self.me)).then_some(id);
+            let turn_of = deploy.is_some_and(|one| one.is_turn_of(self.me)).then_some(id);
+            let tried = wanted.filter(|_| !self.is_withdrawn(deploy));
+            let before = core::mem::replace(&mut self.runs, wanted);
+            self.probation = tried.map(|module| Probation { module, before, turn_of });
         }
+    }
+
+    /// The version in service has passed its probation, or has nothing to return to.
+    pub fn passed(&mut self) {
+        self.probation = None;
     }
 
     /// That version is also noted on the disk, for the next start.
@@ -164,8 +188,9 @@ impl Follower {
     /// The version in service has failed on probation, and the one before it runs again.
     pub fn fell_back(&mut self, deploy: Option<&Deploy>, why: &str, now: Nanos) {
         let why = format!("it failed on probation: {why}");
-        let failed = core::mem::replace(&mut self.runs, self.before.take());
-        self.fallen = self.tried_for.take().map(|id| (id, why.clone()));
+        let probation = self.probation.take();
+        let failed = core::mem::replace(&mut self.runs, probation.and_then(|one| one.before));
+        self.fallen = probation.and_then(|one| one.turn_of).map(|id| (id, why.clone()));
         if self.attempt(deploy).1 == failed {
             self.failed(deploy, Trouble::Refused(why), now);
         }

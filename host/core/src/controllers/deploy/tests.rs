@@ -25,7 +25,7 @@ struct Node {
     refuses: BTreeSet<Module>,
     /// Attempts to get a module that will fail.
     misses: u32,
-    is_on_probation: bool,
+    probation: Option<Probation>,
 }
 
 struct World {
@@ -68,8 +68,8 @@ impl World {
     fn start(&mut self, place: usize) {
         self.nodes[place].incarnation += 1;
         let ((node, incarnation), own) = (self.member(place), &mut self.nodes[place]);
-        own.follower = (!own.is_closed).then(|| Follower::new(node, own.noted));
-        (own.is_up, own.is_on_probation) = (true, false);
+        own.follower = (!own.is_closed).then(|| Follower::new(node, own.noted, own.probation));
+        own.is_up = true;
         let (name, address, zone) = (format!("n{place}"), format!("n{place}:1"), String::new());
         assert!(self.apply(&Command::Join {
             name,
@@ -112,7 +112,8 @@ impl World {
         } else {
             follower.switched(deploy);
             follower.kept();
-            (node.noted, node.is_on_probation) = (to, is_tried);
+            assert!(is_tried || to == node.noted || follower.probation().is_none());
+            (node.noted, node.probation) = (to, follower.probation());
         }
         None
     }
@@ -125,9 +126,9 @@ impl World {
 
     fn fail_probation(&mut self, place: usize) {
         let (deploy, node) = (self.deploy(), &mut self.nodes[place]);
-        if let Some(follower) = node.follower.as_mut().filter(|_| node.is_on_probation) {
+        if let Some(follower) = node.follower.as_mut().filter(|_| node.probation.is_some()) {
             follower.fell_back(deploy.as_ref(), "trap", self.now);
-            (node.noted, node.is_on_probation) = (follower.runs(), false);
+            (node.noted, node.probation) = (follower.runs(), None);
         }
     }
 
@@ -177,6 +178,9 @@ fn only_members_that_had_their_turn_roll_back() {
     world.settle();
     world.fail_probation(2);
     assert_eq!((world.settle(), world.stage()), (vec![a; 3], Stage::Done));
+    // A restart does not end the probation.
+    world.kill(1);
+    world.start(1);
     world.fail_probation(1);
     let failed = rolled_back("n1", "it failed on probation: trap");
     assert_eq!((world.settle(), world.stage()), (vec![None; 3], failed));

@@ -56,7 +56,7 @@ pub(crate) async fn follow(deployer: Arc<Deployer>, local: Arc<Local>, joined: J
         sleep(AGAIN_AFTER).await;
     }
     for (plugin, followed) in &all {
-        node.note_or_warn(plugin, followed.follower.runs()).await;
+        node.note_or_warn(plugin, &followed.follower).await;
     }
     loop {
         let (index, deploys) = (log.state().index(), log.state().deploys());
@@ -86,16 +86,18 @@ pub(crate) async fn follow(deployer: Arc<Deployer>, local: Arc<Local>, joined: J
     }
 }
 
+/// Whether no earlier version waits for a failure. A start or a stop says nothing about that.
+fn is_past_probation(state: State) -> bool {
+    !matches!(state, State::Starting | State::Probation | State::Stopped)
+}
+
 /// Waits until a deployed version has passed or failed its probation.
 async fn until_probation_ends(all: &mut BTreeMap<String, Followed>) {
     let ends = all.values_mut().filter_map(|Followed { follower, report, .. }| {
-        let sha256 = follower.runs()?.to_string();
-        let is_tried = report.borrow().state == State::Probation;
-        let has_ended =
-            move |now: &Report| now.sha256 != sha256 || (is_tried && now.state != State::Probation);
         // Every event changes the report, so it is watched no longer than necessary.
-        let is_open = is_tried || has_ended(&report.borrow());
-        is_open.then_some(async move {
+        let sha256 = follower.probation()?.module.to_string();
+        let has_ended = move |now: &Report| now.sha256 != sha256 || is_past_probation(now.state);
+        Some(async move {
             if report.wait_for(has_ended).await.is_err() {
                 pending::<()>().await;
             }
@@ -112,7 +114,7 @@ impl Node {
         let allowed = self.deployer.allowed.locked().clone();
         let followed = allowed.into_iter().filter_map(|(plugin, allowed)| {
             let plugins = Arc::clone(self.local.plugins.get()?);
-            let follower = Follower::new(self.joined.node, allowed.runs);
+            let follower = Follower::new(self.joined.node, allowed.runs, allowed.probation);
             let report = plugins.watch(&plugin)?;
             Some((plugin, Followed { plugins, follower, report }))
         });
@@ -124,10 +126,13 @@ impl Node {
         let Followed { plugins, follower, report } = followed;
         let (deploys, env) = (self.joined.log.state().deploys(), &self.local.env);
         let deploy = deploys.of(plugin);
-        let Report { sha256, last_error, .. } = report.borrow().clone();
+        let Report { sha256, last_error, state, .. } = report.borrow().clone();
         if follower.runs().is_some_and(|module| module.to_string() != sha256) {
             follower.fell_back(deploy, &last_error, env.now());
-            self.note_or_warn(plugin, follower.runs()).await;
+            self.note_or_warn(plugin, follower).await;
+        } else if follower.probation().is_some() && is_past_probation(state) {
+            follower.passed();
+            self.note_or_warn(plugin, follower).await;
         }
         let action = follower.next(deploy, env.now());
         match &action {
@@ -143,7 +148,7 @@ impl Node {
             }
         }
         plugins.set_deployed(plugin, follower.runs().is_some());
-        self.deployer.show(plugin, follower.runs(), follower.problem());
+        self.deployer.show(plugin, follower.runs(), follower.probation(), follower.problem());
         action
     }
 
@@ -167,18 +172,18 @@ impl Node {
         };
         done.map_err(Trouble::Refused)?;
         follower.switched(deploy);
-        self.note(plugin, follower.runs()).await.map_err(Trouble::Refused)?;
+        self.note(plugin, follower).await.map_err(Trouble::Refused)?;
         follower.kept();
         Ok(())
     }
 
-    async fn note(&self, plugin: &str, module: Option<Module>) -> Result<(), String> {
-        let plugin = plugin.to_owned();
-        self.deployer.modules.with(move |modules| modules.note(&plugin, module)).await
+    async fn note(&self, plugin: &str, follower: &Follower) -> Result<(), String> {
+        let (plugin, runs, probation) = (plugin.to_owned(), follower.runs(), follower.probation());
+        self.deployer.modules.with(move |modules| modules.note(&plugin, runs, probation)).await
     }
 
-    async fn note_or_warn(&self, plugin: &str, module: Option<Module>) {
-        if let Err(why) = self.note(plugin, module).await {
+    async fn note_or_warn(&self, plugin: &str, follower: &Follower) {
+        if let Err(why) = self.note(plugin, follower).await {
             tracing::warn!(plugin, why, "the next start may begin with another version");
         }
     }

@@ -14,12 +14,14 @@ use std::sync::Mutex;
 use tokio::time::Instant;
 use zepto_control::{Command, ControlLog, State};
 use zepto_core::Refusal;
+use zepto_core::controllers::deploy::Probation;
 use zepto_core::lock::Lock;
 use zepto_core::topology::Member;
 use zepto_core::topology::deploys::{DeployChange, DeployStep, Deploys, Module};
 use zepto_core::version::Version;
 use zepto_plugin::config::PluginConfig;
-use zepto_plugin::file::{PluginFile, Sha256};
+use zepto_plugin::file::Sha256;
+use zepto_plugin::plugins::{Deployed, Plugins};
 use zepto_protocol::message::{
     DeployAnswer, DeployNode, DeployReport, DeployRequest, ListedPlugin, ModulePart, PluginStatus,
     Response,
@@ -38,6 +40,7 @@ struct Allowed {
     pinned: Option<Sha256>,
     /// The deployed version in service.
     runs: Option<Module>,
+    probation: Option<Probation>,
     /// Why that is not the version that the log wants.
     problem: Option<String>,
 }
@@ -64,26 +67,40 @@ impl Deployer {
 
     /// The deployed versions that ran before this start, by the names of their plugins. The node
     /// has no log yet, and may need one of them to find its cluster.
-    pub async fn last_run(&self) -> BTreeMap<String, PluginFile> {
-        let mut files = BTreeMap::new();
-        for plugin in self.names() {
-            let name = plugin.clone();
-            let opened = self.modules.with(move |modules| match modules.noted(&name)? {
-                Some(module) => modules.open(module),
-                None => Ok(None),
-            });
-            match opened.await {
-                Ok(file) => files.extend(file.map(|file| (plugin, file))),
+    pub async fn last_run(&self, configs: &[PluginConfig]) -> BTreeMap<String, Deployed> {
+        let mut all = BTreeMap::new();
+        for config in configs.iter().filter(|config| config.deploy) {
+            let (plugin, config) = (config.called(), config.clone());
+            match self.modules.with(move |modules| last_run(modules, &config)).await {
+                Ok(Some((deployed, probation))) => {
+                    let runs = Some(Module { sha256: deployed.file.sha256.0 });
+                    self.show(&plugin, runs, probation, None);
+                    all.insert(plugin, deployed);
+                }
+                Ok(None) => {}
                 Err(why) => tracing::warn!(plugin, why, "starting with the configured file"),
             }
         }
-        files
+        all
+    }
+
+    /// Forgets those of them that have not opened.
+    pub fn started(&self, plugins: &Plugins) {
+        for plugin in self.names().iter().filter(|plugin| !plugins.is_deployed(plugin)) {
+            self.show(plugin, None, None, None);
+        }
     }
 
     /// Notes which deployed version of a plugin is in service, and why not the wanted one.
-    pub fn show(&self, plugin: &str, runs: Option<Module>, problem: Option<&str>) {
+    fn show(
+        &self,
+        plugin: &str,
+        runs: Option<Module>,
+        probation: Option<Probation>,
+        problem: Option<&str>,
+    ) {
         if let Some(allowed) = self.allowed.locked().get_mut(plugin) {
-            (allowed.runs, allowed.problem) = (runs, problem.map(str::to_owned));
+            *allowed = Allowed { runs, probation, problem: problem.map(str::to_owned), ..*allowed };
         }
     }
 
@@ -100,7 +117,12 @@ impl Deployer {
         let all = self.allowed.locked();
         let modules = all.iter().flat_map(|(plugin, allowed)| {
             let deploy = deploys.of(plugin);
-            [allowed.runs, deploy.and_then(|one| one.module), deploy.and_then(|one| one.previous)]
+            [
+                allowed.runs,
+                allowed.probation.and_then(|one| one.before),
+                deploy.and_then(|one| one.module),
+                deploy.and_then(|one| one.previous),
+            ]
         });
         modules.flatten().map(|module| module.to_string()).collect()
     }
@@ -163,6 +185,25 @@ impl Deployer {
         };
         self.modules.with(store).await
     }
+}
+
+/// The deployed version that the disk has for a plugin, and its probation.
+fn last_run(
+    modules: &Modules,
+    config: &PluginConfig,
+) -> Result<Option<(Deployed, Option<Probation>)>, String> {
+    let plugin = config.called();
+    let Some(module) = modules.noted(&plugin)? else { return Ok(None) };
+    let Some(file) = modules.open(module)? else { return Ok(None) };
+    let mut probation = modules.probation(&plugin, module)?;
+    let mut before = None;
+    if let Some(probation) = &mut probation {
+        // Without an intact copy of the earlier module, a failure returns to the configured file.
+        let earlier = probation.before.map(|module| modules.open(module)).transpose()?.flatten();
+        probation.before.take_if(|_| earlier.is_none());
+        before = Some(earlier.map_or_else(|| config.file.clone(), |earlier| earlier.path));
+    }
+    Ok(Some((Deployed { file, before }, probation)))
 }
 
 /// The report about the last deploy of a plugin, which includes the entry with this index.

@@ -3,6 +3,7 @@
 //! * `HASH.upload` is a module that is arriving, or that no deploy has used yet.
 //! * `HASH.wasm` is a module that a deploy uses.
 //! * `NAME.runs` has the hash of the module with which this plugin starts.
+//! * `NAME.probation` has its [`Probation`] as JSON, until that is over.
 //!
 //! No module is believed before its hash is checked.
 
@@ -12,6 +13,7 @@ use std::io::{self, ErrorKind, Read, Seek, SeekFrom};
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use zepto_core::controllers::deploy::Probation;
 use zepto_core::limits::{MODULE_PART_BYTES_MAX, PLUGIN_FILE_BYTES_MAX};
 use zepto_core::topology::deploys::Module;
 use zepto_plugin::file::{PluginFile, Sha256, Target};
@@ -21,6 +23,7 @@ use zepto_protocol::message::ModulePart;
 const UPLOAD: &str = "upload";
 const KEPT: &str = "wasm";
 const RUNS: &str = "runs";
+const PROBATION: &str = "probation";
 /// Uploads that may wait for their deploy. One more replaces the oldest.
 const UPLOADS_MAX: usize = 4;
 
@@ -164,16 +167,37 @@ impl Modules {
         Ok(Some(Module { sha256: hash.0 }))
     }
 
-    /// Notes that module on the disk.
-    pub fn note(&self, plugin: &str, module: Option<Module>) -> Result<()> {
-        let path = self.path(plugin, RUNS);
-        match module {
-            Some(module) => {
-                kv::replace(&path, format!("{module}\n").as_bytes()).map_err(about(&path))
-            }
-            None if path.exists() => remove(&path).and_then(|()| sync(&self.0)),
-            None => Ok(()),
+    /// The probation of that module, unless it is over.
+    pub fn probation(&self, plugin: &str, module: Module) -> Result<Option<Probation>> {
+        let path = self.path(plugin, PROBATION);
+        let bytes = if_present(fs::read(&path)).map_err(about(&path))?;
+        let noted = bytes.map(|bytes| serde_json::from_slice::<Probation>(&bytes)).transpose();
+        let noted = noted.map_err(|_| format!("{} is damaged", path.display()))?;
+        Ok(noted.filter(|noted| noted.module == module))
+    }
+
+    /// Notes both on the disk, in an order in which a crash leaves no module without its probation.
+    pub fn note(
+        &self,
+        plugin: &str,
+        module: Option<Module>,
+        probation: Option<Probation>,
+    ) -> Result<()> {
+        let mut notes = [
+            (RUNS, module.map(|module| module.to_string())),
+            (PROBATION, probation.map(|one| serde_json::json!(one).to_string())),
+        ];
+        if probation.is_some() {
+            notes.reverse();
         }
+        notes.into_iter().try_for_each(|(extension, text)| {
+            let path = self.path(plugin, extension);
+            match text {
+                Some(text) => kv::replace(&path, (text + "\n").as_bytes()).map_err(about(&path)),
+                None if path.exists() => remove(&path).and_then(|()| sync(&self.0)),
+                None => Ok(()),
+            }
+        })
     }
 
     /// The files with this extension whose stems are not among `used`.
@@ -194,7 +218,11 @@ impl Modules {
 
     /// Removes all modules but those with these hashes, and the notes of all plugins but these.
     pub fn sweep(&self, hashes: &BTreeSet<String>, plugins: &BTreeSet<String>) -> Result<()> {
-        let unused = [self.unused(RUNS, plugins)?, self.unused(KEPT, hashes)?];
+        let unused = [
+            self.unused(RUNS, plugins)?,
+            self.unused(PROBATION, plugins)?,
+            self.unused(KEPT, hashes)?,
+        ];
         unused.iter().flatten().try_for_each(|path| remove(path))
     }
 
@@ -263,9 +291,12 @@ mod tests {
         }
         assert_eq!(files(&modules), UPLOADS_MAX + 1);
         modules.open(first).unwrap().unwrap();
-        modules.note("a", Some(first)).unwrap();
+        let probation = Some(Probation { module: first, before: None, turn_of: Some(7) });
+        modules.note("a", Some(first), probation).unwrap();
+        assert_eq!(modules.probation("a", first), Ok(probation));
+        assert_eq!(modules.probation("a", named(&all[1])), Ok(None));
         modules.sweep(&used, &["a".to_owned()].into()).unwrap();
-        assert_eq!((modules.noted("a"), files(&modules)), (Ok(Some(first)), UPLOADS_MAX + 2));
+        assert_eq!((modules.noted("a"), files(&modules)), (Ok(Some(first)), UPLOADS_MAX + 3));
         modules.sweep(&BTreeSet::new(), &BTreeSet::new()).unwrap();
         assert_eq!((modules.noted("a"), files(&modules)), (Ok(None), UPLOADS_MAX));
     }
