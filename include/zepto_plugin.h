@@ -335,8 +335,9 @@ typedef struct zp_plan {
  * in its folders, the newest first, also after a restart, and about once a second until the reply is
  * ZP_OK: the plugin does not need the files any more.  Until then the node does not delete it by
  * itself.  ZP_E_BUSY says that the work goes on: older snapshots wait for it, and so does a node that
- * stops.  Any other error says that it fails for now.  `files` has all files in the directory, this
- * node's first, as many as fit into a message. */
+ * stops.  Any other error says that it fails for now, which `status` shows.  ZP_E_TIMEOUT is for a
+ * failure that may pass by itself: a node that stops goes on asking.  `files` has all files in the
+ * directory, this node's first, as many as fit into a message. */
 typedef struct zp_snap {
   zp_msg h;
   uint64_t snapshot_id;
@@ -551,8 +552,12 @@ ZP_STATIC_ASSERT(offsetof(zp_plugin_info, caps) == 32 && offsetof(zp_plugin_info
  *   With ZP_HTTP_FILE (1.4) the host streams a range of a file as the body, of any size.  That needs
  *   ZP_CAP_FILES, and a file below a zp_snap.directory that this instance was told, else
  *   ZP_E_DENIED.  The request ends with ZP_E_NOT_FOUND if the file is gone, and with ZP_E_IO if it
- *   is too short.  With a grant sigv4= for the server, the host signs the request as AWS requires,
- *   and sets Authorization, X-Amz-Date, X-Amz-Content-Sha256 and X-Amz-Security-Token itself.
+ *   is too short.  It ends with ZP_E_INVALID if the file differs from its zp_snap_file; the host
+ *   compares the checksum for a range with the first or the last byte.
+ *   With a grant sigv4= for the server, the host signs the request as AWS requires,
+ *   and sets Authorization, X-Amz-Date, X-Amz-Content-Sha256 and X-Amz-Security-Token itself, and
+ *   Content-MD5 for a file that goes to S3.  Without a key the request ends with ZP_E_DENIED.
+ *   Signed requests share connections; one other than POST and PATCH may be sent twice.
  *
  * zp_udp_bind(c, addr, n, out_sock): binds a UDP socket; addr is the text "ip:port" or
  *   "[ip6]:port", not a name.  Needs ZP_CAP_UDP, and a grant for this address.  *out_sock is the

@@ -155,7 +155,7 @@ fn pass(client: &TcpStream, to: &str, relay: &Mutex<Relay>) -> io::Result<()> {
         relay.passed.push(line.trim_end().trim_end_matches(" HTTP/1.1").to_owned());
     }
     let mut server = TcpStream::connect(to)?;
-    server.write_all(line.as_bytes())?;
+    write!(server, "{line}connection: close\r\n")?;
     let mut upward = server.try_clone()?;
     spawn(move || {
         io::copy(&mut request, &mut upward).and_then(|_| upward.shutdown(Shutdown::Both))

@@ -1,9 +1,12 @@
 //! The upload of one directory of a snapshot: its files side by side, and then its manifest.
 
+use crate::answer::Answer;
+use crate::config::Config;
 use crate::multiparts::Multiparts;
-use crate::transfer::{Answer, Next, Transfer};
+use crate::pause::Pause;
+use crate::transfer::{Next, Transfer};
 use std::collections::{BTreeMap, VecDeque};
-use zepto_sdk::{Host, SnapFiles, SnapKept, Token};
+use zepto_sdk::{Error, Host, SnapFiles, SnapKept, Status, Token};
 
 /// Requests at a time.
 const PARALLEL: usize = 4;
@@ -14,7 +17,7 @@ pub enum End {
     /// The bucket had the manifest already.
     WasThere,
     Uploaded,
-    Failed(String),
+    Failed(Error),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,72 +39,82 @@ pub struct Job {
     /// Transfers without a request in flight, those that have begun first.
     ready: VecDeque<Transfer>,
     running: BTreeMap<Token, Transfer>,
-    /// Whether a request has failed, and the job waits before it makes more.
-    waits: bool,
     end: Option<End>,
 }
 
 impl Job {
-    pub fn new(prefix: &str, part_bytes: u64, kept: &SnapKept<'_>, files: &SnapFiles<'_>) -> Self {
-        let directory = files.directory;
+    pub fn new(config: &Config, kept: &SnapKept<'_>, files: &SnapFiles<'_>) -> Self {
+        let (directory, prefix) = (files.directory, config.url.trim_end_matches('/'));
         let url = format!("{prefix}/{}/{}/", escaped(kept.name), escaped(kept.folder));
         let transfer = |path: &str, bytes| {
             let (from, to) = (format!("{directory}/{path}"), format!("{url}{}", escaped(path)));
-            Transfer::new(from, to, bytes, part_bytes)
+            Transfer::new(from, to, bytes, config.part_bytes())
         };
         let manifest = transfer(files.manifest, kept.manifest_bytes);
         let all = files.files.iter().map(|file| transfer(file.path, file.bytes));
         let end = (files.files.len() < files.count as usize).then(|| {
             let limit = "raise the plugin's limits, such as --limit s3:msg=32MiB,mem=256MiB";
-            End::Failed(format!("{} files do not fit into a message: {limit}", files.count))
+            let why = format!("{} files do not fit into a message: {limit}", files.count);
+            End::Failed(Error::new(Status::TooBig, why))
         });
         let ready = [manifest.clone()].into_iter().chain(all).collect();
         let (directory, running) = (directory.to_owned(), BTreeMap::new());
-        Self { directory, url, stage: Stage::Asking, manifest, ready, running, waits: false, end }
-    }
-
-    pub fn waits(&self) -> bool {
-        self.waits
-    }
-
-    pub fn resume(&mut self) {
-        self.waits = false;
+        Self { directory, url, stage: Stage::Asking, manifest, ready, running, end }
     }
 
     /// Takes the answer to a request.
-    pub fn hear(&mut self, host: &Host, token: Token, answer: &Answer<'_>, open: &mut Multiparts) {
+    pub fn hear(
+        &mut self,
+        host: &Host,
+        token: Token,
+        answer: &Answer<'_>,
+        open: &mut Multiparts,
+        pause: &mut Pause,
+    ) {
         let Some(mut transfer) = self.running.remove(&token) else { return };
         let sent = transfer.bytes_of_request(open);
         let next = transfer.hear(answer, open, host.moment().wall_ns);
         if answer.is_success() {
             host.count("bytes_uploaded", sent as i64);
         }
+        // Pauses grow while the server is in trouble, even if it answers what the bucket has.
+        let (has_failed, now) = (matches!(next, Next::Retry | Next::Failed(_)), host.moment());
+        if !answer.may_pass() && (sent > 0 || next != Next::Step) {
+            pause.reset();
+        }
+        if has_failed {
+            pause.begin(now.mono_ns, answer.retry_after(now.wall_ns));
+        }
         match (next, self.stage) {
             (Next::Done, Stage::Asking) => self.end = Some(End::WasThere),
             (Next::Done, Stage::Files) => {}
             (Next::Done, Stage::Manifest) => self.end = Some(End::Uploaded),
             (Next::Step, Stage::Asking) => self.stage = Stage::Files,
-            (Next::Step, _) => self.ready.push_front(transfer),
-            (Next::Retry, _) => {
-                self.ready.push_front(transfer);
-                self.waits = true;
-            }
+            (Next::Step | Next::Retry, _) => self.ready.push_front(transfer),
             (Next::Failed(why), _) => self.end = Some(End::Failed(why)),
         }
     }
 
     /// Makes the requests that are due. Returns the end of the job, once it has come.
-    pub fn advance(&mut self, host: &Host, open: &Multiparts) -> Option<End> {
+    pub fn advance(
+        &mut self,
+        host: &Host,
+        open: &Multiparts,
+        config: &Config,
+        waits: bool,
+    ) -> Option<End> {
         if self.stage == Stage::Files && self.ready.is_empty() && self.running.is_empty() {
             self.stage = Stage::Manifest;
             self.ready.push_back(self.manifest.clone());
         }
         let parallel = if self.stage == Stage::Files { PARALLEL } else { 1 };
-        while self.end.is_none() && !self.waits && self.running.len() < parallel {
+        while self.end.is_none() && !waits && self.running.len() < parallel {
             let Some(transfer) = self.ready.pop_front() else { break };
-            match transfer.send(host, open) {
+            match transfer.send(host, open, &config.storing()) {
                 Ok(token) => drop(self.running.insert(token, transfer)),
-                Err(error) => self.end = Some(End::Failed(error.to_string())),
+                Err(error) => {
+                    self.end = Some(End::Failed(Error::new(Status::Io, error.to_string())))
+                }
             }
         }
         let end = self.end.take()?;

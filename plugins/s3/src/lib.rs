@@ -4,16 +4,20 @@
 //! new instance goes on where the last one ended. The only stored state is [`Multiparts`].
 #![deny(unsafe_code)]
 
+mod answer;
+mod config;
 mod job;
 mod multiparts;
+mod pause;
 mod transfer;
 mod xml;
 
+use answer::Answer;
+use config::Config;
 use job::{End, Job};
 use multiparts::Multiparts;
-use serde::Deserialize;
+use pause::Pause;
 use std::collections::BTreeMap;
-use transfer::Answer;
 use zepto_sdk::{
     About, Error, Host, Level, Open, Plugin, Response, SnapFiles, SnapKept, Status, Token,
     capability,
@@ -22,33 +26,23 @@ use zepto_sdk::{
 const SECOND_NS: u64 = 1_000_000_000;
 /// The timer after which a job begins, or repeats failed requests.
 const GO_ON: u64 = 1;
-/// The first and the longest pause after a snapshot has failed, in seconds.
+/// The first and the longest time before a snapshot that has failed is tried again, in seconds.
 const PAUSE_S: (u64, u64) = (2, 30);
-/// Sizes of a part that S3 takes, and the default, in MiB.
-const PART_MIB: core::ops::RangeInclusive<u64> = 5..=5120;
-const PART_MIB_DEFAULT: u64 = 8;
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Config {
-    /// The URL of the bucket and the prefix.
-    url: String,
-    part_mib: Option<u64>,
-}
+/// The longest one for a damaged snapshot: each attempt reads the whole file.
+const DAMAGED_PAUSE_S: u64 = 600;
 
 /// How the last attempt at a snapshot has ended.
 #[derive(Debug)]
 enum Attempt {
     Uploaded,
-    Failed { why: String, pause_s: u64, until_ns: u64 },
+    Failed { why: Error, pause_s: u64, until_ns: u64 },
 }
 
 /// The uploads of a node. It works on one snapshot at a time.
 #[derive(Debug)]
 pub struct Uploader {
-    config: String,
-    url: String,
-    part_bytes: u64,
+    config: Config,
+    pause: Pause,
     job: Option<Job>,
     /// By directory, until the host has heard that it is uploaded.
     attempts: BTreeMap<String, Attempt>,
@@ -63,7 +57,10 @@ impl Uploader {
     /// Makes the requests that are due, and notes the end of the job.
     fn advance(&mut self, host: &Host) -> Result<(), Error> {
         let Some(job) = &mut self.job else { return Ok(()) };
-        let Some(end) = job.advance(host, &self.multiparts) else { return Ok(()) };
+        let left_ns = self.pause.left_ns(host.moment().mono_ns);
+        let Some(end) = job.advance(host, &self.multiparts, &self.config, left_ns > 0) else {
+            return if left_ns > 0 { host.set_timer(GO_ON, left_ns, 0) } else { Ok(()) };
+        };
         let (directory, url) = (job.directory.clone(), job.url.clone());
         self.job = None;
         let before = self.attempts.remove(&directory);
@@ -77,13 +74,16 @@ impl Uploader {
                 note_time(host);
             }
             End::Failed(why) => {
+                let longest =
+                    if why.status == Status::Invalid { DAMAGED_PAUSE_S } else { PAUSE_S.1 };
                 let pause_s = match before {
-                    Some(Attempt::Failed { pause_s, .. }) => PAUSE_S.1.min(2 * pause_s),
+                    Some(Attempt::Failed { pause_s, .. }) => longest.min(2 * pause_s),
                     _ => PAUSE_S.0,
                 };
-                let until_ns = host.moment().mono_ns + pause_s * SECOND_NS;
+                let in_s = pause_s.max(left_ns / SECOND_NS);
+                let until_ns = host.moment().mono_ns + in_s * SECOND_NS;
                 let text =
-                    format!("{why}; unless deleted, {directory} is tried again in {pause_s} s");
+                    format!("{}; unless deleted, {directory} is tried again in {in_s} s", why.text);
                 self.attempts.insert(directory, Attempt::Failed { why, pause_s, until_ns });
                 host.count("uploads_failed", 1);
                 return Err(Error::new(Status::Io, text));
@@ -101,19 +101,9 @@ impl Plugin for Uploader {
         .stay_on_failure();
 
     fn open(_: &Host, open: &Open<'_>) -> Result<Self, Error> {
-        let config: Config = serde_json::from_str(open.config).map_err(|error| {
-            let example = r#"{"url": "https://host/bucket/prefix/"}"#;
-            Error::invalid(format!("configuration: {error}; write {example}"))
-        })?;
-        let part_mib = config.part_mib.unwrap_or(PART_MIB_DEFAULT);
-        if !PART_MIB.contains(&part_mib) {
-            let (least, most) = PART_MIB.into_inner();
-            return Err(Error::invalid(format!("configuration: part_mib is {least} to {most}")));
-        }
         Ok(Self {
-            config: open.config.to_owned(),
-            url: config.url.trim_end_matches('/').to_owned(),
-            part_bytes: part_mib << 20,
+            config: Config::parse(open.config).map_err(Error::invalid)?,
+            pause: Pause::default(),
             job: None,
             attempts: BTreeMap::new(),
             multiparts: Multiparts::default(),
@@ -133,8 +123,13 @@ impl Plugin for Uploader {
     }
 
     fn config(&mut self, _: &Host, json: &str) -> Result<(), Error> {
-        let text = "the grants are for the first configuration; restart the node to change it";
-        if json == self.config { Ok(()) } else { Err(Error::invalid(text)) }
+        let config = Config::parse(json).map_err(Error::invalid)?;
+        if config.url != self.config.url {
+            let text = "the grants are for the first bucket and prefix; restart the node";
+            return Err(Error::invalid(text));
+        }
+        self.config = config;
+        Ok(())
     }
 
     fn snapshot_kept(
@@ -149,12 +144,12 @@ impl Plugin for Uploader {
                 return Ok(());
             }
             Some(Attempt::Failed { why, until_ns, .. }) if host.moment().mono_ns < *until_ns => {
-                return Err(Error::new(Status::Io, why));
+                return Err(why.clone());
             }
             _ => {}
         }
         if self.job.is_none() {
-            self.job = Some(Job::new(&self.url, self.part_bytes, kept, files));
+            self.job = Some(Job::new(&self.config, kept, files));
             // The host shows the error of a handler, but takes that of a reply as an answer.
             host.set_timer(GO_ON, 1, 0)?;
         }
@@ -170,10 +165,7 @@ impl Plugin for Uploader {
     ) -> Result<(), Error> {
         let Some(job) = &mut self.job else { return Ok(()) };
         let before = self.multiparts.clone();
-        job.hear(host, token, &Answer { status, response }, &mut self.multiparts);
-        if job.waits() {
-            host.set_timer(GO_ON, SECOND_NS, 0)?;
-        }
+        job.hear(host, token, &Answer { status, response }, &mut self.multiparts, &mut self.pause);
         if self.multiparts != before
             && let Err(error) = self.multiparts.write(host)
         {
@@ -183,7 +175,6 @@ impl Plugin for Uploader {
     }
 
     fn timer(&mut self, host: &Host, _: u64) -> Result<(), Error> {
-        self.job.iter_mut().for_each(Job::resume);
         self.advance(host)
     }
 }

@@ -1,10 +1,11 @@
 //! The upload of one file, a request at a time. Before each part it asks whether the bucket has the
 //! file, because a node that shares the folder may have been faster.
 
+use crate::answer::Answer;
 use crate::multiparts::{Multipart, Multiparts};
 use crate::xml;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-use zepto_sdk::{Error, FileRange, Host, Request, Response, Status, Token};
+use zepto_sdk::{Error, FileRange, Host, Request, Status, Token};
 
 /// Failed requests, without any progress between them, that end a transfer.
 const FAILURES_MAX: u32 = 3;
@@ -15,45 +16,13 @@ const WITHIN_MS: u64 = 30_000;
 const JOIN_WITHIN_MS: u64 = 600_000;
 /// The slowest upload that is not given up, in bytes per millisecond.
 const SLOWEST: u64 = 64;
+/// The same for the disk: the host may check the whole file before it sends a part.
+const SLOWEST_DISK: u64 = 10_000;
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
 /// A segment of a path, or a value of a query, as a URL has it.
 pub fn escaped(text: &str) -> String {
     utf8_percent_encode(text, ESCAPED).to_string()
-}
-
-/// The result of a request.
-pub struct Answer<'a> {
-    pub status: Status,
-    pub response: &'a Response<'a>,
-}
-
-impl Answer<'_> {
-    pub fn is_success(&self) -> bool {
-        self.status == Status::Ok && (200..300).contains(&self.response.code)
-    }
-
-    fn header(&self, name: &str) -> Option<&str> {
-        self.response.headers.iter().find(|(key, _)| *key == name).map(|(_, value)| *value)
-    }
-
-    fn element(&self, name: &str) -> Option<String> {
-        xml::text_of(self.response.body, name)
-    }
-
-    /// What went wrong, in the words of the host or the server.
-    fn why(&self) -> String {
-        if self.status != Status::Ok {
-            return String::from_utf8_lossy(self.response.body).into_owned();
-        }
-        let said = ["Code", "Message"].into_iter().filter_map(|name| self.element(name));
-        let region = self.header("x-amz-bucket-region").map(|name| format!("region {name}"));
-        let code = match self.response.code {
-            200 => "the server answers 200, but does not confirm it".to_owned(),
-            code => format!("the server answers {code}"),
-        };
-        [code].into_iter().chain(said).chain(region).collect::<Vec<_>>().join(", ")
-    }
 }
 
 /// What follows an answer.
@@ -65,7 +34,8 @@ pub enum Next {
     Step,
     /// Another request, after a pause.
     Retry,
-    Failed(String),
+    /// Nothing for now. The status is `Timeout` if the failure may pass by itself.
+    Failed(Error),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -81,7 +51,7 @@ enum Step {
     /// Join the parts.
     Join,
     /// Give the parts up; with the reason, unless the bucket has the file.
-    Abort(Option<String>),
+    Abort(Option<Error>),
 }
 
 /// The upload of a file.
@@ -132,16 +102,27 @@ impl Transfer {
         }
     }
 
-    /// Makes the next request.
-    pub fn send(&self, host: &Host, open: &Multiparts) -> Result<Token, Error> {
+    /// Makes the next request. `storing` are the headers that say how an object is stored.
+    pub fn send(
+        &self,
+        host: &Host,
+        open: &Multiparts,
+        storing: &[(&str, &str)],
+    ) -> Result<Token, Error> {
         let (method, query, body) = self.request(open);
         let within_ms = match self.step {
             Step::Join => JOIN_WITHIN_MS,
-            _ => WITHIN_MS + self.bytes_of_request(open) / SLOWEST,
+            Step::Whole | Step::Part => {
+                WITHIN_MS + self.bytes_of_request(open) / SLOWEST + self.bytes / SLOWEST_DISK
+            }
+            _ => WITHIN_MS,
         };
+        // S3 refuses them in other requests.
+        let creates = matches!(self.step, Step::Whole | Step::Begin);
         let request = Request {
             method,
             url: &format!("{}{query}", self.url),
+            headers: if creates { storing.to_vec() } else { Vec::new() },
             body: body.as_bytes(),
             timeout_ms: within_ms.try_into().unwrap_or(u32::MAX),
             max_body: 64 << 10,
@@ -170,12 +151,14 @@ impl Transfer {
             },
             // Without the right to list the bucket, a missing file is forbidden. The answer has no
             // body, so the next request has to show what else may be wrong.
-            (Step::Check, multipart) if (200..500).contains(&code) => match multipart {
-                None if self.bytes <= self.part_bytes => Step::Whole,
-                None => Step::Begin,
-                Some(one) if one.sent_bytes() < self.bytes => Step::Part,
-                Some(_) => Step::Join,
-            },
+            (Step::Check, multipart) if (200..500).contains(&code) && !answer.may_pass() => {
+                match multipart {
+                    None if self.bytes <= self.part_bytes => Step::Whole,
+                    None => Step::Begin,
+                    Some(one) if one.sent_bytes() < self.bytes => Step::Part,
+                    Some(_) => Step::Join,
+                }
+            }
             (Step::Whole, _) if is_stored => return Next::Done,
             (Step::Begin, _) if is_success && let Some(id) = answer.element("UploadId") => {
                 let (part_bytes, tags) = (self.part_bytes, Vec::new());
@@ -202,9 +185,15 @@ impl Transfer {
 
     fn fail(&mut self, answer: &Answer<'_>, open: &mut Multiparts) -> Next {
         let why = format!("{} {}: {}", self.request(open).0, self.url, answer.why());
+        let status = match answer.status {
+            _ if answer.may_pass() => Status::Timeout,
+            Status::Invalid => Status::Invalid,
+            _ => Status::Io,
+        };
+        let why = Error::new(status, why);
         let is_open = open.0.contains_key(&self.url);
-        // The file is gone, or the server will never join these parts.
-        let is_hopeless = answer.status == Status::NotFound
+        // The file is gone or damaged, or the server will never join these parts.
+        let is_hopeless = matches!(answer.status, Status::NotFound | Status::Invalid)
             || answer.element("Code").is_some_and(|code| {
                 ["InvalidPart", "InvalidPartOrder", "EntityTooSmall"].contains(&code.as_str())
             });

@@ -340,7 +340,7 @@ pub trait Plugin: Send + Sized + 'static {
     ///
     /// # Errors
     /// The plugin still needs the files. With the status `Busy` its work goes on, and a node that
-    /// stops waits for it.
+    /// stops waits for it. It also waits after `Timeout`, a failure that may pass by itself.
     fn snapshot_kept(
         &mut self,
         _host: &Host,

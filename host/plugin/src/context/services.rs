@@ -129,11 +129,11 @@ impl Context {
     /// Checks that the instance may send a file.
     fn file(&mut self, range: &FileRange<'_>) -> Result<http::FileBody, PluginStatus> {
         self.check_grant(CAP_FILES)?;
-        let Some(directory) = self.directories.above(range.path) else {
+        let Some((directory, written)) = self.directories.above(range.path) else {
             let text = format!("{} is not in a snapshot that the plugin was told", range.path);
             return Err(self.refuse("not_granted", PluginStatus::Denied, &text));
         };
-        Ok(http::FileBody::new(directory, range))
+        Ok(http::FileBody::new(directory, range, written))
     }
 
     /// `zp_resolve`.

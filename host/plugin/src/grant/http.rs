@@ -33,6 +33,18 @@ impl fmt::Display for Origin {
     }
 }
 
+impl FromStr for Origin {
+    type Err = String;
+
+    fn from_str(url: &str) -> Result<Self, String> {
+        let target: Target = url.parse()?;
+        if target.path_and_query != "/" {
+            return Err("leave out the path after the origin".into());
+        }
+        Ok(target.origin)
+    }
+}
+
 impl Origin {
     /// The host and port, as a `Host` header has them.
     pub fn authority(&self) -> String {

@@ -13,16 +13,18 @@
 //! | `dns=NAME,NAME` | lookups of these names |
 //! | `udp=bind ADDR peers NET,NET` | sockets at that address, to and from these networks |
 
+mod credentials;
 mod dns;
 mod http;
 mod secret;
 mod sigv4;
 mod udp;
 
+pub use credentials::Credentials;
 pub use dns::DnsGrant;
 pub use http::{HttpGrant, Origin, Target};
 pub use secret::SecretGrant;
-pub use sigv4::{Credentials, SigningGrant};
+pub use sigv4::{Identity, Role, SigningGrant};
 pub use udp::UdpGrant;
 
 use core::fmt;
@@ -175,6 +177,7 @@ mod tests {
             "files",
             "sigv4=eu-west-1/s3=env@https://b.example:443",
             "sigv4=auto/s3=file:/etc/keys#backup@http://10.0.0.9:8333",
+            "sigv4=r/s3=role:arn:aws:iam::1:role/a@b;token=/t;sts=https://s:443@https://b:443",
             "kv=1MiB",
             "http=GET https://10.96.0.1:443/api/v1/*;ca=/var/run/ca.crt",
             "http=GET,POST http://consul.service:8500/v1/health",

@@ -1,6 +1,6 @@
 //! Secrets that the host fills into requests. The plugin knows their names, never their bytes.
 
-use super::http::{Origin, Target};
+use super::http::Origin;
 use core::fmt;
 use core::str::FromStr;
 use std::fs::File;
@@ -30,6 +30,16 @@ pub(super) fn read_file(path: &Path) -> Result<String, String> {
     Ok(text)
 }
 
+/// The only line of such a file, without white space around it.
+pub(super) fn read_line(path: &Path) -> Result<String, String> {
+    let text = read_file(path)?;
+    let text = text.trim();
+    if text.is_empty() || text.contains(|c: char| c.is_control() || !c.is_ascii()) {
+        return Err("empty, or not one line of ASCII".into());
+    }
+    Ok(text.to_owned())
+}
+
 impl SecretGrant {
     /// The secret, without white space around it.
     ///
@@ -38,12 +48,7 @@ impl SecretGrant {
     pub fn read(&self) -> Result<String, String> {
         let failed =
             |text: String| format!("secret {:?}: {}: {text}", self.name, self.path.display());
-        let text = read_file(&self.path).map_err(failed)?;
-        let text = text.trim();
-        if text.is_empty() || text.contains(|c: char| c.is_control() || !c.is_ascii()) {
-            return Err(failed("empty, or not one line of ASCII".into()));
-        }
-        Ok(text.to_owned())
+        read_line(&self.path).map_err(failed)
     }
 }
 
@@ -57,15 +62,12 @@ impl FromStr for SecretGrant {
         let (name, rest) = text.split_once('=').ok_or_else(|| wrong("no name"))?;
         let rest = rest.strip_prefix("file:").ok_or_else(|| wrong("a secret needs file:PATH"))?;
         let (path, url) = rest.rsplit_once('@').ok_or_else(|| wrong("no origin"))?;
-        let target: Target = url.parse().map_err(|error: String| wrong(&error))?;
+        let origin = url.parse().map_err(|error: String| wrong(&error))?;
         let plain = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
         if name.is_empty() || !name.chars().all(plain) || path.is_empty() {
             return Err(wrong("a name has letters, digits, - and _"));
         }
-        if target.path_and_query != "/" {
-            return Err(wrong("leave out the path after the origin"));
-        }
-        Ok(Self { name: name.into(), origin: target.origin, path: path.into() })
+        Ok(Self { name: name.into(), origin, path: path.into() })
     }
 }
 

@@ -1,13 +1,11 @@
 //! Credentials with which the host signs the requests to one server. The plugin never sees them.
 
-use super::http::{Origin, Target};
-use super::secret::read_file;
+use super::credentials::{Credentials, DEFAULT_PROFILE};
+use super::http::Origin;
+use super::secret::{read_file, read_line};
 use core::fmt;
 use core::str::FromStr;
 use std::path::PathBuf;
-
-/// The profile of a file, unless the grant names another one.
-const DEFAULT_PROFILE: &str = "default";
 
 /// The signing of requests to one origin, with Signature Version 4 of AWS.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -27,56 +25,57 @@ enum Source {
     Environment,
     /// A profile in a file like `~/.aws/credentials`.
     File { path: PathBuf, profile: String },
+    /// The temporary keys of a role.
+    Role(Role),
 }
 
-/// A key. It cannot be printed.
-pub struct Credentials {
-    /// Its id.
-    pub id: String,
-    /// Its secret.
-    pub secret: String,
-    /// The session token of a temporary key.
-    pub token: Option<String>,
+/// A role that is assumed with a token, as pods do.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Role {
+    /// Its name at AWS.
+    pub arn: String,
+    /// The token service, STS. It is the only server that gets the token.
+    pub service: Origin,
+    token: PathBuf,
+}
+
+/// What the node has to show who it is. It cannot be printed.
+pub enum Identity {
+    /// A key.
+    Key(Credentials),
+    /// A token, for which the service of a role gives a key.
+    Token(Role, String),
 }
 
 impl SigningGrant {
-    /// The credentials. A file is read each time, so that they may be rotated.
+    /// The key or the token. A file is read each time, so that it may be rotated.
     ///
     /// # Errors
     /// The file cannot be read, or a part of the key is missing.
-    pub fn read(&self) -> Result<Credentials, String> {
-        let Source::File { path, profile } = &self.source else {
-            let read = credentials(|key| std::env::var(key.to_ascii_uppercase()).ok());
-            return read.map_err(|key| format!("{} is not set", key.to_ascii_uppercase()));
-        };
-        let failed = |text: String| format!("credentials {}: {text}", path.display());
-        let text = read_file(path).map_err(failed)?;
-        let read = credentials(|key| value_in(&text, profile, key).map(str::to_owned));
-        read.map_err(|key| failed(format!("there is no line `{key} = ...` under [{profile}]")))
+    pub fn read(&self) -> Result<Identity, String> {
+        match &self.source {
+            Source::Environment => Credentials::of_environment().map(Identity::Key),
+            Source::File { path, profile } => {
+                let key = read_file(path).and_then(|text| Credentials::of_file(&text, profile));
+                key.map(Identity::Key)
+                    .map_err(|why| format!("credentials {}: {why}", path.display()))
+            }
+            Source::Role(role) => match read_line(&role.token) {
+                Ok(token) => Ok(Identity::Token(role.clone(), token)),
+                Err(why) => Err(format!("token {}: {why}", role.token.display())),
+            },
+        }
     }
 }
 
-/// The credentials from the values of their keys, or the key that is missing.
-fn credentials(value: impl Fn(&str) -> Option<String>) -> Result<Credentials, &'static str> {
-    let value = |key| value(key).map(|text| text.trim().to_owned()).filter(|text| !text.is_empty());
-    let needed = |key| value(key).ok_or(key);
-    Ok(Credentials {
-        id: needed("aws_access_key_id")?,
-        secret: needed("aws_secret_access_key")?,
-        token: value("aws_session_token"),
-    })
-}
+impl FromStr for Role {
+    type Err = String;
 
-/// The value of a key in a profile. Lines above the first heading belong to the default profile.
-fn value_in<'a>(text: &'a str, profile: &str, key: &str) -> Option<&'a str> {
-    let mut heading = DEFAULT_PROFILE;
-    text.trim_start_matches('\u{feff}').lines().map(str::trim).find_map(|line| {
-        if let Some((name, _)) = line.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
-            heading = name.trim();
-        }
-        let (name, value) = line.split_once('=')?;
-        (heading == profile && name.trim().eq_ignore_ascii_case(key)).then_some(value)
-    })
+    fn from_str(text: &str) -> Result<Self, String> {
+        let (arn, rest) = text.split_once(";token=").ok_or("the role has no token")?;
+        let (token, url) = rest.rsplit_once(";sts=").ok_or("the role has no token service")?;
+        Ok(Self { arn: arn.into(), service: url.parse()?, token: token.into() })
+    }
 }
 
 impl FromStr for SigningGrant {
@@ -86,7 +85,7 @@ impl FromStr for SigningGrant {
         let wrong = |why: &str| {
             format!(
                 "grant sigv4={text}: {why}; write sigv4=eu-west-1/s3=file:PATH@https://host:443, \
-                 or env in place of file:PATH"
+                 or env or role:ARN;token=PATH;sts=URL in place of file:PATH"
             )
         };
         let (scope, rest) = text.split_once('=').ok_or_else(|| wrong("no credentials"))?;
@@ -102,13 +101,13 @@ impl FromStr for SigningGrant {
                 Source::File { path: path.into(), profile: profile.into() }
             }
             None if source == "env" => Source::Environment,
+            None if let Some(role) = source.strip_prefix("role:") => {
+                Source::Role(role.parse().map_err(|error: String| wrong(&error))?)
+            }
             None => return Err(wrong("no credentials")),
         };
-        let target: Target = url.parse().map_err(|error: String| wrong(&error))?;
-        if target.path_and_query != "/" {
-            return Err(wrong("leave out the path after the origin"));
-        }
-        Ok(Self { region: region.into(), service: service.into(), origin: target.origin, source })
+        let origin = url.parse().map_err(|error: String| wrong(&error))?;
+        Ok(Self { region: region.into(), service: service.into(), origin, source })
     }
 }
 
@@ -118,6 +117,9 @@ impl fmt::Display for SigningGrant {
         match &self.source {
             Source::Environment => f.write_str("env")?,
             Source::File { path, profile } => write!(f, "file:{}#{profile}", path.display())?,
+            Source::Role(Role { arn, service, token }) => {
+                write!(f, "role:{arn};token={};sts={service}", token.display())?;
+            }
         }
         write!(f, "@{}", self.origin)
     }
@@ -134,7 +136,10 @@ mod tests {
         let read = |profile: &str| {
             let text = format!("r/s3=file:{}{profile}@https://a", path.display());
             let read = text.parse::<SigningGrant>().unwrap().read();
-            read.map(|key| (key.id, key.secret, key.token))
+            read.map(|identity| match identity {
+                Identity::Key(key) => (key.id, key.secret, key.token),
+                Identity::Token(..) => panic!("a file has a key"),
+            })
         };
         assert!(read("").unwrap_err().contains("No such file"));
         let text = "\u{feff}AWS_ACCESS_KEY_ID=a\r\n# aws_secret_access_key = old\r\n\
@@ -156,6 +161,7 @@ mod tests {
             "r=env@https://a",
             "r r/s3=env@https://a",
             "r/s3=env",
+            "r/s3=role:a;token=/t@https://a",
             "r/s3=file:@https://a",
             "r/s3=/x@https://a",
             "r/s3=env@https://a/path",

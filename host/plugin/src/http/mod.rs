@@ -2,9 +2,13 @@
 
 mod body;
 mod client;
+mod connection;
+mod error;
+mod pool;
 mod prepare;
+mod roles;
 mod sign;
 
-pub use body::FileBody;
-pub use client::{Part, perform};
+pub use body::{FileBody, Written};
+pub use client::{Client, Part, perform};
 pub use prepare::{Prepared, prepare};

@@ -6,7 +6,7 @@ use crate::context::{Effect, Setting};
 use crate::dns::{self, Lookup};
 use crate::error::LoadError;
 use crate::grant::UdpGrant;
-use crate::http::{Part, Prepared, perform};
+use crate::http::{Client, Part, Prepared, perform};
 use crate::instance::{Fault, FaultKind};
 use crate::kv::{Kv, replace};
 use crate::loader::Loaded;
@@ -81,6 +81,7 @@ pub(super) struct Live {
     timers: Timers,
     /// Whether the last event was a timer: then other events come first.
     was_timer: bool,
+    client: Arc<Client>,
     requests: BTreeMap<u64, Task>,
     sockets: BTreeMap<u64, (Arc<UdpSocket>, Task)>,
     parts: Queue<(u64, Part)>,
@@ -123,6 +124,7 @@ impl Live {
             wake,
             timers: Timers::default(),
             was_timer: false,
+            client: Arc::default(),
             requests: BTreeMap::new(),
             sockets: BTreeMap::new(),
             parts: mpsc::channel(PLUGIN_HTTP_QUEUE_MAX),
@@ -303,8 +305,8 @@ impl Live {
     }
 
     fn request(&mut self, token: u64, request: Box<Prepared>) {
-        let queue = self.parts.0.clone();
-        self.spawn(token, async move { perform(&request, token, &queue).await });
+        let (client, queue) = (Arc::clone(&self.client), self.parts.0.clone());
+        self.spawn(token, async move { perform(&client, &request, token, &queue).await });
     }
 
     fn resolve(&mut self, token: u64, lookup: Box<Lookup>) {

@@ -13,7 +13,7 @@ use tokio::time::timeout;
 use zepto_abi::plugin::{HTTP_FIRST, HTTP_LAST, HTTP_TRUNCATED, PluginStatus};
 use zepto_message::Request;
 use zepto_plugin::grant::{Grant, Grants};
-use zepto_plugin::http::{Part, perform, prepare};
+use zepto_plugin::http::{Client, Part, perform, prepare};
 
 const DEADLINE: Duration = Duration::from_secs(20);
 const ONCE: u32 = HTTP_FIRST | HTTP_LAST;
@@ -85,7 +85,8 @@ impl Ask {
             prepare(&request, None, url.parse().unwrap(), &Grants::of(&grants), self.message_max)
                 .unwrap();
         let (sender, mut receiver) = mpsc::channel(1);
-        let performing = tokio::spawn(async move { perform(&prepared, 7, &sender).await });
+        let performing =
+            tokio::spawn(async move { perform(&Client::default(), &prepared, 7, &sender).await });
         let mut parts = Vec::new();
         while let Some((token, part)) = timeout(DEADLINE, receiver.recv()).await.unwrap() {
             assert_eq!(token, 7);
@@ -146,7 +147,7 @@ async fn names_of_this_machine_are_refused() {
         let grants = Grants::of(&[grant]);
         let prepared = prepare(&request, None, url.parse().unwrap(), &grants, 1 << 20).unwrap();
         let (sender, mut receiver) = mpsc::channel(1);
-        perform(&prepared, 7, &sender).await;
+        perform(&Client::default(), &prepared, 7, &sender).await;
         let (_, part) = receiver.recv().await.unwrap();
         assert_eq!((part.code, part.status), (0, PluginStatus::Denied), "{host}");
         assert!(timeout(Duration::from_millis(50), target.accept()).await.is_err());

@@ -2,6 +2,7 @@
 
 use super::*;
 use std::collections::BTreeMap;
+use zepto_sdk::Response;
 
 const PART: u64 = 10;
 
@@ -104,7 +105,7 @@ fn file_is_whole_when_the_transfer_says_so_whatever_was_lost() {
                 1 | 2 => hear(&mut transfer, &mut open, Status::Timeout, &lost),
                 3 => hear(&mut transfer, &mut open, Status::Ok, &(503, vec![], String::new())),
                 // The node restarts before the answer.
-                4 => Next::Failed(String::new()),
+                4 => Next::Failed(Error::unsupported()),
                 _ => hear(&mut transfer, &mut open, Status::Ok, &reply),
             };
             if matches!(next, Next::Failed(_)) {
@@ -149,7 +150,7 @@ fn parts_are_given_up_if_another_node_was_faster_or_the_file_is_gone() {
     step(&mut transfer, &mut open, &mut server);
     hear(&mut transfer, &mut open, Status::NotFound, &(0, vec![], "/f: gone".into()));
     let failed = step(&mut transfer, &mut open, &mut server);
-    assert_eq!(failed, Next::Failed("PUT http://h/f: /f: gone".into()));
+    assert_eq!(failed, Next::Failed(Error::new(Status::Io, "PUT http://h/f: /f: gone")));
     assert!(server.uploads.is_empty() && open.0.is_empty());
 }
 
@@ -168,7 +169,7 @@ fn error_in_a_successful_answer_is_a_failure() {
     };
     let why =
         "POST http://h/f: the server answers 200, but does not confirm it, InternalError, a & b";
-    assert_eq!(failed, Next::Failed(why.into()));
+    assert_eq!(failed, Next::Failed(Error::new(Status::Timeout, why)));
 }
 
 #[test]

@@ -23,6 +23,12 @@ struct Bucket {
     endpoint: Option<String>,
     credentials: Option<String>,
     profile: Option<String>,
+    role: Option<String>,
+    token_file: Option<String>,
+    sts_endpoint: Option<String>,
+    storage_class: Option<String>,
+    encryption: Option<String>,
+    kms_key: Option<String>,
     ca: Option<String>,
     part_mib: Option<u32>,
 }
@@ -42,7 +48,10 @@ pub(super) fn apply(plugin: &mut PluginConfig, place: &Place<'_>) -> Result<(), 
     let var = |name: &str| (place.var)(name).filter(|value| !value.is_empty());
     let (url, region) = bucket.url(&var).map_err(wrong)?;
     let origin = url.parse::<Target>().map_err(wrong)?.origin;
-    plugin.config = json!({"url": url, "part_mib": bucket.part_mib});
+    plugin.config = json!({
+        "url": url, "part_mib": bucket.part_mib, "storage_class": bucket.storage_class,
+        "encryption": bucket.encryption, "kms_key": bucket.kms_key,
+    });
     if plugin.limits == Limits::default() {
         // For the longest list of files that fits into a message.
         (plugin.limits.memory, plugin.limits.event) = (Size(64 << 20), Duration::from_secs(1));
@@ -50,7 +59,7 @@ pub(super) fn apply(plugin: &mut PluginConfig, place: &Place<'_>) -> Result<(), 
     if !plugin.grants.is_empty() {
         return Ok(());
     }
-    let source = bucket.source(&var).map_err(wrong)?;
+    let source = bucket.source(&var, &region).map_err(wrong)?;
     let signing = format!("{region}/s3={source}@{origin}");
     if source != "env" {
         signing.parse::<SigningGrant>().map_err(wrong)?.read().map_err(wrong)?;
@@ -60,9 +69,30 @@ pub(super) fn apply(plugin: &mut PluginConfig, place: &Place<'_>) -> Result<(), 
     grant(plugin, &[http, format!("sigv4={signing}"), "files".into(), "kv".into(), "metric".into()])
 }
 
+type Variables<'a> = &'a dyn Fn(&str) -> Option<String>;
+
+/// A configured value, or else that of the first of these variables.
+fn given(value: &Option<String>, var: Variables<'_>, names: &[&str]) -> Option<String> {
+    value.clone().or_else(|| names.iter().copied().find_map(var))
+}
+
+/// The host of one of Amazon's services.
+fn amazon(service: &str, region: &str) -> String {
+    let domain = match region.split('-').next() {
+        Some("cn") => "amazonaws.com.cn",
+        Some("eusc") => "amazonaws.eu",
+        _ => "amazonaws.com",
+    };
+    format!("{service}.{region}.{domain}")
+}
+
 impl Bucket {
+    fn endpoint(&self, var: Variables<'_>) -> Option<String> {
+        given(&self.endpoint, var, &["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"])
+    }
+
     /// The URL of the prefix, which ends with a slash, and the region.
-    fn url(&self, var: &dyn Fn(&str) -> Option<String>) -> Result<(String, String), String> {
+    fn url(&self, var: Variables<'_>) -> Result<(String, String), String> {
         let Self { bucket, .. } = self;
         let has_only = |text: &str, more: &str| {
             text.chars().all(|c| c.is_ascii_alphanumeric() || more.contains(c))
@@ -78,28 +108,30 @@ impl Bucket {
         }
         let folders = self.prefix.split('/').filter(|folder| !folder.is_empty());
         let prefix: String = folders.map(|folder| folder.replace('=', "%3D") + "/").collect();
-        let given = |value: &Option<String>, names: [&str; 2]| {
-            value.clone().or_else(|| names.into_iter().find_map(var))
-        };
-        let region = given(&self.region, ["AWS_REGION", "AWS_DEFAULT_REGION"]);
-        if let Some(endpoint) = given(&self.endpoint, ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"]) {
+        let region = given(&self.region, var, &["AWS_REGION", "AWS_DEFAULT_REGION"]);
+        if let Some(endpoint) = self.endpoint(var) {
             let url = format!("{}/{bucket}/{prefix}", endpoint.trim_end_matches('/'));
             return Ok((url, region.unwrap_or_else(|| DEFAULT_REGION.into())));
         }
         let region = region.ok_or(
             "give the bucket's \"region\", or the \"endpoint\" of a server other than Amazon's",
         )?;
+        let host = amazon("s3", &region);
         // Amazon's certificates do not cover names with more dots.
         let url = match bucket.contains('.') {
-            true => format!("https://s3.{region}.amazonaws.com/{bucket}/{prefix}"),
-            false => format!("https://{bucket}.s3.{region}.amazonaws.com/{prefix}"),
+            true => format!("https://{host}/{bucket}/{prefix}"),
+            false => format!("https://{bucket}.{host}/{prefix}"),
         };
         Ok((url, region))
     }
 
     /// Where the credentials are, as a grant names it.
-    fn source(&self, var: &dyn Fn(&str) -> Option<String>) -> Result<String, String> {
+    fn source(&self, var: Variables<'_>, region: &str) -> Result<String, String> {
         let is_named = self.credentials.is_some() || self.profile.is_some();
+        if self.role.is_some() || self.token_file.is_some() || self.sts_endpoint.is_some() {
+            let both = "give either a role, or \"credentials\" and \"profile\"";
+            return if is_named { Err(both.into()) } else { self.role(var, region) };
+        }
         if !is_named && var("AWS_ACCESS_KEY_ID").is_some() {
             let secret = var("AWS_SECRET_ACCESS_KEY").map(|_| "env".to_owned());
             return secret.ok_or_else(|| "set AWS_SECRET_ACCESS_KEY, too".to_owned());
@@ -107,12 +139,33 @@ impl Bucket {
         let at_home = var("HOME").map(|home| format!("{home}/.aws/credentials"));
         let at_home = at_home.filter(|file| std::path::Path::new(file).exists());
         let file = self.credentials.clone().or_else(|| var("AWS_SHARED_CREDENTIALS_FILE"));
-        let file = file.or(at_home).ok_or(
+        let file = file.or(at_home);
+        if !is_named && file.is_none() && var("AWS_ROLE_ARN").is_some() {
+            return self.role(var, region);
+        }
+        let file = file.ok_or(
             "there are no credentials; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or name a \
-             file like ~/.aws/credentials as \"credentials\"",
+             file like ~/.aws/credentials as \"credentials\", or give the pod a role",
         )?;
         let profile = self.profile.clone().or_else(|| var("AWS_PROFILE"));
         Ok(format!("file:{file}#{}", profile.as_deref().unwrap_or("default")))
+    }
+
+    /// The role, as a grant names it.
+    fn role(&self, var: Variables<'_>, region: &str) -> Result<String, String> {
+        let needed = |key: &str, names: &[&str], value| {
+            let missing = || format!("a role needs \"{key}\" or {}", names.join(" or "));
+            given(value, var, names).ok_or_else(missing)
+        };
+        let arn = needed("role", &["AWS_ROLE_ARN"], &self.role)?;
+        let token = needed("token_file", &["AWS_WEB_IDENTITY_TOKEN_FILE"], &self.token_file)?;
+        let names = ["AWS_ENDPOINT_URL_STS", "AWS_ENDPOINT_URL"];
+        let service = match needed("sts_endpoint", &names, &self.sts_endpoint) {
+            // The token for another server must not go to Amazon.
+            Err(_) if self.endpoint(var).is_none() => format!("https://{}", amazon("sts", region)),
+            service => service?,
+        };
+        Ok(format!("role:{arn};token={token};sts={service}"))
     }
 }
 
@@ -147,6 +200,21 @@ mod tests {
     }
 
     #[test]
+    fn role_of_a_pod_is_used_without_a_key() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, "token").unwrap();
+        let token = format!("AWS_WEB_IDENTITY_TOKEN_FILE={}", file.path().display());
+        let pod = ["AWS_ROLE_ARN=a", &token, "AWS_REGION=cn-1"];
+        let grant =
+            |all: &[&str]| preset(json!({"bucket": "b"}), all).unwrap().grants[1].to_string();
+        let end = "sts.cn-1.amazonaws.com.cn:443@https://b.s3.cn-1.amazonaws.com.cn:443";
+        assert!(grant(&pod).ends_with(end), "{}", grant(&pod));
+        assert!(grant(&[pod, KEY].concat()).contains("=env@"));
+        let error = preset(json!({"bucket": "b", "endpoint": "http://h"}), &pod).unwrap_err();
+        assert!(error.contains("needs \"sts_endpoint\""), "{error}");
+    }
+
+    #[test]
     fn what_is_missing_is_named() {
         for (config, variables, text) in [
             (Value::Null, &KEY[..], "missing field `bucket`; give --plugin-config s3="),
@@ -155,6 +223,7 @@ mod tests {
             (json!({"bucket": "b", "prefix": "a b"}), &KEY, "may have letters"),
             (json!({"bucket": "b", "prefix": "a/.."}), &KEY, "must not have . or .."),
             (json!({"bucket": "b", "endpoint": "h:1"}), &KEY, "h:1/b/"),
+            (json!({"bucket": "b", "role": "a"}), &KEY, "needs \"token_file\""),
             (json!({"bucket": "b"}), &KEY[..2], "\"region\""),
             (json!({"bucket": "b"}), &KEY[1..], "there are no credentials"),
             (json!({"bucket": "b", "region": "r"}), &KEY[..1], "AWS_SECRET_ACCESS_KEY, too"),

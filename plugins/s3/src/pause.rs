@@ -1,0 +1,57 @@
+//! The pause of all requests after one has failed.
+
+use std::time::Duration;
+
+const FIRST: Duration = Duration::from_secs(1);
+const LONGEST: Duration = Duration::from_secs(30);
+/// The longest pause that a server gets on request.
+const ASKED_MAX: Duration = Duration::from_secs(300);
+
+/// When the next request may be made, by the monotonic clock.
+#[derive(Debug, Default)]
+pub struct Pause {
+    last: Duration,
+    until_ns: u64,
+}
+
+impl Pause {
+    /// The next pause is the first one again.
+    pub fn reset(&mut self) {
+        self.last = Duration::ZERO;
+    }
+
+    /// Begins a pause of twice the last one, or as long as the server has asked for.
+    pub fn begin(&mut self, now_ns: u64, asked: Option<Duration>) {
+        // Requests that ran side by side count as one failure.
+        if self.left_ns(now_ns) == 0 {
+            self.last = (2 * self.last).clamp(FIRST, LONGEST);
+            // The clocks of nodes differ, so they do not all return at once.
+            let whole_ns = self.last.as_nanos() as u64;
+            self.until_ns = now_ns + whole_ns - now_ns % (whole_ns / 4);
+        }
+        let asked_ns = asked.unwrap_or_default().min(ASKED_MAX).as_nanos() as u64;
+        self.until_ns = self.until_ns.max(now_ns + asked_ns);
+    }
+
+    pub fn left_ns(&self, now_ns: u64) -> u64 {
+        self.until_ns.saturating_sub(now_ns)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::SECOND_NS;
+
+    #[test]
+    fn pauses_double_unless_the_server_asks_for_more() {
+        let (mut pause, mut now_ns) = (Pause::default(), 0);
+        let seconds = [0, 0, 9, 1, 0, 0, 0, u64::MAX].map(|asked| {
+            now_ns += 600 * SECOND_NS;
+            pause.begin(now_ns, Some(Duration::from_secs(asked)));
+            pause.begin(now_ns, None);
+            pause.left_ns(now_ns) / SECOND_NS
+        });
+        assert_eq!(seconds, [1, 2, 9, 8, 16, 30, 30, 300]);
+    }
+}
