@@ -102,6 +102,20 @@ groups:
         annotations:
           summary: "The last snapshot of {{ $labels.job }} was given up"
           description: "`zepto-host snapshot list` says why."
+      - alert: ZeptoUploadsFail
+        expr: zepto_plugin_snapshots_failing > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Plugin {{ $labels.plugin }} on {{ $labels.instance }} fails to upload {{ $value }} snapshots"
+          description: "`zepto-host status` at that node says why. It keeps these snapshots, so its disk fills."
+      - alert: ZeptoUploadsWait
+        expr: zepto_plugin_snapshots_waiting > 0 unless zepto_plugin_snapshots_failing > 0
+        for: 2h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} snapshots of {{ $labels.instance }} wait for their upload"
+          description: The uploads have not caught up for two hours. Check the network, or make fewer snapshots.
       - alert: ZeptoPluginDown
         expr: zepto_plugin_up == 0
         for: 5m

@@ -1,5 +1,8 @@
 //! Hooks hear of every snapshot, and `s3.wasm` brings each one to a real S3 server.
 
+mod mock;
+mod troubles;
+
 use super::{WASM, built};
 use rustix::process::Signal;
 use serde_json::json;
@@ -8,6 +11,9 @@ use std::path::{Path, PathBuf};
 use zepto_core::hash::digest;
 use zepto_tests::harness::s3::{BUCKET, S3, SECRET};
 use zepto_tests::harness::{Host, LONG, SOON, cluster, data, eventually, run, system};
+
+/// The ticks of [`noise`].
+const ROWS: u64 = 300_000;
 
 /// The nodes of one cluster, which uploads below a prefix of its own.
 struct Desk<'a> {
@@ -86,6 +92,19 @@ fn saving_in(home: &Path, folder: &str) -> String {
     file.display().to_string()
 }
 
+/// Writes a feed. Random digits do not compress, so its snapshot has a file of more than 5 MiB.
+fn noise(home: &Path) -> PathBuf {
+    let file = home.join("noise.csv");
+    let random = |row: u64, column: u64| digest(&(3 * row + column).to_le_bytes()) % 1_000_000_000;
+    let row = |row| {
+        let time = data::START_NS + row * 1_000_000 + random(row, 0) % 1_000_000;
+        format!("{time},S,bid,{0}.{1:09},{1}.{0:09}\n", random(row, 1), random(row, 2))
+    };
+    let rows: String = (0..ROWS).map(row).collect();
+    fs::write(&file, data::HEADER.to_owned() + &rows).expect("a file");
+    file
+}
+
 fn feed(node: &Host, file: &Path) {
     run(["feed", &file.to_string_lossy(), "--to", &node.address], LONG).code(0);
 }
@@ -125,17 +144,7 @@ fn of_a_cluster_and_of_its_stop(desk: &Desk<'_>, folders: [&str; 2]) {
 }
 
 fn in_parts_across_two_crashes(desk: &Desk<'_>) {
-    // Random digits do not compress: the file has more than 5 MiB.
-    const ROWS: u64 = 300_000;
-    let file = desk.home.join("noise.csv");
-    let random = |row: u64, column: u64| digest(&(3 * row + column).to_le_bytes()) % 1_000_000_000;
-    let row = |row| {
-        let time = data::START_NS + row * 1_000_000 + random(row, 0) % 1_000_000;
-        format!("{time},S,bid,{0}.{1:09},{1}.{0:09}\n", random(row, 1), random(row, 2))
-    };
-    let rows: String = (0..ROWS).map(row).collect();
-    fs::write(&file, data::HEADER.to_owned() + &rows).expect("a file");
-
+    let file = noise(&desk.home);
     desk.s3.drop_requests(|line| line.contains("partNumber=2"));
     let node = desk.start("a", "one", &[], "1");
     feed(&node, &file);

@@ -156,6 +156,9 @@ fn native_strategy_ends_a_new_node_only_once() {
     Host::spawn("a", &data_dir, &[], &more).wait(SOON).killed_by(Signal::KILL);
     let again = Host::start("a", &data_dir, &[], &more);
     again.process.wait_for("it is suspended, because a ended", SOON);
+    let listed = &again.run(&["plugin", "list", "--json"]).code(0).json()[0];
+    assert_eq!(listed["state"], "suspended");
+    assert!(listed["last_error"].to_string().contains("rebalance resume"), "{listed}");
 }
 
 #[test]

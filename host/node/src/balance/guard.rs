@@ -79,6 +79,12 @@ impl Balancer {
         }
     }
 
+    /// Why a plugin is not called, if it is the strategy and is suspended.
+    pub(crate) fn suspension(&self, plugin: &str) -> Option<String> {
+        self.strategy.as_ref().filter(|strategy| strategy.name == plugin)?;
+        self.check_not_suspended().err().map(|why| why.to_string())
+    }
+
     /// Removes a note of this node that has outlasted its call, because the log did not answer.
     pub(super) async fn remove_old_note(&self) {
         let Ok(_running) = self.calls.running.try_lock() else { return };

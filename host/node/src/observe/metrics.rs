@@ -98,6 +98,7 @@ impl Collector for Numbers {
         self.peers(&mut page)?;
         self.keys(&mut page)?;
         let reports = local.plugins.get().map(|all| all.reports()).unwrap_or_default();
+        plugins::backlogs(&mut page, &reports, |plugin| self.observer.backlog(plugin))?;
         plugins::write(&mut page, &reports, (local.env.now(), local.env.wall_ns() as f64 / 1e9))
     }
 }

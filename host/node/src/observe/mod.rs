@@ -16,7 +16,7 @@ use crate::context::{Joined, Local};
 use crate::emptied::EmptiedPartitions;
 use crate::heartbeat::tally::HeartbeatTally;
 use crate::journal::NodeJournal;
-use crate::snapshots::Snapshots;
+use crate::snapshots::{Backlog, Snapshots};
 use crate::tasks::Tasks;
 use condition::Condition;
 use core::time::Duration;
@@ -53,6 +53,7 @@ pub(crate) struct Observer {
     pub commit: Option<String>,
     /// Set once the node is a member.
     member: OnceLock<(Joined, Arc<Snapshots>)>,
+    balancer: OnceLock<Arc<Balancer>>,
 }
 
 impl Observer {
@@ -69,6 +70,7 @@ impl Observer {
             second_cluster: Arc::default(),
             commit: config.commit.clone(),
             member: OnceLock::new(),
+            balancer: OnceLock::new(),
         }
     }
 
@@ -81,6 +83,11 @@ impl Observer {
         JournalStatus { shortened, ..self.journal.status(is_on) }
     }
 
+    /// The snapshots that a plugin still needs.
+    fn backlog(&self, plugin: &str) -> Backlog {
+        self.member.get().map(|(_, snapshots)| snapshots.backlog(plugin)).unwrap_or_default()
+    }
+
     /// Reports on a member from now on, and starts the tasks that watch it.
     pub fn start(
         self: &Arc<Self>,
@@ -89,6 +96,7 @@ impl Observer {
         balancer: &Arc<Balancer>,
         tasks: &mut Tasks,
     ) {
+        self.balancer.get_or_init(|| Arc::clone(balancer));
         self.member.get_or_init(|| (joined.clone(), Arc::clone(snapshots)));
         tasks.spawn(events::log_balance(joined.log.clone()));
         tasks.spawn(limits::log_refusals(Arc::clone(&self.server), joined.shards.clone()));

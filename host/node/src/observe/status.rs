@@ -3,12 +3,14 @@
 use super::Observer;
 use crate::context::Joined;
 use crate::shards::ShardPort;
+use crate::snapshots::Backlog;
 use crate::transport;
 use std::collections::BTreeMap;
 use zepto_control::ControlLog;
 use zepto_control::raft::PeerRole;
 use zepto_core::NodeId;
 use zepto_core::balance;
+use zepto_core::text::counted;
 use zepto_core::topology::{Assignment, Member, MemberState, Placement};
 use zepto_plugin::manager::Report;
 use zepto_protocol::message::{LogCounters, MemberStatus, PluginStatus, Status};
@@ -83,8 +85,9 @@ impl Observer {
         let status = |report: Report| {
             let discovery = report.discovery.as_ref();
             let answered = discovery.and_then(|discovery| discovery.answered);
+            let (state, last_error) = self.plugin_state(&report);
             PluginStatus {
-                state: report.state.to_string(),
+                state,
                 kinds: report.kinds.iter().map(|kind| (*kind).to_owned()).collect(),
                 target: report.target.to_owned(),
                 events: report.events,
@@ -95,11 +98,7 @@ impl Observer {
                 nodes: discovery.map(|discovery| discovery.nodes as u32),
                 answer_age_ms: answered.map(|at| now.since(at).as_millis() as u64),
                 held: discovery.and_then(|d| d.held).map(|(removes, ..)| removes as u32),
-                last_error: if report.last_error.is_empty() {
-                    report.tally.error
-                } else {
-                    report.last_error
-                },
+                last_error,
                 name: report.name,
                 version: report.version,
                 file: report.file,
@@ -107,6 +106,23 @@ impl Observer {
             }
         };
         reports.into_iter().map(status).collect()
+    }
+
+    /// The state of a plugin, and what there is to say about it. The plugin's manager does not know
+    /// whether a strategy is called, or whether a hook gets its work done.
+    fn plugin_state(&self, report: &Report) -> (String, String) {
+        if let Some(why) = self.balancer.get().and_then(|own| own.suspension(&report.name)) {
+            return ("suspended".into(), why);
+        }
+        let Backlog { waiting, why, .. } = self.backlog(&report.name);
+        let backlog = format!("{} not uploaded yet", counted(waiting, "snapshot"));
+        let text = match why {
+            Some(why) => return (PluginStatus::FAILING.into(), format!("{backlog}: {why}")),
+            None if waiting > 0 => backlog,
+            None if report.last_error.is_empty() => report.tally.error.clone(),
+            None => report.last_error.clone(),
+        };
+        (report.state.to_string(), text)
     }
 
     fn member_status(

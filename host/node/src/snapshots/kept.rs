@@ -7,7 +7,7 @@ use super::part::blocking;
 use super::{Snapshots, tidy};
 use core::time::Duration;
 use futures_util::future::join_all;
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -34,17 +34,29 @@ pub(super) struct Kept {
     released: Mutex<BTreeSet<PathBuf>>,
     /// The others, the newest first, each with its question. Locked for a round.
     waiting: tokio::sync::Mutex<VecDeque<(PathBuf, Vec<u8>)>>,
+    /// The directories of `waiting`, each with its last failure. Reports do not wait for a round.
+    shown: Mutex<BTreeMap<PathBuf, Option<String>>>,
     /// Whether `waiting` has every snapshot in the folders that is not released.
     is_listed: AtomicBool,
     changed: Notify,
 }
 
-/// The result of a round.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+/// The snapshots that a hook still needs.
+#[derive(Debug, Default)]
+pub(crate) struct Backlog {
+    pub waiting: u64,
+    /// Those of them at which it has failed.
+    pub failing: u64,
+    /// One of these failures.
+    pub why: Option<String>,
+}
+
+/// The result of a round. The newest snapshot that the hook needs decides.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Round {
     /// The hook needs nothing.
     Done,
-    /// It works on a snapshot.
+    /// It works on a snapshot, or waits for a failure to pass.
     Busy,
     /// It fails for now, whether or not it works on an older snapshot.
     Failing,
@@ -108,22 +120,32 @@ async fn ask(snapshots: &Snapshots, hook: &Hook) -> (Round, bool) {
     let mut waiting = kept.waiting.lock().await;
     if !kept.is_listed.swap(true, Ordering::AcqRel) {
         *waiting = list(snapshots, hook).await;
+        let mut shown = kept.shown.locked();
+        *shown =
+            waiting.iter().map(|(one, _)| (one.clone(), shown.remove(one).flatten())).collect();
     }
-    let (mut round, mut has_released, mut at) = (Round::Done, false, 0);
+    let (mut round, mut has_released, mut at) = (None, false, 0);
     while let Some((directory, question)) = waiting.get(at) {
         let question = Delivery::question(EV_SNAP_KEPT, question.clone());
         match handle.ask(question).await {
             Ok(_) | Err(NoReply::Unsupported(_)) => {
                 has_released |= kept.released.locked().insert(directory.clone());
+                kept.shown.locked().remove(directory);
                 waiting.remove(at);
             }
             Err(NoReply::Refused { status, .. }) if status == PluginStatus::Busy.code() => {
-                return (round.max(Round::Busy), has_released);
+                return (round.unwrap_or(Round::Busy), has_released);
             }
-            Err(_) => (round, at) = (Round::Failing, at + 1),
+            Err(why) => {
+                let passing = PluginStatus::Timeout.code();
+                let will_pass = matches!(why, NoReply::Refused { status, .. } if status == passing);
+                round.get_or_insert(if will_pass { Round::Busy } else { Round::Failing });
+                kept.shown.locked().insert(directory.clone(), Some(why.to_string()));
+                at += 1;
+            }
         }
     }
-    (round, has_released)
+    (round.unwrap_or(Round::Done), has_released)
 }
 
 /// The snapshots in the folders that the hook has not released, the newest first.
@@ -168,6 +190,17 @@ async fn list(snapshots: &Snapshots, hook: &Hook) -> VecDeque<(PathBuf, Vec<u8>)
 }
 
 impl Snapshots {
+    /// What a plugin still needs; nothing unless it is a hook.
+    pub(crate) fn backlog(&self, plugin: &str) -> Backlog {
+        let Some(hook) = self.hooks.all.iter().find(|hook| hook.name == plugin) else {
+            return Backlog::default();
+        };
+        let mut shown = hook.kept.shown.locked().clone();
+        shown.retain(|directory, _| hook.may_need(directory));
+        let (waiting, failing) = (shown.len() as u64, shown.values().flatten().count() as u64);
+        Backlog { waiting, failing, why: shown.into_values().flatten().next_back() }
+    }
+
     /// Waits while hooks work on snapshots, when the node stops: up to `within`, or until
     /// `interrupt` completes.
     pub(crate) async fn wait_for_hooks(

@@ -31,6 +31,7 @@ mod tidy;
 mod veto;
 
 pub use hook::kept_message;
+pub(crate) use kept::Backlog;
 pub use last::Saved;
 
 use crate::config::Config;

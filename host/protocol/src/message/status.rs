@@ -72,7 +72,8 @@ pub struct Status {
 pub struct PluginStatus {
     /// Its name on this node.
     pub name: String,
-    /// State: starting, running, probation, restarting, failed, stopped.
+    /// State: starting, running, probation, restarting, failed, stopped; suspended for a strategy,
+    /// and [`Self::FAILING`].
     pub state: String,
     /// Its own name and version.
     pub version: String,
@@ -94,7 +95,7 @@ pub struct PluginStatus {
     pub restarts: u64,
     /// New versions that were rolled back.
     pub rollbacks: u64,
-    /// Why it is not running, or its last message.
+    /// Why it is not running, the snapshots that wait for it, or its last message.
     pub last_error: String,
     /// Number of other nodes that it has found, if it is for discovery.
     pub nodes: Option<u32>,
@@ -102,6 +103,11 @@ pub struct PluginStatus {
     pub answer_age_ms: Option<u64>,
     /// Nodes that would be removed by an answer that waits for approval.
     pub held: Option<u32>,
+}
+
+impl PluginStatus {
+    /// The state of a hook that has failed at a snapshot, and still needs it.
+    pub const FAILING: &str = "failing";
 }
 
 /// A member as one node sees it.

@@ -1,6 +1,7 @@
 //! The metrics of plugins.
 
 use super::{Labels, Page};
+use crate::snapshots::Backlog;
 use core::fmt;
 use zepto_core::time::Nanos;
 use zepto_plugin::instance::FaultKind;
@@ -44,6 +45,20 @@ pub(super) fn write(
         metrics.map(|(name, value)| (with(report, "name", name), *value as f64))
     });
     page.gauge("zepto_plugin_metric", "Metrics of plugins", own)
+}
+
+/// Writes how many snapshots wait for each plugin.
+pub(super) fn backlogs(
+    page: &mut Page<'_>,
+    reports: &[Report],
+    backlog: impl Fn(&str) -> Backlog,
+) -> fmt::Result {
+    let all: Vec<_> = reports.iter().map(|report| (report, backlog(&report.name))).collect();
+    let each = |count: fn(&Backlog) -> u64| all.iter().map(move |(r, b)| (of(r), count(b) as f64));
+    let help = "Snapshots of this node that a hook has not uploaded yet";
+    page.gauge("zepto_plugin_snapshots_waiting", help, each(|backlog| backlog.waiting))?;
+    let help = "Snapshots of this node that a hook has failed to upload so far";
+    page.gauge("zepto_plugin_snapshots_failing", help, each(|backlog| backlog.failing))
 }
 
 fn events(page: &mut Page<'_>, reports: &[Report]) -> fmt::Result {
