@@ -50,7 +50,7 @@ const ORDER: &[&str] = &[
 
 /// The only crates with `unsafe` code; each block of it says why it is sound.
 const MAY_BE_UNSAFE: &[&str] =
-    &["zepto-sdk", "zepto-store", "zepto-transport", "zepto-plugin", "zepto-capi"];
+    &["zepto-sdk", "zepto-store", "zepto-transport", "zepto-plugin", "zepto-capi", "zepto-fuzz"];
 
 /// What is needed of `cargo metadata`.
 #[derive(Deserialize)]

@@ -37,6 +37,8 @@ fn seeds() -> Vec<Vec<u8>> {
         "http=GET,POST https://10.96.0.1:443/api/v1/*;ca=/ca.crt",
         "secret=token=file:/run/token@https://10.96.0.1:443",
         "udp=bind 0.0.0.0:7946 peers 10.0.0.0/16,fd00::/8",
+        "sigv4=r/s3=file:/keys#other@https://b:443",
+        "sigv4=r/s3=role:arn:a;token=/t;sts=https://s:443@https://b:443",
         "kv=1MiB",
         "mem=8MiB,event=50ms,msg=4MiB,nodes=10000",
         "max=5/10m;backoff=1s..60s;then=keep-last",

@@ -10,15 +10,17 @@
 //! Inputs that once failed are files in `regressions/`.
 //!
 //! Invariant: the product does not depend on this crate, and a target depends only on its input.
-#![forbid(unsafe_code)]
+#![deny(unsafe_code)]
 
 pub mod bytes;
 pub mod config;
+pub mod credentials;
 pub mod csv;
 pub mod dbn;
 pub mod entry;
 pub mod frame;
 pub mod grant;
+pub mod header_json;
 pub mod heartbeat;
 pub mod hello;
 pub mod journal;
@@ -61,13 +63,15 @@ impl Target {
 }
 
 /// Every target, by name.
-pub const TARGETS: [Target; 22] = [
+pub const TARGETS: [Target; 24] = [
     config::TARGET,
+    credentials::TARGET,
     csv::TARGET,
     dbn::TARGET,
     entry::TARGET,
     frame::TARGET,
     grant::TARGET,
+    header_json::TARGET,
     heartbeat::TARGET,
     hello::TARGET,
     journal::TARGET,

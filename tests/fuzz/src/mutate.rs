@@ -119,7 +119,7 @@ impl Mutator {
         self.below(length as u64) as usize
     }
 
-    fn below(&mut self, n: u64) -> u64 {
+    pub(crate) fn below(&mut self, n: u64) -> u64 {
         ((u128::from(self.random()) * u128::from(n)) >> 64) as u64
     }
 

@@ -77,11 +77,13 @@ macro_rules! targets {
 
 targets! {
     fn arbitrary_config_parses_or_fails() = "config";
+    fn arbitrary_credentials_stay_in_their_profile() = "credentials";
     fn arbitrary_csv_lines_are_counted() = "csv";
     fn arbitrary_dbn_records_are_counted() = "dbn";
     fn arbitrary_log_entry_breaks_no_rule() = "entry";
     fn arbitrary_frames_decode_or_fail() = "frame";
     fn arbitrary_grant_parses_or_fails() = "grant";
+    fn json_helpers_agree_with_serde_json() = "header_json";
     fn arbitrary_heartbeat_decodes_or_fails() = "heartbeat";
     fn arbitrary_hello_decodes_or_fails() = "hello";
     fn arbitrary_journal_replays_or_is_damaged() = "journal";
