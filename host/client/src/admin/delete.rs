@@ -1,6 +1,6 @@
 //! Deletes ticks by table, symbol, event time and kind, or one by its sequence.
 
-use crate::ask::{answer, impossible, mismatch};
+use crate::ask::{answer, if_supported, impossible, mismatch};
 use crate::message::{DeleteRequest, Deleted, Request, Response};
 use crate::query::{KindSet, check_table, time_range};
 use crate::scan::{self, ColumnSet, Cut, Selection};
@@ -10,6 +10,7 @@ use std::collections::BTreeSet;
 use zepto_core::Tick;
 use zepto_core::limits::DELETED_SYMBOLS_MAX;
 use zepto_core::symbols::for_cluster;
+use zepto_core::time_unit::{is_nanoseconds, nanoseconds};
 use zepto_core::topology::deletions::{Deletion, Selector};
 use zepto_core::version::Version;
 
@@ -110,6 +111,9 @@ impl Client {
     /// It is refused if a symbol is unknown, while a partition with such ticks is offline, and
     /// while ticks return from snapshots. After [`ClientError::Unknown`], the ticks may have been
     /// deleted; count them to find out.
+    ///
+    /// A time other than 0 that is too small for nanoseconds since 1970 is refused, unless the
+    /// ticks have such times, as those of a simulation may.
     pub async fn delete(
         &self,
         symbols: impl Into<Symbols>,
@@ -118,7 +122,8 @@ impl Client {
         self.ask_deletion(symbols.into(), range, false).await
     }
 
-    /// As [`Client::delete`], but it spares the ticks that have arrived after a cut.
+    /// As [`Client::delete`], but it spares the ticks that have arrived after a cut. It is for
+    /// times that were taken from ticks, so their size is no reason to refuse them.
     ///
     /// # Errors
     /// As there. It is also refused if a partition has lost ticks since the cut.
@@ -149,12 +154,37 @@ impl Client {
         range: impl RangeBounds<u64>,
         is_dry: bool,
     ) -> Result<Deleted, ClientError> {
+        let request = symbols
+            .clone()
+            .request((range.start_bound().cloned(), range.end_bound().cloned()), is_dry)?;
+        self.check_unit(&request).await?;
         if symbols.kinds != KindSet::ALL || symbols.sequence.is_some() {
             return self.delete_scanned(None, symbols, range, is_dry).await;
         }
-        let request = symbols.request(range, is_dry)?;
         self.allow_time_for(Version::JOURNAL).await?;
         answer!(self.ask(Request::Delete(request)).await?, Response::Deleted(deleted) => deleted)
+    }
+
+    /// Refuses a range in another unit than its ticks. A start in milliseconds would select all.
+    async fn check_unit(&self, request: &DeleteRequest) -> Result<(), ClientError> {
+        let &DeleteRequest { table, all_symbols, ref symbols, range, .. } = request;
+        let mut bounds = [range.from_ns, range.to_ns].into_iter().filter(|bound| *bound != 0);
+        let Some((bound, why)) = bounds.find_map(|it| Some((it, nanoseconds(it).err()?))) else {
+            return Ok(());
+        };
+        let symbols = if all_symbols { scan::Symbols::All } else { symbols.clone().into() };
+        let selection = Selection { table, ..Selection::of(symbols) };
+        if let Some(scan) = if_supported(self.uncounted_scan(None, selection).await)? {
+            let all = scan.summaries().await?;
+            let times =
+                all.iter().flat_map(|(_, it)| [it.first_time_ns, it.last_time_ns]).flatten();
+            // A range that ends early takes only early ticks, and may be meant for stray ones.
+            let time = if is_nanoseconds(range.to_ns) { times.max() } else { times.min() };
+            if !time.is_some_and(is_nanoseconds) {
+                return Ok(());
+            }
+        }
+        Err(impossible(format!("no ticks are deleted: the time {bound} {why}")))
     }
 
     /// Finds and counts the ticks with a scan, and deletes them below its cut or an earlier one.
