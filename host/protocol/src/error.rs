@@ -5,7 +5,7 @@ use zepto_core::Refusal;
 use zepto_rpc::{CallError, HelloRefusal, NotSent};
 
 /// Why a request to the cluster failed.
-#[derive(Debug, thiserror::Error)]
+#[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum AskError {
     /// No node answered. The request was certainly not executed.

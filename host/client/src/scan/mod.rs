@@ -80,6 +80,7 @@ pub struct Scan {
     start: Pages,
     reading: Option<Reading>,
     is_over: bool,
+    failure: Option<ClientError>,
     /// The ticks at the beginning, and those that were returned.
     counted: Option<u64>,
     returned: u64,
@@ -165,7 +166,15 @@ impl Client {
 
 impl Scan {
     fn new(selection: Selection, start: Pages, counted: Option<u64>) -> Self {
-        Self { selection, start, reading: None, is_over: false, counted, returned: 0 }
+        Self {
+            selection,
+            start,
+            reading: None,
+            is_over: false,
+            failure: None,
+            counted,
+            returned: 0,
+        }
     }
 
     /// The next block, which is not empty; `None` after the last one. The ticks of a symbol are
@@ -175,14 +184,18 @@ impl Scan {
     /// # Errors
     /// An owner has failed, and no other node has taken its place within three times the timeout of
     /// the client. [`ClientError::Failed`] if ticks of the cut are gone: they were lost or deleted,
-    /// or retention has overtaken the scan within a symbol. Later calls fail, too.
+    /// or retention has overtaken the scan within a symbol. Later calls give the same error.
     pub async fn next_block(&mut self) -> Result<Option<Block>, ClientError> {
+        if let Some(failure) = &self.failure {
+            return Err(failure.clone());
+        }
         if self.is_over {
             return Ok(None);
         }
         let reading = self.reading.get_or_insert_with(|| read_ahead(self.start.clone()));
         let failed = || Err(ClientError::Failed("the scan has failed; read again".into()));
-        let block = reading.blocks.recv().await.unwrap_or_else(failed)?;
+        let block = reading.blocks.recv().await.unwrap_or_else(failed);
+        let block = block.inspect_err(|error| self.failure = Some(error.clone()))?;
         self.is_over = block.is_none();
         self.returned += block.as_ref().map_or(0, Block::len) as u64;
         Ok(block)

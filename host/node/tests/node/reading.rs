@@ -114,7 +114,7 @@ async fn scan_reads_its_cut_while_ticks_come_and_nodes_leave() {
         }
     };
     assert!(error.to_string().contains("deleted"), "{error}");
-    assert!(deleted.next_block().await.is_err(), "a failed scan does not just end");
+    assert_eq!(deleted.next_block().await.unwrap_err().to_string(), error.to_string());
 }
 
 #[tokio::test(flavor = "multi_thread")]
