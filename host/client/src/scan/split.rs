@@ -70,22 +70,27 @@ impl Scan {
         for (symbol, summary) in ids.into_iter().zip(names).zip(summaries) {
             let more = selected(&summary, self.selection.kinds);
             if !shared.is_empty() && ticks + more > ticks_max {
-                all.push(self.part(&core::mem::take(&mut shared), times));
+                all.push(self.part(&core::mem::take(&mut shared), times, ticks));
                 ticks = 0;
             }
             if more > ticks_max {
                 let symbol = [symbol];
                 let ranges = self.divide(&symbol, summary, ticks_max).await?;
-                all.extend(ranges.into_iter().map(|times| self.part(&symbol, times)));
+                all.extend(
+                    ranges.into_iter().map(|(times, ticks)| self.part(&symbol, times, ticks)),
+                );
             } else if more > 0 {
                 shared.push(symbol);
                 ticks += more;
             }
         }
-        all.extend((!shared.is_empty()).then(|| self.part(&shared, times)));
+        all.extend((!shared.is_empty()).then(|| self.part(&shared, times, ticks)));
         if let Some(mut left) = self.counted {
             for split in &mut all {
-                let ticks = client.scan_split(split.clone()).await?.count().await?;
+                let ticks = match split.counted {
+                    Some(ticks) => ticks,
+                    None => client.scan_split(split.clone()).await?.count().await?,
+                };
                 (split.counted, left) = (Some(ticks), left.saturating_sub(ticks));
             }
             // One split reports what retention has dropped so far.
@@ -97,8 +102,9 @@ impl Scan {
         Ok(all)
     }
 
-    /// The split of some symbols, each with the cluster's id.
-    fn part(&self, symbols: &[(u32, String)], times: TimeRange) -> Split {
+    /// The split of some symbols, each with the cluster's id. `ticks` is what their summaries
+    /// say, which is exact only for all kinds.
+    fn part(&self, symbols: &[(u32, String)], times: TimeRange, ticks: u64) -> Split {
         let Pages { owners: Owners { view, .. }, cut, .. } = &self.start;
         let Selection { table, kinds, columns, .. } = self.selection;
         let needed: BTreeSet<_> =
@@ -106,16 +112,17 @@ impl Scan {
         let ends = cut.ends.iter().filter(|end| needed.contains(&end.partition)).copied().collect();
         let symbols = Symbols::Named(symbols.iter().map(|(_, name)| name.clone()).collect());
         let selection = Selection { table, symbols, times, kinds, columns };
-        Split { cut: Cut { ends, ..**cut }, selection, counted: None }
+        let counted = self.counted.and((kinds == KindSet::ALL).then_some(ticks));
+        Split { cut: Cut { ends, ..**cut }, selection, counted }
     }
 
-    /// Adjacent ranges that cover the selected times of a long series.
+    /// Adjacent ranges that cover the selected times of a long series, with their ticks.
     async fn divide(
         &self,
         symbol: &[(u32, String); 1],
         summary: Summary,
         ticks_max: u64,
-    ) -> Result<Vec<TimeRange>, ClientError> {
+    ) -> Result<Vec<(TimeRange, u64)>, ClientError> {
         let mut joined: Vec<(TimeRange, u64)> = Vec::new();
         let mut open = vec![(self.selection.times, summary)];
         while let Some((times, summary)) = open.pop() {
@@ -127,7 +134,7 @@ impl Scan {
                 let count = ticks.div_ceil(ticks_max) * PIECES_PER_SPLIT;
                 for piece in pieces(times, span, count).into_iter().rev() {
                     let scan =
-                        self.start.owners.client.scan_split(self.part(symbol, piece)).await?;
+                        self.start.owners.client.scan_split(self.part(symbol, piece, 0)).await?;
                     open.push((piece, scan.summaries().await?.pop().unwrap_or_default().1));
                 }
                 continue;
@@ -139,7 +146,7 @@ impl Scan {
                 _ => joined.push((times, ticks)),
             }
         }
-        Ok(joined.into_iter().map(|(times, _)| times).collect())
+        Ok(joined)
     }
 }
 
