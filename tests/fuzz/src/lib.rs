@@ -33,6 +33,7 @@ pub mod mutate;
 pub mod parquet;
 pub mod plugin_file;
 pub mod plugin_message;
+pub mod position;
 pub mod reading;
 pub mod runner;
 pub mod slot;
@@ -63,7 +64,7 @@ impl Target {
 }
 
 /// Every target, by name.
-pub const TARGETS: [Target; 24] = [
+pub const TARGETS: [Target; 25] = [
     config::TARGET,
     credentials::TARGET,
     csv::TARGET,
@@ -83,6 +84,7 @@ pub const TARGETS: [Target; 24] = [
     parquet::TARGET,
     plugin_file::TARGET,
     plugin_message::TARGET,
+    position::TARGET,
     reading::TARGET,
     slot::TARGET,
     subscriber::TARGET,

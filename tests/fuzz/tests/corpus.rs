@@ -95,6 +95,7 @@ targets! {
     fn arbitrary_parquet_gives_rows_or_fails() = "parquet";
     fn arbitrary_plugin_file_loads_or_fails() = "plugin_file";
     fn arbitrary_plugin_message_reads_or_fails() = "plugin_message";
+    fn arbitrary_position_parses_or_fails() = "position";
     fn arbitrary_step_terms_or_page_break_no_rule() = "reading";
     fn arbitrary_slot_decodes_or_fails() = "slot";
     fn subscriber_survives_any_slots() = "subscriber";

@@ -1,6 +1,7 @@
 //! Tells a subscriber of deletions. Each makes a new view, after which a task asks for it.
 
-use crate::ask::{TRY_PAUSES, answer};
+use super::Event;
+use crate::ask::{TRY_PAUSES, answer, if_supported};
 use crate::message::{Request, Response};
 use crate::query::KindSet;
 use crate::scan::Symbols;
@@ -8,7 +9,9 @@ use crate::task::Task;
 use crate::{Client, ClientError, SubscriberOptions};
 use core::fmt;
 use core::ops::RangeInclusive;
+use std::collections::VecDeque;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::sync::mpsc;
 use tokio::time::sleep;
 use zepto_core::hash::partition_of;
@@ -52,6 +55,11 @@ impl Deletion {
         self.entry.selector.kinds
     }
 
+    /// The deletion in words, with its times as `show` writes them.
+    pub fn describe(&self, show: impl Fn(u64) -> String) -> String {
+        fmt::from_fn(|f| self.write(f, &show)).to_string()
+    }
+
     fn concerns(&self, wanted: &SubscriberOptions) -> bool {
         let is_wanted = |name: &String| match &wanted.symbols {
             Symbols::All => true,
@@ -64,10 +72,8 @@ impl Deletion {
             && wanted.from_ns.unwrap_or(0) <= *self.times().end()
             && (self.names.is_empty() || self.names.iter().any(is_wanted))
     }
-}
 
-impl fmt::Display for Deletion {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    fn write(&self, f: &mut fmt::Formatter<'_>, show: impl Fn(u64) -> String) -> fmt::Result {
         write!(f, "deleted {} of ", text::counted(self.entry.ticks, "tick"))?;
         match self.names.len() {
             0 => f.write_str("all symbols")?,
@@ -84,39 +90,73 @@ impl fmt::Display for Deletion {
         match (self.entry.selector.single, self.times().into_inner()) {
             (Some(tick), _) => write!(f, " with sequence {}", tick.sequence),
             (None, (0, u64::MAX)) => Ok(()),
-            (None, (first_ns, u64::MAX)) => write!(f, " from time {first_ns} on"),
-            (None, (first_ns, last_ns)) => write!(f, " from time {first_ns} through {last_ns}"),
+            (None, (first_ns, u64::MAX)) => write!(f, " from time {} on", show(first_ns)),
+            (None, (0, last_ns)) => write!(f, " through time {}", show(last_ns)),
+            (None, (first_ns, last_ns)) => {
+                write!(f, " from time {} through {}", show(first_ns), show(last_ns))
+            }
         }
     }
 }
 
+impl fmt::Display for Deletion {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.write(f, |time_ns| time_ns.to_string())
+    }
+}
+
+/// An event, and the index of its entry in the log.
+type Found = (u64, Event);
+
 /// The deletions after an index of the log. Those that a slow subscriber has not taken wait there.
 pub(super) struct Deletions {
-    found: mpsc::Receiver<Deletion>,
+    /// Those between a position and the start.
+    earlier: VecDeque<Found>,
+    found: mpsc::Receiver<Found>,
+    /// The index of the last one that was taken.
+    taken: u64,
+    /// The index up to which all are found.
+    searched: Arc<AtomicU64>,
     _task: Task,
 }
 
 impl Deletions {
-    pub fn follow(
+    /// Finds those after `taken`: up to `start` now, and later ones as they come.
+    pub async fn follow(
         client: Client,
         mut wanted: SubscriberOptions,
-        mut known: u64,
+        (taken, start): (u64, u64),
         poller: Arc<Poller>,
-    ) -> Self {
+    ) -> Result<Self, ClientError> {
         if let Symbols::Named(names) = &mut wanted.symbols {
             names.sort_unstable();
         }
+        let (mut earlier, mut known) = (VecDeque::new(), taken.max(start));
+        if taken < start {
+            let listed = if_supported(between(&client, &wanted, taken, start).await)?;
+            let remembered = if_supported(client.deletions().await)?;
+            // An older cluster tells only that there were deletions.
+            let unknown = remembered.map_or(0, |all| match (&listed, all.list.last()) {
+                (None, Some((last, _))) => *last,
+                _ => all.forgotten,
+            });
+            earlier.extend((unknown > taken).then_some((unknown, Event::UnknownDeletions)));
+            earlier.extend(listed.into_iter().flatten());
+        }
+        let searched = Arc::new(AtomicU64::new(known));
+        let progress = Arc::clone(&searched);
         let (sender, found) = mpsc::channel(1);
         let mut index = client.inner.index.subscribe();
         let task = client.inner.runtime.clone().spawn(async move {
             while let Ok(newest) = index.wait_for(|index| *index > known).await.map(|it| *it) {
-                match between(&client, known, newest).await {
+                match between(&client, &wanted, known, newest).await {
                     Ok(all) => {
-                        for deletion in all.into_iter().filter(|one| one.concerns(&wanted)) {
+                        for deletion in all {
                             let Ok(()) = sender.send(deletion).await else { return };
                             poller.wake();
                         }
                         known = newest;
+                        progress.store(known, Ordering::Release);
                         // Views come in bursts while partitions move.
                         sleep(TRY_PAUSES.first).await;
                     }
@@ -127,23 +167,38 @@ impl Deletions {
                 }
             }
         });
-        Self { found, _task: Task(task) }
+        Ok(Self { earlier, found, taken, searched, _task: Task(task) })
     }
 
-    pub fn poll(&mut self) -> Option<Deletion> {
-        self.found.try_recv().ok()
+    pub fn poll(&mut self) -> Option<Event> {
+        let (index, event) = self.earlier.pop_front().or_else(|| self.found.try_recv().ok())?;
+        self.taken = index;
+        Some(event)
+    }
+
+    /// The index up to which none is left to take.
+    pub fn told(&self) -> u64 {
+        let searched = self.searched.load(Ordering::Acquire);
+        let is_done = self.earlier.is_empty() && self.found.is_empty();
+        if is_done { self.taken.max(searched) } else { self.taken }
     }
 }
 
-async fn between(client: &Client, after: u64, applied: u64) -> Result<Vec<Deletion>, ClientError> {
+async fn between(
+    client: &Client,
+    wanted: &SubscriberOptions,
+    after: u64,
+    applied: u64,
+) -> Result<Vec<Found>, ClientError> {
     let response = client.ask(Request::DeletionsAfter { after, applied }).await?;
     let entries = answer!(response, Response::DeletionsAfter(entries) => entries)?;
     let partition_bits = client.view().partitions().trailing_zeros() as u8;
     let mut all = Vec::new();
-    for (_, entry) in entries.into_iter().filter(|(index, _)| *index <= applied) {
+    for (index, entry) in entries.into_iter().filter(|(index, _)| *index <= applied) {
         let ids: Vec<u32> = entry.selector.named().iter().copied().map(for_programs).collect();
         let names = client.symbol_names(&ids).await?.into_iter().flatten().collect();
-        all.push(Deletion { entry, names, partition_bits });
+        let deletion = Box::new(Deletion { entry, names, partition_bits });
+        all.extend(deletion.concerns(wanted).then_some((index, Event::Deleted(deletion))));
     }
     Ok(all)
 }

@@ -11,7 +11,7 @@ pub enum Event {
     /// Ticks, which are in [`Subscriber::ticks`](super::Subscriber::ticks) until the next call.
     Ticks,
     /// All ticks that were stored when the subscriber began have been delivered. It comes once, and
-    /// only to a subscriber that has asked for the past.
+    /// only to a subscriber that has asked for the past or continues from a position.
     CaughtUp,
     /// Ticks are missing.
     Gap(Gap),
@@ -22,6 +22,15 @@ pub enum Event {
     Resumed,
     /// Ticks were deleted. Some of them may have been delivered, or still be on their way.
     Deleted(Box<Deletion>),
+    /// The cluster no longer remembers all deletions since the position from which the subscriber
+    /// continues. Any tick that was delivered before may be deleted.
+    UnknownDeletions,
+}
+
+impl Event {
+    /// [`Self::UnknownDeletions`] in words.
+    pub const UNKNOWN_DELETIONS: &str = "ticks from before the position may have been deleted: \
+                                         the cluster does not remember all deletions since then";
 }
 
 /// Ticks that a subscriber does not get. It comes before the later ticks of the symbol.

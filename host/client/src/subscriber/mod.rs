@@ -18,6 +18,7 @@
 mod deletions;
 mod event;
 mod opener;
+mod position;
 mod prefix;
 mod receiver;
 mod start;
@@ -25,6 +26,7 @@ mod waker;
 
 pub use deletions::Deletion;
 pub use event::{Event, Gap, GapReason};
+pub use position::Position;
 pub use receiver::{Lanes, Receiver, WantedLane};
 pub use start::SubscriberOptions;
 pub use waker::Waker;
@@ -38,6 +40,7 @@ use core::fmt;
 use core::time::Duration;
 use deletions::Deletions;
 use opener::Opener;
+use position::Origin;
 use prefix::Prefix;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::sync::Arc;
@@ -75,6 +78,7 @@ pub struct Subscriber {
     deletions: Deletions,
     /// An event that waits for the names of new symbols.
     held: Option<Event>,
+    origin: Origin,
 }
 
 impl Subscriber {
@@ -85,6 +89,7 @@ impl Subscriber {
         prefix: Option<Prefix>,
         deletions: Deletions,
         ticks_max: usize,
+        origin: Origin,
     ) -> Self {
         Self {
             receiver,
@@ -99,6 +104,7 @@ impl Subscriber {
             prefix,
             deletions,
             held: None,
+            origin,
         }
     }
 
@@ -150,6 +156,18 @@ impl Subscriber {
         if self.held.is_some() { &[] } else { &self.ticks }
     }
 
+    /// The position after all events so far, for [`Client::subscriber_from`].
+    pub fn position(&self) -> Position {
+        self.position_after(usize::MAX)
+    }
+
+    /// The same if only the first `handled` of [`Self::ticks`] are done. The others come again.
+    pub fn position_after(&self, handled: usize) -> Position {
+        let left = &self.ticks[handled.min(self.ticks().len())..];
+        let cursors = self.receiver.cursors_before(left, &self.views.arc_swap().load());
+        Position::new(self.origin, self.deletions.told(), cursors)
+    }
+
     /// A descriptor for the program's event loop. When it is readable, call [`Self::poll`] until
     /// that returns `None`.
     pub fn descriptor(&self) -> BorrowedFd<'_> {
@@ -186,7 +204,10 @@ impl Subscriber {
 
     fn take(&mut self) -> Option<Event> {
         if let Some(deletion) = self.deletions.poll() {
-            return Some(Event::Deleted(Box::new(deletion)));
+            if self.held.is_none() {
+                self.ticks.clear();
+            }
+            return Some(deletion);
         }
         let Self { receiver, views, ticks, ticks_max, prefix, held, poller, .. } = self;
         let view = views.load();

@@ -8,9 +8,10 @@ use super::{Event, Gap, GapReason};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use zepto_core::defect::Defect;
 use zepto_core::slot::{self, Slot};
-use zepto_core::symbols::for_programs;
+use zepto_core::symbols::{for_cluster, for_programs};
 use zepto_core::view::{Destination, View};
-use zepto_core::{Incarnation, PartitionId, Tick};
+use zepto_core::{Epoch, Incarnation, PartitionId, Tick};
+use zepto_store::reading::End;
 use zepto_store::subscription::{Interest, Note, Place, Terms};
 use zepto_transport::Transport;
 use zepto_transport::mailbox::LaneReceiver;
@@ -119,6 +120,35 @@ impl<L: Lanes> Receiver<L> {
     /// How far the receiver is in each of its partitions.
     pub fn places(&self) -> impl Iterator<Item = &Place> {
         self.cursors.places.iter().flatten().map(|served| &served.0)
+    }
+
+    /// The cursors without the last ticks, and without the events that are still to come.
+    pub(super) fn cursors_before(&self, ticks: &[Tick], view: &View) -> Vec<End> {
+        let end = |it: &Place| End { partition: it.partition, life: it.life, sequence: it.next };
+        let mut all: Vec<End> = self.places().map(end).collect();
+        let find = |all: &[End], id: u32| all.binary_search_by_key(&id, |it| it.partition.0);
+        for tick in ticks.iter().rev() {
+            if let Ok(at) = find(&all, view.partition(tick.table, for_cluster(tick.symbol)).0) {
+                all[at].sequence = tick.sequence;
+            }
+        }
+        for event in &self.cursors.events {
+            if let Event::Gap(Gap { reason: GapReason::Lost, partition, .. }) = event
+                && let Ok(at) = find(&all, *partition)
+            {
+                // Any earlier base epoch makes the next subscriber tell the loss.
+                all[at].life = Epoch(0);
+            }
+        }
+        all
+    }
+
+    /// Tells before all else that a partition has begun again.
+    pub(super) fn tell_loss(&mut self, partition: PartitionId) {
+        let Cursors { interest, places, events, .. } = &mut self.cursors;
+        if let Some(Some(served)) = places.get(partition.0 as usize) {
+            losses(interest, &served.0).into_iter().for_each(|gap| events.push_front(gap));
+        }
     }
 
     /// Returns the next event, without waiting. For [`Event::Ticks`], `ticks` has at least one and
@@ -336,21 +366,14 @@ impl Cursors {
     #[cold]
     fn note(&mut self, lane: u64, partition: PartitionId, note: Note) {
         let Some(place) = served(&mut self.places, partition, lane) else { return };
-        let gap = |reason, symbol: Option<u32>| {
-            Event::Gap(Gap { reason, partition: partition.0, symbol: symbol.map(for_programs) })
-        };
         let past_end = place.past_end;
         match note {
-            Note::Dropped { symbol, .. } => self.events.push_back(gap(GapReason::Dropped, symbol)),
+            Note::Dropped { symbol, .. } => {
+                self.events.push_back(gap(GapReason::Dropped, place, symbol))
+            }
             Note::Began(life) => {
                 (place.life, place.next, place.past_end) = (life, 1, None);
-                match self.interest.symbols_from {
-                    Some(_) => self.events.push_back(gap(GapReason::Lost, None)),
-                    None => {
-                        let each = place.symbols.iter();
-                        self.events.extend(each.map(|symbol| gap(GapReason::Lost, Some(*symbol))));
-                    }
-                }
+                self.events.extend(losses(&self.interest, place));
             }
             Note::Passed(next) => (place.next, place.past_end) = (next, None),
         }
@@ -358,6 +381,18 @@ impl Cursors {
             self.in_past -= 1;
             self.events.extend((self.in_past == 0).then_some(Event::CaughtUp));
         }
+    }
+}
+
+fn gap(reason: GapReason, place: &Place, symbol: Option<u32>) -> Event {
+    Event::Gap(Gap { reason, partition: place.partition.0, symbol: symbol.map(for_programs) })
+}
+
+/// The gaps of a partition that has begun again.
+fn losses(interest: &Interest, place: &Place) -> Vec<Event> {
+    match interest.symbols_from {
+        Some(_) => vec![gap(GapReason::Lost, place, None)],
+        None => place.symbols.iter().map(|id| gap(GapReason::Lost, place, Some(*id))).collect(),
     }
 }
 

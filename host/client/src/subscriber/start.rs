@@ -2,23 +2,27 @@
 
 use super::deletions::Deletions;
 use super::opener::Opener;
+use super::position::{Origin, other_selection};
 use super::prefix::Prefix;
-use super::{Receiver, Subscriber};
+use super::{Position, Receiver, Subscriber};
 use crate::ask::impossible;
 use crate::query::{KindSet, check_table};
-use crate::scan::{Owners, Symbols, by_partition};
+use crate::scan::{Cut, Owners, Symbols, by_partition};
 use crate::{Client, ClientError};
 use std::sync::Arc;
 use tokio::time::{Instant, timeout_at};
 use zepto_core::limits::RPC_LANE_SLOTS;
 use zepto_core::partitions::Partitions;
 use zepto_core::symbols::for_cluster;
+use zepto_store::reading::End;
 use zepto_store::subscription::{Interest, Place, Terms};
 use zepto_transport::waiting::Poller;
 
 /// Slots of a lane for one symbol. A program may have hundreds of such subscribers.
 const ONE_SYMBOL_SLOTS: u32 = 2048;
 const TICKS_MAX_DEFAULT: usize = 1024;
+/// Cuts that are taken to reach a position, in about a second.
+const CUTS_MAX: u32 = 9;
 
 /// What a [`Subscriber`] delivers.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -55,12 +59,59 @@ impl Client {
     /// A name is unknown; an owner has failed, cannot be reached from here, runs a program without
     /// subscribers, or has too many; or the client was not made by [`Client::connect`].
     pub async fn subscriber(&self, options: SubscriberOptions) -> Result<Subscriber, ClientError> {
+        self.begin_subscriber(options, None).await
+    }
+
+    /// Continues after the position of an earlier subscriber, without a gap or a double. What was
+    /// deleted, dropped or lost meanwhile is an event.
+    ///
+    /// # Errors
+    /// As for [`Client::subscriber`]. The position must be of this cluster, and of the same
+    /// symbols, table, kinds and start time.
+    pub async fn subscriber_from(
+        &self,
+        options: SubscriberOptions,
+        position: &Position,
+    ) -> Result<Subscriber, ClientError> {
+        self.begin_subscriber(options, Some(position)).await
+    }
+
+    /// Begins several subscribers, as for the parts of [`Client::resolve_symbols`]. `saved` is
+    /// empty, or has the position of each, in any order.
+    ///
+    /// # Errors
+    /// As for [`Client::subscriber_from`].
+    pub async fn subscribers(
+        &self,
+        all: Vec<SubscriberOptions>,
+        saved: &[Position],
+    ) -> Result<Vec<Subscriber>, ClientError> {
+        if !saved.is_empty() && saved.len() != all.len() {
+            return Err(other_selection());
+        }
+        let mut subscribers = Vec::new();
+        for options in all {
+            let origin = Origin::of(self.view().placement().cluster, &options);
+            // Any other one is refused, with the reason.
+            let position = saved.iter().find(|it| it.origin == origin).or(saved.first());
+            subscribers.push(self.begin_subscriber(options, position).await?);
+        }
+        Ok(subscribers)
+    }
+
+    async fn begin_subscriber(
+        &self,
+        options: SubscriberOptions,
+        saved: Option<&Position>,
+    ) -> Result<Subscriber, ClientError> {
         let SubscriberOptions { table, symbols, kinds, from_ns, issues_symbols, ticks_max } =
             options.clone();
         check_table(table)?;
         if self.view().index() == 0 {
             return Err(impossible("a subscriber needs a client that follows the cluster".into()));
         }
+        let origin = Origin::of(self.view().placement().cluster, &options);
+        saved.map_or(Ok(()), |saved| origin.check(saved))?;
         let client = Self { given: None, is_partial: false, ..self.clone() };
         let (ids, symbols_from) = client.subscribed_ids(&symbols, issues_symbols).await?;
         let mut owners = Owners::of(&client).await?;
@@ -69,9 +120,17 @@ impl Client {
             Some(_) => Partitions::all(owners.view.partitions() as u32),
             None => named.keys().copied().collect(),
         };
-        let (cut, _) = owners.cut(partitions).await?;
+        let cut = cut_after(&mut owners, &partitions, saved).await?;
+        let (has_past, mut lost) = (from_ns.is_some() || saved.is_some(), Vec::new());
         let places = cut.ends.into_iter().map(|end| {
-            Place::first(end, from_ns.is_some(), named.remove(&end.partition).unwrap_or_default())
+            let symbols = named.remove(&end.partition).unwrap_or_default();
+            let mut place = Place::first(end, has_past, symbols);
+            match saved.map(|saved| saved.cursor(end.partition)) {
+                Some((life, next)) if life == end.life => place.next = next,
+                Some(_) => lost.push(end.partition),
+                None => {}
+            }
+            place
         });
         let interest = Interest { table, kinds, from_ns: from_ns.unwrap_or(0), symbols_from };
         let terms = Terms { interest, places: places.collect() };
@@ -86,10 +145,13 @@ impl Client {
             (Symbols::Prefix(text), Some(known)) => Some(Prefix::new(client.clone(), text, known)),
             _ => None,
         };
-        let deletions = Deletions::follow(client.clone(), options, cut.index, Arc::clone(&poller));
-        let receiver = Receiver::new(terms, from_ns.is_some(), opener);
+        let away = (saved.map_or(cut.index, |saved| saved.deletions), cut.index);
+        let deletions =
+            Deletions::follow(client.clone(), options, away, Arc::clone(&poller)).await?;
+        let mut receiver = Receiver::new(terms, has_past, opener);
+        lost.into_iter().rev().for_each(|partition| receiver.tell_loss(partition));
         let mut subscriber =
-            Subscriber::new(&client, receiver, poller, prefix, deletions, ticks_max.max(1));
+            Subscriber::new(&client, receiver, poller, prefix, deletions, ticks_max.max(1), origin);
         subscriber.open(Instant::now() + self.timeout).await?;
         Ok(subscriber)
     }
@@ -117,6 +179,27 @@ impl Client {
             }
         })
     }
+}
+
+/// Takes a cut that has all ticks before a position. A shard may send a tick a moment before a cut
+/// has it.
+async fn cut_after(
+    owners: &mut Owners,
+    partitions: &Partitions,
+    saved: Option<&Position>,
+) -> Result<Cut, ClientError> {
+    let is_reached =
+        |end: &End| saved.is_none_or(|it| it.cursor(end.partition) <= (end.life, end.sequence));
+    for round in 0..CUTS_MAX {
+        let (cut, _) = owners.cut(partitions.clone()).await?;
+        if cut.ends.iter().all(is_reached) {
+            return Ok(cut);
+        }
+        owners.pause(round, Instant::now() + owners.client.timeout).await;
+    }
+    let text = "the position is ahead of the cluster, whose disks may be older copies; use an \
+                earlier position, or begin without one";
+    Err(impossible(text.into()))
 }
 
 impl Subscriber {
