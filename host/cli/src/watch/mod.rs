@@ -1,12 +1,17 @@
 //! `zepto-host watch`: prints the ticks of subscriptions as they arrive, and their events.
 
 mod missed;
+mod position_file;
 
+use core::time::Duration;
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 
 use clap::Args;
 use futures_util::future::select_all;
 use jiff::tz::TimeZone;
+use tokio::sync::Notify;
+use tokio::time::{Instant, sleep, sleep_until};
 use zepto_abi::Tick;
 use zepto_client::query::{KindSet, Series};
 use zepto_client::subscriber::Event;
@@ -26,6 +31,12 @@ use crate::cluster::{self, ClusterArgs};
 use crate::gaps;
 use crate::query::show::price;
 use missed::Missed;
+use position_file::PositionFile;
+
+/// Time from an event until its position is saved.
+const SAVE_AFTER: Duration = Duration::from_millis(200);
+/// Time after a signal to finish the output and save its position.
+const END_WITHIN: Duration = Duration::from_secs(5);
 
 /// Print the ticks of symbols as they arrive
 #[derive(Args, Clone, Debug)]
@@ -33,6 +44,7 @@ use missed::Missed;
 Examples:
   zepto-host watch spot:BTCUSDT spot:ETHUSDT --kinds trade
   zepto-host watch 'spot:*' --from 2024-08-08T23:55:00Z --json --limit 1000
+  zepto-host watch 'spot:*' --csv --position-file spot.position >> spot.csv
 
 A prefix also covers symbols that appear later. --json prints a line for each tick, and --csv a
 header and such lines, both as `export` writes them. Events, such as ticks that were lost or a node
@@ -57,6 +69,10 @@ pub struct WatchArgs {
     /// End after this many ticks
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     pub limit: Option<u64>,
+    /// Save in this file how far the output is, and continue from there. After a crash, output that
+    /// is appended to a file is cut back to that position; a pipe gets the last ticks again
+    #[arg(long, value_name = "FILE")]
+    pub position_file: Option<PathBuf>,
     /// Print CSV
     #[arg(long, conflicts_with = "json")]
     pub csv: bool,
@@ -73,12 +89,26 @@ pub async fn run(args: WatchArgs) -> Result<(), Failure> {
     let zone = args.timezone.clone().unwrap_or(TimeZone::UTC);
     let from_ns = args.from.map(|from| from.nanoseconds(&zone)).transpose();
     let from_ns = from_ns.map_err(|why| Failure::Usage(format!("watch: --from: {why}")))?;
+    let file = args.position_file.as_deref().map(PositionFile::open).transpose()?;
     let mut signals = Signals::listen()?;
     let (cluster, doing) = (&args.cluster, args.cluster.doing("watch"));
     let watched = async {
         let nodes = (&*cluster.at, &cluster.secret);
         let client = cluster::connect(("watch", &doing), nodes, &mut signals).await?;
-        signals.unless_interrupted(watch(&args, &client, from_ns, zone)).await?
+        let stop = Notify::new();
+        let interrupted = async {
+            signals.next().await;
+            if file.is_some() {
+                stop.notify_one();
+                signals.unless_interrupted(sleep(END_WITHIN)).await?;
+                eprintln!("zepto-host: warning: ended before the last position was saved");
+            }
+            Ok(())
+        };
+        tokio::select! {
+            end = watch(&args, &client, from_ns, zone, (file.as_ref(), &stop)) => end,
+            end = interrupted => end,
+        }
     };
     match watched.await {
         Err(Failure::Interrupted) => Ok(()),
@@ -91,27 +121,28 @@ async fn watch(
     client: &Client,
     from_ns: Option<u64>,
     zone: TimeZone,
+    (file, stop): (Option<&PositionFile>, &Notify),
 ) -> Result<(), Failure> {
     let (table, kinds) = (args.table.table, args.kinds.unwrap_or(KindSet::ALL));
-    let mut subscribers: Vec<Subscriber> = Vec::new();
     let selected = args.cluster.explain("watch", client.resolve_symbols(&args.symbols).await)?;
     let series = Series::only(table, &selected);
-    for symbols in selected {
+    let options = selected.into_iter().map(|symbols| {
         let all = SubscriberOptions::of(symbols);
-        let options = SubscriberOptions { table, kinds, from_ns, issues_symbols: false, ..all };
-        subscribers.push(match client.subscriber(options).await {
-            Err(error @ ClientError::Refused { reason: Refusal::UnknownSymbol, .. }) => {
-                let hint =
-                    "`zepto-host symbols` lists the known symbols, and 'NAME*' waits for new ones";
-                return Err(Failure::Failed(format!(
-                    "{}: {error}; {hint}",
-                    args.cluster.doing("watch")
-                )));
-            }
-            opened => args.cluster.explain("watch", opened)?,
-        });
-    }
-    let shown = show(args, client, subscribers, zone);
+        SubscriberOptions { table, kinds, from_ns, issues_symbols: false, ..all }
+    });
+    let saved = file.map_or(&[][..], |file| &file.positions);
+    let subscribers = match client.subscribers(options.collect(), saved).await {
+        Err(error @ ClientError::Refused { reason: Refusal::UnknownSymbol, .. }) => {
+            let hint =
+                "`zepto-host symbols` lists the known symbols, and 'NAME*' waits for new ones";
+            return Err(Failure::Failed(format!(
+                "{}: {error}; {hint}",
+                args.cluster.doing("watch")
+            )));
+        }
+        opened => args.cluster.explain("watch", opened)?,
+    };
+    let shown = show(args, client, subscribers, zone, (file, stop));
     if from_ns.is_none() {
         return shown.await;
     }
@@ -119,28 +150,42 @@ async fn watch(
     gaps::with_warning(client, series.as_ref(), (&doing, "output"), shown).await
 }
 
-/// Prints ticks and events up to the limit.
+/// Prints ticks and events up to the limit, or until `stop`.
 async fn show(
     args: &WatchArgs,
     client: &Client,
     mut subscribers: Vec<Subscriber>,
     zone: TimeZone,
+    (file, stop): (Option<&PositionFile>, &Notify),
 ) -> Result<(), Failure> {
+    let has_header = file.map_or(Ok(false), PositionFile::rewind_output)?;
+    let save = |all: &[Subscriber]| {
+        file.map_or(Ok(()), |file| file.save(all.iter().map(Subscriber::position), false))
+    };
+    save(&subscribers)?;
     eprintln!("zepto-host: watching; Ctrl-C ends it");
     let text = args.csv.then_some(Text::Csv).or(args.cluster.json.then_some(Text::Json));
-    print(text.map(Text::header).unwrap_or_default()).await?;
+    print(text.filter(|_| !has_header).map(Text::header).unwrap_or_default()).await?;
     let lines = text.map(Lines::new);
     let mut shown = Shown { names: BTreeMap::new(), lines, widths: Vec::new(), zone };
     let (mut left, mut behind) = (args.limit.unwrap_or(u64::MAX), subscribers.len());
     let mut missed = Missed::default();
+    // When to save, and the subscriber whose ticks the limit has cut, with those that are shown.
+    let (mut due, mut last) = (None, None);
     while left > 0 {
+        if due.take_if(|due| *due <= Instant::now()).is_some() {
+            save(&subscribers)?;
+        }
         // Each is first in turn, so that a busy one does not starve the others.
         subscribers.rotate_left(1);
         let next = subscribers.iter_mut().map(|subscriber| Box::pin(subscriber.next()));
         let (event, index, _) = tokio::select! {
             next = select_all(next) => next,
             () = missed.end_period() => continue,
+            () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => continue,
+            () = stop.notified() => break,
         };
+        due = due.or_else(|| file.map(|_| Instant::now() + SAVE_AFTER));
         match event {
             Event::Ticks => {
                 let ticks = subscribers[index].ticks();
@@ -149,6 +194,7 @@ async fn show(
                 args.cluster.explain("watch", shown.learn_names(client, ids).await)?;
                 print(shown.text(ticks)).await?;
                 left -= ticks.len() as u64;
+                last = (left == 0).then_some((index, ticks.len()));
             }
             Event::CaughtUp if behind > 1 => behind -= 1,
             Event::CaughtUp => eprintln!("zepto-host: all stored ticks are shown; new ones follow"),
@@ -158,12 +204,22 @@ async fn show(
                 eprintln!("zepto-host: warning: {}", gap.describe(&shown.names));
             }
             Event::Interrupted(why) => eprintln!("zepto-host: waiting: {why}"),
-            Event::Deleted(deletion) => eprintln!("zepto-host: warning: {deletion}"),
+            Event::Deleted(deletion) => {
+                let text = deletion.describe(|time_ns| show_time_in(time_ns, &shown.zone));
+                eprintln!("zepto-host: warning: {text}");
+            }
+            Event::UnknownDeletions => {
+                eprintln!("zepto-host: warning: {}", Event::UNKNOWN_DELETIONS)
+            }
             Event::Resumed => eprintln!("zepto-host: ticks arrive again"),
             _ => {}
         }
     }
-    Ok(())
+    let positions = subscribers.iter().enumerate().map(|(index, subscriber)| match last {
+        Some((cut, shown)) if cut == index => subscriber.position_after(shown),
+        _ => subscriber.position(),
+    });
+    file.map_or(Ok(()), |file| file.save(positions, true))
 }
 
 /// Prints and flushes on another thread, so that a signal ends the wait for a slow reader.
