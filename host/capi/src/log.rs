@@ -147,10 +147,14 @@ impl Subscriber for LogSubscriber {
 }
 
 impl Sink {
-    /// Lines of other crates need at least the level of a warning.
+    /// Lines of other crates need at least the level of a warning. openraft warns at ordinary
+    /// starts and stops, so only its errors count.
     fn wants(&self, metadata: &Metadata<'_>) -> bool {
-        let is_own = metadata.target().starts_with("zepto");
-        let level = if is_own { self.level } else { self.level.min(ZEPTO_LOG_WARN) };
+        let level = match metadata.target() {
+            own if own.starts_with("zepto") => self.level,
+            raft if raft.starts_with("openraft") => ZEPTO_LOG_ERROR,
+            _ => self.level.min(ZEPTO_LOG_WARN),
+        };
         let is_quiet = |target: &&str| metadata.target().starts_with(target);
         metadata.is_event()
             && !::zepto_node::QUIET_TARGETS.iter().any(is_quiet)

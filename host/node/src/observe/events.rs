@@ -3,6 +3,7 @@
 use crate::emptied::EmptiedPartitions;
 use crate::log::{Log, wait};
 use core::time::Duration;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use zepto_control::ControlLog;
 use zepto_control::state::EventSink;
@@ -10,18 +11,32 @@ use zepto_core::Epoch;
 use zepto_core::balance::{self, Guide};
 use zepto_core::topology::deploys::Stage;
 use zepto_core::topology::restores::RestoreEnd;
-use zepto_core::topology::{Assignment, Event, Placement};
+use zepto_core::topology::{Assignment, Event, Member, Placement};
 
 /// Longest time between two checks of the placement.
 const CHECK_EVERY: Duration = Duration::from_secs(30);
 
 /// Writes the events of the topology to the program's log.
 pub(crate) fn log_events(emptied: Arc<EmptiedPartitions>) -> EventSink {
+    // The members that are joining or leaving. Their end is no surprise.
+    let mut inactive = BTreeSet::new();
     Box::new(move |index, events, view| {
         emptied.note(index, &events, view.placement());
         for event in events {
             let text = event.describe(view.placement());
+            let is_orderly = match event {
+                Event::Dead(node, _) => inactive.remove(&node),
+                // No node is left that would miss the partitions.
+                Event::Stopped { .. } => !view.placement().members.iter().any(Member::is_active),
+                _ => false,
+            };
+            match event {
+                Event::Joining(node, _) | Event::Leaving(node, _) => drop(inactive.insert(node)),
+                Event::Active(node, _) => drop(inactive.remove(&node)),
+                _ => {}
+            }
             match &event {
+                _ if is_orderly => tracing::info!(index, "{text}"),
                 Event::Offline { .. }
                 | Event::Shortened { .. }
                 | Event::RestoreEnded(_, _, RestoreEnd::Failed(_)) => {
