@@ -38,7 +38,7 @@
 #define ZEPTO_ABI_MAJOR 1
 
 // Minor version of the interface: adds functions and fields.
-#define ZEPTO_ABI_MINOR 10
+#define ZEPTO_ABI_MINOR 11
 
 // Success.
 #define ZEPTO_OK 0
@@ -90,6 +90,9 @@
 
 // The versions are not compatible.
 #define ZEPTO_E_VERSION -16
+
+// Ticks of a scan were deleted, lost, or dropped by retention. A new scan lacks them. Since 1.11.
+#define ZEPTO_E_GONE -17
 
 // A tick without a more specific kind.
 #define ZEPTO_KIND_OTHER 0
@@ -207,6 +210,10 @@
 // Select all symbols of the table, instead of names or a prefix. Since 1.8.
 #define ZEPTO_SELECT_ALL_SYMBOLS 1
 
+// Only for `zepto_scan`: fail after the last batch if retention has dropped ticks before the scan
+// reached them. Since 1.11.
+#define ZEPTO_SELECT_COMPLETE 2
+
 // The column `sequence` of a scan.
 #define ZEPTO_COLUMN_SEQUENCE 1
 
@@ -235,7 +242,8 @@
 // number of copies have them.
 #define ZEPTO_EVENT_TICKS 1
 
-// All ticks that were stored at the start are delivered. Only for a subscriber of the past.
+// All ticks that were stored at the start are delivered. Only for a subscriber of the past, or
+// with a position.
 #define ZEPTO_EVENT_CAUGHT_UP 2
 
 // A gap: retention dropped ticks before they were delivered.
@@ -257,6 +265,10 @@
 // Ticks were deleted: `zepto_event_has_deleted` tells which. Some of them may have been delivered,
 // or still be on their way. Since 1.10.
 #define ZEPTO_EVENT_DELETED 8
+
+// The cluster no longer remembers all deletions since the position from which the subscriber
+// continues. Any tick that was delivered before may be deleted. Since 1.11.
+#define ZEPTO_EVENT_UNKNOWN_DELETIONS 9
 
 // Begin with the stored ticks also if `from_ns` is 0: with all of them. Since 1.8.
 #define ZEPTO_SUBSCRIBE_PAST 1
@@ -309,6 +321,9 @@ typedef struct zepto_node zepto_node;
 // A producer. Free it with `zepto_producer_free`.
 typedef struct zepto_producer zepto_producer;
 
+// A scan in progress. Free it with `zepto_scanner_free`.
+typedef struct zepto_scanner zepto_scanner;
+
 // A subscriber. Free it with `zepto_subscriber_free`.
 typedef struct zepto_subscriber zepto_subscriber;
 
@@ -318,8 +333,8 @@ typedef struct zepto_subscription zepto_subscription;
 // A text that the library allocated. Free it with `zepto_text_free`.
 typedef struct zepto_text zepto_text;
 
-// Ticks of `zepto_range`, in order of event time and sequence, or of `zepto_last_ticks`. Free
-// them with `zepto_ticks_free`.
+// Ticks of `zepto_range`, in order of event time and sequence, of `zepto_last_ticks`, or of
+// `zepto_scanner_next`. Free them with `zepto_ticks_free`.
 typedef struct zepto_ticks zepto_ticks;
 
 // A watch. Free it with `zepto_watch_free`.
@@ -559,7 +574,7 @@ typedef struct zepto_selection {
   uint64_t timeout_ns;
   // `ZEPTO_SELECT_*`.
   uint32_t flags;
-  // Only for `zepto_scan`: the `ZEPTO_COLUMN_*` that follow `symbol` and `table_id`; 0 is all.
+  // Only for scans: the `ZEPTO_COLUMN_*` that follow `symbol` and `table_id`; 0 is all.
   uint32_t columns;
 } zepto_selection;
 
@@ -584,7 +599,7 @@ typedef struct zepto_event {
   uint32_t partition;
   // The symbol id of a gap, or 0 if any symbol of the partition may have it.
   uint32_t symbol;
-  // For `zepto_event_has_deleted`. Since 1.10.
+  // For `zepto_event_has_deleted` and `zepto_event_position`. Since 1.10.
   const struct zepto_event_details *details;
 } zepto_event;
 
@@ -596,6 +611,9 @@ typedef struct zepto_subscriber_options {
   uint32_t flags;
   // Maximum ticks in an event; 0 is the default.
   uint64_t limit;
+  // Continue after this text of `zepto_subscriber_position`, unless it is empty. A damaged one,
+  // or one of another cluster or selection, fails with `ZEPTO_E_INVALID`. Since 1.11.
+  struct zepto_str position;
 } zepto_subscriber_options;
 
 // Called with an event, which is valid only during the call. The function must not throw. It may
@@ -1395,6 +1413,17 @@ ZEPTO_API
 uint32_t zepto_event_has_deleted(const struct zepto_event *event,
                                  const struct zepto_tick *tick);
 
+// Like `zepto_subscriber_position`, but after the first `handled` ticks of an event: the others
+// come again. With `count` or more, the whole event is done. Since 1.11.
+// [any thread] [callback-safe]
+//
+// Requirements:
+// `event` must be still valid, its subscriber in no other thread's use, and `out` writable.
+ZEPTO_API
+zepto_status zepto_event_position(const struct zepto_event *event,
+                                  size_t handled,
+                                  struct zepto_text **out);
+
 // Subscribes to ticks: to those from now on, or with `from_ns` to the stored ones from that event
 // time and then to the new ones. None is skipped or repeated, also across moves and failovers; a
 // gap is an event. A prefix or all symbols also cover later names. A slow subscriber delays no
@@ -1422,6 +1451,16 @@ ZEPTO_MUST_USE
 zepto_status zepto_subscriber_next(struct zepto_subscriber *subscriber,
                                    uint64_t timeout_ns,
                                    struct zepto_event *out);
+
+// Returns the position after all events so far, as one word of ASCII. Save it together with what
+// you have made of them. A subscriber with this `position` continues without a gap or a double.
+// Free the text with `zepto_text_free`. Since 1.11. [one thread at a time] [callback-safe]
+//
+// Requirements:
+// `subscriber` must be a valid handle, `out` writable.
+ZEPTO_API
+zepto_status zepto_subscriber_position(const struct zepto_subscriber *subscriber,
+                                       struct zepto_text **out);
 
 // Returns a descriptor for `epoll` or `poll`, or a negative status. When it is readable, call
 // `zepto_subscriber_next` without a timeout until there is no event. The descriptor belongs to the
@@ -1493,6 +1532,9 @@ zepto_status zepto_ticks_to_arrow_with(const struct zepto_ticks *ticks,
 // not callback-safe. Call its `release`, or let an importer do so. Since 1.8.
 // [any thread] [not callback-safe]
 //
+// A stream that has failed keeps its error. After `EIO`, an owner did not answer: try a new scan.
+// After `ESTALE`, some ticks no longer exist. See also `zepto_scan_missed`.
+//
 // Requirements:
 // `client` must be a valid handle, `selection` and its names readable, `out` writable, `error`
 // NULL or writable. The old content of `out` is not released.
@@ -1501,6 +1543,53 @@ zepto_status zepto_scan(const struct zepto_client *client,
                         const struct zepto_selection *selection,
                         struct ArrowArrayStream *out,
                         struct zepto_error **error);
+
+// Returns, at the end of a stream, how many ticks retention has dropped before the scan reached
+// their symbols. For a stream that an importer takes over, set `ZEPTO_SELECT_COMPLETE` instead.
+// Since 1.11. [callback-safe]
+//
+// Requirements:
+// `stream` must be NULL, or come from `zepto_scan` and be in no other thread's use.
+ZEPTO_API uint64_t zepto_scan_missed(const struct ArrowArrayStream *stream);
+
+// Like `zepto_scan`, but for plain ticks. Fields of columns that are not selected are 0.
+// Since 1.11. [any thread] [not callback-safe]
+//
+// Requirements:
+// `client` must be a valid handle, `selection` and its names readable, `out` writable, `error`
+// NULL or writable.
+ZEPTO_API
+zepto_status zepto_scanner_open(const struct zepto_client *client,
+                                const struct zepto_selection *selection,
+                                struct zepto_scanner **out,
+                                struct zepto_error **error);
+
+// Waits for the next ticks, at least one. After the last ones, `out` receives NULL. A scan that
+// has failed keeps its status. After `ZEPTO_E_IO`, an owner did not answer: try a new scan. After
+// `ZEPTO_E_GONE`, some ticks no longer exist. Since 1.11.
+// [one thread at a time] [not callback-safe]
+//
+// Requirements:
+// `scanner` must be a valid handle, `out` writable, `error` NULL or writable.
+ZEPTO_API
+ZEPTO_MUST_USE
+zepto_status zepto_scanner_next(struct zepto_scanner *scanner,
+                                struct zepto_ticks **out,
+                                struct zepto_error **error);
+
+// Returns how many ticks retention has dropped before the scan reached their symbols. It is 0
+// until all other ticks are delivered, and the scan has ended with `ZEPTO_E_GONE`. Since 1.11.
+// [one thread at a time] [callback-safe]
+//
+// Requirements:
+// `scanner` must be NULL or a valid handle.
+ZEPTO_API uint64_t zepto_scanner_missed(const struct zepto_scanner *scanner);
+
+// Ends and frees a scan. Its ticks stay valid. Since 1.11. [any thread] [not callback-safe]
+//
+// Requirements:
+// `scanner` must be NULL or a valid handle, and must not be used afterwards.
+ZEPTO_API zepto_status zepto_scanner_free(struct zepto_scanner *scanner);
 
 // Returns what moves between nodes as a JSON object, like `zepto-host rebalance status --json`:
 // the jobs, the moves that have begun, and how fast nodes send. If `history` is not 0, the jobs
@@ -1663,8 +1752,8 @@ zepto_status zepto_count_to_delete(const struct zepto_client *client,
 // Deletes ticks for good, and returns when all running copies have done it. `ticks` receives their
 // number, unless it is NULL. Ticks that arrive later stay, and so do snapshots. Nothing is deleted
 // after `ZEPTO_E_NOT_FOUND`, if a name is unknown, or after `ZEPTO_E_REFUSED`, while a partition
-// is offline or ticks return from snapshots. Since 1.7.
-// [any thread] [not callback-safe]
+// is offline or ticks return from snapshots; nor after `ZEPTO_E_INVALID`, as for a time in
+// milliseconds. Since 1.7. [any thread] [not callback-safe]
 //
 // Requirements:
 // Same as `zepto_count_to_delete`.
@@ -1713,8 +1802,9 @@ zepto_status zepto_node_open(struct zepto_str toml,
                              struct zepto_error **error);
 
 // Like `zepto_node_open`, but the program provides the thread that appends ticks: it calls
-// `zepto_node_poll` in a loop. That thread must not block on requests to this node, because they
-// are only answered while it polls. [any thread] [not callback-safe]
+// `zepto_node_poll` in a loop. While the thread that has polled last, or else has opened the node,
+// waits for a request, a scan or a subscriber, the library polls in its place.
+// [any thread] [not callback-safe]
 //
 // Requirements:
 // Same as `zepto_node_open`.
@@ -1761,8 +1851,7 @@ zepto_status zepto_node_poll(struct zepto_node *node,
                              struct zepto_error **error);
 
 // Stops a node. It first hands over ticks that no other node has, for up to `stop_timeout_ms` of
-// its configuration (default 10 minutes). Other nodes that this thread polls cannot take ticks
-// meanwhile. [any thread] [not callback-safe]
+// its configuration (default 10 minutes). [any thread] [not callback-safe]
 //
 // Requirements:
 // `node` must be a valid handle, `error` NULL or writable.

@@ -22,10 +22,13 @@
 #define ZEPTO_NODISCARD
 #endif
 
+#include <cerrno>
 #include <chrono>
+#include <cstddef>
 #include <cstdint>
 #include <exception>
 #include <functional>
+#include <iterator>
 #include <memory>
 #include <optional>
 #include <stdexcept>
@@ -359,10 +362,11 @@ struct selection {
   uint64_t to_ns = 0;  // exclusive; 0 is no end
   uint16_t table = 0;
   std::vector<uint8_t> kinds{};  // empty selects all kinds, and in last_ticks() trades
-  uint32_t columns = 0;          // for scan(): ZEPTO_COLUMN_*; 0 is all
+  uint32_t columns = 0;          // for scans: ZEPTO_COLUMN_*; 0 is all
   nanoseconds timeout{};         // for each answer; 0 is 10 seconds
   std::string prefix{};
   bool all_symbols = false;
+  bool complete = false;  // for scan(): fail at the end if retention has dropped ticks meanwhile
 
   static selection of(std::vector<std::string> names) { return {std::move(names)}; }
   // An empty prefix selects all symbols.
@@ -392,7 +396,8 @@ void select(Function function, const zepto_client *from, const selection &which,
   s.to_ns = which.to_ns;
   for (const uint8_t kind : which.kinds) s.kinds[kind / 64] |= uint64_t{1} << (kind % 64);
   s.timeout_ns = ns_or_default(which.timeout);
-  s.flags = which.all_symbols ? ZEPTO_SELECT_ALL_SYMBOLS : 0u;
+  s.flags = (which.all_symbols ? ZEPTO_SELECT_ALL_SYMBOLS : 0u) |
+            (which.complete ? ZEPTO_SELECT_COMPLETE : 0u);
   s.columns = which.columns;
   call(function, from, &s, arguments...);
 }
@@ -422,6 +427,8 @@ class arrow_stream {
     check(*this ? raw()->get_next(raw(), out) : -1);
     return out->release != nullptr;
   }
+  // At the end: the ticks that retention has dropped before the scan reached them.
+  uint64_t missed() const noexcept { return zepto_scan_missed(raw()); }
   ArrowArrayStream *raw() const noexcept { return stream_.get(); }
 
  private:
@@ -436,9 +443,73 @@ class arrow_stream {
     if (!*this) throw error(ZEPTO_E_INVALID, "the stream is empty");
     if (code == 0) return;
     const char *why = raw()->get_last_error(raw());
-    throw error(ZEPTO_E_IO, why ? why : "the scan has failed");
+    const status kind = code == EIO ? ZEPTO_E_IO : code == ESTALE ? ZEPTO_E_GONE : ZEPTO_E_INVALID;
+    throw error(kind, why ? why : "the scan has failed");
   }
   std::unique_ptr<ArrowArrayStream, releaser> stream_;
+};
+
+// The ticks of a scan, as a range that is read once.  A tick is valid until the next one.
+// It throws ZEPTO_E_IO if a new scan may succeed, and ZEPTO_E_GONE if some ticks no longer exist.
+class scanner {
+ public:
+  class iterator {
+   public:
+    using iterator_category = std::input_iterator_tag;
+    using value_type = tick;
+    using difference_type = std::ptrdiff_t;
+    using pointer = const tick *;
+    using reference = const tick &;
+
+    iterator() = default;
+    reference operator*() const noexcept { return of_->ticks_[of_->at_]; }
+    pointer operator->() const noexcept { return &**this; }
+    iterator &operator++() {
+      of_->at_++;
+      return *this = of_->begin();
+    }
+    std::optional<tick> operator++(int) {
+      const tick before = **this;
+      ++*this;
+      return before;
+    }
+    bool operator==(const iterator &other) const noexcept { return of_ == other.of_; }
+    bool operator!=(const iterator &other) const noexcept { return of_ != other.of_; }
+
+   private:
+    friend class scanner;
+    explicit iterator(scanner *of) : of_(of) {}
+    scanner *of_ = nullptr;
+  };
+
+  scanner() = default;
+  explicit operator bool() const noexcept { return handle_ != nullptr; }
+  iterator begin() {
+    if (at_ >= count_ || !page_) {
+      zepto_ticks *next = nullptr;
+      detail::call(zepto_scanner_next, handle_.get(), &next);
+      page_.reset(next);
+      ticks_ = zepto_ticks_data(next);
+      count_ = zepto_ticks_count(next);
+      at_ = 0;
+    }
+    return iterator(page_ ? this : nullptr);
+  }
+  iterator end() const noexcept { return {}; }
+  // The symbol name of the current tick, which is valid as long as that.
+  std::string_view name() const noexcept {
+    return detail::view(zepto_ticks_name(page_.get(), at_));
+  }
+  // After ZEPTO_E_GONE: unless it is 0, only so many ticks are missing, which retention dropped.
+  uint64_t missed() const noexcept { return zepto_scanner_missed(handle_.get()); }
+
+ private:
+  friend class client;
+  explicit scanner(zepto_scanner *handle) : handle_(handle) {}
+  detail::owned<zepto_scanner, zepto_scanner_free> handle_;
+  detail::owned<zepto_ticks, zepto_ticks_free> page_;
+  const tick *ticks_ = nullptr;
+  size_t at_ = 0, count_ = 0;
 };
 
 struct subscriber_options {
@@ -446,10 +517,10 @@ struct subscriber_options {
   bool issue_symbols = false;  // a new name gets an id, instead of being an error
   uint32_t limit = 0;          // maximum ticks in an event; 0 is the default
 
-  zepto_subscriber_options raw() const noexcept {
+  zepto_subscriber_options raw(std::string_view position = {}) const noexcept {
     const uint32_t flags =
         (past ? ZEPTO_SUBSCRIBE_PAST : 0u) | (issue_symbols ? ZEPTO_SUBSCRIBE_ISSUE : 0u);
-    return {sizeof(zepto_subscriber_options), flags, limit};
+    return {sizeof(zepto_subscriber_options), flags, limit, detail::str(position)};
   }
 };
 
@@ -460,6 +531,12 @@ struct event : zepto_event {
   bool is_gap() const noexcept { return kind == ZEPTO_EVENT_DROPPED || kind == ZEPTO_EVENT_LOST; }
   bool has_deleted(const tick &t) const noexcept { return zepto_event_has_deleted(this, &t) != 0; }
   std::string_view why() const noexcept { return detail::view(text); }
+  // The position of the subscriber after this event, or after its first `handled` ticks.
+  [[nodiscard]] std::string position(size_t handled = SIZE_MAX) const {
+    zepto_text *made = nullptr;
+    detail::check(zepto_event_position(this, handled, &made), nullptr);
+    return detail::take(made);
+  }
 };
 
 // Delivers ticks to the thread that asks for them.  For one thread at a time.
@@ -477,6 +554,12 @@ class subscriber {
     if (code == ZEPTO_E_TIMEOUT) return std::nullopt;
     detail::check(code, nullptr);
     return e;
+  }
+  // The position after all events so far: one word, from which a later subscriber continues.
+  [[nodiscard]] std::string position() const {
+    zepto_text *made = nullptr;
+    detail::check(zepto_subscriber_position(raw(), &made), nullptr);
+    return detail::take(made);
   }
   // For epoll: when it is readable, call poll until that returns nothing.
   int descriptor() {
@@ -649,10 +732,12 @@ class client {
     return zepto::subscription(handle);
   }
 
-  // Subscribes to new ticks, and with from_ns first to the stored ones from then on.
+  // Subscribes to new ticks, and with from_ns first to the stored ones from then on.  With the
+  // position of an earlier subscriber of the same selection, it continues from there.
   [[nodiscard]] zepto::subscriber subscriber(const selection &which,
-                                             const subscriber_options &options = {}) const {
-    const zepto_subscriber_options o = options.raw();
+                                             const subscriber_options &options = {},
+                                             std::string_view position = {}) const {
+    const zepto_subscriber_options o = options.raw(position);
     zepto_subscriber *handle = nullptr;
     detail::select(zepto_subscriber_open, raw(), which, &o, &handle);
     return zepto::subscriber(handle);
@@ -661,13 +746,14 @@ class client {
   // but must not throw.
   [[nodiscard]] zepto::subscription subscribe_events(const selection &which,
                                                      std::function<void(const event &)> take,
-                                                     const subscriber_options &options = {}) const {
+                                                     const subscriber_options &options = {},
+                                                     std::string_view position = {}) const {
     using function = decltype(take);
     auto user = std::make_unique<function>(std::move(take));
     const zepto_event_fn forward = [](void *u, const zepto_event *e) noexcept {
       (*static_cast<function *>(u))(event{*e});
     };
-    const zepto_subscriber_options o = options.raw();
+    const zepto_subscriber_options o = options.raw(position);
     zepto_subscription *handle = nullptr;
     detail::select(zepto_subscribe_events, raw(), which, &o, forward, user.get(),
                    detail::drop<function>, &handle);
@@ -681,6 +767,12 @@ class client {
     stream.stream_.reset(new ArrowArrayStream{});
     detail::select(zepto_scan, raw(), which, stream.raw());
     return stream;
+  }
+  // Reads ticks, symbol by symbol: for (const zepto::tick &t : client.scan_ticks(which)).
+  [[nodiscard]] scanner scan_ticks(const selection &which) const {
+    zepto_scanner *handle = nullptr;
+    detail::select(zepto_scanner_open, raw(), which, &handle);
+    return scanner(handle);
   }
   // The last tick of each symbol that has one, in order of their names.
   [[nodiscard]] std::vector<named_tick> last_ticks(const selection &which) const {

@@ -175,6 +175,14 @@ fn every_call_returns_a_status() {
 }
 
 #[test]
+fn embedded_nodes_restart_quietly_and_tell_readers_what_is_gone() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let embedded = build(directory.path(), "c++", "host/capi/tests/c/embedded.cpp", &["-O0"]);
+    let plugin = top().join("plugins/gossip/gossip.wasm");
+    runs(&embedded, &[&directory.path().to_string_lossy(), &plugin.to_string_lossy()]);
+}
+
+#[test]
 fn ten_thousand_handles_leak_nothing() {
     let directory = tempfile::tempdir().expect("a directory");
     let abi = build(directory.path(), "cc", "host/capi/tests/c/abi.c", &[]);

@@ -2,6 +2,7 @@
 
 use crate::error::{Failure, zepto_error};
 use crate::handle::{self, HandleState, Out, call, get, not_in_callback};
+use crate::polled;
 use crate::sigpipe;
 use crate::sized::{self, extensible};
 use crate::status::*;
@@ -68,7 +69,7 @@ impl Shared {
     /// Blocks until a future is done. Fails in a callback.
     pub fn block_on<R>(&self, future: impl Future<Output = R>) -> Result<R, Failure> {
         not_in_callback()?;
-        Ok(self.handle.block_on(future))
+        Ok(polled::meanwhile(|| self.handle.block_on(future)))
     }
 
     /// The client of the member at this address, or of any member for an empty one.

@@ -59,8 +59,8 @@ pub unsafe extern "C" fn zepto_count_to_delete(
 /// Deletes ticks for good, and returns when all running copies have done it. `ticks` receives their
 /// number, unless it is NULL. Ticks that arrive later stay, and so do snapshots. Nothing is deleted
 /// after `ZEPTO_E_NOT_FOUND`, if a name is unknown, or after `ZEPTO_E_REFUSED`, while a partition
-/// is offline or ticks return from snapshots. Since 1.7.
-/// [any thread] [not callback-safe]
+/// is offline or ticks return from snapshots; nor after `ZEPTO_E_INVALID`, as for a time in
+/// milliseconds. Since 1.7. [any thread] [not callback-safe]
 ///
 /// # Safety
 /// Same as `zepto_count_to_delete`.

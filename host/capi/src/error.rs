@@ -14,7 +14,7 @@ pub struct zepto_error {
 }
 
 /// An error inside the library, before it is passed to C.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Failure {
     pub status: zepto_status,
     pub text: String,

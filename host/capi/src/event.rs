@@ -1,7 +1,9 @@
 //! What a subscriber tells a program.
 
+use crate::handle::{Out, call, get};
 use crate::sized::{self, extensible};
-use crate::text::zepto_str;
+use crate::status::zepto_status;
+use crate::text::{zepto_str, zepto_text};
 use crate::tick::zepto_tick;
 use ::zepto_client::Subscriber;
 use ::zepto_client::subscriber::{Deletion, Event, GapReason};
@@ -11,7 +13,8 @@ use zepto_core::slot::tick_of;
 /// Ticks. Those of a symbol come in the order in which their owner took them, once the declared
 /// number of copies have them.
 pub const ZEPTO_EVENT_TICKS: u32 = 1;
-/// All ticks that were stored at the start are delivered. Only for a subscriber of the past.
+/// All ticks that were stored at the start are delivered. Only for a subscriber of the past, or
+/// with a position.
 pub const ZEPTO_EVENT_CAUGHT_UP: u32 = 2;
 /// A gap: retention dropped ticks before they were delivered.
 pub const ZEPTO_EVENT_DROPPED: u32 = 3;
@@ -27,12 +30,16 @@ pub const ZEPTO_EVENT_ENDED: u32 = 7;
 /// Ticks were deleted: `zepto_event_has_deleted` tells which. Some of them may have been delivered,
 /// or still be on their way. Since 1.10.
 pub const ZEPTO_EVENT_DELETED: u32 = 8;
+/// The cluster no longer remembers all deletions since the position from which the subscriber
+/// continues. Any tick that was delivered before may be deleted. Since 1.11.
+pub const ZEPTO_EVENT_UNKNOWN_DELETIONS: u32 = 9;
 
 /// What an event points to, apart from its ticks.
 #[derive(Default)]
 pub struct zepto_event_details {
     text: String,
     deletion: Option<Box<Deletion>>,
+    subscriber: *const Subscriber,
 }
 
 /// An event of a subscriber. Since 1.8.
@@ -53,7 +60,7 @@ pub struct zepto_event {
     pub partition: u32,
     /// The symbol id of a gap, or 0 if any symbol of the partition may have it.
     pub symbol: u32,
-    /// For `zepto_event_has_deleted`. Since 1.10.
+    /// For `zepto_event_has_deleted` and `zepto_event_position`. Since 1.10.
     pub details: *const zepto_event_details,
 }
 extensible!(zepto_event = 56, at first 48);
@@ -73,13 +80,20 @@ impl zepto_event {
         }
     }
 
+    /// The last event of a callback.
+    pub(crate) fn ended(subscriber: &Subscriber, details: &mut zepto_event_details) -> Self {
+        *details = zepto_event_details { subscriber, ..Default::default() };
+        Self { details, ..Self::plain(ZEPTO_EVENT_ENDED) }
+    }
+
     /// The result points into `subscriber` and `details`.
     pub(crate) fn of(
         event: Event,
         subscriber: &Subscriber,
         details: &mut zepto_event_details,
     ) -> Self {
-        let zepto_event_details { text, deletion } = details;
+        details.subscriber = subscriber;
+        let zepto_event_details { text, deletion, .. } = details;
         text.clear();
         *deletion = None;
         let event = match event {
@@ -105,6 +119,10 @@ impl zepto_event {
                 *text = deletion.insert(deleted).to_string();
                 Self::plain(ZEPTO_EVENT_DELETED)
             }
+            Event::UnknownDeletions => {
+                text.push_str(Event::UNKNOWN_DELETIONS);
+                Self::plain(ZEPTO_EVENT_UNKNOWN_DELETIONS)
+            }
             _ => Self::plain(0),
         };
         Self { text: zepto_str::of(text), details, ..event }
@@ -128,4 +146,32 @@ pub unsafe extern "C" fn zepto_event_has_deleted(
     // SAFETY: guaranteed by the caller.
     let both = deletion.zip(unsafe { tick.as_ref() });
     both.is_some_and(|(deletion, tick)| deletion.has(&tick_of(tick.slot()))).into()
+}
+
+/// Like `zepto_subscriber_position`, but after the first `handled` ticks of an event: the others
+/// come again. With `count` or more, the whole event is done. Since 1.11.
+/// [any thread] [callback-safe]
+///
+/// # Safety
+/// `event` must be still valid, its subscriber in no other thread's use, and `out` writable.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn zepto_event_position(
+    event: *const zepto_event,
+    handled: usize,
+    out: *mut *mut zepto_text,
+) -> zepto_status {
+    let body = || {
+        // SAFETY: guaranteed by the caller.
+        let out = unsafe { Out::clear(out, "out") }?;
+        // SAFETY: guaranteed by the caller.
+        let event = unsafe { sized::read(event) }?;
+        // SAFETY: guaranteed by the caller.
+        let details = unsafe { get(event.details, "details") }?;
+        // SAFETY: the subscriber outlives its event.
+        let subscriber = unsafe { get(details.subscriber, "subscriber") }?;
+        let handled = if handled < event.count { handled } else { usize::MAX };
+        out.put(zepto_text(subscriber.position_after(handled).to_string()))
+    };
+    // SAFETY: `error` may be NULL.
+    unsafe { call(None, core::ptr::null_mut(), body) }
 }

@@ -3,14 +3,16 @@
 use crate::client::zepto_client;
 use crate::error::{Failure, zepto_error};
 use crate::handle::{HandleState, Out, call, catch_panic, get, not_in_callback};
+use crate::polled::{self, IDLE_PAUSE, Polled};
 use crate::sigpipe;
 use crate::status::*;
 use crate::text::{zepto_str, zepto_text};
 use ::zepto_node::config::Config;
-use ::zepto_node::{CoreSet, Node, Round, StartError};
+use ::zepto_node::plugins::preset::{self, Place};
+use ::zepto_node::{CoreSet, Node, StartError};
 use core::time::Duration;
 use std::panic::resume_unwind;
-use std::sync::{Arc, OnceLock, TryLockError};
+use std::sync::{Arc, OnceLock};
 use std::thread::available_parallelism;
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::Mutex;
@@ -20,8 +22,6 @@ use tokio::time::timeout;
 
 /// Time for the library's threads to end.
 const END_WITHIN: Duration = Duration::from_secs(5);
-/// Pause between two polls of an idle node that is stopping.
-const STOPPING_PAUSE: Duration = Duration::from_millis(1);
 
 /// A node. Free it with `zepto_node_free`.
 pub struct zepto_node {
@@ -30,7 +30,7 @@ pub struct zepto_node {
     secret_file: String,
     inner: Arc<Inner>,
     /// The shards of a polled node.
-    rounds: Option<std::sync::Mutex<Vec<Round>>>,
+    rounds: Option<Arc<Polled>>,
     runtime: Option<Runtime>,
 }
 
@@ -79,8 +79,9 @@ pub unsafe extern "C" fn zepto_node_open(
 }
 
 /// Like `zepto_node_open`, but the program provides the thread that appends ticks: it calls
-/// `zepto_node_poll` in a loop. That thread must not block on requests to this node, because they
-/// are only answered while it polls. [any thread] [not callback-safe]
+/// `zepto_node_poll` in a loop. While the thread that has polled last, or else has opened the node,
+/// waits for a request, a scan or a subscriber, the library polls in its place.
+/// [any thread] [not callback-safe]
 ///
 /// # Safety
 /// Same as `zepto_node_open`.
@@ -122,6 +123,8 @@ fn open(toml: &str, polled: bool) -> Result<zepto_node, Failure> {
     (config.embedded, config.polled) = (true, polled);
     let secret_file = config.secret_file.as_ref();
     let secret_file = secret_file.map_or_else(String::new, |path| path.display().to_string());
+    let var = |name: &str| std::env::var(name).ok();
+    preset::apply(&mut config, &Place::of_process(&var)).map_err(Failure::invalid)?;
     config.check().map_err(Failure::invalid)?;
     let others = config.cores.as_ref().map(CoreSet::beside).transpose();
     let runtime = runtime_on(others.map_err(Failure::invalid)?)?;
@@ -136,7 +139,8 @@ fn open(toml: &str, polled: bool) -> Result<zepto_node, Failure> {
     };
     let (state, address) = (Arc::new(HandleState::new()), running.advertised().to_owned());
     let failure = running.failure();
-    let rounds = polled.then(|| std::sync::Mutex::new(running.take_rounds()));
+    let rounds = polled
+        .then(|| Polled::new(running.take_rounds(), Arc::clone(&state), runtime.handle().clone()));
     let running = Mutex::new(Some(running));
     let inner = Arc::new(Inner { running, failed: OnceLock::new() });
     runtime.spawn(watch(failure, Arc::clone(&state), Arc::clone(&inner)));
@@ -264,8 +268,7 @@ pub unsafe extern "C" fn zepto_node_poll(
 }
 
 /// Stops a node. It first hands over ticks that no other node has, for up to `stop_timeout_ms` of
-/// its configuration (default 10 minutes). Other nodes that this thread polls cannot take ticks
-/// meanwhile. [any thread] [not callback-safe]
+/// its configuration (default 10 minutes). [any thread] [not callback-safe]
 ///
 /// # Safety
 /// `node` must be a valid handle, `error` NULL or writable.
@@ -288,10 +291,10 @@ impl zepto_node {
         if let Some(runtime) = &self.runtime {
             let inner = Arc::clone(&self.inner);
             let stopping = runtime.spawn(async move { inner.stop().await });
-            let ended = match self.rounds {
+            let ended = polled::meanwhile(|| match self.rounds {
                 Some(_) => self.poll_until(runtime, stopping),
                 None => runtime.block_on(stopping),
-            };
+            });
             if let Err(error) = ended
                 && error.is_panic()
             {
@@ -305,7 +308,7 @@ impl zepto_node {
     fn poll_until(&self, runtime: &Runtime, mut end: JoinHandle<()>) -> Result<(), JoinError> {
         loop {
             let is_idle = !matches!(self.poll(), Ok(work) if work > 0);
-            let pause = if is_idle { STOPPING_PAUSE } else { Duration::ZERO };
+            let pause = if is_idle { IDLE_PAUSE } else { Duration::ZERO };
             let waited = runtime.block_on(async { timeout(pause, &mut end).await });
             if let Ok(ended) = waited {
                 return ended;
@@ -319,16 +322,7 @@ impl zepto_node {
                 "the node has its own threads; to poll it, open it with zepto_node_open_polled";
             Failure::new(ZEPTO_E_UNSUPPORTED, text)
         })?;
-        match rounds.try_lock() {
-            Ok(mut rounds) => Ok(rounds.iter_mut().map(|round| round()).sum()),
-            Err(TryLockError::WouldBlock) => {
-                Err(Failure::new(ZEPTO_E_BAD_STATE, "another thread is polling the node"))
-            }
-            // A panic in a poll has broken the handle.
-            Err(TryLockError::Poisoned(_)) => {
-                Err(Failure::new(ZEPTO_E_PANIC, "an earlier poll panicked"))
-            }
-        }
+        rounds.poll()
     }
 
     fn check(&self) -> Result<(), Failure> {

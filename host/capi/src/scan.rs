@@ -4,17 +4,20 @@
 use crate::arrow::{ArrowArray, ArrowSchema};
 use crate::client::{Shared, zepto_client};
 use crate::error::{Failure, zepto_error};
-use crate::handle::{HandleState, catch_panic, not_in_callback};
-use crate::selection::{ParsedSelection, with_selection, zepto_selection};
+use crate::scanner::zepto_scanner;
+use crate::selection::{ParsedSelection, ZEPTO_SELECT_COMPLETE, with_selection, zepto_selection};
 use crate::status::*;
-use arrow_array::ffi_stream::FFI_ArrowArrayStream;
-use arrow_array::{RecordBatch, RecordBatchReader};
-use arrow_schema::{ArrowError, SchemaRef};
+use ::zepto_client::scan::ColumnSet;
+use arrow_array::ffi::{FFI_ArrowArray, FFI_ArrowSchema};
+use arrow_array::{Array, StructArray};
+use arrow_schema::ArrowError;
 use core::ffi::{c_char, c_int, c_void};
+use rustix::io::Errno;
+use std::ffi::CString;
 use std::sync::Arc;
-use zepto_arrow::Batches;
 
 /// Batches of rows, as defined by Arrow's C stream interface. Its functions return 0 or an `errno`.
+#[derive(Default)]
 #[repr(C)]
 pub struct ArrowArrayStream {
     /// Returns the type of all batches.
@@ -29,42 +32,74 @@ pub struct ArrowArrayStream {
     pub private_data: *mut c_void,
 }
 
-const _: () = assert!(size_of::<ArrowArrayStream>() == size_of::<FFI_ArrowArrayStream>());
-
-/// Gives a reader the rules of all handles: about panics, callbacks and forks.
-struct Stream<R> {
-    state: HandleState,
-    schema: SchemaRef,
-    /// The reader, and the threads that it needs.
-    open: Option<(R, Arc<Shared>)>,
+/// The private data of a stream. Arrow's own exporter has no error number for ticks that are gone.
+struct Stream {
+    scanner: zepto_scanner,
+    columns: ColumnSet,
+    error: Option<CString>,
 }
 
-impl<R: RecordBatchReader> Iterator for Stream<R> {
-    type Item = Result<RecordBatch, ArrowError>;
+impl Stream {
+    /// # Safety
+    /// `stream` must come from `zepto_scan`, and be neither released nor in other use.
+    unsafe fn of<'a>(stream: *const ArrowArrayStream) -> &'a mut Self {
+        // SAFETY: guaranteed by the caller.
+        let data = unsafe { &*stream }.private_data;
+        // SAFETY: as above.
+        unsafe { &mut *data.cast() }
+    }
 
-    fn next(&mut self) -> Option<Self::Item> {
-        let checked = self.state.check().and_then(|()| not_in_callback());
-        let next = checked.map_err(|failure| failure.text).and_then(|()| {
-            catch_panic(Some(&self.state), || self.open.as_mut().and_then(|open| open.0.next()))
-        });
-        next.unwrap_or_else(|text| Some(Err(ArrowError::CDataInterface(text))))
+    /// Writes a result, or keeps its error and returns the number.
+    ///
+    /// # Safety
+    /// `out` must be writable.
+    unsafe fn answer<T>(&mut self, out: *mut T, result: Result<T, Failure>) -> c_int {
+        // SAFETY: guaranteed by the caller.
+        let written = result.map(|value| unsafe { out.write_unaligned(value) });
+        let Err(Failure { status, text }) = written else { return 0 };
+        self.error = CString::new(text.replace('\0', " ")).ok();
+        Errno::raw_os_error(match status {
+            ZEPTO_E_IO => Errno::IO,
+            ZEPTO_E_GONE => Errno::STALE,
+            _ => Errno::INVAL,
+        })
     }
 }
 
-impl<R: RecordBatchReader> RecordBatchReader for Stream<R> {
-    fn schema(&self) -> SchemaRef {
-        Arc::clone(&self.schema)
-    }
+fn internal(error: ArrowError) -> Failure {
+    Failure::new(ZEPTO_E_INTERNAL, error)
 }
 
-impl<R> Drop for Stream<R> {
-    fn drop(&mut self) {
-        let open = self.open.take();
-        if self.state.is_same_process() {
-            drop(catch_panic(None, || drop(open)));
-        } else {
-            core::mem::forget(open);
-        }
+unsafe extern "C" fn get_schema(stream: *mut ArrowArrayStream, out: *mut ArrowSchema) -> c_int {
+    // SAFETY: guaranteed by Arrow's specification.
+    let stream = unsafe { Stream::of(stream) };
+    let schema = FFI_ArrowSchema::try_from(&*zepto_arrow::schema(stream.columns));
+    // SAFETY: as above; both types are its struct.
+    unsafe { stream.answer(out.cast(), schema.map_err(internal)) }
+}
+
+unsafe extern "C" fn get_next(stream: *mut ArrowArrayStream, out: *mut ArrowArray) -> c_int {
+    // SAFETY: guaranteed by Arrow's specification.
+    let stream = unsafe { Stream::of(stream) };
+    let next = stream.scanner.next(|block| {
+        let batch = zepto_arrow::batch(block, stream.columns).map_err(internal)?;
+        Ok(FFI_ArrowArray::new(&StructArray::from(batch).into_data()))
+    });
+    let next = next.map(|array| array.unwrap_or_else(FFI_ArrowArray::empty));
+    // SAFETY: as above; both types are its struct.
+    unsafe { stream.answer(out.cast(), next) }
+}
+
+unsafe extern "C" fn get_last_error(stream: *mut ArrowArrayStream) -> *const c_char {
+    // SAFETY: guaranteed by Arrow's specification.
+    unsafe { Stream::of(stream) }.error.as_ref().map_or(core::ptr::null(), |text| text.as_ptr())
+}
+
+unsafe extern "C" fn release(stream: *mut ArrowArrayStream) {
+    // SAFETY: guaranteed by Arrow's specification.
+    if let Some(stream) = unsafe { stream.as_mut() }.map(core::mem::take) {
+        // SAFETY: the pointer comes from `Box::into_raw`.
+        unsafe { Box::from_raw(stream.private_data.cast::<Stream>()) }.scanner.free();
     }
 }
 
@@ -74,6 +109,9 @@ impl<R> Drop for Stream<R> {
 /// failover, and also after `client` is freed. One thread at a time may use it, but `get_next` is
 /// not callback-safe. Call its `release`, or let an importer do so. Since 1.8.
 /// [any thread] [not callback-safe]
+///
+/// A stream that has failed keeps its error. After `EIO`, an owner did not answer: try a new scan.
+/// After `ESTALE`, some ticks no longer exist. See also `zepto_scan_missed`.
 ///
 /// # Safety
 /// `client` must be a valid handle, `selection` and its names readable, `out` writable, `error`
@@ -85,23 +123,41 @@ pub unsafe extern "C" fn zepto_scan(
     out: *mut ArrowArrayStream,
     error: *mut *mut zepto_error,
 ) -> zepto_status {
-    let out = out.cast::<FFI_ArrowArrayStream>();
     if !out.is_null() {
-        // SAFETY: guaranteed by the caller; both types are the struct of Arrow's specification.
-        unsafe { out.write(FFI_ArrowArrayStream::empty()) };
+        // SAFETY: guaranteed by the caller.
+        unsafe { out.write(ArrowArrayStream::default()) };
     }
-    let body = |shared: &Arc<Shared>, ParsedSelection { client, selection, .. }| {
+    let body = |shared: &Arc<Shared>, parsed: ParsedSelection| {
         if out.is_null() {
             return Err(Failure::null("out"));
         }
-        let scan = shared.block_on(client.scan(selection))??;
-        let reader = Batches::new(scan).blocking(shared.handle.clone());
-        let (state, schema) = (HandleState::new(), reader.schema());
-        let stream = Stream { state, schema, open: Some((reader, Arc::clone(shared))) };
+        let (columns, flags) = (parsed.selection.columns, parsed.given.flags);
+        let scanner = zepto_scanner::open(shared, parsed, flags & ZEPTO_SELECT_COMPLETE != 0)?;
+        let stream = ArrowArrayStream {
+            get_schema: Some(get_schema),
+            get_next: Some(get_next),
+            get_last_error: Some(get_last_error),
+            release: Some(release),
+            private_data: Box::into_raw(Box::new(Stream { scanner, columns, error: None })).cast(),
+        };
         // SAFETY: as above.
-        unsafe { out.write(FFI_ArrowArrayStream::new(Box::new(stream))) };
+        unsafe { out.write(stream) };
         Ok(())
     };
     // SAFETY: guaranteed by the caller.
     unsafe { with_selection(client, selection, error, body) }
+}
+
+/// Returns, at the end of a stream, how many ticks retention has dropped before the scan reached
+/// their symbols. For a stream that an importer takes over, set `ZEPTO_SELECT_COMPLETE` instead.
+/// Since 1.11. [callback-safe]
+///
+/// # Safety
+/// `stream` must be NULL, or come from `zepto_scan` and be in no other thread's use.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn zepto_scan_missed(stream: *const ArrowArrayStream) -> u64 {
+    // SAFETY: guaranteed by the caller.
+    let open = unsafe { stream.as_ref() }.filter(|stream| stream.release.is_some());
+    // SAFETY: as above.
+    open.map_or(0, |stream| unsafe { Stream::of(stream) }.scanner.missed())
 }

@@ -13,6 +13,9 @@ use std::sync::Arc;
 
 /// Select all symbols of the table, instead of names or a prefix. Since 1.8.
 pub const ZEPTO_SELECT_ALL_SYMBOLS: u32 = 1;
+/// Only for `zepto_scan`: fail after the last batch if retention has dropped ticks before the scan
+/// reached them. Since 1.11.
+pub const ZEPTO_SELECT_COMPLETE: u32 = 2;
 
 /// The column `sequence` of a scan.
 pub const ZEPTO_COLUMN_SEQUENCE: u32 = 1;
@@ -75,7 +78,7 @@ pub struct zepto_selection {
     pub timeout_ns: u64,
     /// `ZEPTO_SELECT_*`.
     pub flags: u32,
-    /// Only for `zepto_scan`: the `ZEPTO_COLUMN_*` that follow `symbol` and `table_id`; 0 is all.
+    /// Only for scans: the `ZEPTO_COLUMN_*` that follow `symbol` and `table_id`; 0 is all.
     pub columns: u32,
 }
 extensible!(zepto_selection = 104);
@@ -84,13 +87,13 @@ impl zepto_selection {
     /// # Safety
     /// The names and the prefix must be readable.
     unsafe fn parse(&self) -> Result<Selection, Failure> {
-        check_flags(self.flags, ZEPTO_SELECT_ALL_SYMBOLS)?;
+        check_flags(self.flags, ZEPTO_SELECT_ALL_SYMBOLS | ZEPTO_SELECT_COMPLETE)?;
         check_flags(self.columns, ColumnSet::ALL.0.into())?;
         // SAFETY: guaranteed by the caller.
         let names = unsafe { zepto_str::read_all(self.symbols, self.symbols_len, "symbols") }?;
         // SAFETY: guaranteed by the caller.
         let prefix = unsafe { self.prefix.read("prefix") }?;
-        let symbols = match (names.len(), prefix.len(), self.flags) {
+        let symbols = match (names.len(), prefix.len(), self.flags & ZEPTO_SELECT_ALL_SYMBOLS) {
             (1.., 0, 0) => Symbols::Named(names),
             (0, 1.., 0) => Symbols::Prefix(prefix.to_owned()),
             (0, 0, 1..) => Symbols::All,

@@ -1,4 +1,4 @@
-//! Status codes, with the numbers of `zepto_abi::Status`.
+//! Status codes, with the numbers of `zepto_abi::Status`, and one that only scans have.
 
 use crate::text::zepto_str;
 use zepto_abi::Status;
@@ -40,6 +40,8 @@ pub const ZEPTO_E_INTERNAL: i32 = -14;
 pub const ZEPTO_E_PANIC: i32 = -15;
 /// The versions are not compatible.
 pub const ZEPTO_E_VERSION: i32 = -16;
+/// Ticks of a scan were deleted, lost, or dropped by retention. A new scan lacks them. Since 1.11.
+pub const ZEPTO_E_GONE: i32 = -17;
 
 /// Describes a status in a static text: "unknown status" for those of later versions. Since 1.8.
 /// [any thread] [callback-safe]
@@ -47,6 +49,7 @@ pub const ZEPTO_E_VERSION: i32 = -16;
 pub extern "C" fn zepto_status_text(status: zepto_status) -> zepto_str {
     zepto_str::of(match status {
         ZEPTO_E_BAD_STATE => "the handle is closed, or belongs to another thread or process",
+        ZEPTO_E_GONE => "ticks of the scan are gone",
         _ => Status::from_code(status).map_or("unknown status", Status::text),
     })
 }
@@ -75,6 +78,7 @@ const _: () = {
     let mut i = 0;
     while i < all.len() {
         assert!(all[i].0 == all[i].1.code());
+        assert!(all[i].0 != ZEPTO_E_GONE);
         i += 1;
     }
 };

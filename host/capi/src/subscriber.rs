@@ -2,13 +2,15 @@
 
 use crate::client::{Shared, zepto_client};
 use crate::error::{Failure, check_flags, zepto_error};
-use crate::event::{ZEPTO_EVENT_ENDED, zepto_event, zepto_event_details};
+use crate::event::{zepto_event, zepto_event_details};
 use crate::handle::{HandleState, Out, catch_panic, not_in_callback};
 use crate::listener::{Listener, User};
+use crate::polled;
 use crate::selection::{ParsedSelection, with_selection, zepto_selection};
 use crate::sized::{self, extensible};
 use crate::status::*;
 use crate::subscription::zepto_subscription;
+use crate::text::{zepto_str, zepto_text};
 use crate::watch::zepto_drop_fn;
 use ::zepto_client::subscriber::Waker;
 use ::zepto_client::{Subscriber, SubscriberOptions};
@@ -32,8 +34,11 @@ pub struct zepto_subscriber_options {
     pub flags: u32,
     /// Maximum ticks in an event; 0 is the default.
     pub limit: u64,
+    /// Continue after this text of `zepto_subscriber_position`, unless it is empty. A damaged one,
+    /// or one of another cluster or selection, fails with `ZEPTO_E_INVALID`. Since 1.11.
+    pub position: zepto_str,
 }
-extensible!(zepto_subscriber_options = 16);
+extensible!(zepto_subscriber_options = 32, at first 16);
 
 /// A subscriber. Free it with `zepto_subscriber_free`.
 pub struct zepto_subscriber {
@@ -72,7 +77,10 @@ unsafe fn subscribe(
     options: *const zepto_subscriber_options,
 ) -> Result<Subscriber, Failure> {
     // SAFETY: guaranteed by the caller.
-    let zepto_subscriber_options { flags, limit, .. } = unsafe { sized::read_or_zero(options) }?;
+    let options = unsafe { sized::read_or_zero(options) }?;
+    let zepto_subscriber_options { flags, limit, position, .. } = options;
+    // SAFETY: guaranteed by the caller.
+    let position = unsafe { position.read("position") }?;
     check_flags(flags, ZEPTO_SUBSCRIBE_PAST | ZEPTO_SUBSCRIBE_ISSUE)?;
     if given.to_ns != 0 || given.columns != 0 {
         return Err(Failure::invalid("a subscriber has no end and no columns; leave both 0"));
@@ -84,7 +92,10 @@ unsafe fn subscribe(
     if limit > 0 {
         options.ticks_max = limit as usize;
     }
-    Ok(shared.block_on(client.subscriber(options))??)
+    Ok(match position {
+        "" => shared.block_on(client.subscriber(options)),
+        saved => shared.block_on(client.subscriber_from(options, &saved.parse()?)),
+    }??)
 }
 
 /// Subscribes to ticks: to those from now on, or with `from_ns` to the stored ones from that event
@@ -148,9 +159,30 @@ pub unsafe extern "C" fn zepto_subscriber_next(
     handle.with(|subscriber, details| {
         let event = match timeout_ns {
             0 => subscriber.poll(),
-            ns => subscriber.wait(Duration::from_nanos(ns)),
+            ns => polled::meanwhile(|| subscriber.wait(Duration::from_nanos(ns))),
         };
         event.map_or(ZEPTO_E_TIMEOUT, |event| write(zepto_event::of(event, subscriber, details)))
+    })
+}
+
+/// Returns the position after all events so far, as one word of ASCII. Save it together with what
+/// you have made of them. A subscriber with this `position` continues without a gap or a double.
+/// Free the text with `zepto_text_free`. Since 1.11. [one thread at a time] [callback-safe]
+///
+/// # Safety
+/// `subscriber` must be a valid handle, `out` writable.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn zepto_subscriber_position(
+    subscriber: *const zepto_subscriber,
+    out: *mut *mut zepto_text,
+) -> zepto_status {
+    // SAFETY: guaranteed by the caller.
+    let Ok(out) = (unsafe { Out::clear(out, "out") }) else { return ZEPTO_E_INVALID };
+    // SAFETY: guaranteed by the caller.
+    let Some(handle) = (unsafe { subscriber.as_ref() }) else { return ZEPTO_E_INVALID };
+    handle.with(|subscriber, _| {
+        let put = out.put(zepto_text(subscriber.position().to_string()));
+        put.map_or_else(|failure| failure.status, |()| ZEPTO_OK)
     })
 }
 
@@ -238,7 +270,7 @@ pub unsafe extern "C" fn zepto_subscribe_events(
                     call(zepto_event::of(event, &subscriber, &mut details));
                 }
             }
-            call(zepto_event::plain(ZEPTO_EVENT_ENDED));
+            call(zepto_event::ended(&subscriber, &mut details));
         };
         let listener = Listener::start(shared, (user, user_drop), move || waker.wake(), run)?;
         out.put(zepto_subscription(listener))

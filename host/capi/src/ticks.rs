@@ -9,18 +9,30 @@ use crate::status::*;
 use crate::text::zepto_str;
 use crate::tick::{ZEPTO_KIND_TRADE, zepto_tick};
 use ::zepto_client::query::{KindSet, Position, TickPage};
+use ::zepto_client::scan::Block;
 use std::sync::Arc;
 
-/// Ticks of `zepto_range`, in order of event time and sequence, or of `zepto_last_ticks`. Free
-/// them with `zepto_ticks_free`.
+/// Ticks of `zepto_range`, in order of event time and sequence, of `zepto_last_ticks`, or of
+/// `zepto_scanner_next`. Free them with `zepto_ticks_free`.
 pub struct zepto_ticks {
-    /// The name of all ticks, or one for each tick.
     names: Vec<String>,
+    /// The first row of each name.
+    starts: Vec<usize>,
     ticks: Vec<zepto_tick>,
     next: Option<Position>,
 }
 
 impl zepto_ticks {
+    pub(crate) fn of_block(block: Block) -> Self {
+        let mut ticks = Vec::with_capacity(block.len());
+        block.ticks().for_each(|(_, tick)| ticks.push(zepto_tick::of(&tick)));
+        let series = block.series.into_iter().scan(0, |row, series| {
+            Some((series.name, core::mem::replace(row, *row + series.rows as usize)))
+        });
+        let (names, starts) = series.unzip();
+        Self { names, starts, ticks, next: None }
+    }
+
     pub(crate) fn rows(&self) -> &[zepto_tick] {
         &self.ticks
     }
@@ -31,7 +43,7 @@ impl zepto_ticks {
 
     /// The index of a row's name among [`Self::names`].
     pub(crate) fn name_place(&self, row: usize) -> usize {
-        if self.names.len() == 1 { 0 } else { row }
+        self.starts.partition_point(|start| *start <= row) - 1
     }
 }
 
@@ -58,7 +70,7 @@ pub unsafe extern "C" fn zepto_range(
         let (symbol, pages) = (series.symbol.clone(), client.ticks(series, range));
         let TickPage { ticks, next } = shared.block_on(pages.page_after(after, limit))??;
         let ticks = ticks.iter().map(zepto_tick::of).collect();
-        out.put(zepto_ticks { names: vec![symbol], ticks, next })
+        out.put(zepto_ticks { names: vec![symbol], starts: vec![0], ticks, next })
     };
     // SAFETY: guaranteed by the caller.
     unsafe { with_query(client, query, error, body) }
@@ -88,8 +100,9 @@ pub unsafe extern "C" fn zepto_last_ticks(
             selection.kinds = KindSet::of_words([1 << ZEPTO_KIND_TRADE, 0, 0, 0]);
         }
         let last = shared.block_on(client.last_ticks(selection))??.into_iter();
+        let starts = (0..last.len()).collect();
         let (names, ticks) = last.map(|(name, tick)| (name, zepto_tick::of(&tick))).unzip();
-        out.put(zepto_ticks { names, ticks, next: None })
+        out.put(zepto_ticks { names, starts, ticks, next: None })
     };
     // SAFETY: guaranteed by the caller.
     unsafe { with_selection(client, selection, error, body) }

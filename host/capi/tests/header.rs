@@ -30,6 +30,7 @@ const SOURCES: &[&str] = &[
     "subscriber",
     "arrow",
     "scan",
+    "scanner",
     "jobs",
     "snapshots",
     "journal",

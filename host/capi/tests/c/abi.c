@@ -844,7 +844,7 @@ static void test_symbols_and_last_ticks(void) {
   GIVES(ZEPTO_E_NOT_FOUND, zepto_last_ticks(client, &selection, &last, &error));
   selection.symbols_len = 0;
   GIVES(ZEPTO_E_INVALID, zepto_last_ticks(client, &selection, &last, &error));
-  selection.flags = 2;
+  selection.flags = 1u << 31;
   GIVES(ZEPTO_E_UNSUPPORTED, zepto_last_ticks(client, &selection, &last, &error));
 }
 
@@ -1083,7 +1083,7 @@ static void test_journal(void) {
 static void delete_one_tick(const zepto_str *name) {
   const zepto_selection selection = {
     .struct_size = sizeof selection, .table = 7, .symbols = name, .symbols_len = 1 };
-  const zepto_subscriber_options past = { sizeof past, ZEPTO_SUBSCRIBE_PAST, 0 };
+  const zepto_subscriber_options past = { .struct_size = 16, .flags = ZEPTO_SUBSCRIBE_PAST };
   zepto_deletion one = { .struct_size = sizeof one, .table = 7, .symbols = name, .symbols_len = 1 };
   zepto_event event = { .struct_size = sizeof event };
   zepto_subscriber *subscriber;

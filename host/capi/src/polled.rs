@@ -1,0 +1,99 @@
+//! The shards of a node that the program polls.
+//!
+//! The thread that polls a node may call a function that waits for that node. Whether it does
+//! depends on owners and copies, so such a call is not refused: the library polls meanwhile.
+
+use crate::error::Failure;
+use crate::handle::HandleState;
+use crate::status::*;
+use ::zepto_node::Round;
+use core::cell::RefCell;
+use core::sync::atomic::{AtomicUsize, Ordering};
+use core::time::Duration;
+use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
+use std::sync::{Arc, Mutex, Weak};
+use tokio::runtime::Handle;
+
+/// Pause between two polls of an idle node by the library.
+pub(crate) const IDLE_PAUSE: Duration = Duration::from_millis(1);
+
+thread_local! {
+    /// The nodes that this thread has opened or polled. The address identifies the thread.
+    static NODES: RefCell<Vec<Weak<Polled>>> = const { RefCell::new(Vec::new()) };
+}
+
+pub(crate) struct Polled {
+    rounds: Mutex<Vec<Round>>,
+    /// Held while the program polls.
+    turn: Mutex<()>,
+    /// The thread that has polled last, or else has opened the node.
+    thread: AtomicUsize,
+    state: Arc<HandleState>,
+    runtime: Handle,
+}
+
+impl Polled {
+    pub fn new(rounds: Vec<Round>, state: Arc<HandleState>, runtime: Handle) -> Arc<Self> {
+        let (turn, thread) = Default::default();
+        let polled = Arc::new(Self { rounds: Mutex::new(rounds), turn, thread, state, runtime });
+        polled.claim();
+        polled
+    }
+
+    /// Does a round of each shard for the program, and returns the work.
+    pub fn poll(self: &Arc<Self>) -> Result<usize, Failure> {
+        let taken = |_| Failure::new(ZEPTO_E_BAD_STATE, "another thread is polling the node");
+        let _turn = self.turn.try_lock().map_err(taken)?;
+        self.claim();
+        self.work()
+    }
+
+    fn work(&self) -> Result<usize, Failure> {
+        let broken = |_| Failure::new(ZEPTO_E_PANIC, "an earlier poll panicked");
+        Ok(self.rounds.lock().map_err(broken)?.iter_mut().map(|round| round()).sum())
+    }
+
+    fn claim(self: &Arc<Self>) {
+        with_nodes(|thread, nodes| {
+            if !self.belongs_to(thread) {
+                self.thread.store(thread, Ordering::Relaxed);
+            }
+            if !nodes.iter().any(|node| node.as_ptr() == Arc::as_ptr(self)) {
+                nodes.retain(|node| node.strong_count() > 0);
+                nodes.push(Arc::downgrade(self));
+            }
+        });
+    }
+
+    fn belongs_to(&self, thread: usize) -> bool {
+        self.state.is_open() && self.thread.load(Ordering::Relaxed) == thread
+    }
+
+    fn poll_for(self: Arc<Self>, thread: usize) -> SyncSender<()> {
+        let (waiting, ended) = sync_channel(0);
+        self.runtime.clone().spawn_blocking(move || {
+            let mut pause = IDLE_PAUSE;
+            while ended.recv_timeout(pause) == Err(RecvTimeoutError::Timeout)
+                && self.belongs_to(thread)
+                && let Ok(work) = self.work()
+            {
+                pause = if work == 0 { IDLE_PAUSE } else { Duration::ZERO };
+            }
+        });
+        waiting
+    }
+}
+
+/// A thread that is ending has no nodes.
+fn with_nodes<R: Default>(body: impl FnOnce(usize, &mut Vec<Weak<Polled>>) -> R) -> R {
+    NODES.try_with(|nodes| body(nodes.as_ptr().addr(), &mut nodes.borrow_mut())).unwrap_or_default()
+}
+
+/// Runs a call that may wait. The nodes that this thread polls are polled meanwhile.
+pub(crate) fn meanwhile<R>(wait: impl FnOnce() -> R) -> R {
+    let _waiting: Vec<_> = with_nodes(|thread, nodes| {
+        let own = nodes.iter().filter_map(Weak::upgrade).filter(|node| node.belongs_to(thread));
+        own.map(|node| node.poll_for(thread)).collect()
+    });
+    wait()
+}

@@ -1,0 +1,166 @@
+// Tests scans, positions and deletions against nodes in this process, and what those nodes log.
+//   embedded DIRECTORY GOSSIP_PLUGIN
+#include "zepto.hpp"
+
+#include <atomic>
+#include <cstdlib>
+#include <iostream>
+
+using namespace std::chrono_literals;
+
+#define EXPECT(...)                 \
+  ((__VA_ARGS__) ? void() : (std::cerr << __LINE__ << ": " #__VA_ARGS__ "\n", std::_Exit(1)))
+#define THROWS(status, ...)         \
+  try {                             \
+    static_cast<void>(__VA_ARGS__); \
+    EXPECT(!"an error");            \
+  } catch (const zepto::error &e) { \
+    EXPECT(e.code() == status);     \
+  }
+
+constexpr uint64_t start = 1'764'599'400'000'000'000;
+static const zepto::selection all = zepto::selection::all();
+static std::string directory;
+
+static std::string config(const std::string &name, const std::string &more = "") {
+  return "node_id = 'e'\nlisten = '127.0.0.1:0'\nmemory = '64MiB'\ndata_dir = '" + directory + "/" +
+         name + "'\n[cluster]\npartition_bits = 4\n" + more;
+}
+
+static void send(const zepto::client &client, const char *name, uint64_t from_ns, uint64_t count) {
+  auto producer = client.producer();
+  zepto::tick tick{};
+  tick.symbol = producer.symbol(name);
+  for (tick.event_time_ns = from_ns; tick.event_time_ns < from_ns + count; tick.event_time_ns++)
+    EXPECT(producer.ingest_wait(tick, 60s) == zepto::ok);
+  EXPECT(producer.flush(60s));
+}
+
+static int64_t rows(zepto::scanner &scan) { return std::distance(scan.begin(), scan.end()); }
+
+static int64_t rows(zepto::arrow_stream &stream) {
+  int64_t sum = 0;
+  for (ArrowArray batch; stream.next(&batch); batch.release(&batch)) sum += batch.length;
+  return sum;
+}
+
+// The events up to CAUGHT_UP, each from a subscriber of its own: a dot for a tick, or the kind.
+static std::string replay(const zepto::client &client, std::string &position) {
+  for (std::string told;;) {
+    auto subscriber = client.subscriber({{"A"}}, {/*past=*/true}, position);
+    // A position that is saved before an event must still have it.
+    subscriber = client.subscriber({{"A"}}, {}, subscriber.position());
+    const zepto::event event = subscriber.wait(60s).value();
+    position = event.position(1);
+    if (event.kind == ZEPTO_EVENT_CAUGHT_UP) return told;
+    told += event.count ? "." : std::to_string(event.kind);
+    if (event.kind == ZEPTO_EVENT_DROPPED) return told;
+  }
+}
+
+// The second node is polled by this thread, which only waits for it.
+static std::string test_quiet_restart() {
+  std::atomic<int> warnings{0};
+  zepto::log(ZEPTO_LOG_WARN, [&](uint32_t, std::string_view, std::string_view text) {
+    std::cerr << std::string(text) + '\n';
+    warnings++;
+  });
+  const std::string toml = config("journal", "[journal]\nenabled = true");
+  auto node = zepto::node::open(toml);
+  std::string position;
+  send(node.client(), "A", start, 3);
+  EXPECT(replay(node.client(), position) == "...");
+  send(node.client(), "A", start + 3, 2);
+  node = {};
+  node = zepto::node::open_polled(toml);
+  const auto client = node.client();
+  EXPECT(client.count_to_delete({{"A"}}) == 5);
+  client.sync();
+  EXPECT(client.delete_ticks({{"A"}, 0, start + 1}) == 1);
+  EXPECT(replay(client, position) == "8..");
+  THROWS(ZEPTO_E_INVALID, client.subscriber(all, {}, position));
+  THROWS(ZEPTO_E_INVALID, client.subscriber({{"A"}}, {}, position + "0"));
+  node = {};
+  zepto::log_to_nobody();
+  EXPECT(warnings == 0);
+  return position;
+}
+
+static void test_gaps(std::string position) {
+  const std::string toml = config("gaps", "[retention]\nticks_per_symbol = 1000");
+  auto node = zepto::node::open(toml);
+  send(node.client(), "A", start, 2);
+  THROWS(ZEPTO_E_INVALID, replay(node.client(), position));
+  position.clear();
+  EXPECT(replay(node.client(), position) == "..");
+  node = {};
+  node = zepto::node::open(toml);
+  const auto client = node.client();
+  send(client, "A", start, 3);
+  EXPECT(replay(client, position) == "4...");
+
+  send(client, "B", start, 5);
+  // The cluster remembers fewer than 130 deletions of this size.
+  zepto::deletion many{};
+  for (int i = 0; i < 4096; i++) many.symbols.push_back(std::to_string(i));
+  client.producer().symbols({many.symbols.begin(), many.symbols.end()});
+  for (int i = 0; i < 130; i++) client.delete_ticks(many);
+  EXPECT(replay(client, position) == "9");
+
+  zepto::selection complete = all;
+  complete.complete = true;
+  auto ticks = client.scan_ticks(all);
+  auto lenient = client.scan(all), strict = client.scan(complete);
+  send(client, "A", start + 3, 200'000);
+  EXPECT(replay(client, position) == "3");
+  THROWS(ZEPTO_E_GONE, rows(ticks));
+  THROWS(ZEPTO_E_GONE, rows(strict));
+  EXPECT(rows(lenient) == 5 && lenient.missed() == 3 && ticks.missed() == 3);
+}
+
+static void test_scans_and_units() {
+  auto node = zepto::node::open(config("scans"));
+  const auto client = node.client();
+  send(client, "A", start, 100'000);
+  send(client, "simulated", 5'000'000'000, 10);
+  uint64_t next[] = {start, 5'000'000'000};
+  auto scan = client.scan_ticks(all);
+  for (const zepto::tick &tick : scan) EXPECT(tick.event_time_ns == next[scan.name() != "A"]++);
+  EXPECT(next[0] == start + 100'000 && next[1] == 5'000'000'010 && rows(scan) == 0);
+  THROWS(ZEPTO_E_INVALID, zepto::scanner().begin());
+
+  for (const uint64_t time : {start / 1'000'000, uint64_t{20251202}}) {
+    THROWS(ZEPTO_E_INVALID, client.delete_ticks({{"A"}, time}));
+    THROWS(ZEPTO_E_INVALID, client.count_to_delete({{"A"}, 0, time}));
+    THROWS(ZEPTO_E_INVALID, client.delete_ticks({{}, time, 0, 0, /*all_symbols=*/true}));
+  }
+  for (const zepto::status status : {ZEPTO_E_GONE, ZEPTO_E_IO}) {
+    zepto::selection hasty = all;
+    hasty.timeout = 1s;
+    scan = client.scan_ticks(hasty);
+    auto stream = client.scan(hasty);
+    if (status == ZEPTO_E_GONE) EXPECT(client.delete_ticks({{"simulated"}, 5'000'000'004}) == 6);
+    if (status == ZEPTO_E_IO) node.stop();
+    for (int again = 0; again < 2; again++) {
+      THROWS(status, rows(scan));
+      THROWS(status, rows(stream));
+    }
+  }
+}
+
+// The preset finds this mistake, before any plugin is loaded.
+static void test_presets(const std::string &plugin) try {
+  zepto::node::open(config("presets", "[[plugins]]\nconfig = 1\nfile = '" + plugin + "'"));
+  EXPECT(!"an error");
+} catch (const zepto::error &error) {
+  EXPECT(error.code() == ZEPTO_E_INVALID);
+  EXPECT(std::string(error.what()).find("must be an object") != std::string::npos);
+}
+
+int main(int argc, char **argv) {
+  EXPECT(argc == 3);
+  directory = argv[1];
+  test_gaps(test_quiet_restart());
+  test_scans_and_units();
+  test_presets(argv[2]);
+}
