@@ -23,6 +23,7 @@ mod overlap;
 mod packaged;
 mod plugins;
 mod producers;
+mod positions;
 mod queries;
 mod random;
 mod rebalance;
