@@ -1,4 +1,5 @@
 //! Answers of queries as batches. Their columns have the names of `zepto-host query --csv`.
+//! Times after 2262 are null; [`LateTimes`](crate::LateTimes) counts them.
 
 use crate::columns::{PRICE, ZONE, batch, timestamps};
 use arrow_array::{ArrayRef, Decimal128Array, Int64Array, RecordBatch, StringArray};
@@ -45,7 +46,7 @@ pub fn ticks(
 /// The bars of a symbol. Their starts are shown in the time zone with this name.
 ///
 /// # Errors
-/// A bar begins after 2262.
+/// Arrow refuses the columns.
 pub fn bars(symbol: &str, bars: &[Bar], zone: &str) -> Result<RecordBatch, ArrowError> {
     let [open, high, low, close, volume, vwap, ticks] =
         aggregates(bars.iter().map(|bar| &bar.aggregate));
@@ -65,7 +66,7 @@ pub fn bars(symbol: &str, bars: &[Bar], zone: &str) -> Result<RecordBatch, Arrow
 /// The summaries of symbols.
 ///
 /// # Errors
-/// A tick is after 2262.
+/// Arrow refuses the columns.
 pub fn summaries(rows: &[(String, Summary)]) -> Result<RecordBatch, ArrowError> {
     let all = || rows.iter().map(|(_, summary)| summary);
     let [first, high, low, last, volume, vwap, trades] = aggregates(all().map(|it| &it.trades));

@@ -1,6 +1,6 @@
 //! A scan as a stream of batches.
 
-use crate::{batch, schema};
+use crate::{LateTimes, batch, schema};
 use arrow_array::{RecordBatch, RecordBatchIterator, RecordBatchReader};
 use arrow_schema::{ArrowError, SchemaRef};
 use tokio::runtime::Handle;
@@ -9,12 +9,13 @@ use zepto_client::scan::Scan;
 /// The blocks of a scan, each as one batch.
 pub struct Batches {
     scan: Scan,
+    late: LateTimes,
 }
 
 impl Batches {
     /// The batches have the columns that the scan has selected.
     pub fn new(scan: Scan) -> Self {
-        Self { scan }
+        Self { scan, late: LateTimes::default() }
     }
 
     /// The schema of every batch.
@@ -25,6 +26,12 @@ impl Batches {
     /// As [`Scan::missed`]. The log has it, too.
     pub fn missed(&self) -> u64 {
         self.scan.missed()
+    }
+
+    /// The times that are null in the batches so far, because Arrow cannot hold them. At the end,
+    /// the log has them, too.
+    pub fn late_times(&self) -> LateTimes {
+        self.late
     }
 
     /// The next batch, which is never empty, or `None` at the end.
@@ -38,7 +45,13 @@ impl Batches {
         if let missed @ 1.. = self.scan.missed() {
             tracing::warn!(missed, "retention has dropped ticks before a scan reached them");
         }
-        block.map(|block| batch(block, self.scan.selection().columns)).transpose()
+        let columns = self.scan.selection().columns;
+        if let Some(block) = &block {
+            self.late += LateTimes::of_block(block, columns);
+        } else if let times @ 1.. = self.late.total() {
+            tracing::warn!(times, "a scan has null for times after 2262, which Arrow cannot hold");
+        }
+        block.map(|block| batch(block, columns)).transpose()
     }
 
     /// A reader for a thread outside of Tokio; reading in a task panics. `runtime` is that of the

@@ -1,5 +1,6 @@
 //! The columns of a block as Arrow arrays. Those of the same width are taken without a copy.
 
+use crate::late::is_late;
 use arrow_array::types::{Int16Type, Int32Type};
 use arrow_array::{
     ArrayRef, Decimal128Array, DictionaryArray, Int32Array, RecordBatch, StringArray,
@@ -38,7 +39,7 @@ fn chosen(columns: ColumnSet) -> impl Iterator<Item = (ColumnSet, Field, Convert
     let all: [(ColumnSet, Field, Convert); 11] = [
         (ColumnSet::NONE, required("symbol", names(DataType::Int32)), symbols),
         (ColumnSet::NONE, required("table_id", DataType::UInt16), tables),
-        (ColumnSet::TIME, required("time", time()), event_times),
+        (ColumnSet::TIME, Field::new("time", time(), true), event_times),
         // Signed keys, because some readers take no others.
         (ColumnSet::KIND, required("kind", names(DataType::Int16)), kinds),
         (ColumnSet::PRICE, Field::new("price", PRICE, true), prices),
@@ -67,10 +68,10 @@ pub fn schema(columns: ColumnSet) -> SchemaRef {
     Arc::new(Schema::new(chosen(columns).map(|(_, field, _)| field).collect::<Vec<_>>()))
 }
 
-/// These columns of a block as a batch.
+/// These columns of a block as a batch. [`LateTimes`](crate::LateTimes) counts what it cannot hold.
 ///
 /// # Errors
-/// The block lacks one of the columns, or has a time after 2262, where Arrow's timestamps end.
+/// The block lacks one of the columns.
 pub fn batch(mut block: Block, columns: ColumnSet) -> Result<RecordBatch, ArrowError> {
     let rows = block.len();
     let arrays = chosen(columns).map(|(.., convert)| convert(&mut block, rows));
@@ -153,19 +154,18 @@ fn receive_times(block: &mut Block, rows: usize) -> Result<ArrayRef, ArrowError>
     timestamps(or_zeros(times, rows), nulls, ZONE)
 }
 
+/// Late times become null. Zero is behind them, so a reader that ignores nulls sees no wrapped one.
 pub(crate) fn timestamps(
-    times: ScalarBuffer<u64>,
-    nulls: Option<NullBuffer>,
+    mut times: ScalarBuffer<u64>,
+    mut absent: Option<NullBuffer>,
     zone: &str,
 ) -> Result<ArrayRef, ArrowError> {
-    if i64::try_from(times.iter().fold(0, |bits, time| bits | time)).is_err() {
-        let latest = times.iter().max().unwrap_or(&0);
-        return Err(ArrowError::CastError(format!(
-            "a tick has the time {latest} ns, but Arrow's timestamps end on 2262-04-11; select \
-             earlier ticks, or leave out the column"
-        )));
+    if is_late(times.iter().fold(0, |bits, time| bits | time)) {
+        let late = nulls(times.len(), |row| !is_late(times[row]));
+        absent = NullBuffer::union(absent.as_ref(), late.as_ref());
+        times = times.iter().map(|time| if is_late(*time) { 0 } else { *time }).collect();
     }
-    let times = TimestampNanosecondArray::try_new(times.into_inner().into(), nulls)?;
+    let times = TimestampNanosecondArray::try_new(times.into_inner().into(), absent)?;
     Ok(Arc::new(times.with_timezone(zone)))
 }
 
@@ -176,6 +176,7 @@ fn user<const WORD: usize>(block: &mut Block, rows: usize) -> Result<ArrayRef, A
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::LateTimes;
     use arrow_array::Array as _;
     use arrow_array::cast::AsArray as _;
     use arrow_array::types::{Decimal128Type, TimestampNanosecondType, UInt16Type, UInt64Type};
@@ -257,10 +258,15 @@ mod tests {
     }
 
     #[test]
-    fn time_after_2262_is_an_error() {
-        let late = || Block { event_times_ns: vec![1, 2, 1 << 63], ..block() };
-        let error = batch(late(), ColumnSet::ALL).unwrap_err().to_string();
-        assert!(error.contains("9223372036854775808 ns"), "{error}");
-        assert_eq!(batch(late(), ColumnSet::PRICE).unwrap().num_rows(), 3);
+    fn times_after_2262_are_null_and_counted() {
+        let event_times_ns = vec![i64::MAX as u64, 1 << 63, u64::MAX];
+        let block = Block { event_times_ns, receive_times_ns: vec![u64::MAX, 0, 5], ..block() };
+        let late = |columns| LateTimes::of_block(&block, columns);
+        assert_eq!(late(ColumnSet::ALL), LateTimes { event: 2, received: 1 });
+        assert_eq!(late(ColumnSet::PRICE).total(), 0);
+        let batch = batch(block, ColumnSet::ALL).unwrap();
+        let times = |name| Vec::from_iter(batch[name].as_primitive::<TimestampNanosecondType>());
+        assert_eq!(times("time"), [Some(i64::MAX), None, None]);
+        assert_eq!(times("received"), [None, None, Some(5)]);
     }
 }

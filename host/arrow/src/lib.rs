@@ -28,12 +28,12 @@
 //! |---|---|---|
 //! | `symbol` | dictionary of strings | |
 //! | `table_id` | uint16 | |
-//! | `time` | timestamp(ns, UTC) | |
+//! | `time` | timestamp(ns, UTC) | null after 2262-04-11; see [`LateTimes`] |
 //! | `kind` | dictionary of strings | `trade`, `bid`, `ask`, `fill`, `clear`, `other`, or digits |
 //! | `price` | decimal128(19, 9) | null if the tick has none |
 //! | `size` | decimal128(20, 9) | |
 //! | `flags` | uint8 | |
-//! | `received` | timestamp(ns, UTC) | null if the producer gave none |
+//! | `received` | timestamp(ns, UTC) | null if the producer gave none, and after that day |
 //! | `user_0`, `user_1` | uint64 | never null: pandas would round the others to floats |
 //! | `sequence` | uint64 | orders the ticks of a symbol that have the same time |
 //!
@@ -44,9 +44,11 @@ pub mod answers;
 mod batches;
 mod columns;
 mod floats;
+mod late;
 
 pub use arrow_array::{RecordBatch, RecordBatchReader};
 pub use arrow_schema::{ArrowError, SchemaRef};
 pub use batches::Batches;
 pub use columns::{batch, columns_named, schema};
 pub use floats::floats;
+pub use late::LateTimes;
