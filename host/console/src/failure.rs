@@ -7,6 +7,7 @@ use std::io;
 
 use thiserror::Error;
 use zepto_client::ClientError;
+use zepto_feed::FeedError;
 
 /// Why a command failed.
 #[derive(Debug, Error)]
@@ -18,6 +19,9 @@ pub enum Failure {
     /// The command did not succeed, or its result is not exact.
     #[error("{0}")]
     Failed(String),
+    /// The input of a feed cannot be read.
+    #[error("feed: {0}")]
+    Unreadable(Box<FeedError>),
     /// No node of the cluster can be reached, or none is ready in time.
     #[error("{0}")]
     Unreachable(String),
@@ -33,7 +37,7 @@ impl Failure {
     /// The exit code of the process.
     pub fn exit_code(&self) -> u8 {
         match self {
-            Self::Failed(_) | Self::OutputClosed => 1,
+            Self::Failed(_) | Self::Unreadable(_) | Self::OutputClosed => 1,
             Self::Usage(_) => 2,
             Self::Unreachable(_) => 3,
             Self::Interrupted => 130,

@@ -3,6 +3,8 @@
 use crate::format::{count, counted};
 use clap::Args;
 use serde_json::{Value, json};
+use std::sync::LazyLock;
+use zepto_feed::Flag;
 use zepto_load::overlap::{Counts, Overlap};
 
 /// The message of a command that waits for its turn.
@@ -20,10 +22,11 @@ pub struct OverlapArgs {
 
 /// Refuses `--again` beside `--overlap skip`.
 pub fn check_again(overlap: Overlap, again: bool) -> Result<(), &'static str> {
-    match overlap == Overlap::Skip && again {
-        true => Err("--again sends all rows, and --overlap skip only missing ones; leave one out"),
-        false => Ok(()),
-    }
+    static BOTH: LazyLock<String> = LazyLock::new(|| {
+        let (again, skip) = (Flag::On("again"), Flag::With("overlap", "skip"));
+        format!("{again} sends all rows, and {skip} only missing ones; leave one out")
+    });
+    if overlap == Overlap::Skip && again { Err(BOTH.as_str()) } else { Ok(()) }
 }
 
 /// Adds the counts to a JSON object.
@@ -53,34 +56,49 @@ pub fn warnings(name: &str, counts: &Counts, overlap: Overlap) -> Vec<String> {
         Overlap::Replace => {
             "fell into times that an earlier file of this command has, too; if the files overlap, \
              replace with one at a time"
+                .into()
         }
         _ => {
-            "fell into times that these symbols and kinds already had, and may be there twice now; \
-             --overlap replace leaves only these rows, and next time --overlap skip adds only what \
-             is missing"
+            format!(
+                "fell into times that these symbols and kinds already had, and may be there twice \
+                 now; {} leaves only these rows, and next time {} adds only what is missing",
+                Flag::With("overlap", "replace"),
+                Flag::With("overlap", "skip")
+            )
         }
     };
     let all = [
         (counts.overlapping, overlapping),
         (
             counts.deleted_since,
-            "that an earlier feed had stored stayed deleted or replaced; --overlap skip brings \
-             back what is missing, and --again sends all rows",
+            format!(
+                "that an earlier feed had stored stayed deleted or replaced; {} brings back what \
+                 is missing, and {} sends all rows",
+                Flag::With("overlap", "skip"),
+                Flag::On("again")
+            ),
         ),
         (
             counts.revived,
             "that a deletion or replacement has selected got stored; they may have been lost, new \
-             or deleted on purpose, so check whether they belong there",
+             or deleted on purpose, so check whether they belong there"
+                .into(),
         ),
         (
             counts.missing,
-            "of an earlier feed could not be found, and stayed out: retention or a deletion took \
-             them, or other flags gave other rows then; --overlap skip adds them",
+            format!(
+                "of an earlier feed could not be found, and stayed out: retention or a deletion \
+                 took them, or other flags gave other rows then; {} adds them",
+                Flag::With("overlap", "skip")
+            ),
         ),
         (
             counts.concurrent,
-            "of another producer arrived in these symbols and times meanwhile; if it sends the \
-             same rows, let it end and feed with --overlap replace",
+            format!(
+                "of another producer arrived in these symbols and times meanwhile; if it sends the \
+                 same rows, let it end and feed with {}",
+                Flag::With("overlap", "replace")
+            ),
         ),
     ];
     let shown = all.iter().filter(|(rows, _)| *rows > 0);

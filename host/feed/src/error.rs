@@ -15,6 +15,7 @@ use zepto_core::limits::{
 };
 
 use super::csv::HEADER;
+use super::flag::Flag;
 use zepto_core::time_unit::{NotNanoseconds, TimeUnit};
 
 /// A place in a feed, counted from 1. Zero is before the first line or record.
@@ -241,33 +242,45 @@ pub enum Fault {
     TimeNotANumber,
     /// The time looks like a date, but is invalid.
     #[error(
-        "the time is not ISO 8601, as in 2024-08-08T23:55:00Z; name its form, such as \
-         --time-format '%m/%d/%Y %H:%M:%S%.f'"
+        "the time is not ISO 8601, as in 2024-08-08T23:55:00Z; name its form, such as {}",
+        Flag::With("time-format", "%m/%d/%Y %H:%M:%S%.f")
     )]
     TimeNotIso,
     /// The time does not have the form that the user named.
-    #[error("the time does not have the form of --time-format, which must cover date and time")]
+    #[error(
+        "the time does not have the form of {}, which must cover date and time",
+        Flag::Named("time-format")
+    )]
     TimeForm,
     /// The date beside a time of day has an unknown form, or two meanings.
     #[error(
-        "the date is not as in 2024-08-08; name the form of date and time, such as --time-format \
-         '%m/%d/%Y %H:%M:%S%.f'"
+        "the date is not as in 2024-08-08; name the form of date and time, such as {}",
+        Flag::With("time-format", "%m/%d/%Y %H:%M:%S%.f")
     )]
     DateUnknown,
     /// There is only a time of day.
-    #[error("the time of day has no date; add --columns time=DATE+TIME, or --date 2024-08-08")]
+    #[error(
+        "the time of day has no date; add {}, or {}",
+        Flag::Columns(&[("time", "DATE+TIME")]),
+        Flag::With("date", "2024-08-08")
+    )]
     DateMissing,
     /// A number beside a date is no time since 1970.
     #[error(
-        "the time beside the date is a number; if it is the time of day, add --time-unit for a \
-         count since midnight, or name the form of both, such as --time-format '%Y%m%d %H%M%S'"
+        "the time beside the date is a number; if it is the time of day, add {} for a count since \
+         midnight, or name the form of both, such as {}",
+        Flag::Named("time-unit"),
+        Flag::With("time-format", "%Y%m%d %H%M%S")
     )]
     TimeOfDay,
     /// A time of day without colons may have lost its first zeros.
     #[error("the time of day has too few or many digits; name those of its fraction, as in %3f")]
     TimeDigits,
     /// The clocks of the zone skip the time.
-    #[error("the time does not exist, because the clocks are put forward; check --timezone")]
+    #[error(
+        "the time does not exist, because the clocks are put forward; check {}",
+        Flag::Named("timezone")
+    )]
     TimeSkipped,
     /// A date is beyond those of ticks.
     #[error("the time is before 1970 or after 2554")]
@@ -275,14 +288,18 @@ pub enum Fault {
     /// A timestamp is so early that its unit must be wrong.
     #[error(
         "the timestamp is before 1973; it was probably made of a number in another unit, so give \
-         the numbers themselves, with --time-unit"
+         the numbers themselves, with {}",
+        Flag::Named("time-unit")
     )]
     TimestampEarly,
     /// The zone of a time is unknown.
-    #[error("the zone is none such as America/New_York or -05:00; correct it, or add --timezone")]
+    #[error(
+        "the zone is none such as America/New_York or -05:00; correct it, or add {}",
+        Flag::Named("timezone")
+    )]
     ZoneUnknown,
     /// The file has local times of an unknown zone.
-    #[error("the time is local; add --timezone")]
+    #[error("the time is local; add {}", Flag::Named("timezone"))]
     ZoneMissing,
     /// The time lost its last digits to a spreadsheet or a float.
     #[error("the time was rounded, as spreadsheets and floats do; export it as text again")]
@@ -316,9 +333,11 @@ pub enum Fault {
     SymbolCharacter,
     /// The kind is unknown.
     #[error(
-        "kind is none of trade, bid, ask, fill, clear, other; add --kind trade if all rows are \
-         trades, --skip-bad if such rows are no ticks, or --columns side=NAME if it is the side of \
-         a trade"
+        "kind is none of trade, bid, ask, fill, clear, other; add {} if all rows are trades, {} if \
+         such rows are no ticks, or {} if it is the side of a trade",
+        Flag::With("kind", "trade"),
+        Flag::On("skip-bad"),
+        Flag::Columns(&[("side", "NAME")])
     )]
     KindUnknown,
     /// The side is unknown.
@@ -326,8 +345,9 @@ pub enum Fault {
     TradeSideUnknown,
     /// The side shows that `b` may be a bid rather than a buy.
     #[error(
-        "with this side, b may be a bid or a buy; add --kind trade for trades, or --columns \
-         kind=side for levels of a book"
+        "with this side, b may be a bid or a buy; add {} for trades, or {} for levels of a book",
+        Flag::With("kind", "trade"),
+        Flag::Columns(&[("kind", "side")])
     )]
     SideUnclear,
     /// A level of a book has a change instead of a size.
@@ -335,8 +355,11 @@ pub enum Fault {
     UpdateType,
     /// The row is marked as corrected or cancelled, in codes that are unknown.
     #[error(
-        "the row is marked as corrected or cancelled; add --skip-bad to leave such rows out, \
-         --ignore with the column to keep them, or --format taq for the codes of TAQ"
+        "the row is marked as corrected or cancelled; add {} to leave such rows out, {} with the \
+         column to keep them, or {} for the codes of TAQ",
+        Flag::On("skip-bad"),
+        Flag::Named("ignore"),
+        Flag::With("format", "taq")
     )]
     Corrected,
     /// A line is no JSON.
@@ -349,7 +372,11 @@ pub enum Fault {
     #[error("price is empty")]
     PriceEmpty,
     /// A side of a quote in a data frame has no price.
-    #[error("a side of the quote is empty; add --empty-side gone, or --empty-side unchanged")]
+    #[error(
+        "a side of the quote is empty; add {}, or {}",
+        Flag::With("empty-side", "gone"),
+        Flag::With("empty-side", "unchanged")
+    )]
     SideEmpty,
     /// There is no size.
     #[error("size is empty")]
@@ -359,18 +386,21 @@ pub enum Fault {
     PriceNotANumber,
     /// The price has a decimal point, and earlier ones are whole numbers in units of 1e-9.
     #[error(
-        "price has a decimal point, but the first price is a whole number of 1e-9; add \
-         --price-scale 1 if whole numbers are prices, too, else --price-scale 1e-9"
+        "price has a decimal point, but the first price is a whole number of 1e-9; add {} if whole \
+         numbers are prices, too, else {}",
+        Flag::With("price-scale", "1"),
+        Flag::With("price-scale", "1e-9")
     )]
     PriceScale,
     /// Databento's whole prices beside dates may have either scale.
     #[error(
-        "whole prices of Databento may be in units of 1e-9; add --price-scale 1e-9 if they are, \
-         else --price-scale 1"
+        "whole prices of Databento may be in units of 1e-9; add {} if they are, else {}",
+        Flag::With("price-scale", "1e-9"),
+        Flag::With("price-scale", "1")
     )]
     PriceScaleUnclear,
     /// The price is finer than 1e-9.
-    #[error("price has more than 9 decimals; add --round")]
+    #[error("price has more than 9 decimals; add {}", Flag::On("round"))]
     PriceTooFine,
     /// The price does not fit.
     #[error("price is beyond 9,223,372,036.85, the largest that a tick can have")]
@@ -379,7 +409,7 @@ pub enum Fault {
     #[error("size is not a decimal number")]
     SizeNotANumber,
     /// The size is finer than 1e-9.
-    #[error("size has more than 9 decimals; add --round")]
+    #[error("size has more than 9 decimals; add {}", Flag::On("round"))]
     SizeTooFine,
     /// The size does not fit.
     #[error("size is beyond 18,446,744,073.71, the largest that a tick can have")]
@@ -420,14 +450,44 @@ pub enum Fault {
 }
 
 impl Fault {
+    /// Whether its message names an option that helps.
+    pub fn has_advice(self) -> bool {
+        use Fault::*;
+        let advised = [
+            TimeNotIso,
+            TimeForm,
+            DateUnknown,
+            DateMissing,
+            TimeOfDay,
+            TimeSkipped,
+            TimestampEarly,
+            ZoneUnknown,
+            ZoneMissing,
+            KindUnknown,
+            SideUnclear,
+            Corrected,
+            SideEmpty,
+            PriceScale,
+            PriceScaleUnclear,
+            PriceTooFine,
+            SizeTooFine,
+        ];
+        advised.contains(&self)
+            || matches!(self, TimeNotNanoseconds(why) if why != NotNanoseconds::TooEarly)
+    }
+
     /// Whether the fault of one row shows that others, which look right, are misread.
     pub(crate) fn concerns_all_rows(self) -> bool {
         matches!(self, Self::SideUnclear | Self::PriceScale | Self::PriceScaleUnclear)
     }
 }
 
-fn unit_hint(reason: NotNanoseconds) -> &'static str {
-    if reason == NotNanoseconds::TooEarly { "" } else { ", or add --time-unit auto" }
+fn unit_hint(reason: NotNanoseconds) -> String {
+    if reason == NotNanoseconds::TooEarly {
+        String::new()
+    } else {
+        format!(", or add {}", Flag::With("time-unit", "auto"))
+    }
 }
 
 /// A malformed line or record.

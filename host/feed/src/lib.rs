@@ -20,6 +20,7 @@ pub mod error;
 mod exchanges;
 mod file;
 mod filters;
+mod flag;
 mod folder;
 #[cfg(feature = "frames")]
 mod frame;
@@ -39,6 +40,7 @@ mod table;
 pub use error::{BadRow, Fault, FeedError, Place, Skipped};
 pub use exchanges::Exchanges;
 pub use file::Fact;
+pub use flag::Flag;
 pub use folder::files;
 #[cfg(feature = "frames")]
 pub use frame::Frame;

@@ -7,6 +7,8 @@ use jiff::civil::{Date, Time};
 use jiff::tz::TimeZone;
 use zepto_core::time_unit::TimeUnit;
 
+use crate::flag::Flag;
+
 /// How to read a feed. The default recognises everything that it can.
 #[derive(Clone, Debug, Default)]
 pub struct Options {
@@ -50,19 +52,19 @@ pub struct Options {
 
 impl Options {
     /// A flag that was given and has no meaning for DBN files.
-    pub(super) fn for_columns_only(&self) -> Option<&'static str> {
+    pub(super) fn for_columns_only(&self) -> Option<Flag<'static>> {
         let Self { columns, symbol, kind, time_unit, price_decimals, .. } = self;
         let flags = [
-            (!columns.is_empty(), "--columns"),
-            (!self.ignored.is_empty(), "--ignore"),
-            (self.time_format.is_some(), "--time-format"),
-            (self.date.is_some(), "--date"),
-            (self.empty_side.is_some(), "--empty-side"),
-            (self.direction == Some(Direction::Backward), "--order"),
-            (symbol.is_some(), "--symbol"),
-            (kind.is_some(), "--kind"),
-            (time_unit.is_some(), "--time-unit"),
-            (price_decimals.is_some(), "--price-scale"),
+            (!columns.is_empty(), Flag::Named("columns")),
+            (!self.ignored.is_empty(), Flag::Named("ignore")),
+            (self.time_format.is_some(), Flag::Named("time-format")),
+            (self.date.is_some(), Flag::Named("date")),
+            (self.empty_side.is_some(), Flag::Named("empty-side")),
+            (self.direction == Some(Direction::Backward), Flag::Named("order")),
+            (symbol.is_some(), Flag::Named("symbol")),
+            (kind.is_some(), Flag::Named("kind")),
+            (time_unit.is_some(), Flag::Named("time-unit")),
+            (price_decimals.is_some(), Flag::Named("price-scale")),
         ];
         flags.into_iter().find(|(is_given, _)| *is_given).map(|(_, flag)| flag)
     }

@@ -13,6 +13,7 @@ use super::buffer::Buffer;
 use super::csv::BYTE_ORDER_MARK;
 use super::error::{FeedError, Place, clip};
 use super::file::{FileFeed, Step};
+use super::flag::Flag;
 use super::growth::Growth;
 use super::options::{Column, Options, Vendor};
 use super::source::Source;
@@ -259,7 +260,9 @@ impl Json {
             let key = clip(keys.paths[late.column].as_bytes());
             return Err(format!(
                 "the key `{key}` is not in the first lines, and may change what a row means; name \
-                 its value with --columns, or add --ignore {key}"
+                 its value with {}, or add {}",
+                Flag::Named("columns"),
+                Flag::With("ignore", &key)
             ));
         }
         let list_of = |column: usize| {
@@ -269,11 +272,12 @@ impl Json {
         if let Some([Some(bids), Some(asks)]) = layout.best_prices().map(|both| both.map(list_of))
             && bids != asks
         {
-            return Err(
-                "bids and asks are in two lists, which are levels of a book and no quote; \
-                        feed each as price and size, with --kind bid or --kind ask"
-                    .into(),
-            );
+            return Err(format!(
+                "bids and asks are in two lists, which are levels of a book and no quote; feed \
+                     each as price and size, with {} or {}",
+                Flag::With("kind", "bid"),
+                Flag::With("kind", "ask")
+            ));
         }
         let is_within = |pair: &[usize]| ancestors(&values.parents, pair[1]).any(|p| p == pair[0]);
         match parts.windows(2).position(is_within) {
@@ -282,9 +286,12 @@ impl Json {
                 *parts = vec![parts[1]];
             }
             Some(_) => {
-                return Err("prices or sizes are both in a list and beside it; name the keys of \
-                            one of them with --columns, and the others with --ignore"
-                    .into());
+                return Err(format!(
+                    "prices or sizes are both in a list and beside it; name the keys of one of \
+                     them with {}, and the others with {}",
+                    Flag::Named("columns"),
+                    Flag::Named("ignore")
+                ));
             }
             None => parts.reverse(),
         }

@@ -10,6 +10,7 @@ use super::numbers::Scale;
 use super::search::Search;
 use super::vendors;
 use crate::error::clip;
+use crate::flag::Flag;
 use crate::options::{Clock, EmptySide, Options, Role, Unit, Vendor};
 
 /// The only name that promises a unit.
@@ -240,9 +241,9 @@ impl Layout {
         for (name, value) in file.rsplit('/').skip(1).filter_map(|folder| folder.split_once('=')) {
             let key = Header::named(vec![name.to_owned()]);
             let (flag, is_given) = match () {
-                () if key.has(Role::Exchange) => ("--symbol", options.symbol.is_some()),
+                () if key.has(Role::Exchange) => (Flag::Named("symbol"), options.symbol.is_some()),
                 () if key.has(Role::Kind) || key.has(Role::Side) => {
-                    ("--kind", options.kind.is_some())
+                    (Flag::Named("kind"), options.kind.is_some())
                 }
                 () => continue,
             };
@@ -250,7 +251,8 @@ impl Layout {
             if !is_given && !is_ignored && self.header.position(key.plain(0)).is_none() {
                 return Err(format!(
                     "its folder says that the {name} is {value}, and is no column; feed each such \
-                     folder with its own {flag}, or add --ignore {name}"
+                     folder with its own {flag}, or add {}",
+                    Flag::With("ignore", name)
                 ));
             }
         }
@@ -324,7 +326,10 @@ fn quote(search: &mut Search<'_>) -> Result<Option<[Pair; 2]>, String> {
         [_, None, ..] => Role::BidSize,
         _ => Role::AskSize,
     };
-    Err(format!("a quote has no {role}: name its column with --columns {role}=NAME"))
+    Err(format!(
+        "a quote has no {role}: name its column with {}",
+        Flag::Columns(&[(&role.to_string(), "NAME")])
+    ))
 }
 
 fn event(search: &mut Search<'_>, has_quote: bool) -> Result<Option<Pair>, String> {
@@ -389,14 +394,17 @@ fn check_left(search: &Search<'_>, quote: Option<[Pair; 2]>) -> Result<(), Strin
         if let Some(danger) = header::danger_of(name) {
             return Err(format!(
                 "the column `{shown}` may {danger}, which zepto cannot read; if it changes \
-                 nothing, add --ignore {shown}"
+                 nothing, add {}",
+                Flag::With("ignore", &shown)
             ));
         }
         let is_of_side = ["bid", "ask", "offer"].iter().any(|side| name.contains(side));
         if lacks_sizes && is_of_side && SIZE_WORDS.iter().any(|word| name.contains(word)) {
             return Err(format!(
-                "the column `{shown}` may be the size of a quote: name both sizes with --columns \
-                 bid-size=NAME,ask-size=NAME, or add --columns bid-size=none"
+                "the column `{shown}` may be the size of a quote: name both sizes with {}, or add \
+                 {}",
+                Flag::Columns(&[("bid-size", "NAME"), ("ask-size", "NAME")]),
+                Flag::Columns(&[("bid-size", "none")])
             ));
         }
     }

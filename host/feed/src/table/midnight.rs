@@ -10,6 +10,7 @@ use jiff::civil::{Time, time};
 use zepto_core::limits::SYMBOLS_MAX;
 
 use crate::error::Place;
+use crate::flag::Flag;
 
 const EVENING: Time = time(18, 0, 0, 0);
 const MORNING: Time = time(6, 0, 0, 0);
@@ -45,8 +46,10 @@ pub(super) struct Midnight {
 pub(super) fn warning(place: Place) -> String {
     format!(
         "jump of the time of day at {place}, so dates may be wrong: if the file passes midnight, \
-         delete its rows, add --again and say when its day starts, such as --day-start 18:00; \
-         if not, add --day-start 00:00"
+         delete its rows, add {} and say when its day starts, such as {}; if not, add {}",
+        Flag::On("again"),
+        Flag::With("day-start", "18:00"),
+        Flag::With("day-start", "00:00")
     )
 }
 

@@ -12,6 +12,7 @@ use std::io;
 use crate::decimal;
 use crate::error::{Fault, FeedError, Place};
 use crate::file::{Account, Fact, Format, Step};
+use crate::flag::Flag;
 use crate::growth::Growth;
 use crate::position::Position;
 use crate::{OnBadRow, Row, Unfinished};
@@ -173,9 +174,12 @@ impl<R: Reader> Table<R> {
             return step;
         }
         if self.rows.order.is_backward() && self.unfinished().is_some() {
-            let reason = "runs backward, and is still being written, so its oldest rows may be \
-                          missing; feed it when it is complete, or add --complete if it is";
-            return Err(self.rows.account.unclear(Place::Line(0), reason.to_owned()));
+            let reason = format!(
+                "runs backward, and is still being written, so its oldest rows may be missing; \
+                 feed it when it is complete, or add {} if it is",
+                Flag::On("complete")
+            );
+            return Err(self.rows.account.unclear(Place::Line(0), reason));
         }
         self.error = step.err();
         Ok(Step::Taken)

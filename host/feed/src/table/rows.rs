@@ -1,6 +1,7 @@
 //! Records to rows, by the layout of the file.
 
 use std::io;
+use std::sync::LazyLock;
 
 use zepto_abi::Kind;
 use zepto_store::query::NO_PRICE;
@@ -16,6 +17,7 @@ use super::{Bad, Record, facts, midnight};
 use crate::Row;
 use crate::error::{BadRow, Fault, FeedError, Place, clip};
 use crate::file::{Account, Fact};
+use crate::flag::Flag;
 use crate::options::{EmptySide, Options, Vendor};
 use crate::quotes::{Book, Level};
 
@@ -76,7 +78,10 @@ impl Rows {
         account.names.allows_quotes = layout.exported.is_some();
         let symbols = Symbols::new(&layout, options, input, &mut account)?;
         if layout.vendor == Some(Vendor::MetaTrader) && options.zone.is_none() {
-            let note = "file with the times of a broker's server, read as UTC; add --timezone";
+            let note = format!(
+                "file with the times of a broker's server, read as UTC; add {}",
+                Flag::Named("timezone")
+            );
             account.notes.count(note);
         }
         let received = |time| TimeColumns { time, nanos: None, ..layout.time };
@@ -129,8 +134,9 @@ impl Rows {
             (Fault::ZoneMissing, Zone::Unknown(because)) => Err(self.account.unclear(
                 place,
                 format!(
-                    "{because} says that the times are local; name their zone, such as --timezone \
-                     America/New_York, or --timezone UTC"
+                    "{because} says that the times are local; name their zone, such as {}, or {}",
+                    Flag::With("timezone", "America/New_York"),
+                    Flag::With("timezone", "UTC")
                 ),
             )),
             _ if fault.concerns_all_rows() => {
@@ -165,8 +171,10 @@ impl Rows {
         let Some(clock) = left.iter().find(may_be_clock).filter(|_| is_day) else { return Ok(()) };
         let [day, clock] = [time.time, *clock].map(|column| header.shown(column));
         let reason = format!(
-            "the column `{day}` has only the date, and `{clock}` may be the time of day: add \
-             --columns time={day}+{clock}, or --ignore {clock}"
+            "the column `{day}` has only the date, and `{clock}` may be the time of day: add {}, \
+             or {}",
+            Flag::Columns(&[("time", &format!("{day}+{clock}"))]),
+            Flag::With("ignore", &clock)
         );
         Err(self.account.unclear(record.place(), reason))
     }
@@ -366,8 +374,12 @@ impl Rows {
             return None;
         }
         if self.layout.vendor.is_none() && self.options.empty_side.is_none() {
-            let note = "empty side of a quote, read as gone; --empty-side unchanged keeps the last";
-            self.account.notes.count(note);
+            // Made once, since every row may have it.
+            static NOTE: LazyLock<String> = LazyLock::new(|| {
+                let flag = Flag::With("empty-side", "unchanged");
+                format!("empty side of a quote, read as gone; {flag} keeps the last")
+            });
+            self.account.notes.count(NOTE.as_str());
         }
         Some(None)
     }
@@ -379,9 +391,12 @@ impl Rows {
             return Err(self.account.unclear(Place::Line(0), reason));
         }
         if self.order.was_wrong() {
-            let reason = "the times run backward, so equal ones are stored in the wrong order; \
-                          delete the rows so far, and add --order backward";
-            return Err(self.account.unclear(Place::Line(0), reason.to_owned()));
+            let reason = format!(
+                "the times run backward, so equal ones are stored in the wrong order; delete the \
+                 rows so far, and add {}",
+                Flag::With("order", "backward")
+            );
+            return Err(self.account.unclear(Place::Line(0), reason));
         }
         let turn = self.order.release(|entry| emit(&mut self.books, entry, out));
         turn.map_err(|error| self.no_room(error))

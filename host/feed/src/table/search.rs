@@ -3,6 +3,7 @@
 
 use super::header::{self, Header, is_among};
 use super::vendors;
+use crate::flag::Flag;
 use crate::options::{Column, Options, Role, Vendor};
 
 /// What `--columns` calls a value that the file does not have.
@@ -35,10 +36,12 @@ impl<'a> Search<'a> {
             let numbered = numbered.transpose()?.into_iter().flatten();
             search.said.extend(numbered.map(|(role, column)| (role, Some(column))));
             if search.said.is_empty() {
-                return Err("the first line has numbers and is no header: name the columns by \
-                            number, such as --columns time=1,price=2,size=3, or the vendor, such \
-                            as --format binance"
-                    .into());
+                return Err(format!(
+                    "the first line has numbers and is no header: name the columns by number, such \
+                     as {}, or the vendor, such as {}",
+                    Flag::Columns(&[("time", "1"), ("price", "2"), ("size", "3")]),
+                    Flag::With("format", "binance")
+                ));
             }
         }
         Ok(search)
@@ -130,23 +133,27 @@ impl<'a> Search<'a> {
     pub(super) fn missing(&self, role: Role) -> String {
         let has = |name: &str| self.header.position(name).is_some();
         if ["open", "high", "low", "close"].into_iter().all(has) {
-            return "has bars, not ticks; feed the trades, and zepto makes the bars, or choose one \
-                    price, such as --columns price=close"
-                .into();
+            return format!(
+                "has bars, not ticks; feed the trades, and zepto makes the bars, or choose one \
+                 price, such as {}",
+                Flag::Columns(&[("price", "close")])
+            );
         }
         let value = match role {
             Role::Received => "time of receipt".to_owned(),
             role => role.to_string(),
         };
         let other = match role {
-            Role::Symbol => "add --symbol NAME, or ",
-            Role::Size => "add --columns size=none if there is none, or ",
-            _ => "",
+            Role::Symbol => format!("add {}, or ", Flag::With("symbol", "NAME")),
+            Role::Size => {
+                format!("add {} if there is none, or ", Flag::Columns(&[("size", "none")]))
+            }
+            _ => String::new(),
         };
         let listed = self.header.listed();
         format!(
-            "no column has the {value}: {other}name it with --columns {role}=NAME; there are \
-             {listed}"
+            "no column has the {value}: {other}name it with {}; there are {listed}",
+            Flag::Columns(&[(&role.to_string(), "NAME")])
         )
     }
 
@@ -176,8 +183,8 @@ impl<'a> Search<'a> {
             (Some(first), Some(second)) => {
                 let [first, second] = [first, second].map(|column| self.header.shown(column));
                 Err(format!(
-                    "both `{first}` and `{second}` can be the {role}: choose with --columns \
-                     {role}={first}"
+                    "both `{first}` and `{second}` can be the {role}: choose with {}",
+                    Flag::Columns(&[(&role.to_string(), &first)])
                 ))
             }
             (first, _) => Ok(first),

@@ -12,6 +12,7 @@ use super::{Bad, Record};
 use crate::csv::exported;
 use crate::error::{FeedError, Place, clip};
 use crate::file::Account;
+use crate::flag::Flag;
 use crate::names::NameError;
 use crate::options::Options;
 
@@ -46,7 +47,8 @@ impl Symbols {
         let constant = match &options.symbol {
             Some(name) => match account.names.intern(name.as_bytes()) {
                 Err(NameError::Fault(fault)) => {
-                    let reason = format!("--symbol `{}`: {fault}", clip(name.as_bytes()));
+                    let reason =
+                        format!("{} `{}`: {fault}", Flag::Named("symbol"), clip(name.as_bytes()));
                     return Err(account.unclear(Place::Line(0), reason));
                 }
                 index => index.unwrap_or(0),
@@ -57,11 +59,16 @@ impl Symbols {
             column.map_or_else(|| "NAME".to_owned(), |column| layout.header.shown(column))
         });
         let apart = match symbol {
-            Some(_) => format!("add --columns symbol={of_exchange}+{of_symbol}"),
-            None => "give each exchange a --symbol of its own".to_owned(),
+            Some(_) => format!(
+                "add {}",
+                Flag::Columns(&[("symbol", &format!("{of_exchange}+{of_symbol}"))])
+            ),
+            None => format!("give each exchange a {} of its own", Flag::Named("symbol")),
         };
-        account.exchanges.advice =
-            format!("{apart} to keep them apart, or --ignore {of_exchange} to merge them");
+        account.exchanges.advice = format!(
+            "{apart} to keep them apart, or {} to merge them",
+            Flag::With("ignore", &of_exchange)
+        );
         Ok(Self {
             source: symbol.ok_or(constant),
             prefix,
@@ -105,9 +112,12 @@ impl Symbols {
             && let Some(table) = record.whole(*column)
             && *first.get_or_insert(table) != table
         {
-            let reason = "has ticks of several tables; `snapshot restore` keeps them apart, and \
-                          --ignore table_id merges them";
-            return Err(account.unclear(record.place(), reason.to_owned()).into());
+            let reason = format!(
+                "has ticks of several tables; `snapshot restore` keeps them apart, and {} merges \
+                 them",
+                Flag::With("ignore", "table_id")
+            );
+            return Err(account.unclear(record.place(), reason).into());
         }
         Ok(symbol)
     }
@@ -144,8 +154,10 @@ impl Symbols {
             if *values[symbol].get_or_insert(value) != value {
                 let reason = format!(
                     "{} has several values in the column `{name}`; give each contract a symbol of \
-                     its own, as with --columns suffix={name}, or add --ignore {name} to merge them",
-                    account.names.as_slice()[symbol]
+                     its own, as with {}, or add {} to merge them",
+                    account.names.as_slice()[symbol],
+                    Flag::Columns(&[("suffix", name)]),
+                    Flag::With("ignore", name)
                 );
                 return Err(account.unclear(record.place(), reason));
             }

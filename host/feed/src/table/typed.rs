@@ -2,6 +2,7 @@
 
 use super::column::{Column, Meaning};
 use super::{Header, Layout};
+use crate::flag::Flag;
 use crate::options::{Options, Role};
 
 /// Rows that are decoded at a time. Their columns fit the second-level cache.
@@ -41,7 +42,9 @@ pub(crate) fn choose(
             columns[index].meaning = meaning.ok_or_else(|| {
                 format!(
                     "the column `{shown}` has lists, or a type that zepto cannot read; name \
-                     another one with --columns, or add --ignore {shown}"
+                     another one with {}, or add {}",
+                    Flag::Named("columns"),
+                    Flag::With("ignore", &shown)
                 )
             })?;
             read.push(index);

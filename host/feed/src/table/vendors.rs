@@ -1,6 +1,7 @@
 //! What vendors' files mean beyond the usual names of their columns.
 
 use super::header::Header;
+use crate::flag::Flag;
 use crate::options::{Role, Vendor};
 
 /// Columns that only one vendor writes. The first line that fits counts.
@@ -71,7 +72,10 @@ pub(super) fn of(header: &Header, wanted: Option<Vendor>) -> Result<Option<Vendo
     match wanted {
         Some(vendor) if header.has_names() && found != wanted && !UNSIGNED.contains(&vendor) => {
             let seen = header.listed();
-            Err(format!("the header is not that of {vendor}: {seen}; leave --format out"))
+            Err(format!(
+                "the header is not that of {vendor}: {seen}; leave {} out",
+                Flag::Named("format")
+            ))
         }
         _ => Ok(wanted.or(found)),
     }
@@ -126,8 +130,9 @@ pub(super) fn numbered(vendor: Vendor, first: &[String]) -> Result<Vec<(Role, us
         (Vendor::Kraken | Vendor::Binance | Vendor::HistData | Vendor::Okx, count) => {
             return Err(format!(
                 "the first line, with {count} columns, is no tick of {vendor}; if it is a bar, \
-                 download the ticks instead, else leave --format out and name the columns, such as \
-                 --columns time=1,price=2,size=3"
+                 download the ticks instead, else leave {} out and name the columns, such as {}",
+                Flag::Named("format"),
+                Flag::Columns(&[("time", "1"), ("price", "2"), ("size", "3")])
             ));
         }
         _ => &[],

@@ -1,0 +1,43 @@
+//! The options that messages recommend, spelled as the user of this program writes them.
+
+use std::fmt;
+use std::sync::OnceLock;
+
+/// An option in a message. Names are those of the command line, without the leading dashes.
+#[derive(Clone, Copy, Debug)]
+pub enum Flag<'a> {
+    /// One that takes a value, without it: `--timezone`.
+    Named(&'a str),
+    /// A switch: `--round`.
+    On(&'a str),
+    /// One with its value: `--time-unit auto`.
+    With(&'a str, &'a str),
+    /// Values and their columns: `--columns price=close`.
+    Columns(&'a [(&'a str, &'a str)]),
+}
+
+static SPELLING: OnceLock<fn(Flag<'_>) -> String> = OnceLock::new();
+
+impl Flag<'_> {
+    /// For a front end that has no command line, before its first message. The first call counts.
+    pub fn spell_with(spelling: fn(Flag<'_>) -> String) {
+        SPELLING.get_or_init(|| spelling);
+    }
+}
+
+impl fmt::Display for Flag<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(spell) = SPELLING.get() {
+            return f.write_str(&spell(*self));
+        }
+        match self {
+            Self::Named(name) | Self::On(name) => write!(f, "--{name}"),
+            Self::With(name @ "time-format", form) => write!(f, "--{name} '{form}'"),
+            Self::With(name, value) => write!(f, "--{name} {value}"),
+            Self::Columns(all) => {
+                let all: Vec<_> = all.iter().map(|(role, name)| format!("{role}={name}")).collect();
+                write!(f, "--columns {}", all.join(","))
+            }
+        }
+    }
+}
