@@ -1,21 +1,28 @@
 //! A client, and its calls that have one answer.
 
-use crate::errors::{self, UnknownOutcomeError, failed, invalid};
+use crate::errors::{self, InputError, UnknownOutcomeError, failed, invalid, is_unavailable};
+use crate::patience::persist;
 use crate::runtime::{Local, call, wait};
 use crate::scan::encode;
-use crate::values::{Batch, Filter, batch};
+use crate::values::{Batch, Filter, Late, batch, late};
 use core::time::Duration;
 use pyo3::prelude::*;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use zepto_arrow::answers;
+use tokio::time::Instant;
+use zepto_arrow::{LateTimes, answers};
 use zepto_client::query::{self, Calendar, CalendarError};
 use zepto_client::scan::{self, ColumnSet};
 use zepto_client::{Client, ClientError, ClientOptions, ClusterSecret, admin};
 use zepto_console::argument::{parse_wait, parse_zone};
+use zepto_core::version::Version;
 
 /// Least time for a deletion, which waits for all copies and their disks.
 const DELETE_WITHIN: Duration = Duration::from_secs(60);
+/// An address that fails sooner is not silent, but has no node. It is probably wrong.
+const SILENT_AFTER: Duration = Duration::from_secs(1);
+/// Time for a cluster to reach its version, after it was founded or upgraded.
+const RAISED_WITHIN: Duration = Duration::from_secs(3);
 
 #[pyclass(frozen)]
 pub(crate) struct Connection {
@@ -44,6 +51,37 @@ impl Connection {
     pub(crate) fn client(&self) -> PyResult<&Client> {
         self.client.get()
     }
+
+    /// Waits for a call that is harmless to repeat, and for its node until the timeout.
+    pub(crate) fn ask<'a, T: Send, F: Future<Output = Result<T, ClientError>> + Send>(
+        &'a self,
+        py: Python<'_>,
+        question: impl Fn(&'a Client) -> F + Sync,
+    ) -> PyResult<T> {
+        let client = self.client()?;
+        let answer = persist(self.timeout, is_unavailable, || question(client));
+        wait(py, answer)?.map_err(errors::of_scan)
+    }
+
+    /// Waits until a node answers, before a call that must not be repeated.
+    pub(crate) fn reach(&self, py: Python<'_>) -> PyResult<()> {
+        self.ask(py, Client::cluster_version).map(drop)
+    }
+
+    /// Refuses a cluster that would store a frame again each time. Versions only rise.
+    pub(crate) fn check_remembers(&self, py: Python<'_>) -> PyResult<()> {
+        let check = async |client: &Client| match client.cluster_version().await? {
+            version if version >= Version::FEED_POSITIONS => Ok(()),
+            _ => Err(ClientError::Unsupported(
+                "once=True needs nodes that remember frames; upgrade all nodes, or leave it out; \
+                 nothing was written"
+                    .into(),
+            )),
+        };
+        let is_old = |error: &_| matches!(error, ClientError::Unsupported(_));
+        let within = self.timeout.min(RAISED_WITHIN);
+        self.ask(py, |client| persist(within, is_old, move || check(client)))
+    }
 }
 
 #[pymethods]
@@ -55,11 +93,14 @@ impl Connection {
         secret_file: Option<PathBuf>,
         timeout_s: f64,
     ) -> PyResult<Self> {
-        let timeout = Duration::try_from_secs_f64(timeout_s).unwrap_or(Duration::MAX);
+        let timeout = seconds(timeout_s);
         let secret = secret_file.map(|path| ClusterSecret::open(&path)).transpose();
         let secret = secret.map_err(invalid("secret_file"))?;
         let options = ClientOptions { name: "python".into(), secret, ..ClientOptions::new(seeds) };
-        let client = call(py, Client::connect(options, timeout))?;
+        let begun = Instant::now();
+        let is_silent = |error: &_| is_unavailable(error) && begun.elapsed() > SILENT_AFTER;
+        let connect = || Client::connect(options.clone(), timeout);
+        let client = call(py, persist(timeout, is_silent, connect))?;
         Ok(Self { client: Local::new(client.within(timeout)), timeout })
     }
 
@@ -71,68 +112,83 @@ impl Connection {
     }
 
     fn status(&self, py: Python<'_>) -> PyResult<String> {
-        serde_json::to_string(&call(py, self.client()?.report())?).map_err(failed)
+        serde_json::to_string(&self.ask(py, Client::report)?).map_err(failed)
     }
 
     fn check_gaps(&self, py: Python<'_>, filter: Filter) -> PyResult<GapCheck> {
         let series = filter.series().ok().filter(|series| !series.symbol.ends_with('*'));
-        Ok(GapCheck(Local::new(call(py, self.client()?.check_gaps(series.as_ref()))?)))
+        Ok(GapCheck(Local::new(self.ask(py, |client| client.check_gaps(series.as_ref()))?)))
     }
 
     fn symbols(&self, py: Python<'_>, pattern: &str) -> PyResult<Vec<String>> {
-        let symbols = call(py, self.client()?.match_symbols(pattern))?;
+        let symbols = self.ask(py, |client| client.match_symbols(pattern))?;
         Ok(symbols.into_iter().map(|(_, name)| name).collect())
     }
 
     fn ids(&self, py: Python<'_>, names: Vec<String>) -> PyResult<Vec<Option<u32>>> {
-        call(py, self.client()?.find_symbols(&names))
+        self.ask(py, |client| client.find_symbols(&names))
     }
 
-    fn names(&self, py: Python<'_>, ids: Vec<u32>) -> PyResult<Vec<(u32, String)>> {
-        let names = call(py, self.client()?.symbol_names(&ids))?;
+    /// `None` if they have not come in time.
+    fn names(
+        &self,
+        py: Python<'_>,
+        ids: Vec<u32>,
+        within_s: f64,
+    ) -> PyResult<Option<Vec<(u32, String)>>> {
+        let client = self.client()?;
+        let names = persist(self.timeout, is_unavailable, || client.symbol_names(&ids));
+        let names = async { tokio::time::timeout(seconds(within_s), names).await.ok().transpose() };
+        let Some(names) = call(py, names)? else { return Ok(None) };
         let named = |(id, name): (u32, Option<String>)| {
             Ok((id, name.ok_or_else(|| failed(format!("the symbol id {id} has no name")))?))
         };
-        ids.into_iter().zip(names).map(named).collect()
+        ids.into_iter().zip(names).map(named).collect::<PyResult<_>>().map(Some)
     }
 
     fn cut(&self, py: Python<'_>) -> PyResult<Cut> {
-        call(py, self.client()?.cut()).map(Cut)
+        self.ask(py, Client::cut).map(Cut)
     }
 
     /// The ticks of a filter as one split, at a cut or now.
     fn select(&self, py: Python<'_>, filter: Filter, cut: Option<&Cut>) -> PyResult<Vec<u8>> {
-        let client = self.client()?;
-        let selection = call(py, filter.selection(client))?;
+        let selection = self.ask(py, |client| filter.selection(client))?;
         let scan = match cut {
-            Some(Cut(cut)) => wait(py, client.scan_at(cut, selection))?,
-            None => wait(py, client.scan(selection))?,
+            Some(Cut(cut)) => self.ask(py, |client| client.scan_at(cut, selection.clone()))?,
+            None => self.ask(py, |client| client.scan(selection.clone()))?,
         };
-        encode(&scan.map_err(errors::of_scan)?.whole())
+        encode(&scan.whole())
     }
 
-    fn summary(&self, py: Python<'_>, filter: Filter) -> PyResult<Batch> {
-        let client = self.client()?;
-        let rows = async { client.scan(filter.selection(client).await?).await?.summaries().await };
-        batch(answers::summaries(&call(py, rows)?))
+    fn summary(&self, py: Python<'_>, filter: Filter) -> PyResult<(Batch, Late)> {
+        let selection = self.ask(py, |client| filter.selection(client))?;
+        let scan = self.ask(py, |client| client.uncounted_scan(None, selection.clone()))?;
+        let rows = self.ask(py, |_| scan.summaries())?;
+        let times = rows.iter().flat_map(|(_, it)| [it.first_time_ns, it.last_time_ns]);
+        Ok((batch(answers::summaries(&rows))?, late(LateTimes::of_events(times.flatten()))))
     }
 
-    fn last(&self, py: Python<'_>, filter: Filter) -> PyResult<Batch> {
+    /// The tick, and its event time, which the batch may not hold.
+    fn last(&self, py: Python<'_>, filter: Filter) -> PyResult<Option<(Batch, u64)>> {
         let series = filter.series()?;
-        let last = call(py, self.client()?.last(series.clone(), filter.times()))?;
-        batch(answers::ticks(last.as_slice(), |_| series.symbol.clone(), ColumnSet::ALL))
+        let last = self.ask(py, |client| client.last(series.clone(), filter.times()))?;
+        let Some(tick) = last else { return Ok(None) };
+        let made = answers::ticks(&[tick], |_| series.symbol.clone(), ColumnSet::ALL);
+        Ok(Some((batch(made)?, tick.event_time_ns)))
     }
 
-    fn last_ticks(&self, py: Python<'_>, filter: Filter) -> PyResult<Batch> {
-        let client = self.client()?;
-        let all = call(py, async { client.last_ticks(filter.selection(client).await?).await })?;
+    fn last_ticks(&self, py: Python<'_>, filter: Filter) -> PyResult<(Batch, Late)> {
+        let selection = self.ask(py, |client| filter.selection(client))?;
+        let all = self.ask(py, |client| client.last_ticks(selection.clone()))?;
         let (names, ticks): (BTreeMap<_, _>, Vec<_>) =
             all.into_iter().map(|(name, tick)| ((tick.symbol, name), tick)).unzip();
-        batch(answers::ticks(&ticks, |id| names[&id].clone(), ColumnSet::ALL))
+        let made = answers::ticks(&ticks, |id| names[&id].clone(), ColumnSet::ALL);
+        Ok((batch(made)?, late(LateTimes::of_ticks(&ticks))))
     }
 
     fn vwap(&self, py: Python<'_>, filter: Filter) -> PyResult<Option<i64>> {
-        call(py, self.client()?.vwap(filter.series()?, filter.times()))
+        let series = filter.series()?;
+        self.ask(py, |client| client.vwap(series.clone(), filter.times()))
     }
 
     fn bars(
@@ -142,16 +198,21 @@ impl Connection {
         interval: &str,
         offset: Option<&str>,
         zone: &str,
-    ) -> PyResult<Batch> {
+    ) -> PyResult<(Batch, Late)> {
         let length = interval.parse().map_err(invalid::<CalendarError>("interval"))?;
         let offset = offset.map(parse_wait).transpose().map_err(invalid("offset"))?;
         // Arrow needs the name as the database spells it.
         let zone = parse_zone(zone).map_err(invalid("timezone"))?;
         let zone = zone.iana_name().unwrap_or("UTC");
         let calendar = Calendar::new(length, offset.unwrap_or_default(), zone);
-        let (series, calendar) = (filter.series()?, calendar.map_err(invalid("ohlcv"))?);
-        let bars = call(py, self.client()?.bars(series.clone(), filter.times(), calendar).all())?;
-        batch(py.detach(|| answers::bars(&series.symbol, &bars, zone)))
+        let calendar = calendar.map_err(|why| InputError::new_err(format!("ohlcv: {why}")))?;
+        let series = filter.series()?;
+        let bars = self.ask(py, |client| {
+            let mut bars = client.bars(series.clone(), filter.times(), calendar.clone());
+            async move { bars.all().await }
+        })?;
+        let made = py.detach(|| answers::bars(&series.symbol, &bars, zone));
+        Ok((batch(made)?, late(LateTimes::of_events(bars.iter().map(|bar| bar.start_ns)))))
     }
 
     fn delete(
@@ -169,6 +230,7 @@ impl Connection {
         };
         let symbols = filter.kinds.into_iter().fold(symbols, admin::Symbols::of_kinds);
         let symbols = sequence.into_iter().fold(symbols, admin::Symbols::at_sequence);
+        self.reach(py)?;
         if is_dry {
             return Ok(call(py, client.count_to_delete(symbols, times))?.ticks);
         }
@@ -180,4 +242,8 @@ impl Connection {
             Err(error) => Err(errors::of_client(error)),
         }
     }
+}
+
+fn seconds(seconds: f64) -> Duration {
+    Duration::try_from_secs_f64(seconds).unwrap_or(Duration::MAX)
 }

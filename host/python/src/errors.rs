@@ -1,7 +1,8 @@
-//! Errors as the exceptions of `zepto_client.errors`.
+//! Errors as the exceptions of `zepto_client.errors`, with their fields.
 
 use core::fmt::Display;
-use pyo3::{PyErr, import_exception};
+use pyo3::import_exception;
+use pyo3::prelude::*;
 use zepto_client::{ClientError, Refusal};
 
 import_exception!(zepto_client.errors, Error);
@@ -14,27 +15,46 @@ import_exception!(zepto_client.errors, UnavailableError);
 import_exception!(zepto_client.errors, UnknownOutcomeError);
 import_exception!(zepto_client.errors, UnknownSymbolError);
 import_exception!(zepto_client.errors, UnsupportedError);
+import_exception!(zepto_client.errors, WriteError);
+
+/// The exception with one of its fields set. Only for threads of Python.
+pub(crate) fn with(error: PyErr, field: &str, value: impl for<'py> IntoPyObject<'py>) -> PyErr {
+    Python::attach(|py| error.value(py).setattr(field, value)).err().unwrap_or(error)
+}
+
+/// Whether the node that is needed does not serve now, and may later.
+pub(crate) fn is_unavailable(error: &ClientError) -> bool {
+    use ClientError::{NotReady, Refused, Unknown, Unreachable};
+    match error {
+        Refused { reason, .. } => {
+            matches!(reason, Refusal::Offline | Refusal::NoLeader | Refusal::NotReady)
+        }
+        error => matches!(error, Unreachable(_) | NotReady(_) | Unknown(_)),
+    }
+}
 
 pub(crate) fn of_client(error: ClientError) -> PyErr {
-    use ClientError::{Denied, NotReady, Refused, Unknown, Unreachable, Unsupported};
+    use ClientError::{Denied, Refused, Unreachable, Unsupported};
     let text = error.to_string();
-    match error {
+    let made = match &error {
         Unreachable(_) => UnavailableError::new_err(format!(
             "{text}; check that the address is that of a running node"
         )),
-        NotReady(_)
-        | Unknown(_)
-        | Refused { reason: Refusal::Offline | Refusal::NoLeader | Refusal::NotReady, .. } => {
+        error if is_unavailable(error) => {
             UnavailableError::new_err(format!("{text}; status() shows which nodes are missing"))
         }
         Refused { reason: Refusal::UnknownSymbol, text } => {
             UnknownSymbolError::new_err(format!("{text}; symbols() lists the known ones"))
         }
         Refused { reason: Refusal::Malformed, .. } => InputError::new_err(text),
-        Refused { .. } => RefusedError::new_err(text),
+        Refused { .. } => with(RefusedError::new_err(text), "is_transient", error.is_transient()),
         Denied(_) => DeniedError::new_err(format!("{text}; check secret_file of connect()")),
         Unsupported(_) => UnsupportedError::new_err(text),
         _ => Error::new_err(text),
+    };
+    match error {
+        Refused { reason, .. } => with(made, "reason", reason.to_string()),
+        _ => made,
     }
 }
 
@@ -47,8 +67,13 @@ pub(crate) fn of_scan(error: ClientError) -> PyErr {
 }
 
 /// The error of the argument with this name.
+pub(crate) fn of_argument(argument: &str, text: String) -> PyErr {
+    with(InputError::new_err(text), "argument", argument)
+}
+
+/// The same, for a reason that does not name the argument.
 pub(crate) fn invalid<E: Display>(argument: &str) -> impl Fn(E) -> PyErr {
-    move |why| InputError::new_err(format!("{argument}: {why}"))
+    move |why| of_argument(argument, format!("{argument}: {why}"))
 }
 
 pub(crate) fn failed(why: impl Display) -> PyErr {

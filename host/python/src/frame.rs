@@ -1,8 +1,9 @@
 //! Checks all rows of a data frame before the first one is sent.
 
+use crate::unwritten::Unwritten;
 use std::thread;
 use zepto_client::sending::Gauges;
-use zepto_feed::{Fault, FeedError, Frame, Options, Origin as _};
+use zepto_feed::{Fault, FeedError, Flag, Frame, Options, Origin as _};
 use zepto_load::inputs::{Input, Rows, check_whole};
 
 /// The frame as an input, or why it cannot be read. With `once`, the cluster will remember it.
@@ -11,7 +12,8 @@ pub(crate) fn input(
     options: &Options,
     once: bool,
     gauges: &Gauges,
-) -> Result<Input, String> {
+) -> Result<Input, Unwritten> {
+    let refusal = |error| Unwritten::input(advised(&error)).at(&error);
     let check = |part: &Frame| check_whole(part, options, || gauges.is_stopped());
     let parts = frame.parts(options, thread::available_parallelism().map_or(1, usize::from));
     let is_right = parts.len() > 1
@@ -34,14 +36,16 @@ pub(crate) fn input(
 }
 
 /// The error, with advice if it has none.
-fn refusal(error: FeedError) -> String {
-    let FeedError::Row { bad, .. } = &error else { return error.to_string() };
+fn advised(error: &FeedError) -> String {
+    let FeedError::Row { bad, .. } = error else { return error.to_string() };
     let cause = match bad.fault {
         Fault::PriceEmpty | Fault::SizeEmpty => " (NaN or null)",
         Fault::TimeNotANumber if bad.field.is_empty() => " (NaT or null)",
-        Fault::TradeSideUnknown => return format!("{error}; add --ignore side to do without it"),
-        fault if fault.to_string().contains("--") => return error.to_string(),
+        Fault::TradeSideUnknown => {
+            return format!("{error}; add {} to do without it", Flag::With("ignore", "side"));
+        }
+        fault if fault.has_advice() => return error.to_string(),
         _ => "",
     };
-    format!("{error}{cause}; add --skip-bad to leave such rows out")
+    format!("{error}{cause}; add {} to leave such rows out", Flag::On("skip-bad"))
 }

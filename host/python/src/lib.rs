@@ -8,10 +8,12 @@
 mod connection;
 mod errors;
 mod frame;
+mod patience;
 mod runtime;
 mod scan;
 mod settings;
 mod subscriber;
+mod unwritten;
 mod values;
 mod writing;
 
@@ -20,9 +22,17 @@ mod _native {
     #[pymodule_export]
     use crate::{
         connection::Connection,
+        runtime::end_waits,
         scan::Reader,
         subscriber::Subscriber,
         values::{addresses, floats, kinds, schema, time_ns},
         writing::Writing,
     };
+    use pyo3::prelude::*;
+
+    #[pymodule_init]
+    fn init(_: &Bound<'_, PyModule>) -> PyResult<()> {
+        zepto_feed::Flag::spell_with(crate::settings::as_argument);
+        Ok(())
+    }
 }

@@ -3,9 +3,11 @@
 use crate::errors::{self, ForkError};
 use core::pin::pin;
 use core::time::Duration;
+use pyo3::exceptions::PySystemExit;
 use pyo3::prelude::*;
 use std::process;
 use std::sync::Mutex;
+use std::thread::{self, ThreadId};
 use tokio::runtime::{Builder, Runtime};
 use zepto_client::ClientError;
 use zepto_core::lock::Lock;
@@ -14,6 +16,15 @@ use zepto_core::lock::Lock;
 const SIGNALS_EVERY: Duration = Duration::from_millis(50);
 /// They only move bytes; the calling threads convert.
 const WORKERS: usize = 2;
+
+/// The thread that ends the interpreter. Locked only with the GIL.
+static EXITING: Mutex<Option<ThreadId>> = Mutex::new(None);
+
+/// Sets whether the waits of all other threads end with `SystemExit`.
+#[pyfunction]
+pub(crate) fn end_waits(is_exiting: bool) {
+    *EXITING.locked() = is_exiting.then(|| thread::current().id());
+}
 
 /// The runtime of this process. A forked child gets its own.
 pub(crate) fn runtime(_: Python<'_>) -> PyResult<&'static Runtime> {
@@ -28,7 +39,7 @@ pub(crate) fn runtime(_: Python<'_>) -> PyResult<&'static Runtime> {
     Ok(current.insert((process::id(), Box::leak(Box::new(runtime)))).1)
 }
 
-/// Waits without the GIL. A signal whose handler raises drops the future.
+/// Waits without the GIL. A signal whose handler raises drops the future, as does the exit.
 pub(crate) fn wait<T: Send>(py: Python<'_>, future: impl Future<Output = T> + Send) -> PyResult<T> {
     let (runtime, mut future) = (runtime(py)?, pin!(future));
     loop {
@@ -36,6 +47,9 @@ pub(crate) fn wait<T: Send>(py: Python<'_>, future: impl Future<Output = T> + Se
         match py.detach(|| runtime.block_on(turn)) {
             Ok(done) => return Ok(done),
             Err(_) => py.check_signals()?,
+        }
+        if EXITING.locked().is_some_and(|exiting| exiting != thread::current().id()) {
+            return Err(PySystemExit::new_err("the interpreter exits"));
         }
     }
 }

@@ -1,11 +1,12 @@
 //! Reads splits. Python has them as bytes, which it can pickle.
 
 use crate::connection::Connection;
-use crate::errors::{failed, invalid, of_scan};
-use crate::runtime::{Local, call, wait};
-use crate::values::{Batch, batch};
+use crate::errors::{InputError, failed, of_scan};
+use crate::runtime::{Local, wait};
+use crate::values::{Batch, Late, batch, late};
 use pyo3::prelude::*;
 use tokio::sync::Mutex;
+use zepto_arrow::LateTimes;
 use zepto_client::scan::{Scan, Split};
 
 pub(crate) fn encode(split: &Split) -> PyResult<Vec<u8>> {
@@ -25,20 +26,23 @@ impl Reader {
         split: &[u8],
         columns: Vec<String>,
     ) -> PyResult<Self> {
-        let split: Split = postcard::from_bytes(split).map_err(invalid("the pickled ticks"))?;
+        let split: Split = postcard::from_bytes(split)
+            .map_err(|why| InputError::new_err(format!("the pickled ticks: {why}")))?;
         let split = split.with_columns(zepto_arrow::columns_named(&columns));
-        Ok(Self(Local::new(Mutex::new(call(py, connection.client()?.scan_split(split))?))))
+        let scan = connection.ask(py, |client| client.scan_split(split.clone()))?;
+        Ok(Self(Local::new(Mutex::new(scan))))
     }
 
     /// The next batch, which may have more columns than were named.
-    fn next(&self, py: Python<'_>) -> PyResult<Option<Batch>> {
+    fn next(&self, py: Python<'_>) -> PyResult<Option<(Batch, Late)>> {
         let scan = self.0.get()?;
         let next = async {
             let mut scan = scan.lock().await;
-            let block = scan.next_block().await?;
-            Ok(block.map(|block| zepto_arrow::batch(block, scan.selection().columns)))
+            let (block, columns) = (scan.next_block().await?, scan.selection().columns);
+            Ok(block.map(|it| (LateTimes::of_block(&it, columns), zepto_arrow::batch(it, columns))))
         };
-        wait(py, next)?.map_err(of_scan)?.map(batch).transpose()
+        let next = wait(py, next)?.map_err(of_scan)?;
+        next.map(|(times, made)| Ok((batch(made)?, late(times)))).transpose()
     }
 
     fn count(&self, py: Python<'_>) -> PyResult<u64> {

@@ -1,12 +1,14 @@
 //! The arguments of a write, read as the flags of `feed`.
 
-use crate::errors::{InputError, invalid};
-use clap::Parser;
+use crate::errors::{InputError, invalid, of_argument};
+use clap::error::{ContextKind, ErrorKind};
+use clap::{CommandFactory as _, Parser};
+use core::error::Error as _;
 use pyo3::prelude::*;
 use zepto_console::feed::Plan;
 use zepto_console::input::InputArgs;
 use zepto_console::overlap::OverlapArgs;
-use zepto_feed::Column;
+use zepto_feed::{Column, Flag};
 use zepto_load::route::Choices;
 
 /// `zepto_client._writing.Settings`.
@@ -34,10 +36,7 @@ struct Flags {
 impl Settings {
     /// `column` reads what the user calls a column.
     pub(crate) fn plan(&self, column: fn(&str) -> Column) -> PyResult<Plan> {
-        let flags = Flags::try_parse_from(&self.flags).map_err(|error| {
-            let line = error.to_string().lines().next().unwrap_or_default().to_owned();
-            InputError::new_err(line.trim_start_matches("error: ").to_owned())
-        })?;
+        let flags = Flags::try_parse_from(&self.flags).map_err(|error| refusal(&error))?;
         let mut options = flags.reading.options();
         (options.keeps_first_word, options.may_grow) = (true, !self.complete);
         options.ignored = self.ignore.iter().map(|text| column(text)).collect();
@@ -50,4 +49,40 @@ impl Settings {
         Plan::new(Choices { options, table, overlap, again, ..Choices::default() })
             .map_err(InputError::new_err)
     }
+}
+
+/// A flag as the argument of `write` and `feed` that stands for it.
+pub(crate) fn as_argument(flag: Flag<'_>) -> String {
+    let quoted = |text: &str| format!("'{}'", text.replace('\'', "\\'"));
+    match flag {
+        Flag::Named(name) => name.replace('-', "_"),
+        Flag::On(name) => format!("{}=True", Flag::Named(name)),
+        Flag::With(name, value) => format!("{}={}", Flag::Named(name), quoted(value)),
+        Flag::Columns(all) => {
+            let all = all.iter().map(|(role, name)| format!("'{role}': {}", quoted(name)));
+            format!("columns={{{}}}", all.collect::<Vec<_>>().join(", "))
+        }
+    }
+}
+
+fn refusal(error: &clap::Error) -> PyErr {
+    let mut command = Flags::command();
+    command.build();
+    let part = |kind| error.get(kind).map(ToString::to_string).unwrap_or_default();
+    let argument = |kind| {
+        let found = command.get_arguments().find(|it| it.to_string() == part(kind));
+        Flag::Named(found.and_then(clap::Arg::get_long).unwrap_or_default()).to_string()
+    };
+    let name = argument(ContextKind::InvalidArg);
+    let text = match error.kind() {
+        ErrorKind::ArgumentConflict => {
+            format!("give {name} or {}, but not both", argument(ContextKind::PriorArg))
+        }
+        ErrorKind::MissingRequiredArgument => format!("the other arguments need {name}; add it"),
+        _ => {
+            let why = error.source().map_or("it is empty".into(), ToString::to_string);
+            format!("invalid value '{}' for {name}: {why}", part(ContextKind::InvalidValue))
+        }
+    };
+    of_argument(&name, text)
 }

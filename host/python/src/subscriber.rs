@@ -4,12 +4,13 @@
 //! wait loses none.
 
 use crate::connection::Connection;
-use crate::runtime::{Local, call, runtime};
-use crate::values::{Batch, Filter, batch};
+use crate::runtime::{Local, runtime};
+use crate::values::{Batch, Filter, Late, batch, late};
 use pyo3::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::fd::AsRawFd as _;
 use std::sync::{Mutex, MutexGuard};
+use zepto_arrow::LateTimes;
 use zepto_client::query::KindSet;
 use zepto_client::scan::ColumnSet;
 use zepto_client::subscriber::{Event, Gap};
@@ -32,6 +33,7 @@ struct State {
     behind: usize,
     names: BTreeMap<u32, String>,
     ticks: Vec<Tick>,
+    late: LateTimes,
     gaps: Vec<Gap>,
     interruption: Option<String>,
     deletions: Vec<String>,
@@ -52,12 +54,12 @@ impl Subscriber {
         filter: Filter,
         issues_symbols: bool,
     ) -> PyResult<Self> {
-        let (client, mut subscribers) = (connection.client()?, Vec::new());
         let Filter { symbols, start_ns: from_ns, kinds, table, .. } = filter;
-        for symbols in call(py, client.resolve_symbols(&symbols.unwrap_or_default()))? {
+        let (words, mut subscribers) = (symbols.unwrap_or_default(), Vec::new());
+        for symbols in connection.ask(py, |client| client.resolve_symbols(&words))? {
             let (all, kinds) = (SubscriberOptions::of(symbols), kinds.unwrap_or(KindSet::ALL));
             let options = SubscriberOptions { table, kinds, from_ns, issues_symbols, ..all };
-            subscribers.push(call(py, client.subscriber(options))?);
+            subscribers.push(connection.ask(py, |client| client.subscriber(options.clone()))?);
         }
         let behind = from_ns.map_or(0, |_| subscribers.len());
         Ok(Self(Local::new(Mutex::new(State { subscribers, behind, ..State::default() }))))
@@ -76,9 +78,10 @@ impl Subscriber {
 
     /// Collects what has arrived. Returns the ids whose names it must [`learn`](Self::learn).
     fn poll(&self, py: Python<'_>) -> PyResult<Vec<u32>> {
-        let State { subscribers, behind, names, ticks, gaps, interruption, deletions } =
+        let State { subscribers, behind, names, ticks, late, gaps, interruption, deletions } =
             &mut *self.state()?;
         let _entered = runtime(py)?.enter();
+        let held = ticks.len();
         // Each is first in turn, so that a busy one does not starve the others.
         subscribers.rotate_left(1);
         for subscriber in subscribers {
@@ -98,6 +101,7 @@ impl Subscriber {
                 }
             }
         }
+        *late += LateTimes::of_ticks(&ticks[held..]);
         // The sort is stable, and there is no order between symbols.
         ticks.sort_by_key(|tick| tick.symbol);
         let ids = ticks.chunk_by(|a, b| a.symbol == b.symbol).map(|same| same[0].symbol);
@@ -121,6 +125,10 @@ impl Subscriber {
 
     fn take_deletions(&self) -> PyResult<Vec<String>> {
         Ok(core::mem::take(&mut self.state()?.deletions))
+    }
+
+    fn take_late(&self) -> PyResult<Late> {
+        Ok(late(core::mem::take(&mut self.state()?.late)))
     }
 
     fn take_gaps(&self) -> PyResult<Option<String>> {

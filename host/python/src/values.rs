@@ -1,12 +1,12 @@
 //! Arguments and results that need no cluster.
 
-use crate::errors::{failed, invalid};
+use crate::errors::{failed, invalid, of_argument};
 use arrow_array::cast::AsArray as _;
 use arrow_array::{Array as _, make_array};
 use arrow_pyarrow::{FromPyArrow, PyArrowType, ToPyArrow as _};
 use core::ops::Range;
 use pyo3::prelude::*;
-use zepto_arrow::{ArrowError, RecordBatch};
+use zepto_arrow::{ArrowError, LateTimes, RecordBatch};
 use zepto_client::query::{KindSet, Series};
 use zepto_client::scan::{ColumnSet, Selection, Symbols, TimeRange};
 use zepto_client::{Client, ClientError, Kind};
@@ -17,6 +17,13 @@ pub(crate) type Batch = PyArrowType<RecordBatch>;
 
 pub(crate) fn batch(made: Result<RecordBatch, ArrowError>) -> PyResult<Batch> {
     made.map(PyArrowType).map_err(failed)
+}
+
+/// Event times and receive times that are null in a batch, because they are too late.
+pub(crate) type Late = (u64, u64);
+
+pub(crate) fn late(times: LateTimes) -> Late {
+    (times.event, times.received)
 }
 
 /// Which ticks a call is about: `zepto_client._arguments.Filter`.
@@ -74,9 +81,10 @@ pub(crate) fn addresses() -> Vec<String> {
 /// Reads the time of the argument `name` as the command line does.
 #[pyfunction]
 pub(crate) fn time_ns(name: &str, text: &str, zone: &str) -> PyResult<u64> {
-    let zone = parse_zone(zone).map_err(invalid(&format!("timezone={zone:?}")))?;
+    let wrong = |name, text, why| of_argument(name, format!("{name}={text:?}: {why}"));
+    let zone = parse_zone(zone).map_err(|why| wrong("timezone", zone, why))?;
     let time = parse_time(text).and_then(|time| time.nanoseconds(&zone));
-    time.map_err(invalid(&format!("{name}={text:?}")))
+    time.map_err(|why| wrong(name, text, why))
 }
 
 /// The kinds that a tick can have, as its column shows them.

@@ -5,6 +5,7 @@ use crate::errors::failed;
 use crate::frame;
 use crate::runtime::{Local, runtime, wait};
 use crate::settings::Settings;
+use crate::unwritten::Unwritten;
 use arrow_array::ffi_stream::RecordBatchStreamReader;
 use arrow_pyarrow::PyArrowType;
 use core::time::Duration;
@@ -22,17 +23,20 @@ use zepto_console::failure::Failure;
 use zepto_console::feed::Plan;
 use zepto_console::pumped::skipped;
 use zepto_core::lock::Lock;
-use zepto_feed::{Column, Frame};
+use zepto_feed::{Column, Flag, Frame};
 use zepto_load::inputs::Input;
+use zepto_load::pump::PumpError;
 
-/// What has happened so far: `zepto_client._native.Report`.
-#[derive(Clone, Default, IntoPyObject)]
-pub(crate) struct Report {
+/// What has happened so far.
+#[derive(Clone, Default)]
+struct Report {
     /// The counts of each input that was sent, as JSON.
     outcomes: Vec<String>,
-    /// Why it has ended early: "input", "unavailable" or "failed", and the message.
-    error: Option<(&'static str, String)>,
+    error: Option<Unwritten>,
 }
+
+/// The outcomes of a write, and its exception.
+type End = (Vec<String>, Option<PyErr>);
 
 /// What the sending thread shares with Python.
 #[derive(Default)]
@@ -63,7 +67,7 @@ impl Shared {
         })
     }
 
-    fn send(&self, client: &Client, mut plan: Plan, inputs: Vec<Input>) -> Result<(), Failure> {
+    fn send(&self, client: &Client, mut plan: Plan, inputs: Vec<Input>) -> Result<(), Unwritten> {
         self.lengths.locked().1 = inputs.iter().map(|input| input.length).sum();
         let (say, count) = (self.say(), inputs.len());
         for (input, number) in inputs.into_iter().zip(1..) {
@@ -82,11 +86,16 @@ impl Shared {
             if is_reversed && plan.choices.options.direction.is_none() {
                 say(format!(
                     "{} seems to begin with its newest row, so rows with equal times were sent in \
-                     reverse; to decide that, add --order forward or --order backward",
-                    sent.name
+                     reverse; to decide that, add {} or {}",
+                    sent.name,
+                    Flag::With("order", "forward"),
+                    Flag::With("order", "backward")
                 ));
             }
-            self.unless_stopped(sent.check(client))?;
+            self.unless_stopped(sent.check(client)).map_err(|failure| match &sent.pumped.end {
+                Err(PumpError::Feed(error)) => Unwritten::from(failure).at(error),
+                _ => failure.into(),
+            })?;
             self.gauges.next_input();
             self.lengths.locked().0 += length;
         }
@@ -107,19 +116,15 @@ impl Writing {
         py: Python<'_>,
         connection: &Connection,
         plan: Plan,
-        inputs: impl FnOnce(&Plan, &Shared) -> Result<Vec<Input>, String> + Send + 'static,
+        inputs: impl FnOnce(&Plan, &Shared) -> Result<Vec<Input>, Unwritten> + Send + 'static,
     ) -> PyResult<Self> {
+        connection.reach(py)?;
         let (client, shared) = (connection.client()?.clone(), Arc::<Shared>::default());
         let (done, is_done) = watch::channel(false);
         let writing = Self { shared: Local::new(Arc::clone(&shared)), is_done };
         runtime(py)?.spawn_blocking(move || {
-            let error = match inputs(&plan, &shared).map(|all| shared.send(&client, plan, all)) {
-                Ok(Ok(())) => None,
-                Err(why) | Ok(Err(Failure::Usage(why))) => Some(("input", why)),
-                Ok(Err(Failure::Unreachable(why))) => Some(("unavailable", why)),
-                Ok(Err(failure)) => Some(("failed", failure.to_string())),
-            };
-            shared.report.locked().error = error;
+            let sent = inputs(&plan, &shared).and_then(|all| shared.send(&client, plan, all));
+            shared.report.locked().error = sent.err();
             done.send_replace(true);
         });
         Ok(writing)
@@ -139,9 +144,13 @@ impl Writing {
         let mut plan = settings.plan(|label| Column::Named(label.into()))?;
         plan.choices.refuses_changed = true;
         plan.counts_rest = true;
+        if settings.once {
+            connection.check_remembers(py)?;
+        }
         Self::begin(py, connection, plan, move |plan, shared| {
             let (schema, batches) = (table.0.schema(), table.0.collect::<Result<_, _>>());
-            let frame = Frame::new(schema, batches.map_err(|error| error.to_string())?);
+            let batches = batches.map_err(|error| Unwritten::input(error.to_string()))?;
+            let frame = Frame::new(schema, batches);
             Ok(vec![frame::input(frame, &plan.choices.options, settings.once, &shared.gauges)?])
         })
     }
@@ -154,17 +163,21 @@ impl Writing {
         settings: Settings,
     ) -> PyResult<Self> {
         Self::begin(py, connection, settings.plan(|text| text.into())?, move |plan, shared| {
-            plan.inputs(&paths, &shared.say()).map_err(|failure| failure.to_string())
+            plan.inputs(&paths, &shared.say()).map_err(Unwritten::of_input)
         })
     }
 
-    /// Waits for the end for some time. Returns the report if it has come.
-    fn wait(&self, py: Python<'_>, within_ms: u64) -> PyResult<Option<Report>> {
+    /// Waits for the end for some time. Returns it if it has come.
+    fn wait(&self, py: Python<'_>, within_ms: u64) -> PyResult<Option<End>> {
         let (shared, mut is_done) = (self.shared.get()?, self.is_done.clone());
         let end = async { is_done.wait_for(|is_done| *is_done).await.is_ok() };
         match wait(py, async { tokio::time::timeout(Duration::from_millis(within_ms), end).await })?
         {
-            Ok(true) => Ok(Some(shared.report.locked().clone())),
+            Ok(true) => {
+                let Report { outcomes, error } = shared.report.locked().clone();
+                let error = error.map(|error| error.exception(!outcomes.is_empty()));
+                Ok(Some((outcomes, error)))
+            }
             Ok(false) => Err(failed("the write has panicked; some of its rows may be stored")),
             Err(_) => Ok(None),
         }

@@ -82,6 +82,39 @@ def test_lost_ticks_become_warnings(cluster):
         earlier.to_arrow()
 
 
+def test_failed_stream_stays_failed_and_tells_whether_to_try_again(cluster):
+    cluster.start().write(one())
+    db = zepto_client.connect(cluster.nodes[0].address, timeout=2)
+
+    def is_transient(ticks, kind):
+        for stream in (ticks.batches(), ticks.to_reader()) * 2:
+            with pytest.raises(kind) as error:
+                next(stream)
+        return error.value.is_transient
+
+    ticks = db.ticks("ES")
+    db.delete("ES")
+    assert not is_transient(ticks, zepto_client.TicksGoneError)
+    cluster.nodes[0].kill()
+    assert is_transient(ticks, zepto_client.UnavailableError)
+
+
+def test_calls_wait_for_a_silent_node_until_their_timeout(cluster):
+    cluster.start().write(one())
+    (node,) = cluster.nodes
+    db, hasty = (zepto_client.connect(node.address, timeout=it) for it in (900, 4))
+    calls = [db.symbols, db.status, db.summary, db.ticks("ES").to_arrow, db.subscribe]
+    calls += [lambda: db.vwap("ES"), lambda: db.write(one(), table=1)]
+    calls += [lambda: zepto_client.connect(node.address, timeout=900)]
+    with ThreadPoolExecutor(len(calls)) as pool, node.frozen():
+        waiting = [pool.submit(call) for call in calls]
+        # Together, these outlast any connection.
+        for call in (hasty.symbols, hasty.status):
+            with pytest.raises(zepto_client.UnavailableError):
+                call()
+    assert [it.exception() for it in waiting] == [None] * len(calls)
+
+
 def test_retention_becomes_warnings(cluster):
     db = cluster.start(config="[retention]\nticks_per_symbol = 3000")
     db.write(generate(2000, ["ES"]))
@@ -114,7 +147,10 @@ def test_released_node_takes_frames_and_names_what_it_lacks(cluster, tmp_path, r
     (program := tmp_path / "zepto-host").touch(0o700)
     program.write_bytes(pa.input_stream(shared(f"released/{release}/zepto-host.zst")).read())
     db = zepto_client.connect(cluster.add("--copies", "1", program=program).address)
-    db.write(one())
+    if release == "eb433a1":
+        with pytest.raises(zepto_client.UnsupportedError, match="once=True"):
+            db.write(one(price=[9]), once=True)
+    db.write(one(), once=release != "eb433a1")
     assert (db.vwap("ES"), db.last("ES").size, len(db.ohlcv("ES"))) == (1.5, 2, 1)
     if release in ("eb433a1", "f45f639"):
         with pytest.raises(zepto_client.UnsupportedError):

@@ -13,7 +13,7 @@ import pyarrow as pa
 import pyarrow.csv
 import pytest
 from support import COLUMNS, START_NS, assert_same, generate, one, shared
-from zepto_client import InputError, UnknownSymbolError
+from zepto_client import InputError, LateTimeWarning, UnknownSymbolError
 
 
 @pytest.mark.parametrize(
@@ -71,8 +71,9 @@ def test_symbols_are_names_and_prefixes(db):
                 set(rows.to_pandas().symbol) == set(rows.to_polars()["symbol"]) == {*names.split()}
             )
     for call in (db.ticks, db.vwap, db.last, db.ohlcv, db.summary, db.subscribe, db.delete):
-        with pytest.raises(UnknownSymbolError, match="nothing"):
+        with pytest.raises(UnknownSymbolError, match="nothing") as error:
             call("nothing")
+        assert error.value.reason == "unknown symbol"
 
 
 def test_ticks_are_one_cut_for_every_reader(db):
@@ -82,6 +83,35 @@ def test_ticks_are_one_cut_for_every_reader(db):
     assert_same(ticks, table)
     assert len(ticks) == len(pa.table(ticks)) == len(pl.DataFrame(ticks)) == 1000
     assert duckdb.sql("select sum(size) from ticks").fetchall() == [(500_500,)]
+
+
+def test_table_of_arrow_can_be_grouped_and_saved(db, tmp_path):
+    db.write(generate(200_000))
+    db.write(one(), kind=200)
+    table = db.ticks().to_arrow()
+    assert table["symbol"].num_chunks > 1
+    assert len(table.group_by(["symbol", "kind"]).aggregate([("size", "sum")])) == 10
+    with pa.ipc.new_file(tmp_path / "ticks", table.schema) as file:
+        file.write(table)
+    assert pa.ipc.open_file(tmp_path / "ticks").read_all() == table
+
+
+def test_times_after_2262_are_null_with_a_warning(db, tmp_path):
+    now, late = "2024-07-01T00:00Z", "2300-01-01T00:00Z"
+    (tmp_path / "x").write_text(f"time,received,price,size\n{now},{late},1,1\n{late},{now},1,1\n")
+    db.feed(tmp_path / "x", symbol="ES")
+    for column, read in [
+        ("time", db.ticks),
+        ("received", lambda: db.ticks(columns="received")),
+        ("time", db.last_ticks),
+        ("last_time", db.summary),
+        ("start", lambda: db.ohlcv("ES", "1d")),
+        ("time", lambda: db.sql("select time from ticks where time is null")),
+        ("time", lambda: db.subscribe("ES", start=late).get()),
+    ]:
+        with pytest.warns(LateTimeWarning, match="for 1 of the") as seen:
+            assert read().to_arrow()[column].null_count == len(seen) == 1
+    assert (db.last("ES").time.year, len(db.ticks(columns="price").to_arrow())) == (2300, 2)
 
 
 def test_frame_of_pandas_can_be_joined_and_changed(db):

@@ -15,7 +15,6 @@ import pyarrow.parquet as pq
 import pytest
 from support import START_NS, TIME, TOP, assert_same, generate, one
 from zepto_client import InputError, ReadOptions, WriteError, WriteWarning
-from zepto_client._messages import with_arguments
 
 FRAMES = {
     "pyarrow": lambda table: table,
@@ -237,7 +236,35 @@ def test_feed_continues_after_a_bad_line(db, tmp_path):
 
 def test_every_flag_in_a_message_of_the_reader_is_an_argument():
     sources = "".join(file.read_text() for file in (TOP / "host/feed/src").rglob("*.rs"))
-    flags = set(re.findall(r"(?<= )--[a-z][a-z-]+", sources))
-    arguments = {with_arguments(flag).removesuffix("=True") for flag in flags}
-    assert len(flags) > 10 and arguments <= {*ReadOptions.__annotations__, "complete", "again"}
-    assert with_arguments("`a --round`; leave --format out") == "`a --round`; leave format out"
+    names = {it.replace("-", "_") for it in re.findall(r'Flag::\w+\("([a-z-]+)', sources)}
+    assert len(names) > 10 and names <= {*ReadOptions.__annotations__, "complete", "again"}
+    assert not re.findall(r" --[a-z]+", sources)
+
+
+def test_errors_have_fields_and_keep_the_words_of_the_user(db, tmp_path):
+    (path := tmp_path / "a --round b.csv").write_text(f"time,price,size\n{START_NS},x,1\n")
+    with pytest.raises(WriteError, match=path.name) as error:
+        db.feed(path, symbol="ES")
+    assert (error.value.file, error.value.row, error.value.value) == (str(path), 2, "x")
+    with pytest.raises(InputError) as error:
+        db.write(one(price=["x"]))
+    copy = pickle.loads(pickle.dumps(error.value))
+    assert (copy.file, copy.row, copy.value, copy.is_transient) == (None, 1, "x", False)
+    with pytest.raises(InputError, match="ignore='my price'"):
+        db.write(one(**{"my price": [[1]]}), columns={"price": "my price"})
+
+
+@pytest.mark.parametrize(
+    ("options", "argument"),
+    [
+        ({"time_unit": "h"}, "time_unit"),
+        ({"time_unit": "s", "time_format": "%s"}, "time_unit"),
+        ({"day_start": "18:00"}, "date"),
+        ({"symbol": ""}, "symbol"),
+        ({"table": -1}, "table"),
+    ],
+)
+def test_wrong_argument_is_a_field(db, options, argument):
+    with pytest.raises(InputError, match=argument) as error:
+        db.write(one(), **options)
+    assert error.value.argument == argument

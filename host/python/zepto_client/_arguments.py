@@ -64,7 +64,7 @@ def names(argument: str, value: Names) -> list[str]:
 def table_of(table: int) -> int:
     """Checks the number of a table."""
     if table not in range(TABLES):
-        raise InputError(f"table={table!r}: give a number from 0 to {TABLES - 1}")
+        raise InputError(f"table={table!r}: give a number from 0 to {TABLES - 1}", argument="table")
     return operator.index(table)
 
 
@@ -74,7 +74,10 @@ def columns_of(columns: Names | None) -> list[str]:
     if chosen == ["all"]:
         return list(SCHEMA.names)
     if not chosen or len(set(chosen) & set(SCHEMA.names)) < len(chosen):
-        raise InputError(f'columns={chosen}: give "all", or some of {SCHEMA.names}, each once')
+        raise InputError(
+            f'columns={chosen}: give "all", or some of {SCHEMA.names}, each once',
+            argument="columns",
+        )
     return chosen
 
 

@@ -10,7 +10,7 @@ from decimal import Decimal
 from functools import partial
 from typing import Any, Self, TypeAlias, Unpack
 
-from . import _frames, _native, _writing
+from . import _exit, _frames, _native, _writing
 from ._arguments import (
     Filter,
     Kinds,
@@ -24,7 +24,7 @@ from ._arguments import (
     names,
     table_of,
 )
-from ._messages import require
+from ._messages import require, warn_of_late
 from ._results import Tick, Written
 from ._rows import HeldRows, Rows, SqlResult
 from ._session import Session
@@ -48,7 +48,8 @@ def connect(
     Args:
         addresses: `host:port` of one or more nodes. The default is `$ZEPTO_AT`, or 127.0.0.1:9000.
         secret_file: the file with the cluster secret. The default is `$ZEPTO_CLUSTER_SECRET_FILE`.
-        timeout: seconds for each answer of a node. A whole call may take longer.
+        timeout: seconds to wait for a node that is silent or restarts. A call with many answers
+            may take longer.
         progress: whether long calls show a bar. By default they do in terminals and notebooks.
 
     >>> with connect() as db:
@@ -58,9 +59,11 @@ def connect(
     given = _native.addresses() if addresses is None else names("addresses", addresses)
     seeds = [address.strip() for text in given for address in text.split(",")]
     if not seeds or not all(seed.rpartition(":")[2].isdigit() and ":" in seed for seed in seeds):
-        raise InputError(f"addresses={given!r}: give host:port, such as '127.0.0.1:9000'")
+        raise InputError(
+            f"addresses={given!r}: give host:port, such as '127.0.0.1:9000'", argument="addresses"
+        )
     if timeout is None or not timeout > 0:
-        raise InputError(f"timeout={timeout!r}: give more than 0 seconds")
+        raise InputError(f"timeout={timeout!r}: give more than 0 seconds", argument="timeout")
     secret = os.environ.get("ZEPTO_CLUSTER_SECRET_FILE") if secret_file is None else secret_file
     session = Session(seeds, None if secret is None else os.path.abspath(secret), timeout, progress)
     session.connection()
@@ -109,6 +112,7 @@ class Client:
 
         Raises:
             InputError: a row is malformed or would need a guess. No row was written.
+            UnsupportedError: a node is too old for `once`. No row was written.
             WriteError: the cluster has not taken all rows; its `written` has the counts.
 
         >>> frame = pandas.DataFrame({"when": ["2024-07-01 09:30"], "px": [0.1 + 0.2], "qty": [5]})
@@ -116,9 +120,10 @@ class Client:
         1
         """
         settings = settings_of(options, table, overlap, once=once, again=again, complete=True)
-        rows = _frames.plain(_frames.to_arrow(frame))
-        begin = partial(_native.Writing.of_frame, self._session.connection(), rows, settings)
-        return _writing.run(begin, self._session.progress, " rows")
+        with _exit.delayed():
+            rows = _frames.plain(_frames.to_arrow(frame))
+            begin = partial(_native.Writing.of_frame, self._session.connection(), rows, settings)
+            return _writing.run(begin, self._session.progress, " rows")
 
     def feed(
         self,
@@ -142,7 +147,7 @@ class Client:
         given = [path] if isinstance(path, str | os.PathLike) else path
         paths = [os.path.expanduser(one) for one in given]
         if not paths:
-            raise InputError("path: the list is empty; name a file or a folder")
+            raise InputError("path: the list is empty; name a file or a folder", argument="path")
         settings = settings_of(options, table, overlap, once=True, again=again, complete=complete)
         begin = partial(_native.Writing.of_files, self._session.connection(), paths, settings)
         return _writing.run(begin, self._session.progress, "B")
@@ -197,7 +202,9 @@ class Client:
         selected = filter_of(symbol, start, end, kinds, timezone, table)
         shift = None if offset is None or offset == timedelta() else length_text(offset)
         with self._session.reading(selected) as connection:
-            return HeldRows(connection.bars(selected, length_text(interval), shift, str(timezone)))
+            bars, late = connection.bars(selected, length_text(interval), shift, str(timezone))
+        warn_of_late(late)
+        return HeldRows(bars)
 
     def vwap(
         self,
@@ -237,8 +244,10 @@ class Client:
         selected = filter_of(symbol, start, end, kinds, timezone, table)
         with self._session.reading(selected) as connection:
             found = connection.last(selected)
-        rows = found.select(["symbol", "kind", "price", "size", "sequence"]).to_pylist()
-        return Tick(time_ns=found["time"][0].value, **rows[0]) if rows else None
+        if found is None:
+            return None
+        (row,) = found[0].select(["symbol", "kind", "price", "size", "sequence"]).to_pylist()
+        return Tick(time_ns=found[1], **row)
 
     def last_ticks(
         self,
@@ -261,7 +270,10 @@ class Client:
         """
         selected = filter_of(symbols, start, end, kinds, timezone, table)
         with self._session.reading(selected) as connection:
-            return HeldRows(connection.last_ticks(selected).select(columns_of(columns)))
+            ticks, late = connection.last_ticks(selected)
+        chosen = columns_of(columns)
+        warn_of_late(late, chosen)
+        return HeldRows(ticks.select(chosen))
 
     def summary(
         self,
@@ -281,7 +293,9 @@ class Client:
         """
         selected = filter_of(symbols, start, end, None, timezone, table)
         with self._session.reading(selected) as connection:
-            return HeldRows(connection.summary(selected))
+            rows, late = connection.summary(selected)
+        warn_of_late(late)
+        return HeldRows(rows)
 
     def symbols(self, pattern: str = "*") -> list[str]:
         """The sorted names in all tables, also those without ticks. `*` and `?` are wildcards.
@@ -310,12 +324,11 @@ class Client:
         (1 row)
         """
         require("duckdb", "sql")
-        from ._sql import Statement
-
-        tables = {name: _frames.to_arrow(frame) for name, frame in (frames or {}).items()}
-        statement = Statement(query, parameters, tables, table_of(table))
         with self._session.reading(Filter()):
-            return statement.run(self._session)
+            from ._sql import Statement
+
+            tables = {name: _frames.to_arrow(frame) for name, frame in (frames or {}).items()}
+            return Statement(query, parameters, tables, table_of(table)).run(self._session)
 
     def subscribe(
         self,
@@ -343,7 +356,10 @@ class Client:
             columns_of(columns),
         )
         if selected.symbols == []:
-            raise InputError("symbols: the list is empty; name a symbol, or give None for all")
+            raise InputError(
+                "symbols: the list is empty; name a symbol, or give None for all",
+                argument="symbols",
+            )
         connection = self._session.connection()
         with nullcontext() if start is None else self._session.reading(selected):
             subscriber = _native.Subscriber(connection, selected, create)
@@ -375,7 +391,9 @@ class Client:
         if all_symbols is not (symbols is None):
             raise InputError("name the symbols to delete, or give all_symbols=True, but not both")
         if sequence is not None and not 0 <= sequence < 2**64:
-            raise InputError(f"sequence={sequence!r}: give the sequence of a stored tick")
+            raise InputError(
+                f"sequence={sequence!r}: give the sequence of a stored tick", argument="sequence"
+            )
         selected = filter_of(symbols, start, end, kinds, timezone, table)
         return self._session.connection().delete(selected, sequence, dry_run)
 

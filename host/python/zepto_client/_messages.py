@@ -1,44 +1,17 @@
 """What the user sees beside results: warnings, progress, and advice."""
 
 import importlib.util
-import re
 import sys
 import time
 import traceback
 import warnings
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Any, Self
 
-from .errors import ZeptoWarning
+from .errors import LateTimeWarning, ZeptoWarning
 
 PROGRESS_AFTER_S = 1.0
 PROGRESS_EVERY_MS = 100
-
-_SWITCHES = "skip-bad|round|again|complete"
-_VALUED = (
-    "columns|ignore|symbol|kind|time-unit|time-format|timezone|date|empty-side|order|price-scale"
-    "|day-start|format|time|overlap"
-)
-# Between backticks stands text of the user. The small words after a flag are not its value.
-_FLAG = re.compile(
-    rf"`[^`]*`|'--(?P<quoted>[a-z-]+) <[^>]*>'|(?<!\S)--(?:(?P<switch>{_SWITCHES})\b"
-    rf"|(?P<name>{_VALUED})\b(?: (?!(?:for|of|out|with) ?\b)(?P<value>'[^']*'|[^\s`]*[^\s,;:`]))?)"
-)
-
-
-def with_arguments(message: str) -> str:
-    """Names arguments where a message of the command line names flags."""
-
-    def argument(flag: re.Match[str]) -> str:
-        name = (flag["quoted"] or flag["switch"] or flag["name"] or "").replace("-", "_")
-        value = (flag["value"] or "").strip("'")
-        if flag["switch"]:
-            return f"{name}=True"
-        if name == "columns" and value:
-            return f"columns={dict(pair.partition('=')[::2] for pair in value.split(','))}"
-        return f"{name}={value!r}" if value else name or flag[0]
-
-    return _FLAG.sub(argument, message)
 
 
 def warn(category: type[ZeptoWarning], message: str) -> None:
@@ -49,6 +22,17 @@ def warn(category: type[ZeptoWarning], message: str) -> None:
             break
         level += 1
     warnings.warn(message, category, stacklevel=level)
+
+
+def warn_of_late(counts: Sequence[int], columns: Sequence[str] = ("time",)) -> None:
+    """Tells of the event times and receive times that are null in some columns."""
+    for count, column, sort in zip(counts, ("time", "received"), ("event", "receive"), strict=True):
+        if count and column in columns:
+            warn(
+                LateTimeWarning,
+                f"null stands for {count:,} of the {sort} times: they are after 2262-04-11, where "
+                "Arrow's timestamps end; `zepto-host export` writes them to CSV",
+            )
 
 
 def require(module: str, extra: str) -> None:

@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING, Any
 
 import pyarrow as pa
 
-from . import _frames
+from . import _exit, _frames
 from ._messages import require
 
 if TYPE_CHECKING:
@@ -43,9 +43,10 @@ class Rows(ABC):
         [Decimal('19900.500000000')]
         """
         require("polars", "polars")
-        import polars as pl
+        with _exit.delayed():
+            import polars as pl
 
-        return pl.DataFrame(self.to_arrow())
+            return pl.DataFrame(self._read())
 
     def to_pandas(self, *, decimals: bool = False) -> "pd.DataFrame":
         """A frame of pandas. Integers stay integers, also beside missing values.
@@ -56,7 +57,12 @@ class Rows(ABC):
         Decimal('19900.500000000')
         """
         require("pandas", "pandas")
-        return _frames.to_pandas(self.to_arrow(), decimals)
+        with _exit.delayed():
+            return _frames.to_pandas(self._read(), decimals)
+
+    def _read(self) -> pa.Table:
+        """A table whose chunks may have different dictionaries."""
+        return self.to_arrow()
 
     def __arrow_c_schema__(self) -> Any:
         return self.schema.__arrow_c_schema__()

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 
-from . import _native
+from . import _exit, _native
 from ._arguments import Filter
 from ._messages import warn
 from .errors import ClosedError, GapWarning
@@ -36,11 +36,12 @@ class Session:
     @contextmanager
     def reading(self, selected: Filter) -> Iterator[_native.Connection]:
         """The connection, for answers that get a warning if they may lack ticks."""
-        connection = self.connection()
-        check = connection.check_gaps(selected)
-        _warn_of(check.known())
-        yield connection
-        _warn_of(check.end())
+        with _exit.delayed():
+            connection = self.connection()
+            check = connection.check_gaps(selected)
+            _warn_of(check.known())
+            yield connection
+            _warn_of(check.end())
 
     def __reduce__(self) -> tuple[object, ...]:
         # With all members, because the first address may be gone when the copy connects.

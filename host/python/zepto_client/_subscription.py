@@ -8,13 +8,15 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Self
 
-from . import _native
-from ._messages import warn
+from . import _exit, _native
+from ._messages import warn, warn_of_late
 from ._rows import HeldRows, Rows
 from .errors import ClosedError, DeletionWarning, Error, GapWarning, InterruptionWarning
 
 # The system takes a timeout of 32 bits.
 _WAIT_MAX_S = 86_400.0
+# The least time for the names of new symbols, or a timeout of 0 would never get them.
+_NAMES_WITHIN_S = 0.5
 
 
 class Subscription:
@@ -49,7 +51,10 @@ class Subscription:
         with self._reading() as (connection, subscriber):
             while True:
                 if ids := subscriber.poll():
-                    subscriber.learn(connection.names(ids))
+                    within = max(_NAMES_WITHIN_S, until - time.monotonic())
+                    if (names := connection.names(ids, within)) is None:
+                        return None
+                    subscriber.learn(names)
                 batch, left = self._take(), until - time.monotonic()
                 if batch is not None or not left > 0:
                     return batch
@@ -82,7 +87,9 @@ class Subscription:
             with self._reading() as (connection, subscriber):
                 while True:
                     if ids := subscriber.poll():
-                        subscriber.learn(await asyncio.to_thread(connection.names, ids))
+                        names = await asyncio.to_thread(connection.names, ids, float("inf"))
+                        assert names is not None, "there was no timeout"
+                        subscriber.learn(names)
                     if (batch := self._take()) is not None:
                         return batch
                     await self._readable()
@@ -116,6 +123,7 @@ class Subscription:
         finally:
             self._in_use.release()
 
+    @_exit.delayed()
     def _take(self) -> Rows | None:
         _, subscriber = self._parts()
         if gaps := subscriber.take_gaps():
@@ -124,6 +132,7 @@ class Subscription:
             warn(DeletionWarning, f"the cluster has {deletion}")
         if why := subscriber.take_interruption():
             warn(InterruptionWarning, f"the subscription waits: {why}")
+        warn_of_late(subscriber.take_late(), self._columns)
         batch = subscriber.take_ticks()
         return None if batch is None else HeldRows(batch.select(self._columns))
 

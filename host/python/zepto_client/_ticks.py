@@ -1,16 +1,17 @@
 """Ticks of one cut, which stay in the cluster until they are read."""
 
-from collections.abc import Iterator
+from collections.abc import Generator, Iterator
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 import pyarrow as pa
 
-from . import _native
+from . import _exit, _native
 from ._arguments import SCHEMA
-from ._messages import Progress, require, warn
+from ._messages import Progress, require, warn, warn_of_late
 from ._rows import HeldRows, Rows
 from ._session import Session
+from ._stream import Stream
 from .errors import GapWarning, InputError
 
 if TYPE_CHECKING:
@@ -42,10 +43,12 @@ class Ticks(Rows):
         return f"<Ticks with {', '.join(self._columns)}; read them with to_pandas() or the like>"
 
     def to_arrow(self) -> pa.Table:
-        return pa.Table.from_batches(self._shown_batches(), self.schema)
+        with _exit.delayed():
+            # pyarrow groups a column, or writes it to a file, only if it has one dictionary.
+            return self._read().unify_dictionaries()
 
     def to_reader(self) -> pa.RecordBatchReader:
-        return pa.RecordBatchReader.from_batches(self.schema, self._batches())
+        return pa.RecordBatchReader.from_batches(self.schema, Stream(self._batches()))
 
     def batches(self) -> Iterator[Rows]:
         """The ticks in batches, of which only a few are in memory at a time.
@@ -53,7 +56,7 @@ class Ticks(Rows):
         >>> sum(len(batch.to_pandas()) for batch in db.ticks("ES").batches())
         3
         """
-        return (HeldRows(batch) for batch in self._shown_batches())
+        return Stream(HeldRows(batch) for batch in self._shown_batches())
 
     def splits(self, rows: int = SPLIT_ROWS) -> list["Ticks"]:
         """Parts of up to `rows` ticks that together have each tick once. They can be pickled.
@@ -65,7 +68,9 @@ class Ticks(Rows):
         [3, 1]
         """
         if not 1 <= rows < 2**64:
-            raise InputError(f"rows={rows!r}: give the number of ticks in a part, at least 1")
+            raise InputError(
+                f"rows={rows!r}: give the number of ticks in a part, at least 1", argument="rows"
+            )
         return [replace(self, _split=split) for split in self._reader().splits(int(rows))]
 
     def to_dask(self, rows: int = SPLIT_ROWS) -> "dd.DataFrame":
@@ -85,13 +90,20 @@ class Ticks(Rows):
     def __dask_tokenize__(self) -> object:
         return self._split, self._columns
 
+    def _read(self) -> pa.Table:
+        return pa.Table.from_batches(self._shown_batches(), self.schema)
+
     def _reader(self) -> _native.Reader:
         return _native.Reader(self._session.connection(), self._split, self._columns)
 
-    def _batches(self) -> Iterator[pa.RecordBatch]:
-        reader = self._reader()
-        while (batch := reader.next()) is not None:
+    def _batches(self) -> Generator[pa.RecordBatch, None, None]:
+        reader, late = self._reader(), (0, 0)
+        while (read := reader.next()) is not None:
+            _exit.check()
+            batch, (event, received) = read
+            late = late[0] + event, late[1] + received
             yield batch.select(self._columns)
+        warn_of_late(late, self._columns)
         if missed := reader.missed():
             warn(GapWarning, f"retention has dropped {missed:,} ticks before they were read")
 

@@ -9,9 +9,9 @@ from typing import Literal, TypedDict
 
 from . import _native
 from ._arguments import Names, Zone, names, table_of
-from ._messages import PROGRESS_EVERY_MS, Progress, warn, with_arguments
+from ._messages import PROGRESS_EVERY_MS, Progress, warn
 from ._results import Written
-from .errors import InputError, UnavailableError, WriteError, WriteWarning
+from .errors import WriteError, WriteWarning
 
 # Time for an interrupted write to count its ticks. It cannot while it waits for input.
 _STOP_WITHIN_MS = 1000
@@ -99,42 +99,30 @@ def settings_of(
 
 def run(begin: Callable[[], _native.Writing], shows_progress: bool | None, unit: str) -> Written:
     """Carries out a write. It is stopped if anything interrupts the wait."""
-    try:
-        writing = begin()
-    except InputError as error:
-        raise InputError(with_arguments(str(error))) from None
-    report = None
+    writing, report = begin(), None
     try:
         with Progress(shows_progress, "writing", unit, lambda: writing.progress()[1]) as progress:
             while report is None:
                 report = writing.wait(PROGRESS_EVERY_MS)
                 progress.show(writing.progress()[0])
                 for message in writing.take_messages():
-                    warn(WriteWarning, with_arguments(message))
+                    warn(WriteWarning, message)
     except BaseException as error:
         writing.stop()
         report = writing.wait(_STOP_WITHIN_MS)
-        so_far = _written(report) if report else "some of its rows may be stored"
+        so_far = _written(report[0]) if report else "some of its rows may be stored"
         error.add_note(f"The write has ended here: {so_far}")
         raise
-    if report["error"] is None:
-        return _written(report)
-    raise _error(*report["error"], report)
+    outcomes, failure = report
+    if isinstance(failure, WriteError):
+        failure.written = _written(outcomes)
+    if failure:
+        raise failure
+    return _written(outcomes)
 
 
-def _error(kind: str, text: str, report: "_native.Report") -> Exception:
-    text = with_arguments(text.removeprefix("feed: "))
-    if kind == "input":
-        return InputError(f"{text}; nothing was written")
-    if kind == "unavailable" and not report["outcomes"]:
-        return UnavailableError(f"{text}; nothing was written")
-    error = WriteError(text)
-    error.written = _written(report)
-    return error
-
-
-def _written(report: "_native.Report") -> Written:
-    outcomes = [json.loads(outcome) for outcome in report["outcomes"]]
+def _written(texts: list[str]) -> Written:
+    outcomes = [json.loads(text) for text in texts]
 
     def total(key: str) -> int:
         return sum(outcome[key] or 0 for outcome in outcomes)

@@ -6,13 +6,38 @@ from ._results import Written
 class Error(Exception):
     """Any error of zepto."""
 
+    is_transient: bool = False
+    """Whether the same call may succeed later, and is safe to repeat."""
+    reason: str | None = None
+    """Why the cluster has refused the call, if it has: such as "overloaded"."""
 
-class InputError(Error, ValueError):
+
+class _RowError(Error):
+    """An error that one row may have caused. The fields are None otherwise."""
+
+    file: str | None = None
+    """The file of the row; None for a frame."""
+    row: int | None = None
+    """The number of the row, from 1. In a text, that of its line."""
+    value: str | None = None
+    """The malformed value, escaped and clipped."""
+
+
+class InputError(_RowError, ValueError):
     """An argument, a frame or the beginning of a file cannot be used. Nothing was done."""
+
+    argument: str | None
+    """The name of the wrong argument, if it is a single one."""
+
+    def __init__(self, *args: object, argument: str | None = None) -> None:
+        super().__init__(*args)
+        self.argument = argument
 
 
 class UnavailableError(Error, ConnectionError):
     """No node answers, or not the one that is needed. The call may succeed later."""
+
+    is_transient = True
 
 
 class DeniedError(Error):
@@ -39,7 +64,7 @@ class UnknownOutcomeError(Error):
     """The ticks may have been deleted, or not."""
 
 
-class WriteError(Error):
+class WriteError(_RowError):
     """Not all rows are known to be stored."""
 
     written: Written
@@ -64,6 +89,10 @@ class ZeptoWarning(UserWarning):
 
 class GapWarning(ZeptoWarning):
     """An answer or a subscription may lack acknowledged ticks."""
+
+
+class LateTimeWarning(ZeptoWarning):
+    """Rows have null in place of times after 2262-04-11, where those of Arrow end."""
 
 
 class DeletionWarning(ZeptoWarning):
