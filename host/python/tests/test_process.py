@@ -70,6 +70,47 @@ def test_write_that_is_interrupted_twice_stores_each_row_once(db, ctrl_c, monkey
     assert_same(db.ticks(), table)
 
 
+EXIT = """
+import atexit, os, signal, sys, threading, time
+atexit.register(lambda: last())
+import pyarrow.dataset as ds, zepto_client
+db, last = zepto_client.connect(sys.argv[1], timeout=900), int
+ticks = db.ticks()
+def scanner():
+    return ds.Scanner.from_batches(ticks.to_reader())
+def behind(call):
+    def repeat():
+        while True:
+            call()
+    threading.Thread(target=repeat, daemon=True).start()
+    time.sleep(0.7)
+"""
+LAST_LINES = [
+    "scanner().head(1)",
+    "reader = scanner().to_reader()",
+    "import duckdb; duckdb.sql('select size from ticks limit 1').fetchall()",
+    "behind(lambda: db.sql('select max(hash(range)) from range(1e14::bigint)'))",
+    "behind(lambda: db.sql('select sum(size) from ticks'))",
+    "behind(ticks.to_pandas)",
+    "behind(db.summary)",
+    "behind(lambda: db.write(ticks, table=2))",
+    "behind(lambda: db.subscribe(start=0).get())",
+    "os.kill(int(sys.argv[2]), signal.SIGSTOP); behind(scanner().to_table)",
+    "last = ticks.to_arrow",
+]
+
+
+@pytest.mark.parametrize("line", LAST_LINES)
+def test_interpreter_exits_cleanly_amid_work(db, node, line):
+    db.write(generate(500_000))
+    command = [sys.executable, "-Wignore", "-c", EXIT + line, node.address, str(node.process.pid)]
+    try:
+        done = subprocess.run(command, capture_output=True, timeout=60, check=False)
+    finally:
+        node.process.send_signal(signal.SIGCONT)
+    assert (done.returncode, done.stderr) == (0, b"")
+
+
 FORK = """
 import os, sys, pytest, zepto_client
 db = zepto_client.connect(sys.argv[1])

@@ -8,7 +8,7 @@ import numpy as np
 import pandas as pd
 import pytest
 from support import START_NS, generate, one
-from zepto_client import InputError, SqlError, TicksGoneError, _sql
+from zepto_client import InputError, SqlError, TicksGoneError, ZeptoWarning, _plans, _sql
 
 ROWS = 20_000
 MIDNIGHT_NS = START_NS + 10 * 3600 * 10**9 + 1800 * 10**9
@@ -16,6 +16,7 @@ EXACT = [
     "symbol = 'ES'",
     "symbol in ('NQ', 'o''clock', 'unknown')",
     "symbol = 'NQ' or symbol = 'E*'",
+    "symbol in ('a', 'b', 'c', 'd', 'e', 'f', 'NQ')",
     "symbol = 'N*'",
     "symbol = ''",
     "symbol like 'E%'",
@@ -29,6 +30,7 @@ EXACT = [
     "time > date '2024-07-02'",
     "time = '2024-07-01 23:59:59.999999999+00'",
     "time between '2024-07-02' and timestamptz '2024-07-02' + interval 1 hour",
+    "time > '2024-07-02' and time < '2024-07-03'",
     "'2024-07-03' > time",
     "time::date = '2024-07-02'",
     "time::date < '2024-07-02'",
@@ -43,6 +45,9 @@ OTHERS = [
     "symbol in ('ES', kind)",
     "symbol > 'F'",
     "symbol collate nocase = 'es'",
+    "symbol like 'b%'",
+    "kind in ('ES', 'NQ')",
+    "received::date = '2024-07-02'",
     "received is null",
     "sequence < 100",
     "time <> '2024-07-02'",
@@ -51,11 +56,29 @@ OTHERS = [
     "time < 'infinity'",
     "hour(time) = 3",
 ]
+NAMES = "symbol, kind, time, received, price, size, sequence"
+COLUMNS = [
+    f"{texts}, {times}, price, size, sequence"
+    for texts in ("symbol, kind", "symbol, kind", "kind symbol, symbol kind", "upper(symbol), kind")
+    for times in ("time, received", "received as time, time t", "coalesce(received, time), time")
+]
+SOURCES = [
+    "({})",
+    "(({}) union all ({}))",
+    "(({}) except ({}))",
+    "({}) where time in (select time from ({}))",
+    "({}) a where not exists (from ({}) b where a.size = b.size + 1 and a.symbol = b.symbol)",
+    "(with c as ({}) from c where kind = 'bid' union all from c where symbol = 'ES')",
+    "({} order by all limit 5000)",
+    "({}) qualify rank() over (partition by symbol order by time) % 3 = 0",
+    "(select a.* replace (b.time as time) from ({}) a left join ({}) b using (size))",
+]
 
 
 @pytest.fixture(scope="module")
 def db(node):
-    node.client.write(generate(ROWS - 3, ["ES", "E*", "NQ", "o'clock"], step_ns=30 * 10**9 + 1))
+    frame = generate(ROWS - 3, ["ES", "E*", "NQ", "o'clock"], step_ns=30 * 10**9 + 1).to_pandas()
+    node.client.write(frame.assign(received=frame.time + pd.Timedelta(hours=11)))
     for step in (-1, 0, 1):
         node.client.write(one(time=[MIDNIGHT_NS + step]))
     return node.client
@@ -130,7 +153,7 @@ def test_each_side_of_a_join_reads_its_own_rows(db, check):
     assert "asof" in plan[0, 1].lower()
 
 
-@pytest.mark.parametrize("seed", range(60))
+@pytest.mark.parametrize("seed", range(150))
 def test_any_conditions_give_the_right_rows(check, seed):
     choose = random.Random(seed).choice
 
@@ -140,16 +163,45 @@ def test_any_conditions_give_the_right_rows(check, seed):
         form = choose(["{}", "{}", "not ({})", "({}) and ({})", "({}) or ({})"])
         return form.format(condition(depth - 1), condition(depth - 1))
 
-    form = choose(
-        [
-            "select size from ticks where {} union all select size from trades where {}",
-            "select size from ticks where ({}) and time in (select time from bids where {})",
-            "with t as (from asks) from t where {} union all from t where {}",
-            "from (from ticks where {} order by size, time limit 500) where {}",
-            "from (select *, count(*) over () from ticks where {}) where {}",
-        ]
-    )
-    check(form.format(condition(), condition()) + " order by all")
+    def rows(depth):
+        if depth == 0:
+            return f"select {NAMES} from {choose(['ticks', 'ticks', 'trades', 'bids'])}"
+        source = choose(["({})", choose(SOURCES)]).format(rows(depth - 1), rows(depth - 1))
+        where = choose([condition(0), condition(), "time::date = '2024-07-02'"])
+        return f"from (select {choose(COLUMNS)} from {source}) t({NAMES}) where {where}"
+
+    shown = choose(["*", "size", "time, price"])
+    check(f"select {shown} from ({rows(choose([1, 1, 2]))}) order by all")
+
+
+def test_renamed_column_is_not_taken_for_another(check):
+    query = "from (select received as time, time as t from ticks) where {}::date = '2024-07-02'"
+    assert check(query.format("time") + " order by all").ticks_read == ROWS
+    result = check(query.format("t") + " order by all")
+    assert result.ticks_read == len(result)
+
+
+@pytest.mark.parametrize(
+    "query",
+    [
+        "select 'é?$1' \"?\", /* ? */ ?, -- ?\n $$?$$, size from ticks where symbol=?",
+        "select size from ticks where symbol = $2 and kind <> $1",
+        "with a as (select ?) select size from ticks, a where symbol in(?)",
+        "select size, count(*) over w from ticks where symbol = ? window w as (partition by ?)",
+        "select size, ? from (from ticks where symbol = ?::text)",
+        "from (select ?) a, ticks select size, ? as s where symbol = s",
+    ],
+)
+def test_parameters_keep_their_places(check, query):
+    result = check(query + " order by all", ["NQ", "ES"])
+    assert result.ticks_read == len(result) > 0
+
+
+def test_duckdb_with_other_plans_gets_all_ticks(check, monkeypatch):
+    monkeypatch.setattr("zepto_client._pushdown._DAY_NS", 86_000 * 10**9)
+    monkeypatch.setattr(_plans, "are_understood", _plans.are_understood.__wrapped__)
+    with pytest.warns(ZeptoWarning, match="unknown form"):
+        assert check("from ticks where time::date = '2024-07-02' order by all").ticks_read == ROWS
 
 
 @pytest.mark.parametrize(
@@ -158,6 +210,8 @@ def test_any_conditions_give_the_right_rows(check, seed):
         "from (select kind as symbol, size from ticks) where symbol like 'b%' order by all",
         "select size from ticks t(kind, a, b, symbol) where symbol like 'b%' order by all",
         "from (select time + to_days(1) as time from ticks) where time > '2024-07-03' order by 1",
+        "select size from ticks where price::double < 'nan' and symbol like 'E%' order by all",
+        "select size from ticks, repeat_row('x', num_rows = 1) r(s) where s = 'x' order by all",
         "pivot ticks on kind using count(*) group by symbol order by symbol",
         "(select count(*) from (from ticks limit 3)); -- and a comment",
         "select column_name from (describe trades)",
@@ -194,9 +248,11 @@ def test_scan_that_fails_ends_the_statement(db, monkeypatch):
 
 
 def test_copy_writes_the_selected_rows(db, tmp_path):
-    result = db.sql(f"copy (from ticks where time >= '2024-07-03') to '{tmp_path}/x.csv'")
+    result = db.sql(f"copy (from ticks where time >= ?) to '{tmp_path}/x.csv'", ["2024-07-03"])
     lines = (tmp_path / "x.csv").read_text().splitlines()
     assert result.ticks_read == len(lines) - 1 == len(db.ticks(start="2024-07-03"))
+    joined = db.sql(f"from ticks semi join '{tmp_path}/x.csv' using (size)")
+    assert len(joined) == result.ticks_read
 
 
 def test_frames_are_tables(db):

@@ -2,8 +2,9 @@
 
 import itertools
 import threading
-from collections.abc import Iterator, Mapping
+from collections.abc import Generator, Iterator, Mapping
 from concurrent import futures
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any
 
@@ -11,13 +12,15 @@ import duckdb
 import pyarrow as pa
 import pyarrow.dataset as ds
 
+from . import _exit, _plans
 from ._arguments import SCHEMA, Filter
-from ._messages import PROGRESS_EVERY_MS, Progress
-from ._pushdown import KINDS, Bounds, Planner, all_of, among, any_of
+from ._bounds import KINDS, Bounds, all_of, among, any_of
+from ._messages import PROGRESS_EVERY_MS, Progress, warn
 from ._rows import SqlResult
 from ._session import Session
+from ._stream import Stream
 from ._ticks import Ticks
-from .errors import InputError, SqlError
+from .errors import InputError, SqlError, ZeptoWarning
 
 _SETUP = """
     create view ticks as from zepto_cut;
@@ -32,10 +35,9 @@ _SETUP = """
     set timezone = 'UTC';
     set enable_progress_bar = false;
     set python_enable_replacements = false;
-    -- So now() is the same for the plan and the statement.
-    begin;
 """
 _NANOSECONDS_HINT = "\nTimes have nanoseconds; use epoch_ns(time), or time::timestamp."
+_PLANNED = (duckdb.StatementType.SELECT, duckdb.StatementType.COPY)
 _VIEWS = ("zepto_cut", "ticks", "trades", "bids", "asks")
 
 
@@ -65,11 +67,12 @@ class _Source(ds.Dataset):  # type: ignore[misc]
         self, columns: list[str] | None = None, filter: ds.Expression | None = None
     ) -> _Scanner:
         schema = pa.schema(map(SCHEMA.field, SCHEMA.names if columns is None else columns))
-        return _Scanner(pa.RecordBatchReader.from_batches(schema, self._read(schema.names, filter)))
+        batches = Stream(self._read(schema.names, filter))
+        return _Scanner(pa.RecordBatchReader.from_batches(schema, batches))
 
     def _read(
         self, columns: list[str], condition: ds.Expression | None
-    ) -> Iterator[pa.RecordBatch]:
+    ) -> Generator[pa.RecordBatch, None, None]:
         text = str(condition)
         needed = [name for name in SCHEMA.names if name in columns or name in text]
         try:
@@ -113,52 +116,82 @@ class Statement:
 
     def run(self, session: Session) -> SqlResult:
         """DuckDB works on another thread, so Ctrl-C does not wait for a scan that waits."""
+        if not _plans.are_understood():
+            warn(
+                ZeptoWarning,
+                f"the plans of DuckDB {duckdb.__version__} have an unknown form, so statements may "
+                "read all ticks; upgrade zepto-client, or install duckdb 2.0.1",
+            )
         source, database = _Source(session, self.table), duckdb.connect()
         result: futures.Future[pa.Table] = futures.Future()
+
+        def interrupt() -> None:
+            # The statement may have ended just now.
+            with suppress(duckdb.ConnectionException):
+                database.interrupt()
 
         def work() -> None:
             if result.set_running_or_notify_cancel():
                 try:
-                    result.set_result(self._execute(database, source))
+                    with _exit.delayed(interrupt), database:
+                        try:
+                            rows = self._execute(database, source)
+                        finally:
+                            _exit.expect_threads()
+                    result.set_result(rows)
                 except BaseException as error:  # noqa: BLE001 - the caller raises it
                     result.set_exception(error)
 
+        @_exit.delayed()
         def stop() -> None:
             # An interrupt between two statements does not end the next one.
             while result.running():
-                database.interrupt()
+                interrupt()
                 futures.wait([result], PROGRESS_EVERY_MS / 1000)
-            database.close()
 
+        worker = threading.Thread(target=work, name="zepto-sql", daemon=True)
         try:
-            threading.Thread(target=work, name="zepto-sql", daemon=False).start()
+            worker.start()
             with Progress(session.progress, "sql", " ticks", lambda: None) as progress:
                 while futures.wait([result], PROGRESS_EVERY_MS / 1000).not_done:
                     progress.show(source.ticks_read)
+            worker.join()
             return SqlResult(result.result(), source.ticks_read)
         except (duckdb.Error, OSError) as error:
             hint = _NANOSECONDS_HINT if "TIMESTAMPTZ_NS" in str(error).partition("\n")[0] else ""
             raise source.error or SqlError(f"{error}{hint}") from None
         finally:
-            if result.cancel() or result.done():
-                stop()
-            else:
-                threading.Thread(target=stop, name="zepto-sql", daemon=False).start()
+            _exit.check()
+            if not result.cancel() and not result.done():
+                threading.Thread(target=stop, name="zepto-sql", daemon=True).start()
 
     def _execute(self, database: duckdb.DuckDBPyConnection, source: _Source) -> pa.Table:
         statements = database.extract_statements(self.query)
         if len(statements) != 1:
-            raise InputError(f"the query has {len(statements)} statements; give exactly one")
+            raise InputError(
+                f"the query has {len(statements)} statements; give exactly one", argument="query"
+            )
         for name, frame in self.frames.items():
             if name.lower() in _VIEWS:
-                raise InputError(f"frames: {name!r} is the name of a view; choose another one")
-            # As a copy, so that the plan has no Arrow scans but those of ticks.
+                raise InputError(
+                    f"frames: {name!r} is the name of a view; choose another one", argument="frames"
+                )
+            # As a copy, so that the plan has no source of Python.
             database.from_arrow(frame).create('"' + name.replace('"', '""') + '"')
         database.register("zepto_cut", source).execute(_SETUP)
         parameters = _plain(self.parameters)
-        if statements[0].type in (duckdb.StatementType.SELECT, duckdb.StatementType.COPY):
-            planner = Planner(database, source.session.connection().symbols)
-            source.scans = planner.scans(statements[0].query, parameters) or source.scans
+        if statements[0].type in _PLANNED and _plans.are_understood():
+            _plans.add_stand_in(database.unregister("zepto_cut"))
+            matching = source.session.connection().symbols
+            # So now() is the same for the plan and the statement.
+            database.begin()
+            try:
+                scans = _plans.scans(database, statements[0].query, parameters, matching)
+                source.scans = scans or source.scans
+            except duckdb.Error:
+                # The statement itself will tell what is wrong.
+                database.rollback()
+            database.execute("drop view zepto_cut").register("zepto_cut", source)
         rows = database.sql(self.query, params=parameters)
         return pa.table({}) if rows is None else _with_unique_names(rows.to_arrow_table())
 
