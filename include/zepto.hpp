@@ -182,6 +182,15 @@ struct producer_options {
   bool tickets = false;       // keep outcomes for outcome()
   uint32_t window = 0;        // most ticks in flight to a shard, a power of two; 0 is 65536
   bool keep_refused = false;  // keep refused ticks for next_refused()
+  zepto_producer_options raw() const noexcept {
+    zepto_producer_options o{};
+    o.struct_size = sizeof o;
+    o.durability = durability;
+    o.flags = (tickets ? ZEPTO_PRODUCER_TICKETS : 0u) |
+              (keep_refused ? ZEPTO_PRODUCER_KEEP_REFUSED : 0u);
+    o.window = window;
+    return o;
+  }
 };
 
 // The outcome of all ticks of a producer.
@@ -278,6 +287,27 @@ class producer {
     if (code == ZEPTO_E_UNSUPPORTED) throw error(code, "open the producer with keep_refused");
     detail::check(code, nullptr);
     return r;
+  }
+  // With a name: all ticks of the source up to this position are taken.  Never waits.
+  ZEPTO_NODISCARD zepto_status mark(uint64_t at) noexcept {
+    return zepto_producer_mark(handle_.get(), at);
+  }
+  // Waits until the cluster has kept the last mark.
+  void commit(nanoseconds within) {
+    detail::call(zepto_producer_commit, handle_.get(), detail::ns(within));
+  }
+  // The mark that the cluster has kept; 0 for a new name.
+  uint64_t position() {
+    uint64_t kept = 0;
+    detail::check(zepto_producer_position(handle_.get(), &kept, nullptr), nullptr);
+    return kept;
+  }
+  // 0, or the refusal that has ended a named producer, such as ZEPTO_REFUSAL_FENCED.
+  uint32_t ended() {
+    uint64_t kept = 0;
+    uint32_t refusal = 0;
+    detail::check(zepto_producer_position(handle_.get(), &kept, &refusal), nullptr);
+    return refusal;
   }
   // Ends the producer without blocking, as a callback may.  Flush first.
   void close() { detail::check(zepto_producer_close(handle_.get()), nullptr); }
@@ -652,14 +682,20 @@ class client {
   }
 
   zepto::producer producer(const producer_options &options = {}) const {
-    zepto_producer_options o{};
-    o.struct_size = sizeof o;
-    o.durability = options.durability;
-    o.flags = (options.tickets ? ZEPTO_PRODUCER_TICKETS : 0u) |
-              (options.keep_refused ? ZEPTO_PRODUCER_KEEP_REFUSED : 0u);
-    o.window = options.window;
+    const zepto_producer_options o = options.raw();
     zepto_producer *handle = nullptr;
     detail::call(zepto_producer_open, handle_.get(), &o, &handle);
+    return zepto::producer(handle);
+  }
+
+  // Fences an earlier producer with this name.  Send the ticks that your source has after
+  // position(): the same ones as before, in the same order.
+  zepto::producer named_producer(std::string_view name, const producer_options &options = {},
+                                 nanoseconds within = std::chrono::minutes(1)) const {
+    const zepto_producer_options o = options.raw();
+    zepto_producer *handle = nullptr;
+    detail::call(zepto_producer_open_named, handle_.get(), detail::str(name), &o,
+                 detail::ns(within), &handle);
     return zepto::producer(handle);
   }
 

@@ -234,6 +234,10 @@ fn replica_forgets_producers_that_have_ended() {
     let (opened, receiver) = lane(1);
     assert!(to_owner.send(ShardCommand::ProducerLane(receiver, Default::default())).is_ok());
     let (mut sender, mut now) = (opened.sender, Nanos(0));
+    for _ in 0..3 {
+        owner.do_work(now, 0);
+        replica.do_work(now, 0);
+    }
     // Each takes the place of the one before, and sends its first tick.
     for id in 1..=3 * PRODUCERS_PER_SHARD_MAX as u64 {
         let bind = Control::BindProducer { index: 0, producer: ProducerId(id) };

@@ -1,9 +1,12 @@
 //! Producers across restarts of nodes, and of their own programs.
 
+use crate::capi::build;
 use crate::journal::{assert_rows, cut_power, found, journaled, small};
 use core::ops::Range;
+use core::time::Duration;
 use rustix::process::Signal;
 use serde_json::json;
+use std::io::Write;
 use tokio::runtime::Runtime;
 use zepto_client::producer::IngestError;
 use zepto_client::{
@@ -11,7 +14,8 @@ use zepto_client::{
 };
 use zepto_tests::harness::data::{START_NS, SYMBOLS, UNIT};
 use zepto_tests::harness::faults::Fault;
-use zepto_tests::harness::{LONG, SOON, Site, eventually};
+use zepto_tests::harness::{LONG, Process, SOON, Site, eventually, pause};
+use zepto_tests::sim::rng::Rng;
 
 /// A program whose source has the rows of a made file.
 struct Program {
@@ -155,4 +159,33 @@ fn name_is_refused_where_ticks_may_be_lost_unnoticed() {
     {
         assert!(program.open(level).is_err_and(|error| error.to_string().contains(words)));
     }
+}
+
+#[test]
+fn killed_example_stores_each_tick_once() {
+    const ROWS: u64 = 40_000;
+    let mut site = found(small(3), "");
+    let program = build(site.path(), "c++", "c-examples/replay.cpp", &["-O0", "-g0"]);
+    let path = site.path().join("recording");
+    let (mut file, mut rng) = (std::fs::File::create(&path).expect("a file"), Rng::new(1));
+    let start = |site: &Site| {
+        let mut command = std::process::Command::new(&program);
+        command.args([&site.nodes[0].address, "itch"]).arg(&path);
+        Process::spawn(command)
+    };
+    for round in 0..10 {
+        let line = |row| format!("S{} {} {} 2\n", row % SYMBOLS, START_NS + row, row + 1);
+        let lines = String::from_iter((round * ROWS..(round + 1) * ROWS).map(line));
+        file.write_all(lines.as_bytes()).expect("room");
+        let running = start(&site);
+        running.wait_for("continuing", LONG);
+        pause(Duration::from_millis(rng.below(600)));
+        if round == 5 {
+            site.end([2], Signal::KILL);
+            site.start([2]);
+        }
+        drop(running);
+    }
+    start(&site).wait(LONG).code(0);
+    assert_rows(&mut site, 10 * ROWS);
 }

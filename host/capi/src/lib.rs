@@ -21,6 +21,7 @@ pub mod journal;
 mod listener;
 pub mod log;
 pub mod members;
+pub mod named;
 pub mod node;
 mod polled;
 pub mod price;

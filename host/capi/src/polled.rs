@@ -97,3 +97,8 @@ pub(crate) fn meanwhile<R>(wait: impl FnOnce() -> R) -> R {
     });
     wait()
 }
+
+/// The same for a wait of a producer. A short one belongs to a loop that polls by itself.
+pub(crate) fn if_long<R>(within: Duration, wait: impl FnOnce(Duration) -> R) -> R {
+    if within < Duration::from_secs(1) { wait(within) } else { meanwhile(|| wait(within)) }
+}

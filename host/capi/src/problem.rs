@@ -37,6 +37,8 @@ pub const ZEPTO_PROBLEM_FAILED_JOURNAL: u32 = 12;
 pub const ZEPTO_PROBLEM_DAMAGED_JOURNAL: u32 = 13;
 /// A member runs in another cluster, or another cluster has this node as a member. Since 1.9.
 pub const ZEPTO_PROBLEM_SECOND_CLUSTER: u32 = 14;
+/// A hook of the node fails to upload snapshots. Since 1.11.
+pub const ZEPTO_PROBLEM_FAILED_UPLOAD: u32 = 15;
 
 /// Returns the worst problem that a member sees: the first line of `zepto-host status`. An empty
 /// `address` selects any member. `kind` receives a `ZEPTO_PROBLEM_*`; later versions may add some.
@@ -95,6 +97,7 @@ mod tests {
             (FailedJournal, ZEPTO_PROBLEM_FAILED_JOURNAL),
             (DamagedJournal, ZEPTO_PROBLEM_DAMAGED_JOURNAL),
             (SecondCluster, ZEPTO_PROBLEM_SECOND_CLUSTER),
+            (FailedUpload, ZEPTO_PROBLEM_FAILED_UPLOAD),
         ];
         for (kind, number) in kinds {
             assert_eq!(kind as u32, number, "{kind:?}");

@@ -5,12 +5,13 @@ use crate::account::{account_of, zepto_account};
 use crate::client::{self, Shared, release, zepto_client};
 use crate::error::{Failure, check_flags, zepto_error};
 use crate::handle::{HandleState, Out, call, catch_panic, get, not_in_callback, slice};
+use crate::polled;
 use crate::sized::{self, extensible};
 use crate::status::*;
 use crate::text::zepto_str;
 use crate::tick::zepto_tick;
 use ::zepto_client::producer::IngestError;
-use ::zepto_client::{Durability, ProducerOptions, TickProducer};
+use ::zepto_client::{Client, Durability, ProducerOptions, TickProducer};
 use core::cell::UnsafeCell;
 use core::sync::atomic::{AtomicU64, Ordering};
 use core::time::Duration;
@@ -48,7 +49,7 @@ extensible!(zepto_producer_options = 16);
 
 /// A producer. Free it with `zepto_producer_free`.
 pub struct zepto_producer {
-    state: HandleState,
+    pub(crate) state: HandleState,
     /// The thread that owns the producer; 0 is none.
     owner: AtomicU64,
     producer: UnsafeCell<TickProducer>,
@@ -129,7 +130,7 @@ fn check_first(producer: &TickProducer, tick: &zepto_tick) -> Result<(), zepto_s
 }
 
 #[cold]
-fn status_of(error: IngestError) -> zepto_status {
+pub(crate) fn status_of(error: IngestError) -> zepto_status {
     match error {
         IngestError::Busy => ZEPTO_E_BUSY,
         IngestError::Offline | IngestError::Refused(_) => ZEPTO_E_REFUSED,
@@ -152,6 +153,21 @@ pub unsafe extern "C" fn zepto_producer_open(
     out: *mut *mut zepto_producer,
     error: *mut *mut zepto_error,
 ) -> zepto_status {
+    let unnamed =
+        async |client: &Client, level, options| Ok(client.producer_for(level, options).await?);
+    // SAFETY: guaranteed by the caller.
+    unsafe { open(client, options, out, error, unnamed) }
+}
+
+/// # Safety
+/// Same as `zepto_producer_open`.
+pub(crate) unsafe fn open(
+    client: *const zepto_client,
+    options: *const zepto_producer_options,
+    out: *mut *mut zepto_producer,
+    error: *mut *mut zepto_error,
+    make: impl AsyncFnOnce(&Client, Durability, ProducerOptions) -> Result<TickProducer, Failure>,
+) -> zepto_status {
     let body = |client: &zepto_client| {
         // SAFETY: guaranteed by the caller.
         let out = unsafe { Out::clear(out, "out") }?;
@@ -159,7 +175,7 @@ pub unsafe extern "C" fn zepto_producer_open(
         // SAFETY: guaranteed by the caller.
         let given = unsafe { sized::read_or_zero(options) }?;
         let (shared, (durability, options)) = (&client.shared, read_options(given)?);
-        let mut producer = shared.block_on(shared.client.producer_for(durability, options))??;
+        let mut producer = shared.block_on(make(&shared.client, durability, options))??;
         if given.flags & ZEPTO_PRODUCER_KEEP_REFUSED != 0 {
             producer.keep_refused();
         }
@@ -262,7 +278,7 @@ pub unsafe extern "C" fn zepto_symbols(
 }
 
 /// Takes a tick and returns at once. Any status but `ZEPTO_OK` means that the tick was not taken:
-/// `ZEPTO_E_BUSY` if the window is full, `ZEPTO_E_REFUSED` if its partition is offline,
+/// `ZEPTO_E_BUSY` if too many ticks wait, `ZEPTO_E_REFUSED` if a named producer has ended,
 /// `ZEPTO_E_NOT_FOUND` if the symbol id is 0 or was never issued, `ZEPTO_E_INVALID` if the
 /// kind is 255. The first tick is also invalid if its event time and its receive time are one
 /// moment in different units, such as microseconds and nanoseconds. Ticks may stay in this process
@@ -327,7 +343,13 @@ pub unsafe extern "C" fn zepto_ingest_wait(
     let taken = catch_panic(Some(&producer.state), || {
         let it = producer.acquire()?;
         check_first(it, tick)?;
-        it.ingest_wait(tick.slot(), within).map_err(status_of)
+        match it.ingest_wait(tick.slot(), Duration::ZERO) {
+            Err(IngestError::Busy) => {
+                polled::if_long(within, |time| it.ingest_wait(tick.slot(), time))
+            }
+            taken => taken,
+        }
+        .map_err(status_of)
     });
     taken.map_or(ZEPTO_E_PANIC, |taken| taken.map_or_else(|status| status, |()| ZEPTO_OK))
 }
@@ -410,7 +432,7 @@ pub unsafe extern "C" fn zepto_flush(
 ) -> zepto_status {
     let body = |producer: &mut TickProducer| {
         not_in_callback()?;
-        let done = producer.flush(Duration::from_nanos(timeout_ns));
+        let done = polled::if_long(Duration::from_nanos(timeout_ns), |time| producer.flush(time));
         if !account.is_null() {
             // SAFETY: guaranteed by the caller.
             unsafe { sized::write(account, &account_of(&done)) }?;
@@ -442,7 +464,9 @@ pub unsafe extern "C" fn zepto_producer_wait(
         return failure.status;
     }
     let waited = catch_panic(Some(&producer.state), || {
-        producer.acquire().map(|it| it.wait(Duration::from_nanos(timeout_ns)))
+        producer
+            .acquire()
+            .map(|it| polled::if_long(Duration::from_nanos(timeout_ns), |time| it.wait(time)))
     });
     match waited {
         Ok(Ok(0)) => ZEPTO_E_TIMEOUT,

@@ -82,6 +82,9 @@ unsafe extern "C" fn get_next(stream: *mut ArrowArrayStream, out: *mut ArrowArra
     // SAFETY: guaranteed by Arrow's specification.
     let stream = unsafe { Stream::of(stream) };
     let next = stream.scanner.next(|block| {
+        if let times @ 1.. = zepto_arrow::LateTimes::of_block(&block, stream.columns).total() {
+            tracing::warn!(times, "times after 2262 are null in Arrow; a scan as ticks has them");
+        }
         let batch = zepto_arrow::batch(block, stream.columns).map_err(internal)?;
         Ok(FFI_ArrowArray::new(&StructArray::from(batch).into_data()))
     });
@@ -112,6 +115,7 @@ unsafe extern "C" fn release(stream: *mut ArrowArrayStream) {
 ///
 /// A stream that has failed keeps its error. After `EIO`, an owner did not answer: try a new scan.
 /// After `ESTALE`, some ticks no longer exist. See also `zepto_scan_missed`.
+/// Times after 2262 are null.
 ///
 /// # Safety
 /// `client` must be a valid handle, `selection` and its names readable, `out` writable, `error`

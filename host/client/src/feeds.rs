@@ -57,7 +57,8 @@ impl Client {
     }
 
     pub(crate) async fn writers(&self, until: Instant) -> Result<Vec<Writer>, ClientError> {
-        answer!(self.ask_again(&Request::Writers, LOG_TRY, until).await?, Response::Writers(all) => all)
+        let response = self.ask_again(&Request::Writers, LOG_TRY, until).await?;
+        answer!(response, Response::Writers(all) => all)
     }
 
     /// The index of the last sign of life of a writer that excludes a scope, if there is one.

@@ -66,7 +66,7 @@ impl Client {
         let left = || until.saturating_duration_since(Instant::now());
         patient.update_view(left()).await?;
         self.check_journal("a producer with a name").await?;
-        self.allow_time_for(Version::CLAIMS).await?;
+        self.allow_time_for(Version::WRITERS).await?;
         // A partition that gets its first owner later would seem to have lost ticks.
         let is_placed = |now: &Placement| now.assignments.iter().all(|it| it.owner().is_some());
         self.wait_until("an owner for each partition", left(), is_placed).await?;

@@ -477,6 +477,12 @@ impl<'a> Sending<'a> {
         if settled != self.progress.settled {
             self.progress = Progress { settled, at: now };
         }
+        // A client with a long timeout outwaits a longer stall.
+        let patience = if patience < STALLED_AFTER {
+            patience
+        } else {
+            patience.max(self.producer.client().timeout)
+        };
         if now.since(self.progress.at) > patience {
             return Err(SendError::Stalled);
         }

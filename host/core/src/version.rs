@@ -49,10 +49,10 @@ impl Version {
     pub const DISKS: Self = Self(15);
     /// Since this version, a deletion can name kinds or one tick, and subscribers learn of it.
     pub const CORRECTIONS: Self = Self(16);
-    /// Since this version, the log keeps the claims of writers, and owners refuse earlier holders.
-    pub const CLAIMS: Self = Self(17);
+    /// Since this version, the log keeps named producers and turns.
+    pub const WRITERS: Self = Self(17);
     /// The newest version that this program knows.
-    pub const NEWEST: Self = Self::CLAIMS;
+    pub const NEWEST: Self = Self::WRITERS;
 
     /// The version after this one.
     #[must_use]

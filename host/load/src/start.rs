@@ -4,7 +4,7 @@ use crate::overlap::OverlapError;
 use crate::overlap::record::Mark;
 use core::time::Duration;
 use zepto_client::{Client, ClientError, FeedPosition};
-use zepto_feed::{Direction, FeedError, Options, Origin, Position};
+use zepto_feed::{Direction, FeedError, Flag, Options, Origin, Position};
 
 /// Time for the control log to tell the positions of feeds.
 const POSITIONS_WITHIN: Duration = Duration::from_secs(10);
@@ -42,13 +42,17 @@ pub enum StartError {
     /// A replacement of the same input was interrupted.
     #[error(
         "a replacement with these rows was interrupted, so old and new ticks may be stored side by \
-         side; add --overlap replace to complete it"
+         side; add {} to complete it",
+        Flag::With("overlap", "replace")
     )]
     Replacing,
     /// The input has changed since it was fed, and the caller refuses that.
     #[error(
         "it begins like an input that is stored, but is shorter or has other rows, so some would \
-         be stored twice; add --overlap skip or --overlap replace, or --again to send all rows"
+         be stored twice; add {} or {}, or {} to send all rows",
+        Flag::With("overlap", "skip"),
+        Flag::With("overlap", "replace"),
+        Flag::On("again")
     )]
     Changed,
 }

@@ -13,7 +13,7 @@ use std::sync::{Mutex, MutexGuard};
 use zepto_arrow::LateTimes;
 use zepto_client::query::KindSet;
 use zepto_client::scan::ColumnSet;
-use zepto_client::subscriber::{Event, Gap};
+use zepto_client::subscriber::{Event, Gap, Position};
 use zepto_client::{SubscriberOptions, Tick};
 use zepto_core::lock::Lock;
 
@@ -53,15 +53,21 @@ impl Subscriber {
         connection: &Connection,
         filter: Filter,
         issues_symbols: bool,
+        position: Option<&str>,
     ) -> PyResult<Self> {
         let Filter { symbols, start_ns: from_ns, kinds, table, .. } = filter;
-        let (words, mut subscribers) = (symbols.unwrap_or_default(), Vec::new());
+        let (words, mut wanted) = (symbols.unwrap_or_default(), Vec::new());
         for symbols in connection.ask(py, |client| client.resolve_symbols(&words))? {
             let (all, kinds) = (SubscriberOptions::of(symbols), kinds.unwrap_or(KindSet::ALL));
             let options = SubscriberOptions { table, kinds, from_ns, issues_symbols, ..all };
-            subscribers.push(connection.ask(py, |client| client.subscriber(options.clone()))?);
+            wanted.push(options);
         }
-        let behind = from_ns.map_or(0, |_| subscribers.len());
+        let texts = position.into_iter().flat_map(|all| all.trim().split(' '));
+        let saved: Vec<Position> =
+            connection.ask(py, |_| core::future::ready(texts.clone().map(str::parse).collect()))?;
+        let subscribers =
+            connection.ask(py, |client| client.subscribers(wanted.clone(), &saved))?;
+        let behind = if from_ns.is_some() || position.is_some() { subscribers.len() } else { 0 };
         Ok(Self(Local::new(Mutex::new(State { subscribers, behind, ..State::default() }))))
     }
 
@@ -96,6 +102,9 @@ impl Subscriber {
                     Some(Event::CaughtUp) => *behind = behind.saturating_sub(1),
                     Some(Event::Interrupted(why)) => *interruption = Some(why),
                     Some(Event::Deleted(deletion)) => deletions.push(deletion.to_string()),
+                    Some(Event::UnknownDeletions) => {
+                        deletions.push(Event::UNKNOWN_DELETIONS.into())
+                    }
                     Some(_) => {}
                     None => break,
                 }
@@ -117,6 +126,14 @@ impl Subscriber {
 
     fn is_caught_up(&self) -> PyResult<bool> {
         self.state().map(|state| state.behind == 0 && state.ticks.is_empty())
+    }
+
+    /// `None` while anything is held that the program has not taken.
+    fn position(&self) -> PyResult<Option<String>> {
+        let State { subscribers, ticks, gaps, deletions, .. } = &*self.state()?;
+        let texts = subscribers.iter().map(|one| one.position().to_string());
+        let is_taken = ticks.is_empty() && gaps.is_empty() && deletions.is_empty();
+        Ok(is_taken.then(|| Vec::from_iter(texts).join(" ")))
     }
 
     fn take_interruption(&self) -> PyResult<Option<String>> {

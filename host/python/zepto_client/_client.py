@@ -340,11 +340,13 @@ class Client:
         create: bool = False,
         timezone: Zone = "UTC",
         table: int = 0,
+        position: str | None = None,
     ) -> Subscription:
         """Batches of the ticks that arrive from now on; with `start`, the stored ones come first.
 
         A symbol's ticks come once, in the order of their arrival. A prefix also covers symbols that
         appear later. An unknown name is refused, unless `create` adds it to the cluster for good.
+        With the `position` of an earlier subscription to the same ticks, it continues there.
 
         >>> for batch in db.subscribe("NQ", start="2024-07-01"):
         ...     print(batch.to_pandas()["price"].tolist())
@@ -362,7 +364,7 @@ class Client:
             )
         connection = self._session.connection()
         with nullcontext() if start is None else self._session.reading(selected):
-            subscriber = _native.Subscriber(connection, selected, create)
+            subscriber = _native.Subscriber(connection, selected, create, position)
         subscription = Subscription(connection, subscriber, chosen)
         self._subscriptions.add(subscription)
         return subscription

@@ -38,6 +38,23 @@ class Subscription:
         """Whether all ticks that were stored at the beginning are known to be delivered."""
         return self._parts()[1].is_caught_up()
 
+    def position(self) -> str:
+        """A text from which `Client.subscribe` continues after the batches that were taken.
+
+        >>> first = db.subscribe("NQ", start="2024-07-01")
+        >>> before = first.position()
+        >>> len(next(first).to_arrow())
+        1
+        >>> len(next(db.subscribe("NQ", position=before)).to_arrow())
+        1
+        >>> print(db.subscribe("NQ", position=first.position()).get(timeout=0.2))
+        None
+        """
+        with self._reading() as (_, subscriber):
+            if (text := subscriber.position()) is None:
+                raise Error("a batch has arrived and was not taken; get it before the position")
+            return text
+
     def get(self, timeout: float | None = None) -> Rows | None:
         """The next batch, which is not empty; None if none comes within `timeout` seconds.
 

@@ -48,7 +48,7 @@ struct Recheck {
 /// What happened to a slot.
 enum Step {
     Done,
-    /// Try again later: the lane of a replica, or the list of refusals, is full; or the view is old.
+    /// Try again later: the view is old, or the lane of a replica or the list of refusals is full.
     Wait,
 }
 

@@ -83,12 +83,16 @@ impl<L: Lanes> Producer<L> {
     /// Lets partitions that have begun again since an earlier view go on under a new id. Their
     /// owners would refuse new ticks whose numbers follow lost ones.
     pub(super) fn leave_lost_numbers(&mut self, before: &View) {
+        if self.feed.is_some() || self.refuses_offline {
+            // The sender of a whole input has to fail, and to send it again.
+            return;
+        }
         let both =
             before.placement().assignments.iter().zip(&self.installed.placement().assignments);
         for ((partition, stream), (was, is)) in
             (0..).map(PartitionId).zip(&mut self.streams).zip(both)
         {
-            if was.base_epoch == is.base_epoch || stream.sequence == 0 || self.feed.is_some() {
+            if was.base_epoch == is.base_epoch || stream.sequence == 0 {
                 continue;
             }
             let parked = self.parked.entry(partition).or_default();

@@ -9,7 +9,7 @@ use zepto_client::blocking::Blocking;
 use zepto_client::turn::Turn;
 use zepto_client::{Client, ClientError, Durability, FeedPosition, ProducerOptions, TickProducer};
 use zepto_core::limits::{FEED_POSITIONS_MAX, PRODUCERS_PER_SHARD_MAX};
-use zepto_feed::{Feed, FeedError};
+use zepto_feed::{Feed, FeedError, Flag};
 use zepto_load::inputs::{self, Input};
 use zepto_load::overlap::{Gate, Overlap, Replacement};
 use zepto_load::pump::{self, BATCH_ROWS, Pumped, SendError, Target};
@@ -45,7 +45,7 @@ pub struct Plan {
 
 /// The failure of a feed whose input cannot be read.
 pub fn unreadable(error: FeedError) -> Failure {
-    Failure::failed("feed", error)
+    Failure::Unreadable(Box::new(error))
 }
 
 impl Plan {
@@ -74,7 +74,9 @@ impl Plan {
             let [files, most] = [files.len(), FEED_POSITIONS_MAX].map(|n| format::count(n as u64));
             let why = format!(
                 "there are {files} files, and the cluster remembers {most}, so a repetition would \
-                 store rows twice; add --overlap skip, or --again to send all rows"
+                 store rows twice; add {}, or {} to send all rows",
+                Flag::With("overlap", "skip"),
+                Flag::On("again")
             );
             return Err(Failure::failed("feed", why));
         }
@@ -261,23 +263,25 @@ fn explain(name: &str, route: &Route<'_>, say: &impl Fn(String)) {
         Earlier::Nothing => {}
         Earlier::Changed => say(format!(
             "{name} begins like a file that was fed before, or has changed since it was fed: only \
-             rows that the cluster lacks are sent, and earlier versions of rows stay; \
-             --overlap replace removes those"
+             rows that the cluster lacks are sent, and earlier versions of rows stay; {} removes \
+             those",
+            Flag::With("overlap", "replace")
         )),
         Earlier::Unsure => say(format!(
             "{name} was fed before; it is compared with the stored ticks, and lost rows are sent \
              again"
         )),
         Earlier::Stored(rows) => say(format!(
-            "{name} continues after row {}, the last one that was stored; use --again \
-             to send all rows",
+            "{name} continues after row {}, the last one that was stored; use {} to send all rows",
             format::count(rows),
+            Flag::On("again"),
         )),
     }
     if route.is_inside_line {
         say(format!(
-            "{name}: the last stored row came from a line without an end, which has \
-             more characters now; the row keeps its old values; --overlap replace corrects it"
+            "{name}: the last stored row came from a line without an end, which has more \
+             characters now; the row keeps its old values; {} corrects it",
+            Flag::With("overlap", "replace")
         ));
     }
 }

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 use zepto_client::{Client, ClientError};
-use zepto_feed::{Feed, Unfinished};
+use zepto_feed::{Feed, Flag, Unfinished};
 use zepto_load::overlap::{Counts, Overlap};
 use zepto_load::pump::{PumpError, Pumped, SendError};
 use zepto_load::retention::Watch;
@@ -21,8 +21,9 @@ pub fn unfinished(file: &str, feed: &dyn Feed, say: &impl Fn(String)) {
     let Some(Unfinished { line, has_writer }) = feed.unfinished() else { return };
     let why = if has_writer { "a process is writing the file" } else { "the file is growing" };
     say(format!(
-        "{file}:{line}: the last line has no end, and {why}, so the line is left out; feed \
-         the file again when it has grown, or add --complete if it is complete"
+        "{file}:{line}: the last line has no end, and {why}, so the line is left out; feed the \
+         file again when it has grown, or add {} if it is complete",
+        Flag::On("complete")
     ));
 }
 
@@ -119,9 +120,14 @@ fn check(Outcome { pumped, feed, can_repeat, again, closed, .. }: &Outcome) -> R
         }
         Err(PumpError::Send(error @ (SendError::NotSynced(_) | SendError::Lost { .. }))) => {
             let advice = match can_repeat {
-                true if *again => "run the command without --again to complete this file",
-                true => "run the same command again to complete the rows",
-                false => "this input cannot continue by itself; repeat it with --overlap skip",
+                true if *again => {
+                    format!("run the command without {} to complete this file", Flag::On("again"))
+                }
+                true => "run the same command again to complete the rows".into(),
+                false => format!(
+                    "this input cannot continue by itself; repeat it with {}",
+                    Flag::With("overlap", "skip")
+                ),
             };
             Err(Failure::failed("feed", format!("{error}; {advice}")))
         }

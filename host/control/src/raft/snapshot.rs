@@ -114,7 +114,7 @@ fn extend_without_names(mut bytes: Vec<u8>, topology: &Topology) -> Result<Vec<u
         let both = (&*placement.recovery, &placement.drained);
         bytes = postcard::to_extend(&both, bytes).map_err(malformed)?;
     }
-    if *version >= Version::CLAIMS {
+    if *version >= Version::WRITERS {
         bytes = postcard::to_extend(&topology.writers, bytes).map_err(malformed)?;
     }
     Ok(bytes)
@@ -246,7 +246,7 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<Topology, SnapshotError> {
         recovery.check(&topology.placement).map_err(malformed)?;
         topology.placement.recovery = Arc::new(recovery);
     }
-    if version >= Version::CLAIMS {
+    if version >= Version::WRITERS {
         (topology.writers, body) = take(body)?;
         topology.writers.check(&topology.placement).map_err(malformed)?;
         topology.placement.tokens = topology.writers.tokens();

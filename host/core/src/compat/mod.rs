@@ -76,6 +76,6 @@ impl Version {
 
     /// Whether the log keeps named producers and turns.
     pub fn keeps_writers(self) -> bool {
-        self >= Self::CLAIMS
+        self >= Self::WRITERS
     }
 }

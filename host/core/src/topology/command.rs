@@ -232,7 +232,7 @@ impl Command {
             | Self::CancelJob { .. }
             | Self::LimitBalancing { .. } => Version::JOBS,
             Self::Snapshot(_) => Version::SNAPSHOTS,
-            Self::Writer { .. } => Version::CLAIMS,
+            Self::Writer { .. } => Version::WRITERS,
             Self::Return(_) => Version::RETURNS,
             Self::Deploy(_) | Self::Strategy(_) => Version::PLUGINS,
             Self::Recovery(_) | Self::KeepDrain { .. } => Version::DISKS,

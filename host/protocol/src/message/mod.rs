@@ -218,7 +218,7 @@ impl Request {
         match self {
             Self::Version => Version::IN_LOG,
             Self::FeedPositions | Self::KeepFeedPosition(_) => Version::FEED_POSITIONS,
-            Self::Writers | Self::Writer(..) => Version::CLAIMS,
+            Self::Writers | Self::Writer(..) => Version::WRITERS,
             Self::Balance => Version::BALANCING,
             Self::Jobs { .. }
             | Self::Copies
