@@ -109,7 +109,8 @@ fn check_name(
         return Ok(());
     }
     let text = format!("another node has just joined as {:?}; try again", request.name);
-    Err(refused(Refusal::LimitReached, &text))
+    // It may be an earlier process of the same node. The next attempt asks whether that still runs.
+    Err(refused(Refusal::NotReady, &text))
 }
 
 /// Why the id of a member is not free: the member is alive, or may be.
