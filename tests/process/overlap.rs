@@ -278,3 +278,18 @@ fn file_is_known_after_the_restore_of_a_snapshot_that_lacks_some_of_its_rows() {
     assert_eq!(feed(&other, 1_000), 1_000 - left);
     assert_rows(&mut other, 1_000);
 }
+
+#[test]
+fn restores_take_turns_and_warn_of_replaced_ticks() {
+    let mut site = found(small(1), "");
+    feed(&site, 50_000);
+    let made = site.run(0, &["snapshot", "create", "--json"]).code(0).json();
+    let (path, at) = (made["stored"][0][1].as_str().expect("a path"), &site.nodes[0].address);
+    site.run(0, &["delete", "--all-symbols", "--yes"]).code(0);
+    let all = [(); 3].map(|()| site.spawn(&["snapshot", "restore", path, "--again", "--at", at]));
+    let ended = all.map(|one| one.wait(LONG));
+    assert_eq!(ended.iter().filter(|it| it.stderr.contains("would be stored twice")).count(), 2);
+    assert_rows(&mut site, 50_000);
+    load(&site, "1,S1,trade,7", REPLACE);
+    site.run(0, &["snapshot", "restore", path]).code(0).reports(&["1 row that a deletion"]);
+}

@@ -51,7 +51,7 @@ pub(crate) struct Findings {
 }
 
 /// The deletions that the log remembers. Nodes of earlier releases do not tell them.
-fn deletions(cluster: Blocking<'_>) -> Result<KnownDeletions, ClientError> {
+pub(crate) fn deletions(cluster: Blocking<'_>) -> Result<KnownDeletions, ClientError> {
     match cluster.persist(|| cluster.client.deletions()) {
         Err(ClientError::Unsupported(_)) => Ok(KnownDeletions::default()),
         known => known,

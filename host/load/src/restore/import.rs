@@ -3,14 +3,17 @@
 
 use super::attempt::Attempt;
 use super::{Restore, RestoreError, Restored};
+use crate::deleted::Deleted;
 use crate::overlap::record::{self, Mark};
 use crate::overlap::{Counts, Gate, Overlap, Replacement};
+use crate::survey::deletions;
 use core::time::Duration;
 use std::collections::BTreeMap;
 use zepto_client::blocking::Blocking;
 use zepto_client::query::Summary;
 use zepto_client::turn::Turn;
 use zepto_client::{Client, ClientError, FeedPosition};
+use zepto_core::Epoch;
 use zepto_snapshot::SnapshotError;
 use zepto_snapshot::choice::Choice;
 use zepto_snapshot::read::{Selection, Ticks};
@@ -43,7 +46,8 @@ pub struct Begin {
     pub overlap: Overlap,
     /// The mark of an earlier comparison or replacement.
     recorded: Option<FeedPosition>,
-    again: bool,
+    /// When an earlier restore began, if this one compares without being asked to.
+    repeats: Option<Epoch>,
 }
 
 /// Why an import cannot begin.
@@ -107,14 +111,16 @@ impl Import {
             return Err(ImportError::Replacing);
         }
         let from = self.restore.earlier(client, ANSWER_WITHIN).await?.filter(|_| !again);
+        let mut repeats = None;
         if overlap == Overlap::Append
             && !again
             && (recorded.is_some() || may_lack(client, from).await?)
         {
             overlap = Overlap::Skip;
+            repeats = from.or(recorded).map(|earlier| earlier.since);
         }
         if overlap != Overlap::Append {
-            return Ok(Begin { from: None, twice: Vec::new(), overlap, recorded, again });
+            return Ok(Begin { from: None, twice: Vec::new(), overlap, recorded, repeats });
         }
         let is_other = self.attempt.follows_another(client, ANSWER_WITHIN).await?;
         let is_safe = !is_other && (from.is_some() || add);
@@ -122,30 +128,15 @@ impl Import {
         if is_other && !twice.is_empty() {
             return Err(ImportError::OtherCopies);
         }
-        Ok(Begin { from, twice, overlap, recorded, again })
+        Ok(Begin { from, twice, overlap, recorded, repeats })
     }
 
-    /// Sends the ticks, after [`Import::check`] and [`Import::announce`]. Calls `waits` if another
-    /// command has the turn.
+    /// Sends the ticks, after [`Import::check`] and [`Import::announce`]. The turn is from before
+    /// the check, so that its result still holds.
     ///
     /// # Errors
     /// No tick was sent.
     pub fn run(
-        &self,
-        cluster: Blocking<'_>,
-        begin: &Begin,
-        waits: impl FnOnce(),
-    ) -> Result<(Restored, Counts), ClientError> {
-        let turn = match begin.overlap {
-            Overlap::Append => None,
-            _ => cluster.wait(Turn::take(cluster.client, self.restore.selection.table, waits))?,
-        };
-        let sent = self.send(cluster, begin, turn.as_ref());
-        turn.into_iter().for_each(Turn::end);
-        sent
-    }
-
-    fn send(
         &self,
         cluster: Blocking<'_>,
         begin: &Begin,
@@ -163,11 +154,15 @@ impl Import {
                 let new = || self.restore.new_position(cluster.client);
                 gate.passed = from.insert(begin.from.unwrap_or_else(new)).rows;
                 gate.counts.stored_before = gate.passed;
-                gate.is_first = begin.from.is_none() && !begin.again;
             }
             Overlap::Skip => {
                 record::keep(cluster, &Mark::Comparing.on(position))?;
                 gate.skip_stored(cluster);
+                if let Some(Epoch(since)) = begin.repeats {
+                    let later =
+                        deletions(cluster)?.list.into_iter().filter(|(index, _)| *index > since);
+                    gate.suspected = Deleted::new(later.map(|(_, selector)| selector));
+                }
             }
             Overlap::Replace => {
                 record::keep(cluster, &Mark::Replacing.on(position))?;

@@ -242,9 +242,6 @@ impl Restore {
                 sending.prepare_position()?;
                 sending.keep_position(sending.row(), self.id);
                 sending.check_known()?;
-                if core::mem::take(&mut gate.is_first) {
-                    sending.check_alone()?;
-                }
             }
             let names = Names { texts, ids: &ids };
             for tick in ticks.iter().filter(|tick| !deleted.takes(&names.resolve(tick))) {

@@ -8,8 +8,10 @@ use std::sync::Arc;
 use clap::Args;
 use jiff::tz::TimeZone;
 use serde_json::json;
+use zepto_client::Client;
 use zepto_client::blocking::Blocking;
 use zepto_client::sending::{Gauges, SendError};
+use zepto_client::turn::Turn;
 use zepto_core::limits::TABLES_MAX;
 use zepto_load::overlap::{Counts, Overlap};
 use zepto_load::restore::{Begin, Import, ImportError, RestoreError, Restored};
@@ -99,6 +101,28 @@ pub(super) async fn restore(args: RestoreArgs) -> Result<(), Failure> {
     let ClusterArgs { at, secret, .. } = &args.cluster;
     let client = cluster::connect(("restore", &doing), (at, secret), &mut signals).await?;
     cluster::wait_for_return(&client, &doing, &mut signals).await?;
+    let waits = || eprintln!("zepto-host: {}", overlap::WAITS_FOR_TURN);
+    let turn = match args.dry_run {
+        true => Ok(None),
+        false => signals.unless_interrupted(Turn::take(&client, args.table, waits)).await?,
+    };
+    let turn = turn.map_err(|error| Failure::of_client(&doing, &error))?.map(Arc::new);
+    let restored = restore_in_turn(args, asked, (client, turn.clone()), import, signals).await;
+    if let Some(turn) = turn.and_then(Arc::into_inner) {
+        let ended = tokio::task::spawn_blocking(|| turn.end()).await;
+        ended.map_err(|error| Failure::failed(&doing, error))?;
+    }
+    restored
+}
+
+async fn restore_in_turn(
+    args: RestoreArgs,
+    asked: Option<Overlap>,
+    (client, turn): (Client, Option<Arc<Turn>>),
+    import: Arc<Import>,
+    mut signals: Signals,
+) -> Result<(), Failure> {
+    let doing = args.cluster.doing("snapshot restore");
     let begin = import.check(&client, asked, args.again).await.map_err(|error| match error {
         ImportError::Cluster(error) => Failure::of_client(&doing, &error),
         ImportError::OtherCopies | ImportError::Replacing => Failure::failed(&doing, error),
@@ -122,8 +146,7 @@ pub(super) async fn restore(args: RestoreArgs) -> Result<(), Failure> {
     let bar = progress::bar(Some(ticks), progress::COUNT);
     let (inside, sender) = (Arc::clone(&import), client.clone());
     let send = move |gauges: &Gauges| {
-        let waits = || eprintln!("zepto-host: {}", overlap::WAITS_FOR_TURN);
-        let restored = inside.run(Blocking { client: &sender, gauges }, &begin, waits);
+        let restored = inside.run(Blocking { client: &sender, gauges }, &begin, turn.as_deref());
         (restored, gauges.is_stopped())
     };
     let (restored, is_stopped) =
