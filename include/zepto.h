@@ -141,6 +141,9 @@
 // Length of `refused_by`. Reasons of later versions are counted in the last element.
 #define ZEPTO_REFUSALS 24
 
+// The reason for which a producer ends when another one has taken its name. Since 1.11.
+#define ZEPTO_REFUSAL_FENCED 16
+
 // In the control log, but not active yet.
 #define ZEPTO_MEMBER_JOINING 1
 
@@ -206,6 +209,9 @@
 
 // A member runs in another cluster, or another cluster has this node as a member. Since 1.9.
 #define ZEPTO_PROBLEM_SECOND_CLUSTER 14
+
+// A hook of the node fails to upload snapshots. Since 1.11.
+#define ZEPTO_PROBLEM_FAILED_UPLOAD 15
 
 // Select all symbols of the table, instead of names or a prefix. Since 1.8.
 #define ZEPTO_SELECT_ALL_SYMBOLS 1
@@ -896,7 +902,7 @@ zepto_status zepto_symbols(struct zepto_producer *producer,
                            struct zepto_error **error);
 
 // Takes a tick and returns at once. Any status but `ZEPTO_OK` means that the tick was not taken:
-// `ZEPTO_E_BUSY` if the window is full, `ZEPTO_E_REFUSED` if its partition is offline,
+// `ZEPTO_E_BUSY` if too many ticks wait, `ZEPTO_E_REFUSED` if a named producer has ended,
 // `ZEPTO_E_NOT_FOUND` if the symbol id is 0 or was never issued, `ZEPTO_E_INVALID` if the
 // kind is 255. The first tick is also invalid if its event time and its receive time are one
 // moment in different units, such as microseconds and nanoseconds. Ticks may stay in this process
@@ -1043,6 +1049,55 @@ zepto_status zepto_refused_next(struct zepto_producer *producer,
 // Describes a refusal reason in a static text: "unknown" for reasons of later versions.
 // [any thread] [callback-safe]
 ZEPTO_API struct zepto_str zepto_refusal_text(uint32_t reason);
+
+// Opens the producer with a name, and fences an earlier one. Send the ticks that your source has
+// after `zepto_producer_position`: THE SAME ONES AS BEFORE, IN THE SAME ORDER. Each is then stored
+// once. The first refused tick ends the producer. Returns `ZEPTO_E_UNSUPPORTED` in a cluster
+// without journal. Since 1.11. [any thread] [not callback-safe]
+//
+// Requirements:
+// Same as `zepto_producer_open`; `name` must be readable.
+ZEPTO_API
+zepto_status zepto_producer_open_named(const struct zepto_client *client,
+                                       struct zepto_str name,
+                                       const struct zepto_producer_options *options,
+                                       uint64_t timeout_ns,
+                                       struct zepto_producer **out,
+                                       struct zepto_error **error);
+
+// Returns the position that the cluster has kept, or 0 for a new name. All ticks before it are on
+// the disks. `ended`, which may be NULL, receives 0 or the reason why the producer has ended:
+// open it again, unless that is `ZEPTO_REFUSAL_FENCED`. Since 1.11.
+// [owner's thread] [callback-safe]
+//
+// Requirements:
+// `producer` must be a valid handle, `out` writable, `ended` NULL or writable.
+ZEPTO_API
+zepto_status zepto_producer_position(struct zepto_producer *producer,
+                                     uint64_t *out,
+                                     uint32_t *ended);
+
+// Notes that all ticks of the source up to `position` are taken, and returns at once. While the
+// producer is polled, the cluster keeps a mark every two seconds. Returns `ZEPTO_E_INVALID` if the
+// producer has no name or positions do not rise, and `ZEPTO_E_REFUSED` once it has ended.
+// Since 1.11. [owner's thread] [callback-safe]
+//
+// Requirements:
+// `producer` must be a valid handle.
+ZEPTO_API
+ZEPTO_MUST_USE
+zepto_status zepto_producer_mark(struct zepto_producer *producer,
+                                 uint64_t position);
+
+// Waits until the cluster has kept the last mark, which must follow the last tick. It may be
+// repeated after `ZEPTO_E_TIMEOUT`. Since 1.11. [owner's thread] [not callback-safe]
+//
+// Requirements:
+// `producer` must be a valid handle, `error` NULL or writable.
+ZEPTO_API
+zepto_status zepto_producer_commit(struct zepto_producer *producer,
+                                   uint64_t timeout_ns,
+                                   struct zepto_error **error);
 
 // Returns the members as this client knows them now. [any thread] [callback-safe]
 //
@@ -1534,6 +1589,7 @@ zepto_status zepto_ticks_to_arrow_with(const struct zepto_ticks *ticks,
 //
 // A stream that has failed keeps its error. After `EIO`, an owner did not answer: try a new scan.
 // After `ESTALE`, some ticks no longer exist. See also `zepto_scan_missed`.
+// Times after 2262 are null.
 //
 // Requirements:
 // `client` must be a valid handle, `selection` and its names readable, `out` writable, `error`

@@ -24,7 +24,6 @@ use zepto_node::plugins::preset::{self, Place};
 {about}
 Usage: zepto-host [FLAGS]    run a node; `zepto-host run --help` has the flags
        zepto-host COMMAND [--help]
-
 {subcommands}
 
 Examples: zepto-host demo; zepto-host query vwap ES --at 10.0.0.1:9000

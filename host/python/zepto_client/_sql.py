@@ -158,6 +158,9 @@ class Statement:
             worker.join()
             return SqlResult(result.result(), source.ticks_read)
         except (duckdb.Error, OSError) as error:
+            if "INTERRUPT" in str(error) and not threading.main_thread().is_alive():
+                # DuckDB may end its statements before this package learns of the exit.
+                raise SystemExit("the interpreter exits") from None
             hint = _NANOSECONDS_HINT if "TIMESTAMPTZ_NS" in str(error).partition("\n")[0] else ""
             raise source.error or SqlError(f"{error}{hint}") from None
         finally:

@@ -45,9 +45,9 @@ class Subscription:
         >>> before = first.position()
         >>> len(next(first).to_arrow())
         1
-        >>> len(next(db.subscribe("NQ", position=before)).to_arrow())
+        >>> len(next(db.subscribe("NQ", "2024-07-01", position=before)).to_arrow())
         1
-        >>> print(db.subscribe("NQ", position=first.position()).get(timeout=0.2))
+        >>> print(db.subscribe("NQ", "2024-07-01", position=first.position()).get(timeout=0.2))
         None
         """
         with self._reading() as (_, subscriber):
