@@ -89,10 +89,10 @@ impl World {
         self.durability.at_end(&contents, true)?;
         for feeder in self.feeders.iter().filter(|feeder| feeder.is_done()) {
             if feeder.plan.is_feed && !self.has_retention() {
-                // A named producer cannot go back before its position when a whole disk is lost.
-                let is_emptied = |(id, _)| self.log.placement().began(id).0 > self.log.first;
+                // A named producer cannot go back before its position when synced ticks are lost.
+                let is_damaged = |(id, _)| levels.is_damaged(id);
                 let named =
-                    feeder.named.as_ref().filter(|_| self.log.assignments().any(is_emptied));
+                    feeder.named.as_ref().filter(|_| self.log.assignments().any(is_damaged));
                 let first = named.map_or(0, |writer| writer.position) + 1;
                 levels.check_feed((first..=feeder.sent).map(|row| feeder.id_of(row)), &contents)?;
             }

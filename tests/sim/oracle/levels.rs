@@ -160,7 +160,8 @@ impl Levels {
         assert!(damage.is_empty() || self.worst == Some(Cause::Damage), "no damage: {damage:?}");
     }
 
-    fn is_damaged(&self, partition: PartitionId) -> bool {
+    /// Whether a partition may have lost ticks that were synced.
+    pub fn is_damaged(&self, partition: PartitionId) -> bool {
         self.is_rolled_back
             || self
                 .reported
