@@ -150,7 +150,9 @@ fn in_parts_across_two_crashes(desk: &Desk<'_>) {
     feed(&node, &file);
     node.run(&["snapshot", "create"]).code(0);
     node.process.wait_for("is tried again", LONG);
-    assert!(node.run(&["plugin", "list"]).code(0).stdout.contains("is tried again"));
+    eventually("the list names the failed request", LONG, || {
+        node.run(&["plugin", "list"]).code(0).stdout.contains("not uploaded yet: PUT").then_some(())
+    });
     assert!(!desk.s3.keys(desk.prefix).iter().any(|key| key.ends_with(".json")));
     node.kill();
 
