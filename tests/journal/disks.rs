@@ -98,6 +98,19 @@ fn failed_write_or_sync_at_a_start_costs_no_tick() {
 }
 
 #[test]
+fn position_that_finds_no_room_is_written_later() {
+    let position = |disk: &SimDisk| disk.backup()[&file(disk, ".position")].clone();
+    let (disk, mut node) = with_checkpoint();
+    // The log and its position are written, and the log is synced.
+    disk.plan(Some((3, Mishap::NoRoom)));
+    add_ticks(&mut node);
+    assert!(disk.has_refused());
+    assert_eq!(node.journal.failure(), None);
+    node.shards[0].parts.syncer.step(Nanos(2_000_000_000));
+    assert_eq!(position(&disk), position(&running().0));
+}
+
+#[test]
 fn any_lost_file_is_written_again() {
     for (make, takes_more) in
         [with_checkpoint, running].into_iter().flat_map(|it| [(it, false), (it, true)])

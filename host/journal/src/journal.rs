@@ -282,7 +282,7 @@ impl Journal {
         }
         for log in &shared.logs {
             shared.sync(log)?;
-            log.positions.sync()?;
+            log.positions.set_synced(log.synced.load(Relaxed), true)?;
         }
         let mut root = shared.root.locked();
         root.is_stopped = true;

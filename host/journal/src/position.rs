@@ -68,9 +68,13 @@ impl Positions {
         written.map_err(|error| JournalError::disk("write", &self.stream.position())(error))
     }
 
-    pub fn sync(&self) -> Result<()> {
+    /// Notes how far the log is synced, and syncs this file if asked. After an error, the call can
+    /// be repeated.
+    pub fn set_synced(&self, position: u64, syncs: bool) -> Result<()> {
+        self.set(Mark::Synced, position)?;
         let file = Arc::clone(&self.open.locked().file);
-        file.sync().map_err(JournalError::disk("sync", &self.stream.position()))
+        let synced = if syncs { file.sync() } else { Ok(()) };
+        synced.map_err(|error| JournalError::disk("sync", &self.stream.position())(error))
     }
 
     /// Whether the folder still has the file.

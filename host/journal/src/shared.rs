@@ -4,7 +4,7 @@ use crate::disk::{Disk, DiskFile};
 use crate::error::{JournalError, Result};
 use crate::inventory::Inventory;
 use crate::names::Stream;
-use crate::position::{Mark, Positions};
+use crate::position::Positions;
 use crate::root::Root;
 use crate::symbols::SymbolFiles;
 use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
@@ -187,11 +187,8 @@ impl Shared {
         if now.is_wanted {
             log.wake(Worker::Shard);
         }
-        if now.files.is_empty() {
-            return Ok(());
-        }
-        self.syncs.fetch_add(1, Relaxed);
-        log.positions.set(Mark::Synced, now.position)
+        self.syncs.fetch_add((!now.files.is_empty()).into(), Relaxed);
+        Ok(())
     }
 
     /// A shard has written its first checkpoint. With the last one, the journal is complete.

@@ -4,6 +4,7 @@
 use crate::shared::{Shared, Worker};
 use core::time::Duration;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use zepto_core::lock::Lock;
 use zepto_core::time::Nanos;
 
@@ -39,7 +40,14 @@ impl Syncer {
         }
         let synced = log.calling(Worker::Syncer, || {
             shared.sync(log)?;
-            if is_due { log.positions.sync() } else { Ok(()) }
+            match log.positions.set_synced(log.synced.load(Relaxed), is_due) {
+                // A file system that copies on write needs room even to overwrite.
+                Err(error) if error.is_no_room() => {
+                    self.due.get_or_insert(now.after(SYNC_AFTER));
+                    Ok(())
+                }
+                noted => noted,
+            }
         });
         if let Err(error) = synced {
             shared.fail(&error);

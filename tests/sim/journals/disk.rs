@@ -26,6 +26,8 @@ pub enum Mishap {
     Kill,
     /// It fails. A sync drops the bytes, and the next one succeeds, as on Linux.
     Error,
+    /// It finds no room, although it may only overwrite.
+    NoRoom,
 }
 
 struct State {
@@ -289,6 +291,7 @@ fn error_of(mishap: Mishap) -> io::Error {
     match mishap {
         Mishap::Kill => io::Error::other("the process was killed"),
         Mishap::Error => Errno::IO.into(),
+        Mishap::NoRoom => Errno::NOSPC.into(),
     }
 }
 
