@@ -141,7 +141,53 @@
 // Length of `refused_by`. Reasons of later versions are counted in the last element.
 #define ZEPTO_REFUSALS 24
 
-// The reason for which a producer ends when another one has taken its name. Since 1.11.
+// In the receiver's view, another node owns the partition. The producer resends the tick
+// to the owner in a newer view.
+#define ZEPTO_REFUSAL_NOT_OWNER 1
+
+// The message has an older epoch than the receiver.
+#define ZEPTO_REFUSAL_STALE_EPOCH 2
+
+// The message has a newer epoch than the receiver, which then asks the log.
+#define ZEPTO_REFUSAL_AHEAD_EPOCH 3
+
+// The producer's sequences for this partition have a gap.
+#define ZEPTO_REFUSAL_OUT_OF_ORDER 4
+
+// The tick is older than the producer's window.
+#define ZEPTO_REFUSAL_TOO_OLD 5
+
+// The producer is unknown here: it expired, or the partition lost its data.
+#define ZEPTO_REFUSAL_UNKNOWN_PRODUCER 6
+
+// The symbol id was never issued.
+#define ZEPTO_REFUSAL_UNKNOWN_SYMBOL 7
+
+// Fewer copies can be reached than are declared.
+#define ZEPTO_REFUSAL_NOT_ENOUGH_COPIES 8
+
+// A budget is exhausted; try again later.
+#define ZEPTO_REFUSAL_OVERLOADED 9
+
+// The partition has no running owner.
+#define ZEPTO_REFUSAL_OFFLINE 10
+
+// The control log has no leader.
+#define ZEPTO_REFUSAL_NO_LEADER 11
+
+// The node is stopping.
+#define ZEPTO_REFUSAL_DRAINING 12
+
+// The record is not a valid tick.
+#define ZEPTO_REFUSAL_MALFORMED 13
+
+// The node has not joined yet.
+#define ZEPTO_REFUSAL_NOT_READY 14
+
+// A fixed limit is reached.
+#define ZEPTO_REFUSAL_LIMIT_REACHED 15
+
+// Another process has the name of the producer or its turn, or the name was forgotten.
 #define ZEPTO_REFUSAL_FENCED 16
 
 // In the control log, but not active yet.

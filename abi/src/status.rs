@@ -120,7 +120,7 @@ codes! {
         NotReady = 14, "not ready";
         /// A fixed limit is reached.
         LimitReached = 15, "limit reached";
-        /// Another process has taken over the name of the producer, or its turn.
-        Fenced = 16, "another process has taken over";
+        /// Another process has the name of the producer or its turn, or the name was forgotten.
+        Fenced = 16, "the name or turn was taken away";
     }
 }

@@ -28,6 +28,7 @@ pub mod price;
 pub mod problem;
 pub mod producer;
 pub mod query;
+pub mod refusal;
 pub mod scan;
 pub mod scanner;
 pub mod selection;

@@ -9,11 +9,6 @@ use crate::status::*;
 use crate::text::zepto_str;
 use ::zepto_client::{Client, TickProducer};
 use core::time::Duration;
-use zepto_abi::Refusal;
-
-/// The reason for which a producer ends when another one has taken its name. Since 1.11.
-pub const ZEPTO_REFUSAL_FENCED: u32 = 16;
-const _: () = assert!(ZEPTO_REFUSAL_FENCED == Refusal::Fenced.code() as u32);
 
 /// Opens the producer with a name, and fences an earlier one. Send the ticks that your source has
 /// after `zepto_producer_position`: THE SAME ONES AS BEFORE, IN THE SAME ORDER. Each is then stored

@@ -16,6 +16,7 @@ const SOURCES: &[&str] = &[
     "client",
     "producer",
     "account",
+    "refusal",
     "named",
     "members",
     "watch",

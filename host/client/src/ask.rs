@@ -158,7 +158,8 @@ impl Client {
         each: Duration,
         until: Instant,
     ) -> Result<Response, ClientError> {
-        let mut last = ClientError::Unreachable("there is no address to ask".into());
+        let why = if addresses.is_empty() { "no address to ask" } else { "no time left to ask" };
+        let mut last = ClientError::Unreachable(format!("there is {why}"));
         let (inner, is_given) = (&self.inner, self.given.is_some());
         for (address, others) in addresses.iter().zip((0..addresses.len()).rev()) {
             let left = until.saturating_duration_since(Instant::now()).min(each);

@@ -169,7 +169,7 @@ impl TickProducer {
             IngestError::Refused(reason) => {
                 let text = match reason {
                     Refusal::Fenced => {
-                        "the producer has lost its name; leave it to the other process"
+                        "another process has the name of the producer, or it was forgotten; stop"
                     }
                     _ => "the producer has ended; open it again, and go on from its position",
                 };

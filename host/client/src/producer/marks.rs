@@ -54,7 +54,7 @@ impl<L: Lanes> Producer<L> {
             since: token,
         });
         self.set_token(token);
-        self.refuses_offline = false;
+        self.sends_whole_input = false;
         for (partition, stream) in (0..).map(PartitionId).zip(&mut self.streams) {
             stream.sequence = numbers.get(&partition).copied().unwrap_or(0);
         }

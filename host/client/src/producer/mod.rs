@@ -181,7 +181,8 @@ pub struct Producer<L: Lanes> {
     marks: Option<Box<Marks>>,
     /// The fencing token with which lanes begin.
     token: Option<Epoch>,
-    refuses_offline: bool,
+    /// Whether the caller would rather fail than wait for a partition, or go on after a loss.
+    sends_whole_input: bool,
     now: Nanos,
     account: Account,
     observer: Option<Observer>,
@@ -213,7 +214,7 @@ impl<L: Lanes> Producer<L> {
             feed: None,
             marks: None,
             token: None,
-            refuses_offline: false,
+            sends_whole_input: false,
             now: Nanos(0),
             account: Account::default(),
             observer: None,
@@ -230,7 +231,7 @@ impl<L: Lanes> Producer<L> {
 
     /// Takes no ticks for offline partitions, so that the caller can name the row and give up.
     pub(crate) fn refuse_offline(&mut self) {
-        self.refuses_offline = true;
+        self.sends_whole_input = true;
     }
 
     /// Calls `observer` with every acknowledged tick, in the poll that reads the acknowledgement.
@@ -358,7 +359,7 @@ impl<L: Lanes> Producer<L> {
     /// Takes a tick that cannot be sent yet.
     fn park(&mut self, partition: PartitionId, slot: Slot) -> Result<(), IngestError> {
         if self.installed.destination(partition) == OFFLINE {
-            if self.refuses_offline || self.installed.index() == 0 {
+            if self.sends_whole_input || self.installed.index() == 0 {
                 return Err(IngestError::Offline);
             }
             self.account.parked_for = Some(Refusal::Offline);

@@ -83,7 +83,7 @@ impl<L: Lanes> Producer<L> {
     /// Lets partitions that have begun again since an earlier view go on under a new id. Their
     /// owners would refuse new ticks whose numbers follow lost ones.
     pub(super) fn leave_lost_numbers(&mut self, before: &View) {
-        if self.feed.is_some() || self.refuses_offline {
+        if self.feed.is_some() || self.sends_whole_input {
             // The sender of a whole input has to fail, and to send it again.
             return;
         }
