@@ -175,6 +175,7 @@ struct client_options {
   std::string secret_file{};
   bool shared_memory = true;
   nanoseconds connect_timeout{};  // 0 is 10 seconds
+  bool ucx = false;               // producers and subscribers use UCX
 };
 
 struct producer_options {
@@ -665,7 +666,8 @@ class client {
     o.abi_version = ZEPTO_ABI_VERSION;
     o.seeds = seeds.data();
     o.seeds_len = static_cast<uint32_t>(seeds.size());
-    o.flags = options.shared_memory ? 0u : ZEPTO_CLIENT_NO_SHARED_MEMORY;
+    o.flags = (options.shared_memory ? 0u : ZEPTO_CLIENT_NO_SHARED_MEMORY) |
+              (options.ucx ? ZEPTO_CLIENT_UCX : 0u);
     o.name = detail::str(options.name);
     o.secret_file = detail::str(options.secret_file);
     o.connect_timeout_ns = detail::ns_or_default(options.connect_timeout);

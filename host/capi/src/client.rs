@@ -19,6 +19,9 @@ use zepto_core::limits::SEEDS_MAX;
 
 /// Do not use shared memory, even with nodes on this machine.
 pub const ZEPTO_CLIENT_NO_SHARED_MEMORY: u32 = 1;
+/// Producers and subscribers use UCX with nodes that allow it. Only this loads UCX into a client;
+/// `zepto_node_open` names the variables to set. Since 1.12.
+pub const ZEPTO_CLIENT_UCX: u32 = 2;
 
 /// Default time to find a member that answers.
 const CONNECT_WITHIN: Duration = Duration::from_secs(10);
@@ -98,6 +101,7 @@ pub(crate) fn release(state: &HandleState, shared: Arc<Shared>) {
 struct Connect {
     options: ClientOptions,
     within: Duration,
+    has_ucx: bool,
 }
 
 impl Connect {
@@ -121,7 +125,9 @@ impl Connect {
         let name = unsafe { options.name.read("name") }?;
         // SAFETY: guaranteed by the caller.
         let secret_file = unsafe { options.secret_file.read("secret_file") }?;
-        if options.flags & !ZEPTO_CLIENT_NO_SHARED_MEMORY != 0 || options.reserved != 0 {
+        if options.flags & !(ZEPTO_CLIENT_NO_SHARED_MEMORY | ZEPTO_CLIENT_UCX) != 0
+            || options.reserved != 0
+        {
             let text = "flags or reserved fields that this version of the library does not know";
             return Err(Failure::new(ZEPTO_E_UNSUPPORTED, text));
         }
@@ -130,7 +136,8 @@ impl Connect {
             0 => CONNECT_WITHIN,
             ns => Duration::from_nanos(ns),
         };
-        Self::new(seeds, name, shared_memory, secret_file, within)
+        let has_ucx = options.flags & ZEPTO_CLIENT_UCX != 0;
+        Ok(Self { has_ucx, ..Self::new(seeds, name, shared_memory, secret_file, within)? })
     }
 
     fn new(
@@ -154,7 +161,7 @@ impl Connect {
         let secret = secret.transpose().map_err(Failure::invalid)?;
         let name = if name.is_empty() { "libzepto" } else { name };
         let options = ClientOptions { seeds, name: name.into(), shared_memory, secret };
-        Ok(Self { options, within })
+        Ok(Self { options, within, has_ucx: false })
     }
 
     fn connect(self) -> Result<zepto_client, Failure> {
@@ -167,7 +174,11 @@ impl Connect {
             .enable_time()
             .build();
         let runtime = threads.map_err(|error| Failure::new(ZEPTO_E_IO, error))?;
-        let client = match runtime.block_on(Client::connect(self.options, self.within)) {
+        let connected = async {
+            let client = Client::connect(self.options, self.within).await?;
+            if self.has_ucx { client.over_ucx().await } else { Ok(client) }
+        };
+        let client = match runtime.block_on(connected) {
             Ok(client) => client,
             Err(error) => {
                 // A slow name lookup may still hold one of its threads.
@@ -211,7 +222,8 @@ pub unsafe extern "C" fn zepto_client_open(
 }
 
 /// Opens a client from a TOML configuration: `seeds = ["host:port"]`, and optionally `name`,
-/// `secret_file`, `shared_memory` and `connect_timeout_ms`. [any thread] [not callback-safe]
+/// `secret_file`, `shared_memory`, `ucx` and `connect_timeout_ms`. [any thread]
+/// [not callback-safe]
 ///
 /// # Safety
 /// `toml` must be readable, `out` writable, `error` NULL or writable.
@@ -235,7 +247,7 @@ pub unsafe extern "C" fn zepto_client_open_toml(
             &config.secret_file,
             within,
         )?;
-        out.put(request.connect()?)
+        out.put(Connect { has_ucx: config.ucx, ..request }.connect()?)
     };
     // SAFETY: guaranteed by the caller.
     unsafe { call(None, error, body) }
@@ -252,6 +264,8 @@ struct ClientConfig {
     secret_file: String,
     #[serde(default = "default_true")]
     shared_memory: bool,
+    #[serde(default)]
+    ucx: bool,
     connect_timeout_ms: Option<u64>,
 }
 

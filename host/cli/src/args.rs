@@ -93,6 +93,9 @@ pub struct RunArgs {
     /// Name or path of the UCX library [default: libucp.so.0]
     #[arg(long, value_name = "FILE")]
     ucx_library: Option<String>,
+    /// Let producers and subscribers use UCX, which does not encrypt
+    #[arg(long)]
+    ucx_clients: bool,
     /// Memory for ticks, such as 512MiB [default: 1GiB]
     #[arg(long, value_name = "SIZE")]
     memory: Option<Size>,
@@ -187,6 +190,7 @@ impl RunArgs {
         set(&mut config.heartbeat.profile, self.profile.as_deref().map(named));
         set(&mut config.cluster.partition_bits, self.partition_bits);
         set(&mut config.cluster.copies, self.copies.map(Some));
+        config.ucx_clients |= self.ucx_clients;
         config.insecure_bind |= self.insecure_bind;
         if config.node_id.is_empty() {
             config.node_id = rustix::system::uname().nodename().to_string_lossy().into_owned();

@@ -46,6 +46,15 @@ pub enum Command {
 }
 
 impl Command {
+    /// Whether the command loads UCX.
+    pub fn uses_ucx(&self) -> bool {
+        match self {
+            Self::Feed(args) => args.transport.is_ucx(),
+            Self::Watch(args) => args.transport.is_ucx(),
+            _ => false,
+        }
+    }
+
     /// Runs the command. The future is boxed so that its code is compiled with the library.
     pub fn run(self) -> Pin<Box<dyn Future<Output = Result<(), Failure>>>> {
         Box::pin(async {

@@ -16,4 +16,5 @@ mod query;
 mod status;
 mod symbols;
 mod times;
+pub mod ucx;
 mod watch;

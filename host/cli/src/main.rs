@@ -6,7 +6,6 @@
 
 mod args;
 mod run;
-mod ucx;
 
 use args::{Cli, Command};
 use clap::{CommandFactory, Parser};
@@ -21,6 +20,7 @@ use zepto_console::failure::Failure;
 use zepto_console::format;
 use zepto_host::command::Command as Tool;
 use zepto_host::plugin::{PluginArgs, PluginCommand};
+use zepto_host::ucx;
 
 fn main() -> ExitCode {
     let cli = Cli::parse();
@@ -62,7 +62,12 @@ fn dispatch(cli: Cli) -> Result<(), Failure> {
     match cli.command {
         None => run::run(cli.run),
         Some(Command::Run(args)) => run::run(*args),
-        Some(Command::Tool(command)) => block_on(command.run()),
+        Some(Command::Tool(command)) => {
+            if command.uses_ucx() {
+                ucx::prepare()?;
+            }
+            block_on(command.run())
+        }
         Some(Command::Completions { shell }) => {
             let mut script = Vec::new();
             clap_complete::generate(shell, &mut Cli::command(), "zepto-host", &mut script);

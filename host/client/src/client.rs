@@ -24,6 +24,7 @@ use zepto_core::view::View;
 use zepto_core::{ProducerId, symbols};
 use zepto_protocol::{config, host};
 use zepto_rpc::{ClusterSecret, Hello, Identity, Peers};
+use zepto_transport::ucx::UcxOptions;
 
 /// Time for an answer, unless [`Client::within`] sets another.
 const TIMEOUT_DEFAULT: Duration = Duration::from_secs(10);
@@ -66,6 +67,8 @@ pub struct Client {
     pub(crate) is_partial: bool,
     /// Whether a request that may be repeated also waits for nodes that start.
     pub(crate) is_patient: bool,
+    /// Set if producers and subscribers use UCX.
+    pub(crate) ucx: Option<Arc<UcxOptions>>,
 }
 
 /// What the clones of a client share.
@@ -127,7 +130,14 @@ impl Client {
             has_met_stranger: AtomicBool::new(false),
             index: watch::Sender::new(0),
         });
-        Self { inner, given, timeout: TIMEOUT_DEFAULT, is_partial: false, is_patient: false }
+        Self {
+            inner,
+            given,
+            timeout: TIMEOUT_DEFAULT,
+            is_partial: false,
+            is_patient: false,
+            ucx: None,
+        }
     }
 
     /// The same client, for calls that must outlast a restart of all nodes.

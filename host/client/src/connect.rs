@@ -17,16 +17,16 @@ use zepto_core::Incarnation;
 use zepto_core::limits::{MEMBERS_MAX, SHARDS_MAX};
 use zepto_core::topology::writers::WriterStep;
 use zepto_core::view::{Destination, View};
-use zepto_protocol::lane::open_lane;
+use zepto_protocol::lane::ucx::{Dialer, Remote};
 use zepto_protocol::message::LaneRequest;
-use zepto_transport::Shm;
+use zepto_transport::AnyTransport;
 use zepto_transport::mailbox::Opened;
 use zepto_transport::waiting::Poller;
 
 /// Pause before a lane that could not be opened may be requested again.
 pub(crate) const RETRY_AFTER: Duration = Duration::from_millis(100);
 
-type Answer = Result<Opened<Shm>, Destination>;
+type Answer = Result<Opened<AnyTransport>, Destination>;
 
 /// Opens lanes for one producer.
 pub struct Connector {
@@ -39,6 +39,7 @@ pub struct Connector {
     answers: (SyncSender<Answer>, Receiver<Answer>),
     /// What the producer sleeps on, and the task that wakes it for new views.
     poller: Option<(Arc<Poller>, Task)>,
+    dialer: Option<Arc<Dialer>>,
     /// The number of issued symbol ids.
     symbols: Question<u32>,
     /// The position that the log has kept.
@@ -58,8 +59,19 @@ impl Connector {
     pub(crate) fn new(client: Client, lane_slots: u32, durability: Durability) -> Self {
         // Each destination has at most one pending answer.
         let answers = sync_channel(MEMBERS_MAX * SHARDS_MAX as usize);
-        let (pending, failed, poller, symbols, position) = Default::default();
-        Self { client, lane_slots, durability, pending, failed, answers, poller, symbols, position }
+        let (pending, failed, poller, dialer, symbols, position) = Default::default();
+        Self {
+            client,
+            lane_slots,
+            durability,
+            pending,
+            failed,
+            answers,
+            poller,
+            dialer,
+            symbols,
+            position,
+        }
     }
 
     fn ask<T: Send + 'static>(
@@ -99,7 +111,7 @@ pub(crate) fn on_new_views(client: &Inner, wake: impl Fn() + Send + 'static) -> 
 }
 
 impl Lanes for Connector {
-    type Transport = Shm;
+    type Transport = AnyTransport;
 
     fn request(&mut self, to: Destination, incarnation: Incarnation, view: &View) {
         let Some(member) = view.placement().member(to.node) else { return };
@@ -115,11 +127,12 @@ impl Lanes for Connector {
             slots: self.lane_slots,
             purpose: self.durability.purpose(),
         };
-        let (client, address) = (Arc::clone(&self.client.inner), member.address.clone());
-        let (node, has_failed) = (member.name.clone(), self.failed.contains(&to));
+        let dialer = Arc::clone(self.dialer.get_or_insert_with(|| self.client.dialer(&poller)));
+        let (at, has_failed) = (Remote::from(member), self.failed.contains(&to));
         let answer = self.answers.0.clone();
         let task = async move {
-            let opened = open_lane(&client.peers, &client.host, &address, request).await;
+            let opened = dialer.open_lane(&at, request).await;
+            let Remote { name: node, address } = at;
             let watched = opened
                 .map_err(io::Error::other)
                 .and_then(|mut opened| opened.sender.link().watch(&poller).map(|()| opened));

@@ -58,6 +58,7 @@ mod task;
 mod ticks;
 #[doc(hidden)]
 pub mod turn;
+mod ucx;
 mod waiting;
 
 pub use client::{Client, ClientOptions};

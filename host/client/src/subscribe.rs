@@ -211,7 +211,9 @@ impl Pushed {
             ticks_max: RANGE_ROWS_MAX,
             ..SubscriberOptions::of(series.symbol.as_str())
         };
-        let begun = client.within(client.timeout.min(PUSHED_WITHIN)).subscriber(options).await;
+        // A worker of UCX for each symbol would lock far too much memory.
+        let client = Client { ucx: None, ..client.within(client.timeout.min(PUSHED_WITHIN)) };
+        let begun = client.subscriber(options).await;
         let subscriber = begun.inspect_err(|error| tracing::debug!(%error, "a subscription polls"));
         let subscriber = Mutex::new(subscriber.ok()?);
         Some(Self { subscriber, interruption: None, _counted: Counted::among(&PUSHED) })

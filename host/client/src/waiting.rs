@@ -52,6 +52,7 @@ impl Waiting {
             }
         }
         producer.publish();
+        poller.arm();
         let alarm = producer.sleep_max();
         if core::mem::replace(&mut self.has_alarm, alarm.is_some()) || self.has_alarm {
             report(poller.set_alarm(alarm));

@@ -7,6 +7,7 @@ use std::sync::{Arc, OnceLock};
 use zepto_core::env::Env;
 use zepto_core::{Incarnation, NodeId};
 use zepto_plugin::plugins::Plugins;
+use zepto_protocol::lane::ucx::LaneList;
 use zepto_rpc::{ClusterSecret, Peers};
 use zepto_transport::AnyTransport;
 
@@ -27,6 +28,10 @@ pub(crate) struct Local {
     pub started_wall_ns: u64,
     /// The transport between nodes, once for each shard.
     pub transports: Vec<AnyTransport>,
+    /// Its lanes to other machines, if that is UCX.
+    pub lanes: LaneList,
+    /// Whether producers and subscribers may use UCX.
+    pub has_ucx_clients: bool,
     pub secret: Option<ClusterSecret>,
     /// The plugins, if there are any. They start after the servers, and before the node joins.
     pub plugins: OnceLock<Arc<Plugins>>,

@@ -128,6 +128,8 @@ async fn start(mut config: Config) -> Result<Node, StartError> {
         started_wall_ns: env.wall_ns(),
         env,
         transports,
+        lanes: Default::default(),
+        has_ucx_clients: config.ucx_clients,
         secret: rpc.secret.clone(),
         plugins: OnceLock::new(),
     });
@@ -257,7 +259,7 @@ fn assemble(
     if let Some(deployer) = service.deployer.get().cloned() {
         tasks.spawn(plugins::deploy::follow(deployer, Arc::clone(&service.local), joined.clone()));
     }
-    Replication::start(local, &joined, observer.switches.clone(), tasks);
+    Replication::start(&service.local, &joined, observer.switches.clone(), tasks);
     let balancer = Balancer::start(local, &joined, tasks);
     let emptied = Arc::clone(&observer.emptied);
     let snapshots = Arc::new(Snapshots::new(config, local, &joined, emptied, is_new));

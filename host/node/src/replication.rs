@@ -9,7 +9,7 @@ use crate::context::{Joined, Local};
 use crate::log::{Log, wait};
 use crate::shards::{ShardPort, by_shard};
 use crate::tasks::Tasks;
-use crate::transport::{PeerRoute, open_lane};
+use crate::transport::OutgoingLanes;
 use core::time::Duration;
 use futures_util::future::{join, select_all};
 use prometheus_client::metrics::histogram::Histogram;
@@ -30,6 +30,7 @@ use zepto_core::topology::AssignmentChange;
 use zepto_core::view::Destination;
 use zepto_core::{Incarnation, NodeId, PartitionId};
 use zepto_protocol::message::{LanePurpose, LaneRequest};
+use zepto_rpc::Peers;
 use zepto_shard::{ShardCommand, ShardRequests};
 
 /// Time for the log to decide a proposal.
@@ -51,8 +52,10 @@ pub struct Replication {
     log: Log,
     /// This node's shards.
     shards: Vec<ShardPort>,
-    /// How to reach the replicas.
-    route: PeerRoute,
+    /// What opens the lanes of each.
+    lanes: Vec<OutgoingLanes>,
+    /// Connections to other nodes.
+    peers: Peers,
     /// Clocks.
     env: Arc<dyn Env>,
     /// For each partition that changed its owner, the seconds in which it took no ticks.
@@ -114,11 +117,17 @@ fn note(comparisons: &mut Comparisons, compared: Result<Vec<Compared>, JoinError
 
 impl Replication {
     /// Starts the task.
-    pub(crate) fn start(local: &Local, joined: &Joined, switches: Histogram, tasks: &mut Tasks) {
+    pub(crate) fn start(
+        local: &Arc<Local>,
+        joined: &Joined,
+        switches: Histogram,
+        tasks: &mut Tasks,
+    ) {
         let Joined { node: me, log, shards, .. } = joined.clone();
-        let route = PeerRoute { peers: local.peers.clone(), host: local.host.clone() };
+        let lanes = shards.iter().map(|port| OutgoingLanes::new(local, port)).collect();
         let (incarnation, env) = (local.incarnation, Arc::clone(&local.env));
-        let task = Self { me, incarnation, log, shards, route, env, switches };
+        let task =
+            Self { me, incarnation, log, shards, lanes, peers: local.peers.clone(), env, switches };
         tasks.spawn(async move {
             join(task.keep_lanes(), task.control()).await;
         });
@@ -190,10 +199,10 @@ impl Replication {
                     slots: LANE_SLOTS as u32,
                     purpose: LanePurpose::Replica { owner: self.me, incarnation: self.incarnation },
                 };
-                let (route, address) = (self.route.clone(), member.address.clone());
+                let (outgoing, at) = (self.lanes[shard].clone(), member.into());
                 let port = self.shards[shard].clone();
                 lanes.spawn(async move {
-                    match open_lane(port.transport(), &route, &address, request).await {
+                    match outgoing.open(&at, request).await {
                         Ok(opened) => drop(port.send(ShardCommand::ReplicaLane(opened))),
                         Err(error) => {
                             tracing::debug!(node = %to.node, %error, "no lane to a replica");
@@ -226,7 +235,7 @@ impl Replication {
         let view = self.log.state().view();
         for question in comparisons.begin(view.placement(), self.me) {
             let Some(next_owner) = view.placement().member(question.next_owner) else { continue };
-            let (own, peers) = ((self.log.clone(), self.shards.clone()), self.route.peers.clone());
+            let (own, peers) = ((self.log.clone(), self.shards.clone()), self.peers.clone());
             comparing.spawn(compare(own, peers, next_owner.address.clone(), question));
         }
     }

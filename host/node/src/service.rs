@@ -29,6 +29,7 @@ use zepto_core::limits::CHANGES_MAX;
 use zepto_core::version::Version;
 use zepto_core::{NodeId, Refusal};
 use zepto_protocol::lane::subscriber_nonce;
+use zepto_protocol::lane::ucx::Wanted;
 use zepto_protocol::message::{self, MessageError, PluginList, Request, Response};
 use zepto_rpc::{
     Handler, HandlerError, Hello, HelloRefusal, Identity, LaneSink, OfferedLane, PeerInfo, Welcome,
@@ -281,12 +282,18 @@ impl Handler for Service {
     }
 
     fn take_lane(&self, lane: OfferedLane) {
-        if let (Some(nonce), Some(parts)) = (subscriber_nonce(&lane), self.parts.get()) {
-            return parts.lanes.take_subscriber(nonce, lane);
+        let lanes = match self.parts() {
+            Ok(parts) => &parts.lanes,
+            Err((reason, text)) => return lane.refuse(reason, &text),
+        };
+        if let Some(wanted) = Wanted::of(&lane) {
+            return lanes.take_over_ucx(wanted, lane);
         }
-        let request = message::decode(lane.request()).map_err(malformed);
-        match self.parts().and_then(|parts| Ok((parts, request?))) {
-            Ok((parts, request)) => parts.lanes.take(&request, lane),
+        if let Some(nonce) = subscriber_nonce(&lane) {
+            return lanes.take_subscriber(nonce, lane);
+        }
+        match message::decode(lane.request()).map_err(malformed) {
+            Ok(request) => lanes.take(&request, lane),
             Err((reason, text)) => lane.refuse(reason, &text),
         }
     }

@@ -46,6 +46,7 @@ pub use handler::{Handler, HandlerError, PeerInfo};
 pub use hello::{Hello, HelloRefusal, HelloReply, Identity, Role, Welcome};
 pub use lane::{
     IncomingLane, LaneEnd, LaneFailure, LaneSink, OfferedLane, OutgoingLane, RefusedRange,
+    SideChannel,
 };
 pub use pool::Peers;
 pub use resolve::try_addresses;

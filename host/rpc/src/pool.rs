@@ -24,7 +24,7 @@ use crate::config::Config;
 use crate::connect::ConnectError;
 use crate::counters::{PeerCounters, PeerTally};
 use crate::hello::Hello;
-use crate::lane::{IncomingLane, LaneSink, OutgoingLane};
+use crate::lane::{IncomingLane, LaneSink, OutgoingLane, SideChannel};
 
 /// Connections to many peers, by address. Cheap to clone.
 #[derive(Clone)]
@@ -153,6 +153,21 @@ impl Peers {
         let Pool { hello, config, .. } = &*self.pool;
         let traffic = Arc::clone(&self.pool.peer(address)?.tally.traffic);
         OutgoingLane::open(address, hello(), (config, traffic), open, deadline).await
+    }
+
+    /// Like [`Self::open_lane`], for a lane whose slots go another way.
+    ///
+    /// # Errors
+    /// As for [`Self::open_lane`].
+    pub async fn open_side_channel(
+        &self,
+        address: &str,
+        open: &[u8],
+        deadline: Duration,
+    ) -> Result<SideChannel, CallError> {
+        let Pool { hello, config, .. } = &*self.pool;
+        let traffic = Arc::clone(&self.pool.peer(address)?.tally.traffic);
+        SideChannel::open(address, hello(), (config, traffic), open, deadline).await
     }
 
     /// Like [`Self::open_lane`], for a lane in which the server sends the slots to `sink`.

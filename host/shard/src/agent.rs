@@ -13,14 +13,13 @@ use zepto_core::time::Nanos;
 use zepto_core::view::View;
 use zepto_journal::Recorder;
 use zepto_store::Store;
-use zepto_transport::{AnyTransport, Shm};
+use zepto_transport::AnyTransport;
 
-/// A command to an [`Agent`]: producers use shared memory, nodes the transport that they were
-/// started with.
-pub type AgentCommand = ShardCommand<AnyTransport, Shm>;
+/// A command to an [`Agent`].
+pub type AgentCommand = ShardCommand<AnyTransport, AnyTransport>;
 
 /// The shard of a real node; its functions are those of [`Shard`].
-pub struct Agent(Shard<AnyTransport, Shm>);
+pub struct Agent(Shard<AnyTransport>);
 
 #[expect(missing_docs, reason = "they are described at `Shard`")]
 impl Agent {

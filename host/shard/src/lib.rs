@@ -278,8 +278,7 @@ impl<T: Transport, P: Transport> Shard<T, P> {
         self.subscribers.count()
     }
 
-    /// Whether work may arrive that nobody wakes the shard for: over UCX, or from an earlier
-    /// release.
+    /// Whether work may arrive that nobody wakes the shard for, as from an earlier release.
     pub fn needs_polling(&self) -> bool {
         self.producer_lanes.iter().any(ProducerLane::needs_polling)
             || self.owner_lanes.iter().any(OwnerLane::needs_polling)

@@ -1,22 +1,23 @@
-//! The transport between nodes, chosen when a node starts: one enum, so that the code above it is
-//! compiled once and every call is still dispatched statically.
+//! The transport of a lane, chosen when it opens: one enum, so that the code above it is compiled
+//! once and every call is still dispatched statically. Slots are in local memory whatever the
+//! transport, so writing and reading them takes no branch.
 //!
 //! A new transport is one more variant in each enum here.
 
+use crate::lines::SharedLine;
 use crate::shm::{Shm, ShmRegion, ShmRemote};
 use crate::transport::{Line, Region, Remote, Transport, TransportError};
-#[cfg(feature = "ucx")]
 use crate::ucx::{Ucx, UcxAddress, UcxRegion, UcxRemote};
 use core::ops::Range;
+use core::ptr::NonNull;
 use std::os::fd::OwnedFd;
 
-/// A transport that nodes can use between them.
+/// Any transport between processes.
 #[derive(Clone)]
 pub enum AnyTransport {
     /// Shared memory.
     Shm(Shm),
     /// Whatever UCX finds.
-    #[cfg(feature = "ucx")]
     Ucx(Ucx),
 }
 
@@ -24,41 +25,42 @@ impl AnyTransport {
     /// The name of [`Self::Shm`] in the configuration of a node.
     pub const SHM: &'static str = "shm";
     /// The name of [`Self::Ucx`] in the configuration of a node.
-    #[cfg(feature = "ucx")]
     pub const UCX: &'static str = "ucx";
     /// The names of all transports.
-    pub const NAMES: &'static [&'static str] = &[
-        Self::SHM,
-        #[cfg(feature = "ucx")]
-        Self::UCX,
-    ];
+    pub const NAMES: &'static [&'static str] = &[Self::SHM, Self::UCX];
 
     /// The name of this transport.
     pub fn name(&self) -> &'static str {
         match self {
             Self::Shm(_) => Self::SHM,
-            #[cfg(feature = "ucx")]
             Self::Ucx(_) => Self::UCX,
         }
     }
 }
 
 /// A region of [`AnyTransport`].
-pub enum AnyRegion {
-    /// In shared memory.
-    Shm(ShmRegion),
-    /// Over UCX.
-    #[cfg(feature = "ucx")]
-    Ucx(UcxRegion),
-}
+pub struct AnyRegion(Local, Either<ShmRegion, UcxRegion>);
 
 /// The reading side of an [`AnyRegion`].
-pub enum AnyRemote {
-    /// In shared memory.
-    Shm(ShmRemote),
-    /// Over UCX.
-    #[cfg(feature = "ucx")]
-    Ucx(UcxRemote),
+pub struct AnyRemote(Local, Either<ShmRemote, UcxRemote>);
+
+enum Either<S, U> {
+    Shm(S),
+    Ucx(Box<U>),
+}
+
+/// The lines of the region beside it.
+struct Local(NonNull<[SharedLine]>);
+
+// SAFETY: lines are made of atomics, and move to another thread with their owner.
+unsafe impl Send for Local {}
+
+impl Local {
+    #[inline(always)]
+    fn lines(&self) -> &[SharedLine] {
+        // SAFETY: their owner lives as long as this, and never moves them.
+        unsafe { self.0.as_ref() }
+    }
 }
 
 /// Where an [`AnyRegion`] is.
@@ -66,7 +68,6 @@ pub enum AnyAddress {
     /// Its descriptor.
     Shm(OwnedFd),
     /// Its address for UCX.
-    #[cfg(feature = "ucx")]
     Ucx(UcxAddress),
 }
 
@@ -75,7 +76,6 @@ macro_rules! each {
     ($kind:ident, $value:expr, $inner:ident => $call:expr) => {
         match $value {
             $kind::Shm($inner) => $call,
-            #[cfg(feature = "ucx")]
             $kind::Ucx($inner) => $call,
         }
     };
@@ -90,24 +90,21 @@ impl Transport for AnyTransport {
         match self {
             Self::Shm(shm) => shm
                 .register(lines)
-                .map(|(region, address)| (AnyRegion::Shm(region), AnyAddress::Shm(address))),
-            #[cfg(feature = "ucx")]
+                .map(|(region, address)| (AnyRegion::from(region), AnyAddress::Shm(address))),
             Self::Ucx(ucx) => ucx
                 .register(lines)
-                .map(|(region, address)| (AnyRegion::Ucx(region), AnyAddress::Ucx(address))),
+                .map(|(region, address)| (AnyRegion::from(region), AnyAddress::Ucx(address))),
         }
     }
 
     fn connect(&self, address: AnyAddress, lines: usize) -> Result<AnyRemote, TransportError> {
         match (self, address) {
             (Self::Shm(shm), AnyAddress::Shm(address)) => {
-                shm.connect(address, lines).map(AnyRemote::Shm)
+                shm.connect(address, lines).map(AnyRemote::from)
             }
-            #[cfg(feature = "ucx")]
             (Self::Ucx(ucx), AnyAddress::Ucx(address)) => {
-                ucx.connect(address, lines).map(AnyRemote::Ucx)
+                ucx.connect(address, lines).map(AnyRemote::from)
             }
-            #[cfg(feature = "ucx")]
             _ => Err(TransportError::NoAddress),
         }
     }
@@ -118,97 +115,106 @@ impl Transport for AnyTransport {
 }
 
 impl Region for AnyRegion {
-    #[inline]
+    #[inline(always)]
     fn lines(&self) -> usize {
-        each!(Self, self, region => region.lines())
+        self.0.lines().len()
     }
 
-    #[inline]
+    #[inline(always)]
     fn write(&mut self, line: usize, value: &Line) {
-        each!(Self, self, region => region.write(line, value));
+        let line = &self.0.lines()[line];
+        // SAFETY: in this process, only `self` and UCX know these lines. UCX reads those that were
+        // put, which a sender writes again only after they have arrived.
+        unsafe { line.write_alone(value) };
+    }
+
+    #[inline(always)]
+    fn write_with(&mut self, line: usize, first: u64, value: &Line) {
+        let line = &self.0.lines()[line];
+        // SAFETY: as above.
+        unsafe { line.write_alone(value) };
+        line.write_word(0, first);
     }
 
     #[inline]
     fn read(&self, line: usize) -> Line {
-        each!(Self, self, region => region.read(line))
+        self.0.lines()[line].read()
     }
 
     #[inline]
     fn put(&mut self, lines: Range<usize>) {
-        each!(Self, self, region => region.put(lines));
+        each!(Either, &mut self.1, region => region.put(lines));
     }
 
     #[inline]
     fn fence(&mut self) {
-        each!(Self, self, region => region.fence());
+        each!(Either, &mut self.1, region => region.fence());
     }
 
     #[inline]
     fn store(&mut self, line: usize, word: usize, value: u64) {
-        each!(Self, self, region => region.store(line, word, value));
+        each!(Either, &mut self.1, region => region.store(line, word, value));
     }
 
     #[inline]
     fn advance(&mut self) {
-        each!(Self, self, region => region.advance());
+        each!(Either, &mut self.1, region => region.advance());
     }
 
     #[inline]
     fn is_left(&self) -> bool {
-        each!(Self, self, region => region.is_left())
+        each!(Either, &self.1, region => region.is_left())
     }
 
     #[inline]
     fn wakes(&self) -> bool {
-        each!(Self, self, region => region.wakes())
+        each!(Either, &self.1, region => region.wakes())
     }
 }
 
 impl Remote for AnyRemote {
-    #[inline]
+    #[inline(always)]
     fn lines(&self) -> usize {
-        each!(Self, self, remote => remote.lines())
+        self.0.lines().len()
     }
 
     #[inline]
     fn get(&self, line: usize) -> Line {
-        each!(Self, self, remote => remote.get(line))
+        self.0.lines()[line].read()
     }
 
     #[inline]
     fn load(&self, line: usize, word: usize) -> u64 {
-        each!(Self, self, remote => remote.load(line, word))
+        each!(Either, &self.1, remote => remote.load(line, word))
     }
 
     #[inline]
     fn is_left(&self) -> bool {
-        each!(Self, self, remote => remote.is_left())
+        each!(Either, &self.1, remote => remote.is_left())
     }
 }
 
 impl From<ShmRegion> for AnyRegion {
     fn from(region: ShmRegion) -> Self {
-        Self::Shm(region)
+        Self(Local(region.memory().into()), Either::Shm(region))
     }
 }
 
 impl From<ShmRemote> for AnyRemote {
     fn from(remote: ShmRemote) -> Self {
-        Self::Shm(remote)
+        Self(Local(remote.memory().into()), Either::Shm(remote))
     }
 }
 
-#[cfg(feature = "ucx")]
 impl From<UcxRegion> for AnyRegion {
     fn from(region: UcxRegion) -> Self {
-        Self::Ucx(region)
+        Self(Local(region.memory().into()), Either::Ucx(Box::new(region)))
     }
 }
 
-#[cfg(feature = "ucx")]
 impl From<UcxRemote> for AnyRemote {
     fn from(remote: UcxRemote) -> Self {
-        Self::Ucx(remote)
+        Self(Local(remote.memory().into()), Either::Ucx(Box::new(remote)))
     }
 }
 

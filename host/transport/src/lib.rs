@@ -11,7 +11,7 @@
 //!   read-only.
 //! * [`Heap`]: both are the same allocation of one process. The same mailbox runs over it under
 //!   loom.
-//! * [`Ucx`]: the region is a local buffer, `put` copies lines or sends them into the peer's
+//! * [`Ucx`]: the region is a local buffer, `put` writes or sends lines into the peer's
 //!   memory, and the peer's remote is its own local memory.
 //!
 //! So nothing here dereferences memory of another host, and a [`Remote`] is always read locally.
@@ -41,7 +41,7 @@ pub mod conformance;
 mod delayed;
 #[cfg(not(loom))]
 pub mod shm;
-#[cfg(all(not(loom), feature = "ucx"))]
+#[cfg(not(loom))]
 pub mod ucx;
 #[cfg(not(loom))]
 pub mod waiting;
@@ -55,7 +55,7 @@ pub use shm::{
     Accepted, ConnectError, ConnectRequest, Connected, Listener, ListenerCounts, Shm, connect_shm,
 };
 pub use transport::{Line, Region, Remote, Transport, TransportError};
-#[cfg(all(not(loom), feature = "ucx"))]
+#[cfg(not(loom))]
 pub use ucx::{Ucx, UcxError};
 #[cfg(not(loom))]
 pub use waiting::Wakeup;

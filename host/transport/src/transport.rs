@@ -86,7 +86,7 @@ pub trait Region {
     }
 
     /// Whether a peer that reads this region can wake the process that writes it. Where it cannot,
-    /// a receiver that sleeps does not say so, and looks again after a while.
+    /// an end that sleeps does not say so here. Its link wakes it, or it looks again after a while.
     #[inline]
     fn wakes(&self) -> bool {
         true
@@ -173,6 +173,9 @@ pub enum TransportError {
     /// The worker has too many regions, or too many that wait for their readers. Retry later.
     #[error("too many regions are open or wait for their readers")]
     Busy,
+    /// The two ends have no transport of UCX in common. That lasts until one of them restarts.
+    #[error("no transport of UCX reaches the peer; compare UCX_TLS and UCX_NET_DEVICES")]
+    Unreachable,
     /// A UCX call failed.
     #[error("UCX call {call} failed: {reason}")]
     Ucx {

@@ -1,11 +1,11 @@
-//! Addresses of UCX regions, which any RPC peer may send.
+//! Addresses and grants of UCX regions, which any RPC peer may send.
 //!
 //! An address with a wrong checksum is refused at once. So each input is tried twice: unchanged,
 //! and with a valid magic and checksum.
 
 use zepto_core::hash::digest;
 use zepto_core::limits::UCX_ADDRESS_BYTES_MAX;
-use zepto_transport::ucx::decoders::RegionAddress;
+use zepto_transport::ucx::decoders::{Grant, Key, RegionAddress};
 
 use crate::Target;
 
@@ -22,6 +22,12 @@ pub fn run(input: &[u8]) {
     round_trip(input);
     if let Some(right) = with_valid_checksum(input) {
         round_trip(&right);
+    }
+    let rest = input.get(8..).unwrap_or_default();
+    for bytes in [input, &[&digest(rest).to_le_bytes(), rest].concat()] {
+        if let Some(grant) = Grant::decode(bytes) {
+            assert!(Grant::decode(&grant.encode().expect("its address fits")) == Some(grant));
+        }
     }
 }
 
@@ -51,5 +57,7 @@ fn seeds() -> Vec<Vec<u8>> {
     let worker = vec![7; 100];
     let writer = RegionAddress { number: 1, place: [2, 3], lines: 68, segment: None, worker };
     let reader = RegionAddress { segment: Some(6), ..writer.clone() };
-    [writer, reader].iter().filter_map(|address| address.encode().ok()).collect()
+    let key = Some(Key { address: 4096, packed: vec![9; 18] });
+    let grant = Grant { region: 1, reader: writer.clone(), key };
+    [writer.encode(), reader.encode(), grant.encode()].into_iter().flatten().collect()
 }

@@ -415,7 +415,7 @@ impl DiskFile for OpenFile {
         let file = &mut state.files[self.file];
         match mishap {
             None => file.sync(),
-            Some(Mishap::Error) => file.unsynced.clear(),
+            Some(Mishap::Error | Mishap::NoRoom) => file.unsynced.clear(),
             Some(Mishap::Kill) => {}
         }
         mishap.map_or(Ok(()), |mishap| Err(error_of(mishap)))

@@ -9,6 +9,7 @@ use clap::{Args, ValueEnum};
 use zepto_client::Durability;
 use zepto_client::blocking::Blocking;
 
+use crate::ucx::TransportArgs;
 use crate::{cluster, progress};
 use zepto_console::argument::{TableArgs, addresses};
 use zepto_console::failure::Failure;
@@ -85,6 +86,9 @@ pub struct FeedArgs {
     /// Print the result as one JSON object for each file
     #[arg(long)]
     pub json: bool,
+    /// The transport
+    #[command(flatten)]
+    pub transport: TransportArgs,
     /// The cluster secret
     #[command(flatten)]
     pub secret: SecretArgs,
@@ -154,6 +158,7 @@ async fn send_all(mut plan: Plan, inputs: Vec<Input>, args: &FeedArgs) -> Result
     let mut signals = Signals::listen()?;
     let doing = format!("feed to {}", args.to.join(", "));
     let client = cluster::connect(("feed", &doing), (&args.to, &args.secret), &mut signals).await?;
+    let client = args.transport.apply(client, &doing).await?;
     let (count, total) = (inputs.len(), inputs.iter().map(|input| input.length).sum());
     let mut done = 0;
     for (input, number) in inputs.into_iter().zip(1..) {

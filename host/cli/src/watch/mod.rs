@@ -30,6 +30,7 @@ use zepto_store::query::price_of;
 use crate::cluster::{self, ClusterArgs};
 use crate::gaps;
 use crate::query::show::price;
+use crate::ucx::TransportArgs;
 use missed::Missed;
 use position_file::PositionFile;
 
@@ -76,6 +77,9 @@ pub struct WatchArgs {
     /// Print CSV
     #[arg(long, conflicts_with = "json")]
     pub csv: bool,
+    /// The transport
+    #[command(flatten)]
+    pub transport: TransportArgs,
     /// The cluster
     #[command(flatten)]
     pub cluster: ClusterArgs,
@@ -95,6 +99,7 @@ pub async fn run(args: WatchArgs) -> Result<(), Failure> {
     let watched = async {
         let nodes = (&*cluster.at, &cluster.secret);
         let client = cluster::connect(("watch", &doing), nodes, &mut signals).await?;
+        let client = args.transport.apply(client, &doing).await?;
         let stop = Notify::new();
         let interrupted = async {
             signals.next().await;

@@ -198,8 +198,13 @@ impl Subscriber {
     fn take_or_park(&mut self) -> Option<Event> {
         report(self.poller.wait(Duration::ZERO).map(drop));
         self.receiver.set_parked(true);
-        // More may follow, and the wakeup for it is gone.
-        self.take().inspect(|_| self.poller.wake())
+        let event = self.take();
+        match event {
+            // More may follow, and the wakeup for it is gone.
+            Some(_) => self.poller.wake(),
+            None => self.poller.arm(),
+        }
+        event
     }
 
     fn take(&mut self) -> Option<Event> {

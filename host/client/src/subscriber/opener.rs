@@ -1,27 +1,28 @@
 //! Opens the lanes of a subscriber. Tasks do the waiting, and wake the subscriber.
 
 use super::receiver::{Lanes, WantedLane};
-use crate::ClientError;
 use crate::client::Inner;
 use crate::connect::{RETRY_AFTER, on_new_views};
 use crate::message::SubscribeRequest;
 use crate::real::random_128;
 use crate::task::Task;
+use crate::{Client, ClientError};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use tokio::sync::Notify;
 use zepto_core::view::{Destination, View};
-use zepto_protocol::lane::open_subscriber_lane;
-use zepto_transport::Shm;
+use zepto_protocol::lane::ucx::{Dialer, Remote};
+use zepto_transport::AnyTransport;
 use zepto_transport::mailbox::LaneReceiver;
 use zepto_transport::waiting::Poller;
 
-type Answer = (u64, String, Result<LaneReceiver<Shm>, ClientError>);
+type Answer = (u64, String, Result<LaneReceiver<AnyTransport>, ClientError>);
 
 pub(super) struct Opener {
     client: Arc<Inner>,
     poller: Arc<Poller>,
+    dialer: Arc<Dialer>,
     slots: u32,
     /// Each task sends at most one answer.
     answers: (Sender<Answer>, Receiver<Answer>),
@@ -36,7 +37,8 @@ pub(super) struct Opener {
 }
 
 impl Opener {
-    pub fn new(client: Arc<Inner>, poller: Arc<Poller>, slots: u32) -> Self {
+    pub fn new(client: &Client, poller: Arc<Poller>, slots: u32) -> Self {
+        let (dialer, client) = (client.dialer(&poller), Arc::clone(&client.inner));
         let answered = Arc::<Notify>::default();
         let (woken, notified) = (Arc::clone(&poller), Arc::clone(&answered));
         let views = on_new_views(&client, move || {
@@ -44,37 +46,46 @@ impl Opener {
             notified.notify_one();
         });
         let (answers, opening) = (channel(), BTreeMap::new());
-        Self { client, poller, slots, answers, opening, _views: views, answered, refusal: None }
+        Self {
+            client,
+            poller,
+            dialer,
+            slots,
+            answers,
+            opening,
+            _views: views,
+            answered,
+            refusal: None,
+        }
     }
 }
 
 impl Lanes for Opener {
-    type Transport = Shm;
+    type Transport = AnyTransport;
 
     fn request(&mut self, lane: WantedLane, view: &View) {
         let WantedLane { number, from, incarnation, terms, follows_failure } = lane;
         let Some(member) = view.placement().member(from.node) else { return };
-        let (name, address) = (member.name.clone(), member.address.clone());
+        let at = Remote::from(member);
         let (Destination { node, shard }, slots, nonce) = (from, self.slots, random_128());
         let request =
             SubscribeRequest { node, incarnation, shard, slots, nonce, is_shared: true, terms };
-        let (client, poller) = (Arc::clone(&self.client), Arc::clone(&self.poller));
+        let (dialer, poller) = (Arc::clone(&self.dialer), Arc::clone(&self.poller));
         let (answer, answered) = (self.answers.0.clone(), Arc::clone(&self.answered));
         let task = self.client.runtime.spawn(async move {
             if follows_failure {
                 tokio::time::sleep(RETRY_AFTER).await;
             }
-            let here = (&client.peers, client.host.as_slice());
-            let opened = open_subscriber_lane(here, &address, request, &poller).await;
+            let opened = dialer.open_subscriber_lane(&at, request).await;
             // If the subscriber is gone, the lane closes with the message.
-            drop(answer.send((number, name, opened)));
+            drop(answer.send((number, at.name, opened)));
             poller.wake();
             answered.notify_one();
         });
         self.opening.insert(from, Task(task));
     }
 
-    fn poll(&mut self) -> Option<(u64, Result<LaneReceiver<Shm>, String>)> {
+    fn poll(&mut self) -> Option<(u64, Result<LaneReceiver<AnyTransport>, String>)> {
         use ClientError::{Denied, Refused, Unsupported};
         use zepto_core::Refusal::{LimitReached, Malformed};
         let (number, name, opened) = self.answers.1.try_recv().ok()?;

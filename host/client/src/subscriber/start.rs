@@ -140,7 +140,7 @@ impl Client {
             let advice = "raise the limit of open files, or let one subscriber take many symbols";
             ClientError::Failed(format!("cannot begin a subscriber: {error}; {advice}"))
         })?;
-        let opener = Opener::new(Arc::clone(&self.inner), Arc::clone(&poller), slots);
+        let opener = Opener::new(self, Arc::clone(&poller), slots);
         let prefix = match (symbols, symbols_from) {
             (Symbols::Prefix(text), Some(known)) => Some(Prefix::new(client.clone(), text, known)),
             _ => None,

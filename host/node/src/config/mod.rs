@@ -46,6 +46,8 @@ pub struct Config {
     pub transport: String,
     /// UCX's library, for the transport `ucx`: a name that the loader finds, or a path.
     pub ucx_library: String,
+    /// Whether producers and subscribers may use UCX, which does not encrypt.
+    pub ucx_clients: bool,
     /// Memory for ticks.
     pub memory: Size,
     /// Directory for the node's identity, its incarnation and its control log.
@@ -176,6 +178,7 @@ impl Default for Config {
             seeds: Vec::new(),
             transport: "shm".into(),
             ucx_library: UCX_LIBRARY.into(),
+            ucx_clients: false,
             memory: Size(1 << 30),
             data_dir: PathBuf::new(),
             secret_file: None,
@@ -350,6 +353,9 @@ impl Config {
     }
 
     fn check_transport(&self) -> Result<(), ConfigError> {
+        value("ucx_clients", !self.ucx_clients || self.transport == AnyTransport::UCX, || {
+            "it needs the transport \"ucx\"".into()
+        })?;
         let names = AnyTransport::NAMES;
         value("transport", names.contains(&self.transport.as_str()), || {
             format!("unknown transport {:?}; choose {}", self.transport, names.join(" or "))
@@ -413,7 +419,7 @@ mod tests {
     #[test]
     fn invalid_value_is_reported_with_key() {
         type Change = fn(&mut Config);
-        let cases: [(&str, Change); 17] = [
+        let cases: [(&str, Change); 18] = [
             ("node_id", |c| c.node_id.clear()),
             ("node_id", |c| c.node_id = "a b".into()),
             ("listen", |c| c.listen = "9000".into()),
@@ -421,6 +427,7 @@ mod tests {
             ("advertise", |c| c.advertise = "host".into()),
             ("admin", |c| c.admin = "on".into()),
             ("seeds", |c| c.seeds = vec!["host:99999".into()]),
+            ("ucx_clients", |c| c.ucx_clients = true),
             ("transport", |c| c.transport = "tcp".into()),
             ("plugins", |c| c.plugins = vec![PluginConfig::of("a b".into(), "k8s.wasm".into())]),
             ("plugins", |c| {

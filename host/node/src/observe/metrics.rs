@@ -193,6 +193,14 @@ impl Numbers {
             ("transport", transport::name(&local.transports).to_owned()),
         ];
         page.gauge("zepto_build_info", "Always 1; the labels say what runs", [(build, 1.0)])?;
+        let lanes = transport::count_lanes(&local.lanes).into_iter().map(|(peer, way, count)| {
+            (vec![("peer", peer.to_owned()), ("way", way.to_owned())], count as f64)
+        });
+        page.gauge(
+            "zepto_ucx_lanes",
+            "Lanes of a node with UCX, by how their ticks travel",
+            lanes,
+        )?;
         let help = "When the process started, in seconds since the Unix epoch";
         page.gauge(
             "zepto_process_start_time_seconds",

@@ -56,7 +56,11 @@ impl Observer {
             moving: partitions.iter().filter(moving).count() as u32,
             symbols: state.with_topology(|topology| topology.symbols.count()),
             transport: transport::name(&self.local.transports).into(),
-            transport_notes: transport::report(&self.local.transports),
+            transport_notes: [
+                transport::report(&self.local.transports),
+                transport::report_lanes(&self.local.lanes),
+            ]
+            .concat(),
             members: members.collect(),
             store: store_counters(&joined.shards),
             shards: joined.shards.iter().map(|port| port.counters()).collect(),

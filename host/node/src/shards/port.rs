@@ -11,14 +11,12 @@ use zepto_core::counters::ShardCounters;
 use zepto_core::view::shard_of;
 use zepto_shard::{AgentCommand, ShardRequests};
 use zepto_store::StoreReader;
-use zepto_transport::AnyTransport;
 use zepto_transport::waiting::Poller;
 
 /// The interface of one shard to the rest of the node. Cheap to clone; any thread may use it.
 #[derive(Clone)]
 pub struct ShardPort {
     pub(super) commands: SyncSender<AgentCommand>,
-    pub(super) transport: AnyTransport,
     pub(super) poller: Arc<Poller>,
     pub(super) reader: StoreReader,
     /// Rounds of work so far; a shard that hangs does none.
@@ -42,11 +40,6 @@ impl ShardPort {
     /// The ticks of the shard, for readers.
     pub fn reader(&self) -> &StoreReader {
         &self.reader
-    }
-
-    /// The transport between nodes.
-    pub fn transport(&self) -> &AnyTransport {
-        &self.transport
     }
 
     /// Rounds of work so far.

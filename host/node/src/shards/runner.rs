@@ -15,8 +15,8 @@ use zepto_core::limits::{RPC_LANE_SLOTS, SHARD_COMMANDS_MAX};
 use zepto_core::time::Nanos;
 use zepto_core::view::View;
 use zepto_shard::{Agent, Identity, ShardRequests};
+use zepto_transport::AnyTransport;
 use zepto_transport::waiting::{self, IdlePolicy, Poller, Waiter};
-use zepto_transport::{AnyTransport, Transport};
 
 /// Time between two publications of a shard's counters.
 const COUNT_EVERY: Duration = Duration::from_millis(50);
@@ -58,9 +58,11 @@ impl Runner {
         }
         let (announce, requests) = watch::channel(Arc::default());
         let poller = Poller::new().map_err(io::Error::other)?;
+        if let AnyTransport::Ucx(ucx) = transport {
+            poller.drive(ucx.clone())?;
+        }
         let port = ShardPort {
             commands: sender,
-            transport: transport.clone(),
             requests,
             poller,
             view_index: Arc::default(),
@@ -138,7 +140,7 @@ impl waiting::Agent for Runner {
 
     fn work(&mut self, now: Nanos) -> usize {
         let Self { agent, port, env, announce, .. } = self;
-        let work = port.transport.progress() + agent.do_work(now, env.wall_ns());
+        let work = agent.do_work(now, env.wall_ns());
         port.rounds.store(port.rounds.load(Ordering::Relaxed) + 1, Ordering::Relaxed);
         port.view_index.store(agent.view_index(), Ordering::Relaxed);
         port.subscribers.store(agent.subscribers(), Ordering::Relaxed);

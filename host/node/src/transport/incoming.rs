@@ -1,9 +1,8 @@
-//! Accepts the lanes of producers, owners and subscribers: over shared memory, over RPC, or as an
-//! offer.
+//! Accepts the lanes of producers, owners and subscribers: over shared memory, RPC or UCX.
 
 use super::listener::ExpectedLanes;
 use super::subscribers::ExpectedSubscribers;
-use super::{accept_offer, check_owner, lane_command};
+use super::{check_owner, compat, lane_command};
 use crate::context::{Joined, Local};
 use crate::log::Log;
 use crate::refusal::refused;
@@ -13,10 +12,16 @@ use crate::tasks::Tasks;
 use std::sync::Arc;
 use tokio::sync::Notify;
 use zepto_control::ControlLog;
+use zepto_core::limits::LANE_SLOTS;
 use zepto_core::{Incarnation, NodeId, Refusal};
-use zepto_protocol::lane::{accept_lane, accept_shared_lane};
+use zepto_protocol::lane::ucx::{
+    Failure, LaneList, Listed, Role, Wanted, open_receiver, open_sender,
+};
+use zepto_protocol::lane::{accept_lane, accept_shared_lane, accept_subscriber_lane};
 use zepto_protocol::message::{LaneOffer, LanePurpose, LaneRequest, Response, SubscribeRequest};
 use zepto_rpc::{HandlerError, LaneSink, OfferedLane};
+use zepto_shard::ShardCommand;
+use zepto_transport::Ucx;
 
 const TOO_MANY: &str = "too many lanes are being opened";
 
@@ -28,6 +33,15 @@ pub(crate) struct IncomingLanes {
     shards: Vec<ShardPort>,
     expected: Arc<ExpectedLanes>,
     subscribers: ExpectedSubscribers,
+    list: LaneList,
+    has_ucx_clients: bool,
+}
+
+/// A lane over UCX that may open.
+enum Admitted {
+    Lane(LaneRequest),
+    Probe(LaneRequest),
+    Subscriber(SubscribeRequest),
 }
 
 impl IncomingLanes {
@@ -36,7 +50,11 @@ impl IncomingLanes {
         let Joined { node, log, shards, .. } = joined.clone();
         let expected = ExpectedLanes::start(shards.clone(), Arc::clone(&local.env), tasks)?;
         let (incarnation, subscribers) = (local.incarnation, ExpectedSubscribers::default());
-        Ok(Self { node, incarnation, log, shards, expected, subscribers })
+        // Only a node with UCX shows its lanes.
+        let has_ucx = shards.iter().any(|port| port.poller().ucx().is_some());
+        let list = if has_ucx { local.lanes.clone() } else { LaneList::default() };
+        let has_ucx_clients = local.has_ucx_clients;
+        Ok(Self { node, incarnation, log, shards, expected, subscribers, list, has_ucx_clients })
     }
 
     /// Tells a process on this machine where to open a lane over shared memory.
@@ -51,7 +69,9 @@ impl IncomingLanes {
     pub async fn accept_offer(&self, offer: LaneOffer) -> Result<Response, HandlerError> {
         let port = self.port(&offer.lane)?.clone();
         check_owner(&offer.lane, self.log.state().view().placement())?;
-        match tokio::task::spawn_blocking(move || accept_offer(&port, offer)).await {
+        let listed = self.list.add(self.role(&offer.lane));
+        match tokio::task::spawn_blocking(move || compat::accept_offer(&port, offer, listed)).await
+        {
             Ok(address) => Ok(Response::OfferLane { address: address? }),
             Err(error) => Err(HandlerError::Unknown(error.to_string())),
         }
@@ -63,7 +83,8 @@ impl IncomingLanes {
             Ok(port) => {
                 // If the shard does not take the lane, the peer sees its connection close.
                 if let Some(receiver) = accept_lane(offered, request.slots) {
-                    port.send(lane_command(request.purpose, receiver));
+                    let receiver = receiver.kept_by(self.over_tcp(self.role(request)));
+                    port.send(lane_command(request.purpose, receiver.into_transport()));
                 }
             }
             Err((reason, text)) => offered.refuse(reason, &text),
@@ -79,7 +100,8 @@ impl IncomingLanes {
         let port = self.port(request)?;
         let (sink, receiver) =
             accept_shared_lane(request.slots, Arc::clone(port.poller()), credit)?;
-        if !port.send(lane_command(request.purpose, receiver)) {
+        let receiver = receiver.kept_by(self.over_tcp(self.role(request)));
+        if !port.send(lane_command(request.purpose, receiver.into_transport())) {
             return Err((Refusal::Overloaded, TOO_MANY.into()));
         }
         Ok(sink)
@@ -93,7 +115,83 @@ impl IncomingLanes {
 
     /// Gives a shard the lane of a subscriber with its connection, or refuses it.
     pub fn take_subscriber(&self, nonce: u128, offered: OfferedLane) {
-        self.subscribers.take(nonce, offered);
+        let (port, request) = match self.subscribers.take(nonce) {
+            Ok(expected) => expected,
+            Err((reason, text)) => return offered.refuse(reason, &text),
+        };
+        // If the shard does not take the lane, the subscriber sees its connection close.
+        if let Some(sender) = accept_subscriber_lane(offered, request.slots) {
+            let sender = sender.kept_by(self.over_tcp(Role::Subscriber));
+            port.send(ShardCommand::Subscriber(sender.into_transport(), request.terms));
+        }
+    }
+
+    /// Opens a lane over UCX with this side channel and gives it to its shard, or refuses it.
+    pub fn take_over_ucx(&self, wanted: Wanted, offered: OfferedLane) {
+        let (port, ucx, role, admitted) = match self.admit(wanted) {
+            Ok(admitted) => admitted,
+            Err((reason, text)) => return offered.refuse(reason, &text),
+        };
+        let list = self.list.clone();
+        let opened = async move {
+            let side = offered.into_side_channel().map_err(|end| Failure::Gone(end.to_string()))?;
+            port.send(match admitted {
+                Admitted::Probe(lane) => {
+                    return open_receiver(ucx, side, lane.slots).await.map(drop);
+                }
+                Admitted::Lane(lane) => {
+                    let open = open_receiver(ucx, side, lane.slots).await?;
+                    lane_command(lane.purpose, open.finish(list.add(role)))
+                }
+                Admitted::Subscriber(request) => {
+                    let open = open_sender(ucx, side, request.slots).await?;
+                    ShardCommand::Subscriber(open.finish(list.add(role)), request.terms)
+                }
+            });
+            Ok(())
+        };
+        tokio::spawn(async move {
+            if let Err(why) = opened.await {
+                tracing::debug!(%why, "a peer has opened no lane over UCX");
+            }
+        });
+    }
+
+    /// `LimitReached` tells the peer to do without UCX.
+    fn admit(&self, wanted: Wanted) -> Result<(ShardPort, Ucx, Role, Admitted), (Refusal, String)> {
+        let declined = |text: &str| (Refusal::LimitReached, text.to_owned());
+        let check = |lane: &LaneRequest| {
+            check_owner(lane, self.log.state().view().placement())?;
+            if lane.slots as usize > LANE_SLOTS {
+                return Err(declined("the lane has too many slots"));
+            }
+            Ok((self.port(lane)?.clone(), self.role(lane)))
+        };
+        let ((port, role), admitted) = match wanted {
+            Wanted::Lane(lane) => (check(&lane)?, Admitted::Lane(lane)),
+            Wanted::Probe(lane) => (check(&lane)?, Admitted::Probe(lane)),
+            Wanted::Subscriber(nonce) => {
+                let (port, request) = self.subscribers.take(nonce)?;
+                ((port, Role::Subscriber), Admitted::Subscriber(request))
+            }
+        };
+        let ucx = port.poller().ucx().cloned();
+        let ucx = ucx.ok_or_else(|| declined("the node runs without --transport ucx"))?;
+        if !self.has_ucx_clients && !matches!(role, Role::Owner(_)) {
+            return Err(declined("the node runs without --ucx-clients"));
+        }
+        Ok((port, ucx, role, admitted))
+    }
+
+    /// Who asks for a lane.
+    fn role(&self, request: &LaneRequest) -> Role {
+        let LanePurpose::Replica { owner, .. } = request.purpose else { return Role::Producer };
+        let view = self.log.state().view();
+        Role::Owner(view.placement().member(owner).map_or(owner.to_string(), |it| it.name.clone()))
+    }
+
+    fn over_tcp(&self, role: Role) -> Box<Listed> {
+        Box::new(self.list.add(role))
     }
 
     /// The shard that a requested lane leads to, if it can take the lane.

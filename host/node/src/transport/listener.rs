@@ -4,7 +4,7 @@
 //! answer has the name of the listener's socket and a nonce. The nonce identifies the lane and the
 //! shard; it is valid for one lane and for a few seconds.
 
-use super::{lane_command, uses_listener};
+use super::lane_command;
 use crate::shards::ShardPort;
 use crate::start_error::StartError;
 use crate::tasks::Tasks;
@@ -19,6 +19,7 @@ use zepto_core::lock::Lock;
 use zepto_core::time::Nanos;
 use zepto_protocol::message::{LanePurpose, LaneRequest};
 use zepto_protocol::real::random_128;
+use zepto_transport::mailbox::LaneReceiver;
 use zepto_transport::{ConnectRequest, Listener};
 
 /// How long a nonce is valid.
@@ -60,7 +61,7 @@ impl ExpectedLanes {
     /// Too many lanes are expected already.
     pub fn expect(&self, request: LaneRequest) -> Result<(String, u128), Refusal> {
         let is_replica = matches!(request.purpose, LanePurpose::Replica { .. });
-        if is_replica && !self.shards.first().is_some_and(|port| uses_listener(port.transport())) {
+        if is_replica && self.shards.iter().any(|port| port.poller().ucx().is_some()) {
             return Ok((String::new(), 0));
         }
         let now = self.env.now();
@@ -111,5 +112,5 @@ fn accept(offered: ConnectRequest, lanes: &ExpectedLanes) {
         Ok(accepted) => accepted,
         Err(error) => return tracing::warn!(%error, "cannot share the memory of a lane"),
     };
-    port.send(lane_command(request.purpose, accepted.into()));
+    port.send(lane_command(request.purpose, LaneReceiver::from(accepted).into_transport()));
 }

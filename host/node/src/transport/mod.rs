@@ -1,54 +1,55 @@
-//! Lanes between nodes, over the transport that a node was started with.
+//! The lanes of a node, over the transport that it was started with.
 //!
-//! Nodes with shared memory connect to each other like producers do (see [`listener`]). The ends of
-//! a lane over UCX exchange their addresses over RPC. Where neither works, a lane goes over RPC.
-//!
-//! A new transport gets a module here, an arm in each `match` of this file, and a variant in
-//! [`AnyTransport`].
+//! Nodes with shared memory connect to each other like producers do (see [`listener`]). For UCX,
+//! see [`zepto_protocol::lane::ucx`]. Where neither works, a lane goes over RPC.
 
+mod compat;
 mod incoming;
 mod listener;
+mod report;
 mod subscribers;
-#[cfg(feature = "ucx")]
-mod ucx;
 
 pub(crate) use incoming::IncomingLanes;
+pub use report::report;
+pub(crate) use report::{count_lanes, report_lanes};
 
 use crate::config::Config;
+use crate::context::Local;
 use crate::shards::ShardPort;
 use crate::start_error::StartError;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use zepto_core::Refusal;
 use zepto_core::topology::{Member, MemberState, Placement};
 use zepto_protocol::AskError;
-use zepto_protocol::lane::open_lane as open_shm_lane;
-use zepto_protocol::message::{LaneOffer, LanePurpose, LaneRequest};
-use zepto_rpc::Peers;
+use zepto_protocol::lane::ucx::{Dialer, Remote};
+use zepto_protocol::message::{LanePurpose, LaneRequest};
 use zepto_shard::{AgentCommand, OwnerLaneTerms, ProducerLaneTerms, ShardCommand};
 use zepto_transport::mailbox::{LaneReceiver, Opened};
-use zepto_transport::{AnyTransport, Shm};
-
-/// How to reach other nodes.
-#[derive(Clone)]
-pub struct PeerRoute {
-    /// Connections.
-    pub peers: Peers,
-    /// Identifies the processes that can share memory with this one.
-    pub host: Vec<u8>,
-}
+use zepto_transport::ucx::UcxOptions;
+use zepto_transport::{AnyTransport, Shm, Ucx};
 
 /// Opens the configured transport, once for each shard, for a node that listens at `address`.
 ///
 /// # Errors
 /// The transport is not available, or must not be used at this address.
 pub fn open(config: &Config, address: SocketAddr) -> Result<Vec<AnyTransport>, StartError> {
-    let open_one = |_| match config.transport.as_str() {
-        AnyTransport::SHM => Ok(AnyTransport::Shm(Shm)),
-        #[cfg(feature = "ucx")]
-        AnyTransport::UCX => ucx::open(config, address).map(AnyTransport::Ucx),
+    let (shards, is_loopback) = (config.shard_count(), address.ip().is_loopback());
+    match config.transport.as_str() {
+        AnyTransport::SHM => Ok(vec![AnyTransport::Shm(Shm); shards.into()]),
+        // UCX authenticates nobody.
+        AnyTransport::UCX if !is_loopback && !config.insecure_bind => {
+            Err(StartError::InsecureTransport(address))
+        }
+        AnyTransport::UCX => {
+            let options = UcxOptions::new(&config.ucx_library, is_loopback);
+            let open_one = |_| Ucx::open(&options).map(AnyTransport::Ucx);
+            Ucx::check(&options, shards)
+                .and_then(|()| (0..shards).map(open_one).collect())
+                .map_err(|error| StartError::Transport(error.to_string()))
+        }
         name => Err(StartError::Transport(format!("nodes cannot use the transport {name:?}"))),
-    };
-    (0..config.shard_count()).map(open_one).collect()
+    }
 }
 
 /// The name of the transport, as in the configuration.
@@ -56,58 +57,43 @@ pub fn name(transports: &[AnyTransport]) -> &'static str {
     transports.first().map_or("", AnyTransport::name)
 }
 
-/// Describes the transport for an operator, in lines.
-pub fn report(transports: &[AnyTransport]) -> Vec<String> {
-    match transports.first() {
-        #[cfg(feature = "ucx")]
-        Some(AnyTransport::Ucx(_)) => ucx::report(transports),
-        _ => Vec::new(),
+/// Opens the lanes of one shard to its replicas.
+#[derive(Clone)]
+pub(crate) struct OutgoingLanes {
+    local: Arc<Local>,
+    dialer: Arc<Dialer>,
+    ucx: Option<Ucx>,
+}
+
+impl OutgoingLanes {
+    pub fn new(local: &Arc<Local>, port: &ShardPort) -> Self {
+        let ucx = port.poller().ucx().cloned();
+        // The detour of a lane over UCX is always TCP.
+        let (host, options) = match ucx {
+            Some(_) => (Vec::new(), UcxOptions::in_use()),
+            None => (local.host.clone(), None),
+        };
+        let (here, poller) = ((local.peers.clone(), host), Arc::clone(port.poller()));
+        let dialer = Dialer::new(here, poller, options, local.lanes.clone());
+        Self { local: Arc::clone(local), dialer, ucx }
     }
-}
 
-/// Whether replicas get their lanes through the [`listener`].
-fn uses_listener(transport: &AnyTransport) -> bool {
-    matches!(transport, AnyTransport::Shm(_))
-}
-
-/// Opens a lane to a shard of another node.
-///
-/// # Errors
-/// The node cannot be reached, or refuses the lane.
-pub async fn open_lane(
-    transport: &AnyTransport,
-    route: &PeerRoute,
-    address: &str,
-    request: LaneRequest,
-) -> Result<Opened<AnyTransport>, AskError> {
-    match transport {
-        AnyTransport::Shm(_) => {
-            let opened = open_shm_lane(&route.peers, &route.host, address, request).await?;
-            Ok(opened.into_transport())
+    pub async fn open(
+        &self,
+        at: &Remote,
+        lane: LaneRequest,
+    ) -> Result<Opened<AnyTransport>, AskError> {
+        match (self.dialer.open_lane(at, lane.clone()).await, &self.ucx) {
+            (Err(AskError::Unsupported(_)), Some(ucx)) => {
+                compat::open_lane(ucx, &self.local, at, lane).await
+            }
+            (opened, _) => opened,
         }
-        #[cfg(feature = "ucx")]
-        AnyTransport::Ucx(ucx) => ucx::open_lane(ucx, route, address, request).await,
     }
 }
 
-/// Accepts a lane that an owner offers; returns the address of the receiver. The address is empty
-/// where this transport takes no such offers: then the owner opens a lane over RPC.
-///
-/// # Errors
-/// Why the lane is refused.
-fn accept_offer(port: &ShardPort, offer: LaneOffer) -> Result<Vec<u8>, (Refusal, String)> {
-    match port.transport() {
-        AnyTransport::Shm(_) => {
-            drop(offer);
-            Ok(Vec::new())
-        }
-        #[cfg(feature = "ucx")]
-        AnyTransport::Ucx(ucx) => ucx::accept_offer(ucx, port, offer),
-    }
-}
-
-/// The command that gives a shard the receiving end of a lane in shared memory.
-fn lane_command(purpose: LanePurpose, receiver: LaneReceiver<Shm>) -> AgentCommand {
+/// The command that gives a shard the receiving end of a lane.
+fn lane_command(purpose: LanePurpose, receiver: LaneReceiver<AnyTransport>) -> AgentCommand {
     match purpose {
         LanePurpose::Producer { memory_only } => ShardCommand::ProducerLane(
             receiver,
@@ -119,7 +105,7 @@ fn lane_command(purpose: LanePurpose, receiver: LaneReceiver<Shm>) -> AgentComma
         ),
         LanePurpose::Replica { owner: node, incarnation } => {
             let terms = OwnerLaneTerms { node, incarnation };
-            ShardCommand::OwnerLane(receiver.into_transport(), terms)
+            ShardCommand::OwnerLane(receiver, terms)
         }
     }
 }

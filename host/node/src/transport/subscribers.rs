@@ -10,9 +10,9 @@ use zepto_core::limits::{
     LANE_OPEN_TIMEOUT_MS, RPC_LANE_SLOTS, SUBSCRIBERS_PER_SHARD_MAX, SYMBOLS_MAX,
 };
 use zepto_core::lock::Lock;
-use zepto_protocol::lane::{accept_subscriber_lane, connect_to_subscriber};
+use zepto_protocol::lane::connect_to_subscriber;
 use zepto_protocol::message::SubscribeRequest;
-use zepto_rpc::{HandlerError, OfferedLane};
+use zepto_rpc::HandlerError;
 use zepto_shard::ShardCommand;
 use zepto_transport::LaneSpec;
 
@@ -56,7 +56,7 @@ impl ExpectedSubscribers {
         let failed = |error: &dyn ToString| HandlerError::Unknown(error.to_string());
         let connected = tokio::task::spawn_blocking(move || connect_to_subscriber(spec)).await;
         let sender = connected.map_err(|error| failed(&error))?.map_err(|error| failed(&error))?;
-        let is_sent = port.send(ShardCommand::Subscriber(sender, request.terms));
+        let is_sent = port.send(ShardCommand::Subscriber(sender.into_transport(), request.terms));
         if is_sent { Ok(()) } else { Err(refused(Refusal::Overloaded, TOO_MANY)) }
     }
 
@@ -77,14 +77,9 @@ impl ExpectedSubscribers {
         Ok(())
     }
 
-    /// Gives a shard the lane of a subscriber that has connected, or refuses it.
-    pub fn take(&self, nonce: u128, offered: OfferedLane) {
-        let Some(Expected { port, request, .. }) = self.0.locked().remove(&nonce) else {
-            return offered.refuse(Refusal::NotReady, "no such lane is expected");
-        };
-        // If the shard does not take the lane, the subscriber sees its connection close.
-        if let Some(sender) = accept_subscriber_lane(offered, request.slots) {
-            port.send(ShardCommand::Subscriber(sender, request.terms));
-        }
+    /// The shard and the request of a subscriber that has connected.
+    pub fn take(&self, nonce: u128) -> Result<(ShardPort, SubscribeRequest), (Refusal, String)> {
+        let expected = self.0.locked().remove(&nonce).map(|it| (it.port, it.request));
+        expected.ok_or_else(|| (Refusal::NotReady, "no such lane is expected".into()))
     }
 }

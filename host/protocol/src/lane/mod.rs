@@ -8,6 +8,7 @@ mod from_socket;
 mod open;
 mod subscriber;
 mod to_socket;
+pub mod ucx;
 mod watch;
 
 pub use from_socket::{accept_lane, accept_shared_lane};

@@ -9,8 +9,8 @@ use core::time::Duration;
 use zepto_core::limits::{LANE_OPEN_TIMEOUT_MS, RPC_LANE_SLOTS};
 use zepto_core::view::Destination;
 use zepto_rpc::Peers;
-use zepto_transport::Shm;
 use zepto_transport::mailbox::{LaneSender, LaneSpec, Opened};
+use zepto_transport::{Shm, Transport};
 
 /// Time for one lane to open.
 pub(super) const OPEN_WITHIN: Duration = Duration::from_millis(LANE_OPEN_TIMEOUT_MS);
@@ -56,7 +56,7 @@ pub async fn open_rpc_lane(
     Ok(opened(&request, sender.map_err(|error| AskError::Unknown(error.to_string()))?))
 }
 
-fn opened(request: &LaneRequest, sender: LaneSender<Shm>) -> Opened<Shm> {
+pub(super) fn opened<T: Transport>(request: &LaneRequest, sender: LaneSender<T>) -> Opened<T> {
     let to = Destination { node: request.node, shard: request.shard };
     Opened { to, incarnation: request.incarnation, sender }
 }

@@ -61,7 +61,11 @@ pub async fn open_subscriber_lane(
     Ok(lane)
 }
 
-async fn announce(peers: &Peers, address: &str, request: SubscribeRequest) -> Result<(), AskError> {
+pub(super) async fn announce(
+    peers: &Peers,
+    address: &str,
+    request: SubscribeRequest,
+) -> Result<(), AskError> {
     let request = Request::Read(ReadRequest::Subscribe(request));
     match ask_living(peers, address, &request, OPEN_WITHIN).await? {
         Response::Read(ReadAnswer::Subscribe) => Ok(()),

@@ -10,7 +10,7 @@ use zepto_abi::Refusal;
 use super::connect::{connect, failed};
 use super::receiving::{Receiving, encode_credit};
 use super::socket::LaneSocket;
-use super::{LaneEnd, LaneSink, OutgoingLane, Sending};
+use super::{LaneEnd, LaneSink, OutgoingLane, Sending, SideChannel};
 use crate::call::CallError;
 use crate::config::Config;
 use crate::counters::Traffic;
@@ -63,6 +63,15 @@ impl OfferedLane {
         (self.socket.flush() == Ok(true)).then(|| OutgoingLane::new(self.socket, sending))
     }
 
+    /// Accepts a lane whose slots go another way. Needs a runtime.
+    ///
+    /// # Errors
+    /// The connection has failed.
+    pub fn into_side_channel(self) -> Result<SideChannel, LaneEnd> {
+        let mut channel = SideChannel::new(self.socket)?;
+        channel.send_frame(Kind::LaneOpened, &[0; 8]).map(|()| channel)
+    }
+
     /// Accepts the lane. The peer learns of it with the first [`IncomingLane::answer`]. `None` if
     /// the capacity of the sink is no valid window; then the lane is refused.
     pub fn accept(mut self, sink: Box<dyn LaneSink>) -> Option<IncomingLane> {
@@ -110,7 +119,8 @@ impl IncomingLane {
         self.socket.read(|kind, payload| match kind {
             Kind::LaneData => self.receiving.data(payload),
             kind => Err(LaneEnd::unexpected(kind)),
-        })
+        })?;
+        Ok(())
     }
 
     /// Sends the credit of the sink. While the socket has no room, the credit stays in the sink.

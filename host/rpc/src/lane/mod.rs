@@ -30,12 +30,14 @@ mod incoming;
 mod outgoing;
 mod receiving;
 mod sending;
+mod side;
 mod socket;
 
 pub use incoming::{IncomingLane, OfferedLane};
 pub use outgoing::{FRAME_SLOTS, OutgoingLane};
 pub use receiving::Receiving;
 pub use sending::Sending;
+pub use side::SideChannel;
 pub use zepto_core::refusals::RefusedRange;
 
 /// The `extra` of a HELLO whose connection is for one lane. Earlier releases ignore it.

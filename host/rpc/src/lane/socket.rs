@@ -6,7 +6,7 @@
 
 use std::io::{self, ErrorKind, Read as _};
 use std::net::{Shutdown, TcpStream};
-use std::os::fd::{AsFd, BorrowedFd};
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd, RawFd};
 use std::sync::Arc;
 
 use rustix::io::Errno;
@@ -71,11 +71,11 @@ impl LaneSocket {
         })
     }
 
-    /// Reads once, and passes each complete frame but pings to `take`.
+    /// Reads once, and passes each complete frame but pings to `take`. Returns the bytes read.
     pub fn read(
         &mut self,
         mut take: impl FnMut(Kind, &[u8]) -> Result<(), LaneEnd>,
-    ) -> Result<(), LaneEnd> {
+    ) -> Result<usize, LaneEnd> {
         let bytes = match std::mem::take(&mut self.unread) {
             0 => self.read_socket()?,
             unread => unread,
@@ -96,11 +96,11 @@ impl LaneSocket {
             Ok(())
         };
         let mut raw = &self.buffer[..bytes];
-        let Some(records) = &mut self.records else { return take_frames(raw) };
+        let Some(records) = &mut self.records else { return take_frames(raw).map(|()| bytes) };
         while records.open(&mut raw, &mut self.plain).map_err(broken)? {
             take_frames(&self.plain)?;
         }
-        Ok(())
+        Ok(bytes)
     }
 
     fn read_socket(&mut self) -> Result<usize, LaneEnd> {
@@ -180,6 +180,12 @@ impl LaneSocket {
 impl AsFd for LaneSocket {
     fn as_fd(&self) -> BorrowedFd<'_> {
         self.stream.as_fd()
+    }
+}
+
+impl AsRawFd for LaneSocket {
+    fn as_raw_fd(&self) -> RawFd {
+        self.stream.as_raw_fd()
     }
 }
 

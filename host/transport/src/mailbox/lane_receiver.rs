@@ -1,6 +1,6 @@
 //! The receiving end of a lane with its [`Link`]. Shards receive through it.
 
-use super::{LaneError, Link, Receiver};
+use super::{Keeper, LaneError, Link, Receiver};
 use crate::transport::Transport;
 use core::ops::{Deref, DerefMut};
 
@@ -8,12 +8,13 @@ use core::ops::{Deref, DerefMut};
 pub struct LaneReceiver<T: Transport> {
     receiver: Receiver<T>,
     link: Box<dyn Link>,
+    keeper: Option<Box<dyn Keeper>>,
 }
 
 impl<T: Transport> LaneReceiver<T> {
     /// Joins a receiver and its link.
     pub fn new(receiver: Receiver<T>, link: impl Link + 'static) -> Self {
-        Self { receiver, link: Box::new(link) }
+        Self { receiver, link: Box::new(link), keeper: None }
     }
 
     /// The same end of the lane, as one of a transport that includes this one.
@@ -22,7 +23,23 @@ impl<T: Transport> LaneReceiver<T> {
         U::Region: From<T::Region>,
         U::Remote: From<T::Remote>,
     {
-        LaneReceiver { receiver: self.receiver.into_transport(), link: self.link }
+        LaneReceiver {
+            receiver: self.receiver.into_transport(),
+            link: self.link,
+            keeper: self.keeper,
+        }
+    }
+
+    /// The same end, with a keeper.
+    #[must_use]
+    pub fn kept_by(self, keeper: Box<dyn Keeper>) -> Self {
+        Self { keeper: Some(keeper), ..self }
+    }
+
+    /// As [`Receiver::set_parked`], also for the link.
+    pub fn set_parked(&mut self, is_parked: bool) {
+        self.receiver.set_parked(is_parked);
+        self.link.set_parked(is_parked);
     }
 
     /// The link of this end.
@@ -48,9 +65,16 @@ impl<T: Transport> LaneReceiver<T> {
         }
     }
 
+    /// Whether slots may arrive without a wakeup.
+    pub fn needs_polling(&self) -> bool {
+        self.link.needs_polling(self.receiver.needs_polling())
+    }
+
     /// Whether the sender is known to be gone.
     pub fn is_left(&self) -> bool {
-        self.receiver.is_left() || self.link.is_left()
+        self.receiver.is_left()
+            || self.link.is_left()
+            || self.keeper.as_ref().is_some_and(|it| it.has_ended())
     }
 }
 

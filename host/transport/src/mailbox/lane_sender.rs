@@ -1,7 +1,7 @@
 //! The sending end of a lane with its [`Link`]. Producers send through it, and owners to their
 //! replicas.
 
-use super::{Cursors, Full, LaneError, Link, RefusedRange, Sender};
+use super::{Cursors, Full, Keeper, LaneError, Link, RefusedRange, Sender};
 use crate::transport::{Line, Transport};
 use core::ops::{Deref, DerefMut};
 use zepto_core::Incarnation;
@@ -11,6 +11,7 @@ use zepto_core::view::Destination;
 pub struct LaneSender<T: Transport> {
     sender: Sender<T>,
     link: Box<dyn Link>,
+    keeper: Option<Box<dyn Keeper>>,
     /// Refusals were read since the last poll. Where there was no room for all of them, the
     /// receiver holds the others back, and sleeps.
     has_read_refusals: bool,
@@ -29,7 +30,29 @@ pub struct Opened<T: Transport> {
 impl<T: Transport> LaneSender<T> {
     /// Joins a sender and its link.
     pub fn new(sender: Sender<T>, link: impl Link + 'static) -> Self {
-        Self { sender, link: Box::new(link), has_read_refusals: false }
+        Self { sender, link: Box::new(link), keeper: None, has_read_refusals: false }
+    }
+
+    /// The same end of the lane, as one of a transport that includes this one.
+    pub fn into_transport<U: Transport>(self) -> LaneSender<U>
+    where
+        U::Region: From<T::Region>,
+        U::Remote: From<T::Remote>,
+    {
+        let Self { sender, link, keeper, has_read_refusals } = self;
+        LaneSender { sender: sender.into_transport(), link, keeper, has_read_refusals }
+    }
+
+    /// The same end, with a keeper.
+    #[must_use]
+    pub fn kept_by(self, keeper: Box<dyn Keeper>) -> Self {
+        Self { keeper: Some(keeper), ..self }
+    }
+
+    /// As [`Sender::set_parked`], also for the link.
+    pub fn set_parked(&mut self, is_parked: bool) {
+        self.sender.set_parked(is_parked);
+        self.link.set_parked(is_parked);
     }
 
     /// The link of this end.
@@ -79,7 +102,7 @@ impl<T: Transport> LaneSender<T> {
 
     /// Whether answers may arrive without a wakeup.
     pub fn needs_polling(&self) -> bool {
-        self.has_read_refusals || self.sender.needs_polling()
+        self.has_read_refusals || self.link.needs_polling(self.sender.needs_polling())
     }
 
     /// The next refusal that the last poll found. [`LaneSender::wake`] follows the last one.
@@ -94,7 +117,9 @@ impl<T: Transport> LaneSender<T> {
 
     /// Whether the receiver is known to be gone.
     pub fn is_left(&self) -> bool {
-        self.sender.is_left() || self.link.is_left()
+        self.sender.is_left()
+            || self.link.is_left()
+            || self.keeper.as_ref().is_some_and(|it| it.has_ended())
     }
 }
 
@@ -121,8 +146,6 @@ impl<T: Transport> Opened<T> {
         U::Region: From<T::Region>,
         U::Remote: From<T::Remote>,
     {
-        let LaneSender { sender, link, has_read_refusals } = self.sender;
-        let sender = LaneSender { sender: sender.into_transport(), link, has_read_refusals };
-        Opened { to: self.to, incarnation: self.incarnation, sender }
+        Opened { to: self.to, incarnation: self.incarnation, sender: self.sender.into_transport() }
     }
 }

@@ -19,6 +19,14 @@ pub trait Link: Send {
     /// Takes in what has arrived from the other end.
     fn receive(&mut self) {}
 
+    /// This end is about to sleep, or has woken.
+    fn set_parked(&mut self, _: bool) {}
+
+    /// Whether work may arrive without a wakeup. `by_mailbox`: what the peer's header says to that.
+    fn needs_polling(&self, by_mailbox: bool) -> bool {
+        by_mailbox
+    }
+
     /// Whether the other end is known to be gone. All that it published has been taken in.
     fn is_left(&self) -> bool {
         false
@@ -31,6 +39,12 @@ pub trait Link: Send {
     fn watch(&mut self, _: &Arc<Poller>) -> io::Result<()> {
         Ok(())
     }
+}
+
+/// Watches over an end of a lane from outside its thread, and is dropped with it.
+pub trait Keeper: Send {
+    /// Whether the lane has to end, as if the other end were gone.
+    fn has_ended(&self) -> bool;
 }
 
 /// A link that wakes nobody. The flag is set when the other end is gone.

@@ -72,7 +72,7 @@
 //! `false`, and polls. A sender wakes its receiver when [`Sender::publish`] returns true, and a
 //! receiver its sender when [`Receiver::wakeup_due`] does: at most once for each sleep.
 //! [`LaneSender`] and [`LaneReceiver`] do that through their [`Link`]. An end whose peer does not
-//! wake it, as over UCX or with an earlier release, looks again after a while.
+//! wake it, as with an earlier release, looks again after a while.
 //!
 //! # Failures
 //!
@@ -105,7 +105,7 @@ pub use zepto_core::refusals::RefusedRange;
 pub use {
     lane_receiver::LaneReceiver,
     lane_sender::{LaneSender, Opened},
-    link::{Link, Silent},
+    link::{Keeper, Link, Silent},
 };
 
 use crate::transport::{Transport, TransportError};

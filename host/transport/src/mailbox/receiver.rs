@@ -71,6 +71,11 @@ impl<T: Transport> Receiver<T> {
         Ok((receiver, address))
     }
 
+    /// The memory that this end writes, and the memory that it reads.
+    pub fn regions(&self) -> (&T::Region, &T::Remote) {
+        (&self.region, &self.slots)
+    }
+
     /// The same end of the lane, as one of a transport that includes this one.
     pub fn into_transport<U: Transport>(self) -> Receiver<U>
     where

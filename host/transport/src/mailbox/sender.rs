@@ -78,6 +78,11 @@ impl<T: Transport> Sender<T> {
         Ok((Offer { region, spec }, address))
     }
 
+    /// The memory that this end writes, and the memory that it reads.
+    pub fn regions(&self) -> (&T::Region, &T::Remote) {
+        (&self.region, &self.credit)
+    }
+
     /// The same end of the lane, as one of a transport that includes this one.
     pub fn into_transport<U: Transport>(self) -> Sender<U>
     where

@@ -19,6 +19,7 @@ pub(crate) use connect::now;
 pub use connect::{ConnectError, Connected, REFUSED_UNUSABLE, connect_shm};
 pub use listener::{Accepted, ConnectRequest, Listener, ListenerCounts};
 
+use crate::lines::SharedLine;
 use crate::transport::{Line, Region, Remote, Transport, TransportError};
 use segment::Segment;
 
@@ -34,6 +35,18 @@ pub struct ShmRegion {
 /// A peer's segment, mapped read-only. `Send`. It stays valid after the peer is gone.
 pub struct ShmRemote {
     segment: Segment,
+}
+
+impl ShmRegion {
+    pub(crate) fn memory(&self) -> &[SharedLine] {
+        self.segment.lines()
+    }
+}
+
+impl ShmRemote {
+    pub(crate) fn memory(&self) -> &[SharedLine] {
+        self.segment.lines()
+    }
 }
 
 impl Transport for Shm {

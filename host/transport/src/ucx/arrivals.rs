@@ -1,12 +1,12 @@
 //! Messages from peers: writes their lines into regions and delivers replies.
 //!
-//! A peer that has mapped a region sends no lines. All other peers send messages, and each message
+//! A peer that has mapped a region or has its key sends no lines. Each message
 //! is checked before any part of it is written: a message changes nothing if its region is gone,
-//! its lines are outside the region, or it is out of order. This is why lines are not sent with
-//! `ucp_put_nbx`, which UCX 1.13 emulates over TCP. There, a put to memory that is gone ends the
-//! reader's process, and so does a killed writer, to which UCX cannot deliver the confirmation.
+//! its lines are outside the region, or it is out of order. Puts that UCX emulates have no such
+//! check. In 1.13, one to memory that is gone ends the reader's process, and so does a killed
+//! writer, to which UCX cannot deliver the confirmation.
 
-use super::context::Memory;
+use super::memory::Memory;
 use super::sys::{MESSAGE_RENDEZVOUS, MessageParams, OK, Status};
 use crate::lines::SharedLine;
 use crate::transport::{Line, TransportError};
@@ -24,7 +24,7 @@ use zepto_core::lock::Lock;
 
 /// Lines of a region in its reader's memory.
 pub(super) enum Lines {
-    /// In memory that a peer may map.
+    /// In memory that a peer may map, or put into.
     Mapped(Memory),
     Plain(Box<[SharedLine]>),
 }

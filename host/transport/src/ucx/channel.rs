@@ -1,11 +1,14 @@
-//! A channel to one region of a peer: through memory that is mapped here, or by messages.
+//! A channel to one region of a peer: through memory that is mapped here, by puts, or by messages.
 //!
-//! At most one message is in transit, because UCX reads its data until the message is done. Later
-//! operations are queued and sent in fewer, larger messages.
+//! UCX copies most operations at once. While it cannot, it keeps one and reads its data later, and
+//! the others wait in a queue.
 
+use super::Way;
 use super::arrivals::{Head, Word};
 use super::context::Context;
+use super::memory::Key;
 use super::peers::Peer;
+use super::queue::{Next, Op, Queue};
 use super::region_address::RegionAddress;
 use super::segment::Segment;
 use super::sys::{self, IN_PROGRESS, OK, Outcome};
@@ -15,98 +18,24 @@ use crate::shm::now;
 use crate::transport::{Line, TransportError};
 use core::ffi::c_void;
 use core::ops::Range;
-use core::ptr::{NonNull, null};
-use std::collections::VecDeque;
+use core::ptr::{NonNull, null, null_mut};
 use std::sync::Arc;
 use std::time::Instant;
-use zepto_core::limits::{UCX_MESSAGE_LINES_MAX, UCX_QUEUE_MAX};
 
-/// Lines that messages are sent from.
+/// Lines that puts and messages are sent from.
 pub type Staging = Arc<[SharedLine]>;
 
 pub fn staging(lines: usize) -> Staging {
     core::iter::repeat_with(SharedLine::default).take(lines).collect()
 }
 
-/// A queued operation.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Op {
-    /// Sends the address of the reader's memory to the writer.
-    Reply(Vec<u8>),
-    /// Notifies the writer that the reader is gone.
-    Gone,
-    /// Sends staged lines.
-    Put(Range<usize>),
-    /// Stores one word, after all earlier operations.
-    Store(Word),
-}
-
-/// Queued operations, merged where possible.
-#[derive(Debug, Default)]
-struct Queue(VecDeque<Op>);
-
-impl Queue {
-    /// Queues an operation; false if the queue is full.
-    fn push(&mut self, op: Op) -> bool {
-        if let Op::Store(word) = &op {
-            self.drop_superseded(word);
-        }
-        let is_full = self.0.len() >= UCX_QUEUE_MAX;
-        match (self.0.back_mut(), &op) {
-            (Some(Op::Put(last)), Op::Put(next)) if last.end == next.start => last.end = next.end,
-            _ if is_full => return false,
-            _ => self.0.push_back(op),
-        }
-        true
-    }
-
-    /// Drops the last store if `next` replaces it. No reader can miss the old value, because no
-    /// other store came in between.
-    fn drop_superseded(&mut self, next: &Word) {
-        let stored = self.0.iter().rposition(|op| matches!(op, Op::Store(_)));
-        let is_same =
-            |op: &Op| matches!(op, Op::Store(it) if (it.line, it.word) == (next.line, next.word));
-        let Some(index) = stored.filter(|&index| is_same(&self.0[index])) else { return };
-        self.0.remove(index);
-        let before = index.checked_sub(1).and_then(|before| self.0.get(before));
-        let joined = match (before, self.0.get(index)) {
-            (Some(Op::Put(before)), Some(Op::Put(after))) if before.end == after.start => {
-                before.start..after.end
-            }
-            _ => return,
-        };
-        self.0.remove(index);
-        self.0[index - 1] = Op::Put(joined);
-    }
-
-    /// Takes the next message from the queue. Lines and the store after them form one message.
-    fn next(&mut self) -> Option<Next> {
-        let lines = match self.0.pop_front()? {
-            Op::Reply(region_address) => return Some(Next::Reply(region_address)),
-            Op::Gone => return Some(Next::Gone),
-            Op::Store(word) => return Some(Next::Lines(0..0, Some(word))),
-            Op::Put(lines) => lines,
-        };
-        let end = lines.end.min(lines.start + UCX_MESSAGE_LINES_MAX);
-        if end < lines.end {
-            self.0.push_front(Op::Put(end..lines.end));
-            return Some(Next::Lines(lines.start..end, None));
-        }
-        match self.0.front() {
-            Some(&Op::Store(word)) => {
-                self.0.pop_front();
-                Some(Next::Lines(lines, Some(word)))
-            }
-            _ => Some(Next::Lines(lines, None)),
-        }
-    }
-}
-
-#[derive(Debug, PartialEq, Eq)]
-enum Next {
-    Reply(Vec<u8>),
-    Gone,
-    Lines(Range<usize>, Option<Word>),
+/// The operations that a channel has given to UCX.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Sent {
+    /// One-sided puts.
+    pub puts: u64,
+    /// Messages.
+    pub messages: u64,
 }
 
 /// A channel. Used under its worker's lock.
@@ -119,6 +48,11 @@ pub struct Channel {
     sequence: u64,
     /// The region's memory, if it is mapped here.
     mapped: Option<Segment>,
+    /// Its address and remote key, if lines are put there.
+    key: Option<(u64, sys::RemoteKey)>,
+    pub sent: Sent,
+    /// Whether it takes no more operations.
+    pub is_shut: bool,
     staging: Staging,
     queue: Queue,
     in_transit: Option<*mut c_void>,
@@ -136,6 +70,7 @@ impl Channel {
         context: &'static Context,
         peer: Arc<Peer>,
         region_address: &RegionAddress,
+        key: Option<&Key>,
         staging: Staging,
     ) -> Result<Self, TransportError> {
         let number = region_address.number;
@@ -143,7 +78,12 @@ impl Channel {
             region_address.segment.filter(|_| context.can_share_with(region_address.place));
         let mapped =
             segment.map(|it| Segment::attach(it, region_address.lines, number)).transpose()?;
+        let key = key.filter(|_| peer.has_puts && mapped.is_none());
+        let key = key.map(|key| unpack(context, &peer, key)).transpose()?;
         Ok(Self {
+            key,
+            sent: Sent::default(),
+            is_shut: false,
             context,
             peer,
             number,
@@ -165,21 +105,31 @@ impl Channel {
 
     /// Queues an operation to be sent as soon as possible.
     pub fn push(&mut self, op: Op) {
-        if !self.queue.push(op) {
+        if !self.is_shut && !self.queue.push(op) {
             // A peer that lets the queue fill up counts as gone.
             self.fail();
         }
     }
 
+    /// Sends nothing more.
+    pub fn cancel(&mut self) {
+        self.queue.clear();
+        self.is_shut = true;
+    }
+
     fn fail(&mut self) {
-        self.queue.0.clear();
+        self.queue.clear();
         self.peer.fail();
     }
 
-    /// Whether lines are sent by message: not if the memory is mapped, or if there are none. Never
-    /// changes.
-    pub fn sends_lines(&self) -> bool {
-        self.mapped.is_none() && !self.staging.is_empty()
+    /// How lines are sent; `None` if there are none. Never changes.
+    pub fn way(&self) -> Option<Way> {
+        let way = match (&self.mapped, self.key) {
+            (Some(_), _) => Way::Mapped,
+            (None, Some(_)) => Way::Puts,
+            (None, None) => Way::Messages,
+        };
+        (!self.staging.is_empty()).then_some(way)
     }
 
     /// Closes the channel once its queue is empty.
@@ -200,7 +150,7 @@ impl Channel {
 
     /// Whether no message is in transit or queued.
     pub fn is_done(&self) -> bool {
-        self.in_transit.is_none() && self.queue.0.is_empty()
+        self.in_transit.is_none() && self.queue.is_empty()
     }
 
     /// Sends queued messages until one has to wait. Returns how many were sent.
@@ -221,9 +171,9 @@ impl Channel {
                 }
             }
             if self.peer.has_failed() {
-                self.queue.0.clear();
+                self.queue.clear();
             }
-            let Some(next) = self.queue.next() else { return work };
+            let Some(next) = self.queue.next(self.key.is_none()) else { return work };
             work += 1;
             match self.send(next) {
                 Outcome::Done => {}
@@ -234,22 +184,56 @@ impl Channel {
     }
 
     fn send(&mut self, next: Next) -> Outcome {
-        let (head, data, bytes) = match next {
-            Next::Reply(region_address) => {
+        let number = self.number;
+        match (next, self.key) {
+            (Next::Reply(region_address), _) => {
                 self.reply = region_address;
-                let head = Head::Reply { number: self.number };
-                (head, self.reply.as_ptr().cast(), self.reply.len())
+                self.message(Head::Reply { number }, self.reply.as_ptr().cast(), self.reply.len())
             }
-            Next::Gone => (Head::Gone { number: self.number }, null(), 0),
-            Next::Lines(lines, store) => {
-                let (number, sequence) = (self.number, self.sequence);
-                self.sequence += 1;
-                let (first, count) = (lines.start, lines.len());
-                let lines = &self.staging[lines];
-                let head = Head::Lines { number, sequence, first, count, store };
-                (head, lines.as_ptr().cast(), size_of_val(lines))
+            (Next::Gone, _) => self.message(Head::Gone { number }, null(), 0),
+            (Next::Tell(store), _) => self.message_with(0..0, store),
+            (Next::Lines(lines, store), None) => self.message_with(lines, store),
+            (Next::Lines(lines, None), Some(key)) => {
+                let (offset, lines) = (lines.start * size_of::<Line>(), &self.staging[lines]);
+                self.put(key, offset, lines.as_ptr().cast(), size_of_val(lines))
             }
-        };
+            (Next::Lines(_, Some(Word { line, word, value })), Some(key)) => {
+                self.head[0] = value;
+                let offset = line * size_of::<Line>() + word * size_of::<u64>();
+                // SAFETY: the worker is open and locked.
+                match unsafe { (self.context.ucp.functions.ucp_worker_fence)(self.peer.worker) } {
+                    OK => self.put(key, offset, self.head.as_ptr().cast(), size_of::<u64>()),
+                    status => Outcome::Failed(status),
+                }
+            }
+        }
+    }
+
+    fn put(
+        &mut self,
+        (start, key): (u64, sys::RemoteKey),
+        offset: usize,
+        data: *const c_void,
+        bytes: usize,
+    ) -> Outcome {
+        self.sent.puts += 1;
+        let (put, params) = (self.context.ucp.functions.ucp_put_nbx, sys::RequestParams::default());
+        let to = start.wrapping_add(offset as u64);
+        // SAFETY: the endpoint is open, and the channel keeps key and data until the request is
+        // done. The peer's device checks the target.
+        Outcome::of(unsafe { put(self.peer.endpoint, data, bytes, to, key, &raw const params) })
+    }
+
+    fn message_with(&mut self, lines: Range<usize>, store: Option<Word>) -> Outcome {
+        let (number, sequence) = (self.number, self.sequence);
+        self.sequence += 1;
+        let head = Head::Lines { number, sequence, first: lines.start, count: lines.len(), store };
+        let lines = &self.staging[lines];
+        self.message(head, lines.as_ptr().cast(), size_of_val(lines))
+    }
+
+    fn message(&mut self, head: Head, data: *const c_void, bytes: usize) -> Outcome {
+        self.sent.messages += 1;
         *self.head = head.to_line();
         let head = core::ptr::from_ref(&*self.head).cast();
         let (mask, flags) = (sys::REQUEST_FLAGS, sys::MESSAGE_EAGER);
@@ -275,61 +259,27 @@ impl Channel {
     pub fn release(&mut self) {
         self.free_request();
         self.mapped = None;
+        if let Some((_, key)) = self.key.take() {
+            // SAFETY: no put waits for the key: all are done, or the endpoint is closed next.
+            unsafe { (self.context.ucp.functions.ucp_rkey_destroy)(key) };
+        }
     }
+}
+
+fn unpack(
+    context: &Context,
+    peer: &Peer,
+    key: &Key,
+) -> Result<(u64, sys::RemoteKey), TransportError> {
+    let (unpack, mut unpacked) = (context.ucp.functions.ucp_ep_rkey_unpack, null_mut());
+    // SAFETY: the endpoint is open. The key is as UCX has packed it: the checksum of its grant was
+    // correct, and peers that may open lanes are trusted not to forge one.
+    let status = unsafe { unpack(peer.endpoint, key.packed.as_ptr().cast(), &raw mut unpacked) };
+    context.check("ucp_ep_rkey_unpack", status).map(|()| (key.address, unpacked))
 }
 
 impl Drop for Channel {
     fn drop(&mut self) {
         self.release();
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn store(line: usize, value: u64) -> Op {
-        Op::Store(Word { line, word: 0, value })
-    }
-
-    fn queue(ops: &[Op]) -> Queue {
-        let mut queue = Queue::default();
-        assert!(ops.iter().all(|op| queue.push(op.clone())));
-        queue
-    }
-
-    #[test]
-    fn queued_operations_are_merged() {
-        let published = [Op::Put(0..2), store(9, 2), Op::Put(2..3), store(9, 3)];
-        assert_eq!(queue(&published).0, [Op::Put(0..3), store(9, 3)]);
-        let wrapped = [Op::Put(7..8), Op::Put(0..1), store(9, 9)];
-        assert_eq!(queue(&wrapped).0, wrapped);
-    }
-
-    #[test]
-    fn interleaved_stores_are_all_kept() {
-        let ops = [store(1, 1), store(2, 1), store(1, 2)];
-        assert_eq!(queue(&ops).0, ops, "a reader sees the first store before the second");
-    }
-
-    #[test]
-    fn queue_is_bounded() {
-        let mut queue = Queue::default();
-        for value in 0..UCX_QUEUE_MAX as u64 {
-            assert!(queue.push(store((value % 2) as usize, value)));
-        }
-        assert!(!queue.push(Op::Put(0..1)));
-    }
-
-    #[test]
-    fn message_carries_lines_and_word() {
-        let last = UCX_MESSAGE_LINES_MAX + 1;
-        let word = Word { line: 9, word: 0, value: 1 };
-        let mut queue = queue(&[Op::Put(0..last), Op::Store(word), store(8, 2)]);
-        assert_eq!(queue.next(), Some(Next::Lines(0..last - 1, None)));
-        assert_eq!(queue.next(), Some(Next::Lines(last - 1..last, Some(word))));
-        let alone = Word { line: 8, word: 0, value: 2 };
-        assert_eq!(queue.next(), Some(Next::Lines(0..0, Some(alone))));
-        assert_eq!(queue.next(), None);
     }
 }

@@ -1,19 +1,34 @@
-//! The UCX context, one per process, and memory that peers write.
+//! The UCX context, one per process, and its settings.
 
 use super::library::{LIBRARY, Ucp, UcxError};
-use super::sys::{self, FEATURE_MESSAGES, MAP_ALLOCATE, OK};
-use super::{gate, segment};
-use crate::lines::SharedLine;
+use super::memory::Memory;
+use super::sys::{self, OK};
+use super::{gate, printed};
 use crate::transport::TransportError;
 use core::fmt;
-use core::ptr::{NonNull, null, null_mut};
+use core::ptr::{null, null_mut};
 use core::time::Duration;
-use std::ffi::CString;
-use std::io;
+use std::collections::BTreeSet;
+use std::ffi::{CStr, CString};
 use std::sync::{Mutex, OnceLock};
 use zepto_core::hash::digest;
 use zepto_core::limits::UCX_LAST_WORD_TIMEOUT_MS;
 use zepto_core::lock::Lock;
+
+/// Settings that lanes depend on, for the versions of UCX that have them.
+const REQUIRED: [(&CStr, &CStr); 6] = [
+    // UCX would register the source of a large put while it sends.
+    (c"ZCOPY_THRESH", c"inf"),
+    // A strong fence waits for the peer. A weak one orders only the puts of one connection.
+    (c"FENCE_MODE", c"weak"),
+    (c"MAX_RMA_RAILS", c"1"),
+    (c"MAX_RNDV_RAILS", c"1"),
+    // A real put would overtake an emulated one.
+    (c"PROTOS", c"^put/am/*,put/rndv"),
+    // Lanes have heartbeats of their own. With those of UCX 1.13, the process aborts when an
+    // endpoint fails or closes while it connects over RDMA.
+    (c"KEEPALIVE_INTERVAL", c"inf"),
+];
 
 /// libucp with its context. It lives as long as the process, because addresses that other processes
 /// have received cannot be revoked.
@@ -22,6 +37,7 @@ pub struct Context {
     pub handle: sys::ContextHandle,
     /// The options with which it was opened.
     pub options: UcxOptions,
+    pub rdma_devices: BTreeSet<String>,
     process: u32,
     place: OnceLock<Place>,
 }
@@ -56,6 +72,19 @@ impl Default for UcxOptions {
     }
 }
 
+impl UcxOptions {
+    /// The options with which this process has opened UCX, if it has.
+    pub fn in_use() -> Option<Self> {
+        Context::opened().map(|context| context.options.clone())
+    }
+
+    /// For a process whose cluster is on loopback, UCX must not be reachable from elsewhere.
+    pub fn new(library: &str, is_loopback: bool) -> Self {
+        let devices = is_loopback.then(|| "lo".to_owned());
+        Self { library: library.into(), devices, ..Self::default() }
+    }
+}
+
 impl fmt::Display for UcxOptions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let devices = self.devices.as_deref().unwrap_or("all");
@@ -80,8 +109,6 @@ impl Context {
             None => {
                 let context: &'static Self = Box::leak(Box::new(Self::open(options)?));
                 *opened = Some(context);
-                // Determined now, because opening a lane should not take that time.
-                context.place();
                 Ok(context)
             }
         }
@@ -100,7 +127,7 @@ impl Context {
         let config = configure(&ucp, options)?;
         let params = sys::ContextParams {
             field_mask: sys::PARAM_FEATURES | sys::PARAM_WORKERS_SHARED,
-            features: FEATURE_MESSAGES,
+            features: sys::FEATURE_MESSAGES | sys::FEATURE_PUTS | sys::FEATURE_WAKEUP,
             workers_shared: 1,
             ..Default::default()
         };
@@ -114,19 +141,27 @@ impl Context {
             return Err(failed("ucp_init_version", status));
         }
         let (options, process) = (options.clone(), std::process::id());
-        Ok(Self { ucp, handle, options, process, place: OnceLock::new() })
+        // SAFETY: the context and the stream are open.
+        let info =
+            printed::text(|to| unsafe { (ucp.functions.ucp_context_print_info)(handle, to) });
+        let rdma_devices = printed::rdma_devices(&info);
+        Ok(Self { ucp, handle, options, rdma_devices, process, place: OnceLock::new() })
     }
 
     /// Equal for two processes that can share memory. `NOWHERE`, which matches none, if UCX may
     /// not.
     pub fn place(&'static self) -> Place {
-        let can_share = || Memory::map(self, 1).is_ok_and(|memory| memory.segment.is_some());
+        let can_share = || Memory::allocate(self, 1).is_ok_and(|memory| memory.segment.is_some());
         *self.place.get_or_init(|| if can_share() { place() } else { NOWHERE })
     }
 
     /// Whether a process at this place can share memory with this process.
     pub fn can_share_with(&'static self, place: Place) -> bool {
         place == self.place() && place != NOWHERE
+    }
+
+    pub fn check(&self, call: &'static str, status: sys::Status) -> Result<(), TransportError> {
+        if status == OK { Ok(()) } else { Err(self.failed(call, status)) }
     }
 
     pub fn failed(&self, call: &'static str, status: sys::Status) -> TransportError {
@@ -144,15 +179,22 @@ fn configure(ucp: &Ucp, options: &UcxOptions) -> Result<sys::Config, UcxError> {
         return Err(failed("ucp_config_read", status));
     }
     let is_set = std::env::var_os("UCX_NET_DEVICES").is_some();
-    let Some(devices) = options.devices.as_deref().filter(|_| !is_set) else { return Ok(config) };
-    let devices = CString::new(devices).unwrap_or_default();
-    let modify = ucp.functions.ucp_config_modify;
-    // SAFETY: the configuration was created above, and both strings end with a zero.
-    let status = unsafe { modify(config, c"NET_DEVICES".as_ptr(), devices.as_ptr()) };
-    if status != OK {
-        // SAFETY: the configuration is not used after this.
-        unsafe { (ucp.functions.ucp_config_release)(config) };
-        return Err(failed("ucp_config_modify", status));
+    let devices = options.devices.as_deref().filter(|_| !is_set);
+    let devices = devices.map(|devices| CString::new(devices).unwrap_or_default());
+    let print = ucp.functions.ucp_config_print;
+    // SAFETY: the configuration was created above, and the stream is open.
+    let known = printed::text(|to| unsafe { print(config, to, c"".as_ptr(), sys::PRINT_SETTINGS) });
+    let is_known = |name: &CStr| known.contains(&format!("UCX_{}=", name.to_string_lossy()));
+    let required = REQUIRED.into_iter().filter(|(name, _)| is_known(name));
+    for (name, value) in required.chain(devices.as_deref().map(|it| (c"NET_DEVICES", it))) {
+        // SAFETY: as above, and both strings end with a zero.
+        let status =
+            unsafe { (ucp.functions.ucp_config_modify)(config, name.as_ptr(), value.as_ptr()) };
+        if status != OK {
+            // SAFETY: the configuration is not used after this.
+            unsafe { (ucp.functions.ucp_config_release)(config) };
+            return Err(failed("ucp_config_modify", status));
+        }
     }
     Ok(config)
 }
@@ -168,91 +210,4 @@ fn place() -> Place {
     let user = rustix::process::geteuid().as_raw();
     let identity = format!("{} {} {user}", memory.display(), users.display());
     [digest(&boot), digest(identity.as_bytes())]
-}
-
-/// Memory that one peer writes. UCX allocates it, so that a peer on this machine can map it.
-pub struct Memory {
-    context: &'static Context,
-    handle: sys::MemoryHandle,
-    lines: NonNull<SharedLine>,
-    count: usize,
-    /// Number of the System V segment, by which a peer attaches it; `None` if it is other memory.
-    pub segment: Option<i32>,
-}
-
-// SAFETY: any thread may use the context of the handle, and the lines are made of atomics.
-unsafe impl Send for Memory {}
-// SAFETY: as above; only the lines change.
-unsafe impl Sync for Memory {}
-
-impl Memory {
-    /// Allocates `count` lines. They are zeroed only if they are a segment.
-    pub fn map(context: &'static Context, count: usize) -> Result<Self, TransportError> {
-        let _pass = gate::enter().ok_or_else(|| gate::too_late("ucp_mem_map"))?;
-        let functions = &context.ucp.functions;
-        let length = count * size_of::<SharedLine>();
-        let params = sys::MapParams {
-            field_mask: sys::MAP_PARAM_LENGTH | sys::MAP_PARAM_FLAGS,
-            address: null_mut(),
-            length,
-            flags: MAP_ALLOCATE,
-            room: Default::default(),
-        };
-        let mut handle = null_mut();
-        // SAFETY: the context is open, and the parameters are as `sys` declares them.
-        let status =
-            unsafe { (functions.ucp_mem_map)(context.handle, &raw const params, &raw mut handle) };
-        if status != OK {
-            let source = io::Error::other(context.ucp.text(status));
-            return Err(TransportError::NoMemory { bytes: length as u64, source });
-        }
-        // From here on, dropping `memory` unmaps it.
-        let mut memory =
-            Self { context, handle, lines: NonNull::dangling(), count: 0, segment: None };
-        memory.locate(length)?;
-        memory.count = count;
-        memory.segment = segment::number_at(memory.lines.addr().get());
-        Ok(memory)
-    }
-
-    fn locate(&mut self, length: usize) -> Result<(), TransportError> {
-        let mut found = sys::MemoryAttributes {
-            field_mask: sys::MEMORY_ADDRESS | sys::MEMORY_LENGTH,
-            address: null_mut(),
-            length: 0,
-            room: Default::default(),
-        };
-        // SAFETY: the handle is valid, and `found` has room for the attributes.
-        let status =
-            unsafe { (self.context.ucp.functions.ucp_mem_query)(self.handle, &raw mut found) };
-        let lines = NonNull::new(found.address.cast::<SharedLine>());
-        match lines {
-            Some(lines) if status == OK && found.length >= length && lines.is_aligned() => {
-                self.lines = lines;
-                Ok(())
-            }
-            _ if status == OK => {
-                let reason = "UCX allocated other memory than requested".into();
-                Err(TransportError::Ucx { call: "ucp_mem_map", reason })
-            }
-            _ => Err(self.context.failed("ucp_mem_query", status)),
-        }
-    }
-
-    #[inline(always)]
-    pub fn lines(&self) -> &[SharedLine] {
-        // SAFETY: `count` aligned lines exist as long as `self`. A line is made of atomics, valid
-        // for any bytes, so a peer may write it meanwhile.
-        unsafe { core::slice::from_raw_parts(self.lines.as_ptr(), self.count) }
-    }
-}
-
-impl Drop for Memory {
-    fn drop(&mut self) {
-        let Some(_pass) = gate::enter() else { return };
-        // SAFETY: the handle belongs to this context, and nothing refers to the memory any more.
-        let status =
-            unsafe { (self.context.ucp.functions.ucp_mem_unmap)(self.context.handle, self.handle) };
-        debug_assert_eq!(status, OK, "memory that was mapped is unmapped");
-    }
 }

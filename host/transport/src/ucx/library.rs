@@ -1,6 +1,6 @@
 //! Loads libucp at run time, once per process, and keeps the program's signal handlers.
 //!
-//! Some effects of loading UCX cannot be undone, so it is loaded only when a node uses it. Its
+//! Some effects of loading UCX cannot be undone, so it is loaded only when it is asked for. Its
 //! constructors install crash handlers, which are removed here. Unless `UCX_MEM_EVENTS=n` is set,
 //! they also write jumps over the first bytes of `mmap` and similar functions, which
 //! [`Ucp::is_hooked`] reports. The library is never closed.
@@ -61,6 +61,18 @@ pub enum UcxError {
          program with exec, or use the transport shm"
     )]
     Forked,
+    /// RDMA needs more locked memory than the process may have.
+    #[error(
+        "UCX needs {needed_mib} MiB of locked memory for RDMA, and `ulimit -l` allows \
+         {allowed_kib} KiB: raise that limit (systemd: LimitMEMLOCK=infinity; a container: the \
+         capability IPC_LOCK), or set UCX_TLS=tcp,shm"
+    )]
+    LockedMemory {
+        /// What all workers of the process need.
+        needed_mib: u64,
+        /// The limit.
+        allowed_kib: u64,
+    },
     /// A UCX call failed during initialization.
     #[error("UCX call {call} failed: {reason}; check UCX_TLS and UCX_NET_DEVICES")]
     Call {

@@ -12,30 +12,49 @@
 //! are kept for later lanes, up to a limit.
 
 use super::context::Context;
+use super::printed;
 use super::sys::{self, IN_PROGRESS, OK, Outcome, Status};
+use crate::shm::now;
 use crate::transport::TransportError;
 use core::ffi::c_void;
 use core::ptr::null_mut;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
 use zepto_core::limits::UCX_IDLE_PEERS_MAX;
+
+/// Time for a worker to connect to itself over RDMA.
+const CONNECT_WITHIN: Duration = Duration::from_secs(10);
 
 /// Another worker, with the endpoint to it.
 pub struct Peer {
+    /// The worker of this process.
+    pub worker: sys::WorkerHandle,
     pub endpoint: sys::Endpoint,
     /// The peer receives nothing any more. UCX's error handler sets this, too.
     failed: Arc<AtomicBool>,
     /// How to close the endpoint: at once if it detects failures, else after everything is sent.
     close: sys::RequestParams,
     /// Names of the transports that the endpoint uses.
-    pub lanes: Vec<String>,
+    pub lanes: BTreeSet<String>,
+    /// Whether a device does its puts, in order.
+    pub has_puts: bool,
+    created: Instant,
 }
 
 impl Peer {
     /// Whether the peer receives nothing any more.
     pub fn has_failed(&self) -> bool {
         self.failed.load(Ordering::Acquire)
+    }
+
+    /// Whether the endpoint must not be closed yet. If the peer connects at the same time, UCX 1.13
+    /// would answer with a second endpoint, and that aborts the peer's process.
+    fn is_connecting(&self, context: &Context) -> bool {
+        !self.has_failed()
+            && now() < self.created + context.options.close_timeout
+            && printed::is_connecting(&describe(context, self.endpoint))
     }
 
     pub fn fail(&self) {
@@ -87,7 +106,10 @@ impl Peers {
         self.failed.extend(self.by_address.remove(address));
         self.sweep(context);
         let created = create(context, worker, address, self.mode);
-        let peer = created.map_err(|status| context.failed("ucp_ep_create", status))?;
+        let peer = created.map_err(|status| match status {
+            sys::UNREACHABLE => TransportError::Unreachable,
+            _ => context.failed("ucp_ep_create", status),
+        })?;
         let peer = Arc::new(peer);
         self.by_address.insert(address.to_vec(), Arc::clone(&peer));
         Ok(peer)
@@ -99,7 +121,7 @@ impl Peers {
         let (mut kept, mut over) = (0, Vec::new());
         self.by_address.retain(|_, peer| {
             let is_kept = !peer.has_failed() && kept < UCX_IDLE_PEERS_MAX;
-            if is_unused(peer) && !is_kept {
+            if is_unused(peer) && !is_kept && !peer.is_connecting(context) {
                 over.push(Arc::clone(peer));
                 return false;
             }
@@ -127,8 +149,8 @@ impl Peers {
     /// Closes an endpoint whose peer takes no messages any more. Messages in transit are lost, and
     /// all other channels to this peer find that it has failed.
     pub fn abort(&mut self, context: &Context, peer: &Arc<Peer>) {
-        if self.mode == ErrorMode::None {
-            // These endpoints can be closed only after everything is sent.
+        // In that mode, endpoints can be closed only after everything is sent.
+        if self.mode == ErrorMode::None || peer.is_connecting(context) {
             return;
         }
         peer.fail();
@@ -166,7 +188,8 @@ impl Peers {
     ) -> Vec<Arc<Peer>> {
         let functions = &context.ucp.functions;
         let all = core::mem::take(&mut self.by_address).into_values();
-        for peer in all.chain(core::mem::take(&mut self.failed)) {
+        let (connecting, others): (Vec<_>, Vec<_>) = all.partition(|it| it.is_connecting(context));
+        for peer in others.into_iter().chain(core::mem::take(&mut self.failed)) {
             self.close(context, peer);
         }
         for _ in 0..rounds {
@@ -177,7 +200,7 @@ impl Peers {
             unsafe { (functions.ucp_worker_progress)(worker) };
             self.progress(context);
         }
-        self.abandon(context)
+        [connecting, self.abandon(context)].concat()
     }
 
     /// Frees the requests of endpoints that are still open, because a worker with requests cannot
@@ -214,6 +237,13 @@ impl ErrorMode {
     ) -> Result<Self, TransportError> {
         match create(context, worker, address, Self::Peer) {
             Ok(peer) => {
+                if peer.lanes.iter().any(|transport| printed::is_rdma(transport))
+                    && let Err(error) = connect(context, &peer)
+                {
+                    // UCX may still use its flag.
+                    core::mem::forget(peer);
+                    return Err(error);
+                }
                 let mut peers = Peers::new(Self::Peer);
                 peers.close(context, Arc::new(peer));
                 // An endpoint that is still open may use its flag until its worker is destroyed.
@@ -224,6 +254,37 @@ impl ErrorMode {
             Err(status) => Err(context.failed("ucp_ep_create", status)),
         }
     }
+}
+
+/// Waits until an endpoint of a worker to itself has connected.
+fn connect(context: &Context, peer: &Peer) -> Result<(), TransportError> {
+    let (functions, params) = (&context.ucp.functions, sys::RequestParams::default());
+    // SAFETY: the endpoint is open.
+    let flushed = unsafe { (functions.ucp_ep_flush_nbx)(peer.endpoint, &raw const params) };
+    let status = match Outcome::of(flushed) {
+        Outcome::Done => OK,
+        Outcome::Failed(status) => status,
+        Outcome::Request(request) => {
+            let (until, mut status) = (now() + CONNECT_WITHIN, IN_PROGRESS);
+            while status == IN_PROGRESS && now() < until {
+                std::thread::yield_now();
+                // SAFETY: the worker is open, and no other thread knows it yet.
+                unsafe { (functions.ucp_worker_progress)(peer.worker) };
+                // SAFETY: the request was not freed.
+                status = unsafe { (functions.ucp_request_check_status)(request) };
+            }
+            // SAFETY: as above.
+            unsafe { (functions.ucp_request_free)(request) };
+            status
+        }
+    };
+    let why = match status {
+        OK => return Ok(()),
+        IN_PROGRESS => format!("no answer in {} s", CONNECT_WITHIN.as_secs()),
+        status => context.ucp.text(status),
+    };
+    let reason = format!("this machine cannot reach itself over RDMA ({why})");
+    Err(TransportError::Ucx { call: "ucp_ep_flush_nbx", reason })
 }
 
 fn create(
@@ -253,58 +314,26 @@ fn create(
     // SAFETY: the worker is open. The address is as a worker gave it: the checksum of the region
     // address was correct, and peers that may open lanes are trusted not to forge one. The flag
     // lives until the endpoint is closed.
-    match unsafe { create(worker, &raw const params, &raw mut endpoint) } {
-        OK => Ok(Peer { endpoint, failed, close, lanes: lanes_of(context, endpoint) }),
-        status => Err(status),
+    let status = unsafe { create(worker, &raw const params, &raw mut endpoint) };
+    if status != OK {
+        return Err(status);
     }
+    let info = describe(context, endpoint);
+    // In the other mode, a put with a void key ends the process.
+    let has_puts = mode == ErrorMode::Peer && printed::has_ordered_puts(&info);
+    Ok(Peer {
+        worker,
+        endpoint,
+        failed,
+        close,
+        lanes: printed::transports(&info),
+        has_puts,
+        created: now(),
+    })
 }
 
-/// Names of the transports of an endpoint, from the text that UCX prints.
-fn lanes_of(context: &Context, endpoint: sys::Endpoint) -> Vec<String> {
-    let (mut text, mut bytes) = (null_mut(), 0);
-    // SAFETY: both variables are writable and live until the stream is closed.
-    let stream = unsafe { libc::open_memstream(&raw mut text, &raw mut bytes) };
-    if stream.is_null() {
-        return Vec::new();
-    }
+/// What UCX says about an open endpoint.
+fn describe(context: &Context, endpoint: sys::Endpoint) -> String {
     // SAFETY: the endpoint and the stream are open.
-    unsafe { (context.ucp.functions.ucp_ep_print_info)(endpoint, stream) };
-    // SAFETY: the stream is open, and not used after this.
-    unsafe { libc::fclose(stream) };
-    if text.is_null() {
-        return Vec::new();
-    }
-    // SAFETY: closing the stream has set both variables.
-    let printed = unsafe { core::slice::from_raw_parts(text.cast::<u8>(), bytes) };
-    let lanes = lanes_in(&String::from_utf8_lossy(printed));
-    // SAFETY: the stream has allocated the text, and nothing refers to it any more.
-    unsafe { libc::free(text.cast()) };
-    lanes
-}
-
-/// Parses lines such as `#    lane[0]:  1:tcp/lo.0 md[1]  -> addr[0].md[1]/tcp/sysdev[255] am`.
-fn lanes_in(printed: &str) -> Vec<String> {
-    let transport = |line: &str| {
-        let (_, rest) = line.split_once("lane[")?;
-        let name = rest.split_whitespace().nth(1)?.split('/').next()?;
-        Some(name.rsplit(':').next()?.to_owned())
-    };
-    let mut lanes: Vec<String> = printed.lines().filter_map(transport).collect();
-    lanes.sort();
-    lanes.dedup();
-    lanes
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn transports_are_parsed() {
-        let printed = "#\n#               peer: uuid\n#                 lane[0]:  4:sysv/memory.0 \
-                       md[3]    -> md[3]/sysv/sysdev[255] rma_bw#0\n#                 lane[1]:  \
-                       1:tcp/lo.0 md[1]  -> addr[0].md[1]/tcp/sysdev[255] am am_bw#0 wireup\n";
-        assert_eq!(lanes_in(printed), ["sysv", "tcp"]);
-        assert_eq!(lanes_in(""), Vec::<String>::new());
-    }
+    printed::text(|to| unsafe { (context.ucp.functions.ucp_ep_print_info)(endpoint, to) })
 }

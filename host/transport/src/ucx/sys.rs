@@ -24,14 +24,18 @@ macro_rules! handles {
     )*};
 }
 
-handles!(Config ContextHandle WorkerHandle Address Endpoint MemoryHandle);
+handles!(Config ContextHandle WorkerHandle Address Endpoint MemoryHandle RemoteKey);
 
 /// Room for fields that later versions append.
 type Room = [u64; 32];
 
 pub const PARAM_FEATURES: u64 = 1;
 pub const PARAM_WORKERS_SHARED: u64 = 0x20;
+pub const FEATURE_PUTS: u64 = 2;
+pub const FEATURE_WAKEUP: u64 = 0x10;
 pub const FEATURE_MESSAGES: u64 = 0x40;
+/// Prints the settings of a configuration, without their documentation.
+pub const PRINT_SETTINGS: c_int = 1;
 
 /// `ucp_params_t`.
 #[repr(C)]
@@ -80,6 +84,7 @@ pub struct EndpointParams {
     pub room: Room,
 }
 
+pub const MAP_PARAM_ADDRESS: u64 = 1;
 pub const MAP_PARAM_LENGTH: u64 = 2;
 pub const MAP_PARAM_FLAGS: u64 = 4;
 pub const MAP_ALLOCATE: c_uint = 2;
@@ -142,8 +147,9 @@ pub type Handler = unsafe extern "C" fn(
     *const MessageParams,
 ) -> Status;
 
-/// Id, function and argument.
-pub const HANDLER_FIELDS: u64 = 1 | 4 | 8;
+/// Id, flags, function and argument.
+pub const HANDLER_FIELDS: u64 = 1 | 2 | 4 | 8;
+pub const HANDLER_WHOLE_MESSAGES: u32 = 1;
 
 /// `ucp_am_handler_param_t`.
 #[repr(C)]
@@ -201,22 +207,36 @@ macro_rules! functions {
 functions! {
     ucp_config_read: fn(*const c_char, *const c_char, *mut Config) -> Status;
     ucp_config_modify: fn(Config, *const c_char, *const c_char) -> Status;
+    ucp_config_print: fn(Config, *mut libc::FILE, *const c_char, c_int);
     ucp_config_release: fn(Config);
     ucp_init_version: fn(
         c_uint, c_uint, *const ContextParams, Config, *mut ContextHandle
     ) -> Status;
+    ucp_context_print_info: fn(ContextHandle, *mut libc::FILE);
     ucp_worker_create: fn(ContextHandle, *const WorkerParams, *mut WorkerHandle) -> Status;
     ucp_worker_destroy: fn(WorkerHandle);
     ucp_worker_get_address: fn(WorkerHandle, *mut Address, *mut usize) -> Status;
     ucp_worker_release_address: fn(WorkerHandle, Address);
     ucp_worker_progress: fn(WorkerHandle) -> c_uint;
+    ucp_worker_fence: fn(WorkerHandle) -> Status;
+    ucp_worker_get_efd: fn(WorkerHandle, *mut c_int) -> Status;
+    ucp_worker_arm: fn(WorkerHandle) -> Status;
+    ucp_worker_signal: fn(WorkerHandle) -> Status;
     ucp_worker_set_am_recv_handler: fn(WorkerHandle, *const HandlerParams) -> Status;
     ucp_ep_create: fn(WorkerHandle, *const EndpointParams, *mut Endpoint) -> Status;
+    ucp_ep_flush_nbx: fn(Endpoint, *const RequestParams) -> StatusPointer;
     ucp_ep_close_nbx: fn(Endpoint, *const RequestParams) -> StatusPointer;
     ucp_ep_print_info: fn(Endpoint, *mut libc::FILE);
     ucp_mem_map: fn(ContextHandle, *const MapParams, *mut MemoryHandle) -> Status;
     ucp_mem_unmap: fn(ContextHandle, MemoryHandle) -> Status;
     ucp_mem_query: fn(MemoryHandle, *mut MemoryAttributes) -> Status;
+    ucp_rkey_pack: fn(ContextHandle, MemoryHandle, *mut *mut c_void, *mut usize) -> Status;
+    ucp_rkey_buffer_release: fn(*mut c_void);
+    ucp_ep_rkey_unpack: fn(Endpoint, *const c_void, *mut RemoteKey) -> Status;
+    ucp_rkey_destroy: fn(RemoteKey);
+    ucp_put_nbx: fn(
+        Endpoint, *const c_void, usize, u64, RemoteKey, *const RequestParams
+    ) -> StatusPointer;
     ucp_am_send_nbx: fn(
         Endpoint, c_uint, *const c_void, usize, *const c_void, usize, *const RequestParams
     ) -> StatusPointer;

@@ -3,17 +3,24 @@
 //! One thread opens a lane and another uses it, so a lock protects the worker. A thread takes the
 //! lock once in each duty cycle and once for each message. Mapped memory needs no messages.
 
-use super::arrivals::{Arrivals, on_message};
-use super::channel::{Channel, Op, Staging};
+use super::Way;
+use super::arrivals::{Arrivals, Word, on_message};
+use super::channel::{Channel, Sent, Staging};
 use super::context::Context;
 use super::gate::{self, Pass};
+use super::locked::Locked;
+use super::memory::Key;
 use super::peers::{ErrorMode, Peer, Peers};
+use super::queue::Op;
 use super::region_address::RegionAddress;
 use super::sys::{self, OK, THREAD_MODE_SERIALIZED};
 use crate::lines::SharedLine;
 use crate::transport::TransportError;
 use core::ffi::c_uint;
 use core::ptr::{NonNull, null_mut};
+use core::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use core::time::Duration;
+use std::os::fd::RawFd;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, TryLockError};
 use zepto_core::limits::UCX_CHANNELS_MAX;
 use zepto_core::lock::Lock;
@@ -25,13 +32,22 @@ pub const HANDLER: c_uint = 1;
 const ROUNDS_SKIPPED: u32 = 15;
 /// Calls to UCX that endpoints have to close before their worker is destroyed.
 const CLOSE_ROUNDS: usize = 10_000;
+/// Attempts in a row to arm a worker, after which its thread takes short sleeps. UCX has no event
+/// for some things that it waits for.
+const ARM_ATTEMPTS: u32 = 4;
+const SHORT_SLEEP: Duration = Duration::from_millis(1);
+/// Most calls to UCX in one [`Worker::help`].
+const HELP_ROUNDS: usize = 1024;
 
 pub struct Worker {
     pub context: &'static Context,
     /// The address by which peers reach the worker.
     pub address: Vec<u8>,
     pub arrivals: Arc<Arrivals>,
+    /// Readable after [`Self::arm`], once there is work.
+    pub descriptor: RawFd,
     inner: Mutex<Inner>,
+    _locked: Locked,
 }
 
 struct Inner {
@@ -44,6 +60,8 @@ struct Inner {
     needs_sweep: bool,
     /// Consecutive calls of [`Worker::progress`] that skipped UCX.
     skipped: u32,
+    /// Consecutive calls of [`Worker::arm`] that UCX has refused without work.
+    unarmed: u32,
 }
 
 // SAFETY: any thread may use a worker, one at a time (`THREAD_MODE_SERIALIZED`), which the lock
@@ -51,7 +69,7 @@ struct Inner {
 unsafe impl Send for Inner {}
 
 impl Worker {
-    pub fn open(context: &'static Context) -> Result<Self, TransportError> {
+    pub fn open(context: &'static Context, locked: Locked) -> Result<Self, TransportError> {
         let params = sys::WorkerParams {
             field_mask: sys::WORKER_PARAM_THREAD_MODE,
             thread_mode: THREAD_MODE_SERIALIZED,
@@ -73,9 +91,21 @@ impl Worker {
             busy: Vec::new(),
             needs_sweep: false,
             skipped: 0,
+            unarmed: 0,
         });
         // From here on, dropping `worker` destroys it.
-        let mut worker = Self { context, address: Vec::new(), arrivals: Arc::default(), inner };
+        let mut worker = Self {
+            context,
+            address: Vec::new(),
+            arrivals: Arc::default(),
+            descriptor: -1,
+            inner,
+            _locked: locked,
+        };
+        let query = context.ucp.functions.ucp_worker_get_efd;
+        // SAFETY: the worker is open.
+        let status = unsafe { query(handle, &raw mut worker.descriptor) };
+        context.check("ucp_worker_get_efd", status)?;
         worker.register_handler(handle)?;
         worker.address = worker.query_address(handle)?;
         let mode = ErrorMode::find(context, handle, &worker.address)?;
@@ -88,7 +118,7 @@ impl Worker {
         let params = sys::HandlerParams {
             field_mask: sys::HANDLER_FIELDS,
             id: HANDLER,
-            flags: 0,
+            flags: sys::HANDLER_WHOLE_MESSAGES,
             handler: on_message,
             argument: Arc::as_ptr(&self.arrivals).cast_mut().cast(),
             room: Default::default(),
@@ -136,21 +166,56 @@ impl Worker {
             inner.skipped += 1;
             return 0;
         }
-        inner.skipped = 0;
-        let Some(_pass) = gate::enter() else { return 0 };
-        // SAFETY: the worker is open and locked.
-        let done = unsafe { (self.context.ucp.functions.ucp_worker_progress)(inner.handle) };
-        inner.peers.progress(self.context);
-        if core::mem::take(&mut inner.needs_sweep) {
-            inner.peers.sweep(self.context);
+        gate::enter().map_or(0, |_pass| inner.progress(self.context))
+    }
+
+    /// The same after a sleep, which a message may have ended.
+    pub fn resume(&self) -> usize {
+        self.lock().map_or(0, |(mut inner, _pass)| inner.progress(self.context))
+    }
+
+    /// Does all outstanding work outside of the rounds of the worker's thread, and wakes that
+    /// thread for what has arrived.
+    pub fn help(&self) {
+        if (0..HELP_ROUNDS).take_while(|_| self.resume() > 0).count() > 0 {
+            self.wake();
         }
-        done as usize + inner.pump(self.context)
+    }
+
+    pub fn wake(&self) {
+        if let Some((inner, _pass)) = self.lock() {
+            // SAFETY: the worker is open.
+            let status = unsafe { (self.context.ucp.functions.ucp_worker_signal)(inner.handle) };
+            debug_assert_eq!(status, OK, "an eventfd takes every signal");
+        }
+    }
+
+    /// Lets the next event make the descriptor readable. Returns how long a thread may sleep on it.
+    pub fn arm(&self) -> Duration {
+        let Some((mut inner, _pass)) = self.lock() else { return Duration::MAX };
+        // SAFETY: the worker is open and locked.
+        let is_armed = unsafe { (self.context.ucp.functions.ucp_worker_arm)(inner.handle) } == OK;
+        // A device may have no event for what it completed just before.
+        let has_worked = inner.progress(self.context) > 0;
+        inner.unarmed = if is_armed || has_worked { 0 } else { inner.unarmed.saturating_add(1) };
+        match inner.unarmed {
+            0 if !has_worked => Duration::MAX,
+            ..ARM_ATTEMPTS => Duration::ZERO,
+            _ => SHORT_SLEEP,
+        }
+    }
+
+    /// The address of a region at this worker.
+    pub fn region_address(&self, number: u64, lines: usize, segment: Option<i32>) -> RegionAddress {
+        let (place, worker) = (self.context.place(), self.address.clone());
+        RegionAddress { number, place, lines: lines as u64, segment, worker }
     }
 
     /// Opens a channel to the region at an address.
     pub fn open_channel(
         self: &Arc<Self>,
         region_address: &RegionAddress,
+        key: Option<&Key>,
         staging: Staging,
     ) -> Result<ChannelHandle, TransportError> {
         let locked = self.lock().ok_or_else(|| gate::too_late("ucp_ep_create"));
@@ -160,17 +225,22 @@ impl Worker {
         }
         let handle = inner.handle;
         let peer = inner.peers.get(self.context, handle, &region_address.worker)?;
-        let channel = Channel::open(self.context, Arc::clone(&peer), region_address, staging)?;
-        let direct = channel.direct();
+        let channel = Channel::open(self.context, Arc::clone(&peer), region_address, key, staging)?;
+        let (direct, way) = (channel.direct(), channel.way().unwrap_or(Way::Messages));
         let index = inner.channels.add(channel);
-        Ok(ChannelHandle { worker: Arc::clone(self), index, direct, peer: Some(peer) })
+        Ok(ChannelHandle {
+            worker: Arc::clone(self),
+            index,
+            direct,
+            way,
+            has_news: false.into(),
+            is_behind: false.into(),
+            peer: Some(peer),
+        })
     }
 
-    pub fn ways(&self) -> (usize, usize) {
-        let Some((inner, _pass)) = self.lock() else { return (0, 0) };
-        let Channels { places, by_message, .. } = &inner.channels;
-        let is_mapped = |channel: &&Channel| channel.direct().is_some();
-        (places.iter().flatten().filter(is_mapped).count(), *by_message)
+    pub fn regions(&self, way: Way) -> usize {
+        self.lock().map_or(0, |(inner, _pass)| inner.channels.ways[way as usize])
     }
 
     pub fn lanes(&self) -> Vec<String> {
@@ -184,14 +254,14 @@ impl Worker {
 struct Channels {
     places: Vec<Option<Channel>>,
     count: usize,
-    /// Channels that send lines by message.
-    by_message: usize,
+    /// Channels with lines, by their way.
+    ways: [usize; Way::ALL.len()],
 }
 
 impl Channels {
     fn add(&mut self, channel: Channel) -> usize {
         self.count += 1;
-        self.by_message += usize::from(channel.sends_lines());
+        channel.way().into_iter().for_each(|way| self.ways[way as usize] += 1);
         let free = self.places.iter().position(Option::is_none);
         let place = free.unwrap_or_else(|| {
             self.places.push(None);
@@ -208,14 +278,27 @@ impl Channels {
     fn close(&mut self, place: usize) {
         let Some(channel) = self.places.get_mut(place).and_then(Option::take) else { return };
         self.count -= 1;
-        self.by_message -= usize::from(channel.sends_lines());
+        channel.way().into_iter().for_each(|way| self.ways[way as usize] -= 1);
     }
 }
 
 impl Inner {
-    /// Whether no channel sends messages and no endpoint has to be closed.
+    /// Whether all channels are mapped and no endpoint has to be closed.
     fn is_idle(&self) -> bool {
-        self.busy.is_empty() && !self.needs_sweep && self.channels.by_message == 0
+        let sending = [Way::Puts, Way::Messages].map(|way| self.channels.ways[way as usize]);
+        self.busy.is_empty() && !self.needs_sweep && sending == [0, 0]
+    }
+
+    /// Calls UCX once. The caller holds a pass.
+    fn progress(&mut self, context: &Context) -> usize {
+        self.skipped = 0;
+        // SAFETY: the worker is open and locked.
+        let done = unsafe { (context.ucp.functions.ucp_worker_progress)(self.handle) };
+        self.peers.progress(context);
+        if core::mem::take(&mut self.needs_sweep) {
+            self.peers.sweep(context);
+        }
+        done as usize + self.pump(context)
     }
 
     /// Sends the queued messages of every channel. Removes closing channels once they are empty.
@@ -239,14 +322,16 @@ impl Inner {
         work
     }
 
-    fn push(&mut self, index: usize, op: Op) {
-        let Some(channel) = self.channels.get(index) else { return };
+    /// Returns whether operations of the channel wait.
+    fn push(&mut self, index: usize, op: Op) -> bool {
+        let Some(channel) = self.channels.get(index) else { return false };
         let was_busy = !channel.is_done();
         channel.push(op);
         channel.pump();
         if !was_busy && !channel.is_done() {
             self.busy.push(index);
         }
+        !channel.is_done()
     }
 }
 
@@ -273,9 +358,14 @@ impl Drop for Worker {
     }
 }
 
-/// A handle of an open channel. One thread at a time.
+/// A handle of an open channel.
 pub struct ChannelHandle {
-    worker: Arc<Worker>,
+    pub way: Way,
+    /// Set with each cursor that is stored, and cleared by whoever wakes the peer.
+    pub has_news: AtomicBool,
+    /// Whether the last operation had to wait.
+    pub is_behind: AtomicBool,
+    pub worker: Arc<Worker>,
     index: usize,
     /// First line of the peer's memory, if it is mapped here.
     direct: Option<NonNull<SharedLine>>,
@@ -285,6 +375,8 @@ pub struct ChannelHandle {
 
 // SAFETY: the peer's memory is mapped for every thread as long as the channel is open.
 unsafe impl Send for ChannelHandle {}
+// SAFETY: as above, and that memory is made of atomics.
+unsafe impl Sync for ChannelHandle {}
 
 impl ChannelHandle {
     /// A line of the peer's memory, if it is mapped here.
@@ -299,11 +391,46 @@ impl ChannelHandle {
         Some(unsafe { line.as_ref() })
     }
 
-    /// Queues an operation to be sent by message, if the memory is not mapped.
+    /// Sends an operation through UCX, or queues it.
     pub fn push(&self, op: Op) {
         if let Some((mut inner, _pass)) = self.worker.lock() {
-            inner.push(self.index, op);
+            self.is_behind.store(inner.push(self.index, op), Relaxed);
         }
+    }
+
+    /// Stores a word of the region or of its status line.
+    #[inline]
+    pub fn store(&self, word: Word, op: fn(Word) -> Op) {
+        match self.direct(word.line) {
+            Some(mirror) => mirror.store(word.word, word.value),
+            None => self.push(op(word)),
+        }
+    }
+
+    /// Sends a last message. No put follows it.
+    pub fn shut(&self, last: Word) {
+        if let Some((mut inner, _pass)) = self.worker.lock() {
+            inner.push(self.index, Op::Tell(Some(last)));
+            inner.channels.get(self.index).into_iter().for_each(|channel| channel.is_shut = true);
+        }
+    }
+
+    /// Drops what waits. Closes the endpoint, and so all channels to this peer.
+    pub fn abort(&self) {
+        if let (Some((mut inner, _pass)), Some(peer)) = (self.worker.lock(), &self.peer) {
+            inner.channels.get(self.index).into_iter().for_each(Channel::cancel);
+            inner.peers.abort(self.worker.context, peer);
+        }
+    }
+
+    pub fn sent(&self) -> Sent {
+        let Some((mut inner, _pass)) = self.worker.lock() else { return Sent::default() };
+        inner.channels.get(self.index).map(|channel| channel.sent).unwrap_or_default()
+    }
+
+    /// Whether the endpoint could do puts.
+    pub fn has_puts(&self) -> bool {
+        self.peer.as_ref().is_some_and(|peer| peer.has_puts)
     }
 
     /// Whether the peer is known to be gone.

@@ -1,10 +1,11 @@
-//! What a thread sleeps on: its wakeup and the sockets of its lanes, behind one descriptor.
+//! What a thread sleeps on: its wakeup, its sockets and its UCX worker, behind one descriptor.
 //!
 //! A socket is reported for as long as it is ready, so no event is lost. Its owner reads it only
 //! after such a report: a round costs one system call, however many sockets there are.
 
 use super::Wakeup;
-use crate::transport::TransportError;
+use crate::transport::{Transport, TransportError};
+use crate::ucx::Ucx;
 use core::mem::MaybeUninit;
 use core::ops::{Deref, DerefMut};
 use core::time::Duration;
@@ -16,7 +17,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use zepto_core::lock::Lock;
 use zepto_core::time::Nanos;
 
@@ -48,6 +49,7 @@ pub struct Poller {
     /// When the last look was made.
     checked: AtomicU64,
     alarm: Mutex<Option<OwnedFd>>,
+    ucx: OnceLock<Ucx>,
 }
 
 impl Poller {
@@ -60,8 +62,32 @@ impl Poller {
         let wakeup = Wakeup::new()?;
         epoll::add(&epoll, &wakeup, EventData::new_u64(OWN), EventFlags::IN)
             .map_err(TransportError::os("epoll_ctl"))?;
-        let (reported, with_data, checked, alarm) = Default::default();
-        Ok(Arc::new(Self { epoll, wakeup, reported, with_data, checked, alarm }))
+        let (reported, with_data, checked, alarm, ucx) = Default::default();
+        Ok(Arc::new(Self { epoll, wakeup, reported, with_data, checked, alarm, ucx }))
+    }
+
+    /// Drives this worker from now on, and wakes for its events.
+    ///
+    /// # Errors
+    /// The system watches no more descriptors, or the poller has a worker.
+    pub fn drive(&self, ucx: Ucx) -> io::Result<()> {
+        let key = EventData::new_u64(ucx.as_fd().as_raw_fd() as u64);
+        epoll::add(&self.epoll, &ucx, key, EventFlags::IN)?;
+        self.ucx.set(ucx).map_err(|_| io::ErrorKind::AlreadyExists)?;
+        self.wake();
+        Ok(())
+    }
+
+    /// The worker of [`Poller::drive`].
+    pub fn ucx(&self) -> Option<&Ucx> {
+        self.ucx.get()
+    }
+
+    /// The last call before the thread sleeps in an event loop of its own.
+    pub fn arm(&self) {
+        if self.ucx().is_some_and(|ucx| ucx.arm() != Duration::MAX) {
+            self.wake();
+        }
     }
 
     /// The wakeup, for other processes.
@@ -82,6 +108,7 @@ impl Poller {
     /// The error of the system.
     #[inline]
     pub fn check(&self, now: Nanos) -> io::Result<()> {
+        self.ucx().map(Ucx::progress);
         let is_due = now.since(Nanos(self.checked.load(Relaxed))) >= SIGNALS_EVERY;
         if is_due || self.with_data.load(Relaxed) > 0 {
             self.checked.store(now.0, Relaxed);
@@ -96,6 +123,14 @@ impl Poller {
     /// # Errors
     /// The error of the system when it cannot wait at all.
     pub fn wait(&self, timeout: Duration) -> io::Result<bool> {
+        let Some(ucx) = self.ucx() else { return self.sleep(timeout) };
+        let allowed = if timeout.is_zero() { timeout } else { ucx.arm().min(timeout) };
+        let is_woken = self.sleep(allowed)?;
+        ucx.resume();
+        Ok(is_woken || allowed < timeout)
+    }
+
+    fn sleep(&self, timeout: Duration) -> io::Result<bool> {
         // The timeout of epoll is in whole milliseconds.
         let whole = Duration::from_millis(timeout.as_millis().min(i32::MAX as u128) as u64);
         if whole.is_zero() && !timeout.is_zero() {

@@ -1,47 +1,27 @@
-//! Lanes between nodes over UCX: both ends exchange the addresses of their memory over RPC.
+//! Lanes over UCX with nodes of earlier releases. They have no side channel, and so no puts, no
+//! wakeups and no heartbeats: the ends exchange their addresses in one request.
 
-use super::PeerRoute;
-use crate::config::Config;
+use crate::context::Local;
 use crate::shards::ShardPort;
-use crate::start_error::StartError;
 use core::time::Duration;
-use std::collections::BTreeMap;
-use std::net::SocketAddr;
 use tokio::time::Instant;
 use zepto_core::Refusal;
 use zepto_core::limits::LANE_OPEN_TIMEOUT_MS;
 use zepto_core::view::Destination;
 use zepto_protocol::lane::open_rpc_lane;
+use zepto_protocol::lane::ucx::{FALLS_BACK, Listed, Remote, Role};
 use zepto_protocol::message::{LaneOffer, LanePurpose, LaneRequest, Request, Response};
 use zepto_protocol::real::random_128;
 use zepto_protocol::{AskError, ask};
 use zepto_shard::{OwnerLaneTerms, ShardCommand};
 use zepto_transport::mailbox::{LaneReceiver, LaneSender, LaneSpec, Offer, Opened, Silent};
-use zepto_transport::ucx::{self, UcxAddress, UcxOptions};
+use zepto_transport::ucx::{UcxAddress, Way};
 use zepto_transport::{AnyTransport, LaneError, Receiver, Sender, Ucx};
 
 /// Time for one lane to open.
 const OPEN_WITHIN: Duration = Duration::from_millis(LANE_OPEN_TIMEOUT_MS);
 /// Time between two checks whether it is open.
 const CHECK_EVERY: Duration = Duration::from_millis(2);
-/// The log line of a lane that UCX cannot open.
-const FALLS_BACK: &str = "UCX cannot open this lane; it goes over RPC";
-/// The device that Linux uses for connections of a machine to itself.
-const LOOPBACK_DEVICE: &str = "lo";
-
-/// Opens UCX for one shard. UCX authenticates nobody, so beyond loopback the operator has to allow
-/// it.
-pub fn open(config: &Config, address: SocketAddr) -> Result<Ucx, StartError> {
-    let is_loopback = address.ip().is_loopback();
-    if !is_loopback && !config.insecure_bind {
-        return Err(StartError::InsecureTransport(address));
-    }
-    // A node on loopback must not be reachable through UCX from elsewhere.
-    let devices = is_loopback.then(|| LOOPBACK_DEVICE.to_owned());
-    let library = config.ucx_library.clone();
-    let options = UcxOptions { library, devices, ..UcxOptions::default() };
-    Ucx::open(&options).map_err(|error| StartError::Transport(error.to_string()))
-}
 
 /// Waits until the receiver of an offered lane has answered. UCX also accepts messages to a peer
 /// that cannot be reached, and reports that late or never.
@@ -65,11 +45,11 @@ async fn complete(ucx: &Ucx, offer: Offer<Ucx>, to: UcxAddress) -> Result<Sender
     }
 }
 
-/// As [`super::open_lane`].
+/// Opens a lane to a replica.
 pub async fn open_lane(
     ucx: &Ucx,
-    route: &PeerRoute,
-    address: &str,
+    local: &Local,
+    Remote { name, address }: &Remote,
     lane: LaneRequest,
 ) -> Result<Opened<AnyTransport>, AskError> {
     let spec = LaneSpec { nonce: random_128(), slots: lane.slots };
@@ -77,7 +57,7 @@ pub async fn open_lane(
     let (offer, own) = offered.map_err(|error| AskError::Unknown(error.to_string()))?;
     let request =
         Request::OfferLane(LaneOffer { lane: lane.clone(), nonce: spec.nonce, address: own.0 });
-    let asked = ask(&route.peers, address, &request, OPEN_WITHIN).await;
+    let asked = ask(&local.peers, address, &request, OPEN_WITHIN).await;
     let opened = match asked {
         Ok(Response::OfferLane { address }) if address.is_empty() => {
             Err("the node has no UCX".to_owned())
@@ -87,26 +67,31 @@ pub async fn open_lane(
         Err(AskError::Unknown(late)) => Err(late),
         Err(error) => return Err(error),
     };
+    let listed = Box::new(local.lanes.add(Role::Replica(name.clone())));
+    opened.iter().for_each(|_| listed.set(Way::Messages));
     match opened {
-        // The receiver polls by itself: a sender over UCX cannot wake it.
         Ok(sender) => Ok(Opened {
             to: Destination { node: lane.node, shard: lane.shard },
             incarnation: lane.incarnation,
-            sender: LaneSender::new(sender.into_transport(), Silent::default()),
+            sender: LaneSender::new(sender.into_transport(), Silent::default()).kept_by(listed),
         }),
         Err(why) => {
             tracing::warn!(address, why, "{FALLS_BACK}");
-            Ok(open_rpc_lane(&route.peers, address, lane).await?.into_transport())
+            let opened = open_rpc_lane(&local.peers, address, lane).await?.into_transport();
+            Ok(Opened { sender: opened.sender.kept_by(listed), ..opened })
         }
     }
 }
 
-/// As [`super::accept_offer`].
+/// Accepts a lane that an owner offers; returns the address of the receiver. If that is empty, the
+/// owner opens a lane over RPC.
 pub fn accept_offer(
-    ucx: &Ucx,
     port: &ShardPort,
     offer: LaneOffer,
+    listed: Listed,
 ) -> Result<Vec<u8>, (Refusal, String)> {
+    let Some(ucx) = port.poller().ucx() else { return Ok(Vec::new()) };
+    listed.set(Way::Messages);
     let LaneOffer { lane, nonce, address } = offer;
     let LanePurpose::Replica { owner: node, incarnation } = lane.purpose else {
         let text = "producers use shared memory or RPC";
@@ -125,39 +110,10 @@ pub fn accept_offer(
     // The transport or the control log reports the end of the sender; a lane that is never opened
     // ends after a while.
     let terms = OwnerLaneTerms { node, incarnation };
-    let receiver = LaneReceiver::new(receiver.into_transport(), Silent::default());
+    let receiver =
+        LaneReceiver::new(receiver.into_transport(), Silent::default()).kept_by(Box::new(listed));
     if !port.send(ShardCommand::OwnerLane(receiver, terms)) {
         return Err((Refusal::Overloaded, "too many lanes are being opened".into()));
     }
     Ok(own.0)
-}
-
-/// As [`super::report`].
-pub fn report(transports: &[AnyTransport]) -> Vec<String> {
-    let Some(process) = ucx::report() else { return Vec::new() };
-    let workers = || {
-        transports.iter().filter_map(|transport| match transport {
-            AnyTransport::Ucx(ucx) => Some(ucx),
-            AnyTransport::Shm(_) => None,
-        })
-    };
-    let mut endpoints: BTreeMap<String, usize> = BTreeMap::new();
-    for name in workers().flat_map(Ucx::lanes) {
-        *endpoints.entry(name).or_default() += 1;
-    }
-    let endpoints = endpoints.into_iter().map(|(name, count)| format!("{name} {count}")).collect();
-    let (mapped, carried) =
-        workers().map(Ucx::ways).fold((0, 0), |all, one| (all.0 + one.0, all.1 + one.1));
-    let hooks =
-        if process.is_hooked { "mmap and its like (UCX_MEM_EVENTS=n: none)" } else { "none" };
-    let or_none =
-        |list: Vec<String>| if list.is_empty() { "none".to_owned() } else { list.join(", ") };
-    vec![
-        format!("UCX {}", process.version),
-        format!("endpoints by transport: {}", or_none(endpoints)),
-        format!("ends of lanes: {mapped} by mapped memory, {carried} by message"),
-        format!("network devices: {}", process.devices.as_deref().unwrap_or("all")),
-        format!("hooks: {hooks}"),
-        format!("environment: {}", or_none(process.variables)),
-    ]
 }

@@ -2,6 +2,8 @@
 //! tests run this program again as another process.
 #![cfg(not(loom))]
 
+mod paired;
+
 use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
@@ -10,11 +12,16 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use zepto_transport::conformance::Pair;
 use zepto_transport::mailbox::lane;
-use zepto_transport::ucx::{UcxAddress, UcxOptions, report};
+use zepto_transport::ucx::{UcxAddress, UcxOptions, Way, report};
 use zepto_transport::{LaneSpec, Line, Receiver, Sender, Transport, Ucx};
 
 fn ucx() -> Ucx {
     Ucx::open(&UcxOptions::default()).expect("UCX, for these tests")
+}
+
+/// The regions that a worker writes through mapped memory, and by message.
+fn ways(ucx: &Ucx) -> (usize, usize) {
+    (ucx.regions(Way::Mapped), ucx.regions(Way::Messages))
 }
 
 /// Two workers of this process.
@@ -54,17 +61,17 @@ fn run_isolated(test: &str, lanes: &str) {
 
 #[test]
 fn ucx_suite_passes_over_shared_memory() {
-    assert_passes(this_program(&["suite::"], "shm"));
+    assert_passes(this_program(&["suite::", "paired::"], "shm"));
 }
 
 #[test]
 fn ucx_suite_passes_over_tcp() {
-    assert_passes(this_program(&["suite::"], "tcp"));
+    assert_passes(this_program(&["suite::", "paired::"], "tcp"));
 }
 
 #[test]
 fn ucx_suite_passes_over_both() {
-    assert_passes(this_program(&["suite::"], "tcp,shm"));
+    assert_passes(this_program(&["suite::", "paired::"], "tcp,shm"));
 }
 
 #[test]
@@ -270,7 +277,7 @@ mod isolated {
                 let (sender, receiver) = (tx.open(), rx.open());
                 sender.expect("our credit") && receiver.expect("our slots")
             });
-            assert_eq!((here.ways(), there.ways()), ((1, 0), (1, 0)));
+            assert_eq!((ways(&here), ways(&there)), ((1, 0), (1, 0)));
             drop((tx, rx));
             (0..100).for_each(|_| _ = progress());
         };
@@ -339,10 +346,10 @@ mod isolated {
             rx.publish();
         }
         drop(rx);
-        assert_eq!(here.ways(), (0, 1), "the closed channel still waits");
+        assert_eq!(ways(&here), (0, 1), "the closed channel still waits");
         until("the messages are dropped", || {
             here.progress();
-            here.ways() == (0, 0)
+            ways(&here) == (0, 0)
         });
         until("the endpoint is closed, too", || {
             here.progress();
@@ -463,7 +470,7 @@ mod isolated {
         let error = |path: &Path| {
             let library = path.to_string_lossy().into_owned();
             let opened = Ucx::open(&UcxOptions { library, ..UcxOptions::default() });
-            opened.err().expect("an error").to_string()
+            opened.expect_err("an error").to_string()
         };
         assert!(error(&old).contains("is UCX 1.11.0; zepto needs 1.12"), "{}", error(&old));
         assert!(error(&new).contains("is UCX 2.0.0"), "{}", error(&new));
@@ -475,14 +482,14 @@ mod isolated {
         ucx();
         let devices = Some("lo".to_owned());
         let other = Ucx::open(&UcxOptions { devices, ..UcxOptions::default() });
-        let error = other.err().expect("an error").to_string();
+        let error = other.expect_err("an error").to_string();
         assert!(error.contains("this process uses UCX already"), "{error}");
     }
 
     #[test]
     #[ignore = "needs its own process"]
     fn unknown_transport() {
-        let error = Ucx::open(&UcxOptions::default()).err().expect("an error").to_string();
+        let error = Ucx::open(&UcxOptions::default()).expect_err("an error").to_string();
         assert!(error.contains("UCX_TLS") && !error.contains('\n'), "{error}");
     }
 }

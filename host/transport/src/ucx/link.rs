@@ -1,0 +1,178 @@
+//! What the two ends of a paired lane tell each other in their status lines: wakeups, heartbeats,
+//! and their end.
+//!
+//! A message wakes the thread that sleeps on a worker; a put does not. So an end that parks *asks*
+//! for one message, and the request holds until that has come. A busy end asks for nothing.
+//!
+//! A request and a publication may pass each other on the network. So the request wakes the
+//! publisher, which answers it if it has published anything since its last answer.
+
+use super::arrivals::Word;
+use super::queue::Op;
+use super::remote::Mirror;
+use super::worker::ChannelHandle;
+use super::{ASKED, BEATS, CLOSED, READY, Sent, UcxRegion, UcxRemote, WOKEN, Way, region};
+use crate::mailbox::Link;
+use crate::shm::now;
+use crate::transport::Region;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::{Relaxed, SeqCst};
+use std::sync::atomic::fence;
+use std::time::{Duration, Instant};
+
+/// Far more than a round trip over RDMA.
+const PASSING: Duration = Duration::from_micros(500);
+
+/// One end's view of both directions of a lane, for any thread. It keeps this end's key valid.
+#[derive(Clone)]
+pub struct Path {
+    out: Arc<ChannelHandle>,
+    /// The number of the peer's status line.
+    line: usize,
+    mirror: Arc<Mirror>,
+}
+
+impl Path {
+    /// The path of an end; `None` unless its region has opened with the peer's grant.
+    pub fn new((region, remote): (&UcxRegion, &UcxRemote)) -> Option<Self> {
+        let (out, mirror) = (Arc::clone(region.channel()?), Arc::clone(&remote.mirror));
+        Some(Self { out, line: region.lines(), mirror })
+    }
+
+    /// How this end writes.
+    pub fn way_out(&self) -> Way {
+        self.out.way
+    }
+
+    /// How the peer writes, once the lane is open.
+    pub fn way_in(&self) -> Way {
+        Way::ALL.into_iter().find(|way| *way as u64 + 1 == self.load(READY)).unwrap_or(Way::Puts)
+    }
+
+    /// What this end has sent.
+    pub fn sent(&self) -> Sent {
+        self.out.sent()
+    }
+
+    /// Sends a heartbeat, in the way of the slots but ahead of those that wait.
+    pub fn beat(&self, count: u64) {
+        self.out.store(self.word(BEATS, count), Op::StoreFirst);
+    }
+
+    /// The peer's last heartbeat.
+    pub fn beats(&self) -> u64 {
+        self.load(BEATS)
+    }
+
+    /// Ends this end's puts, and tells the peer.
+    pub fn close(&self) {
+        region::close(&self.out, self.line);
+    }
+
+    /// Whether the peer's last put has arrived. One with a void key would break all its lanes to
+    /// this worker.
+    pub fn is_closed(&self) -> bool {
+        self.load(CLOSED) != 0
+    }
+
+    /// Whether the endpoint has failed, or was aborted.
+    pub fn has_failed(&self) -> bool {
+        self.out.is_left()
+    }
+
+    /// Closes the endpoint with all its lanes. The next lane gets a new one. One that still
+    /// connects goes on trying.
+    pub fn abort(&self) {
+        self.out.abort();
+    }
+
+    /// The link of this end, once the lane is open. If the peer's thread may be away, and so may
+    /// not see a request, this end looks once more after each one.
+    pub fn link(&self, may_peer_be_away: bool) -> impl Link + use<> {
+        let (path, way_in) = (self.clone(), self.way_in());
+        let is_local = (way_in, self.way_out()) == (Way::Mapped, Way::Mapped);
+        let (asked, answered, owes, looks_again) = Default::default();
+        UcxLink { path, way_in, is_local, may_peer_be_away, asked, answered, owes, looks_again }
+    }
+
+    fn word(&self, word: usize, value: u64) -> Word {
+        Word { line: self.line, word, value }
+    }
+
+    fn load(&self, word: usize) -> u64 {
+        self.mirror.status().load(word)
+    }
+}
+
+struct UcxLink {
+    path: Path,
+    way_in: Way,
+    /// Whether stores arrive at once in both directions, so that none can pass another.
+    is_local: bool,
+    may_peer_be_away: bool,
+    /// The last request of this end, and the last one of the peer that it has answered.
+    asked: u64,
+    answered: u64,
+    /// Whether this end has published something for which the peer had no wakeup.
+    owes: bool,
+    /// Until when a publication may arrive that has passed the last request.
+    looks_again: Option<Instant>,
+}
+
+impl UcxLink {
+    fn answer(&mut self) {
+        let asked = self.path.load(ASKED);
+        if core::mem::replace(&mut self.answered, asked) != asked {
+            self.owes = false;
+            self.path.out.push(Op::Tell(Some(self.path.word(WOKEN, asked))));
+        }
+    }
+}
+
+impl Link for UcxLink {
+    fn published(&mut self, _: bool) {
+        let out = &self.path.out;
+        if out.way != Way::Messages && out.has_news.load(Relaxed) {
+            out.has_news.store(false, Relaxed);
+            self.owes = !self.is_local;
+            // Pairs with the fence in `set_parked`.
+            fence(SeqCst);
+            self.answer();
+        }
+        // A producer may publish for a long time without a round.
+        let out = &self.path.out;
+        if out.is_behind.load(Relaxed) {
+            out.is_behind.store(false, Relaxed);
+            out.worker.help();
+        }
+    }
+
+    fn receive(&mut self) {
+        if self.owes {
+            self.answer();
+        }
+    }
+
+    fn set_parked(&mut self, is_parked: bool) {
+        if !is_parked || self.way_in == Way::Messages {
+            return;
+        }
+        let (path, asks) = (&self.path, self.path.load(WOKEN) == self.asked);
+        if asks {
+            self.asked += 1;
+            path.out.store(path.word(ASKED, self.asked), Op::Store);
+            fence(SeqCst);
+            if !self.is_local && path.way_out() != Way::Messages {
+                path.out.push(Op::Tell(None));
+            }
+            if self.may_peer_be_away && !self.is_local {
+                self.looks_again = Some(now() + PASSING);
+            }
+        }
+        self.looks_again.take_if(|until| now() >= *until);
+    }
+
+    fn needs_polling(&self, _: bool) -> bool {
+        self.looks_again.is_some()
+    }
+}
