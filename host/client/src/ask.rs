@@ -83,7 +83,7 @@ fn is_about_member(error: &ClientError, has_time: bool) -> bool {
 }
 
 /// Whether the error passes when nodes have started.
-pub(crate) fn is_down(error: &ClientError) -> bool {
+fn is_down(error: &ClientError) -> bool {
     matches!(
         error,
         ClientError::Unreachable(_) | ClientError::Refused { reason: Refusal::Offline, .. }
@@ -191,9 +191,18 @@ impl Client {
         each: Duration,
         until: Instant,
     ) -> Result<Response, ClientError> {
+        self.repeat(until, || self.ask_any(request, each, until)).await
+    }
+
+    /// Repeats calls while their error may be temporary. No attempt begins after `until`.
+    pub(crate) async fn repeat<T, F: Future<Output = Result<T, ClientError>>>(
+        &self,
+        until: Instant,
+        calls: impl Fn() -> F,
+    ) -> Result<T, ClientError> {
         let mut failures = 0;
         loop {
-            let asked = self.ask_any(request, each, until).await;
+            let asked = calls().await;
             let left = until.saturating_duration_since(Instant::now());
             match asked {
                 Err(error)

@@ -1,13 +1,12 @@
 //! The calls of a client for a thread that may block, and that another one can stop.
 
-use crate::ask::is_down;
 use crate::sending::{Gauges, STALLED_AFTER};
 use crate::{Client, ClientError};
 use core::pin::pin;
 use core::time::Duration;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, timeout};
 
-/// Time between two checks whether to stop, and between two attempts.
+/// Time between two checks whether to stop.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
 /// A client, and the gauges that stop its calls. Not for Tokio tasks.
@@ -41,22 +40,12 @@ impl Blocking<'_> {
         })
     }
 
-    /// The same for calls that change nothing. They are repeated while nodes fail over or start.
+    /// The same for calls that are harmless to repeat. They wait while nodes fail over or start.
     pub fn persist<T>(
         &self,
         calls: impl AsyncFn() -> Result<T, ClientError>,
     ) -> Result<T, ClientError> {
-        let may_pass = |error: &ClientError| error.is_transient() || is_down(error);
-        self.wait(async {
-            let until = Instant::now() + STALLED_AFTER;
-            loop {
-                match calls().await {
-                    Err(error) if may_pass(&error) && Instant::now() < until => {
-                        sleep(LOOK_EVERY).await
-                    }
-                    done => return done,
-                }
-            }
-        })
+        let until = Instant::now() + STALLED_AFTER.max(self.client.timeout);
+        self.wait(self.client.patient().repeat(until, || calls()))
     }
 }

@@ -68,10 +68,10 @@ impl Turn {
         producer.producer.set_token(self.token);
     }
 
-    /// Lets the next command begin at once. Not for Tokio tasks.
-    pub fn end(self) {
+    /// Lets the next command begin at once.
+    pub async fn end(self) {
         let step = self.client.step(self.holder, WriterStep::End, Instant::now() + END_WITHIN);
-        if let Err(error) = self.client.inner.runtime.block_on(step) {
+        if let Err(error) = step.await {
             tracing::debug!(%error, "the turn is left to expire");
         }
     }

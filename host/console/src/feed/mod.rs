@@ -104,7 +104,9 @@ impl Plan {
         let goes_on = !is_last
             && self.choices.overlap != Overlap::Append
             && sent.as_ref().is_ok_and(is_whole);
-        self.turn.take_if(|_| !goes_on).into_iter().for_each(Turn::end);
+        if !goes_on {
+            self.end_turn();
+        }
         sent
     }
 
@@ -193,7 +195,7 @@ impl Plan {
         match self.choices.overlap {
             Overlap::Append => {}
             // A pipe may never end, and would keep all other commands waiting.
-            Overlap::Skip if length.is_none() => self.turn.take().into_iter().for_each(Turn::end),
+            Overlap::Skip if length.is_none() => self.end_turn(),
             Overlap::Skip | Overlap::Replace => self.take_turn(cluster, say)?,
         }
         if self.choices.overlap == Overlap::Replace && self.replacement.is_none() {
@@ -220,6 +222,12 @@ impl Plan {
                 cluster.wait(Turn::take(cluster.client, Some(self.choices.table), waits))?;
         }
         Ok(())
+    }
+
+    fn end_turn(&mut self) {
+        if let Some(turn) = self.turn.take() {
+            Handle::current().block_on(turn.end());
+        }
     }
 
     fn close(

@@ -109,8 +109,7 @@ pub(super) async fn restore(args: RestoreArgs) -> Result<(), Failure> {
     let turn = turn.map_err(|error| Failure::of_client(&doing, &error))?.map(Arc::new);
     let restored = restore_in_turn(args, asked, (client, turn.clone()), import, signals).await;
     if let Some(turn) = turn.and_then(Arc::into_inner) {
-        let ended = tokio::task::spawn_blocking(|| turn.end()).await;
-        ended.map_err(|error| Failure::failed(&doing, error))?;
+        turn.end().await;
     }
     restored
 }
