@@ -20,7 +20,7 @@ pub enum Failure {
     #[error("{0}")]
     Failed(String),
     /// The input of a feed cannot be read.
-    #[error("feed: {0}")]
+    #[error("{0}")]
     Unreadable(Box<FeedError>),
     /// No node of the cluster can be reached, or none is ready in time.
     #[error("{0}")]
@@ -51,20 +51,37 @@ impl Failure {
 
     /// An error of the client. `doing` names the command, such as `query at 127.0.0.1:9000`.
     pub fn of_client(doing: &str, error: &ClientError) -> Self {
-        match error {
-            ClientError::Unreachable(_) => Self::Unreachable(format!(
-                "{doing}: {error}; check that the address is that of a running node"
-            )),
-            ClientError::NotReady(_) => Self::Unreachable(format!(
-                "{doing}: {error}; `zepto-host status` shows which members are missing"
-            )),
-            _ => Self::Failed(format!("{doing}: {error}")),
+        Self::from(error).during(doing)
+    }
+
+    /// The same failure, whose message begins with the command or step that it has ended.
+    #[must_use]
+    pub fn during(self, doing: &str) -> Self {
+        match self {
+            Self::Usage(why) => Self::Usage(format!("{doing}: {why}")),
+            Self::Unreachable(why) => Self::Unreachable(format!("{doing}: {why}")),
+            Self::Failed(_) | Self::Unreadable(_) => Self::failed(doing, self),
+            Self::Interrupted | Self::OutputClosed => self,
         }
     }
 
     /// A failed step of a command, and why it failed.
     pub fn failed(doing: &str, why: impl std::fmt::Display) -> Self {
         Self::Failed(format!("{doing}: {why}"))
+    }
+}
+
+impl From<&ClientError> for Failure {
+    fn from(error: &ClientError) -> Self {
+        match error {
+            ClientError::Unreachable(_) => Self::Unreachable(format!(
+                "{error}; check that the address is that of a running node"
+            )),
+            ClientError::NotReady(_) => Self::Unreachable(format!(
+                "{error}; `zepto-host status` shows which members are missing"
+            )),
+            _ => Self::Failed(error.to_string()),
+        }
     }
 }
 

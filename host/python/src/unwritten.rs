@@ -58,9 +58,7 @@ impl Unwritten {
 
 impl From<Failure> for Unwritten {
     fn from(failure: Failure) -> Self {
-        let text = failure.to_string();
-        // The traceback names the call, which may be `write`.
-        let input = Self::input(text.strip_prefix("feed: ").unwrap_or(&text).into());
+        let input = Self::input(failure.to_string());
         match failure {
             Failure::Usage(_) => input,
             Failure::Unreachable(_) => Self { cause: Cause::Unavailable, ..input },

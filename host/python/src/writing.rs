@@ -76,7 +76,7 @@ impl Shared {
                 let waiting = client.wait_for_return(|gaps| {
                     Problem::of_gaps(gaps).iter().for_each(|why| say(format!("waiting: {why}")));
                 });
-                waiting.await.map_err(|error| Failure::of_client("feed", &error))
+                waiting.await.map_err(|error| Failure::from(&error))
             })?;
             let sent =
                 plan.send(Blocking { client, gauges: &self.gauges }, input, number == count, &say)?;

@@ -138,16 +138,20 @@ impl FeedArgs {
 /// Some rows were not acknowledged, or no node answers.
 pub async fn run(args: FeedArgs) -> Result<(), Failure> {
     let plan = args.plan()?;
-    let inputs = plan.inputs(&args.files, &say)?;
+    let inputs = plan.inputs(&args.files, &say).map_err(of_feed)?;
     if !args.dry_run {
         return send_all(plan, inputs, &args).await;
     }
     for Input { name, rows, .. } in inputs {
-        let mut feed = rows.open(&plan.choices.options).map_err(unreadable)?;
+        let mut feed = rows.open(&plan.choices.options).map_err(unreadable).map_err(of_feed)?;
         preview::show(&name, &mut *feed, &args)?;
         unfinished(&name, &*feed, &say);
     }
     Ok(())
+}
+
+fn of_feed(failure: Failure) -> Failure {
+    failure.during("feed")
 }
 
 fn say(message: String) {
@@ -176,7 +180,7 @@ async fn send_all(mut plan: Plan, inputs: Vec<Input>, args: &FeedArgs) -> Result
             let cluster = Blocking { client: &sender, gauges };
             let sent =
                 plan.send(cluster, input, number == count, &|text| shown.suspend(|| say(text)));
-            sent.map(|sent| (plan, sent))
+            sent.map(|sent| (plan, sent)).map_err(of_feed)
         };
         let sent;
         (plan, sent) = progress::while_sending((&bar, message), &mut signals, send).await??;
@@ -186,7 +190,7 @@ async fn send_all(mut plan: Plan, inputs: Vec<Input>, args: &FeedArgs) -> Result
             (_, 1) => format!("{}\n", sent.sentence()),
             _ => format!("{}: {}\n", sent.name, sent.sentence()),
         })?;
-        sent.check(&client).await?;
+        sent.check(&client).await.map_err(of_feed)?;
         done += bytes;
     }
     Ok(())

@@ -1,6 +1,7 @@
 //! The steps of a feed, with their messages: find the inputs, send each, and check it.
 //!
-//! A front end decides on which thread they run, and `say` shows a message to its user.
+//! A front end decides on which thread they run, and `say` shows a message to its user. Failures
+//! name no command: each front end has its own.
 
 use std::path::PathBuf;
 
@@ -78,13 +79,13 @@ impl Plan {
                 Flag::With("overlap", "skip"),
                 Flag::On("again")
             );
-            return Err(Failure::failed("feed", why));
+            return Err(Failure::Failed(why));
         }
         if files.len() > REPLACING_FILES_MAX && self.choices.overlap == Overlap::Replace {
             let why = format!(
                 "at most {REPLACING_FILES_MAX} files replace together; feed a part of them at a time"
             );
-            return Err(Failure::failed("feed", why));
+            return Err(Failure::Failed(why));
         }
         let empty = |error| say(format!("{error}; going on with the other files"));
         inputs::check(files, &self.choices.options, empty).map_err(unreadable)
@@ -121,14 +122,14 @@ impl Plan {
         let follows_another = self.replacement.is_some();
         let begun = self.begin(cluster, input, say).map_err(|error| match error {
             _ if cluster.gauges.is_stopped() => Failure::Interrupted,
-            _ if follows_another => Failure::failed("feed", format!("{error}; {HALF_REPLACED}")),
+            _ if follows_another => Failure::Failed(format!("{error}; {HALF_REPLACED}")),
             StartError::Feed(error) => unreadable(error),
             StartError::Positions(error) => {
-                Failure::of_client("feed: positions of earlier feeds", &error)
+                Failure::of_client("positions of earlier feeds", &error)
             }
-            StartError::Cluster(error) => Failure::of_client("feed", &error),
+            StartError::Cluster(error) => Failure::from(&error),
             StartError::Changed => Failure::Usage(format!("{name}: {error}")),
-            error => Failure::failed("feed", format!("{name}: {error}")),
+            error => Failure::Failed(format!("{name}: {error}")),
         });
         let (route, producer) = begun?;
         explain(&name, &route, say);

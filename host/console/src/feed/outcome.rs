@@ -105,7 +105,7 @@ fn check(Outcome { pumped, feed, can_repeat, again, closed, .. }: &Outcome) -> R
     match &pumped.end {
         Err(PumpError::Send(SendError::Stopped)) => Err(Failure::Interrupted),
         Err(error @ (PumpError::Feed(_) | PumpError::Exchange(_))) if pumped.rows == 0 => {
-            Err(Failure::failed("feed", format!("{error}; no row was sent")))
+            Err(Failure::Failed(format!("{error}; no row was sent")))
         }
         Err(PumpError::Feed(error)) if unacknowledged(pumped).is_none() => {
             let rows = pumped.rows;
@@ -116,7 +116,7 @@ fn check(Outcome { pumped, feed, can_repeat, again, closed, .. }: &Outcome) -> R
                 }
                 false => format!("{stored}; --skip-rows {rows} continues behind them"),
             };
-            Err(Failure::failed("feed", next))
+            Err(Failure::Failed(next))
         }
         Err(PumpError::Send(error @ (SendError::NotSynced(_) | SendError::Lost { .. }))) => {
             let advice = match can_repeat {
@@ -129,19 +129,18 @@ fn check(Outcome { pumped, feed, can_repeat, again, closed, .. }: &Outcome) -> R
                     Flag::With("overlap", "skip")
                 ),
             };
-            Err(Failure::failed("feed", format!("{error}; {advice}")))
+            Err(Failure::Failed(format!("{error}; {advice}")))
         }
-        Err(error) => Err(Failure::failed("feed", with_counts(error, pumped))),
+        Err(error) => Err(Failure::Failed(with_counts(error, pumped))),
         Ok(()) if pumped.rows == 0 && feed.skipped().total() > 0 => {
-            Err(Failure::failed("feed", "every row was malformed, so nothing was sent"))
+            Err(Failure::Failed("every row was malformed, so nothing was sent".into()))
         }
         Ok(()) => match unacknowledged(pumped) {
-            Some(unacknowledged) => Err(Failure::failed("feed", unacknowledged)),
+            Some(unacknowledged) => Err(Failure::Failed(unacknowledged)),
             None => closed.as_ref().copied().map_err(|error| {
-                Failure::failed(
-                    "feed",
-                    format!("all rows are stored, but the last step has failed: {error}"),
-                )
+                Failure::Failed(format!(
+                    "all rows are stored, but the last step has failed: {error}"
+                ))
             }),
         },
     }
