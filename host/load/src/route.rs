@@ -29,8 +29,9 @@ pub struct Choices {
     pub overlap: Overlap,
     /// Whether rows are sent that an earlier feed has stored.
     pub again: bool,
-    /// Whether an input that has changed since it was fed is refused, instead of compared.
-    pub refuses_changed: bool,
+    /// Whether the caller has promised to store an input once. One that has changed since it was
+    /// fed is then refused instead of compared, and one that may be forgotten is compared.
+    pub is_once: bool,
     /// The number of the next input's first row.
     pub first_row: u64,
     /// Rows at the beginning of the next input that are not sent.
@@ -46,6 +47,8 @@ pub enum Earlier {
     Changed,
     /// Rows of which some may be lost, edited or deleted since.
     Unsure,
+    /// Perhaps rows, whose position the cluster has dropped.
+    Forgotten,
     /// This many rows at its beginning.
     Stored(u64),
 }
@@ -150,9 +153,13 @@ impl<'a, 'b> Planner<'a, 'b> {
         let can_scan =
             || cluster.persist(|| cluster.client.cluster_version()).map(|it| it.can_scan());
         match start.from {
-            None if !start.kept.is_empty() && (choices.refuses_changed || can_scan()?) => {
+            None if !start.kept.is_empty() && (choices.is_once || can_scan()?) => {
                 self.changed(Gate::open(*cluster))
             }
+            None if start.may_be_forgotten && choices.is_once => match can_scan()? {
+                true => self.forgotten(),
+                false => Err(StartError::Forgotten),
+            },
             Some(from) if can_scan()? => self.continued(from),
             from => {
                 let new = || cluster.client.new_feed(choices.table, start.first_row);
@@ -202,6 +209,13 @@ impl<'a, 'b> Planner<'a, 'b> {
         Ok(self.numbered(self.open()?, gate, from))
     }
 
+    /// It keeps no mark, so a repetition after an interruption comes here again.
+    fn forgotten(&self) -> Result<Route<'a>, StartError> {
+        let mut gate = Gate::open(self.cluster);
+        gate.skip_own(self.cluster);
+        Ok(Route { earlier: Earlier::Forgotten, ..self.unnumbered(gate, None)? })
+    }
+
     fn unsure(&self, mut gate: Gate<'a>, survey: &Survey<'_>) -> Result<Route<'a>, StartError> {
         gate.fed_before = Some(survey.fed_before(&mut *self.open()?)?);
         self.compared(gate, Earlier::Unsure)
@@ -216,7 +230,7 @@ impl<'a, 'b> Planner<'a, 'b> {
     }
 
     fn changed(&self, mut gate: Gate<'a>) -> Result<Route<'a>, StartError> {
-        if self.choices.refuses_changed {
+        if self.choices.is_once {
             return Err(StartError::Changed);
         }
         if let Some(first) = self.start.kept.iter().min_by_key(|kept| kept.since) {

@@ -4,6 +4,7 @@ use crate::overlap::OverlapError;
 use crate::overlap::record::Mark;
 use core::time::Duration;
 use zepto_client::{Client, ClientError, FeedPosition};
+use zepto_core::limits::FEED_POSITIONS_MAX;
 use zepto_feed::{Direction, FeedError, Flag, Options, Origin, Position};
 
 /// Time for the control log to tell the positions of feeds.
@@ -16,6 +17,8 @@ pub(crate) struct Start {
     pub first_row: u64,
     /// The positions of all files that begin with this row.
     pub kept: Vec<FeedPosition>,
+    /// There are none, but the cluster may have dropped one to make room.
+    pub may_be_forgotten: bool,
     /// The furthest of them that fits the file.
     pub from: Option<FeedPosition>,
     /// The last stored row came from a line without an end, which has more characters now.
@@ -55,6 +58,13 @@ pub enum StartError {
         Flag::On("again")
     )]
     Changed,
+    /// The input may have been fed, and the cluster cannot tell.
+    #[error(
+        "the cluster may have forgotten it, and is too old to compare it with the stored ticks; \
+         upgrade all nodes, or add {} to send all rows",
+        Flag::On("again")
+    )]
+    Forgotten,
 }
 
 /// Finds where the feed of a file into a table starts; with `again`, at its first row.
@@ -98,7 +108,15 @@ async fn find_among(
         kept.iter().filter(|kept| place(kept).is_some()).max_by_key(|kept| kept.rows).copied();
     let is_inside_line = from.as_ref().and_then(place).is_some_and(|at| at.is_inside_line);
     let first_row = first_row.unwrap_or_default();
-    Ok(Start { first_row, kept, from, is_inside_line, direction: options.direction })
+    let may_be_forgotten = kept.is_empty() && !again && all.len() >= FEED_POSITIONS_MAX;
+    Ok(Start {
+        first_row,
+        kept,
+        may_be_forgotten,
+        from,
+        is_inside_line,
+        direction: options.direction,
+    })
 }
 
 fn as_read(kept: &FeedPosition) -> Position {

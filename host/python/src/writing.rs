@@ -142,7 +142,7 @@ impl Writing {
     ) -> PyResult<Self> {
         // The labels of a frame may be numbers, so a number is no position.
         let mut plan = settings.plan(|label| Column::Named(label.into()))?;
-        plan.choices.refuses_changed = true;
+        plan.choices.is_once = true;
         plan.counts_rest = true;
         if settings.once {
             connection.check_remembers(py)?;

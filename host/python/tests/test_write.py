@@ -4,6 +4,7 @@ import datetime as dt
 import gzip
 import pickle
 import re
+from concurrent.futures import ThreadPoolExecutor
 from decimal import Decimal
 
 import duckdb
@@ -194,6 +195,28 @@ def test_write_appends_unless_the_frame_is_remembered(db):
     assert_same(db.ticks(), table)
     with pytest.warns(WriteWarning, match="fell into"):
         assert db.write(table, once=True, again=True).stored == 100
+
+
+def test_frame_that_the_cluster_has_forgotten_is_stored_once(cluster, tmp_path):
+    db, table = cluster.start("--journal", "off"), generate(100)
+    db.write(table[:60], once=True)
+    # Their rows are stored before, so these files take positions and no producers.
+    times, others = range(START_NS, START_NS + 256), range(1, 17)
+    for time in times:
+        (tmp_path / f"{time}.csv").write_text(f"time,symbol,price,size\n{time},X,1,1\n")
+
+    def fill(other):
+        db.write(pd.DataFrame({"time": times, "symbol": "X", "price": 1, "size": 1}), table=other)
+        db.feed(tmp_path.glob("*.csv"), table=other, overlap="skip")
+
+    with ThreadPoolExecutor(len(others)) as pool:
+        list(pool.map(fill, others))
+    written = db.write(table, once=True)
+    assert (written.stored_before, written.stored) == (60, 40)
+    with pytest.warns(WriteWarning, match="continues after row 100"):
+        db.write(table, once=True)
+    assert_same(db.ticks(), table)
+    assert db.write(table[99:], once=True).stored == 1, "an equal trade in another frame"
 
 
 def test_write_skips_or_replaces_what_is_stored(db):

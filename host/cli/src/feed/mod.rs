@@ -116,7 +116,7 @@ impl FeedArgs {
             table: self.table.table,
             overlap: self.overlap.overlap.unwrap_or_default(),
             again: self.again,
-            refuses_changed: false,
+            is_once: false,
             first_row: self.rows_from,
             skip_rows: self.skip_rows,
         });

@@ -128,7 +128,9 @@ impl Plan {
                 Failure::of_client("positions of earlier feeds", &error)
             }
             StartError::Cluster(error) => Failure::from(&error),
-            StartError::Changed => Failure::Usage(format!("{name}: {error}")),
+            StartError::Changed | StartError::Forgotten => {
+                Failure::Usage(format!("{name}: {error}"))
+            }
             error => Failure::Failed(format!("{name}: {error}")),
         });
         let (route, producer) = begun?;
@@ -203,7 +205,7 @@ impl Plan {
             self.replacement = Some(Replacement::begin(cluster)?);
         }
         let mut route = Route::find(cluster, rows, &self.choices)?;
-        if matches!(route.earlier, Earlier::Changed | Earlier::Unsure) {
+        if matches!(route.earlier, Earlier::Changed | Earlier::Unsure | Earlier::Forgotten) {
             self.take_turn(cluster, say)?;
             route.gate.begin_now(cluster);
         }
@@ -269,7 +271,7 @@ fn is_acknowledged(pumped: &Pumped) -> bool {
 /// Says what earlier feeds of an input have left.
 fn explain(name: &str, route: &Route<'_>, say: &impl Fn(String)) {
     match route.earlier {
-        Earlier::Nothing => {}
+        Earlier::Nothing | Earlier::Forgotten => {}
         Earlier::Changed => say(format!(
             "{name} begins like a file that was fed before, or has changed since it was fed: only \
              rows that the cluster lacks are sent, and earlier versions of rows stay; {} removes \

@@ -74,6 +74,12 @@ impl<'a> Gate<'a> {
         self.skips = true;
     }
 
+    /// Leaves out the ticks that the same input has stored: they have the numbers of their rows,
+    /// too. An equal trade of another input is another trade.
+    pub(crate) fn skip_own(&mut self, cluster: Blocking<'a>) {
+        self.comparison = Some(Comparison::new(cluster, Equality::Exact));
+    }
+
     /// Takes a new cut, after a wait for other commands.
     pub fn begin_now(&mut self, cluster: Blocking<'a>) {
         Self { view: self.view, cut: self.cut, counts: self.counts, .. } = Self::open(cluster);
