@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use thiserror::Error;
 use tokio::task::JoinHandle;
+use tokio::time::Instant;
 use zepto_core::Refusal;
 use zepto_core::Tick;
 use zepto_core::time::Nanos;
@@ -33,6 +34,7 @@ pub struct Gauges {
     settled: AtomicU64,
     input_done: AtomicU64,
     stop: AtomicBool,
+    abandon: AtomicBool,
 }
 
 impl Gauges {
@@ -59,6 +61,17 @@ impl Gauges {
     /// Tells the sender to end as soon as it can.
     pub fn stop(&self) {
         self.stop.store(true, Ordering::Release);
+    }
+
+    /// Stops the sender, which then does not even tell the cluster how far it got.
+    pub fn abandon(&self) {
+        self.abandon.store(true, Ordering::Release);
+        self.stop();
+    }
+
+    /// Whether [`Self::abandon`] was called.
+    pub fn is_abandoned(&self) -> bool {
+        self.abandon.load(Ordering::Acquire)
     }
 
     /// Whether [`Self::stop`] was called.
@@ -358,8 +371,7 @@ impl<'a> Sending<'a> {
         if !self.producer.account().refused.is_empty() || !self.sync()? {
             return Ok(());
         }
-        let client = self.producer.client().clone();
-        let now = self.wait_for_cluster(async move {
+        let now = self.persist(|client| async move {
             client.update_view(SYNC_WITHIN).await.map(|()| client.view())
         })?;
         let both = self.begun.placement().assignments.iter().zip(&now.placement().assignments);
@@ -371,9 +383,34 @@ impl<'a> Sending<'a> {
     }
 
     fn sync(&mut self) -> Result<bool, SendError> {
-        let client = self.producer.client().within(SYNC_WITHIN);
-        self.has_journal = self.wait_for_cluster(async move { client.sync().await })?;
+        self.has_journal =
+            self.persist(|client| async move { client.within(SYNC_WITHIN).sync().await })?;
         Ok(self.has_journal)
+    }
+
+    /// Repeats calls for the timeout of the client, while nodes are silent or start.
+    fn persist<T: Send + 'static, F>(&mut self, calls: fn(Client) -> F) -> Result<T, SendError>
+    where
+        F: Future<Output = Result<T, ClientError>> + Send + 'static,
+    {
+        let client = self.producer.client().clone();
+        self.wait_for_cluster(async move {
+            let until = Instant::now() + client.timeout;
+            client.patient().repeat(until, || calls(client.clone())).await
+        })
+    }
+
+    /// As [`TickProducer::symbols`], with at least the timeout of the client.
+    ///
+    /// # Errors
+    /// As there. [`Gauges::abandon`] cancels the call.
+    pub fn symbols(&mut self, names: &[String], within: Duration) -> Result<Vec<u32>, ClientError> {
+        let (client, names) = (self.producer.client().patient(), names.to_vec());
+        let intern = async move { client.intern(&names, within.max(client.timeout)).await };
+        let ids = self.producer.wait_unless(intern, || self.gauges.is_abandoned())?;
+        let issued = self.producer.client().symbols();
+        self.producer.producer.know_symbols(issued);
+        Ok(ids)
     }
 
     /// Waits for calls of the producer's client. Ticks that were taken are sent meanwhile.
@@ -417,7 +454,9 @@ impl<'a> Sending<'a> {
         let position = self.from.and_then(|_| self.producer.feed_position(bytes, checksum));
         let Some(position) = position else { return };
         self.kept = Some(self.producer.now());
-        match self.producer.keep_feed_position(&position, KEEP_WITHIN) {
+        let client = self.producer.client().clone();
+        let keep = async move { client.keep_feed_position(&position, KEEP_WITHIN).await };
+        match self.producer.wait_unless(keep, || self.gauges.is_abandoned()) {
             Ok(()) => {}
             Err(error) if position.rows == 0 => self.unknown = Some(error.to_string()),
             Err(error) => {

@@ -281,7 +281,7 @@ impl Pump<'_> {
         if new.is_empty() {
             return Ok(());
         }
-        let ids = self.sending.producer.symbols(new, INTERN_WITHIN).map_err(PumpError::Symbols)?;
+        let ids = self.sending.symbols(new, INTERN_WITHIN).map_err(PumpError::Symbols)?;
         let has_exchange = |all: &&Exchanges| (known..known + new.len()).any(|at| all.tag(at) != 0);
         if let Some(all) = feed.exchanges().filter(has_exchange) {
             exchanges::check(&mut self.sending, self.target.table, (all, feed.names()), known)?;

@@ -1,7 +1,7 @@
 //! A client, and its calls that have one answer.
 
 use crate::errors::{self, InputError, UnknownOutcomeError, failed, invalid, is_unavailable};
-use crate::patience::persist;
+use crate::patience::{Watchdog, persist};
 use crate::runtime::{Local, call, wait};
 use crate::scan::encode;
 use crate::values::{Batch, Filter, Late, batch, late};
@@ -17,6 +17,8 @@ use zepto_client::{Client, ClientError, ClientOptions, ClusterSecret, admin};
 use zepto_console::argument::{parse_wait, parse_zone};
 use zepto_core::version::Version;
 
+/// The timeout of a user who gives none.
+const TIMEOUT_DEFAULT: Duration = Duration::from_secs(10);
 /// Least time for a deletion, which waits for all copies and their disks.
 const DELETE_WITHIN: Duration = Duration::from_secs(60);
 /// An address that fails sooner is not silent, but has no node. It is probably wrong.
@@ -26,7 +28,7 @@ const RAISED_WITHIN: Duration = Duration::from_secs(3);
 
 #[pyclass(frozen)]
 pub(crate) struct Connection {
-    client: Local<Client>,
+    watchdog: Local<Watchdog>,
     timeout: Duration,
 }
 
@@ -49,7 +51,11 @@ impl GapCheck {
 
 impl Connection {
     pub(crate) fn client(&self) -> PyResult<&Client> {
-        self.client.get()
+        Ok(&self.watchdog()?.client)
+    }
+
+    pub(crate) fn watchdog(&self) -> PyResult<&Watchdog> {
+        self.watchdog.get()
     }
 
     /// Waits for a call that is harmless to repeat, and for its node until the timeout.
@@ -60,7 +66,7 @@ impl Connection {
     ) -> PyResult<T> {
         let client = self.client()?;
         let answer = persist(self.timeout, is_unavailable, || question(client));
-        wait(py, answer)?.map_err(errors::of_scan)
+        wait(py, self.watchdog()?.guard(answer))?.map_err(errors::of_scan)
     }
 
     /// Waits until a node answers, before a call that must not be repeated.
@@ -91,9 +97,10 @@ impl Connection {
         py: Python<'_>,
         seeds: Vec<String>,
         secret_file: Option<PathBuf>,
-        timeout_s: f64,
+        timeout_s: Option<f64>,
     ) -> PyResult<Self> {
-        let timeout = seconds(timeout_s);
+        let limit = timeout_s.map(seconds);
+        let timeout = limit.unwrap_or(TIMEOUT_DEFAULT);
         let secret = secret_file.map(|path| ClusterSecret::open(&path)).transpose();
         let secret = secret.map_err(invalid("secret_file"))?;
         let options = ClientOptions { name: "python".into(), secret, ..ClientOptions::new(seeds) };
@@ -101,7 +108,8 @@ impl Connection {
         let is_silent = |error: &_| is_unavailable(error) && begun.elapsed() > SILENT_AFTER;
         let connect = || Client::connect(options.clone(), timeout);
         let client = call(py, persist(timeout, is_silent, connect))?;
-        Ok(Self { client: Local::new(client.within(timeout)), timeout })
+        let watchdog = Local::new(Watchdog { client: client.within(timeout), limit });
+        Ok(Self { watchdog, timeout })
     }
 
     /// The addresses of the members that run.
@@ -112,7 +120,10 @@ impl Connection {
     }
 
     fn status(&self, py: Python<'_>) -> PyResult<String> {
-        serde_json::to_string(&self.ask(py, Client::report)?).map_err(failed)
+        // Without the watchdog: the report is what tells of silent nodes.
+        let client = self.client()?;
+        let report = call(py, persist(self.timeout, is_unavailable, || client.report()))?;
+        serde_json::to_string(&report).map_err(failed)
     }
 
     fn check_gaps(&self, py: Python<'_>, filter: Filter) -> PyResult<GapCheck> {
@@ -231,10 +242,11 @@ impl Connection {
         let symbols = filter.kinds.into_iter().fold(symbols, admin::Symbols::of_kinds);
         let symbols = sequence.into_iter().fold(symbols, admin::Symbols::at_sequence);
         self.reach(py)?;
+        let watchdog = self.watchdog()?;
         if is_dry {
-            return Ok(call(py, client.count_to_delete(symbols, times))?.ticks);
+            return Ok(call(py, watchdog.guard(client.count_to_delete(symbols, times)))?.ticks);
         }
-        match wait(py, client.delete(symbols, times))? {
+        match wait(py, watchdog.guard(client.delete(symbols, times)))? {
             Ok(deleted) => Ok(deleted.ticks),
             Err(ClientError::Unknown(why)) => Err(UnknownOutcomeError::new_err(format!(
                 "{why}; the ticks may have been deleted; count them with dry_run=True"

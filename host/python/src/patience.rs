@@ -1,11 +1,60 @@
-//! Makes the user's timeout hold. By itself, the client gives up a silent node within seconds.
+//! Makes the user's timeout hold. By itself, the client gives up a silent node within seconds,
+//! but lets work that has begun wait for a failover.
 
+use crate::errors::is_unavailable;
 use core::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
-use zepto_client::ClientError;
+use zepto_client::{Client, ClientError};
 
 /// Time between two attempts.
 const PAUSE: Duration = Duration::from_millis(100);
+/// Time without progress after which the nodes are asked whether they serve.
+const ASK_AFTER: Duration = Duration::from_millis(250);
+
+/// Ends work when nodes are silent. Work that is only slow goes on, such as a large deletion.
+#[derive(Clone)]
+pub(crate) struct Watchdog {
+    pub client: Client,
+    /// The timeout, if the user has given one.
+    pub limit: Option<Duration>,
+}
+
+impl Watchdog {
+    /// The result of some calls, or [`ClientError::Unknown`].
+    pub(crate) async fn guard<T>(
+        &self,
+        calls: impl Future<Output = Result<T, ClientError>>,
+    ) -> Result<T, ClientError> {
+        tokio::select! {
+            biased;
+            done = calls => done,
+            why = self.silence(|| 0) => Err(ClientError::Unknown(why)),
+        }
+    }
+
+    /// Waits until, for the whole limit, an owner has not served and `progress` has not changed.
+    pub(crate) async fn silence(&self, progress: impl Fn() -> u64) -> String {
+        let Some(limit) = self.limit else { return core::future::pending().await };
+        loop {
+            let before = progress();
+            let moved = async {
+                while progress() == before {
+                    sleep(PAUSE).await;
+                }
+            };
+            let served = async {
+                sleep(ASK_AFTER).await;
+                timeout(limit, persist(Duration::MAX, is_unavailable, || self.client.cut())).await
+            };
+            tokio::select! {
+                () = moved => {}
+                served = served => if served.is_err() {
+                    return format!("a node has not answered within the timeout of {limit:?}");
+                }
+            }
+        }
+    }
+}
 
 /// Repeats a call that is harmless to repeat while its error `may_pass`, until `within` is over.
 /// The first attempt has all the time that it needs: it may have many answers.

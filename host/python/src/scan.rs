@@ -2,6 +2,7 @@
 
 use crate::connection::Connection;
 use crate::errors::{InputError, failed, of_scan};
+use crate::patience::Watchdog;
 use crate::runtime::{Local, wait};
 use crate::values::{Batch, Late, batch, late};
 use pyo3::prelude::*;
@@ -15,7 +16,7 @@ pub(crate) fn encode(split: &Split) -> PyResult<Vec<u8>> {
 
 /// One pass over a split.
 #[pyclass(frozen)]
-pub(crate) struct Reader(Local<Mutex<Scan>>);
+pub(crate) struct Reader(Local<(Mutex<Scan>, Watchdog)>);
 
 #[pymethods]
 impl Reader {
@@ -30,34 +31,34 @@ impl Reader {
             .map_err(|why| InputError::new_err(format!("the pickled ticks: {why}")))?;
         let split = split.with_columns(zepto_arrow::columns_named(&columns));
         let scan = connection.ask(py, |client| client.scan_split(split.clone()))?;
-        Ok(Self(Local::new(Mutex::new(scan))))
+        Ok(Self(Local::new((Mutex::new(scan), connection.watchdog()?.clone()))))
     }
 
     /// The next batch, which may have more columns than were named.
     fn next(&self, py: Python<'_>) -> PyResult<Option<(Batch, Late)>> {
-        let scan = self.0.get()?;
+        let (scan, watchdog) = self.0.get()?;
         let next = async {
             let mut scan = scan.lock().await;
             let (block, columns) = (scan.next_block().await?, scan.selection().columns);
             Ok(block.map(|it| (LateTimes::of_block(&it, columns), zepto_arrow::batch(it, columns))))
         };
-        let next = wait(py, next)?.map_err(of_scan)?;
+        let next = wait(py, watchdog.guard(next))?.map_err(of_scan)?;
         next.map(|(times, made)| Ok((batch(made)?, late(times)))).transpose()
     }
 
     fn count(&self, py: Python<'_>) -> PyResult<u64> {
-        let scan = self.0.get()?;
-        wait(py, async { scan.lock().await.count().await })?.map_err(of_scan)
+        let (scan, watchdog) = self.0.get()?;
+        wait(py, watchdog.guard(async { scan.lock().await.count().await }))?.map_err(of_scan)
     }
 
     fn missed(&self, py: Python<'_>) -> PyResult<u64> {
-        let scan = self.0.get()?;
+        let (scan, _) = self.0.get()?;
         wait(py, async { scan.lock().await.missed() })
     }
 
     fn splits(&self, py: Python<'_>, ticks_max: u64) -> PyResult<Vec<Vec<u8>>> {
-        let scan = self.0.get()?;
-        let splits = wait(py, async { scan.lock().await.splits(ticks_max).await })?;
+        let (scan, watchdog) = self.0.get()?;
+        let splits = wait(py, watchdog.guard(async { scan.lock().await.splits(ticks_max).await }))?;
         splits.map_err(of_scan)?.iter().map(encode).collect()
     }
 }

@@ -3,6 +3,7 @@
 use crate::connection::Connection;
 use crate::errors::failed;
 use crate::frame;
+use crate::patience::Watchdog;
 use crate::runtime::{Local, runtime, wait};
 use crate::settings::Settings;
 use crate::unwritten::Unwritten;
@@ -11,7 +12,7 @@ use arrow_pyarrow::PyArrowType;
 use core::time::Duration;
 use pyo3::prelude::*;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, watch};
 use zepto_arrow::RecordBatchReader as _;
@@ -43,6 +44,8 @@ type End = (Vec<String>, Option<PyErr>);
 struct Shared {
     gauges: Gauges,
     stopped: Notify,
+    /// Why the watchdog has stopped the write.
+    silence: OnceLock<String>,
     /// The length of the inputs that were sent, and of all.
     lengths: Mutex<(u64, Option<u64>)>,
     messages: Mutex<Vec<String>>,
@@ -61,10 +64,17 @@ impl Shared {
         Handle::current().block_on(async {
             tokio::select! {
                 biased;
-                () = self.stopped.notified() => Err(Failure::Interrupted),
                 done = work => done,
+                () = self.stopped.notified() => Err(Failure::Interrupted),
             }
         })
+    }
+
+    async fn end_at_silence(self: Arc<Self>, watchdog: Watchdog) {
+        let why = watchdog.silence(|| self.gauges.settled() + self.gauges.input_done()).await;
+        self.silence.get_or_init(|| format!("{why}; status() shows which nodes are missing"));
+        self.stopped.notify_one();
+        self.gauges.abandon();
     }
 
     fn send(&self, client: &Client, mut plan: Plan, inputs: Vec<Input>) -> Result<(), Unwritten> {
@@ -119,11 +129,17 @@ impl Writing {
         inputs: impl FnOnce(&Plan, &Shared) -> Result<Vec<Input>, Unwritten> + Send + 'static,
     ) -> PyResult<Self> {
         connection.reach(py)?;
-        let (client, shared) = (connection.client()?.clone(), Arc::<Shared>::default());
+        let (watchdog, shared) = (connection.watchdog()?.clone(), Arc::<Shared>::default());
         let (done, is_done) = watch::channel(false);
         let writing = Self { shared: Local::new(Arc::clone(&shared)), is_done };
         runtime(py)?.spawn_blocking(move || {
-            let sent = inputs(&plan, &shared).and_then(|all| shared.send(&client, plan, all));
+            let sent = inputs(&plan, &shared).and_then(|all| {
+                let watching = tokio::spawn(Arc::clone(&shared).end_at_silence(watchdog.clone()));
+                let sent = shared.send(&watchdog.client, plan, all);
+                watching.abort();
+                let silence = shared.silence.get().cloned().map(Failure::Unreachable);
+                sent.map_err(|error| silence.map_or(error, Unwritten::from))
+            });
             shared.report.locked().error = sent.err();
             done.send_replace(true);
         });

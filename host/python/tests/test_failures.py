@@ -115,6 +115,25 @@ def test_calls_wait_for_a_silent_node_until_their_timeout(cluster):
     assert [it.exception() for it in waiting] == [None] * len(calls)
 
 
+@pytest.mark.filterwarnings("ignore:the frame was not checked")
+def test_timeout_ends_work_that_has_begun(cluster):
+    # Of two nodes, neither takes over for the other.
+    cluster.add(), cluster.add()
+    patient = zepto_client.connect(cluster.nodes[0].address)
+    until(lambda: [it["partitions"] for it in patient.status()["members"]] == [32, 32])
+    patient.write(table := generate(1000, MANY))
+    db = zepto_client.connect(cluster.nodes[0].address, timeout=1)
+    calls = [
+        (zepto_client.UnavailableError, db.ticks().to_arrow),
+        (WriteError, lambda: db.write(table)),
+        (zepto_client.UnknownOutcomeError, lambda: db.delete(all_symbols=True)),
+    ]
+    with cluster.nodes[1].frozen(), ThreadPoolExecutor() as pool:
+        for kind, result in [(kind, pool.submit(call)) for kind, call in calls]:
+            with pytest.raises(kind, match="timeout of 1s"):
+                result.result()
+
+
 def test_retention_becomes_warnings(cluster):
     db = cluster.start(config="[retention]\nticks_per_symbol = 3000")
     db.write(generate(2000, ["ES"]))

@@ -40,7 +40,7 @@ def connect(
     addresses: Names | None = None,
     *,
     secret_file: Path | None = None,
-    timeout: float = 10.0,
+    timeout: float | None = None,
     progress: bool | None = None,
 ) -> "Client":
     """Connects to a cluster.
@@ -48,8 +48,8 @@ def connect(
     Args:
         addresses: `host:port` of one or more nodes. The default is `$ZEPTO_AT`, or 127.0.0.1:9000.
         secret_file: the file with the cluster secret. The default is `$ZEPTO_CLUSTER_SECRET_FILE`.
-        timeout: seconds to wait for a node that is silent or restarts. A call with many answers
-            may take longer.
+        timeout: seconds to wait for a node that is silent or restarts. By default 10, and work
+            that has begun waits longer, to outlast a failover.
         progress: whether long calls show a bar. By default they do in terminals and notebooks.
 
     >>> with connect() as db:
@@ -62,7 +62,7 @@ def connect(
         raise InputError(
             f"addresses={given!r}: give host:port, such as '127.0.0.1:9000'", argument="addresses"
         )
-    if timeout is None or not timeout > 0:
+    if timeout is not None and not timeout > 0:
         raise InputError(f"timeout={timeout!r}: give more than 0 seconds", argument="timeout")
     secret = os.environ.get("ZEPTO_CLUSTER_SECRET_FILE") if secret_file is None else secret_file
     session = Session(seeds, None if secret is None else os.path.abspath(secret), timeout, progress)

@@ -16,7 +16,7 @@ class Session:
 
     addresses: list[str]
     secret_file: str | None
-    timeout: float
+    timeout: float | None
     progress: bool | None
     _connection: _native.Connection | None = None
     _is_closed: bool = False

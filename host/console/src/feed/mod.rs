@@ -106,7 +106,7 @@ impl Plan {
             && self.choices.overlap != Overlap::Append
             && sent.as_ref().is_ok_and(is_whole);
         if !goes_on {
-            self.end_turn();
+            self.end_turn(cluster);
         }
         sent
     }
@@ -198,7 +198,7 @@ impl Plan {
         match self.choices.overlap {
             Overlap::Append => {}
             // A pipe may never end, and would keep all other commands waiting.
-            Overlap::Skip if length.is_none() => self.end_turn(),
+            Overlap::Skip if length.is_none() => self.end_turn(cluster),
             Overlap::Skip | Overlap::Replace => self.take_turn(cluster, say)?,
         }
         if self.choices.overlap == Overlap::Replace && self.replacement.is_none() {
@@ -227,8 +227,8 @@ impl Plan {
         Ok(())
     }
 
-    fn end_turn(&mut self) {
-        if let Some(turn) = self.turn.take() {
+    fn end_turn(&mut self, cluster: Blocking<'_>) {
+        if let Some(turn) = self.turn.take().filter(|_| !cluster.gauges.is_abandoned()) {
             Handle::current().block_on(turn.end());
         }
     }

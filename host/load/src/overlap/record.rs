@@ -40,5 +40,5 @@ pub(crate) fn is_record(position: &FeedPosition) -> bool {
 }
 
 pub(crate) fn keep(cluster: Blocking<'_>, position: &FeedPosition) -> Result<(), ClientError> {
-    cluster.wait(cluster.client.keep_feed_position(position, STALLED_AFTER))
+    cluster.persist(|| cluster.client.keep_feed_position(position, STALLED_AFTER))
 }
