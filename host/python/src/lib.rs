@@ -12,6 +12,7 @@ mod patience;
 mod runtime;
 mod scan;
 mod settings;
+mod stream;
 mod subscriber;
 mod unwritten;
 mod values;
@@ -24,6 +25,7 @@ mod _native {
         connection::Connection,
         runtime::end_waits,
         scan::Reader,
+        stream::{forget_visits, has_visits, stream},
         subscriber::Subscriber,
         values::{addresses, floats, kinds, schema, time_ns},
         writing::Writing,

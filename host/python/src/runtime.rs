@@ -1,13 +1,14 @@
 //! The threads of a process, waits that Ctrl-C ends, and what a forked child must not touch.
 
 use crate::errors::{self, ForkError};
+use core::cell::Cell;
 use core::pin::pin;
 use core::time::Duration;
 use pyo3::exceptions::PySystemExit;
 use pyo3::prelude::*;
 use std::process;
 use std::sync::Mutex;
-use std::thread::{self, ThreadId};
+use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::runtime::{Builder, Runtime};
 use zepto_client::ClientError;
 use zepto_core::lock::Lock;
@@ -17,13 +18,25 @@ const SIGNALS_EVERY: Duration = Duration::from_millis(50);
 /// They only move bytes; the calling threads convert.
 const WORKERS: usize = 2;
 
-/// The thread that ends the interpreter. Locked only with the GIL.
-static EXITING: Mutex<Option<ThreadId>> = Mutex::new(None);
+static IS_EXITING: AtomicBool = AtomicBool::new(false);
+thread_local! {
+    static ENDS_INTERPRETER: Cell<bool> = const { Cell::new(false) };
+}
 
 /// Sets whether the waits of all other threads end with `SystemExit`.
 #[pyfunction]
 pub(crate) fn end_waits(is_exiting: bool) {
-    *EXITING.locked() = is_exiting.then(|| thread::current().id());
+    ENDS_INTERPRETER.set(is_exiting);
+    IS_EXITING.store(is_exiting, Ordering::SeqCst);
+}
+
+pub(crate) fn is_exiting() -> bool {
+    IS_EXITING.load(Ordering::SeqCst)
+}
+
+/// Whether this is the thread that exits.
+pub(crate) fn ends_interpreter() -> bool {
+    ENDS_INTERPRETER.get()
 }
 
 /// The runtime of this process. A forked child gets its own.
@@ -48,7 +61,7 @@ pub(crate) fn wait<T: Send>(py: Python<'_>, future: impl Future<Output = T> + Se
             Ok(done) => return Ok(done),
             Err(_) => py.check_signals()?,
         }
-        if EXITING.locked().is_some_and(|exiting| exiting != thread::current().id()) {
+        if is_exiting() && !ends_interpreter() {
             return Err(PySystemExit::new_err("the interpreter exits"));
         }
     }

@@ -97,6 +97,9 @@ LAST_LINES = [
     "behind(lambda: db.subscribe(start=0).get())",
     "os.kill(int(sys.argv[2]), signal.SIGSTOP); behind(scanner().to_table)",
     "last = ticks.to_arrow",
+    "import pyarrow; last = lambda: pyarrow.table(ticks)",
+    "ds.Scanner.from_batches(ticks).head(1)",
+    "reader = ds.Scanner.from_batches(ticks).to_reader()",
 ]
 
 
@@ -109,6 +112,21 @@ def test_interpreter_exits_cleanly_amid_work(db, node, line):
     finally:
         node.process.send_signal(signal.SIGCONT)
     assert (done.returncode, done.stderr) == (0, b"")
+
+
+FIRST_STATEMENT = """
+import sys, threading, zepto_client
+db = zepto_client.connect(sys.argv[1])
+def late():
+    threading.main_thread().join()
+    print(len(db.sql("from ticks where symbol = 'ES'").to_pandas()))
+threading.Thread(target=late).start()
+"""
+
+
+def test_first_statement_may_follow_the_end_of_the_main_thread(db, node):
+    db.write(one())
+    assert subprocess.check_output([sys.executable, "-c", FIRST_STATEMENT, node.address]) == b"1\n"
 
 
 FORK = """

@@ -5,6 +5,7 @@ the process, or leaves a pool waiting for the thread forever.
 """
 
 import atexit
+import importlib
 import os
 import threading
 import time
@@ -15,7 +16,7 @@ from . import _native
 
 # Only work that cannot be interrupted takes this long, as when DuckDB reads a silent pipe.
 _END_WITHIN_S = 10.0
-# A pool that has read a stream comes back for the next batch, or to free it. Nothing tells when.
+# Only for `BareStream`. Nothing tells whether a pool will come for the next batch, or to free it.
 _QUIET_S = 0.25
 
 _stops: dict[object, Callable[[], object]] = {}
@@ -40,6 +41,10 @@ def delayed(stop: Callable[[], object] = lambda: None) -> Iterator[None]:
             _set_exiting(False)
         check()
         yield
+    except Exception:
+        # The exit may be its cause: Python then refuses new threads, for example.
+        check()
+        raise
     finally:
         _stops.pop(key, None)
         if is_later_handler:
@@ -47,7 +52,7 @@ def delayed(stop: Callable[[], object] = lambda: None) -> Iterator[None]:
 
 
 def expect_threads() -> None:
-    """Notes that other threads may soon use or free a stream or a database."""
+    """Notes that other threads may soon use or free a `BareStream`."""
     global _quiet_at
     _quiet_at = time.monotonic() + _QUIET_S
 
@@ -61,11 +66,15 @@ def _set_exiting(is_exiting: bool) -> None:
 def _end() -> None:
     _set_exiting(True)
     until = time.monotonic() + _END_WITHIN_S
-    while (now := time.monotonic()) < until and (_stops or now < _quiet_at):
+    while (now := time.monotonic()) < until and (_stops or _native.has_visits() or now < _quiet_at):
         for stop in _stops.copy().values():
             stop()
         time.sleep(0.005)
 
 
+# pyarrow imports it on demand, which fails once the main thread has ended.
+if threading.main_thread().is_alive():
+    importlib.import_module("concurrent.futures.thread")
 atexit.register(_end)
 os.register_at_fork(after_in_child=_stops.clear)
+os.register_at_fork(after_in_child=_native.forget_visits)

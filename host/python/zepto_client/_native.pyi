@@ -1,5 +1,6 @@
 """The types of the part in Rust, whose source has the comments."""
 
+from collections.abc import Iterator
 from typing import TypeAlias, final, type_check_only
 
 import pyarrow as pa
@@ -15,8 +16,11 @@ __all__ = [
     "addresses",
     "end_waits",
     "floats",
+    "forget_visits",
+    "has_visits",
     "kinds",
     "schema",
+    "stream",
     "time_ns",
 ]
 
@@ -24,6 +28,9 @@ _Late: TypeAlias = tuple[int, int]
 _Rows: TypeAlias = tuple[pa.RecordBatch, _Late]
 
 def end_waits(is_exiting: bool) -> None: ...
+def has_visits() -> bool: ...
+def forget_visits() -> None: ...
+def stream(schema: pa.Schema, batches: Iterator[pa.RecordBatch]) -> pa.RecordBatchReader: ...
 def addresses() -> list[str]: ...
 def time_ns(name: str, text: str, zone: str) -> int: ...
 def kinds() -> list[str]: ...

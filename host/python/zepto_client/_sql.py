@@ -2,6 +2,7 @@
 
 import itertools
 import threading
+import traceback
 from collections.abc import Generator, Iterator, Mapping
 from concurrent import futures
 from contextlib import suppress
@@ -102,7 +103,7 @@ class _Source(ds.Dataset):  # type: ignore[misc]
             symbols = [name for name, id in zip(names, ids, strict=True) if id is not None]
         kinds = None if bounds.kinds == KINDS else ",".join(bounds.kinds)
         selected = Filter(symbols, bounds.start_ns, bounds.end_ns, kinds, self.table)
-        yield from Ticks(self.session, connection.select(selected, self.cut), columns).to_reader()
+        yield from Ticks(self.session, connection.select(selected, self.cut), columns)._batches()
 
 
 @dataclass
@@ -116,29 +117,39 @@ class Statement:
 
     def run(self, session: Session) -> SqlResult:
         """DuckDB works on another thread, so Ctrl-C does not wait for a scan that waits."""
-        if not _plans.are_understood():
+        # At the exit, DuckDB interrupts the check.
+        if not _plans.are_understood() and threading.main_thread().is_alive():
             warn(
                 ZeptoWarning,
                 f"the plans of DuckDB {duckdb.__version__} have an unknown form, so statements may "
                 "read all ticks; upgrade zepto-client, or install duckdb 2.0.1",
             )
-        source, database = _Source(session, self.table), duckdb.connect()
+        source = _Source(session, self.table)
+        opened: list[duckdb.DuckDBPyConnection] = []
         result: futures.Future[pa.Table] = futures.Future()
 
         def interrupt() -> None:
             # The statement may have ended just now.
             with suppress(duckdb.ConnectionException):
-                database.interrupt()
+                for database in opened:
+                    database.interrupt()
+
+        @_exit.delayed(interrupt)
+        def execute() -> pa.Table:
+            # DuckDB takes the GIL when its objects are freed, so none may outlive this call.
+            opened.append(duckdb.connect())
+            try:
+                return self._execute(opened[0], source)
+            except BaseException as error:
+                traceback.clear_frames(error.__traceback__)
+                raise
+            finally:
+                opened.pop().close()
 
         def work() -> None:
             if result.set_running_or_notify_cancel():
                 try:
-                    with _exit.delayed(interrupt), database:
-                        try:
-                            rows = self._execute(database, source)
-                        finally:
-                            _exit.expect_threads()
-                    result.set_result(rows)
+                    result.set_result(execute())
                 except BaseException as error:  # noqa: BLE001 - the caller raises it
                     result.set_exception(error)
 

@@ -15,21 +15,16 @@ class Stream(Iterator[T]):
     def __init__(self, items: Generator[T, None, None]) -> None:
         self._items = items
         self._error: Exception | None = None
-        _exit.expect_threads()
 
     def __next__(self) -> T:
         if self._error:
             raise self._error.with_traceback(None)
         try:
             with _exit.delayed():
-                try:
-                    return next(self._items)
-                finally:
-                    _exit.expect_threads()
+                return next(self._items)
         except StopIteration:
             raise
         except BaseException as error:
-            _exit.expect_threads()
             interrupted = Error("the reading was interrupted; read the ticks again")
             self._error = error if isinstance(error, Exception) else interrupted
             raise
@@ -37,3 +32,22 @@ class Stream(Iterator[T]):
     def close(self) -> None:
         """Ends the reading early."""
         self._items.close()
+
+
+class BareStream(Stream[T]):
+    """One for a user's reader of pyarrow, which keeps the types of exceptions only this way.
+
+    Such a reader takes the GIL before any code of this package runs, so no thread can be kept out.
+    """
+
+    def __init__(self, items: Generator[T, None, None]) -> None:
+        super().__init__(items)
+        _exit.expect_threads()
+
+    def __next__(self) -> T:
+        _exit.expect_threads()
+        with _exit.delayed():
+            try:
+                return super().__next__()
+            finally:
+                _exit.expect_threads()

@@ -2,7 +2,7 @@
 
 from collections.abc import Generator, Iterator
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import pyarrow as pa
 
@@ -11,7 +11,7 @@ from ._arguments import SCHEMA
 from ._messages import Progress, require, warn, warn_of_late
 from ._rows import HeldRows, Rows
 from ._session import Session
-from ._stream import Stream
+from ._stream import BareStream, Stream
 from .errors import GapWarning, InputError
 
 if TYPE_CHECKING:
@@ -48,7 +48,12 @@ class Ticks(Rows):
             return self._read().unify_dictionaries()
 
     def to_reader(self) -> pa.RecordBatchReader:
-        return pa.RecordBatchReader.from_batches(self.schema, Stream(self._batches()))
+        return pa.RecordBatchReader.from_batches(self.schema, BareStream(self._batches()))
+
+    def __arrow_c_stream__(self, requested_schema: Any = None) -> Any:
+        with _exit.delayed():
+            batches = Stream(self._batches())
+            return _native.stream(self.schema, batches).__arrow_c_stream__(requested_schema)
 
     def batches(self) -> Iterator[Rows]:
         """The ticks in batches, of which only a few are in memory at a time.
@@ -119,5 +124,6 @@ class Ticks(Rows):
 def _partition(part: Ticks, columns: list[str] | None = None) -> "pd.DataFrame":
     """Dask passes the columns that a computation needs, which may be none."""
     columns = part._columns if columns is None else columns
-    table = replace(part, _columns=columns or ["table_id"]).to_reader().read_all()
+    part = replace(part, _columns=columns or ["table_id"])
+    table = pa.Table.from_batches(Stream(part._batches()), part.schema)
     return HeldRows(table).to_pandas()[columns]
