@@ -64,9 +64,18 @@ impl Connection {
         py: Python<'_>,
         question: impl Fn(&'a Client) -> F + Sync,
     ) -> PyResult<T> {
+        self.answer(py, question)?.map_err(errors::of_scan)
+    }
+
+    /// The same, with the error of the client.
+    pub(crate) fn answer<'a, T: Send, F: Future<Output = Result<T, ClientError>> + Send>(
+        &'a self,
+        py: Python<'_>,
+        question: impl Fn(&'a Client) -> F + Sync,
+    ) -> PyResult<Result<T, ClientError>> {
         let client = self.client()?;
         let answer = persist(self.timeout, is_unavailable, || question(client));
-        wait(py, self.watchdog()?.guard(answer))?.map_err(errors::of_scan)
+        wait(py, self.watchdog()?.guard(answer))
     }
 
     /// Waits until a node answers, before a call that must not be repeated.

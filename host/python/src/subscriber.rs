@@ -4,10 +4,11 @@
 //! wait loses none.
 
 use crate::connection::Connection;
+use crate::errors::of_client;
 use crate::runtime::{Local, runtime};
 use crate::values::{Batch, Filter, Late, batch, late};
 use pyo3::prelude::*;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::os::fd::AsRawFd as _;
 use std::sync::{Mutex, MutexGuard};
 use zepto_arrow::LateTimes;
@@ -36,7 +37,7 @@ struct State {
     late: LateTimes,
     gaps: Vec<Gap>,
     interruption: Option<String>,
-    deletions: Vec<String>,
+    deletions: VecDeque<String>,
 }
 
 impl Subscriber {
@@ -64,9 +65,10 @@ impl Subscriber {
         }
         let texts = position.into_iter().flat_map(|all| all.trim().split(' '));
         let saved: Vec<Position> =
-            connection.ask(py, |_| core::future::ready(texts.clone().map(str::parse).collect()))?;
-        let subscribers =
-            connection.ask(py, |client| client.subscribers(wanted.clone(), &saved))?;
+            texts.map(str::parse).collect::<Result<_, _>>().map_err(of_client)?;
+        let subscribers = connection
+            .answer(py, |client| client.subscribers(wanted.clone(), &saved))?
+            .map_err(of_client)?;
         let behind = if from_ns.is_some() || position.is_some() { subscribers.len() } else { 0 };
         Ok(Self(Local::new(Mutex::new(State { subscribers, behind, ..State::default() }))))
     }
@@ -101,9 +103,9 @@ impl Subscriber {
                     Some(Event::Gap(gap)) => gaps.push(gap),
                     Some(Event::CaughtUp) => *behind = behind.saturating_sub(1),
                     Some(Event::Interrupted(why)) => *interruption = Some(why),
-                    Some(Event::Deleted(deletion)) => deletions.push(deletion.to_string()),
+                    Some(Event::Deleted(deletion)) => deletions.push_back(deletion.to_string()),
                     Some(Event::UnknownDeletions) => {
-                        deletions.push(Event::UNKNOWN_DELETIONS.into())
+                        deletions.push_back(Event::UNKNOWN_DELETIONS.into())
                     }
                     Some(_) => {}
                     None => break,
@@ -140,8 +142,9 @@ impl Subscriber {
         Ok(self.state()?.interruption.take())
     }
 
-    fn take_deletions(&self) -> PyResult<Vec<String>> {
-        Ok(core::mem::take(&mut self.state()?.deletions))
+    /// One at a time, because its warning may be raised.
+    fn take_deletion(&self) -> PyResult<Option<String>> {
+        Ok(self.state()?.deletions.pop_front())
     }
 
     fn take_late(&self) -> PyResult<Late> {

@@ -66,3 +66,13 @@ def test_deletion_of_one_tick_is_a_warning(db):
         assert db.delete("ES", sequence=db.last("ES").sequence) == 1
         with pytest.raises(zepto_client.DeletionWarning, match="1 tick of ES"):
             subscription.get(timeout=60)
+
+
+def test_warning_that_is_raised_hides_no_other_deletion(db):
+    db.write(generate(100))
+    position = db.subscribe().position()
+    db.delete("ES"), db.delete("NQ")
+    subscription = db.subscribe(position=position)
+    for name in ("ES", "NQ"):
+        with pytest.raises(zepto_client.DeletionWarning, match=name):
+            subscription.get(0)

@@ -145,7 +145,7 @@ class Subscription:
         _, subscriber = self._parts()
         if gaps := subscriber.take_gaps():
             warn(GapWarning, f"the subscription misses ticks: {gaps}")
-        for deletion in subscriber.take_deletions():
+        while deletion := subscriber.take_deletion():
             warn(DeletionWarning, f"the cluster has {deletion}")
         if why := subscriber.take_interruption():
             warn(InterruptionWarning, f"the subscription waits: {why}")
