@@ -6,6 +6,7 @@
 
 use rustix::process::Signal;
 use serde_json::json;
+use std::collections::BTreeSet;
 use std::io::Write;
 use std::path::Path;
 use std::process::Command;
@@ -104,7 +105,7 @@ impl Net {
         }
         let mut command = self.command(name, &arguments);
         if self.has_ucx {
-            command.args(["--transport", "ucx"]).env("UCX_TLS", "tcp");
+            command.args(["--transport", "ucx", "--ucx-clients"]).env("UCX_TLS", "tcp");
         }
         Host::serving(name, Process::spawn(command))
     }
@@ -356,6 +357,53 @@ fn ucx_falls_back_behind_firewall() {
         assert!(!world.nodes.iter().any(logs("SUSPECT")), "heartbeats pass the firewall");
         world.nodes.iter().all(logs("it goes over RPC")).then_some(())
     });
+}
+
+/// No connection of UCX breaks: its packets are only lost.
+#[test]
+fn ucx_lanes_go_to_tcp_and_return() {
+    let Some(world) = Net::new(true).map(World::of) else { return };
+    if !system::works("iptables", &["-V"]) {
+        return skipped("a firewall, which needs iptables");
+    }
+    let set_rule = |action| {
+        let rule = "INPUT -i eth0 -p tcp ! --dport 9000 ! --sport 9000 -j DROP";
+        ip(&format!("netns exec {} iptables {action} {rule}", world.net.namespace("c")));
+    };
+    let watch = ["watch", "*", "--csv", "--from", "0", "--limit", "30000", "--transport", "ucx"];
+    let watch =
+        Process::spawn(world.net.command("a", &[&watch[..], &["--at", world.at("a")]].concat()));
+    let feed_over = |way: &str, rows| {
+        let made = data::make(world.directory.path(), rows);
+        let feed = [
+            "feed",
+            made.file.to_str().expect("a path"),
+            "--transport",
+            "ucx",
+            "--to",
+            world.at("a"),
+        ];
+        world.net.run("a", &feed, LONG).code(0);
+        eventually(&format!("all lanes of c go by {way}"), LONG, || {
+            let notes = world.run_at("c", &["status"]).json()["transport_notes"].to_string();
+            let has_all =
+                notes.contains(&format!("by {way}:")) && notes.contains("(a, b, subscribers)");
+            (has_all && notes.matches("lanes by").count() == 1).then_some(())
+        });
+    };
+    feed_over("messages", 10_000);
+    set_rule("-A");
+    feed_over("tcp", 20_000);
+    set_rule("-D");
+    feed_over("messages", 25_000);
+    let made = data::make(world.directory.path(), 30_000);
+    world
+        .net
+        .run("a", &["feed", made.file.to_str().expect("a path"), "--to", world.at("a")], LONG)
+        .code(0);
+    let watched = watch.wait(LONG).code(0).stdout;
+    assert_eq!(watched.lines().collect::<BTreeSet<_>>().len(), 1 + 30_000);
+    world.wait_exact("c", &made.expected, SOON);
 }
 
 #[test]

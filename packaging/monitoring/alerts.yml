@@ -116,6 +116,13 @@ groups:
         annotations:
           summary: "{{ $value }} snapshots of {{ $labels.instance }} wait for their upload"
           description: The uploads have not caught up for two hours. Check the network, or make fewer snapshots.
+      - alert: ZeptoCopiesWithoutUcx
+        expr: zepto_ucx_lanes{peer="replica",way="tcp"} > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} lanes of {{ $labels.instance }} go over TCP instead of UCX"
+          description: "`zepto-host status` at that node names their peers, and its log says why. Check the RDMA network."
       - alert: ZeptoPluginDown
         expr: zepto_plugin_up == 0
         for: 5m

@@ -85,6 +85,8 @@ pub struct Site {
     pub restore: &'static str,
     /// Whether the nodes share no memory, like those on different machines.
     pub is_apart: bool,
+    /// `UCX_TLS`, if nodes and feeds use UCX.
+    pub ucx: Option<&'static str>,
     /// Whether a cluster that the nodes found has a journal.
     pub has_journal: bool,
     /// Declared after the nodes, so that it is dropped after them.
@@ -117,7 +119,15 @@ impl Site {
         };
         let nodes = ('a'..).take(nodes).enumerate().map(node).collect();
         let program = binary::path();
-        Self { nodes, program, restore: "stopped", is_apart: false, has_journal: true, directory }
+        Self {
+            nodes,
+            program,
+            restore: "stopped",
+            is_apart: false,
+            ucx: None,
+            has_journal: true,
+            directory,
+        }
     }
 
     /// Puts the journal of each node on a [`Disk`].
@@ -176,6 +186,10 @@ impl Site {
                 Some(disk) => disk.apply(&mut command),
                 None if self.is_apart => command = super::system::apart(&command),
                 None => {}
+            }
+            if let Some(transports) = self.ucx {
+                command.args(["--transport", "ucx"]).env("UCX_TLS", transports);
+                command.args((self.program == binary::path()).then_some("--ucx-clients"));
             }
             // Earlier releases ignore the variable, and would refuse the flag.
             if !self.has_journal {
@@ -283,6 +297,7 @@ impl Site {
     pub fn feed_with(&self, file: &Path, more: &[&str]) -> Process {
         let mut arguments = vec!["feed", file.to_str().expect("a path"), "--json"];
         arguments.extend(more);
+        arguments.extend(self.ucx.map(|_| "--transport=ucx"));
         arguments.extend(self.nodes.iter().flat_map(|node| ["--to", &node.address]));
         self.spawn(&arguments)
     }

@@ -4,7 +4,7 @@ use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
 use std::collections::BTreeMap;
 use std::fs;
 use std::time::Duration;
-use zepto_tests::harness::{Cluster, Host, SOON, eventually, now, pause, run, skipped, system};
+use zepto_tests::harness::{Cluster, Host, SOON, eventually, now, pause, run, skipped};
 
 /// The most wakeups of three idle nodes in a second.
 const WAKEUPS_MAX: u64 = 300;
@@ -81,9 +81,6 @@ fn node_on_two_cores_has_one_shard() {
 
 #[test]
 fn idle_nodes_seldom_wake() {
-    if system::is_over_ucx() {
-        return skipped("the wakeups of idle nodes: lanes over UCX are polled every millisecond");
-    }
     keep_cores(2);
     let cluster = Cluster::start(&[]);
     let sleeps = || -> BTreeMap<_, u64> {

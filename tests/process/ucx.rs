@@ -2,13 +2,19 @@
 //!
 //! `run.sh long ucx` runs all other tests over UCX, too.
 
+use crate::journal::{assert_rows, found, small};
+use crate::upgrade::released::THIRD;
+use core::time::Duration;
+use rustix::process::Signal;
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
+use zepto_tests::harness::binary;
 use zepto_tests::harness::cluster::wait_balanced;
 use zepto_tests::harness::host::{Host, arguments};
 use zepto_tests::harness::process::zepto_host;
-use zepto_tests::harness::{Feeder, LONG, Process, SOON, data, run};
+use zepto_tests::harness::{Feeder, LONG, Process, SOON, data, eventually, pause, run};
 
 /// Values of `UCX_TLS`, the transports that UCX may use.
 const UCX_TLS: [&str; 3] = ["shm", "tcp", "tcp,shm"];
@@ -85,7 +91,7 @@ fn ends_of_lanes(node: &Host) -> [u32; 2] {
     let (_, line) = status.split_once("ends of lanes: ").expect("the lanes");
     let line = line.lines().next().unwrap_or_default();
     let numbers = line.split(|c: char| !c.is_ascii_digit());
-    let numbers: Vec<u32> = numbers.filter_map(|number| number.parse().ok()).collect();
+    let numbers: Vec<u32> = numbers.filter_map(|number| number.parse().ok()).take(2).collect();
     numbers.try_into().unwrap_or_else(|_| panic!("two numbers: {status}"))
 }
 
@@ -132,8 +138,8 @@ fn shared_memory_needs_both_ends() {
     }
 }
 
-/// UCX finds no common transport, as when a network device was down while a node started. The lane
-/// that was tried is removed, even if only one of the nodes reaches the other.
+/// UCX finds no common transport, as when a network device was down while a node started. It is
+/// the same if only one of the nodes reaches the other.
 #[test]
 fn copies_fall_back_to_rpc() {
     for tls in ["tcp", "tcp,shm"] {
@@ -143,9 +149,6 @@ fn copies_fall_back_to_rpc() {
         assert_replication([&a, &b], &a);
         let log = [a.process.stderr(), b.process.stderr()].concat();
         assert!(log.contains("it goes over RPC"), "{log}");
-        if tls != "tcp" {
-            b.process.wait_for("the sender did not open it in time", LONG);
-        }
     }
 }
 
@@ -188,4 +191,86 @@ fn impossible_ucx_options_are_refused() {
     let more = ["--transport", "infiniband"];
     let command = zepto_host(arguments("a", directory.path(), &[], &more));
     Process::spawn(command).wait(SOON).code(2).reports(&["shm or ucx"]);
+}
+
+fn lanes(node: &Host, peer: &str, way: &str) -> f64 {
+    node.metric(&format!("zepto_ucx_lanes{{peer=\"{peer}\",way=\"{way}\"}}"))
+}
+
+fn single(directory: &Path, more: &[&str]) -> Host {
+    let more = [&["--admin", "127.0.0.1:0", "--shards", "1"], more].concat();
+    Host::start("a", &directory.join("a"), &[], &more)
+}
+
+fn client(arguments: &[&str], tls: &str) -> Process {
+    let mut command = zepto_host(arguments);
+    command.args(["--transport", "ucx"]).env("UCX_TLS", tls);
+    Process::spawn(command)
+}
+
+#[test]
+fn producers_and_subscribers_use_ucx() {
+    for (tls, way) in [("tcp", "messages"), ("tcp,shm", "mapped")] {
+        let directory = tempfile::tempdir().expect("a directory");
+        let node = single(directory.path(), &["--transport", "ucx", "--ucx-clients"]);
+        let watch =
+            ["watch", "*", "--csv", "--from", "0", "--limit", "50000", "--at", &node.address];
+        let [watch, killed] = [(); 2].map(|()| client(&watch, tls));
+        let wait_for = |count| {
+            eventually("the lanes", SOON, || {
+                (lanes(&node, "subscriber", way) == count).then_some(())
+            });
+        };
+        wait_for(2.0);
+        let status = run(["status", "--at", &node.address], SOON).code(0).stdout;
+        assert!(status.contains(&format!("lanes by {way}: 2 (subscribers)")), "{status}");
+        killed.signal(Signal::KILL);
+        wait_for(1.0);
+        // A pause is no failure of the path.
+        watch.signal(Signal::STOP);
+        let made = data::make(directory.path(), 50_000);
+        let fed =
+            client(&["feed", made.file.to_str().expect("a path"), "--to", &node.address], tls);
+        let fed = fed.wait(LONG).code(0);
+        pause(Duration::from_secs(3));
+        watch.signal(Signal::CONT);
+        let watched = watch.wait(LONG).code(0);
+        assert_eq!(watched.stdout.lines().collect::<BTreeSet<_>>().len(), 1 + 50_000);
+        assert_eq!(node.summary(), made.expected);
+        assert!(![fed.stderr, watched.stderr].concat().contains("RPC"), "over {tls}");
+    }
+}
+
+#[test]
+fn node_must_allow_clients_over_ucx() {
+    for (transport, lacks) in [("ucx", "--ucx-clients"), ("shm", "--transport ucx")] {
+        let directory = tempfile::tempdir().expect("a directory");
+        let node = single(directory.path(), &["--transport", transport]);
+        let made = data::make(directory.path(), 1_000);
+        let feed = ["feed", made.file.to_str().expect("a path"), "--to", &node.address];
+        let watch = ["watch", "*", "--from", "0", "--limit", "1000", "--at", &node.address];
+        for command in [&feed[..], &watch] {
+            let log = client(command, "tcp").wait(LONG).code(0).stderr;
+            assert_eq!(log.matches(&format!("runs without {lacks}")).count(), 1, "{log}");
+        }
+        assert_eq!(node.summary(), made.expected);
+    }
+}
+
+#[test]
+fn released_nodes_keep_their_messages() {
+    let mut site = small(3);
+    let Some(released) = THIRD.program(site.path()) else { return };
+    (site.program, site.ucx) = (released, Some("tcp"));
+    let mut site = found(site, "");
+    site.program = binary::path();
+    for (node, rows) in site.all().zip([1_000, 2_000, 3_000]) {
+        site.end([node], Signal::TERM);
+        site.start([node]);
+        site.wait_calm();
+        site.feed(&data::make(site.path(), rows).file).wait(LONG).code(0);
+        assert_rows(&mut site, rows);
+        let notes = site.status(node).expect("a status")["transport_notes"].to_string();
+        assert!(notes.contains("lanes by messages") && !notes.contains("by tcp"), "{notes}");
+    }
 }

@@ -18,7 +18,8 @@ const SLEEPY: &str = "[idle]\nspin_us = 0\nyield_us = 0\npark_us = 900000\n";
 const LATE_MAX: f64 = 2.0;
 
 /// Three nodes with two copies and the secret, and a client. `is_apart`: they share no memory.
-fn start(directory: &Path, is_apart: bool) -> (Vec<Host>, ClientOptions) {
+/// `ucx`: their `UCX_TLS`.
+fn start(directory: &Path, is_apart: bool, ucx: Option<&str>) -> (Vec<Host>, ClientOptions) {
     let [config, secret] = ["config.toml", "secret"].map(|name| directory.join(name));
     std::fs::write(&config, SLEEPY).expect("a file");
     std::fs::write(&secret, "0123456789abcdef".repeat(2)).expect("a file");
@@ -29,6 +30,9 @@ fn start(directory: &Path, is_apart: bool) -> (Vec<Host>, ClientOptions) {
         let seeds: Vec<&str> = nodes.iter().map(|node| node.address.as_str()).collect();
         let mut command = zepto_host(arguments(name, &directory.join(name), &seeds, &flags));
         command.arg("--secret-file").arg(&secret);
+        if let Some(transports) = ucx {
+            command.args(["--transport", "ucx", "--ucx-clients"]).env("UCX_TLS", transports);
+        }
         let command = if is_apart { system::apart(&command) } else { command };
         nodes.push(Host::serving(name, Process::spawn(command)));
     }
@@ -55,11 +59,14 @@ fn wait_in_event_loop(producer: &mut TickProducer) {
     assert!(is_quiet, "the descriptor of an idle producer stays readable");
 }
 
-fn nothing_waits_for_a_timer(is_apart: bool) {
+fn nothing_waits_for_a_timer(is_apart: bool, ucx: Option<&str>) {
     let directory = tempfile::tempdir().expect("a directory");
-    let (mut nodes, options) = start(directory.path(), is_apart);
+    let (mut nodes, options) = start(directory.path(), is_apart, ucx);
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
-    let client = runtime.block_on(Client::connect(options, SOON)).expect("a client");
+    let mut client = runtime.block_on(Client::connect(options, SOON)).expect("a client");
+    if ucx.is_some() {
+        client = runtime.block_on(client.over_ucx()).expect("UCX");
+    }
     let is_settled = |placement: &zepto_core::topology::Placement| {
         let copies = |a: &zepto_core::topology::Assignment| a.replicas().count() == 1;
         placement.assignments.iter().all(copies)
@@ -104,12 +111,18 @@ fn nothing_waits_for_a_timer(is_apart: bool) {
 
 #[test]
 fn nothing_waits_for_a_timer_over_shared_memory() {
-    nothing_waits_for_a_timer(false);
+    nothing_waits_for_a_timer(false, None);
 }
 
 #[test]
 fn nothing_waits_for_a_timer_over_tcp() {
     if system::can_run_apart() {
-        nothing_waits_for_a_timer(true);
+        nothing_waits_for_a_timer(true, None);
     }
+}
+
+#[test]
+fn nothing_waits_for_a_timer_over_ucx() {
+    nothing_waits_for_a_timer(false, Some("tcp"));
+    nothing_waits_for_a_timer(false, Some("tcp,shm"));
 }

@@ -2,13 +2,15 @@
 //!
 //! Usage: `lanes shm` or `lanes ucx` (`UCX_TLS` selects the transports of UCX). Prints one line:
 //! the name, half a round trip of one slot and of 64 slots (4 KiB), both as medians in ns, and the
-//! slots that settle per second, in millions.
+//! slots that settle per second, in millions. Between two machines, `lanes serve ADDR` runs on one,
+//! and `lanes ucx ADDR` on the other.
 
 use std::error::Error;
-use std::io::{BufRead, Write, stdin, stdout};
+use std::io::{BufRead, BufReader, Write, stdin, stdout};
+use std::net::{TcpListener, TcpStream};
 use std::process::{ChildStdin, ChildStdout, Command, Stdio};
 use std::time::{Duration, Instant};
-use zepto_transport::ucx::{UcxAddress, UcxOptions};
+use zepto_transport::ucx::{Paired, Path, UcxAddress, UcxOptions};
 use zepto_transport::{
     LaneSpec, Listener, Receiver, Sender, Shm, Transport, Ucx, Wakeup, connect_shm,
 };
@@ -62,14 +64,18 @@ struct End<T: Transport> {
     rx: Receiver<T>,
 }
 
-impl End<Ucx> {
+impl End<Paired> {
     fn ucx<R: BufRead, W: Write>(wire: &mut Wire<R, W>, is_first: bool) -> Result<Self, Failure> {
-        let transport = Ucx::open(&UcxOptions::default())?;
+        let transport = Paired::new(Ucx::open(&UcxOptions::default())?);
         let (offer, address) = Sender::offer(&transport, SPEC)?;
         wire.send_address(&address)?;
         let (rx, credit) = Receiver::accept(&transport, wire.receive_address()?, SPEC)?;
         wire.send_address(&credit)?;
         let tx = offer.complete(&transport, wire.receive_address()?)?;
+        while let Some(grant) = transport.take_grant() {
+            wire.send_address(&UcxAddress(grant))?;
+            transport.give_grant(&wire.receive_address()?.0)?;
+        }
         let mut end = Self { transport, tx, rx };
         end.open(is_first)?;
         Ok(end)
@@ -136,6 +142,9 @@ impl<T: Transport> End<T> {
     fn take(&mut self, mut count: u64) -> Result<(), Failure> {
         while count > 0 {
             let available = self.poll()?.min(count);
+            if available == 0 && self.rx.is_left() {
+                return Err("the other process has ended".into());
+            }
             for index in self.rx.consumed()..self.rx.consumed() + available {
                 std::hint::black_box(self.rx.slot(index));
             }
@@ -174,13 +183,14 @@ impl<T: Transport> End<T> {
     }
 
     fn echo(&mut self) -> Result<(), Failure> {
-        loop {
+        while !self.rx.is_left() {
             let count = self.poll()?.min(self.tx.room());
             if count > 0 {
                 self.send(count);
                 self.take(count)?;
             }
         }
+        Ok(())
     }
 
     fn measure(&mut self, name: &str, rounds: usize) -> Result<(), Failure> {
@@ -206,13 +216,17 @@ fn run(transport: &str) -> Result<(), Failure> {
 }
 
 fn measure(transport: &str, stdin: ChildStdin, stdout: ChildStdout) -> Result<(), Failure> {
-    let mut wire = Wire(std::io::BufReader::new(stdout), stdin);
+    let mut wire = Wire(BufReader::new(stdout), stdin);
     if transport == "shm" {
         return End::shm(&mut wire, true)?.measure("shm", 200_000);
     }
     let lanes = std::env::var("UCX_TLS").unwrap_or_else(|_| "all".into());
     let rounds = if lanes == "tcp" { 20_000 } else { 200_000 };
     End::ucx(&mut wire, true)?.measure(&format!("ucx:{lanes}"), rounds)
+}
+
+fn connected(stream: TcpStream, is_first: bool) -> Result<End<Paired>, Failure> {
+    End::ucx(&mut Wire(BufReader::new(stream.try_clone()?), stream), is_first)
 }
 
 fn main() -> Result<(), Failure> {
@@ -222,10 +236,16 @@ fn main() -> Result<(), Failure> {
     match arguments.as_slice() {
         ["shm", ECHO] => End::shm(&mut wire, false)?.echo(),
         ["ucx", ECHO] => End::ucx(&mut wire, false)?.echo(),
+        ["serve", address] => connected(TcpListener::bind(address)?.accept()?.0, false)?.echo(),
+        ["ucx", address] => {
+            let mut end = connected(TcpStream::connect(address)?, true)?;
+            let way = Path::new(end.tx.regions()).ok_or("the lane is not open")?.way_out();
+            end.measure(&format!("{way:?}").to_lowercase(), 20_000)
+        }
         [transport @ ("shm" | "ucx")] => {
             drop(wire);
             run(transport)
         }
-        _ => Err("usage: lanes shm | lanes ucx".into()),
+        _ => Err("usage: lanes shm | lanes ucx [ADDR] | lanes serve ADDR".into()),
     }
 }

@@ -54,6 +54,9 @@ impl<'a> Operator<'a> {
         // Half of the seeds send all ticks over TCP.
         site.is_apart = seed % 4 >= 2 && system::can_run_apart();
         site.program = settings.program.clone().unwrap_or(site.program);
+        if settings.program.is_none() && seed.is_multiple_of(3) {
+            site.ucx = Some(if site.is_apart { "tcp" } else { "tcp,shm" });
+        }
         let has_journal = seed.is_multiple_of(2) && settings.has("journal");
         // No journal: odd seeds have the nights in which ticks return from snapshots.
         site.has_journal = has_journal;
@@ -90,6 +93,7 @@ impl<'a> Operator<'a> {
         self.note(format!("{nodes} nodes, {copies} copies, 2^{bits} partitions"));
         self.note(format!("restore = {restore}, a saves to {folder}"));
         self.note(if self.site.is_apart { "lanes over TCP" } else { "lanes in shared memory" });
+        self.note(format!("UCX_TLS = {:?}", self.site.ucx));
         self.note(if self.has_journal { "with journals" } else { "without journals" });
         let more = format!("--partition-bits {bits} --copies {copies} --memory {AMPLE}MiB");
         for node in &mut self.site.nodes {

@@ -66,7 +66,10 @@ impl Subscriber {
         let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build();
         let runtime = runtime.expect("a runtime");
         let seeds = ClientOptions::new(site.nodes.iter().map(|node| &node.address));
-        let client = runtime.block_on(Client::connect(seeds, SOON)).expect("a client");
+        let mut client = runtime.block_on(Client::connect(seeds, SOON)).expect("a client");
+        if site.ucx.is_some() {
+            client = runtime.block_on(client.over_ucx()).expect("UCX");
+        }
         let options = SubscriberOptions { from_ns: Some(0), ..SubscriberOptions::of(Symbols::All) };
         let mut subscriber = runtime.block_on(client.subscriber(options)).expect("a subscriber");
         let received = Arc::<Mutex<Received>>::default();

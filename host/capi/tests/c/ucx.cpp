@@ -1,4 +1,4 @@
-// Runs a cluster of two nodes in this process over UCX, with two copies of every tick, and checks
+// Runs two nodes and a producer in this process over UCX, with two copies of each tick, and checks
 // that the program's signal handlers stay unchanged. With `leave` it exits while the nodes run.
 //   ucx DIRECTORY [COUNT [leave]]
 #include "zepto.hpp"
@@ -6,6 +6,7 @@
 #include <array>
 #include <csignal>
 #include <cstdlib>
+#include <fstream>
 #include <iostream>
 #include <stdexcept>
 #include <string>
@@ -35,10 +36,17 @@ void check_handlers() {
   received = 0;
 }
 
+bool is_mapped(const std::string &name) {
+  std::ifstream maps("/proc/self/maps");
+  for (std::string line; std::getline(maps, line);)
+    if (line.find(name) != std::string::npos) return true;
+  return false;
+}
+
 zepto::node open(const std::string &directory, const std::string &name, const std::string &seed) {
   return zepto::node::open("node_id = '" + name + "'\nlisten = '127.0.0.1:0'\ndata_dir = '" +
                            directory + "/" + name + "'\ntransport = 'ucx'\n" + seed +
-                           "[cluster]\ncopies = 2\n");
+                           "ucx_clients = true\n[cluster]\ncopies = 2\n");
 }
 
 /// Whether a forked child gets an error that explains why it cannot open a node with UCX.
@@ -59,11 +67,14 @@ int main(int argc, char **argv) try {
     action.sa_handler = handle;
     if (sigaction(signal, &action, nullptr) != 0) return 2;
   }
+  if (is_mapped("libucp")) throw std::runtime_error("UCX is loaded before it is asked for");
   zepto::node first = open(argv[1], "first", "");
   zepto::node second =
       open(argv[1], "second", "seeds = ['" + std::string(first.address()) + "']\n");
   check_handlers();
-  const zepto::client client = first.client();
+  zepto::client_options options{{std::string(first.address())}};
+  options.ucx = true;
+  const zepto::client client = zepto::client::open(options);
   zepto::producer producer = client.producer();
   std::array<uint32_t, 16> symbols{};
   for (size_t i = 0; i < symbols.size(); i++)
@@ -81,6 +92,7 @@ int main(int argc, char **argv) try {
     counted += client.count({"ucx:" + std::to_string(i)});
   std::cout << "acknowledged " << account.acknowledged << ", counted " << counted << std::endl;
   check_handlers();
+  if (is_mapped("zepto-lane")) throw std::runtime_error("a lane goes without UCX");
   // A child that exits normally must not close the parent's resources.
   const pid_t child = fork();
   if (child == 0) std::exit(is_refused(argv[1]) ? EXIT_SUCCESS : EXIT_FAILURE);

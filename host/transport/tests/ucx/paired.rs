@@ -2,6 +2,8 @@
 //! tests insist on puts.
 
 use super::{pattern, spec, ucx, until};
+use stats_alloc::{INSTRUMENTED_SYSTEM, StatsAlloc};
+use std::alloc::System;
 use std::sync::Arc;
 use std::time::Duration;
 use zepto_transport::conformance::Pair;
@@ -9,6 +11,9 @@ use zepto_transport::mailbox::{LaneReceiver, LaneSender, lane};
 use zepto_transport::ucx::{Paired, Path, Way};
 use zepto_transport::waiting::Poller;
 use zepto_transport::{Region, Remote, Transport, Ucx};
+
+#[global_allocator]
+static ALLOCATOR: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
 
 fn exchange_grants([a, b]: &[Paired; 2]) {
     for (from, to) in [(a, b), (b, a)] {
@@ -221,4 +226,20 @@ fn worker_can_end_while_it_connects() {
     let mut next = Lane::between([ucx(), stays]);
     next.send(1);
     next.settle();
+}
+
+#[test]
+fn batches_allocate_nothing() {
+    let mut lane = Lane::new();
+    let is_clean = |_| {
+        let region = stats_alloc::Region::new(ALLOCATOR);
+        for _ in 0..8 {
+            lane.rx.set_parked(true);
+            lane.send(64);
+            lane.settle();
+        }
+        region.change().allocations + region.change().reallocations == 0
+    };
+    // The first run lets queues grow, and other tests of this process allocate, too.
+    assert!((0..10_000).any(is_clean));
 }
