@@ -75,6 +75,8 @@ pub(super) struct Live {
     pub loaded: Loaded,
     /// Its number, which is unique in this process.
     pub generation: u32,
+    /// The configuration that it has accepted last, JSON.
+    pub config: String,
     setting: Setting,
     jobs: mpsc::Sender<Job>,
     wake: Arc<Notify>,
@@ -119,6 +121,7 @@ impl Live {
         let mut live = Self {
             loaded: loaded.clone(),
             generation,
+            config: opening.config.clone(),
             kv_path: kv_path(directory, &setting.name),
             jobs,
             wake,

@@ -78,22 +78,25 @@ impl Manager {
         let within = Nanos(self.env.now().0 + PLUGIN_REPLY_MS * MS);
         let (mut outcomes, config) = (Vec::new(), Delivery::config(&json));
         let taken = ask_and_wait(live, &self.env, config, within, &mut outcomes).await;
+        // Before the outcomes, since one of them may cause a rollback.
+        if taken.is_ok() {
+            // A file may have failed only because of the old configuration.
+            self.quarantine = Quarantine::default();
+            tracing::info!(plugin = self.parts.setting.name, "new configuration");
+            self.report.send_modify(|report| report.configurations += 1);
+            live.config.clone_from(&json);
+            // Later instances open with it.
+            self.parts.opening.config = json;
+        }
         for outcome in outcomes {
             if self.generation() == from {
                 self.handle_outcome(outcome).await;
             }
         }
-        taken.map_err(|why| match why {
+        taken.map(drop).map_err(|why| match why {
             NoReply::Unsupported(_) => "it does not handle ZP_EV_CONFIG; restart the node".into(),
             why => why.to_string(),
-        })?;
-        // A file may have failed only because of the old configuration.
-        self.quarantine = Quarantine::default();
-        tracing::info!(plugin = self.parts.setting.name, "new configuration");
-        self.report.send_modify(|report| report.configurations += 1);
-        // Later instances open with it.
-        self.parts.opening.config = json;
-        Ok(())
+        })
     }
 
     /// Begins a probation again that a restart of the node has interrupted. Call it before
@@ -223,7 +226,7 @@ impl Manager {
     async fn reinstate(&mut self, old: Live) {
         self.abandon();
         self.loaded = old.loaded.clone();
-        self.live = Some(old);
+        self.live = Some(self.with_configuration(old).await);
         self.begin_roster();
         let loaded = &self.loaded;
         self.report.send_modify(|report| {
@@ -233,6 +236,33 @@ impl Manager {
             report.state = State::Running;
         });
         Box::pin(self.begin()).await;
+    }
+
+    /// An instance of the previous version that has the configuration in force. It is opened anew
+    /// if that has changed: an event could only follow its start, and not every plugin takes one.
+    async fn with_configuration(&mut self, old: Live) -> Live {
+        if old.config == self.parts.opening.config {
+            return old;
+        }
+        let error = match self.open_again().await {
+            Ok((new, _)) => {
+                old.close().await;
+                return new;
+            }
+            Err(error) => error,
+        };
+        let text = format!(
+            "the version before runs with its earlier configuration, because it does not open with \
+             the new one ({error}); correct that before the node's next start"
+        );
+        tracing::error!(plugin = self.parts.setting.name, "{text}");
+        self.report.send_modify(|report| {
+            let cause = report.last_error.lines().next().map(|cause| format!("{cause}; "));
+            report.last_error = cause.unwrap_or_default() + &text;
+        });
+        // It has to open after a fault, and the next SIGHUP has to offer the new one again.
+        self.parts.opening.config.clone_from(&old.config);
+        old
     }
 
     /// Closes the previous version, since the new one has not failed.

@@ -145,6 +145,20 @@ impl Case {
         timeout(DEADLINE, answer).await.unwrap().unwrap()
     }
 
+    async fn configure(&self, json: &str) -> Result<(), String> {
+        let (reply, answer) = oneshot::channel();
+        self.handle.commands.send(Command::Configure(json.into(), reply)).await.ok().unwrap();
+        timeout(DEADLINE, answer).await.unwrap().unwrap()
+    }
+
+    async fn go_back(&self, defines: &[&str]) {
+        let ((reply, answer), file) = (oneshot::channel(), variant(self.target, defines));
+        let sha256 = file.sha256.to_string();
+        self.handle.commands.send(Command::GoBack(Box::new(file), reply)).await.ok().unwrap();
+        timeout(DEADLINE, answer).await.unwrap().unwrap().unwrap();
+        assert_eq!((self.report().sha256, self.report().state), (sha256, State::Running));
+    }
+
     async fn stop(self) -> TempDir {
         let (reply, stopped) = oneshot::channel();
         self.handle.commands.send(Command::Stop(reply)).await.ok().unwrap();
@@ -332,23 +346,47 @@ async fn crash_on_probation_is_rolled_back() {
 async fn way_back_has_neither_quarantine_nor_probation() {
     let Some(target) = sandboxed() else { return };
     let case = Case::new(target, QUICK).await;
-    let go_back = async |defines: &[&str]| {
-        let ((reply, answer), file) = (oneshot::channel(), variant(target, defines));
-        let sha256 = file.sha256.to_string();
-        case.handle.commands.send(Command::GoBack(Box::new(file), reply)).await.ok().unwrap();
-        timeout(DEADLINE, answer).await.unwrap().unwrap().unwrap();
-        assert_eq!((case.report().sha256, case.report().state), (sha256, State::Running));
-    };
     case.reload(&["NODES=3"]).await.unwrap();
-    go_back(&[]).await;
+    case.go_back(&[]).await;
     // The version that was left is not in quarantine until it fails.
     case.reload(&["NODES=3"]).await.unwrap();
     case.send_event(0xA01).await;
     case.wait_report(|report| report.rollbacks == 2).await;
-    go_back(&["NODES=3"]).await;
+    case.go_back(&["NODES=3"]).await;
     case.send_event(0xA01).await;
     let report = case.wait_report(|report| report.restarts == 1).await;
     assert_eq!(report.rollbacks, 2);
+    case.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn rollback_keeps_a_changed_configuration() {
+    for target in targets() {
+        let case = Case::new(target, QUICK).await;
+        case.reload(&["CONFIGURABLE"]).await.unwrap();
+        case.configure("4").await.unwrap();
+        case.go_back(&[]).await;
+        case.nodes(3).await;
+        case.reload(&["CONFIGURABLE"]).await.unwrap();
+        case.configure("6").await.unwrap();
+        case.send_event(0xA0F).await;
+        case.nodes(5).await;
+        assert_eq!(case.report().rollbacks, 2);
+        case.stop().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn rollback_says_when_the_configuration_does_not_fit() {
+    let case = Case::new(Target::Native, QUICK).await;
+    case.reload(&["CONFIGURABLE"]).await.unwrap();
+    case.configure(r#""fail""#).await.unwrap();
+    case.send_event(0xA0F).await;
+    let why = case.wait_report(|report| report.rollbacks == 1).await.last_error;
+    assert!(why.contains("test panic") && why.contains("its earlier configuration"), "{why}");
+    case.configure(r#""fail""#).await.unwrap_err();
+    case.send_event(0xA0F).await;
+    case.wait_report(|report| report.restarts == 1 && report.state == State::Running).await;
     case.stop().await;
 }
 

@@ -9,7 +9,8 @@
 #include "zepto_plugin.h"
 
 /* Variants: NODES is the number of nodes at START, SICK fails the health check, TRAPS traps at START,
- * EAGER emits nodes before START, OTHER_KINDS has other kinds. */
+ * EAGER emits nodes before START, OTHER_KINDS has other kinds, CONFIGURABLE accepts any new
+ * configuration.  Opened with one digit as its configuration, it has that many nodes. */
 #ifndef NODES
 #define NODES 2
 #endif
@@ -31,7 +32,7 @@ typedef struct arguments {
 static zp_ctx ctx;
 static uint64_t revision, handled, buffer[1024];
 static uint64_t out_word;
-static uint32_t out_len;
+static uint32_t out_len, nodes;
 static char out[4096];
 static volatile uint32_t sink;
 static int busy, received;
@@ -59,6 +60,7 @@ int64_t zp_plugin_open_v1(zp_ctx c, const void *m, uint32_t n) ZP_NOEXCEPT {
   }
   if (config.n >= 6 && config.p[1] == 'l' && config.p[2] == 'o' && config.p[3] == 'o')
     for (;;) sink++;
+  nodes = config.n == 1 ? (uint32_t)(config.p[0] - '0') : NODES;
   return 1;
 }
 
@@ -183,7 +185,7 @@ int32_t zp_plugin_event_v1(int64_t inst, const void *p, uint32_t n) ZP_NOEXCEPT 
 #ifdef TRAPS
       __builtin_trap();
 #endif
-      return publish(NODES);
+      return publish(nodes);
     case ZP_EV_DISC_RESYNC: return publish(3);
     case ZP_EV_TIMER:
       if (received) zp_set_error(ctx, ZP_OK, "received", 8);
@@ -198,6 +200,9 @@ int32_t zp_plugin_event_v1(int64_t inst, const void *p, uint32_t n) ZP_NOEXCEPT 
       revision = 0;
 #endif
       return zp_reply(ctx, e->token, ZP_OK, 0, 0);
+#ifdef CONFIGURABLE
+    case ZP_EV_CONFIG:
+#endif
     case ZP_EV_STOP: return zp_reply(ctx, e->token, ZP_OK, 0, 0);
     case ZP_EV_HEALTH:
 #ifdef SICK
