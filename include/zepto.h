@@ -256,7 +256,7 @@
 // A member runs in another cluster, or another cluster has this node as a member. Since 1.9.
 #define ZEPTO_PROBLEM_SECOND_CLUSTER 14
 
-// A hook of the node fails to upload snapshots. Since 1.11.
+// A hook of a member fails to upload snapshots. Since 1.11.
 #define ZEPTO_PROBLEM_FAILED_UPLOAD 15
 
 // Select all symbols of the table, instead of names or a prefix. Since 1.8.

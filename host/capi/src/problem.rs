@@ -37,7 +37,7 @@ pub const ZEPTO_PROBLEM_FAILED_JOURNAL: u32 = 12;
 pub const ZEPTO_PROBLEM_DAMAGED_JOURNAL: u32 = 13;
 /// A member runs in another cluster, or another cluster has this node as a member. Since 1.9.
 pub const ZEPTO_PROBLEM_SECOND_CLUSTER: u32 = 14;
-/// A hook of the node fails to upload snapshots. Since 1.11.
+/// A hook of a member fails to upload snapshots. Since 1.11.
 pub const ZEPTO_PROBLEM_FAILED_UPLOAD: u32 = 15;
 
 /// Returns the worst problem that a member sees: the first line of `zepto-host status`. An empty

@@ -4,7 +4,7 @@ use core::time::Duration;
 
 use clap::Args;
 use jiff::Timestamp;
-use zepto_client::admin::Report;
+use zepto_client::admin::{Report, Uploads};
 use zepto_client::message::{Emptied, MemberStatus, SnapshotList, Status};
 use zepto_core::limits::WEIGHT_DEFAULT;
 use zepto_core::version::Version;
@@ -116,6 +116,14 @@ fn snapshots_line(list: &SnapshotList, now: Timestamp) -> String {
     text
 }
 
+/// The snapshots that wait on any member.
+fn upload_lines(Uploads { waiting, unknown, .. }: &Uploads) -> String {
+    let unknown =
+        (!unknown.is_empty()).then(|| format!("unknown on {}: no answer", unknown.join(", ")));
+    let lines = waiting.iter().map(ToString::to_string).chain(unknown);
+    lines.map(|line| format!("uploads    {line}\n")).collect()
+}
+
 fn text(report: &Report, version: Version, snapshots: &str) -> String {
     let status = &report.status;
     let log = if status.leader { ", leads the control log" } else { "" };
@@ -158,6 +166,7 @@ fn text(report: &Report, version: Version, snapshots: &str) -> String {
     );
     text.extend(report.journal.iter().map(journal_lines));
     text.push_str(snapshots);
+    text.push_str(&upload_lines(&report.uploads));
     for note in &status.transport_notes {
         text.push_str(&format!("{:<10} {note}\n", status.transport));
     }

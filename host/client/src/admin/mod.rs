@@ -33,6 +33,7 @@ mod recovery;
 mod room;
 mod snapshots;
 mod status;
+mod uploads;
 
 pub use crate::message::{Deleted, Operation};
 pub use delete::Symbols;
@@ -42,6 +43,7 @@ pub use plan::{Cost, Goal, Loads, Plan};
 pub use problem::{Problem, ProblemKind};
 pub use room::Shortage;
 pub use status::{ListedMember, Report};
+pub use uploads::{Backlog, Uploads};
 pub use zepto_core::topology::deploys::{Answer as NodeAnswer, Module, Stage as DeployStage};
 
 use crate::ask::answer;

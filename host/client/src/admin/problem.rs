@@ -2,8 +2,7 @@
 
 use super::room::ADVICE;
 use crate::message::{
-    Emptied, Gaps, JournalState, JournalStatus, MemberStatus, PluginStatus, RestoreReport,
-    SecondCluster, Status,
+    Emptied, Gaps, JournalState, JournalStatus, MemberStatus, RestoreReport, SecondCluster, Status,
 };
 use jiff::Timestamp;
 use zepto_core::text;
@@ -53,7 +52,7 @@ pub enum ProblemKind {
     DamagedJournal = 13,
     /// A member runs in another cluster, or another cluster has this node as a member.
     SecondCluster = 14,
-    /// A hook of the node fails to upload snapshots.
+    /// A hook of a member fails to upload snapshots.
     FailedUpload = 15,
 }
 
@@ -91,7 +90,6 @@ impl Problem {
             .or_else(|| ProblemKind::NotReady.of(not_ready))
             .or_else(|| ProblemKind::FullMemory.of(full_memory(status)))
             .or_else(|| ProblemKind::DamagedJournal.of(damage(journal)))
-            .or_else(|| ProblemKind::FailedUpload.of(failed_upload(status)))
     }
 
     /// What both clusters say about a member of the first one that runs in the second.
@@ -167,12 +165,6 @@ impl Problem {
         let returned = || "ticks returned from snapshots during the query; repeat it".into();
         Self::of_gaps(after).or_else(|| ProblemKind::Returning.of(was_emptied.then(returned)))
     }
-}
-
-fn failed_upload(status: &Status) -> Option<String> {
-    let hook = status.plugins.iter().find(|plugin| plugin.state == PluginStatus::FAILING)?;
-    let why = hook.last_error.lines().next().unwrap_or_default();
-    Some(format!("plugin {} of node {} has {why}", hook.name, status.name))
 }
 
 fn returning(gaps: &Gaps, waits: Option<&str>) -> Option<String> {

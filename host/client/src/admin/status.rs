@@ -1,6 +1,6 @@
 //! What a member knows about itself and the cluster.
 
-use super::{Problem, ProblemKind};
+use super::{Problem, ProblemKind, Uploads};
 use crate::ask::{TRY_PAUSES, answer, if_supported};
 use crate::message::{
     Emptied, Gaps, JournalStatus, MemberStatus, Request, Response, RestoreReport, Retention,
@@ -14,6 +14,7 @@ use tokio::time::Instant;
 use zepto_core::recovery::disks::DiskReport;
 use zepto_core::topology::{Balancing, MemberState, Placement};
 use zepto_core::version::Version;
+use zepto_rpc::Peers;
 
 /// Time for a cluster whose programs all know a version to raise its own.
 const RAISED_WITHIN: Duration = Duration::from_secs(5);
@@ -59,6 +60,8 @@ pub struct Report {
     pub problem: Option<Problem>,
     /// The commit that the member's program was built from, if it is known.
     pub commit: Option<String>,
+    /// The snapshots that wait for their upload.
+    pub uploads: Uploads,
 }
 
 impl Report {
@@ -82,7 +85,17 @@ impl Report {
     ) -> Self {
         let none = JournalStatus::default();
         let problem = Problem::worst(&status, &gaps, restores, journal.as_ref().unwrap_or(&none));
-        Self { status, emptied, gaps, journal, problem, commit: None }
+        let uploads = Uploads::of_one(&status);
+        let problem = problem.or_else(|| uploads.problem());
+        Self { status, emptied, gaps, journal, problem, commit: None, uploads }
+    }
+
+    /// Asks the other members for their uploads, for up to a second. Their failures go after any
+    /// other problem.
+    pub async fn add_uploads(&mut self, peers: &Peers) {
+        self.uploads = Uploads::of_all(&self.status, peers).await;
+        let worse = self.problem.take().filter(|it| it.kind != ProblemKind::FailedUpload);
+        self.problem = worse.or_else(|| self.uploads.problem());
     }
 
     /// Puts a second cluster, if there is one, before any other problem.
@@ -127,6 +140,7 @@ impl Client {
         if report.status.version != WITHOUT_COMMIT {
             report.commit = self.commit_of(&report.status).await;
         }
+        report.add_uploads(&self.inner.peers).await;
         report.add_disks(&if_supported(self.recovery().await)?.unwrap_or_default().disks);
         if let Some(response) = if_supported(self.ask(Request::SecondCluster).await)? {
             let found = answer!(response, Response::SecondCluster(found) => found)?;

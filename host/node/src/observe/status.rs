@@ -10,7 +10,6 @@ use zepto_control::ControlLog;
 use zepto_control::raft::PeerRole;
 use zepto_core::NodeId;
 use zepto_core::balance;
-use zepto_core::text::counted;
 use zepto_core::topology::{Assignment, Member, MemberState, Placement};
 use zepto_plugin::manager::Report;
 use zepto_protocol::message::{LogCounters, MemberStatus, PluginStatus, Status};
@@ -119,9 +118,9 @@ impl Observer {
             return ("suspended".into(), why);
         }
         let Backlog { waiting, why, .. } = self.backlog(&report.name);
-        let backlog = format!("{} not uploaded yet", counted(waiting, "snapshot"));
+        let backlog = PluginStatus::backlog_text(waiting, why.as_deref());
         let text = match why {
-            Some(why) => return (PluginStatus::FAILING.into(), format!("{backlog}: {why}")),
+            Some(_) => return (PluginStatus::FAILING.into(), backlog),
             None if waiting > 0 => backlog,
             None if report.last_error.is_empty() => report.tally.error.clone(),
             None => report.last_error.clone(),

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 use zepto_core::counters;
 pub use zepto_core::counters::ShardCounters;
+use zepto_core::text::counted;
 use zepto_core::topology::MemberState;
 use zepto_core::{Incarnation, NodeId};
 pub use zepto_rpc::{BudgetCounters, PeerCounters, ServerCounters};
@@ -108,6 +109,26 @@ pub struct PluginStatus {
 impl PluginStatus {
     /// The state of a hook that has failed at a snapshot, and still needs it.
     pub const FAILING: &str = "failing";
+    /// Programs of other versions read these words, so they must not change.
+    const NOT_UPLOADED: &str = " not uploaded yet";
+
+    /// Whether it has snapshot hooks.
+    pub fn is_hook(&self) -> bool {
+        self.kinds.iter().any(|kind| kind == "snapshot_hooks")
+    }
+
+    /// The `last_error` of a hook for which snapshots wait, with its failure at one of them.
+    pub fn backlog_text(snapshots: u64, why: Option<&str>) -> String {
+        let why = why.map(|why| format!(": {why}")).unwrap_or_default();
+        counted(snapshots, "snapshot") + Self::NOT_UPLOADED + &why
+    }
+
+    /// Reads the first line of [`Self::backlog_text`]; `None` if no snapshot waits.
+    pub fn backlog(&self) -> Option<(u64, Option<&str>)> {
+        let (snapshots, why) = self.last_error.lines().next()?.split_once(Self::NOT_UPLOADED)?;
+        let number = snapshots.split_once(" snapshot")?.0.replace(',', "");
+        Some((number.parse().ok()?, why.strip_prefix(": ")))
+    }
 }
 
 /// A member as one node sees it.

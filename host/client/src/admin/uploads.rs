@@ -1,0 +1,133 @@
+//! The snapshots that wait for their upload, on all members.
+
+use super::{Problem, ProblemKind};
+use crate::message::{MemberStatus, PluginStatus, Request, Response, Status};
+use core::fmt;
+use core::time::Duration;
+use futures_util::future::join_all;
+use zepto_core::topology::MemberState;
+use zepto_protocol::ask;
+use zepto_rpc::Peers;
+
+/// Time for a member to tell its plugins, which a report can do without.
+const TOLD_WITHIN: Duration = Duration::from_secs(1);
+
+/// What the snapshot hooks of a cluster have left to do.
+#[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize)]
+#[non_exhaustive]
+pub struct Uploads {
+    /// The hooks for which snapshots wait.
+    pub waiting: Vec<Backlog>,
+    /// The members that are dead or have not answered. It is empty if no other member has a hook.
+    pub unknown: Vec<String>,
+}
+
+/// The snapshots that wait for one hook of one member.
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]
+#[non_exhaustive]
+pub struct Backlog {
+    /// The name of the member.
+    pub node: String,
+    /// The name of the hook.
+    pub plugin: String,
+    /// Their number.
+    pub snapshots: u64,
+    /// Why the hook has failed at one of them, if it has.
+    pub error: Option<String>,
+}
+
+impl fmt::Display for Backlog {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let text = PluginStatus::backlog_text(self.snapshots, self.error.as_deref());
+        write!(f, "plugin {} of node {} has {text}", self.plugin, self.node)
+    }
+}
+
+impl Uploads {
+    /// Those of the member that has told a status.
+    pub(super) fn of_one(status: &Status) -> Self {
+        Self::of([(&status.name, Some(status.plugins.clone()))])
+    }
+
+    /// Those of all members of a status. The others are asked at once.
+    pub(super) async fn of_all(status: &Status, peers: &Peers) -> Self {
+        let asked = status.members.iter().map(|member| plugins_of(member, status, peers));
+        let told = join_all(asked).await;
+        Self::of(status.members.iter().map(|member| &member.name).zip(told))
+    }
+
+    fn of<'a>(told: impl IntoIterator<Item = (&'a String, Option<Vec<PluginStatus>>)>) -> Self {
+        let (mut uploads, mut has_hook) = (Self::default(), false);
+        for (node, plugins) in told {
+            uploads.unknown.extend(plugins.is_none().then(|| node.clone()));
+            for hook in plugins.iter().flatten().filter(|plugin| plugin.is_hook()) {
+                has_hook = true;
+                uploads.waiting.extend(hook.backlog().map(|(snapshots, why)| Backlog {
+                    node: node.clone(),
+                    plugin: hook.name.clone(),
+                    snapshots,
+                    error: why.map(str::to_owned),
+                }));
+            }
+        }
+        if has_hook { uploads } else { Self::default() }
+    }
+
+    /// The first failure, with the other members that have one.
+    pub(super) fn problem(&self) -> Option<Problem> {
+        let mut failing = self.waiting.iter().filter(|one| one.error.is_some());
+        let first = failing.next()?;
+        let mut others: Vec<&str> =
+            failing.map(|one| one.node.as_str()).filter(|node| *node != first.node).collect();
+        others.dedup();
+        let text = match others.is_empty() {
+            true => first.to_string(),
+            false => format!("{first}; uploads also fail on {}", others.join(", ")),
+        };
+        Some(Problem { kind: ProblemKind::FailedUpload, text })
+    }
+}
+
+/// The plugins of a member; `None` if it does not tell them.
+async fn plugins_of(
+    member: &MemberStatus,
+    status: &Status,
+    peers: &Peers,
+) -> Option<Vec<PluginStatus>> {
+    if member.node == status.node {
+        return Some(status.plugins.clone());
+    }
+    if member.state == MemberState::Dead || member.suspect {
+        return None;
+    }
+    match ask(peers, &member.address, &Request::Status, TOLD_WITHIN).await {
+        // Another node may have the address by now.
+        Ok(Response::Status(own)) if (&own.cluster, own.node) == (&status.cluster, member.node) => {
+            Some(own.plugins)
+        }
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn members_that_wait_fail_or_do_not_answer_are_named() {
+        let hook = |text: &str| {
+            let (name, kinds) = ("s3".into(), vec!["snapshot_hooks".into()]);
+            Some(vec![PluginStatus { name, kinds, last_error: text.into(), ..Default::default() }])
+        };
+        // As released programs write them.
+        let fails = hook("1 snapshot not uploaded yet: PUT x: 403\nmore");
+        let waits = hook("1,200 snapshots not uploaded yet");
+        let names = ["a", "b", "c", "d", "e"].map(String::from);
+        let all = Uploads::of(names.iter().zip([waits, fails.clone(), None, hook("7 x"), fails]));
+        assert!(all.waiting.iter().map(|one| one.snapshots).eq([1200, 1, 1]), "{all:?}");
+        assert_eq!(all.unknown, ["c"]);
+        let first = "plugin s3 of node b has 1 snapshot not uploaded yet: PUT x: 403";
+        assert_eq!(all.problem().unwrap().text, format!("{first}; uploads also fail on e"));
+        assert_eq!(Uploads::of(names.iter().zip([Some(vec![]), None])), Uploads::default());
+    }
+}
