@@ -36,6 +36,10 @@ pub(super) struct Kept {
     waiting: tokio::sync::Mutex<VecDeque<(PathBuf, Vec<u8>)>>,
     /// The directories of `waiting`, each with its last failure. Reports do not wait for a round.
     shown: Mutex<BTreeMap<PathBuf, Option<String>>>,
+    /// The directories about which it cannot be asked, and why.
+    unreadable: Mutex<BTreeMap<PathBuf, String>>,
+    /// Whether it has ever needed a snapshot. A hook that only forbids some misses none.
+    has_needed: AtomicBool,
     /// Whether `waiting` has every snapshot in the folders that is not released.
     is_listed: AtomicBool,
     changed: Notify,
@@ -77,6 +81,19 @@ impl Hook {
         let is_heard = matches!(report.state, State::Running | State::Probation)
             || report.flags & FLAG_STAY_ON_FAILURE != 0;
         report.minor >= SINCE_MINOR && is_heard && !self.kept.released.locked().contains(directory)
+    }
+
+    /// Replaces the directories that cannot be read, given their errors. Logs the new ones.
+    fn note_unreadable(&self, mut all: BTreeMap<PathBuf, String>) {
+        let mut known = self.kept.unreadable.locked();
+        for (directory, why) in &mut all {
+            let path = directory.display();
+            *why = format!("{why}; the hook does not get {path} until it can be read");
+            if !known.contains_key(directory) {
+                tracing::warn!(plugin = self.name, "{why}");
+            }
+        }
+        *known = all;
     }
 }
 
@@ -127,7 +144,9 @@ async fn ask(snapshots: &Snapshots, hook: &Hook) -> (Round, bool) {
     let (mut round, mut has_released, mut at) = (None, false, 0);
     while let Some((directory, question)) = waiting.get(at) {
         let question = Delivery::question(EV_SNAP_KEPT, question.clone());
-        match handle.ask(question).await {
+        let answer = handle.ask(question).await;
+        kept.has_needed.fetch_or(matches!(answer, Err(NoReply::Refused { .. })), Ordering::Relaxed);
+        match answer {
             Ok(_) | Err(NoReply::Unsupported(_)) => {
                 has_released |= kept.released.locked().insert(directory.clone());
                 kept.shown.locked().remove(directory);
@@ -148,18 +167,24 @@ async fn ask(snapshots: &Snapshots, hook: &Hook) -> (Round, bool) {
     (round.unwrap_or(Round::Done), has_released)
 }
 
-/// The snapshots in the folders that the hook has not released, the newest first.
+/// The snapshots in the folders that the hook has not released, the newest first. Notes those that
+/// cannot be read.
 async fn list(snapshots: &Snapshots, hook: &Hook) -> VecDeque<(PathBuf, Vec<u8>)> {
-    let (mut all, mut present) = (Vec::new(), BTreeSet::new());
+    let (mut all, mut present, mut unreadable) = (Vec::new(), BTreeSet::new(), BTreeMap::new());
     let (released, most_bytes) =
         (hook.kept.released.locked().clone(), hook.handle.message_bytes_max);
     for base in snapshots.accepted_bases() {
-        let (node, released) = (snapshots.name.clone(), released.clone());
+        let (node, released, folder) = (snapshots.name.clone(), released.clone(), base.clone());
         // A directory that an operator has named may be that of other clusters, too.
         let cluster = (base != snapshots.base).then(|| format!("{:032x}", snapshots.cluster));
         let found = blocking(move || {
-            let (mut found, mut present) = (Vec::new(), Vec::new());
-            for manifest in directory::list(&base)? {
+            let (mut found, mut present, mut failed) = (Vec::new(), Vec::new(), Vec::new());
+            let survey = directory::survey(&base)?.unwrap_or_default();
+            for (name, error) in survey.unreadable.iter().filter(|_| cluster.is_none()) {
+                present.push(base.join(name));
+                failed.push((base.join(name), error.to_string()));
+            }
+            for manifest in survey.manifests {
                 let directory = base.join(&manifest.name);
                 let is_foreign = cluster.as_ref().is_some_and(|own| *own != manifest.cluster);
                 if is_foreign || released.contains(&directory) {
@@ -168,22 +193,19 @@ async fn list(snapshots: &Snapshots, hook: &Hook) -> VecDeque<(PathBuf, Vec<u8>)
                 }
                 match kept_message(&manifest, &directory, &node, most_bytes) {
                     Ok(question) => found.push((manifest.cut_ms, directory, question)),
-                    Err(error) => {
-                        let directory = directory.display();
-                        tracing::warn!(%directory, %error, "the hook does not get this snapshot");
-                    }
+                    Err(error) => failed.push((directory, error.to_string())),
                 }
             }
-            Ok((found, present))
+            Ok((found, present, failed))
         });
-        match found.await {
-            Ok((found, known)) => {
-                all.extend(found);
-                present.extend(known);
-            }
-            Err(error) => tracing::error!(error, "the hook does not get these snapshots for now"),
-        }
+        let (found, known, failed) =
+            found.await.unwrap_or_else(|error| (Vec::new(), Vec::new(), vec![(folder, error)]));
+        all.extend(found);
+        present.extend(known);
+        unreadable.extend(failed);
     }
+    unreadable.retain(|directory, _| !released.contains(directory));
+    hook.note_unreadable(unreadable);
     hook.kept.released.locked().retain(|directory| present.contains(directory));
     all.sort_by_key(|(cut_ms, ..)| core::cmp::Reverse(*cut_ms));
     all.into_iter().map(|(_, directory, question)| (directory, question)).collect()
@@ -196,6 +218,10 @@ impl Snapshots {
             return Backlog::default();
         };
         let mut shown = hook.kept.shown.locked().clone();
+        if hook.kept.has_needed.load(Ordering::Relaxed) {
+            let unreadable = hook.kept.unreadable.locked().clone();
+            shown.extend(unreadable.into_iter().map(|(directory, why)| (directory, Some(why))));
+        }
         shown.retain(|directory, _| hook.may_need(directory));
         let (waiting, failing) = (shown.len() as u64, shown.values().flatten().count() as u64);
         Backlog { waiting, failing, why: shown.into_values().flatten().next_back() }
