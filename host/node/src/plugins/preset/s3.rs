@@ -52,6 +52,10 @@ pub(super) fn apply(plugin: &mut PluginConfig, place: &Place<'_>) -> Result<(), 
         "url": url, "part_mib": bucket.part_mib, "storage_class": bucket.storage_class,
         "encryption": bucket.encryption, "kms_key": bucket.kms_key,
     });
+    // A deployed build of an earlier version refuses keys that it does not know.
+    if let Value::Object(keys) = &mut plugin.config {
+        keys.retain(|_, value| !value.is_null());
+    }
     if plugin.limits == Limits::default() {
         // For the longest list of files that fits into a message.
         (plugin.limits.memory, plugin.limits.event) = (Size(64 << 20), Duration::from_secs(1));
@@ -189,7 +193,7 @@ mod tests {
     #[test]
     fn grants_reach_only_the_prefix() {
         let plugin = preset(json!({"bucket": "ticks", "prefix": "/desk=a//x"}), &KEY).unwrap();
-        assert_eq!(plugin.config["url"], "https://ticks.s3.r.amazonaws.com/desk%3Da/x/");
+        assert_eq!(plugin.config, json!({"url": "https://ticks.s3.r.amazonaws.com/desk%3Da/x/"}));
         let grants: Vec<String> = plugin.grants.iter().map(ToString::to_string).collect();
         let origin = "https://ticks.s3.r.amazonaws.com:443";
         assert_eq!(grants[0], format!("http=HEAD,PUT,POST,DELETE {origin}/desk%3Da/x/*"));
