@@ -68,8 +68,8 @@ impl Roles {
                 }
                 Err(error) => error,
             };
-        // The plugin gets this text, and a service may quote the token.
-        let why = error.text.replace(token, "...");
+        // The plugin gets this text, and a service may quote the token or the form.
+        let why = error.text.replace(&encoded(token), "...").replace(token, "...");
         let why = format!("{} gives no key for the role {}: {why}", role.service, role.arn);
         let last = all.get_mut(&role).filter(|session| session.is_valid(now));
         let last = last.ok_or_else(|| failure(error.status, &why))?;
@@ -79,12 +79,16 @@ impl Roles {
     }
 }
 
+fn encoded(text: &str) -> String {
+    utf8_percent_encode(text, NON_ALPHANUMERIC).to_string()
+}
+
 async fn assume(
     role: &Role,
     token: &str,
     to: &Server,
 ) -> Result<(Credentials, Timestamp), HttpError> {
-    let [arn, token] = [&role.arn, token].map(|text| utf8_percent_encode(text, NON_ALPHANUMERIC));
+    let [arn, token] = [&role.arn, token].map(encoded);
     let form = format!(
         "Action=AssumeRoleWithWebIdentity&Version=2011-06-15&RoleSessionName=zepto&RoleArn={arn}\
          &WebIdentityToken={token}"
