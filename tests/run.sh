@@ -10,7 +10,8 @@
 # Besides Rust, it needs C compilers (gcc; clang and lld for wasm32), Rust for wasm32, and iproute2
 # and iptables for the tests with network namespaces. As root on a machine with apt, it installs
 # missing packages; elsewhere it lists them in one line. Where micromamba is, it installs
-# cargo-nextest, cargo-deny, SeaweedFS and Go. Python needs version 3.11 or later with venv.
+# cargo-nextest, cargo-deny, SeaweedFS, Prometheus and Go. Python needs version 3.11 or later
+# with venv.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 source tests/steps.sh
@@ -29,7 +30,7 @@ promises=(killed_node_loses_no_row killed_feed_continues_after_moves stopped_nod
 # The tests that only parts of `long` run.
 valgrind_tests=(valgrind_finds_no_error_in_feed)
 toolchain_tests=(go_runs rust_for_wasi_runs new_plugins_in_rust_work)
-server_tests=(every_snapshot_reaches_the_bucket)
+server_tests=(every_snapshot_reaches_the_bucket alerts_follow_the_uploads)
 skips=()
 for name in "${valgrind_tests[@]}" "${toolchain_tests[@]}" "${server_tests[@]}"; do skips+=(--skip "$name"); done
 # It needs the modules of `compare_plugins`.
@@ -157,6 +158,7 @@ long_toolchains() {
 
 long_servers() {
     borrow weed seaweedfs=4
+    borrow prometheus prometheus
     step servers tests --test process -- "${server_tests[@]}"
 }
 

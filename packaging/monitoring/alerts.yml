@@ -108,9 +108,9 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Plugin {{ $labels.plugin }} on {{ $labels.instance }} fails to upload {{ $value }} snapshots"
-          description: "`zepto-host status` at that node says why. It keeps these snapshots, so its disk fills."
+          description: "`zepto-host status` says why. The node keeps these snapshots, so its disk fills."
       - alert: ZeptoUploadsWait
-        expr: zepto_plugin_snapshots_waiting > 0 unless zepto_plugin_snapshots_failing > 0
+        expr: zepto_plugin_snapshots_waiting > 0
         for: 2h
         labels: {severity: warning}
         annotations:

@@ -1,5 +1,6 @@
 //! Hooks hear of every snapshot, and `s3.wasm` brings each one to a real S3 server.
 
+mod alerts;
 mod mock;
 mod troubles;
 

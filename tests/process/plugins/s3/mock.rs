@@ -1,6 +1,7 @@
 //! A bucket with Object Lock and its token service on loopback, which fail when a test says so.
 
 use base64::prelude::{BASE64_STANDARD, Engine};
+use jiff::{SignedDuration, Timestamp};
 use md5::{Digest, Md5};
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -10,12 +11,10 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Runtime;
 use zepto_core::lock::Lock;
 
-/// The only token for which there is a key.
+/// Begins the tokens for which there is a key. The key has its token as the session token.
 pub const TOKEN: &str = "right";
 /// Requests after which a connection is closed without notice, when the next one has arrived.
 const REQUESTS_MAX: usize = 4;
-const KEY: &str = "<R><AccessKeyId>id</AccessKeyId><SecretAccessKey>s</SecretAccessKey>\
-    <SessionToken>session</SessionToken><Expiration>2999-01-01T00:00:00Z</Expiration></R>";
 
 pub type Headers = BTreeMap<String, String>;
 
@@ -27,6 +26,8 @@ pub struct State {
     pub requests: Vec<(String, Headers)>,
     pub connections: usize,
     pub keys: usize,
+    /// Seconds for which the next keys are valid; an hour without it.
+    pub key_s: Option<i64>,
 }
 
 impl State {
@@ -34,18 +35,24 @@ impl State {
         if line == "POST /" {
             let form = String::from_utf8_lossy(body);
             let token = form.rsplit_once("&WebIdentityToken=").expect("a token").1;
-            if token != TOKEN {
+            if !token.starts_with(TOKEN) {
                 return (400, format!("<Message>{token} is unknown</Message>"));
             }
             self.keys += 1;
-            return (200, KEY.into());
+            let end = Timestamp::now() + SignedDuration::from_secs(self.key_s.unwrap_or(3600));
+            let key = format!(
+                "<R><AccessKeyId>id</AccessKeyId><SecretAccessKey>s</SecretAccessKey>\
+                 <SessionToken>{token}</SessionToken><Expiration>{end}</Expiration></R>"
+            );
+            return (200, key);
         }
         if let Some(code) = self.failures.pop_front() {
             return (code, String::new());
         }
-        let has = |name, value: &str| headers.get(name).is_some_and(|given| given == value);
+        let has =
+            |name, value: &str| headers.get(name).is_some_and(|given| given.starts_with(value));
         let is_whole = has("content-md5", &BASE64_STANDARD.encode(Md5::digest(body)));
-        if !has("x-amz-security-token", "session") || (line.starts_with("PUT") && !is_whole) {
+        if !has("x-amz-security-token", TOKEN) || (line.starts_with("PUT") && !is_whole) {
             return (400, String::new());
         }
         self.requests.push((line.into(), headers));

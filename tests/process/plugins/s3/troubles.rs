@@ -7,10 +7,10 @@ use std::fs;
 use std::path::Path;
 use tempfile::TempDir;
 use zepto_core::lock::Lock;
-use zepto_tests::harness::{Host, LONG, data, eventually, system};
+use zepto_tests::harness::{Host, LONG, SOON, data, eventually, system};
 
 /// A node with some ticks, whose role has this token.
-fn start(token: &str) -> (TempDir, Mock, Host) {
+pub fn start(token: &str) -> (TempDir, Mock, Host) {
     let (home, mock) = (tempfile::tempdir().expect("a directory"), Mock::start());
     fs::write(home.path().join("token"), token).expect("a file");
     let own = json!({
@@ -63,7 +63,7 @@ fn stop_outlasts_a_failure_that_passes_but_no_refusal() {
 
 #[test]
 fn damaged_file_stays_out_and_status_says_why() {
-    let (home, mock, node) = start("wrong");
+    let (home, mock, node) = start("wrong.token");
     let backlog = || {
         ["waiting", "failing"]
             .map(|how| node.metric(&format!("zepto_plugin_snapshots_{how}{{plugin=\"s3\"}}")))
@@ -88,4 +88,54 @@ fn damaged_file_stays_out_and_status_says_why() {
     fs::write(&file, intact).expect("a file");
     eventually("the upload", LONG, || (backlog() == [0.0; 2]).then_some(()));
     assert!(mock.stored("manifest.json") == 1 && node.status()["problem"].is_null());
+}
+
+#[test]
+fn key_is_renewed_before_its_end_with_the_new_token() {
+    let (home, mock, node) = start(TOKEN);
+    // A node uses no key in its last minute.
+    mock.state.locked().key_s = Some(62);
+    let upload = || {
+        let before = mock.stored("manifest.json");
+        node.run(&["snapshot", "create"]).code(0);
+        eventually("the upload", LONG, || (mock.stored("manifest.json") > before).then_some(()));
+        mock.state.locked().requests.last().expect("a request").1["x-amz-security-token"].clone()
+    };
+    assert_eq!(upload(), TOKEN);
+    let rotated = format!("{TOKEN}2");
+    fs::write(home.path().join("token"), &rotated).expect("a file");
+    eventually("another key", SOON, || (upload() == rotated).then_some(()));
+}
+
+#[test]
+fn node_without_the_hook_shows_the_uploads_of_another() {
+    let (home, _mock, a) = start("wrong");
+    a.run(&["snapshot", "create"]).code(0);
+    let b = Host::start("b", &home.path().join("b"), &[&a.address], &["--admin", "127.0.0.1:0"]);
+    b.wait_ready();
+    let words = "plugin s3 of node a has 1 snapshot not uploaded yet: HEAD";
+    eventually("all reports of b have the failure", LONG, || {
+        let page = serde_json::from_str(&b.page("/status").1).expect("JSON");
+        let has_it = [b.status(), page].iter().all(|status| {
+            status["problem"]["kind"] == "failed_upload"
+                && status["uploads"]["waiting"][0]["node"] == "a"
+        });
+        let text = b.run(&["status"]).code(0).stdout;
+        (has_it && text.contains(&format!("\nuploads    {words}"))).then_some(())
+    });
+}
+
+#[test]
+fn snapshot_with_a_damaged_manifest_counts_as_failed() {
+    let (home, _mock, node) = start("wrong");
+    node.run(&["snapshot", "create"]).code(0);
+    let saved = home.path().join("saved");
+    fs::write(saved.join(&system::entries(&saved)[0]).join("manifest.json"), "?").expect("a file");
+    node.run(&["snapshot", "create"]).code(0);
+    node.process.wait_for("until it can be read", LONG);
+    fs::write(home.path().join("token"), TOKEN).expect("a file");
+    eventually("only the damaged one is left", LONG, || {
+        let left = &node.status()["uploads"]["waiting"][0];
+        (left["snapshots"] == 1 && left["error"].to_string().contains("can be read")).then_some(())
+    });
 }
