@@ -553,7 +553,8 @@ ZP_STATIC_ASSERT(offsetof(zp_plugin_info, caps) == 32 && offsetof(zp_plugin_info
  *   ZP_CAP_FILES, and a file below a zp_snap.directory that this instance was told, else
  *   ZP_E_DENIED.  The request ends with ZP_E_NOT_FOUND if the file is gone, and with ZP_E_IO if it
  *   is too short.  It ends with ZP_E_INVALID if the file differs from its zp_snap_file; the host
- *   compares the checksum for a range with the first or the last byte.
+ *   compares the checksum for a range with the first or the last byte.  So it does for a damaged
+ *   manifest.
  *   With a grant sigv4= for the server, the host signs the request as AWS requires,
  *   and sets Authorization, X-Amz-Date, X-Amz-Content-Sha256 and X-Amz-Security-Token itself, and
  *   Content-MD5 for a file that goes to S3.  Without a key the request ends with ZP_E_DENIED.

@@ -83,6 +83,16 @@ impl Hook {
         report.minor >= SINCE_MINOR && is_heard && !self.kept.released.locked().contains(directory)
     }
 
+    /// The directories that it has not released, each with its last failure.
+    fn unfinished(&self) -> BTreeMap<PathBuf, Option<String>> {
+        let mut all = self.kept.shown.locked().clone();
+        if self.kept.has_needed.load(Ordering::Relaxed) {
+            let unreadable = self.kept.unreadable.locked().clone();
+            all.extend(unreadable.into_iter().map(|(directory, why)| (directory, Some(why))));
+        }
+        all
+    }
+
     /// Replaces the directories that cannot be read, given their errors. Logs the new ones.
     fn note_unreadable(&self, mut all: BTreeMap<PathBuf, String>) {
         let mut known = self.kept.unreadable.locked();
@@ -217,11 +227,7 @@ impl Snapshots {
         let Some(hook) = self.hooks.all.iter().find(|hook| hook.name == plugin) else {
             return Backlog::default();
         };
-        let mut shown = hook.kept.shown.locked().clone();
-        if hook.kept.has_needed.load(Ordering::Relaxed) {
-            let unreadable = hook.kept.unreadable.locked().clone();
-            shown.extend(unreadable.into_iter().map(|(directory, why)| (directory, Some(why))));
-        }
+        let mut shown = hook.unfinished();
         shown.retain(|directory, _| hook.may_need(directory));
         let (waiting, failing) = (shown.len() as u64, shown.values().flatten().count() as u64);
         Backlog { waiting, failing, why: shown.into_values().flatten().next_back() }
@@ -253,15 +259,12 @@ impl Snapshots {
         let (plugin, mut is_logged) = (&hook.name, false);
         loop {
             let (round, _) = ask(self, hook).await;
-            if round == Round::Failing {
-                let waiting = hook.kept.waiting.lock().await;
-                for directory in waiting.iter().map(|(directory, _)| directory.display()) {
+            let is_requesting = self.hooks.has_told_stop() && hook.handle.is_requesting().await;
+            if round == Round::Failing || (round == Round::Done && !is_requesting) {
+                for directory in hook.unfinished().into_keys() {
+                    let directory = directory.display();
                     tracing::warn!(plugin, "the hook has not finished with {directory}; keep it");
                 }
-                return;
-            }
-            let is_requesting = self.hooks.has_told_stop() && hook.handle.is_requesting().await;
-            if round == Round::Done && !is_requesting {
                 return;
             }
             if !core::mem::replace(&mut is_logged, true) {

@@ -162,7 +162,7 @@ async fn veto(snapshots: &Snapshots, name: &str) -> Option<String> {
         Err(error) => return Some(error),
     };
     if let Some(hook) = snapshots.hooks.all.iter().find(|hook| hook.may_need(&directory)) {
-        return Some(format!("plugin {} has not finished with it", hook.name));
+        return Some(format!("plugin {} still needs it", hook.name));
     }
     snapshots.hooks.may_delete(&manifest, &snapshots.base).await
 }

@@ -15,6 +15,8 @@ use std::sync::Arc;
 use tokio::task::spawn_blocking;
 use xxhash_rust::xxh3::Xxh3;
 use zepto_message::FileRange;
+use zepto_snapshot::SnapshotError;
+use zepto_snapshot::manifest::{self, Manifest};
 
 /// Bytes that are read from a file at a time.
 const PIECE_BYTES: u64 = 256 << 10;
@@ -61,7 +63,7 @@ impl FileBody {
             && (self.range.start == 0 || self.range.end == bytes)
             && fold(&file, &(0..bytes), Xxh3::new(), Xxh3::update).await?.digest() != checksum
         {
-            return Err(damaged("checksum"));
+            return Err(damaged("its checksum is not that of the manifest"));
         }
         Ok(file)
     }
@@ -77,7 +79,14 @@ impl FileBody {
             return Err(io::Error::other("it is not a regular file"));
         }
         if self.written.is_some_and(|written| written.bytes != metadata.len()) {
-            return Err(damaged("size"));
+            return Err(damaged("its size is not that of the manifest"));
+        }
+        // No list has the manifest: it carries its own checksum.
+        if self.path == self.directory.join(manifest::FILE) {
+            Manifest::read(&self.directory).map_err(|error| match error {
+                SnapshotError::Damaged { why, .. } => damaged(&why),
+                error => io::Error::other(error),
+            })?;
         }
         if metadata.len() < self.range.end {
             let (has, needs) = (metadata.len(), self.range.end);
@@ -87,10 +96,10 @@ impl FileBody {
     }
 }
 
-fn damaged(what: &str) -> io::Error {
+fn damaged(why: &str) -> io::Error {
     let text = format!(
-        "it is damaged: its {what} is not that of the manifest; make another snapshot, and remove \
-         this one with `zepto-host snapshot delete`"
+        "it is damaged: {why}; make another snapshot, and remove this one with \
+         `zepto-host snapshot delete`"
     );
     io::Error::new(io::ErrorKind::InvalidData, text)
 }
@@ -224,9 +233,11 @@ mod tests {
         std::fs::create_dir_all(directory.join("folder")).unwrap();
         std::fs::write(directory.join("f"), "abc").unwrap();
         std::fs::write(above.path().join("other"), "abc").unwrap();
+        std::fs::write(directory.join(manifest::FILE), r#"{"checksum": "0"}"#).unwrap();
         std::os::unix::fs::symlink("../other", directory.join("link")).unwrap();
         for (name, offset, why) in [
             ("link", 0, "leads out of the snapshot"),
+            (manifest::FILE, 0, "it is damaged"),
             ("folder", 0, "not a regular file"),
             ("f", 3, "it has 3 bytes, not 4"),
             ("f", u64::MAX, "it has 3 bytes"),

@@ -127,7 +127,7 @@ fn node_without_the_hook_shows_the_uploads_of_another() {
 
 #[test]
 fn snapshot_with_a_damaged_manifest_counts_as_failed() {
-    let (home, _mock, node) = start("wrong");
+    let (home, mock, node) = start("wrong");
     node.run(&["snapshot", "create"]).code(0);
     let saved = home.path().join("saved");
     fs::write(saved.join(&system::entries(&saved)[0]).join("manifest.json"), "?").expect("a file");
@@ -138,4 +138,6 @@ fn snapshot_with_a_damaged_manifest_counts_as_failed() {
         let left = &node.status()["uploads"]["waiting"][0];
         (left["snapshots"] == 1 && left["error"].to_string().contains("can be read")).then_some(())
     });
+    assert_eq!(mock.stored("manifest.json"), 1);
+    node.stop(LONG).code(0).reports(&["has not finished"]);
 }
