@@ -117,11 +117,12 @@ impl Observer {
         if let Some(why) = self.balancer.get().and_then(|own| own.suspension(&report.name)) {
             return ("suspended".into(), why);
         }
-        let Backlog { waiting, why, .. } = self.backlog(&report.name);
+        let Backlog { waiting, why, has_recovered, .. } = self.backlog(&report.name);
         let backlog = PluginStatus::backlog_text(waiting, why.as_deref());
         let text = match why {
             Some(_) => return (PluginStatus::FAILING.into(), backlog),
             None if waiting > 0 => backlog,
+            None if has_recovered => String::new(),
             None if report.last_error.is_empty() => report.tally.error.clone(),
             None => report.last_error.clone(),
         };

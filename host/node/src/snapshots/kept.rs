@@ -40,6 +40,8 @@ pub(super) struct Kept {
     unreadable: Mutex<BTreeMap<PathBuf, String>>,
     /// Whether it has ever needed a snapshot. A hook that only forbids some misses none.
     has_needed: AtomicBool,
+    /// Its number of errors when the last snapshot at which it had failed was released or deleted.
+    errors_overcome: Mutex<Option<u64>>,
     /// Whether `waiting` has every snapshot in the folders that is not released.
     is_listed: AtomicBool,
     changed: Notify,
@@ -53,6 +55,8 @@ pub(crate) struct Backlog {
     pub failing: u64,
     /// One of these failures.
     pub why: Option<String>,
+    /// Whether its last error is that of a failure which is over.
+    pub has_recovered: bool,
 }
 
 /// The result of a round. The newest snapshot that the hook needs decides.
@@ -145,6 +149,7 @@ async fn ask(snapshots: &Snapshots, hook: &Hook) -> (Round, bool) {
         return (Round::Done, false);
     }
     let mut waiting = kept.waiting.lock().await;
+    let has_failed = kept.shown.locked().values().any(Option::is_some);
     if !kept.is_listed.swap(true, Ordering::AcqRel) {
         *waiting = list(snapshots, hook).await;
         let mut shown = kept.shown.locked();
@@ -163,7 +168,8 @@ async fn ask(snapshots: &Snapshots, hook: &Hook) -> (Round, bool) {
                 waiting.remove(at);
             }
             Err(NoReply::Refused { status, .. }) if status == PluginStatus::Busy.code() => {
-                return (round.unwrap_or(Round::Busy), has_released);
+                round.get_or_insert(Round::Busy);
+                break;
             }
             Err(why) => {
                 let passing = PluginStatus::Timeout.code();
@@ -173,6 +179,10 @@ async fn ask(snapshots: &Snapshots, hook: &Hook) -> (Round, bool) {
                 at += 1;
             }
         }
+    }
+    if has_failed && kept.shown.locked().values().all(Option::is_none) {
+        let errors = handle.report.borrow().errors;
+        *kept.errors_overcome.locked() = Some(errors);
     }
     (round.unwrap_or(Round::Done), has_released)
 }
@@ -230,7 +240,10 @@ impl Snapshots {
         let mut shown = hook.unfinished();
         shown.retain(|directory, _| hook.may_need(directory));
         let (waiting, failing) = (shown.len() as u64, shown.values().flatten().count() as u64);
-        Backlog { waiting, failing, why: shown.into_values().flatten().next_back() }
+        let report = hook.handle.report.borrow();
+        let has_recovered = *hook.kept.errors_overcome.locked() == Some(report.errors)
+            && report.faults.values().sum::<u64>() + report.rollbacks == 0;
+        Backlog { waiting, failing, why: shown.into_values().flatten().next_back(), has_recovered }
     }
 
     /// Waits while hooks work on snapshots, when the node stops: up to `within`, or until

@@ -88,6 +88,7 @@ fn damaged_file_stays_out_and_status_says_why() {
     fs::write(&file, intact).expect("a file");
     eventually("the upload", LONG, || (backlog() == [0.0; 2]).then_some(()));
     assert!(mock.stored("manifest.json") == 1 && node.status()["problem"].is_null());
+    assert_eq!(node.status()["plugins"][0]["last_error"], "");
 }
 
 #[test]
