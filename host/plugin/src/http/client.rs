@@ -96,6 +96,7 @@ async fn exchange(
     let server = Server { origin: request.target.origin.clone(), ca: request.ca.clone() };
     // First, since hashing a file takes time, and servers close idle connections.
     let message = message(client, request, &server).await?;
+    let session_token = message.headers().get("x-amz-security-token").cloned();
     let (answer, connection) = client.pool.send(&server, message).await?;
     let head = answer.headers().iter().map(|(name, value)| {
         (name.as_str().to_owned(), String::from_utf8_lossy(value.as_bytes()).into_owned())
@@ -108,6 +109,9 @@ async fn exchange(
         stream_body(answer.into_body(), (status, head), room, parts).await
     } else {
         let (body, truncated) = collect(answer.into_body(), request.body_max.min(room)).await?;
+        if let Some(token) = session_token.filter(|_| (400..500).contains(&status)) {
+            client.roles.hear_refusal(token.as_bytes(), &body).await;
+        }
         // Uploads make many requests. Other servers may take only one connection at a time.
         if request.signing.is_some() && truncated == 0 {
             client.pool.keep(server, connection);

@@ -23,6 +23,8 @@ const XML_NODES_MAX: u32 = 128;
 const MARGIN: SignedDuration = SignedDuration::from_mins(1);
 /// Errors that pass, although they have the code 400.
 const PASSING: [&str; 2] = ["Throttling", "IDPCommunicationError"];
+/// Errors with which a server refuses a key that has ended early.
+const ENDED: [&str; 3] = ["ExpiredToken", "InvalidToken", "InvalidAccessKeyId"];
 
 struct Session {
     key: Credentials,
@@ -47,6 +49,16 @@ impl Session {
 pub(super) struct Roles(Mutex<BTreeMap<Role, Session>>);
 
 impl Roles {
+    /// Forgets the key with this session token, if the body of a refusal says that it has ended.
+    pub async fn hear_refusal(&self, session_token: &[u8], body: &[u8]) {
+        let body = String::from_utf8_lossy(body);
+        if ENDED.iter().any(|code| body.contains(code)) {
+            self.0.lock().await.retain(|_, session| {
+                session.key.token.as_ref().is_none_or(|token| token.as_bytes() != session_token)
+            });
+        }
+    }
+
     /// A key for requests to a server. While the service fails, the last one is used to its end.
     pub async fn key(
         &self,

@@ -28,6 +28,8 @@ pub struct State {
     pub keys: usize,
     /// Seconds for which the next keys are valid; an hour without it.
     pub key_s: Option<i64>,
+    /// Uploads are refused until there are more keys than this.
+    pub ended_keys: usize,
 }
 
 impl State {
@@ -48,6 +50,9 @@ impl State {
         }
         if let Some(code) = self.failures.pop_front() {
             return (code, String::new());
+        }
+        if line.starts_with("PUT") && self.keys <= self.ended_keys {
+            return (400, "<Code>ExpiredToken</Code>".into());
         }
         let has =
             |name, value: &str| headers.get(name).is_some_and(|given| given.starts_with(value));

@@ -142,3 +142,11 @@ fn snapshot_with_a_damaged_manifest_counts_as_failed() {
     assert_eq!(mock.stored("manifest.json"), 1);
     node.stop(LONG).code(0).reports(&["has not finished"]);
 }
+
+#[test]
+fn key_that_ends_early_is_replaced() {
+    let (_home, mock, node) = start(TOKEN);
+    mock.state.locked().ended_keys = 1;
+    node.stop(LONG).code(0);
+    assert_eq!(mock.stored("manifest.json"), 1);
+}

@@ -133,7 +133,8 @@ impl Bucket {
     fn source(&self, var: Variables<'_>, region: &str) -> Result<String, String> {
         let is_named = self.credentials.is_some() || self.profile.is_some();
         if self.role.is_some() || self.token_file.is_some() || self.sts_endpoint.is_some() {
-            let both = "give either a role, or \"credentials\" and \"profile\"";
+            let both = "give either \"role\", \"token_file\" and \"sts_endpoint\", or \
+                        \"credentials\" and \"profile\"";
             return if is_named { Err(both.into()) } else { self.role(var, region) };
         }
         if !is_named && var("AWS_ACCESS_KEY_ID").is_some() {
