@@ -182,7 +182,9 @@ fn read(answer: &[u8], id: u16, question: &Question<'_>) -> io::Result<Vec<Found
     }
     let names = aliases(&question.qname, &packet.answers);
     let records = packet.answers.iter().filter(|record| {
-        record.match_qtype(question.qtype) && names.contains(&lower(&record.name))
+        record.match_qtype(question.qtype)
+            && record.class == CLASS::IN
+            && names.contains(&lower(&record.name))
     });
     Ok(records.filter_map(found).collect())
 }

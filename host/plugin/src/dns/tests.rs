@@ -36,6 +36,7 @@ fn answer(query: &[u8]) -> Vec<u8> {
             of("mixed.test", alias("b.test")),
             of("c.test", alias("d.test")),
             of("d.test", srv("a.node", 2)),
+            ResourceRecord::new(name.clone(), CLASS::CH, 30, srv("a.node", 3)),
         ]),
         "referred.test" => reply.name_servers.push(of("test", RData::NS(NS(name.clone())))),
         "none.test" => records.push(srv(".", 0)),
