@@ -345,12 +345,16 @@ fn reload_ignores_a_bad_configuration() {
     eventually("the plugin returns the other node", SOON, || {
         (plugin(&node)["nodes"] == 1).then_some(())
     });
-    configure("config = { nodes = 7 }");
+    configure("config = { nodes = 7 }\ndeploy = true\ngrants = [\"kv\"]");
     node.process.signal(Signal::HUP);
+    node.process.wait_for("not applied until the node is restarted: deploy, grants", SOON);
     node.process.wait_for("the old configuration stays in force", SOON);
     configure("wrong = 1");
     node.process.signal(Signal::HUP);
     node.process.wait_for("cannot reload", SOON);
+    fs::write(&file, "").expect("a file");
+    node.process.signal(Signal::HUP);
+    node.process.wait_for("restarted: its removal", SOON);
     assert_eq!(plugin(&node)["nodes"], 1);
     node.stop(SOON).code(0);
 }

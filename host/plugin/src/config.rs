@@ -61,6 +61,20 @@ impl PluginConfig {
         }
     }
 
+    /// The keys that differ in other settings, and that a running plugin cannot change.
+    pub(crate) fn fixed_keys_changed_in(&self, other: &Self) -> Vec<&'static str> {
+        let Self { name: _, config: _, file, sha256, deploy, grants, limits, on_failure } = other;
+        let all = [
+            ("file", self.file != *file),
+            ("sha256", self.sha256 != *sha256),
+            ("deploy", self.deploy != *deploy),
+            ("grants", self.grants != *grants),
+            ("limits", self.limits != *limits),
+            ("on_failure", self.on_failure != *on_failure),
+        ];
+        all.into_iter().filter_map(|(key, differs)| differs.then_some(key)).collect()
+    }
+
     /// The name of the plugin.
     pub fn called(&self) -> String {
         if self.name.is_empty() { PluginFile::stem(&self.file) } else { self.name.clone() }

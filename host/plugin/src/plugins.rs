@@ -66,6 +66,8 @@ type Replaced = oneshot::Sender<Result<String, String>>;
 /// The plugins of a node.
 pub struct Plugins {
     handles: BTreeMap<String, Handle>,
+    /// The settings with which they were started.
+    started: Vec<PluginConfig>,
     /// The file that each plugin is reloaded from.
     files: Mutex<BTreeMap<String, PathBuf>>,
     /// The plugins that run a deployed version in place of that file.
@@ -150,6 +152,7 @@ pub async fn start_deployed(
             loader: Arc::clone(loader),
             deployed: Mutex::new(running),
             handles,
+            started: configs.to_vec(),
             files: Mutex::new(files),
             partitions: around.partitions.clone(),
         },
@@ -309,7 +312,18 @@ impl Plugins {
     }
 
     /// Reloads all plugins whose files changed, and passes changed configurations to their plugins.
+    /// It warns of the changes that only a restart applies.
     pub async fn reload_all(&self, configs: &[PluginConfig]) {
+        for started in &self.started {
+            let plugin = started.called();
+            let changes = match configs.iter().find(|config| config.called() == plugin) {
+                Some(config) => started.fixed_keys_changed_in(config).join(", "),
+                None => "its removal".to_owned(),
+            };
+            if !changes.is_empty() {
+                tracing::warn!(plugin, "not applied until the node is restarted: {changes}");
+            }
+        }
         let files = self.files.locked().clone();
         for (name, path) in files.iter().filter(|(name, _)| !self.is_deployed(name)) {
             match self.reload(name, path).await {
@@ -326,7 +340,7 @@ impl Plugins {
     }
 
     async fn configure(&self, config: &PluginConfig) -> Result<(), String> {
-        let handle = self.handle(&config.called())?;
+        let handle = self.handles.get(&config.called()).ok_or("a new plugin needs a restart")?;
         let (reply, answer) = oneshot::channel();
         send(&handle.commands, Command::Configure(config.json(), reply)).await?;
         answer.await.unwrap_or_else(|_| Err("the plugin is stopping".into()))

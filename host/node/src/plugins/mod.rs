@@ -113,6 +113,7 @@ pub(crate) async fn answer(
 pub(crate) async fn reload(plugins: Option<&Arc<Plugins>>, configs: &[PluginConfig]) {
     match plugins {
         Some(plugins) => plugins.reload_all(configs).await,
-        None => tracing::info!("no plugins to reload"),
+        None if configs.is_empty() => tracing::info!("no plugins to reload"),
+        None => tracing::warn!("a new plugin needs a restart"),
     }
 }
