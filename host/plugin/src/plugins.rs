@@ -97,7 +97,7 @@ pub async fn start(
 }
 
 /// Like [`start`], with deployed versions by the names of their plugins. Where one does not open,
-/// the configured file is used.
+/// the version before its probation is used, or else the configured file.
 ///
 /// # Errors
 /// As for [`start`].
@@ -113,19 +113,12 @@ pub async fn start_deployed(
         let name = config.called();
         let failed = |error| StartPluginError { name: name.clone(), error };
         let mut opened = None;
-        if let Some(Deployed { file, before }) = deployed.remove(&name) {
+        if let Some(deployed) = deployed.remove(&name) {
             let warn = |error: &LoadError| {
                 tracing::warn!(plugin = name, %error, "the deployed version does not open");
             };
-            opened = open(config, file, around, loader).await.inspect_err(warn).ok();
+            opened = open_deployed(config, deployed, around, loader).await.inspect_err(warn).ok();
             running.extend(opened.is_some().then(|| name.clone()));
-            if let Some(((manager, _), before)) = opened.as_mut().zip(before) {
-                let resumed = async { manager.resume_probation(read(&before).await?).await };
-                if let Err(error) = resumed.await {
-                    let text = "the probation ends, because the version before does not open";
-                    tracing::warn!(plugin = name, %error, "{text}");
-                }
-            }
         }
         let (manager, handle) = match opened {
             Some(opened) => opened,
@@ -158,6 +151,34 @@ pub async fn start_deployed(
         },
         managers,
     ))
+}
+
+/// Opens a deployed version, and goes on with its probation. If it fails at that, the version
+/// before is opened.
+async fn open_deployed(
+    config: &PluginConfig,
+    Deployed { file, before }: Deployed,
+    around: &Surroundings,
+    loader: &Arc<Loader>,
+) -> Result<(Manager, Handle), LoadError> {
+    let opened = open(config, file, around, loader).await;
+    let Some(before) = before else { return opened };
+    match opened {
+        Ok((mut manager, handle)) => {
+            let resumed = async { manager.resume_probation(read(&before).await?).await };
+            if let Err(error) = resumed.await {
+                let text = "the probation ends, because the version before does not open";
+                manager.warn(format!("{text}: {error}"));
+            }
+            Ok((manager, handle))
+        }
+        Err(error) => {
+            let earlier = async { open(config, read(&before).await?, around, loader).await };
+            let Ok((manager, handle)) = earlier.await else { return Err(error) };
+            manager.warn(format!("the deployed version does not open: {error}"));
+            Ok((manager, handle))
+        }
+    }
 }
 
 async fn open(

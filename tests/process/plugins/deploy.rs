@@ -155,6 +155,24 @@ fn probation_outlasts_restarts() {
     assert_eq!(running(&site), [json!(good.sha256)]);
 }
 
+#[test]
+fn version_that_does_not_open_at_a_restart_fails_its_probation() {
+    let (mut site, _) = prepare(1);
+    let without_grant = site.nodes[0].more.clone();
+    site.nodes[0].more.extend(["--grant", "own:random"].map(Into::into));
+    found(&mut site);
+    let (good, needy) = (Version::new(&site, "good"), Version::with(&site, "CAPS", r"\01"));
+    deploy(&site, &good).code(0);
+    deploy(&site, &needy).code(0);
+    site.end([0], Signal::TERM);
+    site.nodes[0].more = without_grant;
+    site.start([0]);
+    site.until("the deploy is rolled back", |site| {
+        site.nodes[0].log().contains("on probation: the deployed version does not").then_some(())
+    });
+    assert_eq!(running(&site), [json!(good.sha256)]);
+}
+
 /// Begins a deploy that hangs in the turn of the third node, until that is killed.
 fn hang(site: &Site, version: &Version) -> (Process, PathBuf) {
     let pipe = version.kept(site, 2, "upload");

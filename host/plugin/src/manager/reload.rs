@@ -109,6 +109,12 @@ impl Manager {
         Ok(())
     }
 
+    /// Says something in the log, and as the plugin's last error.
+    pub(crate) fn warn(&self, text: String) {
+        tracing::warn!(plugin = self.parts.setting.name, "{text}");
+        self.report.send_modify(|report| report.last_error = text);
+    }
+
     fn begin_probation(&mut self, old: Live) {
         self.previous = Some((old, Nanos(self.env.now().0 + PLUGIN_PROBATION_MS * MS)));
     }

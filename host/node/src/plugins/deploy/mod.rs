@@ -108,7 +108,10 @@ impl Deployer {
     pub fn list(&self, status: PluginStatus) -> ListedPlugin {
         let allowed = self.allowed.locked().get(&status.name).cloned();
         let allows_deploy = allowed.is_some();
-        let Allowed { runs, problem, .. } = allowed.unwrap_or_default();
+        let Allowed { runs, probation, problem, .. } = allowed.unwrap_or_default();
+        // Without a log, the node has not noted a failed probation yet.
+        let failed = probation.filter(|one| one.module.to_string() != status.sha256);
+        let runs = failed.map_or(runs, |one| one.before);
         ListedPlugin { status, allows_deploy, is_deployed: runs.is_some(), deploy_error: problem }
     }
 
