@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 const FIRST: Duration = Duration::from_secs(1);
-const LONGEST: Duration = Duration::from_secs(30);
+/// The longest pause, unless the server asks for more.
+pub const LONGEST: Duration = Duration::from_secs(30);
 /// The longest pause that a server gets on request.
 const ASKED_MAX: Duration = Duration::from_secs(300);
 

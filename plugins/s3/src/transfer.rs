@@ -3,7 +3,7 @@
 
 use crate::answer::Answer;
 use crate::multiparts::{Multipart, Multiparts};
-use crate::xml;
+use crate::{pause, xml};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use zepto_sdk::{Error, FileRange, Host, Request, Status, Token};
 
@@ -178,12 +178,12 @@ impl Transfer {
                 open.0.remove(&self.url);
                 return Next::Done;
             }
-            _ => return self.fail(answer, open),
+            _ => return self.fail(answer, open, now_ns),
         };
         Next::Step
     }
 
-    fn fail(&mut self, answer: &Answer<'_>, open: &mut Multiparts) -> Next {
+    fn fail(&mut self, answer: &Answer<'_>, open: &mut Multiparts, now_ns: u64) -> Next {
         let why = format!("{} {}: {}", self.request(open).0, self.url, answer.why());
         let status = match answer.status {
             _ if answer.may_pass() => Status::Timeout,
@@ -207,7 +207,13 @@ impl Transfer {
         }
         // The request may have had its effect.
         (self.step, self.failures) = (Step::Check, self.failures + 1);
-        if is_hopeless || self.failures >= FAILURES_MAX { Next::Failed(why) } else { Next::Retry }
+        // Operators learn the reason for a long pause before it, not after three of them.
+        let is_long = answer.retry_after(now_ns) > Some(pause::LONGEST);
+        if is_hopeless || is_long || self.failures >= FAILURES_MAX {
+            Next::Failed(why)
+        } else {
+            Next::Retry
+        }
     }
 }
 

@@ -180,3 +180,14 @@ fn page_of_another_server_is_no_upload() {
         (0..6).map(|_| hear(&mut transfer, &mut open, Status::Ok, &page)).collect();
     assert!(!all.contains(&Next::Done) && matches!(all[5], Next::Failed(_)), "{all:?}");
 }
+
+#[test]
+fn long_pause_is_reported_at_once() {
+    let retries = ["30", "31"].map(|seconds| {
+        let headers = vec![("retry-after", seconds)];
+        let response = &Response { code: 503, headers, ..Response::default() };
+        let (answer, open) = (Answer { status: Status::Ok, response }, &mut Multiparts::default());
+        Transfer::new("f".into(), "u".into(), 1, 1).hear(&answer, open, 0) == Next::Retry
+    });
+    assert_eq!(retries, [true, false]);
+}
