@@ -244,7 +244,7 @@ impl Manager {
         Box::pin(self.begin()).await;
     }
 
-    /// An instance of the previous version that has the configuration in force. It is opened anew
+    /// An instance of the previous version that has the configuration in force. It is opened again
     /// if that has changed: an event could only follow its start, and not every plugin takes one.
     async fn with_configuration(&mut self, old: Live) -> Live {
         if old.config == self.parts.opening.config {
