@@ -3,7 +3,7 @@
 #   tests/run.sh quick          format, lints, unit tests, some seeds, a process test for each main promise
 #   tests/run.sh                every promise, C and Python, released programs and their data
 #   tests/run.sh long [NAME...] what takes longer; all parts, or those named:
-#       seeds operator defects loom valgrind toolchains servers fuzz sanitizers ucx wheel peers
+#       seeds operator defects loom valgrind toolchains servers fuzz sanitizers ucx rdma power wheel peers
 # Each step prints its processor time, and the last line counts the passed and failed tests. The exit
 # code is 0 only if every step passed.
 #
@@ -185,6 +185,13 @@ long_ucx() {
     done
 }
 
+long_rdma() {
+    local version
+    for version in 1.13 1.22; do step "rdma-$version" tests/guest/rdma.sh "$version"; done
+}
+
+long_power() { step power tests/guest/power.sh; }
+
 long_wheel() { ZEPTO_WHEEL=maturin step wheel tests/python.sh; }
 
 long_peers() {
@@ -209,7 +216,7 @@ case ${1:-} in
 quick) [ $# -eq 1 ] || usage; command=(run_quick) ;;
 long)
     shift
-    [ $# -gt 0 ] || set -- seeds operator defects loom valgrind toolchains servers fuzz sanitizers ucx wheel peers
+    [ $# -gt 0 ] || set -- seeds operator defects loom valgrind toolchains servers fuzz sanitizers ucx rdma power wheel peers
     for part in "$@"; do declare -F "long_$part" >/dev/null || usage; done
     command=(run_long "$@")
     ;;
