@@ -89,7 +89,7 @@ shows 'Apache Software Foundation' zgrep -m 1 'Apache Software Foundation' "$doc
 shows zp_plan_begin grep -m 1 zp_plan_begin "$root/usr/include/zepto_plugin.h"
 shows '# Writing plugins' head -n 1 "$doc/docs/writing-plugins.md"
 for setting in After=.*remote-fs RequiresMountsFor=.*/snapshots StartLimitIntervalSec=0 \
-    RestartPreventExitStatus=2; do
+    RestartPreventExitStatus=2 LimitMEMLOCK=infinity; do
     shows = grep "^$setting" "$root/usr/lib/systemd/system/zepto-host.service"
 done
 flags=$(PKG_CONFIG_PATH=$root/usr/lib/pkgconfig PKG_CONFIG_SYSROOT_DIR=$root \

@@ -4,8 +4,9 @@ use std::net::TcpListener;
 use zepto_tests::harness::process::zepto_host;
 use zepto_tests::harness::{Host, LONG, Process, SOON, data, run};
 
-const COMMANDS: [&str; 19] = [
+const COMMANDS: [&str; 20] = [
     "run",
+    "doctor",
     "demo",
     "feed",
     "query",

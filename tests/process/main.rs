@@ -10,6 +10,7 @@ mod config_page;
 mod delete;
 mod demo;
 mod docs;
+mod doctor;
 mod export;
 mod failover;
 mod feeds;

@@ -1,5 +1,6 @@
 //! The command line of `zepto-host`: the flags of a node, and the other commands.
 
+use crate::doctor::{self, DoctorArgs};
 use clap::{Args, Parser, Subcommand};
 use clap_complete::Shell;
 use core::time::Duration;
@@ -25,7 +26,6 @@ use zepto_node::plugins::preset::{self, Place};
 Usage: zepto-host [FLAGS]    run a node; `zepto-host run --help` has the flags
        zepto-host COMMAND [--help]
 {subcommands}
-
 Examples: zepto-host demo; zepto-host query vwap ES --at 10.0.0.1:9000
 --at and --to default to $ZEPTO_AT, then to 127.0.0.1:9000.
 Exit codes: 0 success, 1 failed or inexact, 2 usage, 3 unreachable, 130 Ctrl-C.
@@ -44,6 +44,9 @@ pub struct Cli {
 #[derive(Debug, Subcommand)]
 pub enum Command {
     Run(Box<RunArgs>),
+    /// Check this machine for a node with the same flags
+    #[command(after_help = doctor::HELP)]
+    Doctor(Box<DoctorArgs>),
     #[command(flatten)]
     Tool(Box<Tool>),
     /// Print a shell completion script

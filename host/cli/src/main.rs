@@ -5,6 +5,7 @@
 #![forbid(unsafe_code)]
 
 mod args;
+mod doctor;
 mod run;
 
 use args::{Cli, Command};
@@ -62,6 +63,7 @@ fn dispatch(cli: Cli) -> Result<(), Failure> {
     match cli.command {
         None => run::run(cli.run),
         Some(Command::Run(args)) => run::run(*args),
+        Some(Command::Doctor(args)) => doctor::run(*args),
         Some(Command::Tool(command)) => {
             if command.uses_ucx() {
                 ucx::prepare()?;

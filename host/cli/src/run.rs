@@ -34,7 +34,7 @@ pub fn run(args: RunArgs) -> Result<(), Failure> {
 
 /// Each client takes a file descriptor. With the usual soft limit of 1,024, clients could take
 /// those that other nodes and snapshots need.
-fn raise_descriptor_limit() {
+pub fn raise_descriptor_limit() {
     let maximum = getrlimit(Resource::Nofile).maximum;
     if let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }) {
         tracing::warn!(%error, "cannot raise the limit of open files; set it with `ulimit -n`");

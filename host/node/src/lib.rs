@@ -10,6 +10,7 @@ mod container;
 mod context;
 mod cores;
 mod delete;
+pub mod doctor;
 mod emptied;
 mod feeds;
 mod heartbeat;

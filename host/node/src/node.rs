@@ -6,7 +6,7 @@
 
 use crate::balance::Balancer;
 use crate::config::Config;
-use crate::container::check_memory;
+use crate::container::lack_of_memory;
 use crate::context::{Joined, Local};
 use crate::cores::CoreSet;
 use crate::journal::FolderGuard;
@@ -94,7 +94,9 @@ impl fmt::Display for StopReport {
 async fn start(mut config: Config) -> Result<Node, StartError> {
     config.check()?;
     let others = config.cores.as_ref().map(CoreSet::beside).transpose()?;
-    check_memory(config.memory.0);
+    if let Some(why) = lack_of_memory(config.memory.0) {
+        tracing::warn!("{why}");
+    }
     let env: Arc<dyn Env> = Arc::new(Real::new());
     let secret = config.secret_file.as_deref().map(ClusterSecret::open).transpose()?;
     let rpc = zepto_rpc::Config { secret, ..zepto_rpc::Config::default() };
@@ -167,7 +169,7 @@ async fn start(mut config: Config) -> Result<Node, StartError> {
 }
 
 /// The address that other nodes and clients connect to.
-fn advertise(config: &Config, bound: SocketAddr) -> Result<String, StartError> {
+pub(crate) fn advertise(config: &Config, bound: SocketAddr) -> Result<String, StartError> {
     let is_open = !bound.ip().is_loopback() && config.secret_file.is_none();
     if is_open && !config.insecure_bind {
         return Err(StartError::Insecure(bound));

@@ -22,8 +22,8 @@ mod workers;
 use crate::config::Config;
 use crate::context::Local;
 use crate::log::Log;
-pub(crate) use place::FolderGuard;
 use place::Place;
+pub(crate) use place::{FolderGuard, in_memory_warning};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use workers::Workers;
@@ -35,7 +35,7 @@ use zepto_protocol::message::{JournalCounters, JournalState, JournalStatus};
 
 /// Free bytes of the disk below which ticks are refused. They are for the ticks that are on their
 /// way, for a checkpoint, and for the control log.
-const RESERVE: u64 = 128 << 20;
+pub(crate) const RESERVE: u64 = 128 << 20;
 
 /// The journal of this node, whether the cluster keeps journals or not.
 pub(crate) struct NodeJournal {

@@ -34,6 +34,15 @@ pub(super) fn noted(data_dir: &Path) -> Option<PathBuf> {
     fs::read_to_string(data_dir.join(NOTE)).ok().filter(|dir| !dir.is_empty()).map(PathBuf::from)
 }
 
+/// The warning about a folder whose files are only in memory.
+pub(crate) fn in_memory_warning(dir: &Path) -> String {
+    format!(
+        "the journal in {} is on a file system in memory (tmpfs), so even synced ticks are lost \
+         when the machine restarts; put --data-dir or [journal] dir on a disk",
+        dir.display()
+    )
+}
+
 impl Place {
     pub fn new(config: &Config) -> Self {
         let (dir, data_dir) = (config.journal_dir(), config.data_dir.clone());
@@ -109,10 +118,7 @@ impl Place {
         let dir = self.dir.display();
         self.folder.make().map_err(|error| format!("cannot create the folder {dir}: {error}"))?;
         if self.folder.is_in_memory() {
-            tracing::warn!(
-                "the journal in {dir} is on a file system in memory (tmpfs), so even synced ticks \
-                 are lost when the machine restarts; put --data-dir or [journal] dir on a disk"
-            );
+            tracing::warn!("{}", in_memory_warning(&self.dir));
         }
         self.lock()
     }
