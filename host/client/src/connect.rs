@@ -17,7 +17,7 @@ use zepto_core::Incarnation;
 use zepto_core::limits::{MEMBERS_MAX, SHARDS_MAX};
 use zepto_core::topology::writers::WriterStep;
 use zepto_core::view::{Destination, View};
-use zepto_protocol::lane::ucx::{Dialer, Remote};
+use zepto_protocol::lane::ucx::{Dialer, NodeAddress};
 use zepto_protocol::message::LaneRequest;
 use zepto_transport::AnyTransport;
 use zepto_transport::mailbox::Opened;
@@ -128,11 +128,11 @@ impl Lanes for Connector {
             purpose: self.durability.purpose(),
         };
         let dialer = Arc::clone(self.dialer.get_or_insert_with(|| self.client.dialer(&poller)));
-        let (at, has_failed) = (Remote::from(member), self.failed.contains(&to));
+        let (at, has_failed) = (NodeAddress::from(member), self.failed.contains(&to));
         let answer = self.answers.0.clone();
         let task = async move {
             let opened = dialer.open_lane(&at, request).await;
-            let Remote { name: node, address } = at;
+            let NodeAddress { name: node, address } = at;
             let watched = opened
                 .map_err(io::Error::other)
                 .and_then(|mut opened| opened.sender.link().watch(&poller).map(|()| opened));

@@ -10,8 +10,9 @@ use zepto_transport::{UCX_LIBRARY, Ucx};
 
 impl Client {
     /// The same client, whose producers and subscribers use UCX, and so RDMA where there is a
-    /// device. This loads UCX for the rest of the process. UCX does not encrypt, so a node must allow
-    /// it. Where it does not, and while the path fails, a lane goes without UCX, and the log says so.
+    /// device. This loads UCX for the rest of the process. UCX does not encrypt, so a node must
+    /// allow it. Where it does not, and while the path fails, a lane goes without UCX, with a
+    /// warning in the log.
     ///
     /// # Errors
     /// [`ClientError::Failed`] if UCX is missing or unusable, or too little memory may be locked.

@@ -16,7 +16,7 @@ use zepto_store::Store;
 use zepto_transport::AnyTransport;
 
 /// A command to an [`Agent`].
-pub type AgentCommand = ShardCommand<AnyTransport, AnyTransport>;
+pub type AgentCommand = ShardCommand<AnyTransport>;
 
 /// The shard of a real node; its functions are those of [`Shard`].
 pub struct Agent(Shard<AnyTransport>);

@@ -21,15 +21,15 @@ use zepto_transport::mailbox::{LaneReceiver, LaneSender, Link, Opened};
 pub type Reply<A> = Box<dyn FnOnce(A) + Send>;
 
 /// A command to a [`Shard`] of the same transports.
-pub enum ShardCommand<T: Transport, P: Transport = T> {
+pub enum ShardCommand<T: Transport> {
     /// Takes ticks from a producer.
-    ProducerLane(LaneReceiver<P>, ProducerLaneTerms),
+    ProducerLane(LaneReceiver<T>, ProducerLaneTerms),
     /// Takes ticks from an owner, as its replica.
     OwnerLane(LaneReceiver<T>, OwnerLaneTerms),
     /// Sends ticks to a replica that [`Shard::requests`] named.
     ReplicaLane(Opened<T>),
     /// Sends settled ticks to a subscriber.
-    Subscriber(LaneSender<P>, Terms),
+    Subscriber(LaneSender<T>, Terms),
     /// Takes no more ticks for these partitions. Once their replicas have confirmed everything,
     /// answers with those that took none since. If that takes over a second, thaws them instead.
     Freeze(Vec<PartitionId>, Reply<Vec<PartitionId>>),
@@ -59,7 +59,7 @@ pub enum ShardCommand<T: Transport, P: Transport = T> {
     Sync(u64, Reply<()>),
 }
 
-impl<T: Transport, P: Transport> ShardCommand<T, P> {
+impl<T: Transport> ShardCommand<T> {
     /// The link of the lane that the command brings, if any.
     pub fn link(&mut self) -> Option<&mut dyn Link> {
         match self {
@@ -95,8 +95,8 @@ pub struct Save {
     pub is_last: bool,
 }
 
-impl<T: Transport, P: Transport> Shard<T, P> {
-    pub(super) fn execute(&mut self, command: ShardCommand<T, P>) {
+impl<T: Transport> Shard<T> {
+    pub(super) fn execute(&mut self, command: ShardCommand<T>) {
         match command {
             // A lane beyond the limit is dropped, and its sender notices that the receiver is gone.
             ShardCommand::ProducerLane(..) | ShardCommand::OwnerLane(..)

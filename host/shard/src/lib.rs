@@ -121,21 +121,21 @@ pub struct ShardRequests {
     pub changes: Vec<AssignmentChange>,
 }
 
-/// A shard, owned by one thread. Lanes between nodes use the transport `T`, lanes of producers `P`.
-pub struct Shard<T: Transport, P: Transport = T> {
+/// A shard, owned by one thread.
+pub struct Shard<T: Transport> {
     identity: Identity,
     view: Cache<Arc<ArcSwap<View>>, Arc<View>>,
     ledger: Ledger,
-    producer_lanes: Vec<ProducerLane<P>>,
+    producer_lanes: Vec<ProducerLane<T>>,
     replica_lanes: ReplicaLanes<T>,
     owner_lanes: Vec<OwnerLane<T>>,
     /// Lanes to this shard so far. A lane keeps its number, so the numbers give their order.
     lanes_seen: u32,
-    subscribers: Subscribers<P>,
+    subscribers: Subscribers<T>,
     barriers: Barriers,
     syncs: Syncs,
     contents: ContentsQuestions,
-    commands: Commands<ShardCommand<T, P>>,
+    commands: Commands<ShardCommand<T>>,
     expired: Nanos,
     released: Nanos,
     /// When the last round found no surplus ticks to drop.
@@ -150,13 +150,13 @@ pub struct Shard<T: Transport, P: Transport = T> {
     handed_over: u64,
 }
 
-impl<T: Transport, P: Transport> Shard<T, P> {
+impl<T: Transport> Shard<T> {
     /// A shard that owns nothing until it sees a view.
     pub fn new(
         identity: Identity,
         view: Arc<ArcSwap<View>>,
         store: Store,
-        commands: Commands<ShardCommand<T, P>>,
+        commands: Commands<ShardCommand<T>>,
     ) -> Self {
         Self {
             identity,

@@ -98,6 +98,8 @@ scenario_transport() {
 scenario_cluster() {
     local ticks=100000 written tcp registered
     check "the kernel counts registrations" count_registrations
+    # As much as the manual asks for.
+    ulimit -l $((128 * 1024))
     begin_streaming_cluster
     written=$(written_bytes) tcp=$(tcp_bytes) registered=$(registrations)
     check "$ticks more ticks reach the subscriber" stream $ticks
@@ -107,6 +109,7 @@ scenario_cluster() {
     check "TCP carries $tcp bytes in all" [ $tcp -lt $ticks ]
     check "$registered registrations came before, and $(($(registrations) - registered)) since" \
         [ $((registered > 0 && $(registrations) == registered)) -eq 1 ]
+    say "n1 has locked $(awk '/^VmPin/ { print $2 }' "/proc/$(cat n1.pid)/status") KiB"
     zepto-host status --at "$(at 1)" >status.log
     check "status shows the lanes" has_line status.log 'lanes by puts: [1-9]'
     close_stream
@@ -152,6 +155,9 @@ scenario_owner() {
     ends_healthy
 }
 
+# A producer changes its lanes only while its thread calls it.
+streams_by_puts() { stream 40 && all_put_to replica owner producer subscriber; }
+
 scenario_cut() {
     begin_streaming_cluster
     cut_path 3
@@ -163,7 +169,7 @@ scenario_cut() {
     sleep $((cut + 60 - now))
     check "ticks arrive after a minute" stream 4000
     repair_path 3
-    check "all lanes return to puts" within 30 all_put_to replica owner producer subscriber
+    check "all lanes return to puts" within 40 streams_by_puts
     written=$(written_bytes)
     check "ticks arrive after the repair" stream 4000
     check "as RDMA writes" [ $(($(written_bytes) - written)) -ge $((4000 * 3 * 64)) ]

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use tokio::sync::Notify;
 use zepto_core::view::{Destination, View};
-use zepto_protocol::lane::ucx::{Dialer, Remote};
+use zepto_protocol::lane::ucx::{Dialer, NodeAddress};
 use zepto_transport::AnyTransport;
 use zepto_transport::mailbox::LaneReceiver;
 use zepto_transport::waiting::Poller;
@@ -66,7 +66,7 @@ impl Lanes for Opener {
     fn request(&mut self, lane: WantedLane, view: &View) {
         let WantedLane { number, from, incarnation, terms, follows_failure } = lane;
         let Some(member) = view.placement().member(from.node) else { return };
-        let at = Remote::from(member);
+        let at = NodeAddress::from(member);
         let (Destination { node, shard }, slots, nonce) = (from, self.slots, random_128());
         let request =
             SubscribeRequest { node, incarnation, shard, slots, nonce, is_shared: true, terms };

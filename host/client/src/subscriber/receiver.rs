@@ -317,7 +317,7 @@ impl<T: Transport> Route<T> {
             polled => polled,
         };
         let end = match polled {
-            Ok(0) => Err(ended(&"the node has closed it")),
+            Ok(0) => Err(ended(&"the node has closed it, or its path has changed")),
             Ok(available) => Ok(lane.consumed() + available),
             Err(error) => Err(ended(&error)),
         };

@@ -9,7 +9,7 @@ use zepto_core::Refusal;
 use zepto_core::limits::LANE_OPEN_TIMEOUT_MS;
 use zepto_core::view::Destination;
 use zepto_protocol::lane::open_rpc_lane;
-use zepto_protocol::lane::ucx::{FALLS_BACK, Listed, Remote, Role};
+use zepto_protocol::lane::ucx::{FALLS_BACK, Listed, NodeAddress, Role};
 use zepto_protocol::message::{LaneOffer, LanePurpose, LaneRequest, Request, Response};
 use zepto_protocol::real::random_128;
 use zepto_protocol::{AskError, ask};
@@ -49,7 +49,7 @@ async fn complete(ucx: &Ucx, offer: Offer<Ucx>, to: UcxAddress) -> Result<Sender
 pub async fn open_lane(
     ucx: &Ucx,
     local: &Local,
-    Remote { name, address }: &Remote,
+    NodeAddress { name, address }: &NodeAddress,
     lane: LaneRequest,
 ) -> Result<Opened<AnyTransport>, AskError> {
     let spec = LaneSpec { nonce: random_128(), slots: lane.slots };
@@ -73,12 +73,13 @@ pub async fn open_lane(
         Ok(sender) => Ok(Opened {
             to: Destination { node: lane.node, shard: lane.shard },
             incarnation: lane.incarnation,
-            sender: LaneSender::new(sender.into_transport(), Silent::default()).kept_by(listed),
+            sender: LaneSender::new(sender.into_transport(), Silent::default())
+                .supervised_by(listed),
         }),
         Err(why) => {
             tracing::warn!(address, why, "{FALLS_BACK}");
             let opened = open_rpc_lane(&local.peers, address, lane).await?.into_transport();
-            Ok(Opened { sender: opened.sender.kept_by(listed), ..opened })
+            Ok(Opened { sender: opened.sender.supervised_by(listed), ..opened })
         }
     }
 }
@@ -110,8 +111,8 @@ pub fn accept_offer(
     // The transport or the control log reports the end of the sender; a lane that is never opened
     // ends after a while.
     let terms = OwnerLaneTerms { node, incarnation };
-    let receiver =
-        LaneReceiver::new(receiver.into_transport(), Silent::default()).kept_by(Box::new(listed));
+    let receiver = LaneReceiver::new(receiver.into_transport(), Silent::default())
+        .supervised_by(Box::new(listed));
     if !port.send(ShardCommand::OwnerLane(receiver, terms)) {
         return Err((Refusal::Overloaded, "too many lanes are being opened".into()));
     }

@@ -83,7 +83,7 @@ impl IncomingLanes {
             Ok(port) => {
                 // If the shard does not take the lane, the peer sees its connection close.
                 if let Some(receiver) = accept_lane(offered, request.slots) {
-                    let receiver = receiver.kept_by(self.over_tcp(self.role(request)));
+                    let receiver = receiver.supervised_by(self.over_tcp(self.role(request)));
                     port.send(lane_command(request.purpose, receiver.into_transport()));
                 }
             }
@@ -100,7 +100,7 @@ impl IncomingLanes {
         let port = self.port(request)?;
         let (sink, receiver) =
             accept_shared_lane(request.slots, Arc::clone(port.poller()), credit)?;
-        let receiver = receiver.kept_by(self.over_tcp(self.role(request)));
+        let receiver = receiver.supervised_by(self.over_tcp(self.role(request)));
         if !port.send(lane_command(request.purpose, receiver.into_transport())) {
             return Err((Refusal::Overloaded, TOO_MANY.into()));
         }
@@ -121,7 +121,7 @@ impl IncomingLanes {
         };
         // If the shard does not take the lane, the subscriber sees its connection close.
         if let Some(sender) = accept_subscriber_lane(offered, request.slots) {
-            let sender = sender.kept_by(self.over_tcp(Role::Subscriber));
+            let sender = sender.supervised_by(self.over_tcp(Role::Subscriber));
             port.send(ShardCommand::Subscriber(sender.into_transport(), request.terms));
         }
     }

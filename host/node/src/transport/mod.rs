@@ -22,7 +22,7 @@ use std::sync::Arc;
 use zepto_core::Refusal;
 use zepto_core::topology::{Member, MemberState, Placement};
 use zepto_protocol::AskError;
-use zepto_protocol::lane::ucx::{Dialer, Remote};
+use zepto_protocol::lane::ucx::{Dialer, NodeAddress};
 use zepto_protocol::message::{LanePurpose, LaneRequest};
 use zepto_shard::{AgentCommand, OwnerLaneTerms, ProducerLaneTerms, ShardCommand};
 use zepto_transport::mailbox::{LaneReceiver, Opened};
@@ -80,7 +80,7 @@ impl OutgoingLanes {
 
     pub async fn open(
         &self,
-        at: &Remote,
+        at: &NodeAddress,
         lane: LaneRequest,
     ) -> Result<Opened<AnyTransport>, AskError> {
         match (self.dialer.open_lane(at, lane.clone()).await, &self.ucx) {

@@ -1,6 +1,6 @@
 //! The receiving end of a lane with its [`Link`]. Shards receive through it.
 
-use super::{Keeper, LaneError, Link, Receiver};
+use super::{LaneError, Link, Receiver, Supervisor};
 use crate::transport::Transport;
 use core::ops::{Deref, DerefMut};
 
@@ -8,13 +8,13 @@ use core::ops::{Deref, DerefMut};
 pub struct LaneReceiver<T: Transport> {
     receiver: Receiver<T>,
     link: Box<dyn Link>,
-    keeper: Option<Box<dyn Keeper>>,
+    supervisor: Option<Box<dyn Supervisor>>,
 }
 
 impl<T: Transport> LaneReceiver<T> {
     /// Joins a receiver and its link.
     pub fn new(receiver: Receiver<T>, link: impl Link + 'static) -> Self {
-        Self { receiver, link: Box::new(link), keeper: None }
+        Self { receiver, link: Box::new(link), supervisor: None }
     }
 
     /// The same end of the lane, as one of a transport that includes this one.
@@ -26,14 +26,14 @@ impl<T: Transport> LaneReceiver<T> {
         LaneReceiver {
             receiver: self.receiver.into_transport(),
             link: self.link,
-            keeper: self.keeper,
+            supervisor: self.supervisor,
         }
     }
 
-    /// The same end, with a keeper.
+    /// The same end, with a supervisor.
     #[must_use]
-    pub fn kept_by(self, keeper: Box<dyn Keeper>) -> Self {
-        Self { keeper: Some(keeper), ..self }
+    pub fn supervised_by(self, supervisor: Box<dyn Supervisor>) -> Self {
+        Self { supervisor: Some(supervisor), ..self }
     }
 
     /// As [`Receiver::set_parked`], also for the link.
@@ -74,7 +74,7 @@ impl<T: Transport> LaneReceiver<T> {
     pub fn is_left(&self) -> bool {
         self.receiver.is_left()
             || self.link.is_left()
-            || self.keeper.as_ref().is_some_and(|it| it.has_ended())
+            || self.supervisor.as_ref().is_some_and(|it| it.has_ended())
     }
 }
 

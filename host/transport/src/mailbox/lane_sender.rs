@@ -1,7 +1,7 @@
 //! The sending end of a lane with its [`Link`]. Producers send through it, and owners to their
 //! replicas.
 
-use super::{Cursors, Full, Keeper, LaneError, Link, RefusedRange, Sender};
+use super::{Cursors, Full, LaneError, Link, RefusedRange, Sender, Supervisor};
 use crate::transport::{Line, Transport};
 use core::ops::{Deref, DerefMut};
 use zepto_core::Incarnation;
@@ -11,7 +11,7 @@ use zepto_core::view::Destination;
 pub struct LaneSender<T: Transport> {
     sender: Sender<T>,
     link: Box<dyn Link>,
-    keeper: Option<Box<dyn Keeper>>,
+    supervisor: Option<Box<dyn Supervisor>>,
     /// Refusals were read since the last poll. Where there was no room for all of them, the
     /// receiver holds the others back, and sleeps.
     has_read_refusals: bool,
@@ -30,7 +30,7 @@ pub struct Opened<T: Transport> {
 impl<T: Transport> LaneSender<T> {
     /// Joins a sender and its link.
     pub fn new(sender: Sender<T>, link: impl Link + 'static) -> Self {
-        Self { sender, link: Box::new(link), keeper: None, has_read_refusals: false }
+        Self { sender, link: Box::new(link), supervisor: None, has_read_refusals: false }
     }
 
     /// The same end of the lane, as one of a transport that includes this one.
@@ -39,14 +39,14 @@ impl<T: Transport> LaneSender<T> {
         U::Region: From<T::Region>,
         U::Remote: From<T::Remote>,
     {
-        let Self { sender, link, keeper, has_read_refusals } = self;
-        LaneSender { sender: sender.into_transport(), link, keeper, has_read_refusals }
+        let Self { sender, link, supervisor, has_read_refusals } = self;
+        LaneSender { sender: sender.into_transport(), link, supervisor, has_read_refusals }
     }
 
-    /// The same end, with a keeper.
+    /// The same end, with a supervisor.
     #[must_use]
-    pub fn kept_by(self, keeper: Box<dyn Keeper>) -> Self {
-        Self { keeper: Some(keeper), ..self }
+    pub fn supervised_by(self, supervisor: Box<dyn Supervisor>) -> Self {
+        Self { supervisor: Some(supervisor), ..self }
     }
 
     /// As [`Sender::set_parked`], also for the link.
@@ -119,7 +119,7 @@ impl<T: Transport> LaneSender<T> {
     pub fn is_left(&self) -> bool {
         self.sender.is_left()
             || self.link.is_left()
-            || self.keeper.as_ref().is_some_and(|it| it.has_ended())
+            || self.supervisor.as_ref().is_some_and(|it| it.has_ended())
     }
 }
 

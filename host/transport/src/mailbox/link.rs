@@ -42,7 +42,7 @@ pub trait Link: Send {
 }
 
 /// Watches over an end of a lane from outside its thread, and is dropped with it.
-pub trait Keeper: Send {
+pub trait Supervisor: Send {
     /// Whether the lane has to end, as if the other end were gone.
     fn has_ended(&self) -> bool;
 }

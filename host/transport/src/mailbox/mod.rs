@@ -105,7 +105,7 @@ pub use zepto_core::refusals::RefusedRange;
 pub use {
     lane_receiver::LaneReceiver,
     lane_sender::{LaneSender, Opened},
-    link::{Keeper, Link, Silent},
+    link::{Link, Silent, Supervisor},
 };
 
 use crate::transport::{Transport, TransportError};

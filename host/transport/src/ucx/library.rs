@@ -7,6 +7,7 @@
 
 use super::gate;
 use super::sys::{Functions, GetVersion};
+use core::error::Error;
 use core::ffi::{CStr, c_int, c_uint};
 use core::mem::{ManuallyDrop, MaybeUninit};
 use libloading::os::unix::{Library, RTLD_LOCAL, RTLD_NOW};
@@ -64,8 +65,8 @@ pub enum UcxError {
     /// RDMA needs more locked memory than the process may have.
     #[error(
         "UCX needs {needed_mib} MiB of locked memory for RDMA, and `ulimit -l` allows \
-         {allowed_kib} KiB: raise that limit (systemd: LimitMEMLOCK=infinity; a container: the \
-         capability IPC_LOCK), or set UCX_TLS=tcp,shm"
+         {allowed_kib} KiB: raise that limit (systemd: LimitMEMLOCK=infinity; a container: \
+         --ulimit memlock=-1), or set UCX_TLS=tcp,shm"
     )]
     LockedMemory {
         /// What all workers of the process need.
@@ -102,7 +103,9 @@ impl Ucp {
         // unloads the library.
         let opened = unsafe { Library::open(Some(name), RTLD_NOW | RTLD_LOCAL) };
         signals.restore();
-        let opened = opened.map_err(|error| UcxError::Missing { reason: error.to_string() })?;
+        let opened = opened.map_err(|error| UcxError::Missing {
+            reason: error.source().unwrap_or(&error).to_string(),
+        })?;
         gate::close_at_exit();
         // Its patches and threads would not survive closing it, so it stays open even if unusable.
         let library = ManuallyDrop::new(opened);
@@ -206,6 +209,7 @@ mod tests {
         let error = Ucp::load("libucp-of-nowhere.so.0").err().expect("missing");
         let text = error.to_string();
         assert!(text.contains("libucx0") && text.contains("shm"), "{text}");
+        assert!(text.contains("libucp-of-nowhere.so.0: "), "{text}");
         assert!(!text.contains('\n'), "{text}");
     }
 }

@@ -361,7 +361,7 @@ impl Drop for Worker {
 /// A handle of an open channel.
 pub struct ChannelHandle {
     pub way: Way,
-    /// Set with each cursor that is stored, and cleared by whoever wakes the peer.
+    /// Set with each cursor that is stored, and cleared by the link that wakes the peer.
     pub has_news: AtomicBool,
     /// Whether the last operation had to wait.
     pub is_behind: AtomicBool,

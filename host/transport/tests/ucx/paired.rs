@@ -128,7 +128,7 @@ fn batch_takes_two_operations_and_no_wakeup() {
 }
 
 #[test]
-fn whoever_hands_over_wakes() {
+fn each_end_wakes_the_other() {
     let mut lane = Lane::new();
     for _ in 0..5 {
         lane.fall_asleep();

@@ -17,7 +17,7 @@ use zepto_core::lock::Lock;
 use zepto_core::topology::Member;
 use zepto_core::{Incarnation, NodeId, Refusal};
 use zepto_rpc::{CallError, Peers, SideChannel};
-use zepto_transport::mailbox::{Keeper, LaneReceiver, Opened};
+use zepto_transport::mailbox::{LaneReceiver, Opened, Supervisor};
 use zepto_transport::ucx::UcxOptions;
 use zepto_transport::waiting::Poller;
 use zepto_transport::{AnyTransport, Ucx};
@@ -30,14 +30,14 @@ const PROBE_AFTER_MAX: Duration = Duration::from_secs(16);
 
 /// A node to open a lane at.
 #[derive(Clone)]
-pub struct Remote {
+pub struct NodeAddress {
     /// Its name.
     pub name: String,
     /// Its address.
     pub address: String,
 }
 
-impl From<&Member> for Remote {
+impl From<&Member> for NodeAddress {
     fn from(member: &Member) -> Self {
         Self { name: member.name.clone(), address: member.address.clone() }
     }
@@ -81,7 +81,7 @@ impl Dialer {
     /// to a replica that runs an earlier release.
     pub async fn open_lane(
         self: &Arc<Self>,
-        at: &Remote,
+        at: &NodeAddress,
         lane: LaneRequest,
     ) -> Result<Opened<AnyTransport>, AskError> {
         let (role, slots) = match lane.purpose {
@@ -97,8 +97,8 @@ impl Dialer {
             return Ok(opened(&lane, open.finish(self.list.add(role))));
         }
         let mut opened = open_lane(&self.peers, &self.host, &at.address, lane).await?;
-        if let Some(keeper) = self.take_detour(at, over_ucx, role) {
-            opened.sender = opened.sender.kept_by(keeper);
+        if let Some(supervisor) = self.take_detour(at, over_ucx, role) {
+            opened.sender = opened.sender.supervised_by(supervisor);
         }
         Ok(opened.into_transport())
     }
@@ -109,7 +109,7 @@ impl Dialer {
     /// The node cannot be reached, or refuses.
     pub async fn open_subscriber_lane(
         self: &Arc<Self>,
-        at: &Remote,
+        at: &NodeAddress,
         request: SubscribeRequest,
     ) -> Result<LaneReceiver<AnyTransport>, AskError> {
         let SubscribeRequest { node, incarnation, shard, slots, .. } = request;
@@ -129,8 +129,8 @@ impl Dialer {
         }
         let here = (&self.peers, self.host.as_slice());
         let mut opened = open_subscriber_lane(here, &at.address, request, &self.poller).await?;
-        if let Some(keeper) = self.take_detour(at, lane, role) {
-            opened = opened.kept_by(keeper);
+        if let Some(supervisor) = self.take_detour(at, lane, role) {
+            opened = opened.supervised_by(supervisor);
         }
         Ok(opened.into_transport())
     }
@@ -151,7 +151,7 @@ impl Dialer {
     /// Tries UCX. `None` if the lane needs a detour, which is then noted.
     async fn attempt<E: Send + 'static, F>(
         self: &Arc<Self>,
-        at: &Remote,
+        at: &NodeAddress,
         lane: &LaneRequest,
         wanted: Wanted,
         open: fn(Ucx, SideChannel, u32) -> F,
@@ -194,7 +194,7 @@ impl Dialer {
 
     async fn connect(
         &self,
-        at: &Remote,
+        at: &NodeAddress,
         lane: &LaneRequest,
         wanted: &Wanted,
     ) -> Result<Result<SideChannel, Failure>, AskError> {
@@ -213,13 +213,13 @@ impl Dialer {
         }
     }
 
-    /// The keeper of a lane that has opened without UCX, if it should have had it.
+    /// The supervisor of a lane that has opened without UCX, if it should have had it.
     fn take_detour(
         self: &Arc<Self>,
-        at: &Remote,
+        at: &NodeAddress,
         lane: LaneRequest,
         role: Role,
-    ) -> Option<Box<dyn Keeper>> {
+    ) -> Option<Box<dyn Supervisor>> {
         self.options.as_ref()?;
         let mut detours = self.detours.locked();
         let mut detour = detours.get_mut(&(lane.node, lane.shard));
@@ -236,7 +236,12 @@ impl Dialer {
 }
 
 /// Tries UCX for as long as a lane is on a detour, and ends that lane when it works.
-async fn probe(dialer: Weak<Dialer>, at: Remote, lane: LaneRequest, is_back: Weak<AtomicBool>) {
+async fn probe(
+    dialer: Weak<Dialer>,
+    at: NodeAddress,
+    lane: LaneRequest,
+    is_back: Weak<AtomicBool>,
+) {
     let mut pause = PROBE_AFTER;
     loop {
         tokio::time::sleep(pause).await;
@@ -260,7 +265,7 @@ struct OnDetour {
     _listed: Listed,
 }
 
-impl Keeper for OnDetour {
+impl Supervisor for OnDetour {
     fn has_ended(&self) -> bool {
         self.is_back.load(Ordering::Acquire)
     }

@@ -1,7 +1,7 @@
 //! Opens a lane over UCX through its side channel, and proves that it works in both directions.
 //! UCX also accepts operations for a peer that it cannot reach, and reports that late or never.
 
-use super::keeper::Guard;
+use super::supervisor::Guard;
 use super::{Listed, Note, Notes};
 use crate::lane::open::OPEN_WITHIN;
 use crate::real::random_128;
@@ -53,7 +53,8 @@ impl Open<Sender<Paired>> {
     pub fn finish(self, listed: Listed) -> LaneSender<AnyTransport> {
         let link = self.guard.path().link(listed.is_client());
         let way = self.guard.path().way_out();
-        LaneSender::new(self.end.into_transport(), link).kept_by(self.guard.listed(listed, way))
+        LaneSender::new(self.end.into_transport(), link)
+            .supervised_by(self.guard.listed(listed, way))
     }
 }
 
@@ -62,7 +63,8 @@ impl Open<Receiver<Paired>> {
     pub fn finish(self, listed: Listed) -> LaneReceiver<AnyTransport> {
         let link = self.guard.path().link(listed.is_client());
         let way = self.guard.path().way_in();
-        LaneReceiver::new(self.end.into_transport(), link).kept_by(self.guard.listed(listed, way))
+        LaneReceiver::new(self.end.into_transport(), link)
+            .supervised_by(self.guard.listed(listed, way))
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 use zepto_core::lock::Lock;
-use zepto_transport::mailbox::Keeper;
+use zepto_transport::mailbox::Supervisor;
 use zepto_transport::ucx::Way;
 
 /// Who is at the other end of a lane.
@@ -57,7 +57,7 @@ impl Listed {
     }
 }
 
-impl Keeper for Listed {
+impl Supervisor for Listed {
     fn has_ended(&self) -> bool {
         false
     }

@@ -1,18 +1,18 @@
 //! Lanes over UCX, for owners, producers and subscribers alike.
 //!
 //! Each has a *side channel*: an authenticated TCP connection of its own. The `handshake` exchanges
-//! addresses and keys over it. After that it is silent, unless a `keeper` misses the heartbeats that
-//! come through UCX, and asks whether the peer still runs.
+//! addresses and keys over it. After that it is silent, unless a `supervisor` misses the
+//! heartbeats that come through UCX, and asks whether the peer still runs.
 //!
 //! A lane never changes its transport. It ends, its thread asks for another one as after any
 //! failure, and the [`Dialer`] chooses again.
 
 mod dialer;
 mod handshake;
-mod keeper;
 mod list;
+mod supervisor;
 
-pub use dialer::{Dialer, FALLS_BACK, Remote};
+pub use dialer::{Dialer, FALLS_BACK, NodeAddress};
 pub use handshake::{Failure, Open, open_receiver, open_sender};
 pub use list::{LaneList, Listed, Role};
 
@@ -80,5 +80,30 @@ impl Notes {
             Ok(Note::Failed(failure)) => Err(failure),
             decoded => decoded.map_err(|error| Failure::Lasting(error.to_string())),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn notes_keep_their_released_bytes() {
+        let failed = |failure: fn(String) -> Failure| Note::Failed(failure("a".into()));
+        let all: [(Note, &[u8]); 9] = [
+            (Note::Offer { nonce: 9, slots: vec![7] }, &[0, 9, 1, 7]),
+            (Note::Accept { credit: vec![7] }, &[1, 1, 7]),
+            (Note::Grant(vec![7]), &[2, 1, 7]),
+            (Note::Arrived(true), &[3, 1]),
+            (failed(Failure::Path), &[4, 0, 1, b'a']),
+            (failed(Failure::Lasting), &[4, 1, 1, b'a']),
+            (failed(Failure::Gone), &[4, 2, 1, b'a']),
+            (Note::Ping, &[5]),
+            (Note::Pong, &[6]),
+        ];
+        for (note, bytes) in all {
+            assert_eq!(message::encode(&note)[1..], *bytes);
+        }
+        assert_eq!(Wanted::Subscriber(9).encode(), b"ucx\x04\x02\x09");
     }
 }

@@ -9,7 +9,7 @@ use std::sync::{Arc, OnceLock};
 use tokio::sync::Notify;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 use zepto_transport::Ucx;
-use zepto_transport::mailbox::Keeper;
+use zepto_transport::mailbox::Supervisor;
 use zepto_transport::ucx::{Path, Way};
 
 /// Time between two heartbeats, and between two looks at those of the peer.
@@ -53,7 +53,7 @@ pub(super) struct Guard {
     listed: Option<Listed>,
 }
 
-impl Keeper for Guard {
+impl Supervisor for Guard {
     fn has_ended(&self) -> bool {
         self.shared.has_ended.load(Ordering::Acquire)
     }
@@ -72,7 +72,7 @@ impl Guard {
     pub fn start(ucx: Ucx, path: Path, notes: Notes) -> Self {
         let (report, has_ended, dropped) = Default::default();
         let shared = Arc::new(Shared { path, report, has_ended, dropped });
-        tokio::spawn(keep(ucx, notes, Arc::clone(&shared)));
+        tokio::spawn(supervise(ucx, notes, Arc::clone(&shared)));
         Self { shared, listed: None }
     }
 
@@ -85,13 +85,13 @@ impl Guard {
         self.shared.report.get_or_init(|| report);
     }
 
-    pub fn listed(mut self, listed: Listed, way: Way) -> Box<dyn Keeper> {
+    pub fn listed(mut self, listed: Listed, way: Way) -> Box<dyn Supervisor> {
         self.listed.insert(listed).set(way);
         Box::new(self)
     }
 }
 
-async fn keep(ucx: Ucx, mut notes: Notes, shared: Arc<Shared>) {
+async fn supervise(ucx: Ucx, mut notes: Notes, shared: Arc<Shared>) {
     let path = &shared.path;
     let failure = watch(&ucx, &mut notes, &shared).await.err();
     let failure = failure.filter(|failure| !matches!(failure, Failure::Gone(_)));
