@@ -38,7 +38,7 @@
 #define ZEPTO_ABI_MAJOR 1
 
 // Minor version of the interface: adds functions and fields.
-#define ZEPTO_ABI_MINOR 11
+#define ZEPTO_ABI_MINOR 12
 
 // Success.
 #define ZEPTO_OK 0
@@ -120,6 +120,10 @@
 
 // Do not use shared memory, even with nodes on this machine.
 #define ZEPTO_CLIENT_NO_SHARED_MEMORY 1
+
+// Producers and subscribers use UCX with nodes that allow it. Only this loads UCX into a client;
+// `zepto_node_open` names the variables to set. Since 1.12.
+#define ZEPTO_CLIENT_UCX 2
 
 // Acknowledge a tick once the declared number of copies have it. With a journal they have written
 // it, so it survives the death of all processes.
@@ -862,7 +866,8 @@ zepto_status zepto_client_open(const struct zepto_client_options *options,
                                struct zepto_error **error);
 
 // Opens a client from a TOML configuration: `seeds = ["host:port"]`, and optionally `name`,
-// `secret_file`, `shared_memory` and `connect_timeout_ms`. [any thread] [not callback-safe]
+// `secret_file`, `shared_memory`, `ucx` and `connect_timeout_ms`. [any thread]
+// [not callback-safe]
 //
 // Requirements:
 // `toml` must be readable, `out` writable, `error` NULL or writable.

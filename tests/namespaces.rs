@@ -367,8 +367,10 @@ fn ucx_lanes_go_to_tcp_and_return() {
         return skipped("a firewall, which needs iptables");
     }
     let set_rule = |action| {
-        let rule = "INPUT -i eth0 -p tcp ! --dport 9000 ! --sport 9000 -j DROP";
-        ip(&format!("netns exec {} iptables {action} {rule}", world.net.namespace("c")));
+        let space = world.net.namespace("c");
+        for rule in ["--dport 9000 -j ACCEPT", "--sport 9000 -j ACCEPT", "-j DROP"] {
+            ip(&format!("netns exec {space} iptables {action} INPUT -i eth0 -p tcp {rule}"));
+        }
     };
     let watch = ["watch", "*", "--csv", "--from", "0", "--limit", "30000", "--transport", "ucx"];
     let watch =

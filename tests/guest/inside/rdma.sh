@@ -149,7 +149,8 @@ scenario_owner() {
     before=$(written_bytes 3)
     signal CONT n3
     check "n3 wakes up, and ends by itself" ends_with 1 n3
-    say "n3 has sent $(($(written_bytes 3) - before)) bytes of RDMA writes as a former owner"
+    local written=$(($(written_bytes 3) - before))
+    check "it has sent $written bytes of RDMA writes as a former owner" [ $written -gt 0 ]
     check "the feed ends" ends_with 0 feed
     start 3
     ends_healthy
