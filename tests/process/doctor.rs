@@ -63,6 +63,7 @@ fn doctor_names_each_fault_with_its_remedy() {
         ("doctor --memory 900000GiB", "warning", "journal", "make room"),
         ("doctor --cores 1000", "error", "cores", "1000"),
         ("doctor --secret-file missing", "error", "address", "missing"),
+        ("doctor --admin 0.0.0.0:1", "error", "address", "insecure"),
         ("touch file; doctor --data-dir file/a", "error", "data-dir", "choose another"),
         ("echo 'journal.dir = \"file\"' >c; doctor --config c", "error", "journal", "in file"),
         ("doctor --transport ucx --ucx-library ./none.so", "error", "ucx", "libucx0"),

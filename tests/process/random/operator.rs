@@ -55,7 +55,8 @@ impl<'a> Operator<'a> {
         site.is_apart = seed % 4 >= 2 && system::can_run_apart();
         site.program = settings.program.clone().unwrap_or(site.program);
         if settings.program.is_none() && seed.is_multiple_of(3) {
-            site.ucx = Some(if site.is_apart { "tcp" } else { "tcp,shm" });
+            // UCX does not reach another machine over loopback, so it keeps them apart itself.
+            site.ucx = Some(if core::mem::take(&mut site.is_apart) { "tcp" } else { "tcp,shm" });
         }
         let has_journal = seed.is_multiple_of(2) && settings.has("journal");
         // No journal: odd seeds have the nights in which ticks return from snapshots.
@@ -92,8 +93,8 @@ impl<'a> Operator<'a> {
         let folder = self.site.nodes[0].folder.file_name().expect("a name").display().to_string();
         self.note(format!("{nodes} nodes, {copies} copies, 2^{bits} partitions"));
         self.note(format!("restore = {restore}, a saves to {folder}"));
-        self.note(if self.site.is_apart { "lanes over TCP" } else { "lanes in shared memory" });
-        self.note(format!("UCX_TLS = {:?}", self.site.ucx));
+        let plain = if self.site.is_apart { "lanes over TCP" } else { "lanes in shared memory" };
+        self.note(self.site.ucx.map_or(plain.into(), |it| format!("lanes over UCX_TLS={it}")));
         self.note(if self.has_journal { "with journals" } else { "without journals" });
         let more = format!("--partition-bits {bits} --copies {copies} --memory {AMPLE}MiB");
         for node in &mut self.site.nodes {

@@ -7,8 +7,9 @@ mod devices;
 mod disk;
 mod limits;
 
-use crate::config::Config;
+use crate::config::{ADMIN_OFF, Config};
 use crate::node::advertise;
+use crate::observe::admin::Admin;
 use crate::start_error::StartError;
 use crate::transport;
 use core::fmt::{self, Display};
@@ -81,7 +82,7 @@ pub fn check_machine(config: &Config) -> Vec<Finding> {
 
 /// Opens UCX as a node does at its start. UCX may end the process.
 pub fn check_ucx(config: &Config) -> Vec<Finding> {
-    let transports = match own_address(config).and_then(|at| transport::open(config, at)) {
+    let transports = match own_address(&config.listen).and_then(|at| transport::open(config, at)) {
         Ok(transports) => transports,
         Err(error) => return vec![Level::Error.of("ucx", error)],
     };
@@ -98,9 +99,9 @@ pub fn check_ucx(config: &Config) -> Vec<Finding> {
 }
 
 /// The address that a node would listen on. It is tried with another port.
-fn own_address(config: &Config) -> Result<SocketAddr, StartError> {
-    let invalid = |text| BindError::Address { address: config.listen.clone(), text };
-    Ok(try_addresses(&config.listen, invalid, |wanted| {
+fn own_address(address: &str) -> Result<SocketAddr, StartError> {
+    let invalid = |text| BindError::Address { address: address.into(), text };
+    Ok(try_addresses(address, invalid, |wanted| {
         let mut any_port = wanted;
         any_port.set_port(0);
         bind(&any_port.to_string()).map(|_| wanted)
@@ -109,5 +110,8 @@ fn own_address(config: &Config) -> Result<SocketAddr, StartError> {
 
 fn check_address(config: &Config) -> Result<Finding, StartError> {
     config.secret_file.as_deref().map(ClusterSecret::open).transpose()?;
-    Ok(Level::Ok.of("address", advertise(config, own_address(config)?)?))
+    if config.admin != ADMIN_OFF {
+        Admin::check_address(config, own_address(&config.admin)?)?;
+    }
+    Ok(Level::Ok.of("address", advertise(config, own_address(&config.listen)?)?))
 }

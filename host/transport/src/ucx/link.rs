@@ -54,9 +54,10 @@ impl Path {
         self.out.sent()
     }
 
-    /// Sends a heartbeat, in the way of the slots but ahead of those that wait.
+    /// Sends a heartbeat, ahead of slots that wait. It never takes mapped memory, because it stands
+    /// for the wakeups, too.
     pub fn beat(&self, count: u64) {
-        self.out.store(self.word(BEATS, count), Op::StoreFirst);
+        self.out.push(Op::StoreFirst(self.word(BEATS, count)));
     }
 
     /// The peer's last heartbeat.
@@ -160,7 +161,7 @@ impl Link for UcxLink {
         let (path, asks) = (&self.path, self.path.load(WOKEN) == self.asked);
         if asks {
             self.asked += 1;
-            path.out.store(path.word(ASKED, self.asked), Op::Store);
+            path.out.store(path.word(ASKED, self.asked));
             fence(SeqCst);
             if !self.is_local && path.way_out() != Way::Messages {
                 path.out.push(Op::Tell(None));

@@ -105,7 +105,7 @@ impl UcxRegion {
         match self.grants {
             // As a message, because wakeups must arrive, too.
             Some(_) => channel.push(Op::Tell(Some(ready))),
-            None => channel.store(ready, Op::Store),
+            None => channel.store(ready),
         }
         Ok(channel)
     }
@@ -164,7 +164,7 @@ impl Region for UcxRegion {
         assert!(line < self.lines() && word < 8);
         match &self.state {
             State::Open(channel) => {
-                channel.store(Word { line, word, value }, Op::Store);
+                channel.store(Word { line, word, value });
                 channel.has_news.store(true, Ordering::Relaxed);
             }
             State::Waiting { .. } => {

@@ -400,10 +400,10 @@ impl ChannelHandle {
 
     /// Stores a word of the region or of its status line.
     #[inline]
-    pub fn store(&self, word: Word, op: fn(Word) -> Op) {
+    pub fn store(&self, word: Word) {
         match self.direct(word.line) {
             Some(mirror) => mirror.store(word.word, word.value),
-            None => self.push(op(word)),
+            None => self.push(Op::Store(word)),
         }
     }
 

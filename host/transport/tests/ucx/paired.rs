@@ -166,7 +166,9 @@ fn request_that_passes_a_put_is_answered() {
 fn closed_lane_leaves_the_others_alone() {
     let mut first = Lane::new();
     let mut second = Lane::between(first.workers.clone());
+    let before = first.paths[0].sent();
     first.paths[0].beat(7);
+    assert_ne!(first.paths[0].sent(), before, "a heartbeat tests UCX, also beside mapped memory");
     first.paths.iter().for_each(Path::close);
     until("both have closed", || {
         first.workers.iter().for_each(Ucx::help);

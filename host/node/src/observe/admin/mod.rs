@@ -54,14 +54,18 @@ impl Admin {
         let listener = zepto_rpc::bind_tcp(&config.admin).and_then(TcpListener::from_std);
         let listener = listener.map_err(failed)?;
         let address = listener.local_addr().map_err(failed)?;
-        if !address.ip().is_loopback() && !config.insecure_bind {
-            return Err(StartError::InsecureAdmin(address));
-        }
+        Self::check_address(config, address)?;
         let (stop, stopped) = oneshot::channel();
         let router = pages::router(Arc::clone(observer));
         let server = tokio::spawn(serve(listener, router, stopped));
         tracing::info!(%address, "admin HTTP");
         Ok(Some(Self { address, stop: Some(stop), server: Some(server) }))
+    }
+
+    /// The pages have no authentication.
+    pub(crate) fn check_address(config: &Config, address: SocketAddr) -> Result<(), StartError> {
+        let is_allowed = address.ip().is_loopback() || config.insecure_bind;
+        if is_allowed { Ok(()) } else { Err(StartError::InsecureAdmin(address)) }
     }
 
     /// Accepts no more connections, and waits a moment for open requests.
