@@ -1,5 +1,6 @@
 //! The receiving end of a lane with its [`Link`]. Shards receive through it.
 
+use super::link::Supervision;
 use super::{LaneError, Link, Receiver, Supervisor};
 use crate::transport::Transport;
 use core::ops::{Deref, DerefMut};
@@ -8,13 +9,13 @@ use core::ops::{Deref, DerefMut};
 pub struct LaneReceiver<T: Transport> {
     receiver: Receiver<T>,
     link: Box<dyn Link>,
-    supervisor: Option<Box<dyn Supervisor>>,
+    supervision: Supervision,
 }
 
 impl<T: Transport> LaneReceiver<T> {
     /// Joins a receiver and its link.
     pub fn new(receiver: Receiver<T>, link: impl Link + 'static) -> Self {
-        Self { receiver, link: Box::new(link), supervisor: None }
+        Self { receiver, link: Box::new(link), supervision: Supervision::default() }
     }
 
     /// The same end of the lane, as one of a transport that includes this one.
@@ -26,14 +27,15 @@ impl<T: Transport> LaneReceiver<T> {
         LaneReceiver {
             receiver: self.receiver.into_transport(),
             link: self.link,
-            supervisor: self.supervisor,
+            supervision: self.supervision,
         }
     }
 
     /// The same end, with a supervisor.
     #[must_use]
-    pub fn supervised_by(self, supervisor: Box<dyn Supervisor>) -> Self {
-        Self { supervisor: Some(supervisor), ..self }
+    pub fn supervised_by(mut self, supervisor: Box<dyn Supervisor>) -> Self {
+        self.supervision.supervisor = Some(supervisor);
+        self
     }
 
     /// As [`Receiver::set_parked`], also for the link.
@@ -53,8 +55,15 @@ impl<T: Transport> LaneReceiver<T> {
     /// What the sender did wrong.
     #[inline]
     pub fn poll(&mut self) -> Result<u64, LaneError> {
-        self.link.receive();
-        self.receiver.poll()
+        if !self.supervision.has_ended() {
+            self.link.receive();
+            return self.receiver.poll();
+        }
+        if !core::mem::replace(&mut self.supervision.has_read_last, true) {
+            self.link.receive();
+            self.receiver.load()?;
+        }
+        Ok(self.receiver.tail() - self.receiver.consumed())
     }
 
     /// As [`Receiver::publish`], and tells the sender if slots were settled or refused.
@@ -72,9 +81,7 @@ impl<T: Transport> LaneReceiver<T> {
 
     /// Whether the sender is known to be gone.
     pub fn is_left(&self) -> bool {
-        self.receiver.is_left()
-            || self.link.is_left()
-            || self.supervisor.as_ref().is_some_and(|it| it.has_ended())
+        self.receiver.is_left() || self.link.is_left() || self.supervision.has_ended()
     }
 }
 

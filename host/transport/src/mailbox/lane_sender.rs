@@ -1,6 +1,7 @@
 //! The sending end of a lane with its [`Link`]. Producers send through it, and owners to their
 //! replicas.
 
+use super::link::Supervision;
 use super::{Cursors, Full, LaneError, Link, RefusedRange, Sender, Supervisor};
 use crate::transport::{Line, Transport};
 use core::ops::{Deref, DerefMut};
@@ -11,7 +12,7 @@ use zepto_core::view::Destination;
 pub struct LaneSender<T: Transport> {
     sender: Sender<T>,
     link: Box<dyn Link>,
-    supervisor: Option<Box<dyn Supervisor>>,
+    supervision: Supervision,
     /// Refusals were read since the last poll. Where there was no room for all of them, the
     /// receiver holds the others back, and sleeps.
     has_read_refusals: bool,
@@ -30,7 +31,12 @@ pub struct Opened<T: Transport> {
 impl<T: Transport> LaneSender<T> {
     /// Joins a sender and its link.
     pub fn new(sender: Sender<T>, link: impl Link + 'static) -> Self {
-        Self { sender, link: Box::new(link), supervisor: None, has_read_refusals: false }
+        Self {
+            sender,
+            link: Box::new(link),
+            supervision: Supervision::default(),
+            has_read_refusals: false,
+        }
     }
 
     /// The same end of the lane, as one of a transport that includes this one.
@@ -39,14 +45,15 @@ impl<T: Transport> LaneSender<T> {
         U::Region: From<T::Region>,
         U::Remote: From<T::Remote>,
     {
-        let Self { sender, link, supervisor, has_read_refusals } = self;
-        LaneSender { sender: sender.into_transport(), link, supervisor, has_read_refusals }
+        let Self { sender, link, supervision, has_read_refusals } = self;
+        LaneSender { sender: sender.into_transport(), link, supervision, has_read_refusals }
     }
 
     /// The same end, with a supervisor.
     #[must_use]
-    pub fn supervised_by(self, supervisor: Box<dyn Supervisor>) -> Self {
-        Self { supervisor: Some(supervisor), ..self }
+    pub fn supervised_by(mut self, supervisor: Box<dyn Supervisor>) -> Self {
+        self.supervision.supervisor = Some(supervisor);
+        self
     }
 
     /// As [`Sender::set_parked`], also for the link.
@@ -87,6 +94,10 @@ impl<T: Transport> LaneSender<T> {
     #[inline]
     pub fn poll(&mut self) -> Result<Cursors, LaneError> {
         self.has_read_refusals = false;
+        if self.supervision.has_read_last {
+            return Ok(self.sender.cursors());
+        }
+        self.supervision.has_read_last = self.supervision.has_ended();
         self.link.receive();
         self.sender.poll()
     }
@@ -117,9 +128,7 @@ impl<T: Transport> LaneSender<T> {
 
     /// Whether the receiver is known to be gone.
     pub fn is_left(&self) -> bool {
-        self.sender.is_left()
-            || self.link.is_left()
-            || self.supervisor.as_ref().is_some_and(|it| it.has_ended())
+        self.sender.is_left() || self.link.is_left() || self.supervision.has_ended()
     }
 }
 

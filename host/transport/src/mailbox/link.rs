@@ -47,6 +47,21 @@ pub trait Supervisor: Send {
     fn has_ended(&self) -> bool;
 }
 
+/// The supervisor of an end, if it has one. After it has ended the lane, the end reads the peer's
+/// cursors one last time: a thread keeps a lane for as long as it makes progress.
+#[derive(Default)]
+pub(super) struct Supervision {
+    pub supervisor: Option<Box<dyn Supervisor>>,
+    pub has_read_last: bool,
+}
+
+impl Supervision {
+    #[inline]
+    pub fn has_ended(&self) -> bool {
+        self.supervisor.as_ref().is_some_and(|it| it.has_ended())
+    }
+}
+
 /// A link that wakes nobody. The flag is set when the other end is gone.
 #[derive(Clone, Debug, Default)]
 pub struct Silent(pub Arc<AtomicBool>);
@@ -56,5 +71,42 @@ impl Link for Silent {
 
     fn is_left(&self) -> bool {
         self.0.load(Ordering::Acquire)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Shm;
+    use crate::mailbox::{LaneReceiver, LaneSender, LaneSpec, lane};
+
+    struct Ended;
+
+    impl Supervisor for Ended {
+        fn has_ended(&self) -> bool {
+            true
+        }
+    }
+
+    #[test]
+    fn busy_lane_ends_after_one_last_poll() {
+        for is_sender in [true, false] {
+            let (tx, rx) = lane(&Shm, &Shm, LaneSpec { nonce: 1, slots: 8 }).unwrap();
+            let mut tx = LaneSender::new(tx, Silent::default());
+            let mut rx = LaneReceiver::new(rx, Silent::default());
+            match is_sender {
+                true => tx = tx.supervised_by(Box::new(Ended)),
+                false => rx = rx.supervised_by(Box::new(Ended)),
+            }
+            for _ in 0..3 {
+                tx.push(&[0; 8]).unwrap();
+                tx.publish();
+                let (count, end) = (rx.poll().unwrap(), rx.tail());
+                rx.consume(count);
+                rx.settle(end);
+                rx.publish();
+                assert_eq!(tx.poll().unwrap().settled, 1);
+            }
+        }
     }
 }
