@@ -199,7 +199,9 @@ fn lanes(node: &Host, peer: &str, way: &str) -> f64 {
 
 fn single(directory: &Path, more: &[&str]) -> Host {
     let more = [&["--admin", "127.0.0.1:0", "--shards", "1"], more].concat();
-    Host::start("a", &directory.join("a"), &[], &more)
+    let mut command = zepto_host(arguments("a", &directory.join("a"), &[], &more));
+    command.env("UCX_TLS", "tcp,shm");
+    Host::serving("a", Process::spawn(command))
 }
 
 fn client(arguments: &[&str], tls: &str) -> Process {

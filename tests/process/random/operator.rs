@@ -54,7 +54,7 @@ impl<'a> Operator<'a> {
         // Half of the seeds send all ticks over TCP.
         site.is_apart = seed % 4 >= 2 && system::can_run_apart();
         site.program = settings.program.clone().unwrap_or(site.program);
-        if settings.program.is_none() && seed.is_multiple_of(3) {
+        if settings.program.is_none() && !system::is_over_ucx() && seed.is_multiple_of(3) {
             // UCX does not reach another machine over loopback, so it keeps them apart itself.
             site.ucx = Some(if core::mem::take(&mut site.is_apart) { "tcp" } else { "tcp,shm" });
         }
