@@ -24,6 +24,9 @@
 //!   Messages for a region that is gone are dropped.
 //!
 //! Only [`Transport::progress`] makes progress: without it, no end receives anything over TCP.
+//!
+//! [`Region::is_left`]: crate::Region::is_left
+//! [`Remote::is_left`]: crate::Remote::is_left
 
 mod arrivals;
 mod channel;
