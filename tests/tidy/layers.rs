@@ -25,6 +25,7 @@ const ORDER: &[&str] = &[
     "zepto-store",
     "zepto-feed",
     "zepto-snapshot",
+    "zepto-chunk",
     "zepto-journal",
     "zepto-transport",
     "zepto-rpc",

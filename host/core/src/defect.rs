@@ -132,6 +132,14 @@ pub enum Defect {
     UnreadableIsDamaged,
     /// A journal counts as whole after its volume has dropped out, because there was no boot.
     RemountIsWhole,
+    /// A checkpoint forgets a deletion before all files with its ticks are written again.
+    MaskForgotten,
+    /// A slice stays although its copy was cut back, and has used its sequences again.
+    CutSliceKept,
+    /// A checkpoint forgets that a copy lacks the ticks of a damaged chunk.
+    HoleForgotten,
+    /// The encoder writes a wrong tick with a right checksum, and nothing decodes it.
+    EncoderUnchecked,
 }
 
 impl Defect {
@@ -200,6 +208,10 @@ impl Defect {
         Self::BackupIsWhole,
         Self::UnreadableIsDamaged,
         Self::RemountIsWhole,
+        Self::MaskForgotten,
+        Self::CutSliceKept,
+        Self::HoleForgotten,
+        Self::EncoderUnchecked,
     ];
 
     /// Whether this defect is switched on in this thread.

@@ -51,8 +51,10 @@ impl Version {
     pub const CORRECTIONS: Self = Self(16);
     /// Since this version, the log keeps named producers and turns.
     pub const WRITERS: Self = Self(17);
+    /// Since this version, journals have format 2, and copies fetch chunks from each other.
+    pub const CHUNKS: Self = Self(18);
     /// The newest version that this program knows.
-    pub const NEWEST: Self = Self::WRITERS;
+    pub const NEWEST: Self = Self::CHUNKS;
 
     /// The version after this one.
     #[must_use]

@@ -7,6 +7,7 @@
 use core::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 
+use serde::{Deserialize, Serialize};
 use zepto_abi::{PartitionId, Tick};
 use zepto_core::limits::{SEGMENT_ROWS_MIN, STAGED_ROWS};
 
@@ -29,8 +30,8 @@ pub struct Removed {
     pub from: u64,
 }
 
-/// The rows of a series that are removed.
-#[derive(Clone, Debug)]
+/// The rows of a series that are removed. Journals have these fields in postcard.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RowFilter {
     /// Their event times.
     pub times: RangeInclusive<u64>,
@@ -50,7 +51,8 @@ impl RowFilter {
         self.times.contains(&time_ns) && self.sequences.contains(&sequence)
     }
 
-    fn has(&self, tick: &Tick) -> bool {
+    /// Whether a tick of the series is one of these rows.
+    pub fn has(&self, tick: &Tick) -> bool {
         self.spans(tick.event_time_ns, tick.sequence) && self.kinds.contains(tick.kind)
     }
 

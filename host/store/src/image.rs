@@ -3,15 +3,15 @@
 //! Taking an image costs the writer almost nothing, and it holds no rows. So retention goes on, and
 //! a reader finds out which rows it has dropped meanwhile.
 
+use core::ops::Range;
 use std::sync::Arc;
 
 use zepto_abi::{PartitionId, Tick};
 use zepto_core::slot::Expired;
 
-use crate::Store;
 use crate::partition::SeriesList;
-use crate::series::Series;
-use crate::since::first_from;
+use crate::series::{KeptView, Series};
+use crate::{Columns, Store};
 
 /// The series of a partition, with or without a watermark above their rows.
 #[derive(Debug)]
@@ -39,6 +39,25 @@ pub struct SeriesImage {
     series: Arc<Series>,
     /// The sequence.
     pub end: u64,
+}
+
+/// The rows of a [`SeriesImage`], by their sequences.
+#[derive(Debug)]
+pub struct SeriesRows {
+    view: KeptView,
+    /// Where they begin.
+    pub left: Left,
+}
+
+/// Consecutive rows of a series.
+#[derive(Clone, Copy, Debug)]
+pub struct SequencedColumns<'a> {
+    /// The sequence of a row is this plus its offset.
+    pub base: u64,
+    /// The offsets.
+    pub offsets: &'a [u32],
+    /// The other values.
+    pub columns: Columns<'a>,
 }
 
 /// What retention had left of a series when it was read.
@@ -89,6 +108,18 @@ impl SeriesImage {
         (self.series.table, self.series.symbol)
     }
 
+    /// The rows that retention has left. They stay in memory while the result lives.
+    pub fn rows(&self) -> SeriesRows {
+        let view = self.series.view(self.end);
+        // Retention notes this before it drops rows, so it covers all that the view lacks.
+        let expired_below = self.series.expired_below().min(self.end);
+        let moved = view.segments_since(0).next().filter(|rows| rows.len() > 0);
+        let staged = view.staged().first().map(|tick| tick.sequence);
+        let first = moved.map(|rows| rows.sequence(0)).or(staged).unwrap_or(self.end);
+        let left = Left { first: first.max(expired_below), expired_below };
+        SeriesRows { view: view.keep(), left }
+    }
+
     /// Passes the rows from sequence `from` on to `give`, in order.
     ///
     /// # Errors
@@ -98,17 +129,44 @@ impl SeriesImage {
         from: u64,
         mut give: impl FnMut(&Tick) -> Result<(), E>,
     ) -> Result<Left, E> {
-        let (view, (table, symbol)) = (self.series.view(self.end), self.key());
-        // Retention notes this before it drops rows, so it covers all that the view lacks.
-        let expired_below = self.series.expired_below().min(self.end);
-        for rows in view.segments_since(from) {
-            (first_from(rows, from)..rows.len())
-                .try_for_each(|row| give(&rows.tick(row, table, symbol)))?;
+        let (all, (table, symbol), range) = (self.rows(), self.key(), from..u64::MAX);
+        for rows in all.view.segments_in(&range) {
+            (0..rows.len()).try_for_each(|row| give(&rows.tick(row, table, symbol)))?;
         }
-        view.staged().iter().filter(|tick| tick.sequence >= from).try_for_each(give)?;
-        let moved = view.segments_since(0).next().filter(|rows| rows.len() > 0);
-        let staged = view.staged().first().map(|tick| tick.sequence);
-        let first = moved.map(|rows| rows.sequence(0)).or(staged).unwrap_or(self.end);
-        Ok(Left { first: first.max(expired_below), expired_below })
+        all.staged(&range).try_for_each(give)?;
+        Ok(all.left)
+    }
+}
+
+impl SeriesRows {
+    /// The table and the symbol.
+    pub fn key(&self) -> (u16, u32) {
+        (self.view.table, self.view.symbol)
+    }
+
+    /// The lowest of some sequences that a row has.
+    pub fn first(&self, sequences: &Range<u64>) -> Option<u64> {
+        let moved = self.view.segments_in(sequences).find(|rows| rows.len() > 0);
+        moved.map(|rows| rows.sequence(0)).or_else(|| Some(self.staged(sequences).next()?.sequence))
+    }
+
+    /// The number of rows with some sequences.
+    pub fn count(&self, sequences: &Range<u64>) -> u64 {
+        let moved: usize = self.view.segments_in(sequences).map(|rows| rows.len()).sum();
+        (moved + self.staged(sequences).count()) as u64
+    }
+
+    /// Those of these rows that are in columns, in order.
+    pub fn columns(&self, sequences: &Range<u64>) -> impl Iterator<Item = SequencedColumns<'_>> {
+        self.view.segments_in(sequences).map(|rows| SequencedColumns {
+            base: rows.segment.first_sequence,
+            offsets: rows.offsets,
+            columns: rows.columns(),
+        })
+    }
+
+    /// The others, which come after them.
+    pub fn staged(&self, sequences: &Range<u64>) -> impl Iterator<Item = &Tick> {
+        self.view.staged.iter().filter(|tick| sequences.contains(&tick.sequence))
     }
 }

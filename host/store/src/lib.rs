@@ -72,7 +72,7 @@ pub use counters::StoreCounters;
 pub use delete::{Removed, RowFilter};
 pub use error::StoreError;
 pub use held::{Columns, HeldSeries, HeldTicks, Run};
-pub use image::{Left, PartitionImage, SeriesImage};
+pub use image::{Left, PartitionImage, SequencedColumns, SeriesImage, SeriesRows};
 pub use lifecycle::ClosedPartition;
 pub use load::Load;
 pub use prepare::Preparer;

@@ -4,6 +4,7 @@
 //! [`ReadView`] is what one reader sees: all rows below one watermark, whatever the writer does
 //! meanwhile. Only rows that retention dropped before the view was complete are missing.
 
+use core::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
@@ -20,6 +21,7 @@ use crate::pause::pause;
 use crate::row::{SEQUENCE, unpack};
 use crate::rows::Rows;
 use crate::segment::Segment;
+use crate::since::first_from;
 use crate::staging::Staging;
 
 #[derive(Debug)]
@@ -220,10 +222,21 @@ pub(crate) struct KeptView {
     below: u64,
     ordered: bool,
     directory: Option<Arc<Directory>>,
-    staged: Box<[Tick]>,
+    pub(crate) staged: Box<[Tick]>,
 }
 
 impl KeptView {
+    /// The rows in columns that have some sequences.
+    pub(crate) fn segments_in(&self, sequences: &Range<u64>) -> impl Iterator<Item = Rows<'_>> {
+        let (from, below) = (sequences.start, sequences.end.min(self.below));
+        let segments = self.directory.iter().flat_map(move |directory| directory.since(from));
+        segments.take_while(move |segment| segment.first_sequence < below).map(move |segment| {
+            let rows = segment.rows(below, self.ordered);
+            let first = if from > segment.first_sequence { first_from(rows, from) } else { 0 };
+            rows.slice(first, rows.len())
+        })
+    }
+
     pub(crate) fn view(&self) -> ReadView {
         let Self { table, symbol, below, ordered, .. } = *self;
         let (directory, staged_len) = (self.directory.clone(), self.staged.len());

@@ -78,4 +78,9 @@ impl Version {
     pub fn keeps_writers(self) -> bool {
         self >= Self::WRITERS
     }
+
+    /// Whether journals have format 2, and copies fetch chunks from each other.
+    pub fn has_chunks(self) -> bool {
+        self >= Self::CHUNKS
+    }
 }

@@ -1,0 +1,169 @@
+//! The ticks of one chunk, and its bytes: a checksum, its length, the number of ticks, and the
+//! columns.
+
+use crate::column::Codec;
+use core::ops::Range;
+use xxhash_rust::xxh3::xxh3_64;
+use zepto_core::Tick;
+use zepto_core::defect::Defect;
+use zepto_store::SequencedColumns;
+
+/// The most ticks of a chunk.
+pub const CHUNK_TICKS_MAX: usize = 1024;
+
+const COLUMNS: usize = 10;
+/// The one column whose values do not follow from those before.
+const SIZES: usize = 7;
+const CHECKSUM_BYTES: usize = 8;
+const HEADER_BYTES: usize = CHECKSUM_BYTES + 4 + 2;
+
+/// Why there is no chunk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ChunkError {
+    /// The bytes are not what was written.
+    #[error("the checksum of a chunk is wrong")]
+    Checksum,
+    /// No encoder writes such bytes.
+    #[error("a chunk is malformed")]
+    Malformed,
+    /// The encoder or the memory of the machine has a defect.
+    #[error("a new chunk does not decode to its ticks; check the memory of this machine")]
+    Unfaithful,
+}
+
+/// Ticks in order of table, symbol and sequence. Use it again: it has large buffers.
+#[derive(Default)]
+pub struct Chunk {
+    /// In the order of [`values_of`].
+    pub(crate) columns: [Vec<u64>; COLUMNS],
+    codec: Box<Codec>,
+}
+
+fn series_word((table, symbol): (u16, u32)) -> u64 {
+    u64::from(table) << 32 | u64::from(symbol)
+}
+
+pub(crate) fn series_of(word: u64) -> (u16, u32) {
+    ((word >> 32) as u16, word as u32)
+}
+
+fn values_of(tick: &Tick) -> [u64; COLUMNS] {
+    let Tick { sequence, event_time_ns: time, receive_time_ns: received, user: [a, b], .. } = *tick;
+    let (series, price) = (series_word((tick.table, tick.symbol)), tick.price as u64);
+    [series, sequence, time, received, tick.kind.into(), tick.flags.into(), price, tick.size, a, b]
+}
+
+impl Chunk {
+    /// Takes the chunk at the start of some bytes from them, in place of the present ticks. Their
+    /// order is not checked.
+    ///
+    /// # Errors
+    /// The bytes begin with no intact chunk. There are no ticks then.
+    pub fn decode(&mut self, bytes: &mut &[u8]) -> Result<(), ChunkError> {
+        let body = take_checked(bytes).ok_or(ChunkError::Checksum);
+        let decoded = body.and_then(|body| self.decode_body(body).ok_or(ChunkError::Malformed));
+        decoded.inspect_err(|_| self.clear())
+    }
+
+    fn decode_body(&mut self, body: &[u8]) -> Option<()> {
+        let (count, mut rest) = body.split_first_chunk()?;
+        let count = Some(u16::from_le_bytes(*count).into()).filter(|it| *it <= CHUNK_TICKS_MAX)?;
+        for column in &mut self.columns {
+            column.resize(count, 0);
+            self.codec.decode(&mut rest, column)?;
+        }
+        rest.is_empty().then_some(())
+    }
+
+    /// The ticks.
+    #[inline]
+    pub fn ticks(&self) -> impl ExactSizeIterator<Item = Tick> + '_ {
+        let count = self.len();
+        let [series, sequences, times, received, kinds, flags, prices, sizes, a, b] = &self.columns;
+        let (sequences, times, received) =
+            (&sequences[..count], &times[..count], &received[..count]);
+        let (kinds, flags, prices) = (&kinds[..count], &flags[..count], &prices[..count]);
+        let (series, sizes, a, b) = (&series[..count], &sizes[..count], &a[..count], &b[..count]);
+        (0..count).map(move |row| Tick {
+            sequence: sequences[row],
+            event_time_ns: times[row],
+            receive_time_ns: received[row],
+            symbol: series_of(series[row]).1,
+            table: series_of(series[row]).0,
+            kind: kinds[row] as u8,
+            flags: flags[row] as u8,
+            price: prices[row] as i64,
+            size: sizes[row],
+            user: [a[row], b[row]],
+        })
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.columns[0].len()
+    }
+
+    pub(crate) fn clear(&mut self) {
+        self.columns.iter_mut().for_each(Vec::clear);
+    }
+
+    pub(crate) fn push(&mut self, tick: &Tick) {
+        self.columns.iter_mut().zip(values_of(tick)).for_each(|(column, value)| column.push(value));
+    }
+
+    /// Adds some rows of a series.
+    pub(crate) fn extend(&mut self, key: (u16, u32), from: &SequencedColumns, rows: Range<usize>) {
+        fn add<T: Copy + Into<u64>>(to: &mut Vec<u64>, from: Option<&[T]>, rows: &Range<usize>) {
+            match from {
+                Some(from) => to.extend(from[rows.clone()].iter().map(|value| (*value).into())),
+                None => to.resize(to.len() + rows.len(), 0),
+            }
+        }
+        let SequencedColumns { base, offsets, columns: from } = *from;
+        let [series, sequences, times, received, kinds, flags, prices, sizes, a, b] =
+            &mut self.columns;
+        series.resize(series.len() + rows.len(), series_word(key));
+        sequences.extend(offsets[rows.clone()].iter().map(|offset| base + u64::from(*offset)));
+        prices.extend(from.prices[rows.clone()].iter().map(|price| *price as u64));
+        add(times, Some(from.event_times_ns), &rows);
+        add(received, from.receive_times_ns, &rows);
+        add(kinds, Some(from.kinds), &rows);
+        add(flags, from.flags, &rows);
+        add(sizes, Some(from.sizes), &rows);
+        add(a, from.user[0], &rows);
+        add(b, from.user[1], &rows);
+    }
+
+    /// Replaces `out` by the bytes. Each column is decoded into `back` and compared: a wrong tick
+    /// with a right checksum would never be found.
+    pub(crate) fn encode(&mut self, out: &mut Vec<u8>, back: &mut Vec<u64>) -> Option<()> {
+        back.resize(self.len(), 0);
+        out.resize(HEADER_BYTES, 0);
+        for (number, column) in self.columns.iter().enumerate() {
+            let start = out.len();
+            match number {
+                SIZES => self.codec.encode::<false>(column, out)?,
+                _ => self.codec.encode::<true>(column, out)?,
+            }
+            let mut bytes = &out[start..];
+            self.codec.decode(&mut bytes, back).filter(|()| bytes.is_empty() && back == column)?;
+        }
+        if Defect::EncoderUnchecked.planted() {
+            *out.last_mut()? ^= 1;
+        }
+        let (sum, checked) = out.split_at_mut(CHECKSUM_BYTES);
+        let length = checked.len() as u32;
+        checked[..4].copy_from_slice(&length.to_le_bytes());
+        checked[4..6].copy_from_slice(&(self.len() as u16).to_le_bytes());
+        sum.copy_from_slice(&xxh3_64(checked).to_le_bytes());
+        Some(())
+    }
+}
+
+/// Takes a chunk from some bytes, and returns what follows its length.
+fn take_checked<'a>(bytes: &mut &'a [u8]) -> Option<&'a [u8]> {
+    let (sum, rest) = bytes.split_first_chunk()?;
+    let (checked, rest) =
+        rest.split_at_checked(u32::from_le_bytes(*rest.first_chunk()?) as usize)?;
+    *bytes = rest;
+    checked.get(4..).filter(|_| xxh3_64(checked) == u64::from_le_bytes(*sum))
+}

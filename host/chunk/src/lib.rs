@@ -1,0 +1,18 @@
+//! Ticks in compressed columns, as files and fills have them. `docs/journal-format.md` has the
+//! bytes.
+//!
+//! An [`Encoder`] cuts ticks of a store into chunks. A [`Chunk`] decodes one, and its [`Outline`]
+//! is what an index says about it.
+//!
+//! Architecture invariant: does no I/O, and no bytes make it panic.
+#![forbid(unsafe_code)]
+
+mod chunk;
+mod column;
+mod encoder;
+mod outline;
+mod packing;
+
+pub use chunk::{CHUNK_TICKS_MAX, Chunk, ChunkError};
+pub use encoder::Encoder;
+pub use outline::{Bounds, Outline};

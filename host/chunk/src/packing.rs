@@ -1,0 +1,66 @@
+//! Packs numbers in groups of eight. A group is one byte with a width in bits, and as many bytes
+//! with its numbers, the lowest bit first. So a large number makes only its own group long.
+
+/// The numbers of a group.
+pub(crate) type Group = [u64; 8];
+/// The bytes that are touched for a group: its own, and some after them.
+pub(crate) type Window = [u8; 72];
+
+/// The widest numbers that fit a word together with the rest of a byte. Wider ones take 64 bits.
+const SHIFTED_BITS_MAX: usize = 56;
+
+/// Writes a group, and returns the number of its bytes.
+#[inline]
+pub(crate) fn pack(group: &Group, [head, bytes @ ..]: &mut Window) -> usize {
+    let bits = group.iter().fold(0, |bits, number| bits | number);
+    let mut width = (u64::BITS - bits.leading_zeros()) as usize;
+    if width <= SHIFTED_BITS_MAX / 2 {
+        let pairs: [u64; 4] = core::array::from_fn(|at| group[2 * at] | group[2 * at + 1] << width);
+        shift_in(&pairs, 2 * width, bytes);
+    } else if width <= SHIFTED_BITS_MAX {
+        shift_in(group, width, bytes);
+    } else {
+        width = 64;
+        bytes[..width].copy_from_slice(group.map(u64::to_le_bytes).as_flattened());
+    }
+    *head = width as u8;
+    1 + width
+}
+
+#[inline(always)]
+fn shift_in<const N: usize>(numbers: &[u64; N], width: usize, bytes: &mut [u8; 71]) {
+    let mut word = 0;
+    for (place, number) in numbers.iter().enumerate() {
+        let (byte, bit) = (place * width / 8 % 64, place * width % 8);
+        word |= number << bit;
+        bytes[byte..byte + 8].copy_from_slice(&word.to_le_bytes());
+        word >>= (bit + width) & SHIFTED_BITS_MAX;
+    }
+}
+
+/// Reads the group at the start of some bytes, and takes it from them.
+#[inline(always)]
+pub(crate) fn unpack(bytes: &mut &[u8]) -> Option<Group> {
+    let mut padded: Window;
+    let [width, window @ ..] = match bytes.first_chunk() {
+        Some(window) => window,
+        None => {
+            padded = [0; _];
+            padded[..bytes.len()].copy_from_slice(bytes);
+            &padded
+        }
+    };
+    let width = usize::from(*width);
+    let mask = match width {
+        0..=SHIFTED_BITS_MAX => (1 << width) - 1,
+        64 => u64::MAX,
+        _ => return None,
+    };
+    *bytes = bytes.get(1 + width..)?;
+    let mut group = [0; 8];
+    for (place, number) in group.iter_mut().enumerate() {
+        let (byte, bit) = (place * width / 8 % 64, place * width % 8);
+        *number = u64::from_le_bytes(*window[byte..].first_chunk()?) >> bit & mask;
+    }
+    Some(group)
+}
