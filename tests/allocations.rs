@@ -20,7 +20,7 @@ use zepto_core::time::Nanos;
 use zepto_core::topology::{Command, Topology};
 use zepto_core::view::{Destination, View};
 use zepto_core::{Incarnation, Kind, NodeId, ProducerId, Tick};
-use zepto_journal::{Folder, Found, Journal, Parts, Recovered, Setup, Writer};
+use zepto_journal::{Folder, Format, Found, Journal, Parts, Recovered, Setup, Writer};
 use zepto_protocol::lane::{accept_lane, open_rpc_lane};
 use zepto_rpc::{
     ClusterSecret, Config, Handler, HandlerError, Hello, HelloRefusal, Identity, OfferedLane,
@@ -154,7 +154,17 @@ fn journal(folder: &Path, store: &Store) -> Parts {
     let found = Found::read(Arc::new(folder), "a", "boot").expect("an empty folder");
     let (node, names) = ("a".into(), Arc::new(|_| String::new()));
     let (incarnation, interval) = (INCARNATION, 1 << 30);
-    let setup = Setup { cluster: 1, bits: 2, node, incarnation, interval, reserve: 0, names };
+    let setup = Setup {
+        cluster: 1,
+        bits: 2,
+        node,
+        incarnation,
+        interval,
+        reserve: 0,
+        format: Format::Two,
+        grain: <_>::default(),
+        names,
+    };
     let opened = Journal::open(&found, &setup, vec![Recovered::default()]);
     let mut parts = opened.expect("a journal").1.remove(0);
     parts.complete(store).expect("a checkpoint");

@@ -6,7 +6,7 @@ use zepto_core::slot::{self, Expired};
 use zepto_core::time::Nanos;
 use zepto_core::view::shard_of;
 use zepto_core::{Epoch, Incarnation, PartitionId, ProducerId, Tick, hash};
-use zepto_journal::{Disk, Found, Journal, JournalError, Parts, Record, Setup};
+use zepto_journal::{Disk, Format, Found, Grain, Journal, JournalError, Parts, Record, Setup};
 use zepto_store::{Retention, RowFilter, Store, StoreConfig, StoreReader};
 use zepto_tests::sim::feeder::{symbols, tick_of};
 use zepto_tests::sim::oracle::Content;
@@ -49,6 +49,22 @@ pub struct Holding {
     pub numbers: BTreeMap<ProducerId, u64>,
 }
 
+#[derive(Clone, Copy)]
+pub struct Options {
+    /// That of each shard.
+    pub retention: Retention,
+    pub format: Format,
+    pub grain: Grain,
+    pub interval: u64,
+}
+
+impl Default for Options {
+    fn default() -> Self {
+        let (retention, grain) = (Retention::default(), Grain { chunk: 8, span: 512 });
+        Self { retention, format: Format::Two, grain, interval: 1 << 20 }
+    }
+}
+
 pub struct Shard {
     pub store: Store,
     reader: StoreReader,
@@ -71,15 +87,15 @@ pub fn partitions() -> impl Iterator<Item = PartitionId> {
 impl Node {
     /// Starts an incarnation on a machine that has booted so many times.
     pub fn start(disk: Arc<dyn Disk>, life: (u64, u64), shards: u16) -> Result<Self, JournalError> {
-        Self::start_with(disk, life, shards, Retention::default())
+        Self::start_with(disk, life, shards, Options::default())
     }
 
-    /// The same with a retention for each shard.
+    /// The same with other options.
     pub fn start_with(
         disk: Arc<dyn Disk>,
         (incarnation, boots): (u64, u64),
         shards: u16,
-        retention: Retention,
+        Options { retention, format, grain, interval }: Options,
     ) -> Result<Self, JournalError> {
         let found = Found::read(disk, "a", &boots.to_string())?;
         let config = StoreConfig { partition_bits: BITS, bytes_max: 64 << 20, retention };
@@ -94,7 +110,9 @@ impl Node {
             bits: BITS,
             node: "a".into(),
             incarnation: Incarnation(incarnation),
-            interval: 1 << 20,
+            interval,
+            format,
+            grain,
             reserve: 0,
             names: Arc::new(|symbol| format!("S{symbol}")),
         };

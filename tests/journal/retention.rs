@@ -1,18 +1,20 @@
 //! A replay brings back exactly what retention had left.
 
-use crate::node::{Change, Holding, Node, partitions};
+use crate::node::{Change, Holding, Node, Options, partitions};
 use std::sync::Arc;
 use zepto_core::PartitionId;
 use zepto_core::slot::Expired;
 use zepto_core::time::Nanos;
-use zepto_journal::Record;
+use zepto_journal::{Format, Record};
 use zepto_store::Retention;
 use zepto_tests::sim::journals::disk::SimDisk;
 use zepto_tests::sim::rng::Rng;
 
 fn start(disk: &SimDisk, incarnation: u64, shards: u16, bytes: u64) -> Node {
     let retention = Retention { bytes_max: Some(bytes), ..Retention::default() };
-    Node::start_with(Arc::new(disk.clone()), (incarnation, 0), shards, retention).expect("a start")
+    let format = if incarnation < 3 { Format::One } else { Format::Two };
+    let options = Options { retention, format, ..Options::default() };
+    Node::start_with(Arc::new(disk.clone()), (incarnation, 0), shards, options).expect("a start")
 }
 
 fn work(node: &mut Node, has_checkpoint: bool) {

@@ -1,11 +1,11 @@
 //! The files `aside-TICKS-DELETED-CHECKSUM.parquet`: ticks that their partitions went on without.
 //!
-//! They have the columns of a checkpoint, and no series is split between two of them. The writer
-//! syncs them before it writes the record that drops their copies. No node removes them.
+//! No series is split between two of them. The writer syncs them before it writes the record that
+//! drops their copies. No node removes them.
 
 use crate::disk::Disk;
 use crate::error::{JournalError, Result};
-use crate::rows::{FILE_BYTES, RowsReader, RowsWriter, unwritable};
+use crate::rows::{FILE_BYTES, RowsReader, RowsWriter};
 use crate::shared::{Log, Shared, Worker};
 use xxhash_rust::xxh3::xxh3_64;
 use zepto_core::{Epoch, Tick};
@@ -84,16 +84,16 @@ impl AsideFile {
 pub(crate) fn write(shared: &Shared, log: &Log, all: &mut Vec<Surplus>) -> Result<()> {
     all.sort_by_key(|one| (one.deleted, one.series.key()));
     while let Some(deleted) = all.first().map(|first| first.deleted) {
-        let (mut writer, mut done) = (RowsWriter::new().map_err(unwritable)?, 0);
+        let (mut writer, mut done) = (RowsWriter::new().map_err(JournalError::unwritable)?, 0);
         while writer.bytes() < FILE_BYTES
             && let Some(one) = all.get(done).filter(|one| one.deleted == deleted)
         {
             let describe = || ((shared.names)(one.series.key().1), one.began);
             let push = |tick: &Tick| writer.push(tick, describe).map(drop);
-            one.series.read(one.from, push).map_err(unwritable)?;
+            one.series.read(one.from, push).map_err(JournalError::unwritable)?;
             done += 1;
         }
-        let (ticks, bytes) = (writer.rows, writer.finish().map_err(unwritable)?);
+        let (ticks, bytes) = (writer.rows, writer.finish().map_err(JournalError::unwritable)?);
         if ticks > 0 {
             let name = AsideFile { ticks, deleted, checksum: xxh3_64(&bytes) }.name();
             let (disk, new) = (&*shared.disk, format!("aside-{}.new", log.stream.shard));

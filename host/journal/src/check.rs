@@ -6,7 +6,6 @@ use crate::names::ROOT;
 use crate::root::Root;
 use crate::shared::{Shared, Worker};
 use std::io;
-use std::sync::atomic::Ordering::Acquire;
 use zepto_core::lock::Lock;
 
 impl Shared {
@@ -24,7 +23,7 @@ impl Shared {
         })?;
         let disk = &*self.disk;
         for log in &self.logs {
-            let missing = log.inventory.missing(disk, log.stream, log.written.load(Acquire))?;
+            let missing = log.inventory.missing(disk, log.stream)?;
             for (kind, _) in missing.iter().filter(|it| log.inventory.lose(it.0, it.1)) {
                 lost.push(log.stream.name(*kind));
                 log.wake(Worker::Shard);
@@ -43,14 +42,14 @@ impl Shared {
         Ok(())
     }
 
-    fn fail_unless_full(&self, error: &JournalError) {
+    pub fn fail_unless_full(&self, error: &JournalError) {
         if !error.is_no_room() {
             self.fail(error);
         }
     }
 
     /// Whether the folder has this root. Fails if it has one that must not be overwritten.
-    fn has_root(&self, own: &Root) -> Result<bool> {
+    pub fn has_root(&self, own: &Root) -> Result<bool> {
         match self.disk.reclaim() {
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
                 return Err(JournalError::Foreign("another process".into()));

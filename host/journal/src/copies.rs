@@ -1,10 +1,14 @@
 //! What the records say about the copies of a shard, apart from their ticks. The recorder and a
 //! replay follow the records in the same way.
 
+use crate::changes::{Changes, Mask};
 use crate::record::Record;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use zepto_chunk::Bounds;
+use zepto_core::kinds::KindSet;
 use zepto_core::{Epoch, PartitionId};
+use zepto_store::RowFilter;
 
 /// The copy of a partition in a journal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -21,32 +25,57 @@ pub struct CopyState {
     pub is_filling: bool,
 }
 
-/// By partition: the first sequence at which it has changed other than by new ticks.
-pub(crate) type Changes = BTreeMap<PartitionId, u64>;
+/// By partition: the ticks that a copy should have, and lacks because their chunks were damaged.
+pub(crate) type Holes = BTreeMap<PartitionId, Vec<Bounds>>;
 
 #[derive(Debug, Default)]
 pub(crate) struct Copies {
     pub all: BTreeMap<PartitionId, CopyState>,
+    /// No list is empty.
+    pub holes: Holes,
     /// Since the last checkpoint.
     pub changes: Changes,
-}
-
-pub(crate) fn note_change(changes: &mut Changes, partition: PartitionId, from: u64) {
-    changes.entry(partition).and_modify(|first| *first = from.min(*first)).or_insert(from);
+    /// The series of the next deletion, and its first sequence and kinds.
+    selected: BTreeSet<(u16, u32)>,
+    narrowed: Option<(u64, KindSet)>,
 }
 
 impl Copies {
+    /// A copy loses its ticks from a sequence on.
+    fn cut(&mut self, partition: PartitionId, from: u64) {
+        self.changes.note(partition, from);
+        let mut holes = self.holes.remove(&partition).unwrap_or_default();
+        holes.retain(|hole| hole.sequences.0 < from);
+        holes.iter_mut().for_each(|hole| hole.sequences.1 = hole.sequences.1.min(from - 1));
+        self.add_holes(partition, holes);
+    }
+
+    pub fn add_holes(&mut self, partition: PartitionId, holes: Vec<Bounds>) {
+        if !holes.is_empty() {
+            self.holes.entry(partition).or_default().extend(holes);
+        }
+    }
+
     pub fn follow(&mut self, record: Record) {
-        let Some(partition) = record.partition() else { return };
         match record {
-            Record::Open { .. } | Record::Close { .. } => {
-                note_change(&mut self.changes, partition, 0);
-            }
-            Record::Fill { from, .. } | Record::Delete { from, .. } => {
-                note_change(&mut self.changes, partition, from);
+            Record::Open { partition, .. } | Record::Close { partition } => self.cut(partition, 0),
+            Record::Fill { partition, from } => self.cut(partition, from),
+            Record::Selected { table, symbol } => drop(self.selected.insert((table, symbol))),
+            Record::Narrowed { first, kinds, .. } => self.narrowed = Some((first, kinds)),
+            Record::Delete { partition, first_ns, last_ns, from, below, whole_table } => {
+                let (first, kinds) = self.narrowed.take().unwrap_or((0, KindSet::ALL));
+                let rows = RowFilter { times: first_ns..=last_ns, sequences: first..below, kinds };
+                let mut series = core::mem::take(&mut self.selected);
+                series.retain(|(table, _)| whole_table != Some(*table));
+                self.changes.note_deleted(
+                    partition,
+                    vec![Mask { series, whole_table, rows }],
+                    from,
+                );
             }
             _ => {}
         }
+        let Some(partition) = record.partition() else { return };
         match (record, self.all.get_mut(&partition)) {
             (Record::Open { base_epoch, began, .. }, _) => {
                 let (settled, deleted, is_filling) = (1, 0, false);

@@ -1,6 +1,8 @@
 //! The calls that reach the folder of a journal.
 
 use crate::error::{JournalError, Result};
+use crate::names::DAMAGED;
+use rustix::io::Errno;
 use std::io;
 use std::sync::Arc;
 
@@ -94,14 +96,42 @@ impl dyn Disk {
         }
     }
 
+    /// Keeps a file for the operator. `names` are those of the folder.
+    pub(crate) fn set_aside(&self, name: &str, names: &[String]) -> Result<()> {
+        let aside = format!("{DAMAGED}{name}");
+        // Either of two such files may be the better one.
+        if names.contains(&aside) {
+            return Ok(());
+        }
+        self.rename(name, &aside).map_err(JournalError::disk("rename", name))
+    }
+
+    /// Whether a file passes a check when it comes from the disk, and not from its cache. One that
+    /// the device cannot read does not: it would keep the node from starting.
+    pub(crate) fn passes(
+        &self,
+        name: &str,
+        check: impl Fn(&dyn DiskFile) -> io::Result<bool>,
+    ) -> Result<bool> {
+        let checked = retry(|| {
+            let file = self.open(name)?;
+            file.drop_cache().and_then(|()| check(&*file))
+        });
+        checked.or_else(|error| match error.kind() {
+            io::ErrorKind::NotFound => Ok(false),
+            _ if Errno::from_io_error(&error) == Some(Errno::IO) => Ok(false),
+            _ => Err(unreadable(name, error)),
+        })
+    }
+
+    /// The same for a check of all bytes.
+    pub(crate) fn is_sound(&self, name: &str, check: impl Fn(&[u8]) -> bool) -> Result<bool> {
+        self.passes(name, |file| Ok(check(&all_bytes(file)?)))
+    }
+
     /// All bytes of a file that should be there.
     pub(crate) fn read(&self, name: &str) -> Result<Vec<u8>> {
-        let read = retry(|| {
-            let file = self.open(name)?;
-            let mut bytes = vec![0; file.size()? as usize];
-            file.read_at(&mut bytes, 0).map(|()| bytes)
-        });
-        read.map_err(|error| unreadable(name, error))
+        retry(|| all_bytes(&*self.open(name)?)).map_err(|error| unreadable(name, error))
     }
 
     /// Writes a new file and syncs it, but not its name.
@@ -130,6 +160,11 @@ impl dyn Disk {
         self.rename(&format!("{name}.new"), name).map_err(JournalError::disk("replace", name))?;
         self.sync_names()
     }
+}
+
+fn all_bytes(file: &dyn DiskFile) -> io::Result<Vec<u8>> {
+    let mut bytes = vec![0; file.size()? as usize];
+    file.read_at(&mut bytes, 0).map(|()| bytes)
 }
 
 /// The error for a file that cannot be read. Only one that is missing counts as damaged.

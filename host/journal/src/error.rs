@@ -63,6 +63,10 @@ impl JournalError {
         move |source| Self::Disk { action, name: name.to_owned(), source }
     }
 
+    pub(crate) fn unwritable(why: impl ToString) -> Self {
+        Self::disk("encode", "a checkpoint")(io::Error::other(why.to_string()))
+    }
+
     pub(crate) fn damaged(name: &str, why: impl ToString) -> Self {
         Self::Damaged { name: name.to_owned(), why: why.to_string() }
     }

@@ -10,13 +10,36 @@ use crate::names::{Kind, Stream};
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Mutex;
-use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
-use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::{Acquire, Release};
+use xxhash_rust::xxh3::xxh3_64;
 use zepto_core::lock::Lock;
-use zepto_core::slot::SLOT_BYTES;
 
-/// Places that a check reads in what was written since the last one.
-const SAMPLES: u64 = 256;
+/// Places that a check reads in what was written since the last one, and the bytes of each.
+const SAMPLES: usize = 256;
+const SAMPLE_BYTES: usize = 96;
+
+/// The end of a block. Writes make a log that was cut long again, but leave other bytes there.
+#[derive(Clone, Copy)]
+struct Sample {
+    file: Kind,
+    offset: u64,
+    bytes: usize,
+    checksum: u64,
+}
+
+/// Of the blocks since the last check, and the one before them.
+struct Samples {
+    /// Evenly spread; the last one is that of the last block.
+    all: Vec<Sample>,
+    blocks: usize,
+}
+
+impl Default for Samples {
+    fn default() -> Self {
+        Self { all: Vec::with_capacity(SAMPLES + 1), blocks: 0 }
+    }
+}
 
 /// A file is added after it has its name, and forgotten before it loses it.
 #[derive(Default)]
@@ -24,13 +47,46 @@ pub(crate) struct Inventory {
     /// `None` for a lost file.
     files: Mutex<BTreeMap<Kind, Option<Stamp>>>,
     has_lost: AtomicBool,
-    /// The end of the log at the last check.
-    checked: AtomicU64,
+    samples: Mutex<Samples>,
 }
 
 impl Inventory {
     pub fn add(&self, kind: Kind, stamp: Stamp) {
         self.files.locked().insert(kind, Some(stamp));
+    }
+
+    /// Adds a file that a start has found damaged.
+    pub fn add_lost(&self, kind: Kind) {
+        self.files.locked().insert(kind, None);
+        self.has_lost.store(true, Release);
+    }
+
+    /// `None` if the file is lost or obsolete.
+    pub fn stamp(&self, kind: Kind) -> Option<Stamp> {
+        *self.files.locked().get(&kind)?
+    }
+
+    /// All files; the stamp of a lost one is `None`.
+    pub fn files(&self) -> BTreeMap<Kind, Option<Stamp>> {
+        self.files.locked().clone()
+    }
+
+    /// A block was written at an offset of a log.
+    pub fn note_block(&self, file: Kind, offset: u64, block: &[u8]) {
+        let Samples { all, blocks } = &mut *self.samples.locked();
+        if !blocks.is_multiple_of((*blocks / SAMPLES + 1).next_power_of_two()) {
+            all.pop();
+        } else if all.len() >= SAMPLES {
+            let mut stays = false;
+            all.retain(|_| {
+                stays = !stays;
+                stays
+            });
+        }
+        let (before, end) = block.split_at(block.len().saturating_sub(SAMPLE_BYTES));
+        let offset = offset + before.len() as u64;
+        all.push(Sample { file, offset, bytes: end.len(), checksum: xxh3_64(end) });
+        *blocks += 1;
     }
 
     pub fn forget(&self, is_obsolete: impl Fn(Kind) -> bool) {
@@ -53,56 +109,55 @@ impl Inventory {
         self.files.locked().get(&kind) == Some(&None)
     }
 
-    /// The files that the folder no longer has, apart from those that are known to be lost. The log
-    /// was written up to `written` before the call.
+    /// The files that the folder no longer has, apart from those that are known to be lost.
     pub fn missing(
         &self,
         disk: &(dyn Disk + 'static),
         stream: Stream,
-        written: u64,
     ) -> Result<Vec<(Kind, Stamp)>> {
-        let (files, checked) = (self.files.locked().clone(), self.checked.load(Relaxed));
-        let (mut missing, mut end) = (Vec::new(), written);
-        let stride = (written.saturating_sub(checked) / SAMPLES + 1).next_multiple_of(SLOT_BYTES);
-        let samples = (checked..written).step_by(stride as usize);
-        for (kind, stamp) in files.into_iter().rev() {
-            let name = stream.name(kind);
-            let log = match kind {
-                Kind::Log(start) => start..core::mem::replace(&mut end, start.min(written)),
-                _ => 0..0,
-            };
-            let Some(stamp) = stamp else { continue };
-            // Writes make a log that was cut long again, but leave a hole.
-            let places = samples.clone().chain([log.start + SLOT_BYTES, log.end]);
-            let places = places.filter(|place| (log.start + SLOT_BYTES..=log.end).contains(place));
+        let (samples, mut missing) = (self.samples.locked().all.clone(), Vec::new());
+        for (kind, stamp) in self.files() {
+            let (name, Some(stamp)) = (stream.name(kind), stamp) else { continue };
             let is_there = match disk.find(&name, stamp)? {
-                Some(file) => has_records_before(&*file, places.map(|place| place - log.start))
+                Some(file) => has_all(&*file, samples.iter().filter(|sample| sample.file == kind))
                     .map_err(JournalError::disk("read", &name))?,
                 None => false,
             };
             missing.extend((!is_there).then_some((kind, stamp)));
         }
-        if missing.is_empty() {
-            self.checked.store(written, Relaxed);
+        if let Some(last) = samples.last() {
+            let Samples { all, blocks } = &mut *self.samples.locked();
+            all.retain(|sample| (sample.file, sample.offset) >= (last.file, last.offset));
+            *blocks = 0;
         }
         Ok(missing)
+    }
+
+    /// Nothing more is written to a log, so its size shows from now on whether it was cut.
+    pub fn note_end(&self, kind: Kind, size: u64) {
+        if let Some(Some(stamp)) = self.files.locked().get_mut(&kind) {
+            stamp.size = stamp.size.max(size);
+        }
     }
 
     /// Notes a missing file as lost. Returns false if the journal itself has replaced it meanwhile.
     pub fn lose(&self, kind: Kind, stamp: Stamp) -> bool {
         let mut files = self.files.locked();
-        let is_lost = files.get_mut(&kind).and_then(|it| it.take_if(|it| *it == stamp)).is_some();
+        let is_lost = files
+            .get_mut(&kind)
+            .and_then(|it| it.take_if(|it| it.identity == stamp.identity))
+            .is_some();
         self.has_lost.fetch_or(is_lost, Release);
         is_lost
     }
 }
 
-fn has_records_before(file: &dyn DiskFile, offsets: impl Iterator<Item = u64>) -> io::Result<bool> {
-    for offset in offsets {
-        let mut bytes = [0; SLOT_BYTES as usize];
-        match file.read_at(&mut bytes, offset - SLOT_BYTES) {
+fn has_all<'a>(file: &dyn DiskFile, samples: impl Iterator<Item = &'a Sample>) -> io::Result<bool> {
+    for sample in samples {
+        let bytes = &mut [0; SAMPLE_BYTES][..sample.bytes];
+        match file.read_at(bytes, sample.offset) {
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(false),
-            Ok(()) if bytes.iter().all(|byte| *byte == 0) => return Ok(false),
+            Ok(()) if xxh3_64(bytes) != sample.checksum => return Ok(false),
             read => read?,
         }
     }

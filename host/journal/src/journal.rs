@@ -1,23 +1,26 @@
 //! The journal of a running node: how it goes on from what was found, and how it ends.
 
 use crate::aside::AsideFile;
+use crate::block::LogFile;
 use crate::checkpoint::Checkpointer;
-use crate::disk::{Disk, DiskFile, Stamp};
+use crate::disk::{Disk, Stamp};
 use crate::error::{JournalError, Result};
 use crate::inventory::Inventory;
 use crate::manifest::Manifest;
-use crate::names::{Kind, Stream};
+use crate::names::{Format, Kind, Stream};
 use crate::next_root::{judged_lives, next_root};
 use crate::position::Positions;
 use crate::recorder::Recorder;
 use crate::recover::{Found, Recovered};
 use crate::root::Root;
+use crate::scrub::{Findings, Pace};
 use crate::shared::{Counters, Log, Shared, Unsynced, Worker};
+use crate::slices::Grain;
 use crate::syncer::Syncer;
 use crate::writer::Writer;
 use std::collections::BTreeSet;
 use std::io;
-use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::Ordering::{Relaxed, Release};
 use std::sync::mpsc::sync_channel;
 use std::sync::{Arc, Mutex};
 use zepto_core::Incarnation;
@@ -25,7 +28,7 @@ use zepto_core::controllers::full_disk::Space;
 use zepto_core::dedupe::Producers;
 use zepto_core::lock::Lock;
 use zepto_core::time::Nanos;
-use zepto_core::topology::journals::Life;
+use zepto_core::topology::journals::{Condition, Life};
 use zepto_store::Store;
 
 /// Whose journal it is, and its limits.
@@ -43,6 +46,10 @@ pub struct Setup {
     pub interval: u64,
     /// Free bytes of the disk below which ticks are refused.
     pub reserve: u64,
+    /// The newest format that the cluster allows. A journal never goes back to an earlier one.
+    pub format: Format,
+    /// The sizes within checkpoints.
+    pub grain: Grain,
     /// The name of a symbol.
     pub names: Arc<dyn Fn(u32) -> String + Send + Sync>,
 }
@@ -72,7 +79,7 @@ pub struct Parts {
 impl Journal {
     /// Goes on with a journal, or begins one. `shards` has what each shard has recovered.
     ///
-    /// A journal that is new, damaged or has another number of shards is not
+    /// A journal that is new, has a damaged log or manifest, or has another number of shards is not
     /// [complete](Self::is_complete) until every shard has written a checkpoint. Its earlier files
     /// stay until then.
     ///
@@ -96,8 +103,8 @@ impl Journal {
         if let Some(old) = found.root.as_ref().filter(|_| goes_on) {
             // The positions that have shown this are replaced next.
             let lives = judged_lives(old, &shards);
-            if lives != old.lives {
-                Root { lives, ..old.clone() }.write(&*disk)?;
+            if (&lives, root.format) != (&old.lives, old.format) {
+                Root { lives, format: root.format, ..old.clone() }.write(&*disk)?;
             }
         }
         let is_copy = shards.iter().any(|shard| shard.is_copy);
@@ -105,7 +112,7 @@ impl Journal {
         for (shard, recovered) in (0..).zip(&shards) {
             let stream = Stream { generation: root.generation, shard };
             let saved = recovered.log.as_ref().filter(|_| goes_on);
-            starts.push(begin_log(found, stream, saved)?);
+            starts.push(begin_log(found, (stream, root.format), saved)?);
         }
         if goes_on {
             root.write(&*disk)?;
@@ -114,6 +121,8 @@ impl Journal {
         let (logs, files): (Vec<Log>, Vec<_>) = starts.into_iter().unzip();
         let shared = Arc::new(Shared {
             disk,
+            is_converting: (root.format == Format::Two).into(),
+            grain: setup.grain,
             root: Mutex::new(root),
             shards_pending: if goes_on { 0 } else { logs.len() }.into(),
             names: Arc::clone(&setup.names),
@@ -142,7 +151,11 @@ impl Journal {
 
     /// The incarnations whose ticks the journal has, for the offer of the node.
     pub fn lives(&self) -> Vec<Life> {
-        self.shared.root.locked().lives.clone()
+        let mut lives = self.shared.root.locked().lives.clone();
+        if !self.findings().holes.is_empty() {
+            lives.iter_mut().rev().skip(1).for_each(|life| life.condition = Condition::Damaged);
+        }
+        lives
     }
 
     /// What was wrong with files at the start.
@@ -185,6 +198,43 @@ impl Journal {
     /// The system has refused a call, so not all files were checked.
     pub fn check_files(&self, lost: &mut Vec<String>) -> Result<()> {
         self.shared.check_files(lost)
+    }
+
+    /// Has the files converted to a later format, as soon as the disk has room for both. Earlier
+    /// programs refuse the journal from then on. Call it until [`Self::format`] is that one.
+    pub fn convert(&self, format: Format) {
+        let (shared, mut root) = (&self.shared, self.shared.root.locked());
+        let may_write = shared.is_complete() && !root.is_stopped && self.failure().is_none();
+        if format <= root.format || !may_write || !shared.has_root(&root).is_ok_and(|has| has) {
+            return;
+        }
+        let marked = Root { format, ..root.clone() };
+        if let Err(error) = marked.write(&*shared.disk) {
+            return shared.fail_unless_full(&error);
+        }
+        *root = marked;
+        shared.is_converting.store(true, Release);
+        shared.logs.iter().for_each(|log| log.wake(Worker::Checkpointer));
+    }
+
+    /// The earliest format that a checkpoint has.
+    pub fn format(&self) -> Format {
+        let is_converted = self.shared.logs.iter().all(|log| log.is_converted.load(Relaxed));
+        if is_converted { Format::Two } else { Format::One }
+    }
+
+    /// Has all files read from the disk, and the damaged ones [written again](Self::is_rewriting).
+    pub fn scrub(&self, pace: Pace) {
+        for log in &self.shared.logs {
+            log.findings.locked().begin(pace);
+            log.wake(Worker::Checkpointer);
+        }
+    }
+
+    /// How far that is, and what is damaged.
+    pub fn findings(&self) -> Findings {
+        let all = self.shared.logs.iter().map(|log| log.findings.locked().clone());
+        all.fold(Findings::default(), Findings::merge)
     }
 
     /// Whether lost files are not replaced yet. No further tick counts as synced meanwhile.
@@ -281,6 +331,7 @@ impl Journal {
             return Ok(());
         }
         for log in &shared.logs {
+            shared.remove_spare(log)?;
             shared.sync(log)?;
             log.positions.set_synced(log.synced.load(Relaxed), true)?;
         }
@@ -293,24 +344,24 @@ impl Journal {
 /// Begins the next file of a log, at the end of what was replayed.
 fn begin_log(
     found: &Found,
-    stream: Stream,
+    (stream, format): (Stream, Format),
     saved: Option<&(Manifest, u64)>,
-) -> Result<(Log, Arc<dyn DiskFile>)> {
+) -> Result<(Log, LogFile)> {
     let disk: &(dyn Disk + 'static) = &*found.disk;
     let end = saved.map_or(0, |(_, end)| *end);
     let inventory = Inventory::default();
     for (name, kind) in stream.files(&found.names) {
         match kind {
             // It follows a torn end. Nothing in it was synced, or the journal would be damaged.
-            Kind::Log(start) if start >= end => disk.delete(name)?,
+            Kind::Log(start, _) if start >= end => disk.delete(name)?,
             Kind::Position => {}
             _ if name == stream.name(kind) => inventory.add(kind, disk.stamp(name)?),
             _ => {}
         }
     }
-    let name = stream.log(end);
+    let name = stream.name(Kind::Log(end, format));
     let file = disk.create(&name).map_err(JournalError::disk("create", &name))?;
-    inventory.add(Kind::Log(end), Stamp::of(&name, &*file)?);
+    inventory.add(Kind::Log(end, format), Stamp::of(&name, &*file)?);
     let log = Log {
         stream,
         inventory,
@@ -319,8 +370,12 @@ fn begin_log(
         written: end.into(),
         synced: end.into(),
         synced_block: 0.into(),
-        checkpoint: saved.map_or(0, |(manifest, _)| manifest.position).into(),
-        checkpoint_bytes: saved.map_or(0, |(manifest, _)| manifest.bytes()).into(),
+        checkpoint: 0.into(),
+        checkpoint_bytes: 0.into(),
+        is_converted: (format == Format::Two).into(),
+        saved_image: 0.into(),
+        spare: Mutex::default(),
+        findings: Mutex::default(),
         takes_image: true.into(),
         is_checkpoint_owed: saved.is_none().into(),
         limit: u64::MAX.into(),
@@ -329,22 +384,25 @@ fn begin_log(
         calls: Default::default(),
         wakers: Default::default(),
     };
-    Ok((log, file))
+    saved.iter().for_each(|(manifest, _)| log.note_manifest(manifest));
+    Ok((log, LogFile { start: end, format, file }))
 }
 
 impl Parts {
     fn new(
         (shared, shard): (&Arc<Shared>, usize),
-        Recovered { producers, copies, log, records, damage, .. }: Recovered,
-        file: Arc<dyn DiskFile>,
+        Recovered { producers, copies, log, records, damage, flawed, .. }: Recovered,
+        file: LogFile,
     ) -> Result<Self> {
         let ((blocks, taken), (returned, buffers)) = (sync_channel(1), sync_channel(1));
         let (images, received) = sync_channel(1);
         let is_first = !shared.is_complete();
+        shared.logs[shard].findings.locked().note_holes(&copies.holes, &[]);
         let mut recorder =
             Recorder::new((shared.clone(), shard), (blocks, buffers), copies, &producers);
         if !is_first {
             records.into_iter().for_each(|record| recorder.record(record));
+            flawed.into_iter().for_each(|kind| shared.logs[shard].inventory.add_lost(kind));
         }
         if !damage.is_empty() {
             // It replaces a manifest of which one copy is damaged.
@@ -356,21 +414,12 @@ impl Parts {
             blocks: taken,
             returned,
             images,
-            file: (shared.logs[shard].first, file),
+            file,
             waiting: None,
             bytes: Vec::new(),
         };
-        let checkpointer = Checkpointer {
-            shared: shared.clone(),
-            shard,
-            images: received,
-            manifest: log.filter(|_| !is_first).map(|(manifest, _)| manifest).unwrap_or_default(),
-            is_first,
-            changes: Default::default(),
-            filling: Default::default(),
-            paused: None,
-        };
-        checkpointer.tidy(&shared.logs[shard])?;
+        let manifest = log.filter(|_| !is_first).map(|(manifest, _)| manifest);
+        let checkpointer = Checkpointer::new((shared.clone(), shard), received, manifest)?;
         let syncer = Syncer { shared: shared.clone(), shard, due: None };
         Ok(Self { recorder, producers, writer, syncer, checkpointer })
     }

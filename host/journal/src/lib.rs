@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! shard ── Recorder ── blocks ──> Writer ──> log files <── Syncer
-//!                                   └── image ──> Checkpointer ──> Parquet files, manifest
+//!                                   └── image ──> Checkpointer ──> slices, manifest
 //! ```
 //!
 //! A shard does no I/O. Its [`Recorder`] collects a [`Record`] for every change of the store, and
@@ -19,14 +19,19 @@
 
 mod aside;
 mod block;
+mod changes;
 mod check;
 mod checkpoint;
+mod compat;
 mod copies;
+mod dense;
 mod disk;
+mod draft;
 mod error;
 mod folder;
 mod inventory;
 mod journal;
+mod loading;
 mod manifest;
 mod names;
 mod next_root;
@@ -39,10 +44,13 @@ mod replay;
 mod root;
 mod rows;
 mod salvage;
+mod scrub;
 mod sealed;
 mod shared;
+mod slices;
 mod symbols;
 mod syncer;
+mod tidy;
 mod writer;
 
 pub use aside::AsideFile;
@@ -52,10 +60,13 @@ pub use disk::{Disk, DiskFile};
 pub use error::JournalError;
 pub use folder::Folder;
 pub use journal::{Journal, Parts, Setup};
+pub use names::Format;
 pub use record::Record;
 pub use recorder::Recorder;
 pub use recover::{Found, Recovered};
-pub use salvage::Salvage;
+pub use salvage::{Salvage, Source};
+pub use scrub::{Findings, Pace};
 pub use shared::{Counters, Worker};
+pub use slices::Grain;
 pub use syncer::Syncer;
 pub use writer::Writer;

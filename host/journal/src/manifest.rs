@@ -2,27 +2,42 @@
 //!
 //! The fields never change within a format.
 
+use crate::compat::Layer;
 use crate::copies::CopyState;
+use crate::error::Result;
+use crate::names::{Format, Kind};
+use crate::sealed::{Unsealed, unseal_with};
+use crate::slices::catalog::Catalog;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use xxhash_rust::xxh3::xxh3_64;
 use zepto_core::slot::Expired;
 use zepto_core::{PartitionId, ProducerId};
+use zepto_store::Left;
 
 /// Marks the table of one entry of [`Retained::firsts`]. No series has such a table, so earlier
 /// releases pass over it.
 const FORGOTTEN: u16 = 1 << 15;
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Manifest {
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Manifest<T = Ticks> {
     /// The position at which the log goes on.
     pub position: u64,
     pub copies: BTreeMap<PartitionId, SavedCopy>,
     /// The one that was seen longest ago first.
     pub producers: Vec<SavedProducer>,
-    /// The oldest first. A series has higher sequences in each of them than in those before.
-    pub layers: Vec<Layer>,
+    pub ticks: T,
     /// The number of the next file with ticks.
     pub next_file: u64,
+}
+
+/// Where the ticks are. The format of the manifest tells which kind it has.
+#[derive(Clone, Debug, Serialize)]
+#[serde(untagged)]
+pub(crate) enum Ticks {
+    /// The oldest first. A series has higher sequences in each of them than in those before.
+    Layers(Vec<Layer>),
+    Slices(Catalog),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -52,15 +67,6 @@ pub(crate) struct SavedProducer {
     pub numbers: Vec<(PartitionId, u64)>,
 }
 
-/// The ticks that one checkpoint has written.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Layer {
-    pub files: Vec<SavedFile>,
-    /// The sequences of each partition that count: from the first one up to, but without, the
-    /// second. Other ticks in the files were deleted, cut off, or written again since.
-    pub ranges: BTreeMap<PartitionId, (u64, u64)>,
-}
-
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct SavedFile {
     pub number: u64,
@@ -68,6 +74,28 @@ pub(crate) struct SavedFile {
     /// The xxh3 of all bytes.
     pub checksum: u64,
     pub rows: u64,
+}
+
+impl SavedFile {
+    pub fn matches(&self, bytes: &[u8]) -> bool {
+        (bytes.len() as u64, xxh3_64(bytes)) == (self.bytes, self.checksum)
+    }
+}
+
+impl SavedCopy {
+    /// Notes what retention had left of a series when it was written.
+    pub fn note_left(&mut self, series: (u16, u32), left: Left) {
+        let Some(retained) = &mut self.retained else { return };
+        retained.kept_from = retained.kept_from.max(left.expired_below);
+        // The files may have ticks from before retention removed the series.
+        let forgotten = retained.forgotten().map_or(0, |ticks| ticks.below);
+        retained.firsts.insert(series, left.expired_below.max(left.first.min(forgotten)));
+    }
+
+    /// The sequence from which the ticks of a series in the files count, if any do.
+    pub fn first(&self, series: (u16, u32)) -> Option<u64> {
+        self.retained.as_ref().map_or(Some(0), |retained| retained.firsts.get(&series).copied())
+    }
 }
 
 impl Retained {
@@ -92,12 +120,49 @@ impl Retained {
     }
 }
 
+impl<T> Manifest<T> {
+    fn tagged(self, tag: fn(T) -> Ticks) -> Manifest {
+        let Self { position, copies, producers, ticks, next_file } = self;
+        Manifest { position, copies, producers, ticks: tag(ticks), next_file }
+    }
+}
+
 impl Manifest {
-    pub fn files(&self) -> impl Iterator<Item = &SavedFile> {
-        self.layers.iter().flat_map(|layer| &layer.files)
+    pub fn empty(format: Format) -> Self {
+        let ticks = match format {
+            Format::One => Ticks::Layers(Vec::new()),
+            Format::Two => Ticks::Slices(Catalog::default()),
+        };
+        Self { position: 0, copies: BTreeMap::new(), producers: Vec::new(), ticks, next_file: 0 }
+    }
+
+    pub fn unseal(name: &str, bytes: &[u8]) -> Result<Unsealed<Self>> {
+        unseal_with(name, bytes, |format, body| match format {
+            Format::One => Ok(Manifest::tagged(postcard::from_bytes(body)?, Ticks::Layers)),
+            Format::Two => Ok(Manifest::tagged(postcard::from_bytes(body)?, Ticks::Slices)),
+        })
+    }
+
+    pub fn format(&self) -> Format {
+        if self.catalog().is_some() { Format::Two } else { Format::One }
+    }
+
+    pub fn catalog(&self) -> Option<&Catalog> {
+        match &self.ticks {
+            Ticks::Layers(_) => None,
+            Ticks::Slices(catalog) => Some(catalog),
+        }
+    }
+
+    pub fn files(&self) -> BTreeMap<Kind, SavedFile> {
+        let entry = |file: &SavedFile| (Kind::Rows(file.number, self.format()), *file);
+        match &self.ticks {
+            Ticks::Layers(all) => all.iter().flat_map(|layer| &layer.files).map(entry).collect(),
+            Ticks::Slices(catalog) => catalog.files.iter().map(entry).collect(),
+        }
     }
 
     pub fn bytes(&self) -> u64 {
-        self.files().fold(0, |sum, file| sum.saturating_add(file.bytes))
+        self.files().values().fold(0, |sum, file| sum.saturating_add(file.bytes))
     }
 }

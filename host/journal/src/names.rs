@@ -2,14 +2,32 @@
 //!
 //! All files of a shard begin with its *stream*: the generation of the journal, and the number of
 //! the shard. A node begins a new generation when it writes everything again: with another number
-//! of shards, and after damage.
+//! of shards, and after damage to a log or a manifest.
 
 use zepto_core::hash::mix;
+use zepto_core::version::Version;
 
 /// The file that says which generation is the current one.
 pub(crate) const ROOT: &str = "journal";
 /// With this begins the name of a file that is kept for the operator.
 pub(crate) const DAMAGED: &str = "damaged-";
+
+/// The format of a file. A journal that is being converted has files of both.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Format {
+    /// Records of 64 bytes, and checkpoints in Parquet.
+    #[default]
+    One = 1,
+    /// Dense records, and checkpoints in chunks.
+    Two = 2,
+}
+
+impl Format {
+    /// The newest one that all programs of a cluster can read.
+    pub fn of(version: Version) -> Self {
+        if version.has_chunks() { Self::Two } else { Self::One }
+    }
+}
 
 /// The files of one shard.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,9 +40,9 @@ pub(crate) struct Stream {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Kind {
     /// Blocks from this position on.
-    Log(u64),
+    Log(u64, Format),
     /// Ticks of a checkpoint, with this number.
-    Rows(u64),
+    Rows(u64, Format),
     Manifest,
     Position,
 }
@@ -34,15 +52,15 @@ impl Stream {
     pub fn of(name: &str) -> Option<(Self, Kind)> {
         let (stem, ending) = name.split_once('.')?;
         let numbers: Option<Vec<u64>> = stem.split('-').map(|part| part.parse().ok()).collect();
-        let (generation, shard, kind) = match (numbers?.as_slice(), ending) {
-            (&[generation, shard, position], "log") => (generation, shard, Kind::Log(position)),
-            (&[generation, shard, number], "parquet") => (generation, shard, Kind::Rows(number)),
-            (&[generation, shard], "manifest" | "manifest.new") => {
-                (generation, shard, Kind::Manifest)
-            }
-            (&[generation, shard], "position" | "position.new") => {
-                (generation, shard, Kind::Position)
-            }
+        let numbers = numbers?;
+        let (&[generation, shard], rest) = numbers.split_first_chunk()?;
+        let kind = match (rest, ending) {
+            (&[position], "log") => Kind::Log(position, Format::One),
+            (&[position], "blocks") => Kind::Log(position, Format::Two),
+            (&[number], "parquet") => Kind::Rows(number, Format::One),
+            (&[number], "ticks") => Kind::Rows(number, Format::Two),
+            ([], "manifest" | "manifest.new") => Kind::Manifest,
+            ([], "position" | "position.new") => Kind::Position,
             _ => return None,
         };
         Some((Self { generation, shard: shard.try_into().ok()? }, kind))
@@ -56,34 +74,30 @@ impl Stream {
         })
     }
 
-    /// The stream of a file that was set aside.
+    /// The stream of a file that was set aside with all others of its stream.
     pub fn of_damaged(name: &str) -> Option<Self> {
-        Some(Self::of(name.strip_prefix(DAMAGED)?)?.0)
+        let (stream, kind) = Self::of(name.strip_prefix(DAMAGED)?)?;
+        (!matches!(kind, Kind::Rows(_, Format::Two))).then_some(stream)
     }
 
     pub fn name(self, kind: Kind) -> String {
+        let Self { generation, shard } = self;
         match kind {
-            Kind::Log(position) => self.log(position),
-            Kind::Rows(number) => self.rows(number),
-            Kind::Manifest => self.manifest(),
-            Kind::Position => self.position(),
+            Kind::Log(start, Format::One) => format!("{generation}-{shard}-{start:016}.log"),
+            Kind::Log(start, Format::Two) => format!("{generation}-{shard}-{start:016}.blocks"),
+            Kind::Rows(number, Format::One) => format!("{generation}-{shard}-{number:06}.parquet"),
+            Kind::Rows(number, Format::Two) => format!("{generation}-{shard}-{number:06}.ticks"),
+            Kind::Manifest => format!("{generation}-{shard}.manifest"),
+            Kind::Position => format!("{generation}-{shard}.position"),
         }
     }
 
     pub fn manifest(self) -> String {
-        format!("{}-{}.manifest", self.generation, self.shard)
+        self.name(Kind::Manifest)
     }
 
     pub fn position(self) -> String {
-        format!("{}-{}.position", self.generation, self.shard)
-    }
-
-    pub fn log(self, position: u64) -> String {
-        format!("{}-{}-{position:016}.log", self.generation, self.shard)
-    }
-
-    pub fn rows(self, number: u64) -> String {
-        format!("{}-{}-{number:06}.parquet", self.generation, self.shard)
+        self.name(Kind::Position)
     }
 
     /// The seed of checksums, so that bytes of another stream or from another place fail.

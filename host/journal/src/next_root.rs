@@ -31,10 +31,11 @@ pub(crate) fn judged_lives(old: &Root, shards: &[Recovered]) -> Vec<Life> {
 /// The generations and shards whose files may have ticks that the replay has not brought back.
 fn set_aside(found: &Found, old: &Root, shards: &[Recovered]) -> BTreeSet<(u64, u16)> {
     let damaged: Vec<u16> = shards.iter().flat_map(|shard| shard.damaged.clone()).collect();
+    let holed: Vec<u16> = shards.iter().flat_map(|shard| shard.holed.clone()).collect();
     let is_unread = |stream: &Stream| match stream.generation == old.generation {
         // Nothing tells which files have ticks.
         _ if found.root.is_none() => true,
-        true => damaged.contains(&stream.shard),
+        true => damaged.contains(&stream.shard) || holed.contains(&stream.shard),
         // The root may be older than the files.
         false if !damaged.is_empty() => true,
         // A node that has stopped had removed those that it replaced, so somebody has put it here.
@@ -72,5 +73,9 @@ pub(crate) fn next_root(found: &Found, setup: &Setup, shards: &[Recovered], goes
         boot: found.boot.clone(),
         is_stopped: false,
         damaged: damaged.collect(),
+        format: shards
+            .iter()
+            .map(|shard| shard.format)
+            .fold(old.format.max(setup.format), Ord::max),
     }
 }

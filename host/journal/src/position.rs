@@ -83,6 +83,16 @@ impl Positions {
         Ok(disk.find(&self.stream.position(), stamp)?.is_some())
     }
 
+    /// Whether all numbers in the file are intact.
+    pub fn is_sound(&self, disk: &(dyn Disk + 'static)) -> Result<bool> {
+        let open = self.open.locked();
+        disk.is_sound(&self.stream.position(), |bytes| {
+            let all = [Mark::Written as usize, Mark::Synced as usize, IDENTITY, MOUNT];
+            bytes.len() == open.bytes.len()
+                && all.iter().all(|at| get(bytes, self.stream, *at).is_some())
+        })
+    }
+
     /// Writes the file again.
     pub fn restore(&self, disk: &(dyn Disk + 'static)) -> Result<()> {
         let mut open = self.open.locked();

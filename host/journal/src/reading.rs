@@ -3,26 +3,24 @@
 //! A log ends at its first block that is not intact. That is a *torn end* if the block was never
 //! confirmed: it was not synced and the machine has restarted, or its write has not returned.
 //! Anything else is damage. Nothing is read behind a damaged block, because ticks get their
-//! sequences from their order. A damaged file of a checkpoint costs only its own ticks.
+//! sequences from their order.
 
-use crate::block::Blocks;
+use crate::block::{self, Blocks};
 use crate::disk::{retry, unreadable};
 use crate::error::{JournalError, Result};
-use crate::manifest::{Layer, Manifest, SavedFile};
+use crate::manifest::Manifest;
 use crate::names::{Kind, Stream};
 use crate::position::{Mark, SavedPositions};
 use crate::recover::{Found, Recovered};
 use crate::replay::Replay;
 use crate::root::Root;
-use crate::rows::RowsReader;
-use crate::sealed::{Unsealed, unseal};
+use crate::sealed::Unsealed;
 use std::sync::atomic::Ordering::Relaxed;
-use xxhash_rust::xxh3::xxh3_64;
 use zepto_core::defect::Defect;
 use zepto_store::{Store, StoreError};
 
 /// The error for ticks or records of a file that a store has refused.
-fn refused(name: &str, error: StoreError, limit: u64) -> JournalError {
+pub(crate) fn refused(name: &str, error: StoreError, limit: u64) -> JournalError {
     match error {
         StoreError::Full => JournalError::Memory(limit),
         error => JournalError::damaged(name, format!("its ticks do not fit together: {error}")),
@@ -31,12 +29,12 @@ fn refused(name: &str, error: StoreError, limit: u64) -> JournalError {
 
 /// The reading of one stream.
 pub(crate) struct Reading<'a> {
-    found: &'a Found,
+    pub found: &'a Found,
     root: &'a Root,
-    stream: Stream,
+    pub stream: Stream,
     pub replay: Replay<'a>,
     /// The bytes of the store.
-    limit: u64,
+    pub limit: u64,
     /// Damage with a loss of ticks.
     pub damage: Vec<String>,
 }
@@ -67,19 +65,16 @@ impl<'a> Reading<'a> {
 
     fn files(&mut self, recovered: &mut Recovered) -> Result<Option<(Manifest, u64)>> {
         let manifest = self.manifest();
-        let Some(Unsealed { value: manifest, flaw }) = self.note(manifest)? else {
+        let Some(Unsealed { value: mut manifest, flaw, .. }) = self.note(manifest)? else {
             return Ok(None);
         };
         recovered.damage.extend(flaw);
-        for layer in &manifest.layers {
-            for file in &layer.files {
-                let loaded = self.load((&manifest, layer), file);
-                self.note(loaded)?;
-            }
-        }
+        recovered.format = recovered.format.max(manifest.format());
+        self.load(&mut manifest, recovered)?;
         let resumed = self.replay.resume(&manifest);
         let resumed = resumed.map_err(|error| refused(&self.stream.manifest(), error, self.limit));
-        let mut end = (manifest.position, self.stream.log(manifest.position));
+        let first = self.stream.name(Kind::Log(manifest.position, manifest.format()));
+        let mut end = (manifest.position, first);
         let replayed = resumed.and_then(|()| self.log(&mut end));
         if self.note(replayed)?.is_none() {
             return Ok(None);
@@ -122,7 +117,7 @@ impl<'a> Reading<'a> {
     fn note_later_files(&mut self, end: u64, may_be_torn: bool) -> Result<()> {
         let Self { found, stream: own, .. } = *self;
         for name in &found.names {
-            let Some((stream, Kind::Log(start))) = Stream::of(name) else { continue };
+            let Some((stream, Kind::Log(start, _))) = Stream::of(name) else { continue };
             let is_later = match stream == own {
                 true => start > end && (!may_be_torn || found.salvaged.is_some()),
                 // A generation that a start has not completed has no records.
@@ -141,7 +136,7 @@ impl<'a> Reading<'a> {
     }
 
     /// A node would give up the ticks of a file that it cannot read. A salvage changes nothing.
-    fn goes_on_after(&self, error: &JournalError) -> bool {
+    pub fn goes_on_after(&self, error: &JournalError) -> bool {
         match error {
             JournalError::Damaged { .. } => true,
             JournalError::Unreadable { .. } => {
@@ -152,7 +147,7 @@ impl<'a> Reading<'a> {
     }
 
     /// Notes damage, after which the reading goes on.
-    fn note<T>(&mut self, result: Result<T>) -> Result<Option<T>> {
+    pub fn note<T>(&mut self, result: Result<T>) -> Result<Option<T>> {
         match result {
             Err(error) if self.goes_on_after(&error) => {
                 self.damage.push(error.to_string());
@@ -164,40 +159,25 @@ impl<'a> Reading<'a> {
 
     fn manifest(&mut self) -> Result<Unsealed<Manifest>> {
         let name = self.found.stored(self.stream.manifest());
-        let manifest: Unsealed<Manifest> = unseal(&name, &self.found.disk.read(&name)?)?;
+        let manifest = Manifest::unseal(&name, &self.found.disk.read(&name)?)?;
         self.replay.begin(&manifest.value).map_err(|error| refused(&name, error, self.limit))?;
         Ok(manifest)
-    }
-
-    fn load(&mut self, of: (&Manifest, &Layer), file: &SavedFile) -> Result<()> {
-        let name = self.found.stored(self.stream.rows(file.number));
-        let bytes = self.found.disk.read(&name)?;
-        if (bytes.len() as u64, xxh3_64(&bytes)) != (file.bytes, file.checksum) {
-            return Err(JournalError::damaged(&name, "its checksum is wrong"));
-        }
-        let damaged = |error| JournalError::damaged(&name, error);
-        let mut reader = RowsReader::new(bytes).map_err(damaged)?;
-        while let Some(ticks) = reader.next().map_err(damaged)? {
-            self.replay.load(of, ticks).map_err(|error| refused(&name, error, self.limit))?;
-        }
-        self.found.done.fetch_add(file.bytes, Relaxed);
-        Ok(())
     }
 
     /// Replays the log from a position on, and leaves in `end` where and in which file it ends.
     fn log(&mut self, end: &mut (u64, String)) -> Result<()> {
         let files = self.stream.files(&self.found.names);
         let starts = files.filter_map(|(_, kind)| match kind {
-            Kind::Log(start) => Some(start),
+            Kind::Log(start, format) => Some((start, format)),
             _ => None,
         });
-        let mut starts: Vec<u64> = starts.collect();
+        let (mut starts, mut records) = (Vec::from_iter(starts), Vec::new());
         starts.sort_unstable();
-        for start in starts {
+        for (start, format) in starts {
             if start != end.0 {
                 continue;
             }
-            let name = self.found.stored(self.stream.log(start));
+            let name = self.found.stored(self.stream.name(Kind::Log(start, format)));
             let failed = |error| unreadable(&name, error);
             end.1.clone_from(&name);
             let file = retry(|| self.found.disk.open(&name)).map_err(failed)?;
@@ -206,10 +186,11 @@ impl<'a> Reading<'a> {
                 // sync has dropped bytes, the disk shows that, and the cache would not.
                 retry(|| file.sync().and_then(|()| file.drop_cache())).map_err(failed)?;
             }
-            let mut blocks = Blocks::new(self.stream, &*file, start).map_err(failed)?;
-            loop {
-                let Some(records) = blocks.next().map_err(failed)? else { break };
-                self.replay.block(records).map_err(|error| refused(&name, error, self.limit))?;
+            let mut blocks = Blocks::new((self.stream, format), &*file, start).map_err(failed)?;
+            while let Some(body) = blocks.next().map_err(failed)? {
+                let decoded = block::decode(format, body, &mut records);
+                decoded.ok_or_else(|| JournalError::damaged(&name, "a block is malformed"))?;
+                self.replay.block(&records).map_err(|error| refused(&name, error, self.limit))?;
                 self.found.done.fetch_add(blocks.position - end.0, Relaxed);
                 end.0 = blocks.position;
             }

@@ -7,11 +7,13 @@ use crate::aside::Surplus;
 use crate::checkpoint::Image;
 use crate::copies::{Copies, CopyState};
 use crate::manifest::SavedProducer;
+use crate::names::Format;
 use crate::record::{ROW, Record};
 use crate::shared::{Log, Shared, Worker};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::{Acquire, Relaxed};
 use std::sync::mpsc::{Receiver, SyncSender};
+use zepto_chunk::Bounds;
 use zepto_core::dedupe::Producers;
 use zepto_core::recovery::fate::Aside;
 use zepto_core::slot::{self, Slot};
@@ -51,6 +53,9 @@ pub struct Recorder {
     /// The last block whose sync somebody waits for.
     wanted: u64,
     wants_checkpoint: bool,
+    /// The number of the last image, and the holes that were given up since.
+    images: u64,
+    given_up: Vec<(PartitionId, Bounds)>,
     is_sealed: bool,
     refuses: bool,
     /// By the shard's index: the producer that a replay has there.
@@ -71,6 +76,8 @@ impl Recorder {
         }
         Self {
             wants_checkpoint: false,
+            images: 0,
+            given_up: Vec::new(),
             refuses: shared.refuses(),
             shared,
             shard,
@@ -178,8 +185,42 @@ impl Recorder {
     pub fn offer<'a>(&'a self, store: &'a Store) -> impl Iterator<Item = OfferedCopy> + 'a {
         self.copies().filter_map(|(partition, copy)| {
             let (end, base_epoch) = (store.next_sequence(partition)?, copy.base_epoch);
-            Some(OfferedCopy { partition, base_epoch, end, settled: copy.settled.clamp(1, end) })
+            let firsts = self.holes(partition).iter().map(|hole| hole.sequences.0);
+            let settled = firsts.fold(copy.settled, u64::min).clamp(1, end);
+            Some(OfferedCopy { partition, base_epoch, end, settled })
         })
+    }
+
+    /// The ticks that a copy lacks because a start has found their chunks damaged. Some of them may
+    /// have been deleted, dropped or cut off. Holes stay until the copy is closed, cut back below
+    /// them, or [mended](Self::mend).
+    pub fn holes(&self, partition: PartitionId) -> &[Bounds] {
+        self.copies.holes.get(&partition).map_or(&[], Vec::as_slice)
+    }
+
+    /// Notes that ticks were put into the holes of a copy, of which these are `left`. The log does
+    /// not get them, so this counts once the checkpoint with the returned number is
+    /// [saved](Self::saved).
+    pub fn mend(&mut self, partition: PartitionId, left: Vec<Bounds>) -> u64 {
+        for hole in self.copies.holes.remove(&partition).unwrap_or_default() {
+            self.copies.changes.note(partition, hole.sequences.0);
+        }
+        self.copies.add_holes(partition, left);
+        self.wants_checkpoint = true;
+        self.images + 1
+    }
+
+    /// Forgets the holes of a copy that goes on without their ticks.
+    pub fn give_up_holes(&mut self, partition: PartitionId) {
+        for hole in self.copies.holes.remove(&partition).unwrap_or_default() {
+            self.given_up.push((partition, hole));
+            self.wants_checkpoint = true;
+        }
+    }
+
+    /// The number of the last checkpoint that is on the disk.
+    pub fn saved(&self) -> u64 {
+        self.log().saved_image.load(Acquire)
     }
 
     /// The number of the block with the last record.
@@ -294,6 +335,7 @@ impl Recorder {
     fn image(&mut self, store: &Store, producers: &Producers) -> Image {
         self.log().takes_image.store(false, Relaxed);
         self.wants_checkpoint = false;
+        self.images += 1;
         // A replay must know the same producers whether the checkpoint is completed or not.
         for (index, sequences) in producers.by_age() {
             self.introduce(index, sequences.producer());
@@ -312,7 +354,12 @@ impl Recorder {
             changes: core::mem::take(&mut self.copies.changes),
             rows: store.rows(),
             has_retention: store.has_retention(),
+            holes: self.copies.holes.clone(),
+            given_up: core::mem::take(&mut self.given_up),
+            number: self.images,
+            // The writer knows these.
             position: 0,
+            format: Format::One,
         }
     }
 }

@@ -4,7 +4,7 @@ use crate::copies::Copies;
 use crate::disk::Disk;
 use crate::error::{JournalError, Result};
 use crate::manifest::Manifest;
-use crate::names::{DAMAGED, ROOT, Stream};
+use crate::names::{DAMAGED, Format, Kind, ROOT, Stream};
 use crate::reading::Reading;
 use crate::record::Record;
 use crate::replay::Replay;
@@ -45,8 +45,14 @@ pub struct Recovered {
     pub(crate) records: Vec<Record>,
     /// What is wrong with files.
     pub(crate) damage: Vec<String>,
-    /// The shards of the journal whose files have lost ticks.
+    /// The shards of the journal whose files have lost ticks, and nothing tells which ones.
     pub(crate) damaged: Vec<u16>,
+    /// Those whose files have left new holes.
+    pub(crate) holed: Vec<u16>,
+    /// The files with slices that are damaged.
+    pub(crate) flawed: BTreeSet<Kind>,
+    /// The newest format of a manifest.
+    pub(crate) format: Format,
     /// Whether a log may have lost its end.
     pub(crate) is_short: bool,
     /// Whether nothing tells how long a log was, so that any incarnation may have lost ticks.
@@ -70,7 +76,7 @@ impl Found {
         let exists = names.iter().any(|name| name == ROOT || Stream::of(name).is_some());
         let (root, damage) = match exists.then(|| Root::read(&*disk)) {
             None => (None, None),
-            Some(Ok(Unsealed { value, flaw })) => (Some(value), flaw),
+            Some(Ok(Unsealed { value, flaw, .. })) => (Some(value), flaw),
             Some(Err(error @ JournalError::Damaged { .. })) => (None, Some(error.to_string())),
             Some(Err(error)) => return Err(error),
         };
@@ -178,6 +184,7 @@ impl Found {
             }
             recovered.log = log.filter(|_| shards == root.shards);
             recovered.copies.all.extend(copies.all);
+            recovered.copies.holes.extend(copies.holes);
             recovered.copies.changes = copies.changes;
             merge(&mut recovered.producers, producers);
         }

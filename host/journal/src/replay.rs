@@ -3,17 +3,19 @@
 //! The node may have another number of shards than the journal. So a replay takes only the
 //! partitions of its store, and leaves out all others.
 
-use crate::copies::{Copies, note_change};
-use crate::manifest::{Layer, Manifest, Retained};
+use crate::changes::Mask;
+use crate::compat::Layer;
+use crate::copies::Copies;
+use crate::manifest::{Manifest, Retained, SavedCopy};
 use crate::record::{ROW, Record};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
+use zepto_chunk::Chunk;
 use zepto_core::dedupe::Producers;
 use zepto_core::hash::partition_of;
-use zepto_core::kinds::KindSet;
 use zepto_core::slot::{self, Expired, Slot};
 use zepto_core::view::shard_of;
 use zepto_core::{Epoch, PartitionId, Tick};
-use zepto_store::{RowFilter, Store, StoreError};
+use zepto_store::{Store, StoreError};
 
 /// Records between two runs of retention.
 const EXPIRE_EVERY: u64 = 1024;
@@ -34,9 +36,6 @@ pub(crate) struct Replay<'a> {
     pub copies: Copies,
     /// Records so far.
     count: u64,
-    selected: BTreeSet<(u16, u32)>,
-    /// The first sequence and the kinds of the next deletion.
-    narrowed: Option<(u64, KindSet)>,
     /// For fills that have not ended: the highest sequence that their rows may have.
     highest_rows: BTreeMap<PartitionId, u64>,
 }
@@ -45,22 +44,11 @@ impl<'a> Replay<'a> {
     /// `wall_ns` is the time for retention by age.
     pub fn new(store: &'a mut Store, bits: u8, shard: (u16, u16), wall_ns: u64) -> Self {
         store.set_overdraft(true);
-        let (producers, copies, count, selected, narrowed, highest_rows) = Default::default();
-        Self {
-            store,
-            bits,
-            shard,
-            wall_ns,
-            producers,
-            copies,
-            count,
-            selected,
-            narrowed,
-            highest_rows,
-        }
+        let (producers, copies, count, highest_rows) = Default::default();
+        Self { store, bits, shard, wall_ns, producers, copies, count, highest_rows }
     }
 
-    fn is_mine(&self, partition: PartitionId) -> bool {
+    pub fn is_mine(&self, partition: PartitionId) -> bool {
         shard_of(partition, self.shard.1) == self.shard.0
     }
 
@@ -91,8 +79,34 @@ impl<'a> Replay<'a> {
         Ok(())
     }
 
-    /// Stores those ticks from a file of a checkpoint that still count.
-    pub fn load(
+    /// Stores those ticks of a chunk that still count.
+    pub fn load_chunk(
+        &mut self,
+        (partition, copy): (PartitionId, &SavedCopy),
+        masks: &[&Mask],
+        chunk: &Chunk,
+    ) -> Result {
+        let (mut series, mut first) = (None, 0);
+        for tick in chunk.ticks() {
+            let key = (tick.table, tick.symbol);
+            if series.replace(key) != Some(key) {
+                first = copy.first(key).unwrap_or(u64::MAX);
+                if self.partition(key) != partition {
+                    return Err(StoreError::OutOfBounds);
+                }
+            }
+            if tick.sequence >= copy.end && !copy.state.is_filling {
+                return Err(StoreError::OutOfBounds);
+            }
+            if tick.sequence >= first && !masks.iter().any(|mask| mask.hides(&tick)) {
+                self.store.backfill(&tick)?;
+            }
+        }
+        self.check_room()
+    }
+
+    /// The same for ticks from a checkpoint of format 1.
+    pub fn load_rows(
         &mut self,
         (manifest, layer): (&Manifest, &Layer),
         ticks: impl Iterator<Item = Tick>,
@@ -103,10 +117,7 @@ impl<'a> Replay<'a> {
             if known.0 != Some(key) {
                 let partition = self.partition(key);
                 let copy = manifest.copies.get(&partition).filter(|_| self.is_mine(partition));
-                let first = copy.and_then(|copy| match &copy.retained {
-                    Some(retained) => retained.firsts.get(&key).copied(),
-                    None => Some(0),
-                });
+                let first = copy.and_then(|copy| copy.first(key));
                 let both = first.zip(layer.ranges.get(&partition));
                 // An earlier release does not say which series retention has removed.
                 let retained = copy.and_then(|copy| copy.retained.as_ref());
@@ -144,7 +155,7 @@ impl<'a> Replay<'a> {
             }
             if copy.state.is_filling {
                 // Only the checkpointer knew how far the layers have each series.
-                note_change(&mut self.copies.changes, partition, copy.end);
+                self.copies.changes.note(partition, copy.end);
                 self.highest_rows.insert(partition, u64::MAX);
             }
         }
@@ -152,12 +163,12 @@ impl<'a> Replay<'a> {
     }
 
     /// Carries out the records of a block.
-    pub fn block(&mut self, records: impl Iterator<Item = Slot>) -> Result {
+    pub fn block(&mut self, records: &[Slot]) -> Result {
         for slot in records {
-            if slot::is_control(&slot) {
-                self.record(Record::of(&slot).ok_or(StoreError::OutOfBounds)?)?;
-            } else if self.is_mine(self.partition(slot::series_of(&slot))) {
-                self.tick(&slot)?;
+            if slot::is_control(slot) {
+                self.record(Record::of(slot).ok_or(StoreError::OutOfBounds)?)?;
+            } else if self.is_mine(self.partition(slot::series_of(slot))) {
+                self.tick(slot)?;
             }
             self.count += 1;
             if self.count.is_multiple_of(EXPIRE_EVERY) {
@@ -238,22 +249,24 @@ impl<'a> Replay<'a> {
                 self.store.note_expired(ticks);
             }
             Record::Dropped { ticks, .. } => self.store.drop_again(ticks),
-            Record::Selected { table, symbol } => drop(self.selected.insert((table, symbol))),
-            Record::Narrowed { first, kinds, .. } => self.narrowed = Some((first, kinds)),
-            Record::Delete { partition, first_ns, last_ns, below, whole_table, .. } => {
-                let selected = core::mem::take(&mut self.selected);
-                let is_selected = |table, symbol| {
-                    whole_table == Some(table) || selected.contains(&(table, symbol))
-                };
-                let (first, kinds) = self.narrowed.take().unwrap_or((0, KindSet::ALL));
-                let rows = RowFilter { times: first_ns..=last_ns, sequences: first..below, kinds };
-                // The replay may have ticks that retention had dropped, so more may change now.
-                let removed = self.store.delete(partition, is_selected, &rows)?;
-                note_change(&mut self.copies.changes, partition, removed.from);
-            }
-            Record::Settled { .. } | Record::Rebase { .. } | Record::Deleted { .. } => {}
+            Record::Delete { partition, .. } => return self.delete(partition, record),
+            Record::Selected { .. }
+            | Record::Narrowed { .. }
+            | Record::Settled { .. }
+            | Record::Rebase { .. }
+            | Record::Deleted { .. } => {}
         }
         self.copies.follow(record);
+        Ok(())
+    }
+
+    fn delete(&mut self, partition: PartitionId, record: Record) -> Result {
+        self.copies.follow(record);
+        let Some(mask) = self.copies.changes.of(partition).masks.last() else { return Ok(()) };
+        let is_selected = |table, symbol| mask.selects(table, symbol);
+        let removed = self.store.delete(partition, is_selected, &mask.rows)?;
+        // The replay may have ticks that retention had dropped, so more may change now.
+        self.copies.changes.note_deleted(partition, Vec::new(), removed.from);
         Ok(())
     }
 

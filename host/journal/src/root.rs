@@ -3,7 +3,7 @@
 
 use crate::disk::Disk;
 use crate::error::{JournalError, Result};
-use crate::names::{DAMAGED, ROOT, Stream};
+use crate::names::{Format, ROOT, Stream};
 use crate::sealed::{Unsealed, seal, unseal};
 use serde::{Deserialize, Serialize};
 use zepto_core::limits::{PARTITION_BITS_MAX, SHARDS_MAX};
@@ -28,11 +28,16 @@ pub(crate) struct Root {
     pub is_stopped: bool,
     /// Generations and shards whose files are set aside. They are renamed, and never removed.
     pub damaged: Vec<(u64, u16)>,
+    /// The newest format that a file may have. It is that of the seal, so earlier programs refuse
+    /// the journal before they misread it.
+    #[serde(skip)]
+    pub format: Format,
 }
 
 impl Root {
     pub fn read(disk: &(dyn Disk + 'static)) -> Result<Unsealed<Self>> {
-        let root: Unsealed<Self> = unseal(ROOT, &disk.read(ROOT)?)?;
+        let mut root: Unsealed<Self> = unseal(ROOT, &disk.read(ROOT)?)?;
+        root.value.format = root.format;
         let Self { bits, shards, generation, .. } = root.value;
         let fits = (1..=PARTITION_BITS_MAX).contains(&bits)
             && (shards == 0 || shards.is_power_of_two() && shards <= SHARDS_MAX)
@@ -59,7 +64,7 @@ impl Root {
     }
 
     pub fn write(&self, disk: &(dyn Disk + 'static)) -> Result<()> {
-        disk.replace(ROOT, &seal(ROOT, self)?).map(drop)
+        disk.replace(ROOT, &seal(ROOT, self.format, self)?).map(drop)
     }
 
     /// Removes the files of other generations. Call it once this root is on the disk: then the
@@ -69,11 +74,7 @@ impl Root {
         for name in &names {
             match Stream::of(name) {
                 Some((stream, _)) if self.damaged.contains(&(stream.generation, stream.shard)) => {
-                    // Either of two such files may be the better one.
-                    let aside = format!("{DAMAGED}{name}");
-                    if !names.contains(&aside) {
-                        disk.rename(name, &aside).map_err(JournalError::disk("rename", name))?;
-                    }
+                    disk.set_aside(name, &names)?;
                 }
                 Some((stream, _)) if stream.generation != self.generation => disk.delete(name)?,
                 _ => {}

@@ -1,11 +1,11 @@
-//! The Parquet files with the ticks of checkpoints, sorted by table, symbol and sequence.
+//! The Parquet files with ticks that are set aside, and with checkpoints of format 1. They are
+//! sorted by table, symbol and sequence.
 //!
 //! They are made to be read without a manifest, too: each row group has statistics of its times,
 //! and the first row of each series in a row group has the name of the symbol and the epoch at
 //! which its partition began empty. Prices and sizes are whole numbers of 1e-9, since a decimal of
 //! 64 bits cannot hold them all.
 
-use crate::error::JournalError;
 use bytes::Bytes;
 use parquet::basic::{Compression, Encoding, ZstdLevel};
 use parquet::column::reader::get_typed_column_reader;
@@ -154,10 +154,6 @@ fn write<T: DataType>(
     column.typed::<T>().write_batch(values, levels, None)?;
     values.clear();
     column.close()
-}
-
-pub(crate) fn unwritable(error: ParquetError) -> JournalError {
-    JournalError::disk("encode", "a checkpoint")(std::io::Error::other(error))
 }
 
 fn invalid(why: &str) -> ParquetError {

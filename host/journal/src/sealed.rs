@@ -5,40 +5,53 @@
 //! the format (8), and the value in postcard. Numbers are little-endian.
 
 use crate::error::{JournalError, Result};
+use crate::names::Format;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-/// The format of all files of a journal.
-const FORMAT: u32 = 1;
 const MAGIC: &[u8; 8] = b"zeptojnl";
 
 /// A value from a file.
 pub(crate) struct Unsealed<T> {
     pub value: T,
+    pub format: Format,
     /// What is wrong with the file, if one of its copies is damaged.
     pub flaw: Option<String>,
 }
 
-pub(crate) fn seal(name: &str, value: &impl Serialize) -> Result<Vec<u8>> {
+pub(crate) fn seal(name: &str, format: Format, value: &impl Serialize) -> Result<Vec<u8>> {
     let body = postcard::to_stdvec(value).map_err(|error| JournalError::damaged(name, error))?;
-    let sum = xxh3_64_with_seed(&body, FORMAT.into()).to_le_bytes();
+    let sum = xxh3_64_with_seed(&body, format as u64).to_le_bytes();
     let length = (body.len() as u64).to_le_bytes();
-    Ok([&MAGIC[..], &FORMAT.to_le_bytes(), &length, &sum, &body].concat().repeat(2))
+    Ok([&MAGIC[..], &(format as u32).to_le_bytes(), &length, &sum, &body].concat().repeat(2))
 }
 
 pub(crate) fn unseal<T: DeserializeOwned>(name: &str, bytes: &[u8]) -> Result<Unsealed<T>> {
+    unseal_with(name, bytes, |_, body| postcard::from_bytes(body))
+}
+
+/// For a value whose fields depend on the format.
+pub(crate) fn unseal_with<T>(
+    name: &str,
+    bytes: &[u8],
+    parse: impl FnOnce(Format, &[u8]) -> postcard::Result<T>,
+) -> Result<Unsealed<T>> {
     let (first, second) = bytes.split_at(bytes.len() / 2);
     let Some((format, body)) = copy(bytes).or_else(|| copy(second)) else {
         return Err(JournalError::damaged(name, "its checksum is wrong"));
     };
-    if format != FORMAT {
-        return Err(JournalError::Format(format));
-    }
-    let value = postcard::from_bytes(body).map_err(|error| JournalError::damaged(name, error))?;
+    let known = [Format::One, Format::Two].into_iter().find(|known| *known as u32 == format);
+    let format = known.ok_or(JournalError::Format(format))?;
+    let value = parse(format, body).map_err(|error| JournalError::damaged(name, error))?;
     let flaw =
         (first != second).then(|| format!("{name} was damaged, and its second copy is used"));
-    Ok(Unsealed { value, flaw })
+    Ok(Unsealed { value, format, flaw })
+}
+
+/// Whether both copies are intact.
+pub(crate) fn is_intact(bytes: &[u8]) -> bool {
+    unseal_with("", bytes, |_, _| Ok(())).is_ok_and(|read| read.flaw.is_none())
 }
 
 /// The format and the value of the copy at the start of some bytes, if it is intact.

@@ -1,11 +1,15 @@
 //! What the shards and the workers of a journal share.
 
-use crate::disk::{Disk, DiskFile};
+use crate::block::LogFile;
+use crate::disk::Disk;
 use crate::error::{JournalError, Result};
 use crate::inventory::Inventory;
-use crate::names::Stream;
+use crate::manifest::Manifest;
+use crate::names::{Format, Stream};
 use crate::position::Positions;
 use crate::root::Root;
+use crate::scrub::Findings;
+use crate::slices::Grain;
 use crate::symbols::SymbolFiles;
 use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
@@ -56,6 +60,8 @@ pub(crate) struct Shared {
     pub symbols: Mutex<SymbolFiles>,
     /// Whether the root on the disk has this incarnation. Until then, no block counts as synced.
     pub is_complete: AtomicBool,
+    /// Whether files of format 2 may be written.
+    pub is_converting: AtomicBool,
     pub is_full: AtomicBool,
     /// Free bytes at the last look, beyond those that end a full disk.
     pub spare: AtomicU64,
@@ -70,6 +76,7 @@ pub(crate) struct Shared {
     pub reserve: u64,
     /// Bytes of one log after which a checkpoint is due.
     pub interval: u64,
+    pub grain: Grain,
     pub syncs: AtomicU64,
     pub checkpoints: AtomicU64,
     pub checkpoints_failed: AtomicU64,
@@ -89,9 +96,16 @@ pub(crate) struct Log {
     /// The position of the last checkpoint.
     pub checkpoint: AtomicU64,
     pub checkpoint_bytes: AtomicU64,
+    /// Whether it has format 2.
+    pub is_converted: AtomicBool,
+    /// The number of its image.
+    pub saved_image: AtomicU64,
+    /// The name of an obsolete log that the writer may use again.
+    pub spare: Mutex<Option<String>>,
+    pub findings: Mutex<Findings>,
     /// Whether the checkpointer is ready for an image.
     pub takes_image: AtomicBool,
-    /// Whether the shard has no checkpoint yet, or the last attempt has found no room.
+    /// Whether the shard has no checkpoint yet, or the last one has failed or left work.
     pub is_checkpoint_owed: AtomicBool,
     /// The position at which the writer waits for the running checkpoint, or `u64::MAX`.
     pub limit: AtomicU64,
@@ -109,8 +123,8 @@ pub(crate) struct Unsynced {
     /// The number of the last written block.
     pub block: u64,
     pub position: u64,
-    /// The files that were written to, with their first positions.
-    pub files: Vec<(u64, Arc<dyn DiskFile>)>,
+    /// The files that were written to.
+    pub files: Vec<LogFile>,
     pub has_new_file: bool,
     /// Whether a shard waits.
     pub is_wanted: bool,
@@ -121,6 +135,13 @@ impl Log {
         if let Some(wake) = self.wakers[worker as usize].get() {
             wake();
         }
+    }
+
+    /// A manifest is the one on the disk.
+    pub fn note_manifest(&self, manifest: &Manifest) {
+        self.checkpoint.store(manifest.position, Relaxed);
+        self.checkpoint_bytes.store(manifest.bytes(), Relaxed);
+        self.is_converted.store(manifest.format() == Format::Two, Relaxed);
     }
 
     /// Bytes since the last checkpoint.
@@ -139,6 +160,20 @@ impl Log {
 }
 
 impl Shared {
+    /// The newest format that may be written.
+    pub fn format(&self) -> Format {
+        if self.is_converting.load(Acquire) { Format::Two } else { Format::One }
+    }
+
+    pub fn remove_spare(&self, log: &Log) -> Result<()> {
+        let spare = log.spare.locked().take();
+        match spare.map_or(Ok(()), |name| self.disk.delete(&name)) {
+            // The next checkpoint removes it.
+            Err(error) if error.is_no_room() => Ok(()),
+            removed => removed,
+        }
+    }
+
     /// Whether ticks have to be refused.
     pub fn refuses(&self) -> bool {
         self.is_full.load(Relaxed) || self.is_given_up.load(Relaxed)
@@ -157,7 +192,11 @@ impl Shared {
 
     /// Notes whether the disk is full. It stays full until there is somewhat more room.
     pub fn look_at_space(&self) -> Result<()> {
-        let (free, enough) = (self.free()?, self.reserve + self.reserve / 8);
+        let (mut free, enough) = (self.free()?, self.reserve + self.reserve / 8);
+        if free < enough {
+            self.logs.iter().try_for_each(|log| self.remove_spare(log))?;
+            free = self.free()?;
+        }
         let least = if self.is_full.load(Relaxed) { enough } else { self.reserve };
         self.is_full.store(free < least, Relaxed);
         self.spare.store(free.saturating_sub(enough), Relaxed);
@@ -172,8 +211,8 @@ impl Shared {
                 Unsynced { block: unsynced.block, position: unsynced.position, ..<_>::default() };
             core::mem::replace(&mut *unsynced, rest)
         };
-        for (start, file) in &now.files {
-            file.sync().map_err(JournalError::disk("sync", &log.stream.log(*start)))?;
+        for one in &now.files {
+            one.file.sync().map_err(JournalError::disk("sync", &log.stream.name(one.kind())))?;
         }
         if now.has_new_file {
             self.disk.sync_names()?;

@@ -5,7 +5,8 @@
 
 use crate::disk::{Disk, Stamp};
 use crate::error::Result;
-use crate::sealed::{seal, unseal};
+use crate::names::Format;
+use crate::sealed::{is_intact, seal, unseal};
 
 /// Names in a file. The last file has fewer, and is replaced when there are more.
 pub(crate) const FILE_NAMES: u32 = 1 << 14;
@@ -35,12 +36,25 @@ impl SymbolFiles {
             {
                 continue;
             }
-            let bytes = seal(&name, &Vec::from_iter((first..end).map(name_of)))?;
+            let bytes = seal(&name, Format::One, &Vec::from_iter((first..end).map(name_of)))?;
             let is_same = saved.is_none() && disk.read(&name).is_ok_and(|found| found == bytes);
             let stamp = if is_same { disk.stamp(&name) } else { disk.replace(&name, &bytes) };
             *saved = Some((end, stamp?));
         }
         Ok(())
+    }
+
+    /// Reads the files, and returns those that are damaged. The next save writes them again.
+    pub fn scrub(&mut self, disk: &(dyn Disk + 'static)) -> Result<Vec<String>> {
+        let mut damaged = Vec::new();
+        for (number, saved) in (0..).zip(&mut self.0).filter(|(_, saved)| saved.is_some()) {
+            let name = file_name(number);
+            if !disk.is_sound(&name, is_intact)? {
+                *saved = None;
+                damaged.push(name);
+            }
+        }
+        Ok(damaged)
     }
 }
 

@@ -1,8 +1,10 @@
 //! Appends the blocks of a shard to its log. Each checkpoint begins another file, so that the
-//! earlier ones can be removed as a whole.
+//! earlier ones can be removed as a whole. In format 2, one of them is kept as the next file:
+//! overwriting cached pages takes the system a third of the time of new ones.
 
+use crate::block::LogFile;
 use crate::checkpoint::Image;
-use crate::disk::{DiskFile, Stamp};
+use crate::disk::Stamp;
 use crate::error::{JournalError, Result};
 use crate::names::Kind;
 use crate::position::Mark;
@@ -10,6 +12,7 @@ use crate::recorder::{BUFFER_RECORDS, Block};
 use crate::shared::{Log, Shared, Worker};
 use crate::{aside, block};
 use core::time::Duration;
+use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::{Relaxed, Release};
 use std::sync::mpsc::{Receiver, SyncSender};
@@ -20,7 +23,7 @@ use zepto_core::slot::{SLOT_BYTES, Slot};
 const LOOK_EVERY_BYTES: u64 = 2 << 20;
 /// Pause before a block is written again that has found no room.
 const AGAIN_AFTER: Duration = Duration::from_millis(200);
-/// Intervals of log that may be written during one checkpoint, or as much as a log of all ticks.
+/// Intervals of log that may be written during one checkpoint, or a dense log of all ticks.
 const INTERVALS_MAX: u64 = 3;
 
 /// Writes the log of one shard.
@@ -30,8 +33,8 @@ pub struct Writer {
     pub(crate) blocks: Receiver<Block>,
     pub(crate) returned: SyncSender<Vec<Slot>>,
     pub(crate) images: SyncSender<Box<Image>>,
-    /// The current file, with its first position.
-    pub(crate) file: (u64, Arc<dyn DiskFile>),
+    /// The current file.
+    pub(crate) file: LogFile,
     /// A block that has found no room.
     pub(crate) waiting: Option<Block>,
     pub(crate) bytes: Vec<u8>,
@@ -70,36 +73,47 @@ impl Writer {
 
     /// Returns the position after the block, and the next file if one begins there. After an error,
     /// the call can be repeated.
-    fn write(&mut self, log: &Log, block: &Block) -> Result<(u64, Option<Arc<dyn DiskFile>>)> {
-        let (position, (start, file)) = (log.written.load(Relaxed), &self.file);
-        let mut end = position;
+    fn write(&mut self, log: &Log, block: &Block) -> Result<(u64, Option<LogFile>)> {
+        let (position, kind) = (log.written.load(Relaxed), self.file.kind());
+        let (LogFile { start, format, file }, mut end) = (&self.file, position);
         if !block.records.is_empty() {
-            block::encode(log.stream, position, &block.records, &mut self.bytes);
-            let written = file.write_at(&self.bytes, position - start);
-            written.map_err(|error| JournalError::disk("write", &log.stream.log(*start))(error))?;
-            end += self.bytes.len() as u64;
+            let bytes =
+                block::encode((log.stream, *format), position, &block.records, &mut self.bytes);
+            let written = file.write_at(bytes, position - start);
+            written.map_err(|error| JournalError::disk("write", &log.stream.name(kind))(error))?;
+            log.inventory.note_block(kind, position - start, bytes);
+            end += bytes.len() as u64;
             log.positions.set(Mark::Written, end)?;
         }
         if end / LOOK_EVERY_BYTES != position / LOOK_EVERY_BYTES {
             self.shared.look_at_space()?;
         }
-        if block.image.is_none() || end == *start && !log.inventory.is_lost(Kind::Log(end)) {
-            return Ok((end, None));
-        }
-        let name = log.stream.log(end);
-        let next = self.shared.disk.create(&name).map_err(JournalError::disk("create", &name))?;
-        log.inventory.add(Kind::Log(end), Stamp::of(&name, &*next)?);
-        Ok((end, Some(next)))
+        let format = self.shared.format();
+        let next = Kind::Log(end, format);
+        let image = block.image.as_ref().filter(|_| next != kind || log.inventory.is_lost(kind));
+        let Some(image) = image else { return Ok((end, None)) };
+        let (name, disk) = (log.stream.name(next), &self.shared.disk);
+        // Deleted ticks would stay in the end of a used file.
+        let spare = log.spare.locked().take().filter(|_| !image.changes.has_deletions());
+        let file = match spare.map(|spare| disk.rename(&spare, &name)) {
+            Some(Ok(())) => disk.open(&name),
+            Some(Err(error)) if error.kind() != io::ErrorKind::NotFound => Err(error),
+            _ => disk.create(&name),
+        };
+        let file = file.map_err(JournalError::disk("create", &name))?;
+        log.inventory.add(next, Stamp::of(&name, &*file)?);
+        Ok((end, Some(LogFile { start: end, format, file })))
     }
 
-    fn finish(&mut self, log: &Log, block: Block, end: u64, next: Option<Arc<dyn DiskFile>>) {
+    fn finish(&mut self, log: &Log, block: Block, end: u64, next: Option<LogFile>) {
         let Block { mut records, wants_sync, image, .. } = block;
-        debug_assert!((self.file.0..=end).contains(&log.written.load(Relaxed)));
+        debug_assert!((self.file.start..=end).contains(&log.written.load(Relaxed)));
         log.written.store(end, Release);
         let was_synced = {
             let mut unsynced = log.unsynced.locked();
             let was_synced = unsynced.files.is_empty();
-            let is_listed = unsynced.files.last().is_some_and(|(start, _)| *start == self.file.0);
+            let is_listed =
+                unsynced.files.last().is_some_and(|last| last.kind() == self.file.kind());
             if !records.is_empty() && !is_listed {
                 unsynced.files.push(self.file.clone());
             }
@@ -109,12 +123,13 @@ impl Writer {
             was_synced
         };
         if let Some(file) = next {
-            self.file = (end, file);
+            log.inventory.note_end(self.file.kind(), end - self.file.start);
+            self.file = file;
         }
         if let Some(mut image) = image {
-            let most = (INTERVALS_MAX * self.shared.interval).max(image.rows * SLOT_BYTES);
+            let most = (INTERVALS_MAX * self.shared.interval).max(image.rows * SLOT_BYTES / 4);
             log.limit.store(end.saturating_add(most), Relaxed);
-            image.position = end;
+            (image.position, image.format) = (end, self.file.format);
             if self.images.try_send(image).is_err() {
                 self.shared.fail(&"its checkpointer has ended");
             }

@@ -13,7 +13,7 @@ use zepto_core::Incarnation;
 use zepto_core::hash::mix;
 use zepto_core::lock::Lock;
 use zepto_core::topology::journals::{Condition, Life, OfferedCopy};
-use zepto_journal::{Disk, DiskFile, Found, Journal, JournalError, Setup};
+use zepto_journal::{Disk, DiskFile, Format, Found, Journal, JournalError, Setup};
 use zepto_store::StoreConfig;
 
 use crate::Target;
@@ -83,7 +83,17 @@ fn start(
     }
     let (incarnation, names) = (Incarnation(incarnation), Arc::new(|_| String::new()));
     let node = "a".into();
-    let setup = Setup { cluster, bits, node, incarnation, interval: 1 << 20, reserve: 0, names };
+    let setup = Setup {
+        cluster,
+        bits,
+        node,
+        incarnation,
+        interval: 1 << 20,
+        reserve: 0,
+        format: Format::Two,
+        grain: <_>::default(),
+        names,
+    };
     let (journal, parts) = Journal::open(&found, &setup, recovered)?;
     let mut copies = Vec::new();
     for (mut parts, store) in parts.into_iter().zip(&stores) {

@@ -5,6 +5,7 @@ use crate::sim::focus::Focus;
 use crate::sim::plan::{Fault, MS, Plan, US};
 use crate::sim::rng::Rng;
 use zepto_core::version::Version;
+use zepto_journal::{Format, Grain};
 use zepto_store::Retention;
 
 /// How the nodes keep their journals.
@@ -14,6 +15,10 @@ pub struct JournalPlan {
     pub is_on: bool,
     /// Bytes of a log after which a checkpoint is due.
     pub interval: u64,
+    /// So small that a few ticks make many chunks, slices and files.
+    pub grain: Grain,
+    /// Until this time, journals have format 1.
+    pub converts_ns: u64,
     /// How many times too fast the clocks of nodes are, so that a schedule has whole seconds.
     pub speed: u64,
     /// For writers, syncers and checkpointers: the chance per million to run when they could.
@@ -24,6 +29,13 @@ pub struct JournalPlan {
     pub cuts_power: bool,
     /// Whether the schedule has a [`JournalFault`], and so may lose or delete ticks.
     pub has_faults: bool,
+}
+
+impl JournalPlan {
+    /// The format that journals may have at a time.
+    pub fn format(&self, now: u64) -> Format {
+        if now < self.converts_ns { Format::One } else { Format::Two }
+    }
 }
 
 /// A fault that only nodes with journals survive, or an action of an operator.
@@ -120,7 +132,9 @@ impl Plan {
         let has_whole_seconds = self.heal_ns > 1_000 * MS;
         self.journals = Some(JournalPlan {
             is_on: true,
-            interval: rng.log_within(8_000, 256_000),
+            interval: rng.log_within(4_000, 128_000),
+            grain: Grain { chunk: 64, span: 1 << 12 },
+            converts_ns: 0,
             speed: if has_whole_seconds { 1 } else { *rng.pick(&[1, 10, 50]) },
             diligence_ppm: draw_diligence(rng),
             admission_ppm: 0,
@@ -153,7 +167,9 @@ impl Plan {
         }
         let journals = JournalPlan {
             is_on: rng.chance(800_000),
-            interval: rng.log_within(2_000, 64_000) << (2 * u32::from(has_retention)),
+            interval: rng.log_within(300, 24_000) << (2 * u32::from(has_retention)),
+            grain: Grain { chunk: *rng.pick(&[4, 16]), span: *rng.pick(&[8, 64, 64, 512]) },
+            converts_ns: rng.below(self.heal_ns) * u64::from(rng.chance(200_000)),
             speed: *rng.pick(&[10, 50, 100, 100]),
             diligence_ppm: draw_diligence(rng),
             admission_ppm: *rng.pick(&[0, 0, 200_000]),

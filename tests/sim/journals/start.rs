@@ -53,6 +53,8 @@ impl World {
             incarnation: self.machines[node].incarnation,
             interval: self.journal_plan().interval,
             reserve: RESERVE_BYTES,
+            format: self.journal_plan().format(self.now()),
+            grain: self.journal_plan().grain,
             names: Arc::new(|symbol| symbol.to_string()),
         }
     }

@@ -12,12 +12,14 @@ use zepto_core::Incarnation;
 use zepto_core::controllers::full_disk::FullDisk;
 use zepto_core::dedupe::Producers;
 use zepto_core::time::Nanos;
-use zepto_journal::{Journal, Parts, Recorder, Worker};
+use zepto_journal::{Journal, Pace, Parts, Recorder, Worker};
 
 /// Longest time for which a node goes on after its journal has failed.
 const FAILED_NS_MAX: u64 = 5_000_000;
 /// The chance per million that a node checks its files in a step.
 const CHECK_PPM: u64 = 50_000;
+/// The chance that it then begins to read them.
+const SCRUB_PPM: u64 = 100_000;
 /// Time between two decisions about a full disk.
 const SPACE_EVERY_NS: u64 = 2_000_000;
 /// A pause of a node that is skipped in one step.
@@ -98,12 +100,21 @@ impl World {
             None if is_on => self.switch_on(node),
             None => {}
             Some(workers) => {
+                workers.journal.convert(plan.format(now));
                 workers.step(machine.clock.read(now), plan.diligence_ppm, &mut self.rng);
                 if plan.has_faults && self.rng.chance(CHECK_PPM) {
                     let mut lost = Vec::new();
                     let checked = workers.journal.check_files(&mut lost);
                     assert!(checked.is_ok() || site.disk.has_refused(), "{checked:?}");
                     assert!(lost.is_empty() || site.is_meddled, "{lost:?}");
+                    let found = workers.journal.findings();
+                    let has_cause = site.is_meddled
+                        || site.disk.has_refused()
+                        || self.journals.levels.has_cause();
+                    assert!(found.damaged.is_empty() || has_cause, "{found:?}");
+                    if self.rng.chance(SCRUB_PPM) {
+                        workers.journal.scrub(*self.rng.pick(&[Pace::Slow, Pace::Fast]));
+                    }
                 }
                 if let (Some(why), None) = (workers.journal.failure(), workers.ends_at) {
                     assert!(

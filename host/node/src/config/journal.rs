@@ -21,7 +21,7 @@ pub struct JournalConfig {
 
 impl Default for JournalConfig {
     fn default() -> Self {
-        Self { enabled: None, dir: None, checkpoint_bytes: Size(256 << 20) }
+        Self { enabled: None, dir: None, checkpoint_bytes: Size(64 << 20) }
     }
 }
 

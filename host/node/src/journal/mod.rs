@@ -30,7 +30,7 @@ use workers::Workers;
 use zepto_control::ControlLog;
 use zepto_core::Incarnation;
 use zepto_core::size::Size;
-use zepto_journal::{Journal, Setup};
+use zepto_journal::{Format, Grain, Journal, Setup};
 use zepto_protocol::message::{JournalCounters, JournalState, JournalStatus};
 
 /// Free bytes of the disk below which ticks are refused. They are for the ticks that are on their
@@ -78,6 +78,8 @@ impl NodeJournal {
             incarnation: self.incarnation,
             interval: self.checkpoint_bytes / u64::from(self.shards),
             reserve: RESERVE,
+            format: Format::of(state.version()),
+            grain: Grain::default(),
             names: Arc::new(move |symbol| state.symbol_name(symbol).unwrap_or_default()),
         }
     }

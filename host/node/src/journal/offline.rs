@@ -12,7 +12,7 @@ use zepto_control::raft::read_topology;
 use zepto_core::limits::BLOCK_ROWS_MAX;
 use zepto_core::topology::Topology;
 use zepto_core::{Epoch, PartitionId, text};
-use zepto_journal::{Folder, Salvage};
+use zepto_journal::{Folder, Salvage, Source};
 use zepto_store::query::{KindSet, TimeRange};
 use zepto_store::reading::{self, Block, ColumnSet, End, Page, Part, Question, Step, Wanted};
 use zepto_store::{Retention, StoreConfig, StoreReader};
@@ -141,7 +141,8 @@ impl OfflineJournal {
             report.damage.push("the file `journal` is lost, so whole shards may be missing".into());
         }
         for shard in shards {
-            let Replayed { reader, parts, .. } = self.replay(generation, shard, &mut report)?;
+            let source = Source { generation, shard, is_loose: false };
+            let Replayed { reader, parts, .. } = self.replay(source, &mut report)?;
             self.blocks((&reader, &parts), table, &mut report, &mut take)?;
         }
         Ok(report)
@@ -168,8 +169,7 @@ impl OfflineJournal {
     /// Replays one shard, and counts its ticks.
     pub(super) fn replay(
         &self,
-        generation: u64,
-        shard: u16,
+        source: Source,
         report: &mut OfflineReport,
     ) -> Result<Replayed, String> {
         let failed = |why: &dyn core::fmt::Display| format!("{}: {why}", self.dir.display());
@@ -180,7 +180,7 @@ impl OfflineJournal {
             retention: Retention::default(),
         };
         let (mut store, reader) = zepto_store::open(config).map_err(|error| failed(&error))?;
-        let replayed = self.salvage.replay(generation, shard, bits, &mut store);
+        let replayed = self.salvage.replay(source, bits, &mut store);
         let (damage, deleted) = replayed.map_err(|error| failed(&error))?;
         report.damage.extend(damage);
         let mut parts = Vec::new();

@@ -1,7 +1,7 @@
 //! Sends a cluster the ticks that it lacks from the files of a journal.
 
 use super::offline::{OfflineJournal, OfflineReport, Replayed};
-use zepto_journal::{AsideFile, Disk};
+use zepto_journal::{AsideFile, Disk, Source};
 use zepto_load::merge::{Merge, Merged};
 use zepto_store::reading::Part;
 
@@ -34,11 +34,11 @@ impl OfflineJournal {
                 Err(error) => report.damage.push(text(error)),
             }
         }
-        let mut generations = self.salvage.generations();
-        generations.retain(|one, _| has_current || Some(*one) != self.salvage.current());
-        for (generation, shards) in generations {
-            for shard in shards {
-                let mut replayed = self.replay(generation, shard, &mut report)?;
+        for (generation, shards) in self.salvage.generations() {
+            let has_all = has_current || Some(generation) != self.salvage.current();
+            let both = |shard| [false, true].map(|is_loose| Source { generation, shard, is_loose });
+            for source in shards.into_iter().flat_map(both).filter(|it| has_all || it.is_loose) {
+                let mut replayed = self.replay(source, &mut report)?;
                 if has_current {
                     // The node may have followed another history of the control log.
                     replayed.deleted.clear();

@@ -12,7 +12,7 @@ use zepto_control::ControlLog;
 use zepto_core::breakdown::{Broken, Reaction, reaction};
 use zepto_core::controllers::full_disk::FullDisk;
 use zepto_core::env::Env;
-use zepto_journal::{Journal, Parts, Recovered};
+use zepto_journal::{Format, Journal, Parts, Recovered};
 use zepto_protocol::message::JournalState;
 use zepto_shard::ShardCommand;
 
@@ -62,8 +62,10 @@ pub(crate) async fn run(
                 let is_due = look >= next_check;
                 next_check = if is_due { look + LOOKS_PER_CHECK } else { next_check };
                 let (own, symbols) = (Arc::clone(&own), state.symbols_len());
+                let format = Format::of(state.version());
                 looking.spawn_blocking(move || {
                     journal.look_at_space();
+                    journal.convert(format);
                     is_due && own.check_files(symbols)
                 });
             }

@@ -161,6 +161,7 @@ impl Ledger {
         }
         let base_epoch = self.partitions[partition].base_epoch;
         self.record(Record::Rebase { partition, base_epoch });
+        self.journal.iter_mut().for_each(|journal| journal.give_up_holes(partition));
         self.apply_deletions(partition);
         self.set_commit_watermark(partition, Some(settled.clamp(1, end)));
         self.raise(partition, end);

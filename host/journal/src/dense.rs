@@ -1,0 +1,51 @@
+//! The records of a block in format 2.
+//!
+//! Each word is stored as its XOR with the same word of the record before, without the zero bytes
+//! at its upper end. A record begins with four bytes that have the eight lengths, the first one in
+//! the lowest four bits. Before the first record of a block, all words are zero.
+
+use zepto_core::slot::Slot;
+
+/// The most bytes of a record.
+pub(crate) const RECORD_BYTES_MAX: usize = 4 + size_of::<Slot>();
+
+type Window = [u8; RECORD_BYTES_MAX];
+
+/// Writes records to a buffer with [`RECORD_BYTES_MAX`] for each, and returns the bytes used.
+pub(crate) fn encode(records: &[Slot], bytes: &mut [u8]) -> usize {
+    let (mut before, mut used) = (&[0; 8], 0);
+    for record in records {
+        let (window, mut end, mut lengths) = (&mut bytes[used..][..RECORD_BYTES_MAX], 4, 0);
+        for word in 0..record.len() {
+            let change = record[word] ^ before[word];
+            let length = (u64::BITS + 7 - change.leading_zeros()) / 8;
+            window[end..end + 8].copy_from_slice(&change.to_le_bytes());
+            end += length as usize;
+            lengths |= length << (4 * word);
+        }
+        window[..4].copy_from_slice(&u32::to_le_bytes(lengths));
+        (before, used) = (record, used + end);
+    }
+    used
+}
+
+/// Adds the records in some bytes to a list; `None` if they are malformed.
+pub(crate) fn decode(mut bytes: &[u8], records: &mut Vec<Slot>) -> Option<()> {
+    let (mut record, mut padded): (Slot, Window) = ([0; _], [0; _]);
+    while !bytes.is_empty() {
+        let window = bytes.first_chunk().unwrap_or_else(|| {
+            padded[..bytes.len()].copy_from_slice(bytes);
+            &padded
+        });
+        let (mut lengths, mut end) = (u32::from_le_bytes(*window.first_chunk()?), 4);
+        for word in &mut record {
+            let mask = u64::MAX.unbounded_shr(u64::BITS.checked_sub(lengths % 16 * 8)?);
+            *word ^= u64::from_le_bytes(*window[end..].first_chunk()?) & mask;
+            end += lengths as usize % 16;
+            lengths /= 16;
+        }
+        bytes = bytes.get(end..)?;
+        records.push(record);
+    }
+    Some(())
+}

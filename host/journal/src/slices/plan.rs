@@ -1,0 +1,160 @@
+//! Decides which slices stay in a checkpoint.
+//!
+//! A slice has to go if its copy was cut back into it, or its file is lost. All else is *upkeep*,
+//! of which a checkpoint does only as much as its budget allows, in this order:
+//!
+//! 1. files with deleted ticks;
+//! 2. neighbouring small slices, which become one;
+//! 3. files of which half is dead, and the smallest of too many small ones.
+
+use super::Grain;
+use super::catalog::Catalog;
+use super::slice::Slice;
+use crate::draft::{AllSeries, Draft};
+use crate::names::{Format, Kind};
+use std::collections::BTreeMap;
+use zepto_core::PartitionId;
+use zepto_core::defect::Defect;
+use zepto_store::SeriesImage;
+
+/// Slices that become one, and the factor by which the first of them grows at least.
+const FAN: usize = 8;
+/// Files that stay however small they are.
+const SMALL_FILES_MAX: usize = 32;
+
+/// The upkeep that a checkpoint may do.
+#[derive(Clone, Copy)]
+pub(crate) struct Budget {
+    /// The last job may exceed this.
+    pub ticks: u64,
+    /// No job exceeds this, as far as can be told before.
+    pub bytes: u64,
+}
+
+/// A slice that could stay.
+struct Candidate {
+    partition: PartitionId,
+    file: u64,
+    slice: Slice,
+    /// Its ticks that are still in memory; zero if it goes.
+    live: u64,
+}
+
+/// Leaves the slices that stay in a catalog. Returns the bytes of the smallest job that is left.
+pub(crate) fn choose(
+    draft: &Draft<'_>,
+    series: &AllSeries,
+    catalog: &mut Catalog,
+    mut budget: Budget,
+) -> Option<u64> {
+    let mut all = Vec::new();
+    for (&partition, series) in series {
+        all.extend(candidates(draft, (partition, series), catalog));
+    }
+    let mut left = None;
+    for find in [masked_files, small_slices, worn_files] {
+        for job in find(&all, catalog, draft.shared.grain) {
+            let ticks: u64 = job.iter().map(|at| all[*at].live).sum();
+            let bytes = |it: &Candidate| it.slice.bytes() * it.live / it.slice.bounds.ticks.max(1);
+            let bytes: u64 = job.iter().map(|at| bytes(&all[*at])).sum();
+            if budget.ticks == 0 || bytes > budget.bytes {
+                left = Some(bytes.min(left.unwrap_or(u64::MAX)));
+                continue;
+            }
+            budget =
+                Budget { ticks: budget.ticks.saturating_sub(ticks), bytes: budget.bytes - bytes };
+            job.into_iter().for_each(|at| all[at].live = 0);
+        }
+        all.retain(|one| one.live > 0);
+    }
+    catalog.slices.clear();
+    for Candidate { partition, file, slice, .. } in all {
+        catalog.slices.entry(partition).or_default().push((file, slice));
+    }
+    catalog.masks.retain(|_, _| !Defect::MaskForgotten.planted());
+    catalog.prune();
+    left
+}
+
+/// The slices of a copy that are still right. Adds its new deletions to the catalog.
+fn candidates(
+    draft: &Draft<'_>,
+    (partition, series): (PartitionId, &[SeriesImage]),
+    catalog: &mut Catalog,
+) -> Vec<Candidate> {
+    let Some(slices) = catalog.slices.get(&partition) else { return Vec::new() };
+    let change = draft.changes.of(partition);
+    // Beyond its end, a copy that was being filled had only some series.
+    let end = draft.saved_end(partition).min(change.from);
+    let kept_from = draft.copies[&partition].retained.as_ref().map_or(0, |it| it.kept_from);
+    let (mut rows, mut all) = (None, Vec::new());
+    for &(file, slice) in slices {
+        let (sequences, mut live) = (slice.sequences(), slice.bounds.ticks);
+        let is_touched = change.masks.iter().any(|mask| mask.touches(&slice.bounds));
+        if is_touched || sequences.start < kept_from || catalog.masked.contains(&file) {
+            let rows =
+                rows.get_or_insert_with(|| Vec::from_iter(series.iter().map(|it| it.rows())));
+            live = rows.iter().map(|rows| rows.count(&sequences)).sum();
+        }
+        catalog.masked.extend((is_touched && live < slice.bounds.ticks).then_some(file));
+        let is_cut =
+            sequences.end > end && !(Defect::CutSliceKept.planted() && sequences.start < end);
+        if live > 0 && !is_cut && !draft.log.inventory.is_lost(Kind::Rows(file, Format::Two)) {
+            all.push(Candidate { partition, file, slice, live });
+        }
+    }
+    let masks = catalog.masks.entry(partition).or_default();
+    masks.extend(change.masks.iter().cloned());
+    // Later sequences may be used again.
+    masks.iter_mut().for_each(|mask| mask.rows.sequences.end = mask.rows.sequences.end.min(end));
+    all
+}
+
+/// The places of candidates that are written again together.
+type Job = Vec<usize>;
+
+fn by_file(all: &[Candidate]) -> BTreeMap<u64, Job> {
+    let mut files = BTreeMap::<u64, Job>::new();
+    all.iter().enumerate().for_each(|(at, one)| files.entry(one.file).or_default().push(at));
+    files
+}
+
+fn masked_files(all: &[Candidate], catalog: &Catalog, _: Grain) -> Vec<Job> {
+    let mut files = by_file(all);
+    catalog.masked.iter().filter_map(|file| files.remove(file)).collect()
+}
+
+/// A tick is written again only if its slice grows by a factor, or can get no further neighbours.
+fn small_slices(all: &[Candidate], _: &Catalog, grain: Grain) -> Vec<Job> {
+    let span = |one: &Candidate| (one.partition, one.slice.sequences().start / grain.span);
+    let (mut jobs, mut end) = (Vec::new(), 0);
+    for run in all.chunk_by(|a, b| span(a) == span(b) && a.live.max(b.live) < grain.ripe()) {
+        end += run.len();
+        let is_closed = all.get(end).is_some_and(|next| next.partition == run[0].partition);
+        let mut rest: u64 = run.iter().map(|one| one.live).sum();
+        let growing = run.iter().skip_while(|first| {
+            rest -= first.live;
+            rest < first.live * (FAN as u64 - 1)
+        });
+        let (count, least) = if is_closed { (run.len(), FAN / 2) } else { (growing.count(), FAN) };
+        jobs.extend((count >= least).then(|| (end - count..end).collect()));
+    }
+    jobs
+}
+
+fn worn_files(all: &[Candidate], catalog: &Catalog, grain: Grain) -> Vec<Job> {
+    let (mut files, mut jobs, mut small) = (by_file(all), Vec::new(), Vec::new());
+    for file in &catalog.files {
+        let Some(job) = files.remove(&file.number) else { continue };
+        if 2 * job.iter().map(|at| all[*at].live).sum::<u64>() <= file.rows {
+            jobs.push(job);
+        } else if file.bytes < grain.file_bytes() / FAN as u64 {
+            small.push((file.bytes, job));
+        }
+    }
+    if small.len() > SMALL_FILES_MAX {
+        small.sort_unstable();
+        jobs.push(small.drain(..FAN).flat_map(|(_, job)| job).collect());
+    }
+    jobs
+}

@@ -1,0 +1,131 @@
+//! The bytes of a slice: its chunks, and then the pages of its index.
+//!
+//! Chunks can be read without the index, and the index finds those after a damaged one. All
+//! checksums hang on the manifest, so the intact bytes of another file never pass.
+
+use super::Grain;
+use crate::error::{JournalError, Result};
+use core::ops::Range;
+use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::xxh3_64;
+use zepto_chunk::{Bounds, Encoder, Outline};
+use zepto_store::SeriesRows;
+
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct Slice {
+    pub bounds: Bounds,
+    /// Its place in its file.
+    pub offset: u64,
+    chunks: Part,
+    /// The last page, which leads to all others.
+    index: Part,
+}
+
+/// Some bytes of a slice.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+struct Part {
+    offset: u32,
+    length: u32,
+    checksum: [u8; 8],
+}
+
+/// A page of an index.
+#[derive(Serialize, Deserialize)]
+enum Page {
+    Chunks(Vec<(Part, Outline)>),
+    /// Pages of chunks.
+    Pages(Vec<(Part, Outline)>),
+}
+
+impl Part {
+    /// The bytes of a slice from an offset on.
+    fn rest_of(slice: &[u8], offset: usize) -> Self {
+        let (length, checksum) = (slice.len() - offset, xxh3_64(&slice[offset..]).to_le_bytes());
+        Self { offset: offset as u32, length: length as u32, checksum }
+    }
+
+    /// Its bytes, if they are intact.
+    fn read(self, slice: &[u8]) -> Option<&[u8]> {
+        let bytes = slice.get(self.offset as usize..)?.get(..self.length as usize)?;
+        (xxh3_64(bytes).to_le_bytes() == self.checksum).then_some(bytes)
+    }
+
+    fn page(self, slice: &[u8]) -> Option<Page> {
+        postcard::from_bytes(self.read(slice)?).ok()
+    }
+}
+
+impl Page {
+    /// Appends a page to the slice that begins at `start`, and returns the entry for it.
+    fn append(self, file: &mut Vec<u8>, start: usize) -> Result<(Part, Outline)> {
+        let offset = file.len() - start;
+        file.extend(postcard::to_stdvec(&self).map_err(JournalError::unwritable)?);
+        let (Self::Chunks(entries) | Self::Pages(entries)) = self;
+        let mut outlines = entries.into_iter().map(|(_, outline)| outline);
+        let mut whole = outlines.next().ok_or_else(|| JournalError::unwritable("it is empty"))?;
+        outlines.for_each(|outline| whole.merge(&outline));
+        Ok((Part::rest_of(&file[start..], offset), whole))
+    }
+}
+
+impl Slice {
+    /// Appends the ticks with some sequences to a file. There must be one.
+    pub fn append(
+        file: &mut Vec<u8>,
+        (encoder, grain): (&mut Encoder, Grain),
+        series: &[SeriesRows],
+        sequences: Range<u64>,
+    ) -> Result<Self> {
+        let (start, mut entries) = (file.len(), Vec::new());
+        let encoded = encoder.encode(series, sequences, &mut |chunk, bytes| {
+            let offset = file.len() - start;
+            file.extend_from_slice(bytes);
+            entries.extend(chunk.outline().map(|it| (Part::rest_of(&file[start..], offset), it)));
+        });
+        encoded.map_err(JournalError::unwritable)?;
+        let chunks = Part::rest_of(&file[start..], 0);
+        let pages =
+            entries.chunks(grain.page()).map(|it| Page::Chunks(it.into()).append(file, start));
+        let pages = pages.collect::<Result<Vec<_>>>()?;
+        let (index, Outline { bounds, .. }) = match <[_; 1]>::try_from(pages) {
+            Ok([only]) => only,
+            Err(pages) => Page::Pages(pages).append(file, start)?,
+        };
+        Ok(Self { bounds, offset: start as u64, chunks, index })
+    }
+
+    /// From the first sequence up to, but without, the one after the last.
+    pub fn sequences(&self) -> Range<u64> {
+        self.bounds.sequences.0..self.bounds.sequences.1.saturating_add(1)
+    }
+
+    pub fn bytes(&self) -> u64 {
+        u64::from(self.index.offset) + u64::from(self.index.length)
+    }
+
+    /// Sorts what a file has of the slice: the bytes of intact chunks, in order, and the ticks of
+    /// the others.
+    pub fn sort<'a>(&self, bytes: &'a [u8]) -> (Vec<&'a [u8]>, Vec<Bounds>) {
+        if let Some(all) = self.chunks.read(bytes) {
+            return (vec![all], Vec::new());
+        }
+        let pages = match self.index.page(bytes) {
+            Some(Page::Pages(all)) => all.iter().map(|(part, it)| (*part, it.bounds)).collect(),
+            _ => vec![(self.index, self.bounds)],
+        };
+        let (mut intact, mut holes) = (Vec::new(), Vec::new());
+        for (page, bounds) in pages {
+            let Some(Page::Chunks(entries)) = page.page(bytes) else {
+                holes.push(bounds);
+                continue;
+            };
+            for (part, outline) in entries {
+                match part.read(bytes) {
+                    Some(chunk) => intact.push(chunk),
+                    None => holes.push(outline.bounds),
+                }
+            }
+        }
+        (intact, holes)
+    }
+}

@@ -1,0 +1,106 @@
+//! Writes the ticks in memory that no slice of a catalog has.
+
+use super::catalog::Catalog;
+use super::file::Directory;
+use super::slice::Slice;
+use crate::draft::{AllSeries, Draft};
+use crate::error::Result;
+use crate::names::Format;
+use crate::shared::Shared;
+use core::ops::Range;
+use zepto_chunk::Encoder;
+use zepto_core::PartitionId;
+use zepto_core::lock::Lock;
+use zepto_store::{SeriesImage, SeriesRows};
+
+/// The buffers of checkpoints.
+pub(crate) struct SliceWriter {
+    encoder: Encoder,
+    /// Slices that will be merged, and ripe ones. Kept apart, files die as a whole or not at all.
+    files: [(Vec<u8>, Directory); 2],
+}
+
+impl SliceWriter {
+    pub fn new(shared: &Shared) -> Self {
+        let root = shared.root.locked();
+        let file = |_| {
+            (Vec::new(), Directory { cluster: root.cluster, bits: root.bits, slices: Vec::new() })
+        };
+        Self { encoder: Encoder::new(shared.grain.chunk), files: core::array::from_fn(file) }
+    }
+
+    /// After an error, the writer is of no further use.
+    pub fn write(
+        &mut self,
+        draft: &mut Draft<'_>,
+        all: AllSeries,
+        catalog: &mut Catalog,
+    ) -> Result<()> {
+        for (partition, series) in all {
+            let kept = catalog.slices.get(&partition).into_iter().flatten();
+            let (mut gaps, mut from) = (Vec::new(), 1);
+            for taken in kept.map(|(_, slice)| slice.sequences()) {
+                gaps.push(core::mem::replace(&mut from, taken.end)..taken.start);
+            }
+            let copy = &draft.copies[&partition];
+            gaps.push(from..if copy.state.is_filling { u64::MAX } else { copy.end });
+            for mut gap in gaps {
+                while !gap.is_empty() {
+                    // Retention cannot free these rows, so they are held for one slice only.
+                    let rows = Vec::from_iter(series.iter().map(SeriesImage::rows));
+                    let file = self.append(draft, (partition, &rows), &mut gap)?;
+                    drop(rows);
+                    file.map_or(Ok(()), |file| self.finish(draft, file, catalog))?;
+                }
+            }
+            draft.copies.entry(partition).and_modify(|copy| {
+                series.iter().for_each(|series| copy.note_left(series.key(), series.rows().left));
+            });
+        }
+        (0..self.files.len()).try_for_each(|file| self.finish(draft, file, catalog))?;
+        catalog.slices.values_mut().for_each(|all| all.sort_by_key(|(_, it)| it.bounds.sequences));
+        Ok(())
+    }
+
+    /// Takes the first slice from some sequences. Returns the file that it has filled, if any.
+    fn append(
+        &mut self,
+        draft: &Draft<'_>,
+        (partition, rows): (PartitionId, &[SeriesRows]),
+        gap: &mut Range<u64>,
+    ) -> Result<Option<usize>> {
+        draft.go_on()?;
+        let Some(first) = rows.iter().filter_map(|rows| rows.first(gap)).min() else {
+            gap.start = gap.end;
+            return Ok(None);
+        };
+        let grain = draft.shared.grain;
+        gap.start = (first + 1).next_multiple_of(grain.span).min(gap.end);
+        let sequences = first..gap.start;
+        let ticks: u64 = rows.iter().map(|rows| rows.count(&sequences)).sum();
+        let file = usize::from(ticks >= grain.ripe());
+        let (bytes, directory) = &mut self.files[file];
+        if directory.slices.is_empty() {
+            Directory::begin(bytes);
+        }
+        let slice = Slice::append(bytes, (&mut self.encoder, grain), rows, sequences)?;
+        debug_assert_eq!(slice.bounds.ticks, ticks);
+        directory.slices.push((partition, draft.copies[&partition].state, slice));
+        Ok((bytes.len() as u64 >= grain.file_bytes()).then_some(file))
+    }
+
+    fn finish(&mut self, draft: &mut Draft<'_>, file: usize, catalog: &mut Catalog) -> Result<()> {
+        let (bytes, directory) = &mut self.files[file];
+        if directory.slices.is_empty() {
+            return Ok(());
+        }
+        directory.append(bytes)?;
+        let ticks = directory.slices.iter().map(|(.., slice)| slice.bounds.ticks).sum();
+        let saved = draft.write(Format::Two, bytes, ticks)?;
+        catalog.files.push(saved);
+        for (partition, _, slice) in directory.slices.drain(..) {
+            catalog.slices.entry(partition).or_default().push((saved.number, slice));
+        }
+        Ok(())
+    }
+}

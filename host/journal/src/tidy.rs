@@ -1,0 +1,39 @@
+//! Removes the files of a shard that its manifest on the disk does not need.
+
+use crate::error::Result;
+use crate::manifest::Manifest;
+use crate::names::{Format, Kind};
+use crate::shared::{Log, Shared};
+use zepto_core::lock::Lock;
+
+/// If it `keeps_spare`, one log of the usual size stays for the writer.
+pub(crate) fn tidy(
+    shared: &Shared,
+    log: &Log,
+    manifest: &Manifest,
+    keeps_spare: bool,
+) -> Result<()> {
+    let needed = manifest.files();
+    let is_obsolete = |kind| match kind {
+        Kind::Log(..) => kind < Kind::Log(manifest.position, manifest.format()),
+        Kind::Rows(..) => !needed.contains_key(&kind),
+        Kind::Manifest | Kind::Position => false,
+    };
+    let is_retired = |number| manifest.catalog().is_some_and(|it| it.retired.contains(&number));
+    let spare = log.inventory.files().into_iter().find(|(kind, stamp)| {
+        let has_size = stamp.is_some_and(|stamp| stamp.size / shared.interval == 1);
+        keeps_spare && has_size && matches!(kind, Kind::Log(_, Format::Two)) && is_obsolete(*kind)
+    });
+    let spare = spare.map(|(kind, _)| log.stream.name(kind));
+    log.spare.locked().clone_from(&spare);
+    log.inventory.forget(is_obsolete);
+    let names = shared.disk.names()?;
+    for (name, kind) in log.stream.files(&names).filter(|(_, kind)| is_obsolete(*kind)) {
+        match kind {
+            Kind::Rows(number, _) if is_retired(number) => shared.disk.set_aside(name, &names)?,
+            _ if spare.as_deref() == Some(name) => {}
+            _ => shared.disk.delete(name)?,
+        }
+    }
+    Ok(())
+}
