@@ -136,7 +136,7 @@ long_operator() {
 
 # The simulator must find every planted defect. Only this build has defects; it makes no zepto-host.
 long_defects() {
-    unoptimised zepto-{client,console,core,feed,journal,load,protocol,rpc,shard,snapshot,store,tests,transport}
+    unoptimised zepto-{chunk,client,console,core,feed,journal,load,protocol,rpc,shard,snapshot,store,tests,transport}
     step defects cargo test --profile ci --workspace --features zepto-tests/defects --locked "${options[@]}" \
         --test simulation every_planted_defect_is_caught -- --nocapture
 }

@@ -74,6 +74,12 @@ groups:
           summary: "{{ $labels.instance }} found {{ $value }} damaged files in its journal when it started"
           description: >-
             `zepto-host journal status` lists them, and `zepto-host status` shows whether ticks are missing. Check the disk.
+      - alert: ZeptoDiskDamagesFiles
+        expr: zepto_journal_repaired_files > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has written {{ $value }} damaged files of its journal again"
+          description: No tick is lost, but the disk may be failing. The log of the node names the files.
       - alert: ZeptoCheckpointsFail
         expr: increase(zepto_journal_checkpoints_failed_total[15m]) > 0
         labels: {severity: warning}

@@ -13,7 +13,7 @@ use super::faults::Faults;
 use crate::sim::rng::Rng;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::os::unix::fs::MetadataExt;
+use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -138,6 +138,17 @@ impl Disk {
         for (_, file) in self.files(ending) {
             assert!(fs::remove_file(&file).is_ok() || !file.exists(), "{}", file.display());
         }
+    }
+
+    /// Flips a bit of a file in place, unless the file is gone. `place` chooses a byte from the
+    /// length.
+    #[track_caller]
+    pub fn flip_bit(&self, file: &Path, place: impl FnOnce(u64) -> u64) {
+        let opened = fs::File::options().read(true).write(true).open(file);
+        let Ok(opened) = opened else { return assert!(!file.exists()) };
+        let (place, mut byte) = (place(opened.metadata().expect("a file").len()), [0]);
+        opened.read_exact_at(&mut byte, place).expect("a byte");
+        opened.write_all_at(&[byte[0] ^ 1], place).expect("a file");
     }
 
     /// Cuts the power of a node that was killed, and boots its machine again, without faults.

@@ -41,11 +41,13 @@ struct faults {
     int64_t journal_kills_at;
 };
 
-enum { STALLED = -1, HEAD = 1024 };
+enum { STALLED = -1, HEAD = 1024, FILES = 4096 };
 
 static volatile struct faults none;
 static volatile struct faults *faults = &none;
 static const char *journal, *disk;
+/* By descriptor: the end of the last write. A log that is used again has old bytes after it. */
+static _Atomic off64_t ends[FILES];
 /* Held while the names in the journal's folder are noted or changed. */
 static pthread_mutex_t names = PTHREAD_MUTEX_INITIALIZER;
 
@@ -90,10 +92,11 @@ static void describe_file(FILE *line, int file, const struct stat *status) {
     if (!keep(name, status->st_ino)) {
         return;
     }
+    off64_t end = status->st_size > HEAD && file < FILES ? ends[file] : 0;
     int readable = open(name, O_RDONLY | O_CLOEXEC);
     ssize_t length = read(readable, head, sizeof head);
     close(readable);
-    fprintf(line, "file %lu %ld", (unsigned long)status->st_ino, (long)status->st_size);
+    fprintf(line, "file %lu %ld", (unsigned long)status->st_ino, (long)(end ? end : status->st_size));
     for (ssize_t at = 0; at < length && at < status->st_size; at++) {
         fprintf(line, " %u", head[at]);
     }
@@ -204,7 +207,11 @@ ssize_t pwrite64(int file, const void *bytes, size_t length, off64_t offset) {
         }
         length = admit(length);
     }
-    return syscall(SYS_pwrite64, file, bytes, length, offset);
+    ssize_t written = syscall(SYS_pwrite64, file, bytes, length, offset);
+    if (written > 0 && file < FILES) {
+        ends[file] = offset + written;
+    }
+    return written;
 }
 
 ssize_t pread64(int file, void *bytes, size_t length, off64_t offset) {
@@ -233,7 +240,11 @@ int open64(const char *path, int flags, ...) {
         snprintf(boot, sizeof boot, "%s/boot_id", disk);
         path = access(boot, R_OK) == 0 ? boot : path;
     }
-    return (int)syscall(SYS_openat, AT_FDCWD, path, flags, mode);
+    int file = (int)syscall(SYS_openat, AT_FDCWD, path, flags, mode);
+    if (file >= 0 && file < FILES) {
+        ends[file] = 0;
+    }
+    return file;
 }
 
 int rename(const char *from, const char *to) {

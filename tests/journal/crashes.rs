@@ -1,14 +1,16 @@
 //! A node is killed in each call to its disk, with and without a power cut. Every copy must come
-//! back in a state that it has had, and in none before the last one that was confirmed.
+//! back in a state that it has had, and in none before the last one that was confirmed. The
+//! journal begins in format 1, and is converted.
 //!
 //! `ZEPTO_JOURNAL_SEEDS` is the number of runs whose calls are tried (2 by default).
 
-use crate::node::{Change, Holding, Node, partitions};
+use crate::node::{Change, Holding, Node, Options, partitions};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use zepto_core::PartitionId;
 use zepto_core::time::Nanos;
 use zepto_core::topology::journals::Condition;
+use zepto_journal::{Format, Grain};
 use zepto_tests::sim::journals::disk::{Mishap, SimDisk};
 use zepto_tests::sim::rng::Rng;
 
@@ -82,14 +84,19 @@ fn run(disk: &SimDisk, rng: &mut Rng) -> Histories {
     let begin = |holding| History { states: vec![(holding, 0)], ..History::default() };
     let mut histories: Histories = partitions().map(|id| (id, begin(Holding::default()))).collect();
     for (incarnation, shards) in (1..).zip(SHARDS) {
-        let started = Node::start(Arc::new(disk.clone()), (incarnation, 0), shards);
+        let grain = Grain { chunk: 4, span: *rng.pick(&[4, 64, 512]) };
+        let options = Options { format: Format::One, grain, interval: 512, ..Options::default() };
+        let started = Node::start_with(Arc::new(disk.clone()), (incarnation, 0), shards, options);
         if disk.is_halted() {
             break;
         }
         let mut node = started.expect("a good disk");
         check(&mut node, &histories, false, "after an orderly kill");
         histories = partitions().map(|id| (id, begin(node.holding(id)))).collect();
-        for _ in (0..ROUNDS).take_while(|_| !disk.is_halted()) {
+        for number in (0..ROUNDS).take_while(|_| !disk.is_halted()) {
+            if number == ROUNDS / 2 {
+                node.journal.convert(Format::Two);
+            }
             round(&mut node, &mut histories, rng);
         }
         assert!(disk.is_halted() || node.journal.failure().is_none());

@@ -1,6 +1,6 @@
 //! A disk fails to read, is copied or mounted again, or another program changes its files.
 
-use crate::node::{BITS, Change, Holding, Node, partitions};
+use crate::node::{BITS, Change, Node, partitions};
 use std::sync::Arc;
 use zepto_core::time::Nanos;
 use zepto_core::topology::journals::Condition;
@@ -45,10 +45,6 @@ fn running() -> (SimDisk, Node) {
     (disk, node)
 }
 
-fn holdings(node: &mut Node) -> Vec<Holding> {
-    partitions().map(|partition| node.holding(partition)).collect()
-}
-
 fn lost_files(node: &Node) -> Vec<String> {
     let mut lost = Vec::new();
     node.journal.check_files(&mut lost).expect("a good disk");
@@ -63,7 +59,7 @@ fn file(disk: &SimDisk, ending: &str) -> String {
 fn assert_whole(mut next: Node, node: &mut Node, when: &str) {
     assert_eq!(next.journal.damage(), [""; 0], "{when}");
     assert_eq!(next.journal.lives()[0].condition, Condition::Whole, "{when}");
-    assert_eq!(holdings(&mut next), holdings(node), "{when}");
+    assert_eq!(next.holdings(), node.holdings(), "{when}");
 }
 
 #[test]
@@ -235,7 +231,7 @@ fn copied_or_remounted_journal_is_whole_only_after_a_stop() {
             disk.reopen();
             let mut next = start(&disk, 3).unwrap();
             assert_eq!(next.journal.lives()[0].condition, condition, "call {calls}");
-            assert_eq!(holdings(&mut next), holdings(&mut node));
+            assert_eq!(next.holdings(), node.holdings());
             if has_started {
                 break;
             }

@@ -1,7 +1,8 @@
-//! `format-1/` has a journal of format 1. Every later program must read it, so its files never
-//! change. A program that writes other bytes needs a new format, and another such folder.
+//! `format-1/` and `format-2/` have a journal of each format. Every later program must read them,
+//! so their files never change. A program that writes other bytes needs a new format, and another
+//! such folder, which `ZEPTO_JOURNAL=write` fills.
 
-use crate::node::{Change, Node, partitions};
+use crate::node::{Change, Node, Options, flip, partitions};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -9,7 +10,9 @@ use std::sync::Arc;
 use zepto_core::time::Nanos;
 use zepto_core::topology::journals::{Condition, Life};
 use zepto_core::{Epoch, Incarnation, PartitionId};
-use zepto_journal::{CopyState, Folder, Record};
+use zepto_journal::{CopyState, Disk, Folder, Format, Record};
+use zepto_tests::sim::journals::disk::{Mishap, SimDisk};
+use zepto_tests::sim::rng::Rng;
 
 /// By partition: what the checkpoint has.
 const BEFORE_CHECKPOINT: [&[Change]; 4] = [
@@ -27,8 +30,8 @@ const AFTER_CHECKPOINT: [&[Change]; 4] = [
     &[Change::Close, Change::Open, Change::Ticks(2, 1)],
 ];
 
-fn golden() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("journal/format-1")
+fn golden(format: Format) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("journal/format-{}", format as u8))
 }
 
 fn files(folder: &Path) -> BTreeMap<String, Vec<u8>> {
@@ -40,8 +43,9 @@ fn files(folder: &Path) -> BTreeMap<String, Vec<u8>> {
 }
 
 /// Writes the journal of `format-1/` again.
-fn write(folder: &Path) -> Node {
-    let mut node = Node::start(Arc::new(Folder::new(folder)), (1, 0), 1).expect("an empty folder");
+fn write(disk: impl Disk + 'static, format: Format) -> Node {
+    let options = Options { format, ..Options::default() };
+    let mut node = Node::start_with(Arc::new(disk), (1, 0), 1, options).expect("an empty folder");
     for (all, is_saved) in [(BEFORE_CHECKPOINT, true), (AFTER_CHECKPOINT, false)] {
         for (partition, changes) in partitions().zip(all) {
             changes.iter().for_each(|change| node.change(partition, *change));
@@ -60,10 +64,10 @@ fn write(folder: &Path) -> Node {
 #[test]
 fn journal_of_format_1_is_replayed_to_the_same_ticks() {
     let folder = tempfile::tempdir().unwrap();
-    let mut written = write(folder.path());
+    let mut written = write(Folder::new(folder.path()), Format::One);
     for shards in [1, 2] {
         let copy = tempfile::tempdir().unwrap();
-        for (name, bytes) in files(&golden()) {
+        for (name, bytes) in files(&golden(Format::One)) {
             fs::write(copy.path().join(name), bytes).unwrap();
         }
         let mut node = Node::start(Arc::new(Folder::new(copy.path())), (2, 1), shards).unwrap();
@@ -84,8 +88,8 @@ fn journal_of_format_1_is_replayed_to_the_same_ticks() {
 #[test]
 fn bytes_of_root_positions_blocks_and_records_have_not_changed() {
     let folder = tempfile::tempdir().unwrap();
-    write(folder.path());
-    let [written, golden] = [folder.path(), &golden()].map(|folder| {
+    write(Folder::new(folder.path()), Format::One);
+    let [written, golden] = [folder.path(), &golden(Format::One)].map(|folder| {
         let mut files = files(folder);
         let is_free = |name: &str| name.ends_with(".parquet") || name.ends_with(".manifest");
         files.iter_mut().filter(|(name, _)| is_free(name)).for_each(|(_, bytes)| bytes.clear());
@@ -98,7 +102,8 @@ fn bytes_of_root_positions_blocks_and_records_have_not_changed() {
 
 #[test]
 fn log_of_format_1_has_every_kind_of_record() {
-    let (_, log) = files(&golden()).into_iter().find(|(name, _)| name.ends_with(".log")).unwrap();
+    let (_, log) =
+        files(&golden(Format::One)).into_iter().find(|(name, _)| name.ends_with(".log")).unwrap();
     let words: Vec<u64> = log.as_chunks().0.iter().map(|word| u64::from_le_bytes(*word)).collect();
     let (mut rest, mut kinds) = (&words[..], BTreeSet::new());
     while let Some(([_, _, count, _], after)) = rest.split_first_chunk() {
@@ -109,4 +114,39 @@ fn log_of_format_1_has_every_kind_of_record() {
         kinds.extend(records.as_chunks().0.iter().map(kind));
     }
     assert_eq!(kinds, (0..=12).chain([1 << 63]).collect());
+}
+
+/// Writes the journal of `format-2/` again: the same, and then a hole, a mask and more log.
+fn write_format_2() -> (SimDisk, Node) {
+    let (disk, first) = (SimDisk::new(Rng::new(1)), PartitionId(0));
+    write(disk.clone(), Format::Two);
+    flip(&disk, "1-0-000000.ticks", 30);
+    let mut node = Node::next(&disk, 2);
+    node.work();
+    node.change(first, Change::Delete(7, 1_008));
+    disk.plan(Some((3, Mishap::NoRoom)));
+    (0..2).for_each(|_| node.checkpoint());
+    for (partition, changes) in partitions().zip(AFTER_CHECKPOINT) {
+        changes.iter().for_each(|change| node.change(partition, *change));
+        node.shards[0].write();
+    }
+    node.journal.close().expect("a good disk");
+    disk.remove("damaged-1-0-000000.ticks").expect("a file that is set aside");
+    (disk, node)
+}
+
+#[test]
+fn journal_of_format_2_keeps_its_bytes_and_its_ticks() {
+    let ((disk, mut written), folder) = (write_format_2(), golden(Format::Two));
+    if std::env::var("ZEPTO_JOURNAL").is_ok_and(|what| what == "write") {
+        disk.backup().iter().for_each(|(name, bytes)| fs::write(folder.join(name), bytes).unwrap());
+    }
+    assert_eq!(disk.backup(), files(&folder));
+    assert!(folder.join("1-0-000001.ticks").exists(), "the file with deleted ticks");
+    for shards in [1, 2] {
+        disk.put_back(files(&folder));
+        let mut node = Node::start(Arc::new(disk.clone()), (3, 1), shards).unwrap();
+        assert_eq!(node.holdings(), written.holdings());
+        assert_eq!(node.shards[0].parts.recorder.holes(PartitionId(0)).len(), 1);
+    }
 }

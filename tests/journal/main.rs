@@ -1,8 +1,11 @@
 //! The journal without a cluster: what a crash leaves of it, and the format of its files.
 #![forbid(unsafe_code)]
 
+mod conversion;
 mod crashes;
 mod disks;
 mod format;
 mod node;
 mod retention;
+mod rot;
+mod upkeep;

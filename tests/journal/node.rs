@@ -9,7 +9,9 @@ use zepto_core::{Epoch, Incarnation, PartitionId, ProducerId, Tick, hash};
 use zepto_journal::{Disk, Format, Found, Grain, Journal, JournalError, Parts, Record, Setup};
 use zepto_store::{Retention, RowFilter, Store, StoreConfig, StoreReader};
 use zepto_tests::sim::feeder::{symbols, tick_of};
+use zepto_tests::sim::journals::disk::{Backup, SimDisk};
 use zepto_tests::sim::oracle::Content;
+use zepto_tests::sim::rng::Rng;
 
 /// There are 2^bits partitions.
 pub const BITS: u8 = 2;
@@ -76,6 +78,7 @@ pub struct Node {
     pub shards: Vec<Shard>,
     /// The id of the last tick.
     id: u64,
+    now: Nanos,
     /// The next sequence of each fill.
     fills: BTreeMap<PartitionId, u64>,
 }
@@ -84,7 +87,33 @@ pub fn partitions() -> impl Iterator<Item = PartitionId> {
     (0..1 << BITS).map(PartitionId)
 }
 
+/// The files whose names end like this.
+pub fn files(disk: &SimDisk, ending: &str) -> Backup {
+    disk.backup().into_iter().filter(|(name, _)| name.ends_with(ending)).collect()
+}
+
+/// Flips a bit in a byte of a file.
+pub fn flip(disk: &SimDisk, name: &str, place: usize) {
+    let (file, byte) = (disk.open(name).expect("a file"), disk.backup()[name][place]);
+    file.write_at(&[byte ^ 1 << (place % 8)], place as u64).expect("a good disk");
+    file.sync().expect("a good disk");
+}
+
 impl Node {
+    /// A first incarnation with one shard, in which all partitions are open.
+    pub fn first(options: Options) -> (SimDisk, Self) {
+        let disk = SimDisk::new(Rng::new(1));
+        let mut node =
+            Self::start_with(Arc::new(disk.clone()), (1, 0), 1, options).expect("a start");
+        partitions().for_each(|partition| node.change(partition, Change::Open));
+        (disk, node)
+    }
+
+    /// A later incarnation with one shard.
+    pub fn next(disk: &SimDisk, incarnation: u64) -> Self {
+        Self::start(Arc::new(disk.clone()), (incarnation, 0), 1).expect("a start")
+    }
+
     /// Starts an incarnation on a machine that has booted so many times.
     pub fn start(disk: Arc<dyn Disk>, life: (u64, u64), shards: u16) -> Result<Self, JournalError> {
         Self::start_with(disk, life, shards, Options::default())
@@ -121,7 +150,7 @@ impl Node {
             parts.complete(&store).map(|()| Shard { store, reader, parts })
         });
         let shards = shards.collect::<Result<_, _>>()?;
-        Ok(Self { journal, shards, id: incarnation << 32, fills: BTreeMap::new() })
+        Ok(Self { journal, shards, id: incarnation << 32, now: Nanos(0), fills: BTreeMap::new() })
     }
 
     pub fn shard_of(&mut self, partition: PartitionId) -> &mut Shard {
@@ -137,6 +166,25 @@ impl Node {
         let producers = parts.producers.by_age().into_iter();
         let numbers = producers.map(|(_, one)| (one.producer(), one.last(partition)));
         Holding { last: end - 1, ticks, numbers: numbers.filter(|(_, last)| *last > 0).collect() }
+    }
+
+    pub fn holdings(&mut self) -> Vec<Holding> {
+        partitions().map(|partition| self.holding(partition)).collect()
+    }
+
+    /// Lets some seconds pass, in which all workers do what is due.
+    pub fn work(&mut self) {
+        self.now = self.now.after(core::time::Duration::from_secs(3));
+        for shard in &mut self.shards {
+            while shard.parts.checkpointer.step(self.now).is_some_and(|pause| pause.is_zero()) {}
+            shard.write();
+            shard.parts.checkpointer.step(self.now);
+        }
+    }
+
+    pub fn checkpoint(&mut self) {
+        self.shards.iter_mut().for_each(|shard| shard.parts.recorder.want_checkpoint());
+        self.work();
     }
 
     /// Changes a store and records that, as a shard does.

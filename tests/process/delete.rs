@@ -69,7 +69,7 @@ fn interrupted_feed_after_a_deletion_continues() {
     let mut site = journaled(1, "");
     feed(&site, ROWS);
     delete(&site, "--all-symbols --yes");
-    drop(stalled_feed(&site, 0, 100_001, (ROWS, &["--again"])));
+    drop(stalled_feed(&site, 0, 25_001, (ROWS, &["--again"])));
     kill_all(&mut site);
     site.start([0]);
     site.wait_calm();
@@ -161,7 +161,7 @@ fn all_copies_agree_after_a_deletion() {
 
 #[test]
 fn deleted_ticks_do_not_return_from_journals() {
-    let mut site = journaled(3, "[journal]\ncheckpoint_bytes = \"1MiB\"\n");
+    let mut site = journaled(3, "[journal]\ncheckpoint_bytes = \"256KiB\"\n");
     feed(&site, ROWS);
     wait_checkpoint(&mut site, 0);
     let expected = delete_middle(&site);

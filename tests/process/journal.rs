@@ -11,6 +11,7 @@ mod power;
 mod setting;
 mod slips;
 mod surplus;
+mod verify;
 
 use rustix::process::Signal;
 use serde_json::Value;
@@ -20,7 +21,7 @@ use zepto_tests::harness::faults::{Fault, STALLED};
 use zepto_tests::harness::{LONG, Process, SOON, Site, data, eventually};
 
 /// A checkpoint after about 4,000 ticks.
-const SHORT_LOG: &str = "[journal]\ncheckpoint_bytes = \"256KiB\"\n";
+pub const SHORT_LOG: &str = "[journal]\ncheckpoint_bytes = \"64KiB\"\n";
 /// A sync that takes so many milliseconds does not end within a test.
 const ENDLESS: i64 = i64::MAX;
 

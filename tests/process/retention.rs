@@ -107,7 +107,7 @@ fn tick_from_future_does_not_stop_retention() {
 
 /// Nodes that keep so many MiB of so much memory.
 fn site_with(nodes: usize, kept: u64, memory: u64) -> Site {
-    let journal = "[journal]\ncheckpoint_bytes = \"4MiB\"";
+    let journal = "[journal]\ncheckpoint_bytes = \"1MiB\"";
     let config = format!("memory = '{memory}MiB'\n{journal}\n[retention]\nbytes = '{kept}MiB'\n");
     journal::found(journal::small(nodes), &config)
 }

@@ -200,18 +200,25 @@ fn rolling_upgrade_from_third_release_loses_nothing() {
 fn journals_of_an_upgraded_cluster_survive_a_crash() {
     let mut site = journal::small(3);
     let Some(old) = THIRD.program(site.path()) else { return };
-    site.program = old;
-    let mut site = journal::found(site, "");
-    let mut rows = 10_000;
+    site.program = old.clone();
+    site.add_disks();
+    let mut site = journal::found(site, journal::SHORT_LOG);
+    let (mut rows, new) = (10_000, binary::path());
     journal::feed(&site, rows);
-    site.program = binary::path();
-    for node in site.all() {
+    // One node goes back, with checkpoints of the new program.
+    for (node, program) in [(0, &new), (1, &new), (0, &old), (0, &new), (2, &new)] {
         assert!(site.end([node], Signal::TERM));
+        site.program.clone_from(program);
         site.start([node]);
         site.wait_calm();
-        rows += 1_000;
-        assert_eq!(journal::feed(&site, rows), 1_000);
+        assert_eq!(site.status(node).expect("a status")["journal"]["damage"].to_string(), "[]");
+        rows += 3_000;
+        assert_eq!(journal::feed(&site, rows), 3_000);
     }
+    site.until("the journals are converted", |site| {
+        let mut disks = site.nodes.iter().map(|node| node.disk());
+        disks.all(|it| it.files(".parquet").is_empty() && it.files(".log").is_empty()).then_some(())
+    });
     journal::crash(&mut site);
     journal::assert_rows(&mut site, rows);
 }

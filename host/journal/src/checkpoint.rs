@@ -30,7 +30,8 @@ use zepto_store::{PartitionImage, SeriesImage};
 
 /// Pause after a checkpoint that has found no room, or has left work.
 const AGAIN_AFTER: Duration = Duration::from_secs(2);
-/// Time without a checkpoint after which its buffers and the spare log are freed.
+/// Time without a checkpoint after which its buffers and the spare log are freed, and work
+/// that has found no room is tried again.
 const IDLE_AFTER: Duration = Duration::from_secs(60);
 /// Spans of upkeep in one checkpoint, besides as many ticks as are new.
 const UPKEEP_SPANS: u64 = 4;
@@ -76,8 +77,6 @@ pub struct Checkpointer {
     asks: Option<Nanos>,
     /// That waits until its [room](Self::room) is well above this.
     too_little: u64,
-    /// Whether the last attempt has found no room.
-    has_failed: bool,
 }
 
 impl Checkpointer {
@@ -105,7 +104,6 @@ impl Checkpointer {
             idle: None,
             asks: None,
             too_little: 0,
-            has_failed: false,
         })
     }
 
@@ -138,10 +136,10 @@ impl Checkpointer {
         let image = self.images.try_recv().ok().filter(|_| shared.failure.get().is_none());
         let Some(image) = image else { return Ok(()) };
         let (number, written) = (image.number, self.write(log, *image));
-        self.has_failed = written.is_err();
-        self.paused = self.has_failed.then(|| now.after(AGAIN_AFTER));
+        log.has_failed.store(written.is_err(), Relaxed);
+        self.paused = written.is_err().then(|| now.after(AGAIN_AFTER));
         self.idle = Some(now.after(IDLE_AFTER));
-        log.is_checkpoint_owed.store(self.has_failed, Relaxed);
+        log.is_checkpoint_owed.store(written.is_err(), Relaxed);
         log.limit.store(u64::MAX, Relaxed);
         log.wake(Worker::Writer);
         written?;
@@ -157,7 +155,7 @@ impl Checkpointer {
     fn look_ahead(&mut self, now: Nanos) -> Result<()> {
         let (shared, log) = (&self.shared, &self.shared.logs[self.shard]);
         if self.idle.take_if(|idle| now >= *idle).is_some() {
-            self.writer = None;
+            (self.writer, self.too_little) = (None, 0);
             shared.remove_spare(log)?;
         }
         if !self.has_upkeep && self.manifest.format() >= shared.format() {
@@ -182,8 +180,12 @@ impl Checkpointer {
         Ok(self.shared.free()?.saturating_sub(kept))
     }
 
+    fn has_failed(&self) -> bool {
+        self.shared.logs[self.shard].has_failed.load(Relaxed)
+    }
+
     fn has_more_room(&self) -> Result<bool> {
-        Ok(!self.has_failed && self.room()? / 3 * 2 > self.too_little)
+        Ok(!self.has_failed() && self.room()? / 3 * 2 > self.too_little)
     }
 
     fn write(&mut self, log: &Log, mut image: Image) -> Result<()> {
@@ -224,7 +226,7 @@ impl Checkpointer {
         let new =
             draft.copies.iter().map(|(id, copy)| copy.end.saturating_sub(draft.saved_end(*id)));
         let ticks = match position - self.manifest.position {
-            _ if self.has_failed => 0,
+            _ if self.has_failed() => 0,
             bytes if bytes / 2 > interval => grain.span,
             _ => new.fold(UPKEEP_SPANS * grain.span, u64::saturating_add),
         };
@@ -255,7 +257,7 @@ impl Checkpointer {
                 let budget = self.budget(&draft, image.position)?;
                 let left = plan::choose(&draft, &series, &mut catalog, budget);
                 self.has_upkeep = left.is_some();
-                if !self.has_failed {
+                if !self.has_failed() {
                     self.too_little = left.unwrap_or(0);
                 }
                 let mut writer = self.writer.take().unwrap_or_else(|| SliceWriter::new(shared));

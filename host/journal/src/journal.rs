@@ -278,6 +278,11 @@ impl Journal {
         self.shared.logs.iter().any(|log| log.is_stuck.load(Relaxed))
     }
 
+    /// Whether the last checkpoint of a shard has found no room.
+    pub fn lacks_room(&self) -> bool {
+        self.is_stuck() || self.shared.logs.iter().any(|log| log.has_failed.load(Relaxed))
+    }
+
     /// The room of the journal at the last look.
     pub fn space(&self) -> Space {
         let (counters, spare) = (self.counters(), self.shared.spare.load(Relaxed));
@@ -380,6 +385,7 @@ fn begin_log(
         is_checkpoint_owed: saved.is_none().into(),
         limit: u64::MAX.into(),
         is_stuck: false.into(),
+        has_failed: false.into(),
         unsynced: Mutex::new(Unsynced { position: end, ..Unsynced::default() }),
         calls: Default::default(),
         wakers: Default::default(),

@@ -109,6 +109,8 @@ pub(crate) struct Log {
     pub is_checkpoint_owed: AtomicBool,
     /// The position at which the writer waits for the running checkpoint, or `u64::MAX`.
     pub limit: AtomicU64,
+    /// Whether the last checkpoint has found no room.
+    pub has_failed: AtomicBool,
     /// Whether the last block could not be written.
     pub is_stuck: AtomicBool,
     pub unsynced: Mutex<Unsynced>,

@@ -130,6 +130,9 @@ impl Service {
             Request::Emptied => Response::Emptied(self.observer.emptied.last()),
             Request::Retention => Response::Retention(retention(&joined()?.shards)),
             Request::Journal => Response::Journal(Box::new(self.observer.journal_status())),
+            Request::Verify { begins } => {
+                Response::Verification(Box::new(self.observer.journal.verify(joined()?, begins)?))
+            }
             Request::FeedPositions => feeds::positions(log()?, left).await?,
             Request::Writers => feeds::writers(log()?, left).await?,
             Request::Balance => {

@@ -594,6 +594,7 @@ fn examples() -> Vec<(Vec<Request>, Vec<Response>)> {
             of_disks(),
             of_corrections(),
             of_writers(),
+            of_verification(),
         ])
         .collect()
 }
@@ -643,6 +644,29 @@ fn of_corrections() -> (Vec<Request>, Vec<Response>) {
         ],
         vec![Response::DeletionsAfter(vec![(4, deletion)])],
     )
+}
+
+fn of_verification() -> (Vec<Request>, Vec<Response>) {
+    use zepto_protocol::message::{MissingTicks, Verification};
+    let symbols = vec![(5, "c".into())];
+    let missing = MissingTicks {
+        ticks: 4,
+        symbols,
+        has_more_symbols: false,
+        first_ns: 6,
+        last_ns: 7,
+        is_lost: true,
+    };
+    let found = Verification {
+        is_running: true,
+        done_bytes: 1,
+        bytes: 2,
+        repaired: vec!["a".into()],
+        errors: vec!["b".into()],
+        missing_ticks: 3,
+        missing: vec![missing],
+    };
+    (vec![Request::Verify { begins: true }], vec![Response::Verification(Box::new(found))])
 }
 
 fn of_writers() -> (Vec<Request>, Vec<Response>) {
@@ -706,6 +730,6 @@ fn requests_keep_their_access() {
     assert_eq!(
         group(Access::Operate),
         "DecideAlone Delete DeleteBelow DeployBegin DeployUpload MakePlan Operate Plugin \
-         SnapshotCancelReturn SnapshotDelete SnapshotMayRestore"
+         SnapshotCancelReturn SnapshotDelete SnapshotMayRestore Verify"
     );
 }

@@ -1,12 +1,13 @@
 //! The files of a journal: a start reads any bytes, and goes on with what it can believe.
 //!
-//! The input changes the journal in `tests/journal/format-1`. Its first byte chooses how: the rest
-//! takes the place of a file, or gets a right checksum as root, as manifest, or as another block of
-//! the log. Parquet files are read only if they have the checksum that the manifest names.
+//! The input changes the journal in `tests/journal/format-1` or `format-2`. Its first byte chooses
+//! which, and how: the rest takes the place of a file, or gets a right checksum as root, as
+//! manifest, or as another block of the log. Checkpoints are read only if they have the checksums
+//! that the manifest names, so chunks have a target of their own.
 
 use std::collections::BTreeMap;
-use std::io;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, LazyLock, Mutex};
+use std::{fs, io};
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 use zepto_core::Incarnation;
@@ -22,37 +23,44 @@ use crate::Target;
 pub const TARGET: Target =
     Target { name: "journal", run, seeds, bytes_fixed: 64 << 20, bytes_per_byte: 16 << 10 };
 
-macro_rules! files {
-    ($($name:literal),*) => {
-        [$(($name, include_bytes!(concat!("../../journal/format-1/", $name)))),*]
-    };
-}
-
-const FILES: [(&str, &[u8]); 5] = files!(
-    "journal",
-    "1-0.manifest",
-    "1-0-0000000000004416.log",
-    "1-0.position",
-    "1-0-000000.parquet"
-);
-/// The place of the log in [`FILES`]. The files before it have a sealed value.
+/// The endings of the files of each format.
+const ENDINGS: [[&str; FILES]; 2] = [
+    ["journal", ".manifest", ".log", ".position", ".parquet"],
+    ["journal", ".manifest", ".blocks", ".position", ".ticks"],
+];
+const FILES: usize = 5;
+/// The place of the log among them. The files before it have a sealed value.
 const LOG: usize = 2;
-/// The position at which the log begins.
-const LOG_START: u64 = 4_416;
-/// Bytes before a sealed value, and before the records of a block.
+/// Bytes before a sealed value.
 const SEAL_BYTES: usize = 28;
-const HEADER_BYTES: usize = 32;
+
+/// The names and the bytes of these files.
+type Files = [(String, Vec<u8>); FILES];
+
+pub(crate) static GOLDEN: LazyLock<[Files; 2]> = LazyLock::new(|| {
+    [1, 2].map(|format| {
+        ENDINGS[format - 1].map(|ending| {
+            let folder = format!("{}/../journal/format-{format}", env!("CARGO_MANIFEST_DIR"));
+            let entries = fs::read_dir(&folder).expect("a folder").flatten();
+            let mut names = entries.map(|entry| entry.file_name().display().to_string());
+            let name = names.find(|name| name.ends_with(ending)).expect("such a file");
+            let bytes = fs::read(format!("{folder}/{name}")).expect("a file");
+            (name, bytes)
+        })
+    })
+});
 
 /// Starts with a changed journal, and then with what that start has left.
 pub fn run(input: &[u8]) {
     let Some((choice, rest)) = input.split_first() else { return };
-    let mut files = FILES.map(|(name, bytes)| (name, bytes.to_vec()));
-    match usize::from(choice % 8).checked_sub(FILES.len()) {
+    let format = if choice & 8 == 0 { Format::One } else { Format::Two };
+    let mut files = GOLDEN[format as usize - 1].clone();
+    match usize::from(choice % 8).checked_sub(FILES) {
         None => files[usize::from(choice % 8)].1 = rest.to_vec(),
-        Some(LOG) => files[LOG].1.extend(block(rest)),
-        Some(file) => files[file].1 = sealed(rest),
+        Some(LOG) => append_block(&mut files[LOG], format, rest),
+        Some(file) => files[file].1 = sealed(format, rest),
     }
-    let files = files.map(|(name, bytes)| (name.to_owned(), Arc::new(File(Mutex::new(bytes)))));
+    let files = files.map(|(name, bytes)| (name, Arc::new(File(Mutex::new(bytes)))));
     let (disk, shards) = (Arc::new(Memory(Mutex::new(files.into()))), 1 + u16::from(choice >> 7));
     match start(&disk, 2, shards) {
         Ok((copies, _)) => {
@@ -104,32 +112,47 @@ fn start(
     Ok((copies, journal.lives().iter().rev().take(2).all(is_whole)))
 }
 
-fn sealed(value: &[u8]) -> Vec<u8> {
-    let words = [value.len() as u64, xxh3_64_with_seed(value, 1)].map(u64::to_le_bytes);
-    [b"zeptojnl\x01\0\0\0", words.as_flattened(), value].concat().repeat(2)
+fn sealed(format: Format, value: &[u8]) -> Vec<u8> {
+    let words = [value.len() as u64, xxh3_64_with_seed(value, format as u64)].map(u64::to_le_bytes);
+    [b"zeptojnl", &(format as u32).to_le_bytes()[..], words.as_flattened(), value]
+        .concat()
+        .repeat(2)
 }
 
-/// A block that follows those of the log.
-fn block(bytes: &[u8]) -> Vec<u8> {
-    let (records, position) = (bytes.as_chunks::<64>().0, LOG_START + FILES[LOG].1.len() as u64);
-    let sum = xxh3_64_with_seed(records.as_flattened(), mix(mix(mix(1)) ^ position));
-    let words = [position, records.len() as u64, sum].map(u64::to_le_bytes);
-    [b"zeptoblk", words.as_flattened(), records.as_flattened()].concat()
+fn append_block((name, log): &mut (String, Vec<u8>), format: Format, bytes: &[u8]) {
+    let position = name[4..20].parse::<u64>().expect("a position") + log.len() as u64;
+    let body = if format == Format::One { bytes.as_chunks::<64>().0.as_flattened() } else { bytes };
+    let (seed, length) = (mix(mix(mix(1)) ^ position), body.len() as u64);
+    let sum = xxh3_64_with_seed(body, seed);
+    let header = match format {
+        Format::One => vec![u64::from_le_bytes(*b"zeptoblk"), position, length / 64, sum],
+        Format::Two => vec![seed >> 40 << 40 | length, sum],
+    };
+    log.extend(header.into_iter().flat_map(u64::to_le_bytes).chain(body.iter().copied()));
 }
 
 fn seeds() -> Vec<Vec<u8>> {
-    let mut seeds: Vec<(usize, &[u8])> =
-        FILES.map(|(_, bytes)| bytes).into_iter().enumerate().collect();
-    for (file, (_, bytes)) in FILES[..LOG].iter().enumerate() {
-        seeds.push((FILES.len() + file, &bytes[SEAL_BYTES..bytes.len() / 2]));
+    let mut seeds = Vec::new();
+    for (first, files) in [0, 8].into_iter().zip(&*GOLDEN) {
+        let mut add =
+            |choice, bytes: &[u8]| seeds.push([&[(first + choice) as u8], bytes].concat());
+        for (file, (_, bytes)) in files.iter().enumerate() {
+            add(file, bytes);
+            if file < LOG {
+                add(FILES + file, &bytes[SEAL_BYTES..bytes.len() / 2]);
+            }
+        }
+        let mut log = &files[LOG].1[..];
+        while !log.is_empty() {
+            let (header, length) = match first {
+                0 => (32, usize::from(log[16]) * 64),
+                _ => (16, u16::from_le_bytes([log[0], log[1]]).into()),
+            };
+            add(FILES + LOG, &log[header..][..length]);
+            log = &log[header + length..];
+        }
     }
-    let mut log = FILES[LOG].1;
-    while let Some((header, rest)) = log.split_first_chunk::<HEADER_BYTES>() {
-        let records;
-        (records, log) = rest.split_at(usize::from(header[16]) * 64);
-        seeds.push((FILES.len() + LOG, records));
-    }
-    seeds.into_iter().map(|(choice, bytes)| [&[choice as u8], bytes].concat()).collect()
+    seeds
 }
 
 /// A folder that forgets nothing.

@@ -13,6 +13,7 @@
 #![deny(unsafe_code)]
 
 pub mod bytes;
+pub mod chunk;
 pub mod config;
 pub mod credentials;
 pub mod csv;
@@ -64,7 +65,8 @@ impl Target {
 }
 
 /// Every target, by name.
-pub const TARGETS: [Target; 25] = [
+pub const TARGETS: [Target; 26] = [
+    chunk::TARGET,
     config::TARGET,
     credentials::TARGET,
     csv::TARGET,

@@ -130,6 +130,7 @@ fn requests() -> Vec<Request> {
         Request::DeletionsAfter { after: 3, applied: 300 },
         Request::Operate(Operation::ClearLosses { index: 7 }),
         Request::Sync,
+        Request::Verify { begins: true },
         Request::SyncNode { index: 300 },
         Request::Delete(DeleteRequest {
             table: 1,
@@ -236,6 +237,7 @@ fn responses() -> Vec<Response> {
             damage: vec!["a".into(), "b".into()],
             ..JournalStatus::default()
         })),
+        Response::Verification(Box::default()),
         Response::Synced { has_journal: true },
         Response::Deleted(selected),
         Response::Cut(vec![PartitionCut { partition: PartitionId(3), end: 1 << 40, selected }]),

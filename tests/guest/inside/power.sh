@@ -8,7 +8,7 @@ finished=4000 interrupted=60000
 check "the disk is mounted" mount -t ext4 /dev/vda /mnt
 chmod 777 /mnt
 # Cuts should meet checkpoints, too.
-printf '[journal]\ncheckpoint_bytes = "1MiB"\n' >>node.toml
+printf '[journal]\ncheckpoint_bytes = "256KiB"\n' >>node.toml
 # shellcheck disable=SC2046  # one word for each node
 start $(seq "$nodes")
 

@@ -4,7 +4,7 @@ use super::{SHORT_LOG, assert_no_loss, assert_rows, crash, feed, journal, journa
 use super::{assert_summary, file, wait_checkpoint};
 use zepto_tests::harness::{LONG, Site, data};
 
-/// Rows of the busy symbols. Their log would take 25 MB.
+/// Rows of the busy symbols. Their log would take 6 MB.
 const ROWS: u64 = 400_000;
 
 /// A node that has got one tick of a quiet symbol, then many of busy ones, and has a short log.
@@ -15,8 +15,8 @@ fn after_busy_day(config: &str) -> Site {
     site.feed(&quiet).wait(LONG).code(0);
     feed(&site, ROWS);
     site.until("the log is short", |site| {
-        let bytes: u64 = site.nodes[0].disk().files(".log").iter().map(|(bytes, _)| bytes).sum();
-        (bytes < 1 << 20).then_some(())
+        let bytes: u64 = site.nodes[0].disk().files(".blocks").iter().map(|(bytes, _)| bytes).sum();
+        (bytes < 1 << 19).then_some(())
     });
     site
 }

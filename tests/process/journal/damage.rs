@@ -11,13 +11,13 @@ use zepto_tests::harness::{Site, system};
 
 const ROWS: u64 = 20_000;
 
-/// Flips a bit in the largest file of a node with this ending. Returns the name of the file.
-fn flip_bit(site: &Site, node: usize, ending: &str) -> String {
+/// Flips a bit in the largest file of a node with this ending, within a chunk if it has any.
+/// Returns the name of the file.
+pub fn flip_bit(site: &Site, node: usize, ending: &str) -> String {
     let (_, file) = site.nodes[node].disk().files(ending).remove(0);
-    let mut bytes = fs::read(&file).expect("a file");
-    let place = bytes.len() / 3;
-    bytes[place] ^= 1;
-    fs::write(&file, bytes).expect("a file");
+    site.nodes[node]
+        .disk()
+        .flip_bit(&file, |length| if ending == ".ticks" { 30 } else { length / 3 });
     file.file_name().expect("a name").display().to_string()
 }
 
@@ -58,12 +58,12 @@ fn with_checkpoint() -> Site {
 fn flipped_bit_in_a_log_is_repaired() {
     let site = journaled(3, "");
     feed(&site, ROWS);
-    repair_flipped_bit(site, ".log");
+    repair_flipped_bit(site, ".blocks");
 }
 
 #[test]
 fn flipped_bit_in_a_checkpoint_is_repaired() {
-    repair_flipped_bit(with_checkpoint(), ".parquet");
+    repair_flipped_bit(with_checkpoint(), ".ticks");
 }
 
 #[test]
@@ -78,7 +78,7 @@ fn damage_of_the_only_copy_is_reported_and_the_feed_repairs_it() {
     feed(&site, ROWS);
     kill_all(&mut site);
     // A log that ends early looks like a torn one, but it was synced further.
-    let (length, log) = site.nodes[0].disk().files(".log").remove(0);
+    let (length, log) = site.nodes[0].disk().files(".blocks").remove(0);
     let log = fs::File::options().write(true).open(log).expect("a file");
     log.set_len(length / 2).expect("a file");
     site.start([0]);

@@ -80,8 +80,8 @@ fn damage_is_named_and_files_that_were_set_aside_are_read() {
     let all = lines(site.run(0, &["export"]).code(0));
     site.end([0], Signal::TERM);
     site.back_up(0, "journal");
-    site.nodes[0].disk().remove_files(".parquet");
-    let part = lines(export(&site, "a", &[]).code(1).reports(&[".parquet is damaged"]));
+    site.nodes[0].disk().remove_files(".ticks");
+    let part = lines(export(&site, "a", &[]).code(1).reports(&[".ticks is damaged"]));
     assert!(part.len() < all.len() && part.iter().all(|line| all.binary_search(line).is_ok()));
 
     site.put_back(0, "journal");

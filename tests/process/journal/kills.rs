@@ -13,7 +13,7 @@ use zepto_tests::harness::{LONG, SOON, Site, eventually, pause};
 fn killed_cluster_returns_with_a_majority_and_every_tick() {
     const ROWS: u64 = 150_000;
     let mut site = journaled(3, SHORT_LOG);
-    let stalled = stalled_feed(&site, 1, 3_000_000, (ROWS, &[]));
+    let stalled = stalled_feed(&site, 1, 700_000, (ROWS, &[]));
     kill_all(&mut site);
     let acknowledged = interrupt(stalled);
     site.start([1, 2]);
@@ -48,7 +48,7 @@ fn nodes_that_are_killed_in_turn_lose_nothing() {
 fn torn_write_of_a_single_node_is_no_damage() {
     let mut site = journaled(1, "");
     feed(&site, 1_000);
-    let stalled = stalled_feed(&site, 0, 100_001, (20_000, &[]));
+    let stalled = stalled_feed(&site, 0, 25_001, (20_000, &[]));
     kill_all(&mut site);
     drop(stalled);
     site.start([0]);
@@ -64,7 +64,7 @@ fn torn_write_of_a_single_node_is_no_damage() {
 #[test]
 fn feed_at_the_level_memory_succeeds_only_with_all_rows() {
     let mut site = journaled(1, "");
-    let stalled = stalled_feed(&site, 0, 100_001, (20_000, &["--durability", "memory"]));
+    let stalled = stalled_feed(&site, 0, 25_001, (20_000, &["--durability", "memory"]));
     kill_all(&mut site);
     site.start([0]);
     stalled.wait(LONG).code(0);
@@ -127,7 +127,7 @@ fn kills_while_a_node_catches_up_lose_nothing() {
     site.end([2], Signal::KILL);
     feed(&site, ROWS);
     for killed in [2..3, 0..3] {
-        site.nodes[2].disk().faults.set(Fault::JournalStallsAfter, 200_000);
+        site.nodes[2].disk().faults.set(Fault::JournalStallsAfter, 50_000);
         site.start([2]);
         super::wait_stalled(&site, 2);
         site.end(killed, Signal::KILL);

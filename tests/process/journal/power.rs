@@ -39,7 +39,7 @@ fn power_cut_loses_no_synced_tick() {
     const ROWS: u64 = 200_000;
     let mut site = journaled(3, SHORT_LOG);
     set_all(&site, Fault::JournalSyncMillis, 20);
-    let stalled = stalled_feed(&site, 1, 5_000_000, (ROWS, &["--durability", "synced"]));
+    let stalled = stalled_feed(&site, 1, 1_100_000, (ROWS, &["--durability", "synced"]));
     cut_power(&mut site);
     let acknowledged = interrupt(stalled);
     site.start(site.all());

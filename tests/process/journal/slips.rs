@@ -26,7 +26,7 @@ fn wait_logged(site: &mut Site, words: &str) {
 fn removed_logs_are_written_again() {
     let mut site = journaled(2, "");
     feed(&site, ROWS);
-    remove_files(&site, ".log");
+    remove_files(&site, ".blocks");
     wait_logged(&mut site, "removed or replaced");
     feed(&site, 2 * ROWS);
     crash(&mut site);
@@ -100,7 +100,11 @@ fn start_on_a_failing_disk_changes_nothing() {
     let files = site.nodes[0].disk().files("");
     site.nodes[0].disk().faults.set(Fault::JournalSyncError, Errno::IO.raw_os_error().into());
     site.start([0]);
-    site.ended(0).unwrap().code(1).reports(&[".log", "Input/output error", "no file was changed"]);
+    site.ended(0).unwrap().code(1).reports(&[
+        ".blocks",
+        "Input/output error",
+        "no file was changed",
+    ]);
     assert_eq!(site.nodes[0].disk().files(""), files);
     site.nodes[0].disk().faults.clear();
     site.start([0]);

@@ -5,6 +5,8 @@ use super::operations::{Operation, always, has_peers, row, start_feed};
 use super::operator::{Feed, Operator};
 use rustix::io::Errno;
 use rustix::process::Signal;
+use std::collections::BTreeSet;
+use zepto_chunk::Chunk;
 use zepto_tests::harness::LONG;
 use zepto_tests::harness::disk::Unsynced;
 use zepto_tests::harness::faults::Fault;
@@ -24,6 +26,8 @@ pub const SLIPS: &[Operation] = &[
     row("old-journal", 1, |o| o.copies > 1, old_journal),
     row("lost-control-log", 1, |o| o.site.nodes.len() > 2, lost_control_log),
     row("bad-disk", 1, |o| o.copies > 1, bad_disk),
+    row("rot", 1, always, rot),
+    row("rot-at-night", 1, |o| o.copies > 1, rot_at_night),
     row("correct", 1, always, super::corrections::correct),
 ];
 
@@ -112,7 +116,8 @@ fn one_power_cut(o: &mut Operator) {
 /// A job removes files of all journals under a feed, and all nodes are stopped soon after.
 fn clean_up_job(o: &mut Operator) {
     let (nodes, feed) = (o.all_nodes(), start_feed(o));
-    let ending = *o.rng.pick(&[".log", ".log", ".parquet", ".manifest", ".position", "journal"]);
+    let ending =
+        *o.rng.pick(&[".blocks", ".blocks", ".ticks", ".manifest", ".position", "journal"]);
     o.dawdle(250);
     o.note(format!("remove *{ending}"));
     o.may_log_errors = true;
@@ -120,6 +125,54 @@ fn clean_up_job(o: &mut Operator) {
     o.finish(feed);
     o.dawdle(3_000);
     o.stop(&nodes);
+    o.start(&nodes);
+}
+
+/// Bits flip in any files of all nodes, under a feed. They are verified, and then killed.
+fn rot(o: &mut Operator) {
+    let (nodes, feed) = (o.all_nodes(), start_feed(o));
+    o.may_log_errors = true;
+    for &node in nodes.iter().cycle().take(3 * nodes.len()) {
+        let ending = *o.rng.pick(&[".ticks", ".ticks", ".blocks", ".manifest"]);
+        let mut files = o.site.nodes[node].disk().files(ending);
+        files.retain(|(bytes, _)| *bytes > 0);
+        if !files.is_empty() {
+            let (_, file) = o.rng.pick(&files);
+            o.note(format!("a bit flips in {}", file.display()));
+            o.site.nodes[node].disk().flip_bit(file, |length| o.rng.below(length));
+        }
+    }
+    o.site.run(nodes[0], &["journal", "verify"]).code(0);
+    o.kill(&nodes);
+    come_back(o, feed);
+}
+
+/// While no node runs, a bit flips in the first chunk of several files of each. No tick is in two
+/// of these chunks, so none may be lost.
+fn rot_at_night(o: &mut Operator) {
+    /// The bytes before the first chunk of a file.
+    const MAGIC_BYTES: u64 = 8;
+    let (nodes, mut spoiled, mut chunk) = (o.all_nodes(), BTreeSet::new(), Chunk::default());
+    if o.one_in(2) {
+        o.kill(&nodes)
+    } else {
+        o.stop(&nodes)
+    }
+    o.may_log_errors = true;
+    for &node in &nodes {
+        for (_, file) in o.site.nodes[node].disk().files(".ticks") {
+            let bytes = std::fs::read(&file).expect("a file");
+            let mut first = bytes.get(MAGIC_BYTES as usize..).unwrap_or_default();
+            let is_sound = chunk.decode(&mut first).is_ok();
+            let ticks = BTreeSet::from_iter(chunk.ticks().map(|it| (it.symbol, it.sequence)));
+            if is_sound && ticks.is_disjoint(&spoiled) && o.one_in(2) {
+                o.note(format!("a bit flips in {}", file.display()));
+                o.site.nodes[node].disk().flip_bit(&file, |_| MAGIC_BYTES + o.rng.below(50));
+                spoiled.extend(ticks);
+            }
+        }
+    }
+    let nodes = o.all_nodes();
     o.start(&nodes);
 }
 

@@ -64,7 +64,7 @@ impl<'a> Operator<'a> {
         if has_journal {
             site.add_disks();
             for node in &mut site.nodes {
-                let (shards, kib) = (*rng.pick(&[1, 1, 2]), *rng.pick(&[128, 1_024, 65_536]));
+                let (shards, kib) = (*rng.pick(&[1, 1, 2]), *rng.pick(&[64, 64, 256, 65_536]));
                 node.config =
                     format!("shards = {shards}\n[journal]\ncheckpoint_bytes = \"{kib}KiB\"\n");
             }

@@ -25,6 +25,7 @@ const OFF: &str = "off, so a crash of all copies loses ticks; `zepto-host journa
 Examples:
   zepto-host journal status --at localhost:9000
   zepto-host journal on --at localhost:9000
+  zepto-host journal verify --at localhost:9000
   zepto-host journal export zepto-data/a -o ticks.csv
 
 With a journal, every node writes its ticks to its disk, so they survive the death of all nodes. A
@@ -54,6 +55,12 @@ pub enum JournalCommand {
         #[command(flatten)]
         cluster: ClusterArgs,
     },
+    /// Make all nodes read their files now, and repair the damaged ones
+    Verify {
+        /// The cluster
+        #[command(flatten)]
+        cluster: ClusterArgs,
+    },
     /// Write the ticks of a stopped node to a file, without a cluster
     Export(JournalExportArgs),
     /// Bring back the ticks that a node has set aside
@@ -68,6 +75,7 @@ pub async fn journal(args: JournalArgs) -> Result<(), Failure> {
     match args.command {
         JournalCommand::On { timeout, cluster } => switch_on(&cluster, timeout).await,
         JournalCommand::Restore(args) => restore::run(args).await,
+        JournalCommand::Verify { cluster } => super::verify::run(&cluster).await,
         JournalCommand::Export(args) => export::run(args).await,
         JournalCommand::Status { cluster } => {
             let all = cluster.explain("journal status", cluster.client()?.journals().await)?;

@@ -12,6 +12,7 @@ mod rebalance;
 mod recover;
 mod restore;
 mod snapshot;
+mod verify;
 
 use clap::Args;
 use jiff::Timestamp;

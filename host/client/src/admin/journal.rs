@@ -1,15 +1,15 @@
-//! The journals of the members: their state, and switching them on.
+//! The journals of the members: their state, switching them on, and verifying them.
 
 use super::Operation;
 use crate::ask::{answer, if_supported};
-use crate::message::{JournalState, JournalStatus, MemberStatus, Request, Response};
+use crate::message::{JournalState, JournalStatus, MemberStatus, Request, Response, Verification};
 use crate::{Client, ClientError};
 use core::time::Duration;
 use futures_util::future::join_all;
 use zepto_core::topology::MemberState;
 use zepto_core::version::Version;
 
-/// Time between two questions whether all journals are on.
+/// Time between two questions about journals.
 const POLL_EVERY: Duration = Duration::from_millis(100);
 
 /// The journal of one member.
@@ -57,6 +57,30 @@ impl Client {
         let mut members = self.status(self.timeout).await?.members;
         members.retain(|member| member.state != MemberState::Dead);
         Ok(join_all(members.into_iter().map(ask)).await)
+    }
+
+    /// Has the member at an address read all files of its journal, and write the damaged ones
+    /// again. Calls `progress` until that has ended.
+    ///
+    /// # Errors
+    /// The member does not answer, runs an older program, or has no journal that works.
+    pub async fn verify_journal(
+        &self,
+        address: &str,
+        mut progress: impl FnMut(&Verification),
+    ) -> Result<Verification, ClientError> {
+        let (member, mut begins) = (self.at(address), true);
+        loop {
+            let response = member.ask(Request::Verify { begins }).await?;
+            let found = answer!(response, Response::Verification(found) => *found)?;
+            progress(&found);
+            if !found.is_running && found.bytes > 0 {
+                return Ok(found);
+            }
+            // The member has started again.
+            begins = !found.is_running;
+            tokio::time::sleep(POLL_EVERY).await;
+        }
     }
 
     /// Makes all members keep a journal, for good. It does no harm if they have one. Returns the

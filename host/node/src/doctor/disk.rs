@@ -85,7 +85,8 @@ fn used(dir: &Path) -> u64 {
 }
 
 fn judge_space(config: &Config, free: u64, used: u64) -> Finding {
-    let parts = [config.memory.0, config.memory.0 / 2, config.journal.checkpoint_bytes.0];
+    let logs = config.journal.checkpoint_bytes.0.saturating_mul(4);
+    let parts = [config.memory.0, config.memory.0 / 2, logs];
     let growth = parts.into_iter().fold(0, u64::saturating_add).saturating_sub(used);
     let needed = growth.saturating_add(RESERVE);
     let text = format!("{} are free, and it may need {}", bytes(free), bytes(needed));

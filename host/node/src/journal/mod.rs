@@ -5,7 +5,7 @@
 //! * [`workers`]: the threads that write it.
 //! * [`watch`]: begins it when the cluster switches journals on, and reacts when its disk fails.
 //! * [`sync`]: waits until the ticks of a node, or of the cluster, are on the disks.
-//! * [`files`]: notices files that were removed or replaced.
+//! * [`files`]: notices files that were removed or replaced. [`verify`] finds damaged ones.
 //! * [`report`]: tells the log about its disk.
 //! * [`offline`]: reads it without the node. [`restore`] sends a cluster the ticks that it lacks.
 
@@ -16,6 +16,7 @@ mod report;
 mod restore;
 pub(crate) mod start;
 pub(crate) mod sync;
+mod verify;
 pub(crate) mod watch;
 mod workers;
 
@@ -140,6 +141,12 @@ impl NodeJournal {
         };
         let damage = journal.map(|journal| journal.damage().to_vec()).unwrap_or_default();
         JournalStatus { state, dir, problem, damage, shortened: Vec::new(), counters }
+    }
+
+    /// The format of its checkpoints, and the files that were found damaged after the start. Both
+    /// are zero without a journal.
+    pub fn format_and_repairs(&self) -> (u8, u64) {
+        self.journal.get().map_or((0, 0), |it| (it.format() as u8, it.findings().damaged_files))
     }
 
     /// Ends the threads and notes a clean stop. The shards must have ended. Blocks on the disk.

@@ -1,5 +1,6 @@
 //! Begins the journal when the cluster switches journals on, and watches its disk.
 
+use super::verify::Schedule;
 use super::{NodeJournal, report};
 use crate::context::Joined;
 use crate::log::wait;
@@ -47,6 +48,7 @@ pub(crate) async fn run(
     let (mut calls, mut reported) = (Calls::default(), JournalState::On);
     let (mut looking, mut next_check) = (tokio::task::JoinSet::new(), 0);
     let (mut full, mut stuck_looks) = (FullDisk::default(), 0);
+    let mut schedule = Schedule::default();
     for look in 0u64.. {
         if let Some(journal) = own.journal.get().cloned() {
             if calls.has_hung(&journal) {
@@ -56,6 +58,7 @@ pub(crate) async fn run(
             if stuck_looks >= STUCK_LOOKS_MAX && full.has_left() && has_to_end(&joined) {
                 journal.fail("its disk has no room even to hand the partitions over");
             }
+            schedule.step(&journal, look, state.view().placement().copies);
             // A disk that hangs gets one question at a time.
             looking.try_join_next();
             if looking.is_empty() {

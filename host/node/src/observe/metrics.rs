@@ -89,7 +89,11 @@ impl Collector for Numbers {
             state.and_then(|state| state.snapshots()).as_deref(),
             is_returning,
         )?;
-        journal::write(&mut page, &self.observer.journal_status())?;
+        journal::write(
+            &mut page,
+            &self.observer.journal_status(),
+            self.observer.journal.format_and_repairs(),
+        )?;
         self.heartbeats(&mut page)?;
         self.shards(&mut page)?;
         self.store(&mut page)?;

@@ -58,6 +58,7 @@ impl Request {
             | Self::DeleteBelow(_)
             | Self::Deploy(DeployRequest::Upload { .. } | DeployRequest::Begin { .. })
             | Self::DecideAlone { .. }
+            | Self::Verify { .. }
             | Self::MakePlan { .. }
             | Self::Plugin(PluginRequest::Reload { .. } | PluginRequest::Confirm) => {
                 Access::Operate

@@ -73,6 +73,42 @@ pub struct JournalStatus {
     pub counters: JournalCounters,
 }
 
+/// What a node has found by reading the files of its journal.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Verification {
+    /// Whether it still reads files, or writes damaged ones again.
+    pub is_running: bool,
+    /// The bytes that it has read.
+    pub done_bytes: u64,
+    /// The bytes of its files; zero if it has not begun since its start.
+    pub bytes: u64,
+    /// The first files that were damaged, and that it writes again from memory.
+    pub repaired: Vec<String>,
+    /// Why it could not check or replace files.
+    pub errors: Vec<String>,
+    /// The ticks of chunks that its start has found damaged, and that no other copy has given it.
+    pub missing_ticks: u64,
+    /// The first of them.
+    pub missing: Vec<MissingTicks>,
+}
+
+/// The ticks of damaged chunks.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MissingTicks {
+    /// Their number at most: some may have been deleted or dropped.
+    pub ticks: u64,
+    /// The first tables and symbols that may have them.
+    pub symbols: Vec<(u16, String)>,
+    /// Whether further symbols may have them.
+    pub has_more_symbols: bool,
+    /// Their first event time.
+    pub first_ns: u64,
+    /// Their last event time.
+    pub last_ns: u64,
+    /// Whether their partition has gone on without them. Otherwise another copy may have them.
+    pub is_lost: bool,
+}
+
 /// What the journal of a node does.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]

@@ -25,7 +25,8 @@ pub use jobs::{
     SenderReport, SymbolLoad, Waiting,
 };
 pub use journal::{
-    CutRequest, DeleteRequest, Deleted, JournalCounters, JournalState, JournalStatus, PartitionCut,
+    CutRequest, DeleteRequest, Deleted, JournalCounters, JournalState, JournalStatus, MissingTicks,
+    PartitionCut, Verification,
 };
 pub use operation::Operation;
 pub use plugins::{
@@ -210,6 +211,11 @@ pub enum Request {
     Writers,
     /// A step of the writer with these random bits.
     Writer(u64, WriterStep),
+    /// How far the node has read the files of its journal.
+    Verify {
+        /// Whether it begins to do so, from the first file.
+        begins: bool,
+    },
 }
 
 impl Request {
@@ -219,6 +225,7 @@ impl Request {
             Self::Version => Version::IN_LOG,
             Self::FeedPositions | Self::KeepFeedPosition(_) => Version::FEED_POSITIONS,
             Self::Writers | Self::Writer(..) => Version::WRITERS,
+            Self::Verify { .. } => Version::CHUNKS,
             Self::Balance => Version::BALANCING,
             Self::Jobs { .. }
             | Self::Copies
@@ -431,6 +438,8 @@ pub enum Response {
     /// To [`Request::Writer`]: the writer afterwards, if it holds its scope. Only the step that
     /// takes a scope gets the numbers.
     Writer(Option<(Writer, Numbers)>),
+    /// To [`Request::Verify`].
+    Verification(Box<Verification>),
 }
 
 /// A command of an operator about plugins.

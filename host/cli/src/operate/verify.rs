@@ -1,0 +1,88 @@
+//! `zepto-host journal verify`: has all nodes read their files, and shows what is damaged.
+
+use crate::cluster::ClusterArgs;
+use crate::progress;
+use futures_util::future::join_all;
+use serde_json::json;
+use zepto_client::message::{MemberStatus, MissingTicks, Verification};
+use zepto_console::argument::show_time;
+use zepto_console::failure::Failure;
+use zepto_console::format::{bytes, counted};
+use zepto_core::topology::MemberState;
+
+const WHAT: &str = "journal verify";
+
+/// What a node has found, or why that is unknown.
+type Found = Result<Verification, String>;
+
+/// Runs the command.
+pub(super) async fn run(cluster: &ClusterArgs) -> Result<(), Failure> {
+    let (client, members) = (cluster.client()?, cluster.status(WHAT).await?.members);
+    let bar = progress::bar(Some(0), progress::BYTES);
+    let verify = async |member: &MemberStatus| -> Found {
+        if member.state == MemberState::Dead {
+            return Err("it does not run; start it, or remove it from the cluster".into());
+        }
+        let mut shown = (0, 0);
+        let found = client.verify_journal(&member.address, |now| {
+            bar.set_length(bar.length().unwrap_or(shown.1) + now.bytes - shown.1);
+            bar.set_position(bar.position() + now.done_bytes - shown.0);
+            shown = (now.done_bytes, now.bytes);
+        });
+        found.await.map_err(|error| error.to_string())
+    };
+    let all = join_all(members.iter().map(verify)).await;
+    bar.finish_and_clear();
+    let (mut nodes, mut text, mut unsound) = (Vec::new(), Vec::new(), Vec::new());
+    for (MemberStatus { name, .. }, found) in members.iter().zip(&all) {
+        let (journal, error) = (found.as_ref().ok(), found.as_ref().err());
+        nodes.push(json!({"name": name, "journal": journal, "error": error}));
+        text.extend(lines(found).iter().map(|line| format!("node {name}: {line}")));
+        unsound.extend((!journal.is_some_and(is_sound)).then_some(name.as_str()));
+    }
+    cluster.print(&json!({ "nodes": nodes }), &text.join("\n"))?;
+    if unsound.is_empty() {
+        return Ok(());
+    }
+    let why = format!("the journal is damaged or was not checked on {}", unsound.join(", "));
+    Err(Failure::failed(&cluster.doing(WHAT), why))
+}
+
+fn is_sound(found: &Verification) -> bool {
+    found.errors.is_empty() && found.missing.is_empty()
+}
+
+fn lines(found: &Found) -> Vec<String> {
+    let found = match found {
+        Ok(found) => found,
+        Err(why) => return vec![format!("not checked: {why}")],
+    };
+    let verdict = if is_sound(found) && found.repaired.is_empty() { ", no damage" } else { "" };
+    let mut lines = vec![format!("{} read{verdict}", bytes(found.done_bytes))];
+    lines.extend(found.repaired.iter().map(|name| format!("repaired {name}; check the disk")));
+    lines.extend(found.errors.iter().cloned().chain(found.missing.iter().map(missing)));
+    let listed = found.missing.iter().map(|one| one.ticks).fold(0, u64::saturating_add);
+    if let more @ 1.. = found.missing_ticks.saturating_sub(listed) {
+        lines.push(format!("lacks up to {} of other symbols", counted(more, "tick")));
+    }
+    lines
+}
+
+fn missing(one: &MissingTicks) -> String {
+    let symbols = one.symbols.iter().map(|(table, name)| match table {
+        0 => name.clone(),
+        _ => format!("{name} in table {table}"),
+    });
+    let symbols = Vec::from_iter(symbols.chain(one.has_more_symbols.then(|| "others".into())));
+    let advice = match one.is_lost {
+        true => "no copy had them; load them again with `zepto-host feed --overlap skip`",
+        false => "another copy may have them; start all nodes",
+    };
+    format!(
+        "lacks up to {} of {} from {} to {}: {advice}",
+        counted(one.ticks, "tick"),
+        symbols.join(", "),
+        show_time(one.first_ns),
+        show_time(one.last_ns)
+    )
+}
