@@ -29,7 +29,7 @@ class Node:
 
     pid: int
     address: str
-    http: str
+    admin: str
 
     def counts(self) -> Counter[str]:
         """Nanoseconds by thread, bytes written, and metrics."""
@@ -42,7 +42,7 @@ class Node:
                     counts["written"] += int((task / "io").read_text().split()[3])
         times = Path(f"/proc/{self.pid}/stat").read_text().split()[13:15]
         counts["all"] = sum(map(int, times)) * 10**9 // os.sysconf("SC_CLK_TCK")
-        with urllib.request.urlopen(f"http://{self.http}/metrics") as page:
+        with urllib.request.urlopen(f"http://{self.admin}/metrics") as page:
             for line in page.read().decode().splitlines():
                 if line.startswith(("zepto_journal", "zepto_fill")):
                     counts[line.split()[0].split("{")[0]] += int(float(line.split()[-1]))
@@ -54,7 +54,7 @@ def host(*words: str) -> str:
 
 
 def start(stack: ExitStack, folder: str, name: str, more: list[str]) -> Node:
-    flags = "run --listen 127.0.0.1:0 --http 127.0.0.1:0 --memory 4GiB --announce --exit-with-stdin"
+    flags = "--listen 127.0.0.1:0 --admin 127.0.0.1:0 --memory 4GiB --announce --exit-with-stdin"
     command = [os.environ["ZEPTO_HOST"], *flags.split(), "--node-id", name, *more]
     log, pipe = stack.enter_context(Path(folder, f"{name}.log").open("w")), subprocess.PIPE
     node = subprocess.Popen(command, cwd=folder, stdin=pipe, stdout=pipe, stderr=log)
@@ -62,7 +62,7 @@ def start(stack: ExitStack, folder: str, name: str, more: list[str]) -> Node:
     stack.callback(node.kill)
     assert node.stdout
     announced = json.loads(node.stdout.readline())
-    return Node(node.pid, announced["address"], announced["http"])
+    return Node(node.pid, announced["address"], announced["admin"])
 
 
 def at_rest(nodes: list[Node]) -> Counter[str]:
@@ -86,7 +86,7 @@ def zepto(file: Path, rows: int, journal: str) -> dict[str, float]:
         host("feed", str(file), "--to", at)
         figures = {"million ticks/s": rows / (time.perf_counter() - begun) / 1e6}
         # A deletion ends with a checkpoint on all nodes, so that no tick is left in a log.
-        host("delete", "--all-symbols", "--to", "1971-01-01", "--yes", "--at", at)
+        host("delete", "--all-symbols", "--to", "2000-01-01", "--yes", "--at", at)
         used = at_rest(nodes) - before
         figures |= {f"ns a tick: {it}": used[it] / rows for it in ["all", *THREADS]}
         return figures | {

@@ -76,7 +76,7 @@ impl Chunk {
     }
 
     /// The ticks.
-    #[inline]
+    #[inline(always)]
     pub fn ticks(&self) -> impl ExactSizeIterator<Item = Tick> + '_ {
         let count = self.len();
         let [series, sequences, times, received, kinds, flags, prices, sizes, a, b] = &self.columns;
@@ -84,18 +84,21 @@ impl Chunk {
             (&sequences[..count], &times[..count], &received[..count]);
         let (kinds, flags, prices) = (&kinds[..count], &flags[..count], &prices[..count]);
         let (series, sizes, a, b) = (&series[..count], &sizes[..count], &a[..count], &b[..count]);
-        (0..count).map(move |row| Tick {
-            sequence: sequences[row],
-            event_time_ns: times[row],
-            receive_time_ns: received[row],
-            symbol: series_of(series[row]).1,
-            table: series_of(series[row]).0,
-            kind: kinds[row] as u8,
-            flags: flags[row] as u8,
-            price: prices[row] as i64,
-            size: sizes[row],
-            user: [a[row], b[row]],
-        })
+        (0..count).map(
+            #[inline(always)]
+            move |row| Tick {
+                sequence: sequences[row],
+                event_time_ns: times[row],
+                receive_time_ns: received[row],
+                symbol: series_of(series[row]).1,
+                table: series_of(series[row]).0,
+                kind: kinds[row] as u8,
+                flags: flags[row] as u8,
+                price: prices[row] as i64,
+                size: sizes[row],
+                user: [a[row], b[row]],
+            },
+        )
     }
 
     pub(crate) fn len(&self) -> usize {

@@ -7,6 +7,7 @@
 use crate::chunk::CHUNK_TICKS_MAX;
 use crate::packing::{Window, pack, unpack};
 use serde::{Deserialize, Serialize};
+use zepto_store::with_new_instructions;
 
 /// Values that vote on the usual one.
 const SAMPLES: usize = 16;
@@ -43,6 +44,14 @@ impl Default for Codec {
 impl Codec {
     /// Appends a column of 1 to [`CHUNK_TICKS_MAX`] values: by their `STEPS`, or as they are.
     pub fn encode<const STEPS: bool>(&mut self, values: &[u64], out: &mut Vec<u8>) -> Option<()> {
+        with_new_instructions(
+            #[inline(always)]
+            || self.write::<STEPS>(values, out),
+        )
+    }
+
+    #[inline(always)]
+    fn write<const STEPS: bool>(&mut self, values: &[u64], out: &mut Vec<u8>) -> Option<()> {
         let (&first, rest) = values.split_first()?;
         let (usual, is_unanimous) = vote::<STEPS>(values);
         let is_regular = is_unanimous && are_all::<STEPS>(values, usual);
@@ -69,6 +78,7 @@ impl Codec {
     }
 
     /// Fills the bitmap and the deviations without a branch on the values, and counts the latter.
+    #[inline(always)]
     fn find_deviations<const STEPS: bool>(
         &mut self,
         first: u64,
@@ -93,6 +103,14 @@ impl Codec {
 
     /// Fills `values` from the column at the start of some bytes, and takes it from them.
     pub fn decode(&mut self, bytes: &mut &[u8], values: &mut [u64]) -> Option<()> {
+        with_new_instructions(
+            #[inline(always)]
+            || self.read(bytes, values),
+        )
+    }
+
+    #[inline(always)]
+    fn read(&mut self, bytes: &mut &[u8], values: &mut [u64]) -> Option<()> {
         let (Head { form, first, usual, divisor }, after) =
             postcard::take_from_bytes(bytes).ok()?;
         let (head, rest) = values.split_first_mut()?;
@@ -124,6 +142,7 @@ impl Codec {
     }
 
     /// The reverse of [`Self::find_deviations`].
+    #[inline(always)]
     fn apply_deviations<const STEPS: bool>(
         &self,
         first: u64,
@@ -166,6 +185,7 @@ fn vote<const STEPS: bool>(values: &[u64]) -> (u64, bool) {
     (if 2 * votes >= all { leader } else { 0 }, votes == all)
 }
 
+#[inline(always)]
 fn are_all<const STEPS: bool>(values: &[u64], usual: u64) -> bool {
     let terms = values.iter().zip(&values[1..]).map(|(a, b)| term::<STEPS>(*a, *b));
     terms.fold(0, |bits, term| bits | (term ^ usual)) == 0
@@ -173,6 +193,7 @@ fn are_all<const STEPS: bool>(values: &[u64], usual: u64) -> bool {
 
 /// Returns the greatest common divisor of some deviations, and writes the codes of the quotients:
 /// 0, 1, 2 for 1, 2, 3, or if `SIGNED` for -1, 1, -2.
+#[inline(always)]
 fn divide<const SIGNED: bool>(deviations: &[u64], codes: &mut Numbers) -> u64 {
     let size = |deviation: u64| if SIGNED { (deviation as i64).unsigned_abs() } else { deviation };
     let mut divisor = deviations.first().map_or(1, |first| size(*first));
@@ -193,6 +214,7 @@ fn divide<const SIGNED: bool>(deviations: &[u64], codes: &mut Numbers) -> u64 {
 }
 
 /// Unpacks codes, and reverses [`divide`].
+#[inline(always)]
 fn multiply<const SIGNED: bool>(bytes: &mut &[u8], divisor: u64, all: &mut [u64]) -> Option<()> {
     for deviations in all.as_chunks_mut::<8>().0 {
         for (deviation, code) in deviations.iter_mut().zip(unpack(bytes)?) {

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use zepto_core::kinds::KindSet;
 use zepto_core::{Kind, slot};
 use zepto_store::query::{Aggregate, Edge, Summary};
+use zepto_store::with_new_instructions;
 
 /// Some ticks of a partition. Each pair is the lowest and the highest value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -67,47 +68,64 @@ impl Outline {
 }
 
 /// The lowest and the highest value.
+#[inline(always)]
 fn extremes(values: &[u64]) -> (u64, u64) {
-    // This test for ascending values needs no comparison, which vectors may lack.
-    let pairs = values.iter().zip(&values[1..]);
-    match pairs.fold(values[0], |bits, (a, b)| bits | b | b.wrapping_sub(*a)) >> 63 {
-        0 => (values[0], values[values.len() - 1]),
-        _ => values.iter().fold((u64::MAX, 0), |(low, high), it| (low.min(*it), high.max(*it))),
-    }
+    values.iter().fold((u64::MAX, 0), |(low, high), it| (low.min(*it), high.max(*it)))
 }
 
 impl Chunk {
     /// The outline; `None` without ticks.
     pub fn outline(&self) -> Option<Outline> {
+        with_new_instructions(
+            #[inline(always)]
+            || self.sum_up(),
+        )
+    }
+
+    #[inline(always)]
+    fn sum_up(&self) -> Option<Outline> {
         let [series, sequences, times, _, kinds, flags, prices, sizes, ..] = &self.columns;
-        let digests = self.ticks().map(|tick| slot::digest(&slot::slot_of(&tick)));
+        let mut digest = 0u64;
+        for tick in self.ticks() {
+            digest = digest.wrapping_add(slot::digest(&slot::slot_of(&tick)));
+        }
         let bounds = Bounds {
             ticks: self.len() as u64,
-            digest: digests.fold(0, u64::wrapping_add),
+            digest,
             series: (series_of(*series.first()?), series_of(*series.last()?)),
             sequences: extremes(sequences),
             times: extremes(times),
         };
-        let (mut counts, mut trades, mut row) = ([0u16; 256], Aggregate::default(), 0);
-        for run in kinds.chunk_by(|a, b| a == b) {
-            let (kind, rows) = (run[0] as u8, row..row + run.len());
-            counts[usize::from(kind)] += run.len() as u16;
-            row = rows.end;
-            for row in rows.take_while(|_| kind == Kind::TRADE) {
+        let (mut bids, mut asks, mut low_kinds, mut kind_bits) = (0, 0, 0, 0);
+        for kind in kinds {
+            bids += u64::from(*kind == Kind::BID as u64);
+            asks += u64::from(*kind == Kind::ASK as u64);
+            (low_kinds, kind_bits) = (low_kinds | 1 << (kind % 64), kind_bits | kind);
+        }
+        let mut trades = Aggregate::default();
+        for (first, group) in (0..).step_by(64).zip(kinds.chunks(64)) {
+            let marks =
+                group.iter().enumerate().map(|(at, it)| u64::from(*it == Kind::TRADE as u64) << at);
+            let mut marks = marks.fold(0, |a, b| a | b);
+            while marks != 0 {
+                let row = first + marks.trailing_zeros() as usize;
                 let (time_ns, sequence, price) = (times[row], sequences[row], prices[row] as i64);
                 trades.add(Edge { time_ns, sequence, price }, sizes[row]);
+                marks &= marks - 1;
             }
         }
         let summary = (bounds.series.0 == bounds.series.1).then(|| Summary {
             ticks: bounds.ticks,
-            bids: counts[usize::from(Kind::BID)].into(),
-            asks: counts[usize::from(Kind::ASK)].into(),
+            bids,
+            asks,
             first_time_ns: Some(bounds.times.0),
             last_time_ns: Some(bounds.times.1),
             trades,
         });
-        let present = (0..=u8::MAX).filter(|kind| counts[usize::from(*kind)] > 0);
-        let kinds = present.map(KindSet::of).reduce(KindSet::union)?;
+        let kinds = match kind_bits {
+            0..64 => KindSet::of_words([low_kinds, 0, 0, 0]),
+            _ => kinds.iter().map(|kind| KindSet::of(*kind as u8)).reduce(KindSet::union)?,
+        };
         let numbers = prices.iter().zip(sizes).map(|(a, b)| (*a as i64).unsigned_abs() | b);
         let number_bits = (u64::BITS - numbers.fold(0, |a, b| a | b).leading_zeros()) as u8;
         let flags = flags.iter().fold(0, |a, b| a | b) as u8;

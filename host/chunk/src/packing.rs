@@ -10,7 +10,7 @@ pub(crate) type Window = [u8; 72];
 const SHIFTED_BITS_MAX: usize = 56;
 
 /// Writes a group, and returns the number of its bytes.
-#[inline]
+#[inline(always)]
 pub(crate) fn pack(group: &Group, [head, bytes @ ..]: &mut Window) -> usize {
     let bits = group.iter().fold(0, |bits, number| bits | number);
     let mut width = (u64::BITS - bits.leading_zeros()) as usize;

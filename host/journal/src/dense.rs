@@ -5,6 +5,7 @@
 //! the lowest four bits. Before the first record of a block, all words are zero.
 
 use zepto_core::slot::Slot;
+use zepto_store::with_new_instructions;
 
 /// The most bytes of a record.
 pub(crate) const RECORD_BYTES_MAX: usize = 4 + size_of::<Slot>();
@@ -13,6 +14,14 @@ type Window = [u8; RECORD_BYTES_MAX];
 
 /// Writes records to a buffer with [`RECORD_BYTES_MAX`] for each, and returns the bytes used.
 pub(crate) fn encode(records: &[Slot], bytes: &mut [u8]) -> usize {
+    with_new_instructions(
+        #[inline(always)]
+        || encode_each(records, bytes),
+    )
+}
+
+#[inline(always)]
+fn encode_each(records: &[Slot], bytes: &mut [u8]) -> usize {
     let (mut before, mut used) = (&[0; 8], 0);
     for record in records {
         let (window, mut end, mut lengths) = (&mut bytes[used..][..RECORD_BYTES_MAX], 4, 0);

@@ -78,3 +78,4 @@ pub use load::Load;
 pub use prepare::Preparer;
 pub use reader::StoreReader;
 pub use store::{SeriesIndex, Store, open};
+pub use vectors::with_new_instructions;

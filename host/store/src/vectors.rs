@@ -1,4 +1,5 @@
-//! The sums of a scan with AVX-512 or AVX2, whichever the processor has.
+//! The sums of a scan with AVX-512 or AVX2, whichever the processor has, and a way for other
+//! loops to use AVX2.
 //!
 //! One loop without branches is compiled for both. Vectors multiply only 32 by 32 bits, so price
 //! and size are split in two, and the four products are summed apart. That is exact for prices
@@ -64,6 +65,28 @@ fn versions() -> impl Iterator<Item = Version> {
 #[cfg(not(target_arch = "x86_64"))]
 fn versions() -> impl Iterator<Item = Version> {
     core::iter::empty()
+}
+
+/// Runs code with the instructions that processors have had since 2015, if this one has them. That
+/// reaches only what is inlined, so mark the closure and all that it calls `#[inline(always)]`.
+#[inline(always)]
+pub fn with_new_instructions<T>(code: impl FnOnce() -> T) -> T {
+    #[cfg(target_arch = "x86_64")]
+    {
+        #[target_feature(enable = "avx2,bmi1,bmi2,lzcnt")]
+        fn run<T>(code: impl FnOnce() -> T) -> T {
+            code()
+        }
+        if is_x86_feature_detected!("avx2")
+            && is_x86_feature_detected!("bmi1")
+            && is_x86_feature_detected!("bmi2")
+            && is_x86_feature_detected!("lzcnt")
+        {
+            // SAFETY: the processor has these instructions.
+            return unsafe { run(code) };
+        }
+    }
+    code()
 }
 
 fn has_two_halves(price: i64) -> bool {
