@@ -136,6 +136,21 @@ fn any_lost_file_is_written_again() {
 }
 
 #[test]
+fn files_that_are_removed_in_any_call_of_a_checkpoint_are_written_again() {
+    for calls in 0.. {
+        let (disk, mut node) = running();
+        disk.plan_sweep(Some(calls));
+        node.checkpoint();
+        if disk.plan_sweep(None) {
+            return assert!(calls > 8);
+        }
+        assert!(!lost_files(&node).is_empty(), "call {calls}: {:?}", node.journal.failure());
+        work(&mut node);
+        assert_whole(start(&disk, 2).unwrap(), &mut node, &format!("call {calls}"));
+    }
+}
+
+#[test]
 fn log_that_is_overwritten_between_two_checks_is_lost() {
     let (disk, mut node) = running();
     let (log, old) = (file(&disk, ".blocks"), disk.backup());

@@ -18,7 +18,7 @@ use serde_json::Value;
 use std::path::PathBuf;
 use zepto_tests::harness::disk::Unsynced;
 use zepto_tests::harness::faults::{Fault, STALLED};
-use zepto_tests::harness::{LONG, Process, SOON, Site, data, eventually};
+use zepto_tests::harness::{LONG, Process, SOON, Site, binary, data, eventually, system};
 
 /// A checkpoint after about 4,000 ticks.
 pub const SHORT_LOG: &str = "[journal]\ncheckpoint_bytes = \"64KiB\"\n";
@@ -40,6 +40,13 @@ pub fn found(mut site: Site, config: &str) -> Site {
     site.nodes.iter_mut().for_each(|node| node.config = config.into());
     site.found();
     site.wait_calm();
+    // A cluster is founded with an earlier version, and tests need the files of the newest.
+    let folder = site.path().join("a/journal");
+    if site.program == binary::path() && folder.exists() {
+        site.until("the first checkpoints have format 2", |_| {
+            system::entries(&folder).iter().all(|name| !name.ends_with(".log")).then_some(())
+        });
+    }
     site
 }
 

@@ -194,9 +194,9 @@ impl Checkpointer {
         let (name, shared) = (log.stream.manifest(), Arc::clone(&self.shared));
         let built = self.build(log, image).and_then(|(manifest, filling)| {
             let bytes = seal(&name, manifest.format(), &manifest)?;
-            Ok((shared.disk.prepare(&name, &bytes)?, manifest, filling))
+            Ok((shared.disk.prepare(&name, &bytes)?, bytes, manifest, filling))
         });
-        let (stamp, manifest, filling) = built.or_else(|error| {
+        let (stamp, bytes, manifest, filling) = built.or_else(|error| {
             // The manifest on the disk is the old one for sure, so the new files are of no use.
             tidy(&shared, log, &self.manifest, false)?;
             self.too_little = self.room()?;
@@ -207,8 +207,8 @@ impl Checkpointer {
         );
         log.inventory.forget(|kind| kind == Kind::Manifest);
         // After an error it may be either one, so no file may be removed any more.
-        shared.disk.commit(&name).inspect_err(|error| shared.fail(error))?;
-        log.inventory.add(Kind::Manifest, stamp);
+        let stamp = shared.disk.commit_or_repeat(&name, &bytes, stamp);
+        log.inventory.add(Kind::Manifest, stamp.inspect_err(|error| shared.fail(error))?);
         log.note_manifest(&manifest);
         (self.manifest, self.filling) = (manifest, filling);
         let has_deleted = core::mem::take(&mut self.changes).has_deletions();

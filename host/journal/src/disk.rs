@@ -144,8 +144,19 @@ impl dyn Disk {
 
     /// Replaces a file, so that a crash leaves the old one or the new one.
     pub(crate) fn replace(&self, name: &str, bytes: &[u8]) -> Result<Stamp> {
-        let stamp = self.prepare(name, bytes)?;
-        self.commit(name).map(|()| stamp)
+        self.commit_or_repeat(name, bytes, self.prepare(name, bytes)?)
+    }
+
+    /// Commits the file with this stamp. If another program has removed it since it was prepared,
+    /// it is written once more.
+    pub(crate) fn commit_or_repeat(&self, name: &str, bytes: &[u8], stamp: Stamp) -> Result<Stamp> {
+        match self.commit(name) {
+            Err(JournalError::Disk { source, .. }) if source.kind() == io::ErrorKind::NotFound => {
+                let stamp = self.prepare(name, bytes)?;
+                self.commit(name).map(|()| stamp)
+            }
+            committed => committed.map(|()| stamp),
+        }
     }
 
     /// Writes the file that will replace another one. Files that were created before have durable

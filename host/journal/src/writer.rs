@@ -95,11 +95,11 @@ impl Writer {
         let (name, disk) = (log.stream.name(next), &self.shared.disk);
         // Deleted ticks would stay in the end of a used file.
         let spare = log.spare.locked().take().filter(|_| !image.changes.has_deletions());
-        let file = match spare.map(|spare| disk.rename(&spare, &name)) {
-            Some(Ok(())) => disk.open(&name),
-            Some(Err(error)) if error.kind() != io::ErrorKind::NotFound => Err(error),
-            _ => disk.create(&name),
-        };
+        let file =
+            match spare.map(|spare| disk.rename(&spare, &name).and_then(|()| disk.open(&name))) {
+                Some(Err(error)) if error.kind() == io::ErrorKind::NotFound => disk.create(&name),
+                used => used.unwrap_or_else(|| disk.create(&name)),
+            };
         let file = file.map_err(JournalError::disk("create", &name))?;
         log.inventory.add(next, Stamp::of(&name, &*file)?);
         Ok((end, Some(LogFile { start: end, format, file })))

@@ -41,6 +41,8 @@ struct State {
     capacity: u64,
     /// The calls that are left before a mishap.
     due: Option<(u64, Mishap)>,
+    /// The calls that are left before another program removes all files.
+    swept: Option<u64>,
     is_halted: bool,
     has_refused: bool,
     /// How many reads succeed, and how many fail after them.
@@ -101,6 +103,7 @@ impl SimDisk {
             unsynced_names: Vec::new(),
             capacity: u64::MAX,
             due: None,
+            swept: None,
             is_halted: false,
             has_refused: false,
             bad_reads: (0, 0),
@@ -111,6 +114,12 @@ impl SimDisk {
     /// Plans a mishap after some more calls that change the disk, in place of an earlier plan.
     pub fn plan(&self, mishap: Option<(u64, Mishap)>) {
         self.0.locked().due = mishap;
+    }
+
+    /// Lets another program remove all files after some more calls. Returns whether an earlier such
+    /// plan was still to come.
+    pub fn plan_sweep(&self, calls: Option<u64>) -> bool {
+        core::mem::replace(&mut self.0.locked().swept, calls).is_some()
     }
 
     /// Leaves only this many bytes free; `None` ends the limit.
@@ -264,6 +273,11 @@ impl State {
         if self.is_halted {
             return Err(error_of(Mishap::Kill));
         }
+        if self.swept == Some(0) {
+            self.names.clear();
+            self.sync_names();
+        }
+        self.swept = self.swept.and_then(|calls| calls.checked_sub(1));
         let mishap = self.due.take_if(|(calls, _)| *calls == 0).map(|(_, mishap)| mishap);
         self.due.iter_mut().for_each(|(calls, _)| *calls -= 1);
         self.is_halted = mishap == Some(Mishap::Kill);

@@ -50,6 +50,7 @@ pub(crate) async fn run(
     let (mut full, mut stuck_looks) = (FullDisk::default(), 0);
     let mut schedule = Schedule::default();
     for look in 0u64.. {
+        let format = Format::of(state.version());
         if let Some(journal) = own.journal.get().cloned() {
             if calls.has_hung(&journal) {
                 journal.fail(&format!("its disk has not answered for {} s", HUNG_AFTER.as_secs()));
@@ -65,7 +66,6 @@ pub(crate) async fn run(
                 let is_due = look >= next_check;
                 next_check = if is_due { look + LOOKS_PER_CHECK } else { next_check };
                 let (own, symbols) = (Arc::clone(&own), state.symbols_len());
-                let format = Format::of(state.version());
                 looking.spawn_blocking(move || {
                     journal.look_at_space();
                     journal.convert(format);
@@ -73,7 +73,10 @@ pub(crate) async fn run(
                 });
             }
         }
-        sleep(LOOK_EVERY).await;
+        tokio::select! {
+            () = sleep(LOOK_EVERY) => {}
+            () = allows_format_2(&joined), if format == Format::One => {}
+        }
         let status = own.status(true);
         if !observer.condition.is_draining() {
             report::update(&own, &joined, &mut full).await;
@@ -91,6 +94,14 @@ pub(crate) async fn run(
             (JournalState::On, _) if is_new => tracing::info!("the journal takes all ticks"),
             _ => {}
         }
+    }
+}
+
+/// A new cluster does so within moments, and should not write its first ticks twice.
+async fn allows_format_2(joined: &Joined) {
+    let state = joined.log.state();
+    while let (index, Format::One) = (state.index(), Format::of(state.version())) {
+        wait::for_change(state, index, CHECK_EVERY).await;
     }
 }
 
