@@ -71,6 +71,7 @@ schedule_tests! {
     saved_ticks_return_once: Nights,
     journals_keep_what_each_level_promises: Journals,
     scans_and_subscribers_get_each_tick_once: Subscribers,
+    copies_mend_each_other: Rot,
 }
 
 fn schedule(text: &str) -> Schedule {

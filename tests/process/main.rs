@@ -18,6 +18,7 @@ mod guide;
 mod journal;
 mod kubernetes;
 mod memory;
+mod mending;
 mod nights;
 mod operator;
 mod overlap;

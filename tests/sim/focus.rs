@@ -53,6 +53,8 @@ pub enum Focus {
     Journals,
     /// Programs subscribe and scan in the schedules of other focuses.
     Subscribers,
+    /// All nodes end, and the checkpoints of several are damaged while they are off.
+    Rot,
 }
 
 impl Focus {
@@ -86,6 +88,7 @@ impl Focus {
         Self::Nights,
         Self::Journals,
         Self::Subscribers,
+        Self::Rot,
     ];
 
     /// The name on the command line.
@@ -115,6 +118,7 @@ impl Focus {
             Self::Nights => "nights",
             Self::Journals => "journals",
             Self::Subscribers => "subscribers",
+            Self::Rot => "rot",
         }
     }
 

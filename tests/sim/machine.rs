@@ -4,6 +4,7 @@
 //! The shards are production code. The simulator decides only when they run.
 
 use super::comparison::Comparing;
+use super::fetches::Errands;
 use super::journals::Workers;
 use super::parts::Work;
 use super::plan::Plan;
@@ -101,6 +102,8 @@ pub struct Process {
     pub cleaned_up: CleanUp,
     /// The journal, if the node keeps one.
     pub workers: Option<Workers>,
+    /// What the shards have the node do.
+    pub errands: Errands,
 }
 
 /// A node.
@@ -206,6 +209,7 @@ impl Machine {
             snapshot: None,
             cleaned_up: CleanUp::default(),
             workers: None,
+            errands: Errands::default(),
         })
     }
 

@@ -16,6 +16,7 @@
 //!   │                            ├─ parts ──────── controllers::part, zepto_shard::cut
 //!   │                            ├─ nights ─────── controllers::stop, recovery
 //!   │                            ├─ journals ───── zepto_journal
+//!   │                            ├─ fetches ────── zepto_shard::fetch
 //!   │                            ├─ reading ────── subscriber::Receiver, scan::Progress
 //!   │                            └─ faults, disks, lanes, feeds, readers
 //! watch ── oracles: one file for each guarantee
@@ -34,6 +35,7 @@ mod disks;
 mod faults;
 pub mod feeder;
 mod feeds;
+mod fetches;
 pub mod focus;
 mod jobs;
 pub mod journals;

@@ -165,6 +165,7 @@ impl World {
                 && assignment.in_sync().count() <= declared;
             self.log.view(known).epoch(partition) == assignment.epoch
                 && assignment.in_sync().count() >= copies
+                && !self.log.placement().is_mending(partition)
                 && assignment.in_sync().all(|node| self.is_healthy(node))
                 && (is_at_rest || self.has_small_stores())
         })

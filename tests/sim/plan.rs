@@ -328,6 +328,7 @@ impl Plan {
         match focus {
             Focus::Nights => plan.draw_nights(rng),
             Focus::Journals => plan.draw_journals(rng),
+            Focus::Rot => plan.draw_rot(rng),
             _ => plan.draw_faults(focus, rng),
         }
         plan
@@ -579,7 +580,7 @@ impl Fault {
             Focus::Disks => &[full(false), full(false), full(true), full(true), pin, crash, stall],
             Focus::Retention => &[pin, pin, weigh, crash, stall, stall, sever, pause, time_out],
             Focus::Nights => &[pause, pause, stall, partition, sever, reconnect, pin, weigh],
-            Focus::Journals => &[
+            Focus::Journals | Focus::Rot => &[
                 pin, pin, pin, weigh, stop, stop, refeed, storm, storm, pause, time_out, stall,
                 stall, partition, sever, reconnect,
             ],

@@ -263,6 +263,7 @@ impl World {
     /// Schedules the first events of a process that has just started.
     pub(super) fn started(&mut self, node: usize) {
         self.begin_asking(node);
+        self.begin_errands(node);
         let (party, incarnation) = (self.machines[node].party(), self.machines[node].incarnation);
         let now = self.now();
         let first = self.rng.below(self.plan.step_ns);
@@ -437,6 +438,7 @@ impl World {
         for index in 0..shards {
             progressed |= self.step_shard(node, index)?;
         }
+        progressed |= self.run_errands(node);
         self.check_answers(node)?;
         let machine = &mut self.machines[node];
         machine.idle = if progressed { 0 } else { machine.idle + 1 };

@@ -6,6 +6,7 @@ use proptest::prelude::*;
 use zepto_core::partitions::Partitions;
 use zepto_core::recovery::RecoveryStep;
 use zepto_core::recovery::disks::{DiskReport, DiskState};
+use zepto_core::recovery::holes::{HoledCopy, Mended};
 use zepto_core::topology::deletions::{Deletion, Selector};
 use zepto_core::topology::deploys::{Answer, DeployChange, DeployStep, Module};
 use zepto_core::topology::jobs::{JobId, Obstacle, Plan, PlannedMove, Purpose, Role};
@@ -171,7 +172,13 @@ fn of_journals() -> Vec<(Command, &'static str)> {
     let offer = JournalStep::Offer { node, incarnation, offer: Offer { lives, copies } };
     let create = JournalStep::Create { cluster: 300, bits: 12, copies: 2 };
     let changes = vec![AssignmentChange { partition, epoch: Epoch(9), what: ChangeKind::Release }];
+    let holed = vec![HoledCopy { partition, ticks: 2, settled: 5 }];
+    let holed = JournalStep::HoledOffer { node, incarnation, offer: Offer::default(), holed };
+    let mended =
+        JournalStep::Mended(vec![Mended { partition, since: Epoch(9), left: Some((4, 2)) }]);
     vec![
+        (Command::Journal(Box::new(holed)), "13 19 03 07 ac02 00 00 01 03 02 05"),
+        (Command::Journal(Box::new(mended)), "13 19 04 01 03 09 01 04 02"),
         (Command::Journal(Box::new(create)), "0c 19 00 ac02 0c 02"),
         (
             Command::Journal(Box::new(offer)),

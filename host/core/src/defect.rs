@@ -140,6 +140,16 @@ pub enum Defect {
     HoleForgotten,
     /// The encoder writes a wrong tick with a right checksum, and nothing decodes it.
     EncoderUnchecked,
+    /// A copy with holes leads as if it were whole.
+    HoledCopyLeads,
+    /// A hole counts as mended from a copy that has a hole there, too.
+    OtherHoleIgnored,
+    /// A hole is mended with ticks that have its sequences in another history.
+    MendMixesHistories,
+    /// A hole is mended with deleted ticks.
+    MendRevivesDeleted,
+    /// Other copies are cut back before the mended one is on its disk.
+    MendedBeforeSaved,
 }
 
 impl Defect {
@@ -212,6 +222,11 @@ impl Defect {
         Self::CutSliceKept,
         Self::HoleForgotten,
         Self::EncoderUnchecked,
+        Self::HoledCopyLeads,
+        Self::OtherHoleIgnored,
+        Self::MendMixesHistories,
+        Self::MendRevivesDeleted,
+        Self::MendedBeforeSaved,
     ];
 
     /// Whether this defect is switched on in this thread.

@@ -32,6 +32,7 @@ pub mod departure;
 pub mod detect;
 pub mod env;
 pub mod fence;
+pub mod fetch;
 pub mod forecast;
 pub mod hash;
 pub mod heartbeat;

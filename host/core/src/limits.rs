@@ -65,6 +65,12 @@ pub const FILL_AGAIN_MS: u64 = 1;
 pub const FILL_AGAIN_MS_MAX: u64 = 1_000;
 /// Rows that an owner copies into one lane before it continues with the next.
 pub const FILL_BATCH: usize = 256;
+/// Ticks of a page that one copy fetches from another.
+pub const FETCH_TICKS_MAX: u64 = 1 << 15;
+/// Bytes of its chunks.
+pub const FETCH_BYTES_MAX: usize = 1 << 20;
+/// Time for its request.
+pub const FETCH_MS: u64 = 10_000;
 /// Virtual nodes on the ring for a node of weight 100.
 pub const VNODES: u32 = 128;
 /// Default weight of a node. A node of weight 200 gets twice as many partitions.

@@ -20,6 +20,7 @@
 //! the ticks that follow a rows record, it is the sequence in the partition. Slots come from a
 //! peer: decoding never panics, and an unknown record is an error.
 
+use serde::{Deserialize, Serialize};
 use zepto_abi::{Epoch, Kind, PartitionId, ProducerId, Tick};
 
 /// One slot as eight words, as the transport carries it.
@@ -154,7 +155,7 @@ pub enum Control {
 
 /// The oldest ticks of a series, which retention has dropped. A copy must drop those that it has,
 /// or its series would have a hole.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Expired {
     /// The table.
     pub table: u16,

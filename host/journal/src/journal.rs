@@ -28,7 +28,7 @@ use zepto_core::controllers::full_disk::Space;
 use zepto_core::dedupe::Producers;
 use zepto_core::lock::Lock;
 use zepto_core::time::Nanos;
-use zepto_core::topology::journals::{Condition, Life};
+use zepto_core::topology::journals::Life;
 use zepto_store::Store;
 
 /// Whose journal it is, and its limits.
@@ -151,11 +151,7 @@ impl Journal {
 
     /// The incarnations whose ticks the journal has, for the offer of the node.
     pub fn lives(&self) -> Vec<Life> {
-        let mut lives = self.shared.root.locked().lives.clone();
-        if !self.findings().holes.is_empty() {
-            lives.iter_mut().rev().skip(1).for_each(|life| life.condition = Condition::Damaged);
-        }
-        lives
+        self.shared.root.locked().lives.clone()
     }
 
     /// What was wrong with files at the start.

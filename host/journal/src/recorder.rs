@@ -16,6 +16,7 @@ use std::sync::mpsc::{Receiver, SyncSender};
 use zepto_chunk::Bounds;
 use zepto_core::dedupe::Producers;
 use zepto_core::recovery::fate::Aside;
+use zepto_core::recovery::holes::HoledCopy;
 use zepto_core::slot::{self, Slot};
 use zepto_core::topology::journals::OfferedCopy;
 use zepto_core::{PartitionId, ProducerId};
@@ -129,7 +130,10 @@ impl Recorder {
     /// Records any other change.
     pub fn record(&mut self, record: Record) {
         if !self.is_sealed {
+            let holed = self.copies.holes.len();
             self.copies.follow(record);
+            // Only a checkpoint takes holes out of the findings.
+            self.wants_checkpoint |= self.copies.holes.len() < holed;
             self.records.push(record.slot());
         }
     }
@@ -188,6 +192,14 @@ impl Recorder {
             let firsts = self.holes(partition).iter().map(|hole| hole.sequences.0);
             let settled = firsts.fold(copy.settled, u64::min).clamp(1, end);
             Some(OfferedCopy { partition, base_epoch, end, settled })
+        })
+    }
+
+    /// Those of them that have holes.
+    pub fn holed(&self) -> impl Iterator<Item = HoledCopy> {
+        self.copies.holes.iter().filter_map(|(&partition, holes)| {
+            let ticks = holes.iter().map(|hole| hole.ticks).fold(0, u64::saturating_add);
+            Some(HoledCopy { partition, ticks, settled: self.copy(partition)?.settled })
         })
     }
 

@@ -13,6 +13,7 @@ mod delete;
 pub mod doctor;
 mod emptied;
 mod feeds;
+mod fetch;
 mod heartbeat;
 mod journal;
 mod log;

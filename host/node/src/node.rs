@@ -24,7 +24,7 @@ use crate::snapshots::Snapshots;
 use crate::start_error::StartError;
 use crate::tasks::Tasks;
 use crate::transport::{self, IncomingLanes};
-use crate::{heartbeat, journal, plugins};
+use crate::{fetch, heartbeat, journal, plugins};
 use core::fmt;
 use core::time::Duration;
 use futures_util::future::{BoxFuture, FutureExt};
@@ -248,6 +248,7 @@ fn assemble(
     observer.journal.start_workers(workers, (local, &joined), &tasks.failure())?;
     let (own, env) = (Arc::clone(observer), Arc::clone(&local.env));
     tasks.spawn(journal::watch::run(own, joined.clone(), env, tasks.failure()));
+    fetch::start(&joined, &local.peers, tasks);
     let lanes = IncomingLanes::start(local, &joined, tasks)?;
     if let Some(secret) = local.secret.clone() {
         tasks.spawn(secret.watch());

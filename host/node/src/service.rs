@@ -19,7 +19,7 @@ use crate::shards::retention;
 use crate::snapshots::Snapshots;
 use crate::symbols::intern;
 use crate::transport::IncomingLanes;
-use crate::{delete, feeds, plugins, reading};
+use crate::{delete, feeds, fetch, plugins, reading};
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 use tokio::sync::Notify;
@@ -212,6 +212,7 @@ impl Service {
                 Response::Synced { has_journal: sync::node(own, index, deadline).await? }
             }
             Request::Cut(request) => delete::cut(joined()?, request, deadline).await?,
+            Request::Fetch(request) => Response::Fetched(fetch::answer(joined()?, request).await),
             Request::Copies => {
                 let (copies, bytes_per_s) = self.parts()?.balancer.copies().await;
                 Response::Copies { copies, bytes_per_s }

@@ -8,7 +8,7 @@ use crate::start_error::StartError;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread::JoinHandle;
+use std::thread::{JoinHandle, Thread};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use zepto_transport::Wakeup;
@@ -115,10 +115,21 @@ impl Tasks {
         name: &str,
         run: impl FnOnce(&AtomicBool) + Send + 'static,
     ) -> Result<(), StartError> {
+        self.parking_thread(name, run).map(drop)
+    }
+
+    /// The same for a thread that others unpark, too.
+    pub fn parking_thread(
+        &mut self,
+        name: &str,
+        run: impl FnOnce(&AtomicBool) + Send + 'static,
+    ) -> Result<Thread, StartError> {
         let stop = Arc::clone(&self.failure.stop);
         let spawned = self.failure.thread(name, move || run(&stop));
-        self.threads.push(spawned.map_err(|error| StartError::system("a thread", error))?);
-        Ok(())
+        let spawned = spawned.map_err(|error| StartError::system("a thread", error))?;
+        let thread = spawned.thread().clone();
+        self.threads.push(spawned);
+        Ok(thread)
     }
 
     /// A wakeup that the stop signals, for a thread that waits for descriptors.

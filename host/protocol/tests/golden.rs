@@ -595,6 +595,7 @@ fn examples() -> Vec<(Vec<Request>, Vec<Response>)> {
             of_corrections(),
             of_writers(),
             of_verification(),
+            of_fetches(),
         ])
         .collect()
 }
@@ -667,6 +668,20 @@ fn of_verification() -> (Vec<Request>, Vec<Response>) {
         missing: vec![missing],
     };
     (vec![Request::Verify { begins: true }], vec![Response::Verification(Box::new(found))])
+}
+
+fn of_fetches() -> (Vec<Request>, Vec<Response>) {
+    use zepto_core::fetch::{Fetch, NoPage, Page, Purpose, Retained};
+    let purposes = [Purpose::Mend { base_epoch: Epoch(3), to: 9, series: ((0, 4), (1, 5)) }];
+    let expired = vec![zepto_core::slot::Expired { table: 1, symbol: 5, below: 6 }];
+    let retained = Some(Retained { unbroken: vec![(0, 4)], expired });
+    let page = Page { to: 9, chunks: vec![255], deleted: 7, has_holes: true, retained };
+    (
+        purposes
+            .map(|purpose| Request::Fetch(Fetch { partition: PARTITION, from: 2, purpose }))
+            .into(),
+        [Ok(page), Err(NoPage::Later), Err(NoPage::End)].map(Response::Fetched).into(),
+    )
 }
 
 fn of_writers() -> (Vec<Request>, Vec<Response>) {

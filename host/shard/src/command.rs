@@ -4,14 +4,16 @@
 use super::Shard;
 use super::barriers::Barrier;
 use super::contents::ContentsAnswer;
+use super::fetch::{Draft, Errands, Fetched, PageSize};
 use super::owner_lane::OwnerLane;
 use super::producer_lane::ProducerLane;
 use super::terms::{LaneOrigin, OwnerLaneTerms, ProducerLaneTerms};
 use std::sync::mpsc::SyncSender;
 use zepto_core::controllers::stop::Last;
 use zepto_core::copying::ContentsOf;
+use zepto_core::fetch::{Fetch, NoPage};
 use zepto_core::limits::LANES_PER_SHARD_MAX;
-use zepto_core::{Epoch, PartitionId, ProducerId};
+use zepto_core::{Epoch, NodeId, PartitionId, ProducerId};
 use zepto_journal::Recorder;
 use zepto_store::subscription::Terms;
 use zepto_transport::Transport;
@@ -57,6 +59,12 @@ pub enum ShardCommand<T: Transport> {
     /// Answers once the shard has carried out the view with this index, with its deletions and
     /// fences, and has synced all its ticks, if the cluster keeps journals.
     Sync(u64, Reply<()>),
+    /// Lets the shard fetch ticks from other nodes, and sets the size of its own pages.
+    Errands(Errands, PageSize),
+    /// Answers with what the page for another copy is made from.
+    Draft(Fetch, Reply<Result<Draft, NoPage>>),
+    /// Takes the answer of a member. A request that has failed counts as [`NoPage::Later`].
+    Fetched(NodeId, Fetch, Result<Fetched, NoPage>),
 }
 
 impl<T: Transport> ShardCommand<T> {
@@ -153,6 +161,11 @@ impl<T: Transport> Shard<T> {
             ShardCommand::Drain => self.ledger.drain(),
             ShardCommand::Journal(recorder) => self.ledger.begin_journal(*recorder),
             ShardCommand::Sync(index, answer) => self.syncs.ask(index, answer),
+            ShardCommand::Errands(errands, size) => {
+                (self.fetcher.errands, self.fetcher.size) = (Some(errands), size)
+            }
+            ShardCommand::Draft(fetch, answer) => answer(self.draft(fetch)),
+            ShardCommand::Fetched(node, fetch, answer) => self.fetcher.take((node, fetch), answer),
         }
     }
 

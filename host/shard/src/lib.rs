@@ -8,6 +8,7 @@
 //! * [`producer_lane`]: a lane from a producer.
 //! * [`replica_lanes`], [`replica_lane`], [`backfill`]: the lanes to replicas, and how a new
 //!   replica gets the earlier ticks.
+//! * [`fetch`]: gets ticks from other copies, as chunks.
 //! * [`watermarks`]: tells replicas which ticks are settled everywhere.
 //! * [`owner_lane`]: a lane from an owner whose replica this shard is.
 //! * [`room`]: whether replicas have memory left.
@@ -35,6 +36,7 @@ mod barriers;
 mod command;
 mod contents;
 pub mod cut;
+pub mod fetch;
 mod incoming;
 mod ledger;
 mod owner_lane;
@@ -60,6 +62,7 @@ use arc_swap::{ArcSwap, Cache};
 use barriers::Barriers;
 use contents::ContentsQuestions;
 use core::time::Duration;
+use fetch::Fetcher;
 use ledger::Ledger;
 use owner_lane::OwnerLane;
 use producer_lane::ProducerLane;
@@ -134,6 +137,7 @@ pub struct Shard<T: Transport> {
     subscribers: Subscribers<T>,
     barriers: Barriers,
     syncs: Syncs,
+    fetcher: Fetcher,
     contents: ContentsQuestions,
     commands: Commands<ShardCommand<T>>,
     expired: Nanos,
@@ -169,6 +173,7 @@ impl<T: Transport> Shard<T> {
             subscribers: Subscribers::new(),
             barriers: Barriers::default(),
             syncs: Syncs::default(),
+            fetcher: Fetcher::default(),
             contents: ContentsQuestions::default(),
             commands,
             expired: Nanos(0),
@@ -207,6 +212,7 @@ impl<T: Transport> Shard<T> {
         work += self.subscribers.deliver(&mut self.ledger, &self.replica_lanes);
         work += self.barriers.advance(&mut self.ledger, &mut self.replica_lanes, now);
         work += self.contents.advance(&self.ledger);
+        work += self.fetcher.advance(&mut self.ledger, now);
         work += usize::from(self.ledger.delete_next());
         let lanes = &self.producer_lanes;
         work +=
@@ -291,6 +297,7 @@ impl<T: Transport> Shard<T> {
             POLL_EVERY
         } else if self.ledger.store.has_retention()
             || !self.barriers.is_empty()
+            || !self.fetcher.is_idle()
             || self.subscribers.holds_ticks()
         {
             EXPIRE_EVERY
@@ -383,6 +390,7 @@ impl<T: Transport> Shard<T> {
         self.owner_lanes.iter_mut().for_each(|lane| lane.install(&view));
         self.producer_lanes.iter_mut().for_each(|lane| lane.install(&view));
         self.subscribers.install(&mut self.ledger);
+        self.fetcher.install(self.identity, view.placement(), &self.ledger);
         self.ledger.view = Some(view);
         1
     }

@@ -34,7 +34,11 @@ impl PartitionRole {
         let mine = shard_of(partition, member.shards) == me.shard;
         // The partitions of a joining member begin empty when it is activated.
         let is_joining = member.state == MemberState::Joining;
-        if !mine || member.incarnation != me.incarnation || is_joining {
+        if !mine
+            || member.incarnation != me.incarnation
+            || is_joining
+            || placement.is_mending(partition)
+        {
             return Self::Outside;
         }
         if assignment.owner() == Some(me.node) {

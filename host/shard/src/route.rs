@@ -96,7 +96,7 @@ impl Targets {
     pub fn of(view: &View, me: Identity, partition: PartitionId) -> Option<Self> {
         let placement = view.placement();
         let assignment = placement.assignment(partition)?;
-        if assignment.owner() != Some(me.node) {
+        if assignment.owner() != Some(me.node) || placement.is_mending(partition) {
             return None;
         }
         let member = placement.member(me.node)?;

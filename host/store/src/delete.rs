@@ -82,15 +82,15 @@ impl RowFilter {
 }
 
 /// A series that is ready to take the place of another one.
-struct Replacement {
-    series: Arc<Series>,
+pub(crate) struct Replacement {
+    pub series: Arc<Series>,
     /// Without a writer if the old one goes on.
-    tail: Tail,
-    keeps_writer: bool,
-    staged: u32,
-    removed: u64,
+    pub tail: Tail,
+    pub keeps_writer: bool,
+    pub staged: u32,
+    pub removed: u64,
     /// No row below this sequence is removed.
-    from: u64,
+    pub from: u64,
 }
 
 impl Store {
@@ -218,7 +218,7 @@ impl Store {
             // The newest segment needs a writer: retention relies on that.
             let is_last = place + 1 == segments.len();
             let is_shared = left == segment.len() && (keeps_writer || !is_last);
-            let copy = if is_shared { None } else { Some(self.copy(segment, left, doomed)?) };
+            let copy = if is_shared { None } else { Some(self.copy(segment, doomed)?) };
             let segment = copy.as_ref().map_or(segment, SegmentWriter::segment).clone();
             tail.note_segment(&series, &segment, is_last);
             series.push_segment(segment);
@@ -232,19 +232,23 @@ impl Store {
         Ok(Some(Replacement { series, tail, keeps_writer, staged, removed, from }))
     }
 
-    /// A segment with the `left` rows of another one that stay. It takes over its number.
-    fn copy(
-        &self,
-        old: &Segment,
-        left: usize,
-        doomed: &RowFilter,
-    ) -> Result<SegmentWriter, StoreError> {
+    /// A segment with the rows of another one that stay. It takes over its number.
+    fn copy(&self, old: &Segment, doomed: &RowFilter) -> Result<SegmentWriter, StoreError> {
         let rows = old.rows(u64::MAX, false);
         let ticks = (0..rows.len()).map(|row| rows.tick(row, 0, 0));
         let ticks: Vec<Tick> = ticks.filter(|tick| !doomed.has(tick)).collect();
-        let rows_max = left.next_power_of_two().max(SEGMENT_ROWS_MIN);
-        let first = ticks.first().map_or(old.first_sequence, |tick| tick.sequence);
-        let mut writer = SegmentWriter::create(&self.shared.budget, old.number, rows_max, first)?;
+        self.segment_of(&ticks, old.number)
+    }
+
+    /// A segment with some rows. There must be one, and all must fit.
+    pub(crate) fn segment_of(
+        &self,
+        ticks: &[Tick],
+        number: u64,
+    ) -> Result<SegmentWriter, StoreError> {
+        let rows_max = ticks.len().next_power_of_two().max(SEGMENT_ROWS_MIN);
+        let mut writer =
+            SegmentWriter::create(&self.shared.budget, number, rows_max, ticks[0].sequence)?;
         let staging = Staging::new(1);
         for chunk in ticks.chunks(STAGED_ROWS) {
             let from = STAGED_ROWS - chunk.len();
@@ -252,12 +256,15 @@ impl Store {
                 staging.put(slot, &pack(tick, tick.sequence));
             }
             let pushed = writer.push(&staging, from)?;
-            debug_assert_eq!(pushed.count, chunk.len(), "the rows were in one segment before");
+            debug_assert_eq!(pushed.count, chunk.len(), "the rows fit one segment");
         }
         Ok(writer)
     }
 
-    fn replace(&mut self, Replacement { series, mut tail, keeps_writer, staged, .. }: Replacement) {
+    pub(crate) fn replace(
+        &mut self,
+        Replacement { series, mut tail, keeps_writer, staged, .. }: Replacement,
+    ) {
         let index = series.index as usize;
         let mut old = self.tails[index].clear();
         self.expiry.forget(index, &mut old);

@@ -92,6 +92,14 @@ impl Store {
 }
 
 impl PartitionImage {
+    /// The rows of some series, in order of table and symbol.
+    pub fn into_rows(self, is_wanted: impl Fn((u16, u32)) -> bool) -> Vec<SeriesRows> {
+        let mut all = self.into_series();
+        all.retain(|series| is_wanted(series.key()));
+        all.sort_unstable_by_key(SeriesImage::key);
+        all.iter().map(SeriesImage::rows).collect()
+    }
+
     /// The series, in no particular order.
     pub fn into_series(self) -> Vec<SeriesImage> {
         let image = |series: &Arc<Series>| SeriesImage { series: series.clone(), end: self.end };
@@ -129,11 +137,8 @@ impl SeriesImage {
         from: u64,
         mut give: impl FnMut(&Tick) -> Result<(), E>,
     ) -> Result<Left, E> {
-        let (all, (table, symbol), range) = (self.rows(), self.key(), from..u64::MAX);
-        for rows in all.view.segments_in(&range) {
-            (0..rows.len()).try_for_each(|row| give(&rows.tick(row, table, symbol)))?;
-        }
-        all.staged(&range).try_for_each(give)?;
+        let all = self.rows();
+        all.ticks(&(from..u64::MAX)).try_for_each(|tick| give(&tick))?;
         Ok(all.left)
     }
 }
@@ -154,6 +159,15 @@ impl SeriesRows {
     pub fn count(&self, sequences: &Range<u64>) -> u64 {
         let moved: usize = self.view.segments_in(sequences).map(|rows| rows.len()).sum();
         (moved + self.staged(sequences).count()) as u64
+    }
+
+    /// These rows, in order.
+    pub fn ticks(&self, sequences: &Range<u64>) -> impl Iterator<Item = Tick> {
+        let (table, symbol) = self.key();
+        let all = self.view.segments_in(sequences);
+        let moved =
+            all.flat_map(move |rows| (0..rows.len()).map(move |row| rows.tick(row, table, symbol)));
+        moved.chain(self.staged(sequences).copied())
     }
 
     /// Those of these rows that are in columns, in order.

@@ -57,6 +57,7 @@ mod segment;
 mod series;
 mod shared;
 mod since;
+mod splice;
 mod staging;
 mod store;
 pub mod subscription;

@@ -272,7 +272,7 @@ impl Store {
     }
 
     /// Number of rows that are only staged.
-    fn unmoved(&self, index: usize) -> u32 {
+    pub(crate) fn unmoved(&self, index: usize) -> u32 {
         self.cursors[index].staged - self.tails[index].moved
     }
 }

@@ -50,7 +50,7 @@ pub struct Store {
     /// Ticks ever appended.
     pub(crate) appended: u64,
     /// Segments ever begun.
-    segments: u64,
+    pub(crate) segments: u64,
     /// Series whose staged rows have to be moved: the newest, and the one before it.
     full: [u32; 2],
     pub(crate) expiry: Expiry,

@@ -7,6 +7,7 @@ use zepto_control::entry;
 use zepto_core::partitions::Partitions;
 use zepto_core::recovery::RecoveryStep;
 use zepto_core::recovery::disks::{DiskReport, DiskState};
+use zepto_core::recovery::holes::{HoledCopy, Mended};
 use zepto_core::topology::deletions::{Deletion, Selector};
 use zepto_core::topology::deploys::{Answer, DeployChange, DeployStep, Module};
 use zepto_core::topology::journals::{Condition, JournalStep, Life, Offer, OfferedCopy};
@@ -72,7 +73,8 @@ pub(crate) fn restarted() -> Topology {
         *incarnation = Incarnation(2);
     }
     let (upgrade, on) = (Version::NEWEST, Command::Journal(Box::new(JournalStep::On)));
-    let commands = [Command::Upgrade { version: upgrade }, on, deletion(), again, offer()];
+    let commands =
+        [Command::Upgrade { version: upgrade }, on, deletion(), again, offer(Vec::new())];
     for (index, command) in (6..).zip(&commands) {
         let applied = topology.apply(index, 0, command);
         assert!(matches!(applied, Applied::Changed(_)), "{command:?}: {applied:?}");
@@ -80,13 +82,13 @@ pub(crate) fn restarted() -> Topology {
     topology
 }
 
-fn offer() -> Command {
+fn offer(holed: Vec<HoledCopy>) -> Command {
     let life = |number, condition| Life { incarnation: Incarnation(number), condition };
     let copy =
         |id| OfferedCopy { partition: PartitionId(id), base_epoch: Epoch(4), end: 9, settled: 5 };
     let lives = vec![life(1, Condition::Short), life(2, Condition::Whole)];
     let offer = Offer { lives, copies: vec![copy(3), copy(4)] };
-    let step = JournalStep::Offer { node: NodeId(1), incarnation: Incarnation(2), offer };
+    let step = JournalStep::offering((NodeId(1), Incarnation(2)), offer, holed, Version::NEWEST);
     Command::Journal(Box::new(step))
 }
 
@@ -134,7 +136,13 @@ fn journal_steps() -> Vec<Command> {
             holder: 7,
             step: WriterStep::Keep { position: 9, numbers: [(PartitionId(1), 3)].into() },
         },
-        offer(),
+        offer(Vec::new()),
+        offer(vec![HoledCopy { partition: PartitionId(3), ticks: 2, settled: 8 }]),
+        Command::Journal(Box::new(JournalStep::Mended(vec![Mended {
+            partition: PartitionId(3),
+            since: Epoch(9),
+            left: Some((5, 1)),
+        }]))),
         deletion(),
         Command::Delete(Box::new(narrow_deletion())),
         Command::Activate { node, incarnation },

@@ -19,6 +19,7 @@ pub mod credentials;
 pub mod csv;
 pub mod dbn;
 pub mod entry;
+pub mod fetch;
 pub mod frame;
 pub mod grant;
 pub mod header_json;
@@ -65,13 +66,14 @@ impl Target {
 }
 
 /// Every target, by name.
-pub const TARGETS: [Target; 26] = [
+pub const TARGETS: [Target; 27] = [
     chunk::TARGET,
     config::TARGET,
     credentials::TARGET,
     csv::TARGET,
     dbn::TARGET,
     entry::TARGET,
+    fetch::TARGET,
     frame::TARGET,
     grant::TARGET,
     header_json::TARGET,

@@ -30,7 +30,7 @@ thread_local! {
 }
 
 /// A store with several kinds, and times that go back.
-fn store() -> (Store, StoreReader) {
+pub(crate) fn store() -> (Store, StoreReader) {
     let config =
         StoreConfig { partition_bits: 1, bytes_max: 1 << 20, retention: Retention::default() };
     let (mut store, reader) = zepto_store::open(config).expect("a store");

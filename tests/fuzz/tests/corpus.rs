@@ -82,6 +82,7 @@ targets! {
     fn arbitrary_csv_lines_are_counted() = "csv";
     fn arbitrary_dbn_records_are_counted() = "dbn";
     fn arbitrary_log_entry_breaks_no_rule() = "entry";
+    fn arbitrary_page_fits_its_request_or_fails() = "fetch";
     fn arbitrary_frames_decode_or_fail() = "frame";
     fn arbitrary_grant_parses_or_fails() = "grant";
     fn json_helpers_agree_with_serde_json() = "header_json";

@@ -86,6 +86,7 @@ impl World {
             levels.check(content, (levels.count(), self.log.index()), self.has_retention())?;
         }
         self.check_survival(&contents)?;
+        self.check_rot(&contents)?;
         self.durability.at_end(&contents, true)?;
         for feeder in self.feeders.iter().filter(|feeder| feeder.is_done()) {
             if feeder.plan.is_feed && !self.has_retention() {

@@ -166,8 +166,16 @@ impl SimDisk {
 
     /// Flips a bit of a file, and returns its name.
     pub fn flip_bit(&self) -> Option<String> {
+        self.flip_bit_in("")
+    }
+
+    /// The same among the files with an ending.
+    pub fn flip_bit_in(&self, ending: &str) -> Option<String> {
         let State { rng, files, names, .. } = &mut *self.0.locked();
-        let all: Vec<_> = names.iter().filter(|(_, it)| !files[**it].durable.is_empty()).collect();
+        let all: Vec<_> = names
+            .iter()
+            .filter(|(name, it)| name.ends_with(ending) && !files[**it].durable.is_empty())
+            .collect();
         let (name, file) = *all.get(rng.below(all.len().max(1) as u64) as usize)?;
         let File { cached, durable, .. } = &mut files[*file];
         let (byte, bit) = (rng.below(durable.len() as u64) as usize, 1 << rng.below(8));

@@ -1,7 +1,7 @@
 //! Schedules in which the nodes keep journals, and so all of them may end at any time.
 //!
 //! * [`disk`]: the disks under the real journal.
-//! * [`plan`]: the faults.
+//! * [`plan`]: the faults. `rot`: damage to several disks at once.
 //! * `start`: how a node returns. `workers`: who writes, syncs and checkpoints.
 //! * `requests`: syncs, deletions and the positions of feeds.
 //! * `checks`: what [`Levels`] gets to see.
@@ -13,6 +13,7 @@ mod checks;
 pub mod disk;
 pub mod plan;
 mod requests;
+mod rot;
 mod start;
 mod workers;
 
@@ -26,9 +27,10 @@ use disk::{Backup, Meddling, Mishap, SimDisk, Snapshot};
 use plan::{JournalFault, JournalPlan, ends_of_all};
 use requests::Requests;
 use start::Starting;
-use zepto_core::Incarnation;
+use std::collections::BTreeSet;
 use zepto_core::topology::journals::JournalStep;
 use zepto_core::topology::{Applied, AssignmentChange, ChangeKind, Command};
+use zepto_core::{Incarnation, NodeId, PartitionId};
 use zepto_journal::Disk;
 
 /// Free bytes of a disk below which ticks are refused.
@@ -58,6 +60,8 @@ pub(super) struct Journals {
     pub may_refuse: bool,
     /// Whether a copy has taken over from an owner that may have refused its last ticks.
     is_overtaken: bool,
+    /// The copies that were in sync at the last rot.
+    rotten: BTreeSet<(NodeId, PartitionId)>,
     pub levels: Levels,
     requests: Requests,
 }
@@ -189,6 +193,7 @@ impl World {
                 }
             }
             _ if !journals.are_complete => {}
+            JournalFault::Rot => self.rot(),
             JournalFault::Mishap { node, calls, mishap } => {
                 if mishap == Mishap::Error {
                     journals.may_refuse = true;

@@ -29,6 +29,8 @@ pub struct JournalPlan {
     pub cuts_power: bool,
     /// Whether the schedule has a [`JournalFault`], and so may lose or delete ticks.
     pub has_faults: bool,
+    /// Whether nothing but one [`JournalFault::Rot`] may cost ticks.
+    pub has_only_rot: bool,
 }
 
 impl JournalPlan {
@@ -113,6 +115,8 @@ pub enum JournalFault {
         /// Whether the files do not show that they are a copy.
         is_unseen: bool,
     },
+    /// All nodes end at once, and their checkpoints are damaged.
+    Rot,
     /// An operator switches the journals on.
     SwitchOn,
     /// An operator deletes some ticks.
@@ -140,6 +144,7 @@ impl Plan {
             admission_ppm: 0,
             cuts_power: false,
             has_faults: false,
+            has_only_rot: false,
         });
         for producer in &mut self.producers {
             producer.is_synced = !producer.memory_only && rng.chance(200_000);
@@ -175,6 +180,7 @@ impl Plan {
             admission_ppm: *rng.pick(&[0, 0, 200_000]),
             cuts_power: rng.chance(650_000),
             has_faults: true,
+            has_only_rot: false,
         };
         self.journals = Some(journals);
         for producer in &mut self.producers {

@@ -21,7 +21,7 @@ pub(super) struct Starting {
     replayed: Option<(Found, Vec<Recovered>)>,
     opened: Option<(Journal, Vec<Parts>)>,
     /// `None` if there was nothing to replay.
-    offer: Option<Offer>,
+    offer: Option<JournalStep>,
 }
 
 impl World {
@@ -89,15 +89,34 @@ impl World {
             copies.extend(parts.recorder.offer(store));
         }
         let offer = Offer::new(journal.lives(), copies);
+        let id = self.machines[node].id;
         let levels = &mut self.journals.levels;
         let acknowledged = BTreeSet::from_iter(levels.acknowledged_ids());
         for copy in offer.copies.iter().filter(|_| self.journals.are_complete) {
+            // The log lets a spare copy go while it takes all declared ones for sound.
+            let placement = self.log.placement();
+            let assignment = placement.assignments[copy.partition.0 as usize];
+            let is_spare =
+                !assignment.holds(id) && assignment.in_sync().count() >= placement.copies.into();
+            let rotten = &self.journals.rotten;
+            if is_spare && !rotten.is_empty() && !rotten.contains(&(id, copy.partition)) {
+                continue;
+            }
             // Nothing tells later ticks from those that any copy may be ahead by.
             let end = if levels.is_rolled_back { copy.settled } else { copy.end };
             let ticks = starting.stores.iter().flat_map(|(store, _)| stored(store, copy.partition));
             let ticks = ticks.filter(|it| it.sequence < end && acknowledged.contains(&it.user[0]));
-            levels.survival.found(copy.partition, ticks);
+            let ticks = Vec::from_iter(ticks);
+            if self.plan.journals.is_some_and(|it| it.has_only_rot)
+                && self.journals.rotten.contains(&(id, copy.partition))
+            {
+                levels.survival.served.extend(ticks.iter().map(|tick| tick.user[0]));
+            }
+            levels.survival.found(copy.partition, ticks.into_iter());
         }
+        let holed = all.iter().flat_map(|parts| parts.recorder.holed()).collect();
+        let offer =
+            JournalStep::offering((id, setup.incarnation), offer, holed, self.log.version());
         starting.opened = Some((journal, all));
         starting.offer = found.cluster().map(|_| offer);
         Ok(())
@@ -125,7 +144,8 @@ impl World {
                 (name[1..].parse().expect("a number"), *incarnation, Step::Joined)
             }
             Command::Journal(step) => match **step {
-                JournalStep::Offer { node, incarnation, .. } => {
+                JournalStep::Offer { node, incarnation, .. }
+                | JournalStep::HoledOffer { node, incarnation, .. } => {
                     (node.0 as usize, incarnation, Step::Offered)
                 }
                 _ => return,
@@ -150,10 +170,7 @@ impl World {
         match opened.map(|()| starting?.offer.take()) {
             Err(error) => self.give_up(node, &error),
             Ok(None) => self.begin_running(node, incarnation),
-            Ok(Some(offer)) => {
-                let step = JournalStep::Offer { node: self.machines[node].id, incarnation, offer };
-                self.propose(Command::Journal(Box::new(step)));
-            }
+            Ok(Some(step)) => self.propose(Command::Journal(Box::new(step))),
         }
     }
 

@@ -156,7 +156,8 @@ impl Levels {
     /// # Panics
     /// If it has taken the traces of a kill or a power cut for damage.
     pub fn check_damage(&mut self, damage: &[String]) {
-        self.has_holes |= damage.iter().any(|text| text.contains(".parquet"));
+        self.has_holes |=
+            damage.iter().any(|text| text.contains(".parquet") || text.contains(".ticks"));
         assert!(damage.is_empty() || self.worst == Some(Cause::Damage), "no damage: {damage:?}");
     }
 

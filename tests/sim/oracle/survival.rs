@@ -12,6 +12,8 @@ use zepto_core::{PartitionId, Tick};
 pub struct Survival {
     /// By id.
     found: BTreeMap<u64, (PartitionId, Tick)>,
+    /// Those that an owner must have: it is not enough to set them aside.
+    pub served: BTreeSet<u64>,
 }
 
 impl Survival {
@@ -34,6 +36,7 @@ impl Survival {
                 continue;
             }
             let which = || format!("{} of partition {partition} at {}", name(*id), tick.sequence);
+            ensure(Oracle::Survival, !self.served.contains(id), || format!("{} is lost", which()))?;
             ensure(Oracle::Survival, aside.contains(id), || format!("{} is destroyed", which()))?;
             let mut losses = placement.recovery.losses.iter();
             ensure(Oracle::Survival, losses.any(|it| it.partitions.contains(*partition)), || {

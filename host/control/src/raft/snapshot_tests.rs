@@ -117,6 +117,21 @@ fn with_recovery() -> Topology {
 }
 
 #[test]
+fn bytes_of_holes_are_stable() {
+    let (node, incarnation, partition) = (NodeId(1), Incarnation(3), PartitionId(1));
+    let copy = OfferedCopy { partition, base_epoch: Epoch(7), end: 9, settled: 2 };
+    let holed = vec![zepto_core::recovery::holes::HoledCopy { partition, ticks: 4, settled: 8 }];
+    let step =
+        JournalStep::HoledOffer { node, incarnation, offer: Offer::new(Vec::new(), [copy]), holed };
+    let before = with_journal_after([Command::Upgrade { version: Version::CHUNKS }]);
+    let topology = after(before, [Command::Journal(Box::new(step)), activate(1, 3)]);
+    let bytes = encode(&topology).unwrap();
+    let (copies, mending, names) = ([1, 1, 1, 1, 4, 8, 0], [1, 1, 12, 0], [1, 0]);
+    assert!(bytes.ends_with(&[&copies[..], &mending, &names].concat()), "{bytes:?}");
+    assert_eq!(decode(&bytes).unwrap().placement, topology.placement);
+}
+
+#[test]
 fn bytes_of_losses_and_disks_are_stable() {
     let (since, absent, new_logs, forked) = ("04", "01 01 0f 04", "01 01", "00");
     let resumed = "02 00 01 07 01 01 00030101 01 01 01  01 01 07 01 01 01030908 01 01 01";

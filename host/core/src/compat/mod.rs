@@ -6,6 +6,7 @@ mod returns;
 
 pub use restores::{expected_before_returns, next_before_returns};
 
+use crate::topology::journals::{Condition, Offer};
 use crate::version::Version;
 
 impl Version {
@@ -82,5 +83,13 @@ impl Version {
     /// Whether journals have format 2, and copies fetch chunks from each other.
     pub fn has_chunks(self) -> bool {
         self >= Self::CHUNKS
+    }
+}
+
+impl Offer {
+    /// The offer of a journal with holes, for a log that knows of none.
+    pub(crate) fn damaged(mut self) -> Self {
+        self.lives.iter_mut().rev().skip(1).for_each(|life| life.condition = Condition::Damaged);
+        self
     }
 }

@@ -10,18 +10,21 @@
 //!
 //! All holders had the same acknowledged ticks, and a journal loses only its end. So among equals
 //! the longest copy is the best one. No other copy is trusted beyond its settled ticks.
+//!
+//! A copy with [holes](super::holes) is mended before it leads. If some stay, it is damaged.
 
 use crate::defect::Defect;
 use crate::topology::copies::{Tally, count};
 use crate::topology::journals::{Condition, Shortened};
 use crate::topology::{Assignment, Event, Member, Placement};
 use core::cmp::Reverse;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use zepto_abi::{Epoch, Incarnation, NodeId, PartitionId};
 
 /// Whether holders that are not running are waited for.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Absent {
     /// They may have ticks that the others lack.
     Awaited,
@@ -40,25 +43,42 @@ impl Placement {
     ) -> Vec<Event> {
         let (mut whole, mut short, mut owned) = (Vec::new(), Vec::new(), Vec::new());
         let mut refuted = BTreeMap::<NodeId, Vec<PartitionId>>::new();
-        for (partition, holders) in self.journals.eligible.clone() {
+        let mut all =
+            BTreeMap::from_iter(self.journals.holes.mending.keys().map(|id| (*id, Vec::new())));
+        all.extend(self.journals.eligible.clone());
+        for (partition, holders) in all {
             let old = self.assignments[partition.0 as usize];
             let is_running = |node| self.member(node).is_some_and(Member::takes_part);
             let has_owner = is_running(old.copies[0]);
-            if has_owner && back != old.owner() {
+            let mending = self.journals.holes.mending.get(&partition).map(|(_, absent)| *absent);
+            if has_owner && back != old.owner() && mending.is_none() {
                 continue;
             }
+            let absent = mending.unwrap_or(absent);
             let missing = holders.iter().map(|(node, _)| *node).find(|node| !is_running(*node));
             let running = holders.iter().filter(|(node, _)| is_running(*node));
             let offers = running.filter_map(|holder| {
                 let (condition, end) = self.rank(partition, *holder)?;
                 let owns = owned.iter().find(|(node, _)| *node == holder.0).map(|(_, owns)| *owns);
-                Some((condition, end, Reverse(owns), holder.0))
+                let is_sound = !self.may_mend(partition, holder.0);
+                let is_ready = is_sound && condition == Condition::Whole;
+                Some((condition, is_ready, end, is_sound, Reverse(owns), holder.0))
             });
             let waits = missing.filter(|_| absent == Absent::Awaited);
             let best = offers.max().map(|(condition, .., node)| (condition, node));
             let outdated = || Some((Condition::Damaged, self.longest_offered(partition)?));
-            let leader = match (best.or_else(outdated), waits) {
-                (Some((Condition::Whole, node)), _) => {
+            let chosen = best.or_else(outdated);
+            let mender =
+                chosen.map(|(_, node)| node).filter(|node| self.may_mend(partition, *node));
+            if let (Some(node), None) = (mender, waits) {
+                if mending.is_none() || !self.may_mend(partition, old.copies[0]) {
+                    self.give_to(epoch, partition, node);
+                    self.holes_mut().mending.insert(partition, (epoch, absent));
+                }
+                continue;
+            }
+            let leader = match (chosen, waits) {
+                (Some((Condition::Whole, node)), _) if mender.is_none() => {
                     count(&mut whole, node);
                     node
                 }
@@ -103,7 +123,17 @@ impl Placement {
         // It may have carried out deletions that this log lacks, so no copy may catch up with it.
         let may_differ = self.copies > 1 && self.may_be_forked(partition, node);
         let best = if may_differ { Condition::Short } else { Condition::Whole };
-        Some((offer.condition(incarnation)?.min(best), copy.map_or(1, |copy| copy.end)))
+        let (condition, end) =
+            (offer.condition(incarnation)?.min(best), copy.map_or(1, |copy| copy.end));
+        Some(
+            match self
+                .holed(partition, node)
+                .filter(|_| copy.is_some() && !self.may_mend(partition, node))
+            {
+                Some(holed) => (Condition::Damaged, end.saturating_sub(holed.ticks)),
+                None => (condition, end),
+            },
+        )
     }
 
     /// The running member that has offered the most ticks of a partition.
@@ -117,6 +147,7 @@ impl Placement {
 
     /// Makes a member the only holder of a partition, which keeps its ticks.
     pub(super) fn give_to(&mut self, epoch: Epoch, partition: PartitionId, node: NodeId) {
+        self.holes_mut().end_mending(partition);
         let slot = &mut self.assignments[partition.0 as usize];
         *slot = Assignment { base_epoch: slot.base_epoch, ..Assignment::of(epoch, &[node]) };
     }

@@ -55,6 +55,9 @@ pub fn fate(
     let lacking = placement.lacking_from(node, copy).and_then(aside);
     match (is_owner, can_delete) {
         _ if base_epoch < placement.began(partition) => Fate::Dropped(aside(1)),
+        (_, true) if assignment.is_some() && placement.is_mending(partition) => {
+            Fate::Stays(lacking)
+        }
         (true, true) => Fate::Leads,
         (true, false) => Fate::Dropped(aside(1)),
         (false, true) if is_offline || is_offered => Fate::Stays(lacking),

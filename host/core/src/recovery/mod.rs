@@ -5,6 +5,7 @@
 //! | the ticks come from | decided in |
 //! |---|---|
 //! | the journal of a holder that was in sync | `choice` |
+//! | several journals, if the best one has damaged chunks | [`holes`] |
 //! | the best journal that is there, if an operator gives up the missing nodes | `offline` |
 //! | a journal that turns up later, and has more | `surplus` |
 //! | a snapshot | [`restore`] |
@@ -17,6 +18,7 @@ pub(crate) mod choice;
 pub mod disks;
 pub mod fate;
 pub mod files;
+pub mod holes;
 pub mod losses;
 mod offline;
 pub mod restore;

@@ -89,7 +89,7 @@ impl Resumption {
     fn claim_of(&self, node: NodeId, offer: &Offer, copy: &OfferedCopy) -> Option<Claim> {
         let held = self.holders.iter().find(|(holder, _)| *holder == node);
         let condition = held.and_then(|it| offer.condition(it.1)).unwrap_or(Condition::Damaged);
-        // A damaged copy may have holes, and then calls no tick settled.
+        // A damaged copy calls no tick settled unless it has all earlier ones.
         let sure = if condition == Condition::Damaged { copy.settled } else { copy.end };
         let has_all = sure >= self.copy.end.max(2) && copy.base_epoch >= self.copy.base_epoch;
         has_all.then_some(Claim { at: self.at, end: self.copy.end, condition })
@@ -208,7 +208,10 @@ impl Placement {
         resumed: &Resumption,
         may_claim: bool,
     ) -> bool {
-        if !resumed.lacks(copy) || copy.base_epoch < self.began(copy.partition) {
+        let settled = self.holed(copy.partition, node).map_or(copy.settled, |it| it.settled);
+        if !resumed.lacks(&OfferedCopy { settled, ..*copy })
+            || copy.base_epoch < self.began(copy.partition)
+        {
             return false;
         }
         let is_new = !self.has_surplus(copy.partition, node);
@@ -305,6 +308,7 @@ impl Placement {
             let counts = self.member(node)?.takes_part()
                 && copy.base_epoch >= self.began(partition)
                 && self.returns.awaits(partition).is_none()
+                && self.holed(partition, node).is_none()
                 && !has_deleted;
             counts.then_some((node, claim))
         })

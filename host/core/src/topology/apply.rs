@@ -57,7 +57,7 @@ impl Topology {
                 }
                 self.placement.record_losses(&events);
                 if !command.leaves_placement() {
-                    self.placement.tidy_offers();
+                    self.placement.tidy_offers(self.version);
                 }
                 Applied::Changed(events)
             }

@@ -240,7 +240,8 @@ impl Command {
                 Version::DISKS
             }
             Self::Delete(deletion) if deletion.selector.is_narrow() => Version::CORRECTIONS,
-            Self::Journal(_) | Self::Delete(_) => Version::JOURNAL,
+            Self::Journal(step) => step.since(),
+            Self::Delete(_) => Version::JOURNAL,
             Self::Change { changes, .. } if changes.iter().any(AssignmentChange::releases) => {
                 Version::JOURNAL
             }

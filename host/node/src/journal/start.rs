@@ -174,6 +174,9 @@ impl NodeJournal {
             let copies = copies.flat_map(|((store, _), parts)| parts.recorder.offer(store));
             let lives = self.journal.get().map(Journal::lives).unwrap_or_default();
             let (mut offer, incarnation) = (Offer::new(lives, copies), self.incarnation);
+            let mut holed = Vec::from_iter(
+                starting.opened.iter().flat_map(|(_, parts)| parts.recorder.holed()),
+            );
             // As in the join, the others may need this node for a majority.
             let until = config.embedded.then(|| Instant::now() + OFFER_WITHIN);
             let proposing = async {
@@ -183,11 +186,13 @@ impl NodeJournal {
                 }
                 if starting.has_new_log {
                     offer.copies.iter_mut().for_each(|copy| copy.settled = 1);
+                    holed.iter_mut().for_each(|copy| copy.settled = 1);
                 }
                 if self.restore_symbols(&starting.found, log, failure).await? {
                     self.restore_symbols(&starting.found, log, failure).await?;
                 }
-                let offer = JournalStep::Offer { node, incarnation, offer };
+                let offer =
+                    JournalStep::offering((node, incarnation), offer, holed, log.state().version());
                 propose(log, Command::Journal(Box::new(offer)), until).await
             };
             tokio::select! {

@@ -21,6 +21,7 @@ use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::Registry;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use zepto_control::ControlLog;
 use zepto_core::counters::{Metric, MetricKind};
 use zepto_core::topology::MemberState;
@@ -291,6 +292,19 @@ impl Numbers {
         let help =
             "Times that a shard slept although it had been given work; it should stay near 0";
         page.counter("zepto_shard_missed_wakeups", help, missed)?;
+        let copiers = || ports.iter().enumerate().map(|(at, port)| (label(at), port.copier()));
+        let sent = copiers().map(|(label, it)| (label, it.sent_bytes.load(Relaxed)));
+        page.counter(
+            "zepto_chunk_bytes_sent",
+            "Bytes of compressed ticks sent to other copies",
+            sent,
+        )?;
+        let received = copiers().map(|(label, it)| (label, it.received_bytes.load(Relaxed)));
+        page.counter(
+            "zepto_chunk_bytes_received",
+            "Bytes of compressed ticks received from other copies",
+            received,
+        )?;
         let lanes =
             ports.iter().enumerate().map(|(at, port)| (label(at), port.subscribers() as f64));
         page.gauge("zepto_shard_subscribers", "Subscribers that a shard sends ticks to", lanes)?;

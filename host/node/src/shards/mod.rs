@@ -1,6 +1,7 @@
 //! The node's shards: their threads, and how the rest of the node reaches them.
 
 mod confirm;
+mod copier;
 mod memory;
 mod port;
 mod runner;
@@ -14,6 +15,7 @@ use crate::cores::CoreSet;
 use crate::start_error::StartError;
 use crate::tasks::{NodeFailure, Tasks};
 use arc_swap::ArcSwap;
+use copier::Copier;
 use runner::Runner;
 use std::io;
 use std::sync::Arc;
@@ -71,8 +73,10 @@ pub(crate) fn start(
         let identity = Identity { node, incarnation, shard };
         let core = cores.get(usize::from(shard)).copied();
         memory::start(shard, start.store.0.preparer(), core.zip(others), tasks)?;
+        let copier = Copier::start(shard, tasks)?;
         let (mut runner, port) =
-            Runner::new(identity, start, views, transport, &idle, env, &stop).map_err(failed)?;
+            Runner::new((identity, copier), start, views, transport, &idle, env, &stop)
+                .map_err(failed)?;
         if config.polled {
             rounds.push(Box::new(move || runner.round()));
         } else {

@@ -1,5 +1,6 @@
 //! How the rest of the node reaches a shard.
 
+use super::Copier;
 use arc_swap::ArcSwap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
@@ -19,6 +20,7 @@ pub struct ShardPort {
     pub(super) commands: SyncSender<AgentCommand>,
     pub(super) poller: Arc<Poller>,
     pub(super) reader: StoreReader,
+    pub(super) copier: Arc<Copier>,
     /// Rounds of work so far; a shard that hangs does none.
     pub(super) rounds: Arc<AtomicU64>,
     pub(super) view_index: Arc<AtomicU64>,
@@ -32,6 +34,11 @@ pub struct ShardPort {
 }
 
 impl ShardPort {
+    /// The thread for the long work on its copies.
+    pub fn copier(&self) -> &Copier {
+        &self.copier
+    }
+
     /// What the thread of the shard sleeps on.
     pub fn poller(&self) -> &Arc<Poller> {
         &self.poller

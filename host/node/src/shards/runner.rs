@@ -1,6 +1,6 @@
 //! The rounds of one shard, and what it publishes between them.
 
-use super::{ShardPort, ShardStart};
+use super::{Copier, ShardPort, ShardStart};
 use crate::config::IdleConfig;
 use arc_swap::ArcSwap;
 use core::time::Duration;
@@ -43,7 +43,7 @@ pub(super) struct Runner {
 impl Runner {
     /// Creates a shard that works until `stop` is set, and its port.
     pub fn new(
-        identity: Identity,
+        (identity, copier): (Identity, Arc<Copier>),
         ShardStart { store: (store, reader), journal }: ShardStart,
         views: &Arc<ArcSwap<View>>,
         transport: &AnyTransport,
@@ -63,6 +63,7 @@ impl Runner {
         }
         let port = ShardPort {
             commands: sender,
+            copier,
             requests,
             poller,
             view_index: Arc::default(),

@@ -72,6 +72,7 @@ impl Request {
             | Self::Copies
             | Self::SyncNode { .. }
             | Self::Cut(_)
+            | Self::Fetch(_)
             | Self::NoteSecondCluster(_)
             | Self::Deploy(DeployRequest::Fetch { .. })
             | Self::Contents(_) => Access::Peer,

@@ -49,6 +49,7 @@ pub use zepto_store::Retention;
 use encoding::bounded_names;
 use serde::{Deserialize, Serialize};
 use zepto_core::copying::{Contents, ContentsOf, CopyProgress};
+use zepto_core::fetch::{Fetch, NoPage, Page};
 use zepto_core::topology::deletions::Deletion;
 use zepto_core::topology::writers::{Numbers, Writer, WriterStep};
 use zepto_core::topology::{Balancing, FeedPosition, Placement};
@@ -216,6 +217,8 @@ pub enum Request {
         /// Whether it begins to do so, from the first file.
         begins: bool,
     },
+    /// Ticks for another copy of a partition.
+    Fetch(Fetch),
 }
 
 impl Request {
@@ -225,7 +228,7 @@ impl Request {
             Self::Version => Version::IN_LOG,
             Self::FeedPositions | Self::KeepFeedPosition(_) => Version::FEED_POSITIONS,
             Self::Writers | Self::Writer(..) => Version::WRITERS,
-            Self::Verify { .. } => Version::CHUNKS,
+            Self::Verify { .. } | Self::Fetch(_) => Version::CHUNKS,
             Self::Balance => Version::BALANCING,
             Self::Jobs { .. }
             | Self::Copies
@@ -440,6 +443,8 @@ pub enum Response {
     Writer(Option<(Writer, Numbers)>),
     /// To [`Request::Verify`].
     Verification(Box<Verification>),
+    /// To [`Request::Fetch`].
+    Fetched(Result<Page, NoPage>),
 }
 
 /// A command of an operator about plugins.

@@ -8,6 +8,8 @@
 
 use super::{Event, Member, MemberState, Placement, Refused, Topology};
 use crate::limits::{IN_SYNC_MAX, LIVES_MAX};
+use crate::recovery::holes::{HoledCopy, Holes, Mended};
+use crate::version::Version;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,6 +26,9 @@ pub struct Journals {
     pub(crate) offers: BTreeMap<NodeId, Offer>,
     /// The last time that each partition went on from a copy that may have lacked ticks.
     pub(crate) shortened: BTreeMap<PartitionId, Shortened>,
+    /// The holes in offered copies. Snapshots of the log have them apart.
+    #[serde(skip)]
+    pub holes: Holes,
 }
 
 /// What the journal of a starting node has.
@@ -106,6 +111,42 @@ pub enum JournalStep {
         /// What it has.
         offer: Offer,
     },
+    /// The same for a journal with holes.
+    HoledOffer {
+        /// The member.
+        node: NodeId,
+        /// Its incarnation.
+        incarnation: Incarnation,
+        /// What it has.
+        offer: Offer,
+        /// Those of its copies that have holes.
+        holed: Vec<HoledCopy>,
+    },
+    /// A node has mended copies as far as it could.
+    Mended(Vec<Mended>),
+}
+
+impl JournalStep {
+    /// The entry with the offer of a member, in a cluster of some version.
+    pub fn offering(
+        (node, incarnation): (NodeId, Incarnation),
+        offer: Offer,
+        holed: Vec<HoledCopy>,
+        version: Version,
+    ) -> Self {
+        match (holed.is_empty(), version.has_chunks()) {
+            (true, _) => Self::Offer { node, incarnation, offer },
+            (false, true) => Self::HoledOffer { node, incarnation, offer, holed },
+            (false, false) => Self::Offer { node, incarnation, offer: offer.damaged() },
+        }
+    }
+
+    pub(super) fn since(&self) -> Version {
+        match self {
+            Self::Create { .. } | Self::On | Self::Offer { .. } => Version::JOURNAL,
+            Self::HoledOffer { .. } | Self::Mended(_) => Version::CHUNKS,
+        }
+    }
 }
 
 impl Offer {
@@ -174,7 +215,8 @@ impl Journals {
                 && holders.iter().all(|(node, _)| is_member(node))
         });
         let are_offers =
-            self.offers.iter().all(|(node, offer)| is_member(node) && offer.is_valid(placement));
+            self.offers.iter().all(|(node, offer)| is_member(node) && offer.is_valid(placement))
+                && self.holes.partitions().all(|id| placement.assignment(id).is_some());
         if are_holders && are_offers { Ok(()) } else { Err("invalid holders or offers") }
     }
 }
@@ -194,20 +236,12 @@ impl Topology {
                 Ok(vec![Event::JournalOn])
             }
             JournalStep::Offer { node, incarnation, offer } => {
-                let member = placement.member(*node).ok_or(Refused::NoMember(*node))?;
-                if (member.incarnation, member.state) != (*incarnation, MemberState::Joining) {
-                    return Err(Refused::Outdated { node: *node, incarnation: *incarnation });
-                }
-                if !placement.journals.is_on() || !offer.is_valid(placement) {
-                    return Err(Refused::Invalid("the offer does not fit the cluster".into()));
-                }
-                let offers = &mut Arc::make_mut(&mut placement.journals).offers;
-                // A node repeats its offer when it does not learn the outcome.
-                if offers.insert(*node, offer.clone()).as_ref() != Some(offer) {
-                    placement.weigh_offer(*node, offer);
-                }
-                Ok(Vec::new())
+                placement.take_offer((*node, *incarnation), offer, &[])
             }
+            JournalStep::HoledOffer { node, incarnation, offer, holed } => {
+                placement.take_offer((*node, *incarnation), offer, holed)
+            }
+            JournalStep::Mended(all) => Ok(placement.note_mended(epoch, all)),
         }
     }
 
@@ -225,6 +259,29 @@ impl Topology {
 }
 
 impl Placement {
+    fn take_offer(
+        &mut self,
+        (node, incarnation): (NodeId, Incarnation),
+        offer: &Offer,
+        holed: &[HoledCopy],
+    ) -> Result<Vec<Event>, Refused> {
+        let member = self.member(node).ok_or(Refused::NoMember(node))?;
+        if (member.incarnation, member.state) != (incarnation, MemberState::Joining) {
+            return Err(Refused::Outdated { node, incarnation });
+        }
+        let are_offered = holed.iter().all(|copy| offer.copy(copy.partition).is_some());
+        if !self.journals.is_on() || !offer.is_valid(self) || !are_offered {
+            return Err(Refused::Invalid("the offer does not fit the cluster".into()));
+        }
+        let journals = Arc::make_mut(&mut self.journals);
+        journals.holes.add(node, holed);
+        // A node repeats its offer when it does not learn the outcome.
+        if journals.offers.insert(node, offer.clone()).as_ref() != Some(offer) {
+            self.weigh_offer(node, offer);
+        }
+        Ok(Vec::new())
+    }
+
     /// The epoch at which a partition last began empty. Its base epoch is later if it has gone on
     /// from a copy that was not whole.
     pub fn began(&self, partition: PartitionId) -> Epoch {
@@ -266,8 +323,13 @@ impl Placement {
         self.note_absent(ended);
         let journals = Arc::make_mut(&mut self.journals);
         journals.offers.remove(&ended.id);
+        journals.holes.tidy(&journals.offers);
         let all = (0..).map(PartitionId).zip(&self.assignments);
         for (partition, _) in all.filter(|(_, one)| ended.takes_part() && one.holds(ended.id)) {
+            // An incarnation that was mending the copy has never had all its ticks.
+            if journals.holes.end_mending(partition) {
+                continue;
+            }
             let holders = journals.eligible.entry(partition).or_default();
             holders.retain(|(node, _)| *node != ended.id);
             holders.push((ended.id, ended.incarnation));
@@ -276,6 +338,9 @@ impl Placement {
 
     /// A partition goes on without its eligible holders and claims. Returns whether it had any.
     pub(crate) fn release(&mut self, partition: PartitionId) -> bool {
+        if self.is_mending(partition) {
+            self.holes_mut().end_mending(partition);
+        }
         let had_holders = self.journals.has_eligible(partition)
             && Arc::make_mut(&mut self.journals).eligible.remove(&partition).is_some();
         self.end_claims(partition) || had_holders
@@ -301,8 +366,8 @@ impl Placement {
     }
 
     /// Forgets the offered copies that are not being filled, once their partitions go on without
-    /// them. Their members then drop them.
-    pub(super) fn tidy_offers(&mut self) {
+    /// them and have all their copies. Their members then drop them.
+    pub(super) fn tidy_offers(&mut self, version: Version) {
         if self.journals.offers.is_empty() {
             return;
         }
@@ -313,14 +378,21 @@ impl Placement {
             }
             offer.copies.retain(|copy| {
                 let assignment = &self.assignments[copy.partition.0 as usize];
+                // The owner may yet turn out to be dead, and to have holes.
+                let may_mend = version.has_chunks()
+                    && !assignment.holds(*node)
+                    && assignment.in_sync().count() < self.copies.into();
                 self.journals.is_eligible(*node, copy.partition)
+                    || self.is_mending(copy.partition)
                     || self.claims(copy.partition).any(|(claimant, _)| claimant == *node)
-                    || assignment.is_filling(*node) && !self.has_surplus(copy.partition, *node)
+                    || (may_mend || assignment.is_filling(*node))
+                        && !self.has_surplus(copy.partition, *node)
                     || !self.member(assignment.copies[0]).is_some_and(Member::takes_part)
             });
             let is_holder = |partition| self.journals.is_eligible(*node, partition);
             !offer.copies.is_empty() || self.journals.with_eligible().any(is_holder)
         });
+        self.holes_mut().tidy(&offers);
         Arc::make_mut(&mut self.journals).offers = offers;
     }
 }

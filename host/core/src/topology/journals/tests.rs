@@ -1,11 +1,12 @@
 //! Who gets a partition after its nodes were killed, lost power or lost their disks.
 
+mod holes;
 mod surplus;
 
 use super::*;
 use crate::topology::deletions::{Deletion, Selector};
 use crate::topology::{Applied, Assignment, AssignmentChange, ChangeKind, Command, FeedPosition};
-use crate::version::Version;
+
 use Condition::{Damaged, Short, Whole};
 use proptest::prelude::*;
 use zepto_abi::ProducerId;

@@ -1,0 +1,103 @@
+//! Carries pages of ticks between the shards of two nodes (see [`zepto_shard::fetch`]).
+
+use crate::context::Joined;
+use crate::log::propose_note;
+use crate::shards::port_of;
+use crate::tasks::Tasks;
+use core::time::Duration;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
+use zepto_control::ControlLog;
+use zepto_core::NodeId;
+use zepto_core::fetch::{Fetch, NoPage, Page};
+use zepto_core::limits::{FETCH_MS, SHARD_COMMANDS_MAX};
+use zepto_protocol::ask;
+use zepto_protocol::message::{Request, Response};
+use zepto_rpc::Peers;
+use zepto_shard::ShardCommand;
+use zepto_shard::fetch::{Errand, Fetched, PageSize};
+
+/// Pause after a page that was wrong, so that the log stays readable.
+const WRONG_PAUSE: Duration = Duration::from_secs(1);
+
+/// Starts the task that runs the errands of the shards.
+pub(crate) fn start(joined: &Joined, peers: &Peers, tasks: &mut Tasks) {
+    let (sender, mut errands) = mpsc::channel(SHARD_COMMANDS_MAX);
+    for port in &joined.shards {
+        let sender = sender.clone();
+        let take = move |errand| {
+            if let Err(error) = sender.try_send(errand) {
+                tracing::debug!(%error, "a shard has to repeat an errand");
+            }
+        };
+        port.send(ShardCommand::Errands(Box::new(take), PageSize::default()));
+    }
+    let (joined, peers) = (Arc::new(joined.clone()), peers.clone());
+    tasks.spawn(async move {
+        let mut running = JoinSet::new();
+        while let Some(errand) = errands.recv().await {
+            running.spawn(run(errand, Arc::clone(&joined), peers.clone()));
+            for error in core::iter::from_fn(|| running.try_join_next()).filter_map(Result::err) {
+                tracing::error!(%error, "an errand of a shard has failed");
+            }
+        }
+    });
+}
+
+async fn run(errand: Errand, joined: Arc<Joined>, peers: Peers) {
+    match errand {
+        Errand::Propose(command) => propose_note(&joined.log, command).await,
+        Errand::Fetch(node, fetch) => {
+            let answer = request((&joined, &peers), node, fetch).await;
+            port_of(&joined.shards, fetch.partition)
+                .send(ShardCommand::Fetched(node, fetch, answer));
+        }
+    }
+}
+
+async fn request(
+    (joined, peers): (&Joined, &Peers),
+    node: NodeId,
+    fetch: Fetch,
+) -> Result<Fetched, NoPage> {
+    let view = joined.log.state().view();
+    let (member, bits) =
+        (view.placement().member(node).ok_or(NoPage::Later)?, view.placement().bits);
+    let page =
+        match ask(peers, &member.address, &Request::Fetch(fetch), Duration::from_millis(FETCH_MS))
+            .await
+        {
+            Ok(Response::Fetched(page)) => page?,
+            other => {
+                tracing::debug!(node = member.name, error = ?other.err(), "no page of ticks");
+                return Err(NoPage::Later);
+            }
+        };
+    let copier = port_of(&joined.shards, fetch.partition).copier();
+    copier.received_bytes.fetch_add(page.chunks.len() as u64, Relaxed);
+    checked(copier.run(move || Fetched::decode(&fetch, page, bits)).await, fetch).await
+}
+
+/// Answers the request of another node.
+pub(crate) async fn answer(joined: &Joined, fetch: Fetch) -> Result<Page, NoPage> {
+    let port = port_of(&joined.shards, fetch.partition);
+    let draft =
+        port.ask(|reply| ShardCommand::Draft(fetch, reply)).await.or(Err(NoPage::Later))??;
+    let page = checked(port.copier().run(|| draft.encode()).await, fetch).await?;
+    port.copier().sent_bytes.fetch_add(page.chunks.len() as u64, Relaxed);
+    Ok(page)
+}
+
+async fn checked<T>(
+    made: Option<Result<T, impl core::fmt::Display>>,
+    Fetch { partition, .. }: Fetch,
+) -> Result<T, NoPage> {
+    let made = made.ok_or(NoPage::Later)?;
+    if let Err(error) = &made {
+        tracing::error!(%partition, %error, "a page of ticks is wrong, and is fetched again");
+        tokio::time::sleep(WRONG_PAUSE).await;
+    }
+    made.or(Err(NoPage::Later))
+}

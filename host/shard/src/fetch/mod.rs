@@ -1,0 +1,195 @@
+//! Gets ticks from other copies, in pages of chunks that travel beside the lanes.
+//!
+//! ```text
+//! shard ── Errand::Fetch ──> request ──> ShardCommand::Draft ── other shard
+//! shard <── Fetched::decode ── answer <── Draft::encode ────────────┘
+//! ```
+//!
+//! Shards decide, and store. The node sends the requests, and has other threads encode and decode.
+//! An answer counts only while its request is still the next one of its copy.
+
+mod mend;
+mod page;
+
+pub use page::{Draft, Fetched, PageSize};
+
+use crate::ledger::Ledger;
+use crate::{Identity, Shard};
+use core::time::Duration;
+use mend::Mend;
+use std::collections::{BTreeMap, BTreeSet};
+use zepto_core::defect::Defect;
+use zepto_core::fetch::{Fetch, NoPage, Purpose};
+use zepto_core::limits::FETCH_MS;
+use zepto_core::time::Nanos;
+use zepto_core::topology::journals::JournalStep;
+use zepto_core::topology::{Command, Placement};
+use zepto_core::view::shard_of;
+use zepto_core::{NodeId, PartitionId};
+use zepto_transport::Transport;
+
+/// Copies that a shard fetches for at a time, each with one page.
+const TRANSFERS_MAX: usize = 4;
+/// Pause after a request without a page.
+const AGAIN_AFTER: Duration = Duration::from_millis(10);
+/// Time after which a request counts as lost in a full queue.
+const LOST_AFTER: Duration = Duration::from_millis(2 * FETCH_MS);
+/// Time between two reports of mended copies.
+const REPORT_EVERY: Duration = Duration::from_millis(200);
+
+/// What a shard has its node do. If that is lost, the shard asks again.
+#[derive(Debug)]
+pub enum Errand {
+    /// Asks a member, and answers with [`ShardCommand::Fetched`](crate::ShardCommand::Fetched).
+    Fetch(NodeId, Fetch),
+    /// Proposes an entry.
+    Propose(Command),
+}
+
+/// Takes errands on the thread of the shard, so it must not wait.
+pub type Errands = Box<dyn FnMut(Errand) + Send>;
+
+/// The fetches of a shard.
+#[derive(Default)]
+pub(crate) struct Fetcher {
+    pub errands: Option<Errands>,
+    pub size: PageSize,
+    /// The copies that wait for their turn.
+    queue: BTreeSet<PartitionId>,
+    transfers: BTreeMap<PartitionId, Transfer>,
+    mends: BTreeMap<PartitionId, Mend>,
+    /// The checkpoint that has all mended ticks, and the time of the next report.
+    checkpoint: u64,
+    report_at: Nanos,
+}
+
+enum Transfer {
+    Ready,
+    /// With the time at which the request counts as lost.
+    Asked((NodeId, Fetch), Nanos),
+    Answered((NodeId, Fetch), Result<Fetched, NoPage>),
+    /// It keeps its turn until then, which bounds the rate of requests.
+    Paused(Nanos),
+}
+
+impl Fetcher {
+    pub fn is_idle(&self) -> bool {
+        self.queue.is_empty() && self.transfers.is_empty() && self.mends.is_empty()
+    }
+
+    /// Begins and ends the mending of copies, after the ledger has followed a view.
+    pub fn install(&mut self, me: Identity, placement: &Placement, ledger: &Ledger) {
+        self.mends.retain(|id, mend| placement.mending_since(*id) == Some(mend.report.since));
+        let member = placement.member(me.node).filter(|it| it.incarnation == me.incarnation);
+        let is_mine = |id: &_| member.is_some_and(|it| shard_of(*id, it.shards) == me.shard);
+        for partition in placement.owned_by(me.node).filter(is_mine) {
+            if let Some(since) = placement.mending_since(partition)
+                && !self.mends.contains_key(&partition)
+            {
+                let sources = placement.sources(partition, me.node).collect();
+                self.mends.insert(partition, Mend::new(ledger, partition, since, sources));
+                self.transfers.remove(&partition);
+                self.queue.insert(partition);
+            }
+        }
+    }
+
+    /// Takes the answer to a request.
+    pub fn take(&mut self, request: (NodeId, Fetch), answer: Result<Fetched, NoPage>) {
+        if let Some(transfer) = self.transfers.get_mut(&request.1.partition)
+            && matches!(transfer, Transfer::Asked(asked, _) if *asked == request)
+        {
+            *transfer = Transfer::Answered(request, answer);
+        }
+    }
+
+    /// Takes one step for each copy whose turn it is. Returns how many got further.
+    pub fn advance(&mut self, ledger: &mut Ledger, now: Nanos) -> usize {
+        if self.is_idle() || self.errands.is_none() {
+            return 0;
+        }
+        let Some(view) = ledger.view.clone() else { return 0 };
+        while self.transfers.len() < TRANSFERS_MAX
+            && let Some(partition) = self.queue.pop_first()
+        {
+            self.transfers.entry(partition).or_insert(Transfer::Ready);
+        }
+        let (mut transfers, mut work) = (core::mem::take(&mut self.transfers), 0);
+        transfers.retain(|partition, transfer| {
+            let stepped = self.step((*partition, transfer), (ledger, view.placement()), now);
+            work += usize::from(stepped != Some(false));
+            stepped.is_some()
+        });
+        self.transfers = transfers;
+        self.report(ledger, now);
+        work
+    }
+
+    /// Returns whether the transfer got further; `None` if its turn is over.
+    fn step(
+        &mut self,
+        (partition, transfer): (PartitionId, &mut Transfer),
+        (ledger, placement): (&mut Ledger, &Placement),
+        now: Nanos,
+    ) -> Option<bool> {
+        let mend = self.mends.get_mut(&partition).filter(|mend| !mend.is_done());
+        let next = mend.as_ref()?.next(placement);
+        let fetched = match (&mut *transfer, next) {
+            (Transfer::Paused(until), _) if now < *until => return Some(false),
+            (Transfer::Paused(_), _) => {
+                self.queue.insert(partition);
+                return None;
+            }
+            (Transfer::Asked(asked, until), Some(next)) if *asked == next && now < *until => {
+                return Some(false);
+            }
+            (Transfer::Answered(_, Err(NoPage::Later)), _) => {
+                *transfer = Transfer::Paused(now.after(AGAIN_AFTER));
+                return Some(true);
+            }
+            (Transfer::Answered(asked, answer), Some(next)) if *asked == next => {
+                answer.as_ref().ok()
+            }
+            (_, Some(next)) => {
+                *transfer = Transfer::Asked(next, now.after(LOST_AFTER));
+                self.errands.as_mut()?(Errand::Fetch(next.0, next.1));
+                return Some(true);
+            }
+            (_, None) => None,
+        };
+        if let Some(mend) = mend
+            && fetched.is_none_or(|fetched| mend.take(fetched, placement))
+        {
+            self.checkpoint = self.checkpoint.max(mend.end_source(ledger));
+            if mend.is_done() {
+                mend.log(placement);
+            }
+        }
+        *transfer = Transfer::Ready;
+        Some(true)
+    }
+
+    /// Tells the log of mended copies once they are on the disk: other copies are cut back then.
+    fn report(&mut self, ledger: &Ledger, now: Nanos) {
+        let is_saved = ledger.journal.as_ref().is_some_and(|it| it.saved() >= self.checkpoint);
+        if now < self.report_at || !(is_saved || Defect::MendedBeforeSaved.planted()) {
+            return;
+        }
+        let done =
+            Vec::from_iter(self.mends.values().filter(|it| it.is_done()).map(|it| it.report));
+        if let Some(errands) = self.errands.as_mut().filter(|_| !done.is_empty()) {
+            self.report_at = now.after(REPORT_EVERY);
+            errands(Errand::Propose(Command::Journal(Box::new(JournalStep::Mended(done)))));
+        }
+    }
+}
+
+impl<T: Transport> Shard<T> {
+    /// Answers the request of another copy.
+    pub(crate) fn draft(&mut self, fetch: Fetch) -> Result<Draft, NoPage> {
+        let size = self.fetcher.size;
+        match fetch.purpose {
+            Purpose::Mend { .. } => mend::draft(&self.ledger, fetch, size).ok_or(NoPage::End),
+        }
+    }
+}

@@ -1,0 +1,151 @@
+//! Makes and reads pages. Both take too long for the thread of a shard.
+
+use core::ops::Range;
+use std::collections::BTreeMap;
+use zepto_chunk::{CHUNK_TICKS_MAX, Chunk, ChunkError, Encoder};
+use zepto_core::fetch::{Fetch, Page, Retained};
+use zepto_core::hash::partition_of;
+use zepto_core::limits::{
+    FETCH_BYTES_MAX, FETCH_TICKS_MAX, FIRST_SEQUENCE_MAX, SYMBOLS_MAX, TABLES_MAX,
+};
+use zepto_core::slot::Expired;
+use zepto_core::{Kind, Tick};
+use zepto_store::{PartitionImage, SeriesRows};
+
+/// The most ticks of a chunk and of a page. Only tests want small ones.
+#[derive(Clone, Copy, Debug)]
+pub struct PageSize {
+    /// Of a chunk.
+    pub chunk: usize,
+    /// Of a page.
+    pub ticks: u64,
+}
+
+impl Default for PageSize {
+    fn default() -> Self {
+        Self { chunk: CHUNK_TICKS_MAX, ticks: FETCH_TICKS_MAX }
+    }
+}
+
+/// What a shard gives to the thread that makes a page.
+#[derive(Debug)]
+pub struct Draft {
+    pub(crate) fetch: Fetch,
+    pub(crate) image: PartitionImage,
+    pub(crate) size: PageSize,
+    /// Without ticks. It may have to end earlier.
+    pub(crate) page: Page,
+}
+
+/// A page that fits its request.
+#[derive(Debug)]
+pub struct Fetched {
+    /// In order of table, symbol and sequence.
+    pub ticks: Vec<Tick>,
+    /// The page, without its chunks.
+    pub page: Page,
+}
+
+impl Draft {
+    /// Makes the page.
+    ///
+    /// # Errors
+    /// [`ChunkError::Unfaithful`].
+    pub fn encode(self) -> Result<Page, ChunkError> {
+        let Self { fetch, image, mut size, mut page } = self;
+        let (from, kept_from, forgotten) = (fetch.from, image.kept_from, image.forgotten);
+        let (all, mut encoder) =
+            (image.into_rows(|key| fetch.wants(key)), Encoder::new(size.chunk));
+        loop {
+            page.to = end_of(&all, from..page.to, size.ticks);
+            page.chunks.clear();
+            encoder.encode(&all, from..page.to, &mut |_, bytes| {
+                page.chunks.extend_from_slice(bytes)
+            })?;
+            if page.chunks.len() <= FETCH_BYTES_MAX {
+                break;
+            }
+            size.ticks /= 2;
+        }
+        let each = all.iter().map(|rows| Expired {
+            table: rows.key().0,
+            symbol: rows.key().1,
+            below: rows.left.expired_below,
+        });
+        let expired = [forgotten].into_iter().chain(each).filter(|ticks| ticks.below > from);
+        let expired =
+            Vec::from_iter(expired.map(|it| Expired { below: it.below.min(page.to), ..it }));
+        if kept_from > from || !expired.is_empty() {
+            let unbroken = all.iter().filter(|rows| rows.left.first < from).map(SeriesRows::key);
+            page.retained = Some(Retained { unbroken: unbroken.collect(), expired });
+        }
+        Ok(page)
+    }
+}
+
+/// The end of a page with up to so many ticks. Deletions and retention leave sequences unused.
+fn end_of(all: &[SeriesRows], sequences: Range<u64>, ticks: u64) -> u64 {
+    let Some(first) = all.iter().filter_map(|rows| rows.first(&sequences)).min() else {
+        return sequences.end;
+    };
+    let end = |length: u64| first.saturating_add(length).min(sequences.end);
+    let fits =
+        |length| all.iter().map(|rows| rows.count(&(first..end(length)))).sum::<u64>() <= ticks;
+    let mut length = ticks.max(1);
+    while end(length) < sequences.end && fits(length.saturating_mul(2)) {
+        length = length.saturating_mul(2);
+    }
+    end(length)
+}
+
+impl Fetched {
+    /// Decodes the answer to a request, in a cluster with 2^bits partitions.
+    ///
+    /// # Errors
+    /// A chunk is damaged, or the page has what was not asked for.
+    pub fn decode(fetch: &Fetch, mut page: Page, bits: u8) -> Result<Self, ChunkError> {
+        let (bytes, mut chunk, mut ticks) =
+            (core::mem::take(&mut page.chunks), Chunk::default(), Vec::new());
+        let mut rest = &bytes[..];
+        while !rest.is_empty() {
+            chunk.decode(&mut rest)?;
+            if (ticks.len() + chunk.ticks().len()) as u64 > FETCH_TICKS_MAX {
+                return Err(ChunkError::Malformed);
+            }
+            ticks.extend(chunk.ticks());
+        }
+        let is_here = |table, symbol| {
+            table < TABLES_MAX
+                && symbol < SYMBOLS_MAX
+                && partition_of(table, symbol, bits) == fetch.partition
+        };
+        let fits = |it: &Tick| {
+            (fetch.from..page.to).contains(&it.sequence)
+                && it.kind != Kind::CONTROL
+                && fetch.wants((it.table, it.symbol))
+                && is_here(it.table, it.symbol)
+        };
+        let expired = page.retained.as_ref().map_or(&[][..], |retained| &retained.expired);
+        let is_valid = (fetch.from..=FIRST_SEQUENCE_MAX).contains(&page.to)
+            && ticks.iter().all(fits)
+            && ticks.is_sorted_by(|a, b| order(a) < order(b))
+            && expired
+                .iter()
+                .all(|it| (1..=page.to).contains(&it.below) && is_here(it.table, it.symbol));
+        if !is_valid {
+            return Err(ChunkError::Malformed);
+        }
+        if !expired.is_empty() {
+            // Retention was dropping them while the page was made.
+            let firsts =
+                BTreeMap::from_iter(expired.iter().map(|it| ((it.table, it.symbol), it.below)));
+            ticks.retain(|it| firsts.get(&(it.table, it.symbol)) <= Some(&it.sequence));
+        }
+        Ok(Self { ticks, page })
+    }
+}
+
+/// The order of the ticks in a page.
+pub(super) fn order(tick: &Tick) -> (u16, u32, u64) {
+    (tick.table, tick.symbol, tick.sequence)
+}

@@ -1,0 +1,112 @@
+//! Runs the errands of shards. Requests and pages are late or lost, and a page is made some time
+//! after its draft.
+
+use super::lanes::{reply, send};
+use super::world::World;
+use std::sync::mpsc::{Receiver, TryRecvError, channel};
+use zepto_core::NodeId;
+use zepto_core::fetch::{Fetch, NoPage};
+use zepto_core::view::shard_of;
+use zepto_shard::ShardCommand;
+use zepto_shard::fetch::{Draft, Errand, Fetched, PageSize};
+
+/// Answers per million that are lost while there are faults.
+const LOST_PPM: u64 = 20_000;
+
+/// The errands of a process.
+#[derive(Default)]
+pub struct Errands {
+    new: Option<Receiver<Errand>>,
+    requests: Vec<Request>,
+}
+
+struct Request {
+    to: NodeId,
+    fetch: Fetch,
+    /// The time of its next step.
+    due: u64,
+    /// `None` until the other node has it.
+    draft: Option<Receiver<Result<Draft, NoPage>>>,
+}
+
+impl World {
+    /// Lets the shards of a node that has started fetch ticks.
+    pub(super) fn begin_errands(&mut self, node: usize) {
+        let (sender, new) = channel();
+        let ticks: u64 = self.plan.producers.iter().map(|producer| producer.ticks).sum();
+        let size = PageSize { chunk: 16, ticks: 2 + (ticks >> (3 + self.plan.step_ns % 4)) };
+        let machine = &mut self.machines[node];
+        for shard in 0..self.plan.shards {
+            let sender = sender.clone();
+            let take = move |errand| sender.send(errand).expect("the process of the shard");
+            send(machine, shard, ShardCommand::Errands(Box::new(take), size));
+        }
+        if let Some(process) = &mut machine.process {
+            process.errands.new = Some(new);
+        }
+    }
+
+    /// Lets the errands of a node go on. Returns whether one has brought a page.
+    pub(super) fn run_errands(&mut self, node: usize) -> bool {
+        let Some(process) = &mut self.machines[node].process else { return false };
+        let (mut errands, mut has_page) = (core::mem::take(&mut process.errands), false);
+        for errand in errands.new.iter().flat_map(Receiver::try_iter) {
+            match errand {
+                Errand::Propose(command) => self.propose(command),
+                Errand::Fetch(to, fetch) => {
+                    errands.requests.push(Request { to, fetch, due: self.next_hop(), draft: None })
+                }
+            }
+        }
+        errands.requests.retain_mut(|request| {
+            let Some(answer) = self.answer_to(request) else { return true };
+            let (to, fetch, now) = (request.to, request.fetch, self.now());
+            let told = answer.as_ref().map(|it| (it.ticks.len(), &it.page));
+            self.trace()
+                .note(|| format!("{now:>12} node {} from {to}: {fetch:?} {told:?}", node + 1));
+            has_page |= answer.is_ok();
+            let shard = shard_of(fetch.partition, self.plan.shards);
+            send(&self.machines[node], shard, ShardCommand::Fetched(to, fetch, answer));
+            false
+        });
+        if let Some(process) = &mut self.machines[node].process {
+            process.errands = errands;
+        }
+        has_page
+    }
+
+    fn next_hop(&mut self) -> u64 {
+        self.now() + self.rng.log_within(1_000, 1_000_000)
+    }
+
+    /// Takes the next step of a request; `None` while it waits.
+    fn answer_to(&mut self, request: &mut Request) -> Option<Result<Fetched, NoPage>> {
+        if self.now() < request.due {
+            return None;
+        }
+        let Some(draft) = &request.draft else {
+            let ((sender, draft), shard) =
+                (reply(), shard_of(request.fetch.partition, self.plan.shards));
+            send(
+                &self.machines[request.to.0 as usize - 1],
+                shard,
+                ShardCommand::Draft(request.fetch, sender),
+            );
+            (request.draft, request.due) = (Some(draft), self.next_hop());
+            return None;
+        };
+        let draft = match draft.try_recv() {
+            Err(TryRecvError::Empty) if self.now() < request.due + self.plan.detect_ns => {
+                return None;
+            }
+            Ok(draft) if self.healed || !self.rng.chance(LOST_PPM) => draft,
+            _ => Err(NoPage::Later),
+        };
+        let page = draft.map(|draft| draft.encode().expect("a page"));
+        Some(
+            page.map(|page| {
+                Fetched::decode(&request.fetch, page, self.plan.bits).expect("its ticks")
+            }),
+        )
+    }
+}
