@@ -72,6 +72,7 @@ schedule_tests! {
     journals_keep_what_each_level_promises: Journals,
     scans_and_subscribers_get_each_tick_once: Subscribers,
     copies_mend_each_other: Rot,
+    interrupted_fills_go_on: Fills,
 }
 
 fn schedule(text: &str) -> Schedule {

@@ -14,6 +14,7 @@ mod doctor;
 mod export;
 mod failover;
 mod feeds;
+mod fills;
 mod guide;
 mod journal;
 mod kubernetes;

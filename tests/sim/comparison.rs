@@ -1,14 +1,14 @@
 //! Compares copies before partitions change their owners. Both members answer at some later time,
 //! or not at all.
 
-use super::lanes::send;
+use super::lanes::{reply, send};
 use super::world::World;
-use std::sync::mpsc::{Receiver, TryRecvError, sync_channel};
+use std::sync::mpsc::{Receiver, TryRecvError};
 use zepto_core::controllers::comparison::Outcome;
 use zepto_core::copying::{Contents, ContentsOf};
 use zepto_core::view::shard_of;
 use zepto_core::{Epoch, NodeId};
-use zepto_shard::{ContentsAnswer, ShardCommand};
+use zepto_shard::{ShardCommand, Uncounted};
 
 /// A comparison of one partition.
 pub struct Comparing {
@@ -19,7 +19,7 @@ pub struct Comparing {
     deletion: Option<u64>,
     /// What the owner has; `None` until it has answered.
     own: Option<Contents>,
-    answer: Receiver<ContentsAnswer>,
+    answer: Receiver<Vec<Option<Uncounted>>>,
 }
 
 impl World {
@@ -52,8 +52,8 @@ impl World {
         shards.all(|handle| handle.shard.view_index() >= last).then_some(last)
     }
 
-    fn ask(&self, node: usize, of: ContentsOf) -> Receiver<ContentsAnswer> {
-        let (sender, answer) = sync_channel(1);
+    fn ask(&self, node: usize, of: ContentsOf) -> Receiver<Vec<Option<Uncounted>>> {
+        let (sender, answer) = reply();
         let shard = shard_of(of.partition, self.plan.shards);
         if self.machines[node].process.is_some() {
             send(&self.machines[node], shard, ShardCommand::Contents(vec![of], sender));
@@ -63,7 +63,7 @@ impl World {
 
     fn go_on(&mut self, node: usize, mut comparing: Comparing) {
         let told = match comparing.answer.try_recv() {
-            Ok(answers) => answers.first().copied(),
+            Ok(mut answers) => answers.pop().map(|one| one?.count()),
             Err(TryRecvError::Disconnected) => None,
             Err(TryRecvError::Empty) => {
                 let Some(process) = &mut self.machines[node].process else { return };

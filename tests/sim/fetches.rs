@@ -40,6 +40,10 @@ impl World {
             let sender = sender.clone();
             let take = move |errand| sender.send(errand).expect("the process of the shard");
             send(machine, shard, ShardCommand::Errands(Box::new(take), size));
+            // Some clusters with journals fill their copies as earlier versions do.
+            if self.log.version().has_chunks() && !self.plan.step_ns.is_multiple_of(7) {
+                send(machine, shard, ShardCommand::FillWithPages);
+            }
         }
         if let Some(process) = &mut machine.process {
             process.errands.new = Some(new);
@@ -65,6 +69,7 @@ impl World {
             self.trace()
                 .note(|| format!("{now:>12} node {} from {to}: {fetch:?} {told:?}", node + 1));
             has_page |= answer.is_ok();
+            answer.iter().for_each(|fetched| self.note_fetched((node, to), fetched));
             let shard = shard_of(fetch.partition, self.plan.shards);
             send(&self.machines[node], shard, ShardCommand::Fetched(to, fetch, answer));
             false

@@ -55,6 +55,8 @@ pub enum Focus {
     Subscribers,
     /// All nodes end, and the checkpoints of several are damaged while they are off.
     Rot,
+    /// Fills meet deletions, lost lanes and power cuts.
+    Fills,
 }
 
 impl Focus {
@@ -89,6 +91,7 @@ impl Focus {
         Self::Journals,
         Self::Subscribers,
         Self::Rot,
+        Self::Fills,
     ];
 
     /// The name on the command line.
@@ -119,6 +122,7 @@ impl Focus {
             Self::Journals => "journals",
             Self::Subscribers => "subscribers",
             Self::Rot => "rot",
+            Self::Fills => "fills",
         }
     }
 

@@ -329,6 +329,7 @@ impl Plan {
             Focus::Nights => plan.draw_nights(rng),
             Focus::Journals => plan.draw_journals(rng),
             Focus::Rot => plan.draw_rot(rng),
+            Focus::Fills => plan.draw_fills(rng),
             _ => plan.draw_faults(focus, rng),
         }
         plan
@@ -580,7 +581,7 @@ impl Fault {
             Focus::Disks => &[full(false), full(false), full(true), full(true), pin, crash, stall],
             Focus::Retention => &[pin, pin, weigh, crash, stall, stall, sever, pause, time_out],
             Focus::Nights => &[pause, pause, stall, partition, sever, reconnect, pin, weigh],
-            Focus::Journals | Focus::Rot => &[
+            Focus::Journals | Focus::Rot | Focus::Fills => &[
                 pin, pin, pin, weigh, stop, stop, refeed, storm, storm, pause, time_out, stall,
                 stall, partition, sever, reconnect,
             ],

@@ -1,6 +1,6 @@
 //! Calls the oracles after every step and at the end.
 
-use super::machine::ShardHandle;
+use super::machine::{Machine, ShardHandle};
 use super::oracle::conservation::Conservation;
 use super::oracle::durability::partition_of;
 use super::oracle::{
@@ -9,9 +9,10 @@ use super::oracle::{
 use super::watch::Seen;
 use super::world::{Event, World};
 use std::sync::Arc;
-use zepto_core::PartitionId;
-use zepto_core::slot::Control;
+use zepto_core::slot::{Control, Expired, slot_of};
 use zepto_core::view::{View, shard_of};
+use zepto_core::{NodeId, PartitionId};
+use zepto_shard::fetch::Fetched;
 use zepto_store::Retention;
 
 impl World {
@@ -60,16 +61,34 @@ impl World {
                     self.sever_backfill(node);
                 }
                 Seen::Control { node, control: Control::Expired { ticks, .. }, refused: false } => {
-                    let may_empty = self.plan.retention.bytes_max.is_some();
-                    let (sent, bits) = (&self.feeders[0].series, self.plan.bits);
-                    let ids = retention::expired(ticks, sent, bits, may_empty);
-                    let incarnation = self.machines[node.0 as usize - 1].incarnation;
-                    self.durability.expired(node, incarnation, &ids);
+                    self.note_expired(node, ticks)
                 }
                 Seen::Refused { .. } | Seen::Control { .. } => {}
             }
         }
         Ok(())
+    }
+
+    fn note_expired(&mut self, node: NodeId, ticks: Expired) {
+        let may_empty = self.plan.retention.bytes_max.is_some();
+        let ids = retention::expired(ticks, &self.feeders[0].series, self.plan.bits, may_empty);
+        let incarnation = self.machines[node.0 as usize - 1].incarnation;
+        self.durability.expired(node, incarnation, &ids);
+    }
+
+    /// Tells the oracle of a page that a node has got from another one.
+    pub(super) fn note_fetched(&mut self, (node, from): (usize, NodeId), fetched: &Fetched) {
+        for Machine { id, incarnation, .. } in
+            [node, from.0 as usize - 1].map(|it| &self.machines[it])
+        {
+            fetched
+                .ticks
+                .iter()
+                .for_each(|tick| self.durability.replicated(*id, *incarnation, &slot_of(tick)));
+        }
+        for ticks in fetched.page.retained.iter().flat_map(|retained| &retained.expired) {
+            self.note_expired(self.machines[node].id, *ticks);
+        }
     }
 
     /// Tells the oracle what a shard has stored if it is about to learn of more copies.

@@ -150,6 +150,12 @@ pub enum Defect {
     MendRevivesDeleted,
     /// Other copies are cut back before the mended one is on its disk.
     MendedBeforeSaved,
+    /// A fill that goes on forgets the deletions since its first page.
+    FillRevivesDeleted,
+    /// A fill keeps the old ticks of a series that retention has removed between two pages.
+    PageKeepsRemoved,
+    /// A fill goes on with ticks from before its partition began again.
+    FillMixesHistories,
 }
 
 impl Defect {
@@ -227,6 +233,9 @@ impl Defect {
         Self::MendMixesHistories,
         Self::MendRevivesDeleted,
         Self::MendedBeforeSaved,
+        Self::FillRevivesDeleted,
+        Self::PageKeepsRemoved,
+        Self::FillMixesHistories,
     ];
 
     /// Whether this defect is switched on in this thread.

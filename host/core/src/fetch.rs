@@ -3,7 +3,7 @@
 
 use crate::slot::Expired;
 use serde::{Deserialize, Serialize};
-use zepto_abi::{Epoch, PartitionId};
+use zepto_abi::{Epoch, Incarnation, NodeId, PartitionId};
 
 /// A table and a symbol.
 pub type SeriesKey = (u16, u32);
@@ -31,6 +31,17 @@ pub enum Purpose {
         /// Its lowest and its highest series.
         series: (SeriesKey, SeriesKey),
     },
+    /// A new copy. The owner knows where its pages end.
+    Fill {
+        /// The incarnation of the owner, and its [number](crate::slot::Control::Fetch) of the fill.
+        attempt: (Incarnation, u64),
+        /// The node with the copy.
+        node: NodeId,
+        /// The ticks that it has stored in this attempt; `None` before the first page.
+        stored: Option<u64>,
+        /// Whether it takes no further page. It tells why when the owner ends the fill.
+        has_failed: bool,
+    },
 }
 
 /// All that a copy has of the wanted ticks, up to a sequence.
@@ -42,6 +53,8 @@ pub struct Page {
     pub chunks: Vec<u8>,
     /// The copy has carried out the deletions up to this index of the log.
     pub deleted: u64,
+    /// Every later owner has the same ticks below this sequence. Zero if that is not told.
+    pub settled: u64,
     /// Whether it may have a hole among these ticks.
     pub has_holes: bool,
     /// `None` unless its retention has dropped ticks of this page or of later ones.
@@ -71,6 +84,7 @@ impl Fetch {
     pub fn wants(&self, key: SeriesKey) -> bool {
         match self.purpose {
             Purpose::Mend { series: (low, high), .. } => (low..=high).contains(&key),
+            Purpose::Fill { .. } => true,
         }
     }
 }

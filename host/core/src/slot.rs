@@ -7,6 +7,7 @@
 //! | bind producer | 1 | 0: producer index, 1: producer id |
 //! | bind partition | 2 | 0: partition, 1: epoch, 2: next sequence |
 //! | begin fill | 3 | 0: partition, 1: epoch, 2: next sequence, 4: unsettled, 5: keep and from |
+//! | | | 6: one if earlier ticks are fetched, 7: then the last deletion |
 //! | accepted | 4 | 0: producer index, 1: partition, 2: its last sequence there |
 //! | rows | 5 | 0: partition, 1: number of rows, 2: digest |
 //! | expired | 5 | 0: partition, 1: zero, 4: table and symbol, 5: first sequence that is kept |
@@ -15,6 +16,8 @@
 //! | continue | 8 | 0: producer index, 1: partition, 2: last sequence there, 4: since |
 //! | room | 9 | 0: bytes, 1: refused ticks |
 //! | sync | 10 | |
+//! | fetch | 12 | 0: partition, 1: end of the fetched ticks, 2: attempt |
+//! | is synced | 13 | 0: one if it repeats the last question |
 //!
 //! The first word of a tick is {producer index u32, low half of the producer's sequence u32}. In
 //! the ticks that follow a rows record, it is the sequence in the partition. Slots come from a
@@ -43,6 +46,8 @@ const CONTINUE: u8 = 8;
 const ROOM: u8 = 9;
 const SYNC: u8 = 10;
 const TOKEN: u8 = 11;
+const FETCH: u8 = 12;
+const IS_SYNCED: u8 = 13;
 
 /// A control record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -81,6 +86,9 @@ pub enum Control {
         /// Unless it is zero, the receiver catches up: it discards only the ticks from this
         /// sequence on. Only with journals.
         from: u64,
+        /// If the ticks below `unsettled` are [fetched](Self::Fetch): the last deletion that the
+        /// owner has carried out. The receiver keeps the settled ticks that it has fetched before.
+        fetches: Option<u64>,
     },
     /// The last tick of a producer that the partition had stored when the backfill began.
     Accepted {
@@ -151,6 +159,23 @@ pub enum Control {
     /// The ticks of this lane count only while the view has this
     /// [token](crate::topology::writers). It comes before the first producer.
     Token(Epoch),
+    /// The receiver of a fill fetches the ticks below a sequence, and drops those that wait.
+    /// Only since [`CHUNKS`](crate::version::Version::CHUNKS).
+    Fetch {
+        /// The partition.
+        partition: PartitionId,
+        /// The sequence. It never falls during a fill.
+        below: u64,
+        /// Tells the fill from all others of its partition and owner.
+        attempt: u64,
+    },
+    /// The replica syncs all earlier records, and refuses this one as `NotReady` if they are not on
+    /// its disk yet. From now on, the end of a fill waits for no sync. Only since
+    /// [`CHUNKS`](crate::version::Version::CHUNKS).
+    IsSynced {
+        /// Whether it is only about the records of the last question.
+        again: bool,
+    },
 }
 
 /// The oldest ticks of a series, which retention has dropped. A copy must drop those that it has,
@@ -223,6 +248,7 @@ pub fn control_of(slot: &Slot) -> Result<Control, UnknownControl> {
             unsettled: slot[4],
             keep: slot[5] & 1 == 1,
             from: slot[5] >> 1,
+            fetches: (slot[6] == 1).then_some(slot[7]),
         }),
         ACCEPTED => Ok(Control::Accepted {
             index: slot[0] as u32,
@@ -254,6 +280,12 @@ pub fn control_of(slot: &Slot) -> Result<Control, UnknownControl> {
         }),
         ROOM => Ok(Control::Room { bytes: slot[0], refused: slot[1] as u32 }),
         SYNC => Ok(Control::Sync),
+        IS_SYNCED => Ok(Control::IsSynced { again: slot[0] == 1 }),
+        FETCH => Ok(Control::Fetch {
+            partition: PartitionId(slot[0] as u32),
+            below: slot[1],
+            attempt: slot[2],
+        }),
         TOKEN => Ok(Control::Token(Epoch(slot[0]))),
         unknown => Err(UnknownControl(unknown)),
     }
@@ -269,7 +301,7 @@ impl Control {
             Self::BindPartition { partition, epoch, next } => {
                 (BIND_PARTITION, [partition.0 as u64, epoch.0, next, 0, 0])
             }
-            Self::BeginFill { partition, epoch, next, unsettled, keep, from } => (
+            Self::BeginFill { partition, epoch, next, unsettled, keep, from, .. } => (
                 BEGIN_FILL,
                 [partition.0 as u64, epoch.0, next, unsettled, from << 1 | keep as u64],
             ),
@@ -289,21 +321,34 @@ impl Control {
             }
             Self::Room { bytes, refused } => (ROOM, [bytes, refused as u64, 0, 0, 0]),
             Self::Sync => (SYNC, [0; 5]),
+            Self::IsSynced { again } => (IS_SYNCED, [again as u64, 0, 0, 0, 0]),
+            Self::Fetch { partition, below, attempt } => {
+                (FETCH, [partition.0 as u64, below, attempt, 0, 0])
+            }
             Self::Token(token) => (TOKEN, [token.0, 0, 0, 0, 0]),
         };
-        [words[0], words[1], words[2], head(record), words[3], words[4], 0, 0]
+        let last = match self {
+            Self::BeginFill { fetches: Some(deleted), .. } => [1, deleted],
+            _ => [0, 0],
+        };
+        [words[0], words[1], words[2], head(record), words[3], words[4], last[0], last[1]]
     }
 
     /// The partition that the record is about, if any.
     pub const fn partition(&self) -> Option<PartitionId> {
         match *self {
-            Self::BindProducer { .. } | Self::Room { .. } | Self::Sync | Self::Token(_) => None,
+            Self::BindProducer { .. }
+            | Self::Room { .. }
+            | Self::Sync
+            | Self::IsSynced { .. }
+            | Self::Token(_) => None,
             Self::BindPartition { partition, .. }
             | Self::BeginFill { partition, .. }
             | Self::Accepted { partition, .. }
             | Self::Rows { partition, .. }
             | Self::Expired { partition, .. }
             | Self::Filled { partition, .. }
+            | Self::Fetch { partition, .. }
             | Self::Unsettled { partition, .. }
             | Self::Continue { partition, .. } => Some(partition),
         }
@@ -430,9 +475,12 @@ mod tests {
                 unsettled: 6,
                 keep: true,
                 from: 5,
+                fetches: Some(4),
             },
+            Control::Fetch { partition: PartitionId(9), below: 6, attempt: 2 },
             Control::Sync,
             Control::Token(Epoch(7)),
+            Control::IsSynced { again: true },
             Control::Accepted { index: 3, partition: PartitionId(9), last: u64::MAX },
             Control::Rows { partition: PartitionId(9), count: u32::MAX, digest: 5 },
             Control::Expired {

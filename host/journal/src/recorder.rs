@@ -195,11 +195,13 @@ impl Recorder {
         })
     }
 
-    /// Those of them that have holes.
-    pub fn holed(&self) -> impl Iterator<Item = HoledCopy> {
-        self.copies.holes.iter().filter_map(|(&partition, holes)| {
-            let ticks = holes.iter().map(|hole| hole.ticks).fold(0, u64::saturating_add);
-            Some(HoledCopy { partition, ticks, settled: self.copy(partition)?.settled })
+    /// Those of them that have holes, or settled ticks without any of these producers.
+    pub fn holed(&self, producers: &Producers) -> impl Iterator<Item = HoledCopy> {
+        self.copies().filter_map(|(partition, &CopyState { settled, .. })| {
+            let ticks =
+                self.holes(partition).iter().map(|hole| hole.ticks).fold(0, u64::saturating_add);
+            let lacks_numbers = settled > 1 && producers.known_in(partition).next().is_none();
+            (ticks > 0 || lacks_numbers).then_some(HoledCopy { partition, ticks, settled })
         })
     }
 

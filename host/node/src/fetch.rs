@@ -2,7 +2,7 @@
 
 use crate::context::Joined;
 use crate::log::propose_note;
-use crate::shards::port_of;
+use crate::shards::{ShardPort, port_of};
 use crate::tasks::Tasks;
 use core::time::Duration;
 use std::sync::Arc;
@@ -19,6 +19,8 @@ use zepto_rpc::Peers;
 use zepto_shard::ShardCommand;
 use zepto_shard::fetch::{Errand, Fetched, PageSize};
 
+/// Pause before each page of an optional copy while producers need the processor.
+const YIELD_FOR: Duration = Duration::from_millis(10);
 /// Pause after a page that was wrong, so that the log stays readable.
 const WRONG_PAUSE: Duration = Duration::from_secs(1);
 
@@ -85,6 +87,9 @@ pub(crate) async fn answer(joined: &Joined, fetch: Fetch) -> Result<Page, NoPage
     let port = port_of(&joined.shards, fetch.partition);
     let draft =
         port.ask(|reply| ShardCommand::Draft(fetch, reply)).await.or(Err(NoPage::Later))??;
+    if draft.is_optional && joined.shards.iter().any(ShardPort::is_behind) {
+        tokio::time::sleep(YIELD_FOR).await;
+    }
     let page = checked(port.copier().run(|| draft.encode()).await, fetch).await?;
     port.copier().sent_bytes.fetch_add(page.chunks.len() as u64, Relaxed);
     Ok(page)

@@ -152,11 +152,14 @@ impl Replication {
         let at_once = switches_max(state.view().partitions());
         let mut controller = Controller::new(self.me, DROP_AGAIN_AFTER, at_once);
         let (mut comparisons, mut comparing) = (Comparisons::default(), JoinSet::new());
-        let (mut limit, mut asks_for_room) = (0, false);
+        let (mut limit, mut asks_for_room, mut has_pages) = (0, false, false);
         loop {
             let (index, requests) = (state.index(), needs.newest());
             if !asks_for_room && state.version().keeps_returns() {
                 asks_for_room = self.shards.iter().all(|port| port.send(ShardCommand::AskForRoom));
+            }
+            if !has_pages && state.version().has_chunks() {
+                has_pages = self.shards.iter().all(|port| port.send(ShardCommand::FillWithPages));
             }
             self.set_limit(&mut limit);
             while let Some(compared) = comparing.try_join_next() {

@@ -672,10 +672,18 @@ fn of_verification() -> (Vec<Request>, Vec<Response>) {
 
 fn of_fetches() -> (Vec<Request>, Vec<Response>) {
     use zepto_core::fetch::{Fetch, NoPage, Page, Purpose, Retained};
-    let purposes = [Purpose::Mend { base_epoch: Epoch(3), to: 9, series: ((0, 4), (1, 5)) }];
+    let purposes = [
+        Purpose::Mend { base_epoch: Epoch(3), to: 9, series: ((0, 4), (1, 5)) },
+        Purpose::Fill {
+            attempt: (Incarnation(3), 4),
+            node: NODE,
+            stored: Some(5),
+            has_failed: true,
+        },
+    ];
     let expired = vec![zepto_core::slot::Expired { table: 1, symbol: 5, below: 6 }];
     let retained = Some(Retained { unbroken: vec![(0, 4)], expired });
-    let page = Page { to: 9, chunks: vec![255], deleted: 7, has_holes: true, retained };
+    let page = Page { to: 9, chunks: vec![255], deleted: 7, settled: 8, has_holes: true, retained };
     (
         purposes
             .map(|purpose| Request::Fetch(Fetch { partition: PARTITION, from: 2, purpose }))

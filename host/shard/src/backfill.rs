@@ -1,14 +1,16 @@
 //! Backfills new replicas and repairs existing ones through a lane.
 //!
 //! Both first send the ticks that may not be settled. A copy that has them *counts* as one of the
-//! declared copies. A backfill then sends the earlier ticks in batches, while new ticks continue.
+//! declared copies. A new copy then fetches the earlier ticks ([`Supply`]), while new ones come.
 //!
 //! A copy that only balances the nodes is *optional*. It follows the operator's limit, and it is
 //! given up if its replica has no room, or if new ticks arrive faster than the earlier ones are
 //! sent.
 
+use super::fetch::{PageSize, Supply};
 use super::ledger::Ledger;
 use super::replica_lane::ReplicaLane;
+use super::saved::Saved;
 use core::time::Duration;
 use std::collections::BTreeMap;
 use zepto_core::copying::{CopyProgress, CopyStage};
@@ -34,6 +36,8 @@ pub(super) struct Allowance<'a> {
     pub ticks: usize,
     /// Whether an operator has limited them.
     pub is_limited: bool,
+    /// `None` while the cluster has a version in which copies fetch nothing.
+    pub pages: Option<PageSize>,
 }
 
 /// What a copy needs.
@@ -63,6 +67,7 @@ impl Need {
 /// The backfills and repairs of one lane.
 #[derive(Debug, Default)]
 pub(super) struct Backfill {
+    pub saved: Saved,
     queued: Queue,
     jobs: BTreeMap<PartitionId, Job>,
     /// How many times in a row a replica had no room for the copy.
@@ -133,13 +138,26 @@ struct Job {
 enum Stage {
     /// Sends the ticks that may not be settled; the earlier ones follow. A copy that keeps its
     /// ticks counts only after the record that ends the repair.
-    Unsettled(PartitionCopy, PartitionCopy),
-    /// Sends the earlier ticks.
+    Unsettled(PartitionCopy, Box<Stage>),
+    /// The copy fetches the earlier ticks.
+    Fetching(Supply),
+    /// Sends the earlier ticks. There are none unless the cluster has an earlier version.
     Earlier(PartitionCopy),
     /// Everything was sent, below this slot.
     Sent(u64),
     /// The replica has everything.
     Complete,
+}
+
+impl Job {
+    fn is_unsaved(&self, saved: &Saved) -> bool {
+        let lacks = |end| saved.below.is_some_and(|below| below < end);
+        self.need == Need::Fill && matches!(self.stage, Stage::Sent(end) if lacks(end))
+    }
+
+    fn supply(&self) -> Option<&Supply> {
+        if let Stage::Fetching(supply) = &self.stage { Some(supply) } else { None }
+    }
 }
 
 impl Backfill {
@@ -230,10 +248,25 @@ impl Backfill {
         let job = self.jobs.get(&partition);
         let sent = job.is_none_or(|job| match job.stage {
             Stage::Unsettled(..) => false,
-            Stage::Earlier(_) | Stage::Sent(_) => !job.counts_when_complete,
+            Stage::Fetching(_) | Stage::Earlier(_) | Stage::Sent(_) => !job.counts_when_complete,
             Stage::Complete => true,
         });
         sent && !self.queued.contains(partition)
+    }
+
+    /// Whether a copy that still fetches has confirmed the ticks that were unsettled when it began.
+    pub fn has_confirmed(&self, partition: PartitionId, acknowledged: u64) -> bool {
+        let job = self.jobs.get(&partition).filter(|job| !job.counts_when_complete);
+        job.and_then(Job::supply).is_some_and(|supply| supply.is_confirmed(acknowledged))
+    }
+
+    /// The state of a copy that fetches.
+    pub fn supply(&mut self, partition: PartitionId) -> Option<&mut Supply> {
+        if let Stage::Fetching(supply) = &mut self.jobs.get_mut(&partition)?.stage {
+            Some(supply)
+        } else {
+            None
+        }
     }
 
     /// Copies whose backfill is complete.
@@ -256,6 +289,11 @@ impl Backfill {
         !self.queued.is_empty() || !self.jobs.values().all(is_sent)
     }
 
+    /// Whether a new copy was sent completely, and may not be on its disk yet.
+    pub fn has_unsaved(&self) -> bool {
+        self.jobs.values().any(|job| job.is_unsaved(&self.saved))
+    }
+
     /// How far the copies are that are being filled.
     pub fn progress(&self, to: NodeId) -> impl Iterator<Item = CopyProgress> + '_ {
         let queued = self.queued.fills.keys().map(move |partition| CopyProgress {
@@ -271,19 +309,25 @@ impl Backfill {
             to,
             stage: match job.stage {
                 Stage::Unsettled(..) => CopyStage::DualWrite,
-                Stage::Earlier(_) | Stage::Sent(_) => CopyStage::Copying,
+                Stage::Fetching(_) | Stage::Earlier(_) | Stage::Sent(_) => CopyStage::Copying,
                 Stage::Complete => CopyStage::Complete,
             },
-            ticks: job.rows,
-            of: job.of,
+            ticks: match &job.stage {
+                Stage::Fetching(supply) => supply.reached - 1,
+                Stage::Unsettled(..) | Stage::Earlier(_) => job.rows,
+                Stage::Sent(_) | Stage::Complete => job.of,
+            },
+            of: job.supply().map_or(job.of, |supply| supply.border - 1),
         });
         queued.chain(jobs)
     }
 
-    /// The optional copy that should be given up, so that producers need not wait for it.
+    /// The optional copy that should be given up: it would never end, or hold up producers.
     pub fn too_slow(&self, is_optional: &dyn Fn(PartitionId) -> bool) -> Option<PartitionId> {
         if self.waiting < FILL_WAITING_MAX / 4 * 3 {
-            return None;
+            let slow =
+                self.jobs.iter().filter(|(_, job)| job.supply().is_some_and(|it| it.is_too_slow));
+            return slow.map(|(partition, _)| *partition).find(|partition| is_optional(*partition));
         }
         let open = self.jobs.iter().filter(|(partition, job)| {
             !matches!(job.stage, Stage::Complete) && is_optional(**partition)
@@ -320,12 +364,16 @@ impl Backfill {
     /// copies to `counts` that count only from now on.
     pub fn acknowledge(&mut self, acknowledged: u64, counts: &mut Vec<PartitionId>) -> bool {
         let mut changed = false;
+        self.saved.acknowledge(acknowledged);
         let (waiting, failures) = (&mut self.waiting, &mut self.failures);
         self.jobs.retain(|partition, job| {
             if matches!(job.stage, Stage::Sent(index) if acknowledged >= index) {
+                *waiting -= core::mem::take(&mut job.waiting);
+                if job.is_unsaved(&self.saved) {
+                    return true;
+                }
                 job.stage = Stage::Complete;
                 failures.remove(partition);
-                *waiting -= core::mem::take(&mut job.waiting);
                 if job.need == Need::RepairReported {
                     job.need = Need::Fill;
                 }
@@ -353,13 +401,56 @@ impl<T: Transport> ReplicaLane<T> {
         }
         let before = self.head();
         let limit = before + FILL_BATCH as u64;
+        let is_unknown = self.backfill.saved.below.is_none() || self.backfill.has_unsaved();
+        if allowance.pages.is_some()
+            && is_unknown
+            && self.has_slot()
+            && let Some(question) = self.backfill.saved.question(before, now)
+        {
+            self.push(&question.slot());
+        }
         while self.head() < limit && self.begin_next(ledger, now, allowance, changed) {}
         while self.head() < limit && self.send_rows(ledger, allowance, changed) {}
+        if let Some(size) = allowance.pages {
+            self.tend_supplies(ledger, size);
+        }
         let sent = (self.head() - before) as usize;
         if sent > 0 {
             self.publish();
         }
         sent
+    }
+
+    /// Tells the copies that fetch where their pages end, and ends the fills that need no more.
+    fn tend_supplies(&mut self, ledger: &Ledger, size: PageSize) {
+        let due = self.backfill.jobs.iter().filter_map(|(&partition, job)| match job.supply()? {
+            Supply { is_over: true, .. } => Some((partition, None)),
+            supply => Some((
+                partition,
+                Some(supply.due((ledger, partition), self.backfill.waiting, size)?),
+            )),
+        });
+        for (partition, border) in Vec::from_iter(due.take(FILL_BATCH)) {
+            if !self.has_room() {
+                return;
+            }
+            let (epoch, next) =
+                (ledger.epoch(partition), ledger.store.next_sequence(partition).unwrap_or(1));
+            self.bind(partition, epoch, next, ledger);
+            let at = (epoch, self.head());
+            if let Some(border) = border
+                && let Some(Job { stage: Stage::Fetching(supply), waiting, .. }) =
+                    self.backfill.jobs.get_mut(&partition)
+            {
+                let (record, left) = (
+                    supply.tell(partition, border, at),
+                    (*waiting).min(next.saturating_sub(border) as usize),
+                );
+                self.backfill.waiting -= core::mem::replace(waiting, left) - left;
+                self.push(&record.slot());
+            }
+            self.advance_stage(partition);
+        }
     }
 
     /// Begins a backfill or repair from the queue if there is room; returns whether it took one.
@@ -401,9 +492,16 @@ impl<T: Transport> ReplicaLane<T> {
             true => commit_watermark,
             false => commit_watermark.max(next.saturating_sub(FILL_RECENT_MAX)),
         };
-        let from = if need.keeps() { 0 } else { self.caught_up_from(ledger, partition, next) };
+        // Where retention has overtaken a copy, only pages tell which of its ticks may stay.
+        let (kept_from, has_pages) =
+            (ledger.store.kept_from(partition).unwrap_or(1), allowance.pages.is_some());
+        let from = self.caught_up_from(ledger, partition).filter(|from| (2..=next).contains(from));
+        let from =
+            from.filter(|from| !need.keeps() && (has_pages || kept_from <= *from)).unwrap_or(0);
         let (commit_watermark, unsettled) = (commit_watermark.max(from), unsettled.max(from));
-        let earlier = if need.keeps() { 0..0 } else { from..unsettled };
+        let fetches =
+            has_pages && !need.keeps() && unsettled > 1 && from < unsettled.max(kept_from);
+        let earlier = if need.keeps() || fetches { 0..0 } else { from..unsettled };
         let (Some(recent), Some(earlier)) = (copy(unsettled..next), copy(earlier)) else {
             self.backfill.queued.remove(partition);
             return true;
@@ -414,11 +512,22 @@ impl<T: Transport> ReplicaLane<T> {
         self.backfill.queued.remove(partition);
         let begun = self.head();
         let keep = need.keeps();
-        self.push(&Control::BeginFill { partition, epoch, next, unsettled, keep, from }.slot());
+        let earlier = match fetches {
+            true => Stage::Fetching(Supply::new(
+                u64::from(self.number) << 48 ^ begun,
+                ledger.life(partition),
+                unsettled,
+            )),
+            false => Stage::Earlier(earlier),
+        };
+        let fetches = fetches.then(|| ledger.deleted(partition));
+        self.push(
+            &Control::BeginFill { partition, epoch, next, unsettled, keep, from, fetches }.slot(),
+        );
         self.push_commit_watermark(partition, ledger.commit_watermark(partition));
         self.note_bound(partition, epoch);
         let producers = ledger.producers.known_in(partition).collect();
-        let stage = Stage::Unsettled(recent, earlier);
+        let stage = Stage::Unsettled(recent, Box::new(earlier));
         let counts_when_complete = unsettled > commit_watermark;
         // In a repair, only ticks that the replica lacked wait there.
         let expected = if need.keeps() { 0 } else { (next - unsettled) as usize };
@@ -440,17 +549,13 @@ impl<T: Transport> ReplicaLane<T> {
         true
     }
 
-    /// The sequence from which the replica lacks ticks, if its journal has the earlier ones, or
-    /// else zero. Where retention has dropped later ticks, those would leave a hole.
-    fn caught_up_from(&self, ledger: &Ledger, partition: PartitionId, next: u64) -> u64 {
-        let from = ledger.view.as_ref().and_then(|view| {
-            let placement = view.placement();
-            let from = placement.catches_up_from(self.to.node, partition)?;
-            let end = placement.journals.offered(self.to.node, partition)?.end;
-            Some(if Defect::UnsettledTailKept.planted() { end } else { from })
-        });
-        let kept_from = ledger.store.kept_from(partition).unwrap_or(u64::MAX);
-        from.filter(|from| (kept_from.max(2)..=next).contains(from)).unwrap_or(0)
+    /// The sequence from which the replica lacks ticks, if its journal has the earlier ones.
+    fn caught_up_from(&self, ledger: &Ledger, partition: PartitionId) -> Option<u64> {
+        let placement = ledger.view.as_ref()?.placement();
+        let copy = placement.journals.offered(self.to.node, partition)?;
+        let from = placement.catches_up_from(self.to.node, partition);
+        let from = from.or(Defect::FillMixesHistories.planted().then_some(copy.settled))?;
+        Some(if Defect::UnsettledTailKept.planted() { copy.end } else { from })
     }
 
     /// Sends rows of one copy: first of a repair, then of one that does not count yet. Returns
@@ -495,7 +600,7 @@ impl<T: Transport> ReplicaLane<T> {
         let (waits, expired) = match &mut job.stage {
             Stage::Unsettled(copy, _) => (true, copy.read(max, give)),
             Stage::Earlier(copy) => (false, copy.read(max, give)),
-            Stage::Sent(_) | Stage::Complete => return false,
+            Stage::Fetching(_) | Stage::Sent(_) | Stage::Complete => return false,
         };
         job.rows += rows.len() as u64;
         if is_optional {
@@ -546,7 +651,7 @@ impl<T: Transport> ReplicaLane<T> {
             Stage::Unsettled(copy, earlier)
                 if copy.is_done() && job.producers.is_empty() && !job.need.keeps() =>
             {
-                Stage::Earlier(earlier)
+                *earlier
             }
             stage => stage,
         };
@@ -555,6 +660,7 @@ impl<T: Transport> ReplicaLane<T> {
                 copy.is_done() && job.producers.is_empty() && job.need.keeps()
             }
             Stage::Earlier(copy) => copy.is_done(),
+            Stage::Fetching(supply) => supply.is_over,
             Stage::Sent(_) | Stage::Complete => false,
         };
         if all && self.has_room() {

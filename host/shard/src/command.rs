@@ -3,7 +3,7 @@
 
 use super::Shard;
 use super::barriers::Barrier;
-use super::contents::ContentsAnswer;
+use super::contents::Uncounted;
 use super::fetch::{Draft, Errands, Fetched, PageSize};
 use super::owner_lane::OwnerLane;
 use super::producer_lane::ProducerLane;
@@ -40,8 +40,8 @@ pub enum ShardCommand<T: Transport> {
     /// Answers whether all in-sync replicas of these partitions still accept this owner, after a
     /// round trip that begins now. No answer of a replica within a second counts as no.
     Confirm(Vec<PartitionId>, Reply<bool>),
-    /// Answers what these partitions hold.
-    Contents(Vec<ContentsOf>, SyncSender<ContentsAnswer>),
+    /// Answers what these partitions hold; `None` for one of which that cannot be told now.
+    Contents(Vec<ContentsOf>, Reply<Vec<Option<Uncounted>>>),
     /// Makes settled ticks of partitions readable. Answers with the partitions of which this shard
     /// has all these ticks, and their ends.
     RaiseWatermark(Vec<Watermark>, SyncSender<Vec<(PartitionId, u64)>>),
@@ -52,6 +52,8 @@ pub enum ShardCommand<T: Transport> {
     Limit(u64),
     /// Asks replicas for room from now on: the cluster has a version that knows the question.
     AskForRoom,
+    /// Lets new copies fetch their earlier ticks from now on. Follows [`Self::Errands`].
+    FillWithPages,
     /// Refuses ticks from now on: the node is stopping.
     Drain,
     /// Begins a journal, which was switched on while the shard ran.
@@ -133,7 +135,9 @@ impl<T: Transport> Shard<T> {
             ShardCommand::Confirm(partitions, answer) => {
                 self.barriers.begin(Barrier::Confirm(partitions, answer), &mut self.ledger);
             }
-            ShardCommand::Contents(of, answer) => self.contents.ask(of, answer),
+            ShardCommand::Contents(of, answer) => {
+                answer(of.iter().map(|of| self.ledger.contents(of)).collect())
+            }
             ShardCommand::RaiseWatermark(watermarks, answer) => {
                 // A snapshot must not have ticks that were deleted before its cut.
                 if self.view.load().placement().deletions.last() > 0 {
@@ -157,6 +161,7 @@ impl<T: Transport> Shard<T> {
             }
             ShardCommand::Limit(bytes_per_s) => self.replica_lanes.pace.set(bytes_per_s),
             ShardCommand::AskForRoom => self.replica_lanes.begin_asking(),
+            ShardCommand::FillWithPages => self.replica_lanes.pages = Some(self.fetcher.size),
             ShardCommand::Thaw(partitions) => self.ledger.thaw(&partitions),
             ShardCommand::Drain => self.ledger.drain(),
             ShardCommand::Journal(recorder) => self.ledger.begin_journal(*recorder),

@@ -4,6 +4,7 @@
 //! rows have arrived. So a copy counts from its first tick on, however much there is to fill.
 
 use std::collections::BTreeMap;
+use zepto_core::Refusal;
 use zepto_core::slot::{self, Slot};
 
 /// A copy that is being filled or repaired.
@@ -29,13 +30,41 @@ pub(super) struct IncomingCopy {
     /// By table and symbol: the owner has dropped the ticks below this sequence, and some of them
     /// may wait here. This applies once the copy is complete, too.
     pub expired: BTreeMap<(u16, u32), u64>,
+    /// If the ticks below `unsettled` are fetched: how far that is.
+    pub pages: Option<Pages>,
+}
+
+/// The pages of a fill.
+#[derive(Debug, Default)]
+pub(super) struct Pages {
+    /// The owner's number of the fill, once it has told it.
+    pub attempt: Option<u64>,
+    /// The ticks of the complete pages; `None` before the first one.
+    pub stored: Option<u64>,
+    /// Those of the current page that are stored.
+    pub done: usize,
+    /// Why a tick was not stored.
+    pub failure: Option<Refusal>,
+    /// Whether the owner counts on ticks that the journal has offered.
+    pub is_offered: bool,
 }
 
 impl IncomingCopy {
     /// A copy that a lane fills, with new ticks from `next` on.
     pub fn new(lane: u32, next: u64, kept: u64, unsettled: u64) -> Self {
         let (waiting, accepted, expired) = (Vec::new(), BTreeMap::new(), BTreeMap::new());
-        Self { lane, start: next, kept, unsettled, next, rows: 0, waiting, accepted, expired }
+        Self {
+            lane,
+            start: next,
+            kept,
+            unsettled,
+            next,
+            rows: 0,
+            waiting,
+            accepted,
+            expired,
+            pages: None,
+        }
     }
 
     /// Drops the waiting rows that the owner has dropped.

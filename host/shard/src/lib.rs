@@ -11,7 +11,7 @@
 //! * [`fetch`]: gets ticks from other copies, as chunks.
 //! * [`watermarks`]: tells replicas which ticks are settled everywhere.
 //! * [`owner_lane`]: a lane from an owner whose replica this shard is.
-//! * [`room`]: whether replicas have memory left.
+//! * [`room`], [`saved`]: whether replicas have memory left, and have synced new copies.
 //! * [`barriers`]: questions that are answered once all replicas have confirmed everything.
 //! * [`syncs`]: questions that are answered once the journal has synced everything.
 //! * [`contents`]: count and checksum of a partition, to compare its copies.
@@ -48,6 +48,7 @@ mod replica_lanes;
 mod role;
 mod room;
 mod route;
+mod saved;
 mod subscribers;
 mod syncs;
 mod terms;
@@ -55,12 +56,11 @@ mod watermarks;
 
 pub use agent::{Agent, AgentCommand};
 pub use command::{Reply, Save, ShardCommand, Watermark};
-pub use contents::ContentsAnswer;
+pub use contents::Uncounted;
 pub use terms::{OwnerLaneTerms, ProducerLaneTerms};
 
 use arc_swap::{ArcSwap, Cache};
 use barriers::Barriers;
-use contents::ContentsQuestions;
 use core::time::Duration;
 use fetch::Fetcher;
 use ledger::Ledger;
@@ -138,7 +138,6 @@ pub struct Shard<T: Transport> {
     barriers: Barriers,
     syncs: Syncs,
     fetcher: Fetcher,
-    contents: ContentsQuestions,
     commands: Commands<ShardCommand<T>>,
     expired: Nanos,
     released: Nanos,
@@ -174,7 +173,6 @@ impl<T: Transport> Shard<T> {
             barriers: Barriers::default(),
             syncs: Syncs::default(),
             fetcher: Fetcher::default(),
-            contents: ContentsQuestions::default(),
             commands,
             expired: Nanos(0),
             released: Nanos(0),
@@ -211,7 +209,6 @@ impl<T: Transport> Shard<T> {
         work += filled + self.settle(now);
         work += self.subscribers.deliver(&mut self.ledger, &self.replica_lanes);
         work += self.barriers.advance(&mut self.ledger, &mut self.replica_lanes, now);
-        work += self.contents.advance(&self.ledger);
         work += self.fetcher.advance(&mut self.ledger, now);
         work += usize::from(self.ledger.delete_next());
         let lanes = &self.producer_lanes;

@@ -3,8 +3,8 @@
 //! The replica derives the sequences of a partition from the order in the lane. The fence checks
 //! the epoch at every bind and again with every tick, so a new view takes effect at once. One
 //! cumulative position acknowledges everything below it; refused slots are listed before it passes
-//! them. With a journal, it waits until the slots are written, and behind a sync record or a fill
-//! until they are synced.
+//! them. With a journal, it waits until the slots are written, and behind a sync record until they
+//! are synced.
 
 use super::ledger::Ledger;
 use super::replica_lane::NO_PRODUCER;
@@ -80,6 +80,8 @@ pub(super) struct OwnerLane<X: Transport> {
     /// The owner asks for room, and stops when this shard is full: what it sends until then is
     /// taken.
     asks_for_room: bool,
+    /// The block of the journal that the owner has last asked about (see [`super::saved`]).
+    syncing: Option<u64>,
     asked: Asked,
     unwritten: VecDeque<Unwritten>,
 }
@@ -106,6 +108,7 @@ impl<X: Transport> OwnerLane<X> {
             rows,
             lap,
             asks_for_room: false,
+            syncing: None,
             asked: Asked::default(),
             unwritten: VecDeque::new(),
         }
@@ -300,8 +303,17 @@ impl<X: Transport> OwnerLane<X> {
                 self.asked.confirmation = true;
                 self.bind(partition, epoch, next, ledger)
             }
-            Control::BeginFill { partition, epoch, next, unsettled, keep, from } => {
-                self.begin(partition, epoch, (from, unsettled, next), keep, ledger)
+            Control::BeginFill { partition, epoch, next, unsettled, keep, from, fetches } => {
+                self.begin(partition, epoch, (from, unsettled, next), (keep, fetches), ledger)
+            }
+            Control::Fetch { partition, below, attempt } => {
+                let bound = self.binding_of(partition, ledger);
+                match bound
+                    .and_then(|_| ledger.fetch_below(partition, self.from.number, (below, attempt)))
+                {
+                    Ok(()) => Step::Done,
+                    Err(reason) => self.refuse(partition, reason, ledger),
+                }
             }
             Control::Accepted { index, partition, last } => {
                 let producer = self.producer(index);
@@ -339,6 +351,7 @@ impl<X: Transport> OwnerLane<X> {
             Control::Filled { partition, rows } => {
                 // The copy may be in sync soon, and another one be dropped for it.
                 self.asked.sync |= ledger.is_new_copy(partition)
+                    && self.syncing.is_none()
                     && ledger.journal.as_ref().is_some_and(Recorder::is_complete)
                     && !Defect::AdmittedBeforeSynced.planted();
                 let bound = self.binding_of(partition, ledger);
@@ -362,6 +375,17 @@ impl<X: Transport> OwnerLane<X> {
                     (false, false) => Step::Answer(Refusal::LimitReached),
                     (false, true) => Step::Done,
                 }
+            }
+            Control::IsSynced { again } => {
+                let block = self.syncing.get_or_insert(0);
+                let is_synced =
+                    ledger.journal.as_mut().filter(|it| it.is_complete()).is_none_or(|journal| {
+                        if !again && !Defect::AdmittedBeforeSynced.planted() {
+                            *block = journal.want_sync();
+                        }
+                        journal.synced() >= *block
+                    });
+                if is_synced { Step::Done } else { Step::Answer(Refusal::NotReady) }
             }
             // The journal was just switched on, and this node has not begun its own.
             Control::Sync if ledger.journal.is_none() => Step::Wait,
@@ -438,7 +462,7 @@ impl<X: Transport> OwnerLane<X> {
         partition: PartitionId,
         epoch: Epoch,
         (from, unsettled, next): (u64, u64, u64),
-        keep: bool,
+        (keep, fetches): (bool, Option<u64>),
         ledger: &mut Ledger,
     ) -> Step {
         match fence::check(ledger.epoch(partition), epoch) {
@@ -448,7 +472,7 @@ impl<X: Transport> OwnerLane<X> {
         }
         let begun = match (ledger.role(partition), keep) {
             (PartitionRole::Filling, false) => {
-                ledger.begin_fill(partition, &self.from, (from, unsettled, next))
+                ledger.begin_fill(partition, &self.from, (from, unsettled, next), fetches)
             }
             (PartitionRole::Replica | PartitionRole::Filling, true) => {
                 ledger.begin_repair(partition, &self.from, next, unsettled)

@@ -1,5 +1,5 @@
 //! How fast copies may be sent that only balance the nodes. Missing copies, and those of nodes that
-//! leave, are never held back.
+//! leave, are never held back. A tick counts with the bytes of a slot, however it travels.
 
 use zepto_core::slot::SLOT_BYTES;
 use zepto_core::time::Nanos;
@@ -46,6 +46,16 @@ impl Pace {
             return usize::MAX;
         }
         (self.allowance / (u128::from(SLOT_BYTES) * 1_000_000_000)) as usize
+    }
+
+    /// Spends the ticks for a page, up to `wanted`. `None` while they are too few to be worth one.
+    pub fn take_page(&mut self, wanted: u64) -> Option<u64> {
+        let ticks = wanted.min(self.ticks() as u64);
+        let is_worth = ticks == wanted || ticks > 0 && self.allowance >= self.most() / 2;
+        is_worth.then(|| {
+            self.spend(ticks as usize);
+            ticks
+        })
     }
 
     /// Notes that ticks were sent.

@@ -318,7 +318,7 @@ impl<T: Transport> ReplicaLane<T> {
 
     /// Whether the lane may have work that nobody wakes the shard for. Backfills have pauses.
     pub fn needs_polling(&self) -> bool {
-        self.sender.needs_polling() || self.backfill.has_unsent()
+        self.sender.needs_polling() || self.backfill.has_unsent() || self.backfill.has_unsaved()
     }
 
     /// Reads the acknowledgements and refusals of the replica.
@@ -347,6 +347,9 @@ impl<T: Transport> ReplicaLane<T> {
                 let control = slot::is_control(&slot).then(|| slot::control_of(&slot));
                 if let Some(Ok(Control::Room { .. })) = control {
                     self.memory.note_refusal(index, reason);
+                }
+                if let Some(Ok(Control::IsSynced { .. })) = control {
+                    self.backfill.saved.note_refusal();
                 }
                 if let Some(Ok(Control::BindProducer { index, .. })) = control
                     && let Some(known) = self.producers.get_mut(index as usize)

@@ -16,6 +16,7 @@
 
 use super::Identity;
 use super::backfill::{Allowance, Need};
+use super::fetch::{Draft, PageSize};
 use super::ledger::Ledger;
 use super::pace::Pace;
 use super::replica_lane::{Refused, ReplicaLane};
@@ -25,6 +26,7 @@ use std::sync::Arc;
 use zepto_core::balance::is_optional;
 use zepto_core::copying::{CopyProgress, CopyStage};
 use zepto_core::defect::Defect;
+use zepto_core::fetch::{Fetch, NoPage};
 use zepto_core::slot::{self, Slot};
 use zepto_core::time::Nanos;
 use zepto_core::topology::jobs::Obstacle;
@@ -54,6 +56,8 @@ pub(super) struct ReplicaLanes<T: Transport> {
     pub(super) uncommitted: BTreeSet<PartitionId>,
     /// The programs of all members know the question for room.
     pub(super) asks_for_room: bool,
+    /// See [`Allowance::pages`].
+    pub(super) pages: Option<PageSize>,
     next_number: u32,
     /// Declared number of copies.
     copies: usize,
@@ -74,6 +78,7 @@ impl<T: Transport> ReplicaLanes<T> {
             reported: BTreeMap::new(),
             uncommitted: BTreeSet::new(),
             asks_for_room: false,
+            pages: None,
             next_number: 0,
             copies: 1,
             changed: false,
@@ -432,10 +437,29 @@ impl<T: Transport> ReplicaLanes<T> {
         route.is_complete && route.binding_lanes().iter().all(done)
     }
 
-    /// Whether a partition is confirmed, with as many in-sync copies as declared.
+    /// Whether a partition is confirmed, with as many copies as declared. One that fetches counts,
+    /// or all ticks of a long fill would be sent again after an interruption.
     pub fn is_fully_replicated(&self, partition: PartitionId) -> bool {
-        self.is_confirmed(partition)
-            && self.route(partition).in_sync_lanes().len() + 1 >= self.copies
+        let route = self.route(partition);
+        let lanes = route.lanes().iter().map(|lane| &self.lanes[usize::from(*lane)]);
+        let new = lanes.filter(|lane| lane.backfill.has_confirmed(partition, lane.acknowledged()));
+        self.is_confirmed(partition) && route.in_sync_lanes().len() + new.count() + 1 >= self.copies
+    }
+
+    /// Answers the request of a node with a new copy.
+    pub fn draft(
+        &mut self,
+        ledger: &mut Ledger,
+        node: NodeId,
+        fetch: Fetch,
+    ) -> Result<Draft, NoPage> {
+        let mut lanes = self.lanes.iter_mut().filter(|lane| lane.to.node == node);
+        let supply = lanes.find_map(|lane| lane.backfill.supply(fetch.partition));
+        let (Some(supply), Some(size), Some(view)) = (supply, self.pages, &self.view) else {
+            return Err(NoPage::End);
+        };
+        let is_optional = is_optional(view.placement(), self.me.node, fetch.partition);
+        supply.draft(ledger, fetch, size, is_optional.then_some(&mut self.pace))
     }
 
     /// How far the copies are that are being filled.
@@ -473,7 +497,8 @@ impl<T: Transport> ReplicaLanes<T> {
         self.pace.advance(now);
         for lane in &mut self.lanes {
             let (ticks, is_limited) = (self.pace.ticks(), self.pace.is_limited());
-            let mut allowance = Allowance { is_optional: &is_optional, ticks, is_limited };
+            let mut allowance =
+                Allowance { is_optional: &is_optional, ticks, is_limited, pages: self.pages };
             sent += lane.fill(ledger, now, &mut allowance, &mut changed);
             self.pace.spend(ticks - allowance.ticks);
             if let Some(partition) = lane.backfill.too_slow(&is_optional) {

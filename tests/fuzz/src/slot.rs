@@ -54,8 +54,11 @@ fn seeds() -> Vec<Vec<u8>> {
         unsettled,
         keep,
         from: 5,
+        fetches: Some(4),
     };
-    let slots = [producer, partition, resume, fill, Control::Sync].map(|record| record.slot());
+    let fetch = Control::Fetch { partition: PartitionId(9), below: 7, attempt: 1 };
+    let slots =
+        [producer, partition, resume, fill, fetch, Control::Sync].map(|record| record.slot());
     let mut seeds: Vec<_> = slots.into_iter().chain([slot::slot_of(&tick)]).map(bytes_of).collect();
     seeds.push(seeds.concat());
     seeds

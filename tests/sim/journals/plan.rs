@@ -204,6 +204,35 @@ impl Plan {
         self.faults.sort_by_key(|(at, _)| *at);
     }
 
+    /// Draws the focus `fills`: moves whose fills are interrupted, or followed by a power cut.
+    pub(in crate::sim) fn draw_fills(&mut self, rng: &mut Rng) {
+        self.draw_journals(rng);
+        let Some(journals) = &mut self.journals else { return };
+        (journals.is_on, self.faults) = (true, Vec::new());
+        let is_quiet = rng.chance(300_000);
+        if is_quiet {
+            // Only the fill itself syncs the new copy.
+            (journals.speed, journals.interval, self.copies) = (1, 1 << 20, 1);
+            (journals.cuts_power, journals.admission_ppm) = (true, 700_000);
+            for one in &mut self.producers {
+                (one.memory_only, one.is_synced, one.is_feed, one.ticks) = (false, true, false, 8);
+            }
+        }
+        for _ in 0..4 {
+            let (at, node) = (
+                rng.within(15 * MS, self.heal_ns - 16 * MS),
+                1 + rng.below(self.nodes.into()) as u32,
+            );
+            self.faults.push((at, Fault::Pin { partition: rng.below(4) as u32, node }));
+            let severs = (1..=self.nodes).map(|node| Fault::Sever { node });
+            for fault in severs.chain([Fault::Journal(JournalFault::Delete)]).filter(|_| !is_quiet)
+            {
+                self.faults.push((at + rng.below(16 * MS), fault));
+            }
+        }
+        self.faults.sort_by_key(|(at, _)| *at);
+    }
+
     /// Adds faults that belong together. Those that are `is_harsh` may cost synced ticks.
     fn draw_event(&mut self, at: u64, cuts_power: bool, is_harsh: bool, rng: &mut Rng) {
         let node = 1 + rng.below(self.nodes.into()) as u32;

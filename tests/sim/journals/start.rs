@@ -93,6 +93,15 @@ impl World {
         let levels = &mut self.journals.levels;
         let acknowledged = BTreeSet::from_iter(levels.acknowledged_ids());
         for copy in offer.copies.iter().filter(|_| self.journals.are_complete) {
+            if copy.end > 1
+                && all.iter().all(|it| it.producers.known_in(copy.partition).count() == 0)
+            {
+                levels.forgetful.insert(copy.partition);
+                // The log may not have weighed this copy against a disk that went back.
+                if levels.is_rolled_back {
+                    continue;
+                }
+            }
             // The log lets a spare copy go while it takes all declared ones for sound.
             let placement = self.log.placement();
             let assignment = placement.assignments[copy.partition.0 as usize];
@@ -114,7 +123,7 @@ impl World {
             }
             levels.survival.found(copy.partition, ticks.into_iter());
         }
-        let holed = all.iter().flat_map(|parts| parts.recorder.holed()).collect();
+        let holed = all.iter().flat_map(|parts| parts.recorder.holed(&parts.producers)).collect();
         let offer =
             JournalStep::offering((id, setup.incarnation), offer, holed, self.log.version());
         starting.opened = Some((journal, all));

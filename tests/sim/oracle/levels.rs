@@ -60,8 +60,9 @@ pub struct Levels {
     has_holes: bool,
     /// Copies that began to be filled, and have not been in sync since.
     unfinished: BTreeSet<(NodeId, PartitionId)>,
-    /// Partitions that went on from such a copy. It may have ticks without their numbers.
-    forgetful: BTreeSet<PartitionId>,
+    /// Partitions that went on from such a copy, or of which a start has found one. It may have
+    /// ticks without their numbers.
+    pub forgetful: BTreeSet<PartitionId>,
     /// Whether a disk went back in time without a trace. Only another disk can show that.
     pub is_rolled_back: bool,
     /// What must survive even then.
@@ -140,7 +141,7 @@ impl Levels {
     }
 
     /// Whether a feed may store ticks of a partition twice: for lack of any better one, a copy has
-    /// led that was cut back in order to catch up.
+    /// led whose fill had not ended.
     pub fn may_repeat(&self, partition: PartitionId) -> bool {
         self.forgetful.contains(&partition) && self.is_damaged(partition)
     }

@@ -7,8 +7,8 @@
 //! number of copies is still open, from version 10 on the return of ticks, from version 11 on
 //! journals and deletions, from version 12 on deploys and the state of the strategy, from version
 //! 15 on losses, disks and drains, from version 17 on the writers that must be alone, and from
-//! version 18 on the holes in copies. From version 6 on, the first name may be empty: no symbol has
-//! its id.
+//! version 18 on holes and unfinished fills. From version 6 on, the first name may be empty: no
+//! symbol has its id.
 //! Clusters of version 1 use format 1, because their members may know no other. The format is
 //! stable, on disk and on the wire. A snapshot is not trusted more than a message: [`decode`]
 //! returns only a topology that obeys every rule.
@@ -119,7 +119,8 @@ fn extend_without_names(mut bytes: Vec<u8>, topology: &Topology) -> Result<Vec<u
         bytes = postcard::to_extend(&topology.writers, bytes).map_err(malformed)?;
     }
     if *version >= Version::CHUNKS {
-        bytes = postcard::to_extend(&placement.journals.holes, bytes).map_err(malformed)?;
+        let both = (&placement.journals.holes, &placement.journals.unfinished);
+        bytes = postcard::to_extend(&both, bytes).map_err(malformed)?;
     }
     Ok(bytes)
 }
@@ -257,7 +258,8 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<Topology, SnapshotError> {
     }
     if version >= Version::CHUNKS {
         let placement = &mut topology.placement;
-        (Arc::make_mut(&mut placement.journals).holes, body) = take(body)?;
+        let journals = Arc::make_mut(&mut placement.journals);
+        ((journals.holes, journals.unfinished), body) = take(body)?;
         placement.journals.check(placement).map_err(malformed)?;
     }
     let (count, mut body) = take::<u32>(body)?;

@@ -126,8 +126,8 @@ fn bytes_of_holes_are_stable() {
     let before = with_journal_after([Command::Upgrade { version: Version::CHUNKS }]);
     let topology = after(before, [Command::Journal(Box::new(step)), activate(1, 3)]);
     let bytes = encode(&topology).unwrap();
-    let (copies, mending, names) = ([1, 1, 1, 1, 4, 8, 0], [1, 1, 12, 0], [1, 0]);
-    assert!(bytes.ends_with(&[&copies[..], &mending, &names].concat()), "{bytes:?}");
+    let (copies, mending, fills, names) = ([1, 1, 1, 1, 4, 8, 0], [1, 1, 12, 0], [1, 0], [1, 0]);
+    assert!(bytes.ends_with(&[&copies[..], &mending, &fills, &names].concat()), "{bytes:?}");
     assert_eq!(decode(&bytes).unwrap().placement, topology.placement);
 }
 

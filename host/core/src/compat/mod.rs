@@ -6,6 +6,7 @@ mod returns;
 
 pub use restores::{expected_before_returns, next_before_returns};
 
+use crate::recovery::holes::HoledCopy;
 use crate::topology::journals::{Condition, Offer};
 use crate::version::Version;
 
@@ -88,8 +89,14 @@ impl Version {
 
 impl Offer {
     /// The offer of a journal with holes, for a log that knows of none.
-    pub(crate) fn damaged(mut self) -> Self {
-        self.lives.iter_mut().rev().skip(1).for_each(|life| life.condition = Condition::Damaged);
+    pub(crate) fn without_holes(mut self, holed: &[HoledCopy]) -> Self {
+        if holed.iter().any(|copy| copy.ticks > 0) {
+            self.lives
+                .iter_mut()
+                .rev()
+                .skip(1)
+                .for_each(|life| life.condition = Condition::Damaged);
+        }
         self
     }
 }

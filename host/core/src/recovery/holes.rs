@@ -28,7 +28,8 @@ pub struct Holes {
 pub struct HoledCopy {
     /// The partition.
     pub partition: PartitionId,
-    /// The most ticks that it lacks.
+    /// The most ticks that it lacks. With zero, it lacks only the numbers of its producers, because
+    /// its fill has not ended. It then takes no partition from another copy.
     pub ticks: u64,
     /// The ticks that it has below this sequence were settled.
     pub settled: u64,
@@ -95,10 +96,17 @@ impl Placement {
     /// The offered copy of a member, if it has holes.
     pub(super) fn holed(&self, partition: PartitionId, node: NodeId) -> Option<&HoledCopy> {
         let known = self.journals.holes.copies.get(&(partition, node));
-        known.map(|(copy, _)| copy).filter(|_| !Defect::HoledCopyLeads.planted())
+        known
+            .map(|(copy, _)| copy)
+            .filter(|copy| copy.ticks > 0 && !Defect::HoledCopyLeads.planted())
     }
 
-    /// Whether that has holes which its node has not tried to mend.
+    /// Whether it lacks ticks or the numbers of its producers.
+    pub(super) fn is_incomplete(&self, partition: PartitionId, node: NodeId) -> bool {
+        self.journals.holes.copies.contains_key(&(partition, node))
+    }
+
+    /// Whether it has holes which its node has not tried to mend.
     pub(super) fn may_mend(&self, partition: PartitionId, node: NodeId) -> bool {
         self.holed(partition, node).is_some() && !self.journals.holes.copies[&(partition, node)].1
     }
@@ -115,7 +123,7 @@ impl Placement {
             let right_below = match condition {
                 _ if self.has_surplus(partition, node) => 1,
                 Some(Condition::Short | Condition::Whole) => u64::MAX,
-                Some(Condition::Damaged) | None => settled,
+                Some(Condition::Damaged) | None => settled.min(self.trusted_below(partition, node)),
             };
             Some((copy.base_epoch, right_below))
         };

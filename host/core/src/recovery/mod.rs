@@ -24,6 +24,7 @@ mod offline;
 pub mod restore;
 pub mod rotation;
 mod surplus;
+pub mod unfinished;
 
 pub use offline::Forecast;
 
@@ -143,5 +144,6 @@ impl Placement {
         let recovery = Arc::make_mut(&mut self.recovery);
         recovery.disks.remove(&node);
         recovery.evidence.forget(node);
+        self.forget_unfinished(node);
     }
 }

@@ -245,6 +245,8 @@ impl Placement {
         let (journals, base_epoch) = (Arc::clone(&self.journals), self.began(partition));
         let copy = journals.offered(leader, partition).filter(|copy| copy.base_epoch >= base_epoch);
         let copy = *copy.unwrap_or(&OfferedCopy { partition, base_epoch, end: 1, settled: 1 });
+        self.note_finished(partition, leader);
+        self.limit_unfinished(partition, copy.end);
         let mut resumed = Resumption { at, leader, condition, copy, holders };
         if let Some(from) = self.surplus_from(partition, leader) {
             // Other copies may have other ticks from there on.
@@ -273,7 +275,10 @@ impl Placement {
         let resumed = self.recovery.evidence.resumed.get(&copy.partition).into_iter().flatten();
         let missed = resumed.filter(|one| !one.is_whole() && one.at > copy.base_epoch);
         let lacking = missed.filter(|one| one.lacks(copy)).map(|one| one.copy.settled);
-        lacking.chain(self.surplus_from(copy.partition, node)).min()
+        // A fill may have replaced the copy that had the surplus.
+        let surplus = self.recovery.evidence.surplus.get(&(copy.partition, node));
+        let surplus = surplus.filter(|it| it.copy.base_epoch == copy.base_epoch);
+        lacking.chain(surplus.map(|it| it.from)).min()
     }
 
     fn surplus_from(&self, partition: PartitionId, node: NodeId) -> Option<u64> {
@@ -308,7 +313,7 @@ impl Placement {
             let counts = self.member(node)?.takes_part()
                 && copy.base_epoch >= self.began(partition)
                 && self.returns.awaits(partition).is_none()
-                && self.holed(partition, node).is_none()
+                && !self.is_incomplete(partition, node)
                 && !has_deleted;
             counts.then_some((node, claim))
         })

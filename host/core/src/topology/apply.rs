@@ -201,6 +201,9 @@ impl Topology {
         if !self.version.weighs_disks() && version.weighs_disks() {
             self.placement.begin_recovery();
         }
+        if !self.version.has_chunks() && version.has_chunks() {
+            self.placement.begin_unfinished();
+        }
         self.version = version;
         Ok(vec![Event::Upgraded(version)])
     }

@@ -120,6 +120,7 @@ impl Placement {
                     Assignment { base_epoch: old.base_epoch, ..Assignment::of(epoch, &[node]) };
                 if old.count() > 1 {
                     self.assignments[partition] = alone;
+                    self.note_unfinished(PartitionId(partition as u32), &old);
                 }
                 count(&mut tally.offline, node);
                 continue;
@@ -390,6 +391,7 @@ impl Placement {
             match change.what {
                 ChangeKind::Admit(copy) => {
                     self.forget_surplus(change.partition, copy);
+                    self.note_finished(change.partition, copy);
                     self.note_served(epoch, partition, Some((node, incarnation)))
                 }
                 // The copy may have been saved, and the owner goes on without it.

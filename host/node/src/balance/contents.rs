@@ -4,7 +4,7 @@ use crate::journal::sync;
 use crate::log::Log;
 use crate::shards::ShardPort;
 use core::time::Duration;
-use std::sync::mpsc::sync_channel;
+use futures_util::future::join_all;
 use zepto_control::ControlLog;
 use zepto_core::controllers::comparison::{Outcome, Question};
 use zepto_core::copying::{Contents, ContentsOf};
@@ -15,7 +15,7 @@ use zepto_protocol::message::{Request, Response};
 use zepto_rpc::Peers;
 use zepto_shard::ShardCommand;
 
-/// Time for a shard to read all ticks of some partitions, between its other work.
+/// Time for a node to read all ticks of some partitions.
 const READ_WITHIN: Duration = Duration::from_secs(60);
 
 /// Pause before copies are compared again that could not be compared.
@@ -29,16 +29,15 @@ pub(crate) async fn read(shards: &[ShardPort], of: &[ContentsOf]) -> Vec<Option<
         let is_mine = |of: &ContentsOf| shard_of(of.partition, shards.len() as u16) == shard;
         let (places, mine): (Vec<usize>, Vec<ContentsOf>) =
             of.iter().copied().enumerate().filter(|(_, of)| is_mine(of)).unzip();
-        let (sender, answer) = sync_channel(1);
-        if !mine.is_empty() && port.send(ShardCommand::Contents(mine, sender)) {
-            let waiting = tokio::task::spawn_blocking(move || answer.recv_timeout(READ_WITHIN));
-            open.push((places, waiting));
-        }
+        open.extend((!mine.is_empty()).then_some(async move {
+            let asked = port.ask(|reply| ShardCommand::Contents(mine, reply));
+            let all = tokio::time::timeout(READ_WITHIN, asked).await.ok()?.ok()?;
+            let count = || Vec::from_iter(all.into_iter().map(|one| one?.count()));
+            Some(places.into_iter().zip(port.copier().run(count).await?))
+        }));
     }
-    for (places, waiting) in open {
-        if let Ok(Ok(answers)) = waiting.await {
-            places.into_iter().zip(answers).for_each(|(place, answer)| told[place] = answer);
-        }
+    for (place, answer) in join_all(open).await.into_iter().flatten().flatten() {
+        told[place] = answer;
     }
     told
 }

@@ -175,7 +175,10 @@ impl NodeJournal {
             let lives = self.journal.get().map(Journal::lives).unwrap_or_default();
             let (mut offer, incarnation) = (Offer::new(lives, copies), self.incarnation);
             let mut holed = Vec::from_iter(
-                starting.opened.iter().flat_map(|(_, parts)| parts.recorder.holed()),
+                starting
+                    .opened
+                    .iter()
+                    .flat_map(|(_, parts)| parts.recorder.holed(&parts.producers)),
             );
             // As in the join, the others may need this node for a majority.
             let until = config.embedded.then(|| Instant::now() + OFFER_WITHIN);

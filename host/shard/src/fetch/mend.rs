@@ -223,7 +223,9 @@ fn whole_from(page: &Page, Bounds { series: (low, high), .. }: &Bounds) -> u64 {
 
 /// The page for a hole of another copy, if the journal still has the copy that it has offered.
 pub(super) fn draft(ledger: &Ledger, fetch: Fetch, size: PageSize) -> Option<Draft> {
-    let Fetch { partition, from, purpose: Purpose::Mend { base_epoch, to, series } } = fetch;
+    let Fetch { partition, from, purpose: Purpose::Mend { base_epoch, to, series } } = fetch else {
+        return None;
+    };
     let journal = ledger.journal.as_ref().filter(|journal| !journal.is_sealed())?;
     let copy = journal.copy(partition).filter(|copy| copy.base_epoch == base_epoch)?;
     let image = ledger.store.image(partition, false)?;
@@ -236,5 +238,5 @@ pub(super) fn draft(ledger: &Ledger, fetch: Fetch, size: PageSize) -> Option<Dra
     };
     let has_holes = journal.holes(partition).iter().any(overlaps);
     let page = Page { to, deleted: copy.deleted, has_holes, ..Page::default() };
-    Some(Draft { fetch, image, size, page })
+    Some(Draft { fetch, image, size, page, is_optional: false })
 }

@@ -10,14 +10,17 @@
 
 mod mend;
 mod page;
+mod supply;
 
 pub use page::{Draft, Fetched, PageSize};
+pub(crate) use supply::Supply;
 
 use crate::ledger::Ledger;
 use crate::{Identity, Shard};
 use core::time::Duration;
 use mend::Mend;
 use std::collections::{BTreeMap, BTreeSet};
+use zepto_core::balance::is_optional;
 use zepto_core::defect::Defect;
 use zepto_core::fetch::{Fetch, NoPage, Purpose};
 use zepto_core::limits::FETCH_MS;
@@ -30,6 +33,8 @@ use zepto_transport::Transport;
 
 /// Copies that a shard fetches for at a time, each with one page.
 const TRANSFERS_MAX: usize = 4;
+/// Steps of half a chunk that one block of the journal takes. New ticks wait for that block, too.
+const STEPS_PER_BLOCK: u32 = 4;
 /// Pause after a request without a page.
 const AGAIN_AFTER: Duration = Duration::from_millis(10);
 /// Time after which a request counts as lost in a full queue.
@@ -54,8 +59,11 @@ pub type Errands = Box<dyn FnMut(Errand) + Send>;
 pub(crate) struct Fetcher {
     pub errands: Option<Errands>,
     pub size: PageSize,
-    /// The copies that wait for their turn.
-    queue: BTreeSet<PartitionId>,
+    /// The copies that wait for their turn, each with whether it is optional.
+    queue: BTreeSet<(bool, PartitionId)>,
+    /// The block of the journal with the last stored ticks, and the steps in it.
+    block: (u64, u32),
+    node: NodeId,
     transfers: BTreeMap<PartitionId, Transfer>,
     mends: BTreeMap<PartitionId, Mend>,
     /// The checkpoint that has all mended ticks, and the time of the next report.
@@ -79,6 +87,7 @@ impl Fetcher {
 
     /// Begins and ends the mending of copies, after the ledger has followed a view.
     pub fn install(&mut self, me: Identity, placement: &Placement, ledger: &Ledger) {
+        self.node = me.node;
         self.mends.retain(|id, mend| placement.mending_since(*id) == Some(mend.report.since));
         let member = placement.member(me.node).filter(|it| it.incarnation == me.incarnation);
         let is_mine = |id: &_| member.is_some_and(|it| shard_of(*id, it.shards) == me.shard);
@@ -89,9 +98,15 @@ impl Fetcher {
                 let sources = placement.sources(partition, me.node).collect();
                 self.mends.insert(partition, Mend::new(ledger, partition, since, sources));
                 self.transfers.remove(&partition);
-                self.queue.insert(partition);
+                self.enqueue(partition, placement);
             }
         }
+    }
+
+    fn enqueue(&mut self, partition: PartitionId, placement: &Placement) {
+        let owner = placement.assignment(partition).and_then(|it| it.owner());
+        self.queue
+            .insert((owner.is_some_and(|it| is_optional(placement, it, partition)), partition));
     }
 
     /// Takes the answer to a request.
@@ -105,12 +120,13 @@ impl Fetcher {
 
     /// Takes one step for each copy whose turn it is. Returns how many got further.
     pub fn advance(&mut self, ledger: &mut Ledger, now: Nanos) -> usize {
-        if self.is_idle() || self.errands.is_none() {
+        if self.is_idle() && ledger.unfetched.is_empty() || self.errands.is_none() {
             return 0;
         }
         let Some(view) = ledger.view.clone() else { return 0 };
+        ledger.unfetched.drain(..).for_each(|partition| self.enqueue(partition, view.placement()));
         while self.transfers.len() < TRANSFERS_MAX
-            && let Some(partition) = self.queue.pop_first()
+            && let Some((_, partition)) = self.queue.pop_first()
         {
             self.transfers.entry(partition).or_insert(Transfer::Ready);
         }
@@ -133,11 +149,14 @@ impl Fetcher {
         now: Nanos,
     ) -> Option<bool> {
         let mend = self.mends.get_mut(&partition).filter(|mend| !mend.is_done());
-        let next = mend.as_ref()?.next(placement);
+        let next = match &mend {
+            Some(mend) => mend.next(placement),
+            None => Some(ledger.next_page(self.node, partition)?),
+        };
         let fetched = match (&mut *transfer, next) {
             (Transfer::Paused(until), _) if now < *until => return Some(false),
             (Transfer::Paused(_), _) => {
-                self.queue.insert(partition);
+                self.enqueue(partition, placement);
                 return None;
             }
             (Transfer::Asked(asked, until), Some(next)) if *asked == next && now < *until => {
@@ -157,9 +176,24 @@ impl Fetcher {
             }
             (_, None) => None,
         };
-        if let Some(mend) = mend
-            && fetched.is_none_or(|fetched| mend.take(fetched, placement))
-        {
+        let Some(mend) = mend else {
+            let fetched = fetched?;
+            // The block is still open unless it is written, or a later one has begun.
+            let steps = if ledger.is_written(self.block.0) || ledger.last_block() > self.block.0 {
+                0
+            } else {
+                self.block.1
+            };
+            if (steps >= STEPS_PER_BLOCK || ledger.waits_for_disk()) && !ledger.disk_refuses() {
+                return Some(false);
+            }
+            if ledger.store_page(partition, fetched, self.size.chunk.div_ceil(2)) {
+                *transfer = Transfer::Ready;
+            }
+            self.block = (ledger.last_block(), steps + 1);
+            return Some(true);
+        };
+        if fetched.is_none_or(|fetched| mend.take(fetched, placement)) {
             self.checkpoint = self.checkpoint.max(mend.end_source(ledger));
             if mend.is_done() {
                 mend.log(placement);
@@ -190,6 +224,10 @@ impl<T: Transport> Shard<T> {
         let size = self.fetcher.size;
         match fetch.purpose {
             Purpose::Mend { .. } => mend::draft(&self.ledger, fetch, size).ok_or(NoPage::End),
+            Purpose::Fill { attempt, .. } if attempt.0 != self.identity.incarnation => {
+                Err(NoPage::End)
+            }
+            Purpose::Fill { node, .. } => self.replica_lanes.draft(&mut self.ledger, node, fetch),
         }
     }
 }

@@ -35,6 +35,8 @@ pub struct Draft {
     pub(crate) size: PageSize,
     /// Without ticks. It may have to end earlier.
     pub(crate) page: Page,
+    /// Whether the copy only balances the nodes, so that the page can wait.
+    pub is_optional: bool,
 }
 
 /// A page that fits its request.
@@ -52,7 +54,7 @@ impl Draft {
     /// # Errors
     /// [`ChunkError::Unfaithful`].
     pub fn encode(self) -> Result<Page, ChunkError> {
-        let Self { fetch, image, mut size, mut page } = self;
+        let Self { fetch, image, mut size, mut page, .. } = self;
         let (from, kept_from, forgotten) = (fetch.from, image.kept_from, image.forgotten);
         let (all, mut encoder) =
             (image.into_rows(|key| fetch.wants(key)), Encoder::new(size.chunk));

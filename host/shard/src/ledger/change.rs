@@ -109,6 +109,11 @@ impl Ledger {
             let base_epoch = placement.assignment(partition).map_or(Epoch(0), |one| one.base_epoch);
             let before = core::mem::replace(&mut self.partitions[partition].base_epoch, base_epoch);
             self.partitions[partition].began = placement.began(partition);
+            if self.goes_on_fetching(partition, (next, placement)) {
+                self.partitions[partition].epoch = epoch;
+                continue;
+            }
+            self.partitions[partition].fetched = 0;
             // A copy that was filled may be the best one if its owner ends before admitting it.
             if self.role(partition) == PartitionRole::Filling
                 && self.is_complete(partition)
@@ -223,6 +228,7 @@ impl Ledger {
         }
         self.partitions.set_kept(partition, false);
         self.undeleted.remove(&partition);
+        self.partitions[partition].fetched = 0;
         self.producers.forget(partition);
         self.set_commit_watermark(partition, None);
         self.partitions[partition].received_watermark = None;

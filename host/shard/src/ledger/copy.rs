@@ -2,7 +2,7 @@
 //!
 //! Earlier ticks wait or are stored in their place. None of them count before all have arrived.
 
-use super::super::incoming::IncomingCopy;
+use super::super::incoming::{IncomingCopy, Pages};
 use super::super::terms::LaneOrigin;
 use super::{Ledger, refusal};
 use zepto_core::defect::Defect;
@@ -12,29 +12,47 @@ use zepto_core::{Incarnation, NodeId, PartitionId, Refusal};
 use zepto_journal::Record;
 
 impl Ledger {
-    /// A lane begins to fill a copy. The old ticks from sequence `from` on are dropped.
+    /// A lane begins to fill a copy. The old ticks from sequence `from` on are dropped, unless they
+    /// were fetched and it `fetches` again.
     pub fn begin_fill(
         &mut self,
         partition: PartitionId,
         lane: &LaneOrigin,
         (from, unsettled, next): (u64, u64, u64),
+        fetches: Option<u64>,
     ) -> Result<(), Refusal> {
         if next == 0 || next > FIRST_SEQUENCE_MAX || unsettled > next || from > unsettled {
             return Err(Refusal::Malformed);
         }
         self.is_latest(partition, lane)?;
-        if from > 1 {
+        let (fetched, deleted) =
+            (self.partitions[partition].fetched.min(unsettled), self.deleted(partition));
+        if let Some(index) = fetches
+            && fetched >= from.max(2)
+            && deleted >= self.deletions.forgotten
+        {
+            let index =
+                if Defect::FillRevivesDeleted.planted() { index } else { index.min(deleted) };
+            self.continue_from(partition, fetched, index)?;
+        } else if from > 1 {
             self.begin_catching_up(partition, from)?;
         } else {
             self.close(partition);
             let epoch = self.epoch(partition);
             self.store.open_partition(partition, epoch, 1).map_err(|error| refusal(&error))?;
-            self.partitions[partition].deleted = epoch.0;
+            self.partitions[partition].deleted = fetches.unwrap_or(epoch.0);
             self.record_open(partition);
             self.record(Record::Fill { partition, from: 1 });
         }
         self.note_owner(partition, lane);
-        self.partitions.begin_fill(partition, IncomingCopy::new(lane.number, next, 0, unsettled));
+        let mut fill = IncomingCopy::new(lane.number, next, 0, unsettled);
+        self.partitions[partition].fetched =
+            fetches.and(self.store.next_sequence(partition)).unwrap_or(0);
+        if fetches.is_some() {
+            fill.pages = Some(Pages { is_offered: from > 1, ..Pages::default() });
+            self.partitions.set_kept(partition, true);
+        }
+        self.partitions.begin_fill(partition, fill);
         self.counters.fills_begun += 1;
         Ok(())
     }
@@ -164,7 +182,7 @@ impl Ledger {
     }
 
     /// Stores an earlier tick. A new copy may be of any size, so a full store takes none of it.
-    fn backfill(&mut self, row: &Slot, is_new_copy: bool) -> Result<(), Refusal> {
+    pub(super) fn backfill(&mut self, row: &Slot, is_new_copy: bool) -> Result<(), Refusal> {
         if is_new_copy && self.disk_refuses() {
             return Err(Refusal::Overloaded);
         }
@@ -192,15 +210,20 @@ impl Ledger {
             return Err(Refusal::Malformed);
         }
         if fill.kept == 0 && below <= fill.unsettled {
-            if !Defect::CopyKeepsExpired.planted() {
-                self.store.drop_series(table, symbol);
-            }
-            self.store.note_expired(ticks);
-            self.record(Record::Expired(ticks));
+            self.drop_expired(ticks);
         } else if below > fill.kept {
             fill.expired.insert((table, symbol), below);
         }
         Ok(())
+    }
+
+    /// Drops all that a new copy has of a series.
+    pub(super) fn drop_expired(&mut self, ticks: Expired) {
+        if !Defect::CopyKeepsExpired.planted() {
+            self.store.drop_series(ticks.table, ticks.symbol);
+        }
+        self.store.note_expired(ticks);
+        self.record(Record::Expired(ticks));
     }
 
     /// All rows have arrived. The waiting ticks are stored behind them.
@@ -216,6 +239,7 @@ impl Ledger {
             self.cancel_fill(partition, lane);
             return Err(Refusal::OutOfOrder);
         }
+        self.check_pages(partition)?;
         let Some(mut fill) = self.partitions.end_fill(partition) else {
             return Err(Refusal::StaleEpoch);
         };
@@ -266,7 +290,7 @@ impl Ledger {
     }
 
     /// Ends a backfill or repair by a lane, and drops the copy if it is incomplete. One that was
-    /// catching up stays, so that the next attempt can do so, too.
+    /// catching up or fetching stays, so that the next attempt goes on with it.
     pub fn cancel_fill(&mut self, partition: PartitionId, lane: u32) {
         if self.partitions.fill(partition).is_none_or(|fill| fill.lane != lane) {
             return;
@@ -292,15 +316,15 @@ mod tests {
     #[test]
     fn replaced_lane_cannot_change_copy() {
         let (mut ledger, symbol) = with_role(PartitionRole::Filling);
-        ledger.begin_fill(P, &lane(1), (0, 3, 3)).unwrap();
+        ledger.begin_fill(P, &lane(1), (0, 3, 3), None).unwrap();
         ledger.take_row(&row(symbol, 1), P, 1).unwrap();
         // The owner lost this lane, and fills the copy again through the next one.
-        ledger.begin_fill(P, &lane(2), (0, 4, 4)).unwrap();
+        ledger.begin_fill(P, &lane(2), (0, 4, 4), None).unwrap();
         let stale = Err(Refusal::StaleEpoch);
         assert_eq!(ledger.take_row(&row(symbol, 2), P, 1), stale);
         assert_eq!(ledger.accepted(P, 1, Some(0), 2), stale);
         assert_eq!(ledger.end_fill(P, 1, 0), stale);
-        assert_eq!(ledger.begin_fill(P, &lane(1), (0, 3, 3)), stale);
+        assert_eq!(ledger.begin_fill(P, &lane(1), (0, 3, 3), None), stale);
         assert_eq!(ledger.begin_repair(P, &lane(1), 3, 3), stale);
         // The end of the old lane does not end the new backfill either.
         ledger.forget_owner_lane(1);

@@ -32,7 +32,7 @@ impl Ledger {
             if self.store.is_open(partition) {
                 self.record_open(partition);
             }
-            if self.is_new_copy(partition) {
+            if self.is_new_copy(partition) || self.partitions[partition].is_kept() {
                 self.record(Record::Fill { partition, from: 1 });
             }
         }
@@ -180,15 +180,26 @@ impl Ledger {
             copy.base_epoch == self.partitions[partition].base_epoch
                 && self.partitions[partition].aside.is_none()
                 && (copy.settled >= from || Defect::UnsettledTailKept.planted())
+                || Defect::FillMixesHistories.planted()
         });
         let index = copy.ok_or(Refusal::OutOfOrder)?.deleted.min(epoch.0);
+        self.continue_from(partition, from, index)
+    }
+
+    /// Cuts a copy back for a fill, at whose end it carries out the deletions after an index.
+    pub(super) fn continue_from(
+        &mut self,
+        partition: PartitionId,
+        from: u64,
+        index: u64,
+    ) -> Result<(), Refusal> {
         self.cut_back(partition, from)?;
         self.partitions.set_kept(partition, true);
         self.partitions[partition].deleted = index;
         self.record(Record::Deleted { partition, index });
         self.partitions[partition].received_watermark = None;
         self.partitions[partition].lap_start = LapStart::default();
-        self.set_epoch(partition, epoch);
+        self.set_epoch(partition, self.epoch(partition));
         Ok(())
     }
 

@@ -3,12 +3,13 @@
 //! This file takes ticks. `copy` fills and repairs copies of other nodes' partitions, `change`
 //! follows the view, and `returns` the return of ticks from snapshots. `journal` has the copies
 //! that a start has brought back, and `deletions` removes ticks. Every change of the store is
-//! recorded. `partitions` has one record for each partition.
+//! recorded. `pages` stores what new copies fetch. `partitions` has one record for each partition.
 
 mod change;
 mod copy;
 mod deletions;
 mod journal;
+mod pages;
 mod partitions;
 mod retention;
 mod returns;
@@ -62,6 +63,8 @@ pub(super) struct Ledger {
     pub recent: Recent,
     /// Whether a producer has asked for a release since this was last cleared.
     pub has_new_demand: bool,
+    /// The copies that were told to fetch since this was last cleared.
+    pub unfetched: Vec<PartitionId>,
     partitions: Partitions,
     /// The partitions that have a commit watermark.
     uncommitted: BTreeSet<PartitionId>,
@@ -99,6 +102,7 @@ impl Ledger {
             journal: None,
             recent: Recent::default(),
             has_new_demand: false,
+            unfetched: Vec::new(),
             partitions: Partitions::default(),
             uncommitted: BTreeSet::new(),
             replicated: false,

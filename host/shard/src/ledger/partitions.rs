@@ -33,6 +33,8 @@ pub(super) struct Partition {
     pub origin: Option<LaneOrigin>,
     /// Of a kept copy: the ticks that must not be dropped with it.
     pub aside: Option<Aside>,
+    /// Of a new copy that fetches: its next fill may go on at this sequence. Zero for any other.
+    pub fetched: u64,
     /// See [`Gate::Returning`].
     pub senders: Vec<ProducerId>,
 }
@@ -58,7 +60,7 @@ enum CopyState {
     /// It is complete, or there is none.
     #[default]
     Current,
-    /// It has come from the journal, and has no role yet.
+    /// It has come from the journal or from an interrupted fill, and has no role yet.
     Kept,
     /// It was kept, and gets the ticks that it lacks.
     CatchingUp(Box<IncomingCopy>),
@@ -154,6 +156,17 @@ impl Partitions {
         }
         *waiting += 1;
         self.fill_mut(id).map(|fill| fill.waiting.push(row)).is_some()
+    }
+
+    /// Raises the sequence from which the rows of a fill wait, and drops the earlier ones.
+    pub fn raise_border(&mut self, id: PartitionId, border: u64) {
+        let Some(fill) = self.fill_mut(id) else { return };
+        let (lane, before) = (fill.lane, fill.waiting.len());
+        fill.unsettled = border;
+        fill.waiting.retain(|row| row[0] >= border);
+        fill.expired.retain(|_, below| *below > border);
+        let dropped = before - fill.waiting.len();
+        self.waiting.entry(lane).and_modify(|waiting| *waiting -= dropped);
     }
 
     /// Whether the count of waiting ticks is right.

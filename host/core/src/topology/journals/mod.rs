@@ -9,6 +9,7 @@
 use super::{Event, Member, MemberState, Placement, Refused, Topology};
 use crate::limits::{IN_SYNC_MAX, LIVES_MAX};
 use crate::recovery::holes::{HoledCopy, Holes, Mended};
+use crate::recovery::unfinished::Unfinished;
 use crate::version::Version;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -29,6 +30,9 @@ pub struct Journals {
     /// The holes in offered copies. Snapshots of the log have them apart.
     #[serde(skip)]
     pub holes: Holes,
+    /// The same for the fills that have lost their owners.
+    #[serde(skip)]
+    pub unfinished: Unfinished,
 }
 
 /// What the journal of a starting node has.
@@ -137,7 +141,7 @@ impl JournalStep {
         match (holed.is_empty(), version.has_chunks()) {
             (true, _) => Self::Offer { node, incarnation, offer },
             (false, true) => Self::HoledOffer { node, incarnation, offer, holed },
-            (false, false) => Self::Offer { node, incarnation, offer: offer.damaged() },
+            (false, false) => Self::Offer { node, incarnation, offer: offer.without_holes(&holed) },
         }
     }
 
@@ -294,7 +298,8 @@ impl Placement {
     /// owner's earlier ticks.
     pub fn catches_up_from(&self, node: NodeId, partition: PartitionId) -> Option<u64> {
         let copy = self.journals.offered(node, partition)?;
-        (copy.base_epoch == self.assignment(partition)?.base_epoch).then_some(copy.settled)
+        (copy.base_epoch == self.assignment(partition)?.base_epoch)
+            .then(|| copy.settled.min(self.trusted_below(partition, node)))
     }
 
     /// Whether an eligible holder of a partition is starting. Its copy saves a fill.

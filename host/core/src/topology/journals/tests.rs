@@ -128,6 +128,14 @@ impl Log {
 }
 
 #[test]
+fn unfinished_copy_catches_up_from_where_its_partition_went_on() {
+    let mut log = Log::after_deaths();
+    log.restart(A, Whole, 10);
+    log.restart(C, Whole, 20);
+    assert_eq!(log.0.placement.catches_up_from(C, P), Some(10));
+}
+
+#[test]
 fn either_holder_brings_a_partition_back_alone() {
     for node in [A, B] {
         let mut log = Log::after_deaths();
