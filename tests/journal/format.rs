@@ -1,6 +1,6 @@
 //! `format-1/` and `format-2/` have a journal of each format. Every later program must read them,
 //! so their files never change. A program that writes other bytes needs a new format, and another
-//! such folder, which `ZEPTO_JOURNAL=write` fills.
+//! such folder, which `ZEPTO_GOLDEN=write` fills.
 
 use crate::node::{Change, Node, Options, flip, partitions};
 use std::collections::{BTreeMap, BTreeSet};
@@ -138,7 +138,7 @@ fn write_format_2() -> (SimDisk, Node) {
 #[test]
 fn journal_of_format_2_keeps_its_bytes_and_its_ticks() {
     let ((disk, mut written), folder) = (write_format_2(), golden(Format::Two));
-    if std::env::var("ZEPTO_JOURNAL").is_ok_and(|what| what == "write") {
+    if std::env::var("ZEPTO_GOLDEN").is_ok_and(|what| what == "write") {
         disk.backup().iter().for_each(|(name, bytes)| fs::write(folder.join(name), bytes).unwrap());
     }
     assert_eq!(disk.backup(), files(&folder));

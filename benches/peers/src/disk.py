@@ -44,7 +44,7 @@ class Node:
         counts["all"] = sum(map(int, times)) * 10**9 // os.sysconf("SC_CLK_TCK")
         with urllib.request.urlopen(f"http://{self.admin}/metrics") as page:
             for line in page.read().decode().splitlines():
-                if line.startswith(("zepto_journal", "zepto_fill")):
+                if line.startswith(("zepto_journal", "zepto_chunk")):
                     counts[line.split()[0].split("{")[0]] += int(float(line.split()[-1]))
         return counts
 
@@ -89,7 +89,13 @@ def zepto(file: Path, rows: int, journal: str) -> dict[str, float]:
         host("delete", "--all-symbols", "--to", "2000-01-01", "--yes", "--at", at)
         used = at_rest(nodes) - before
         figures |= {f"ns a tick: {it}": used[it] / rows for it in ["all", *THREADS]}
+        # Raising the number of copies fills every partition once.
+        before = at_rest(nodes)
+        host("copies", str(COPIES + 1), "--at", at)
+        filled = at_rest(nodes) - before
         return figures | {
+            "bytes a fill sends": filled["zepto_chunk_bytes_sent_total"] / rows,
+            "ns a filled tick": filled["all"] / rows,
             "checkpoints of a node": used["zepto_journal_checkpoints_total"] / NODES,
             "bytes written a tick and copy": used["written"] / rows / COPIES,
             "bytes at rest": used["zepto_journal_checkpoint_bytes"] / rows / COPIES,

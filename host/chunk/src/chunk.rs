@@ -6,10 +6,8 @@ use core::ops::Range;
 use xxhash_rust::xxh3::xxh3_64;
 use zepto_core::Tick;
 use zepto_core::defect::Defect;
+use zepto_core::limits::CHUNK_TICKS_MAX;
 use zepto_store::SequencedColumns;
-
-/// The most ticks of a chunk.
-pub const CHUNK_TICKS_MAX: usize = 1024;
 
 const COLUMNS: usize = 10;
 /// The one column whose values do not follow from those before.

@@ -4,9 +4,9 @@
 //! marks the others. Their *deviations* are divided by their common divisor, and packed. All
 //! arithmetic wraps.
 
-use crate::chunk::CHUNK_TICKS_MAX;
 use crate::packing::{Window, pack, unpack};
 use serde::{Deserialize, Serialize};
+use zepto_core::limits::CHUNK_TICKS_MAX;
 use zepto_store::with_new_instructions;
 
 /// Values that vote on the usual one.

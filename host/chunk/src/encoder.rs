@@ -1,7 +1,8 @@
 //! Cuts the ticks of a partition into chunks.
 
-use crate::chunk::{CHUNK_TICKS_MAX, Chunk, ChunkError};
+use crate::chunk::{Chunk, ChunkError};
 use core::ops::Range;
+use zepto_core::limits::CHUNK_TICKS_MAX;
 use zepto_store::SeriesRows;
 
 /// A series with this part of a chunk shares none, so that its chunks have summaries.

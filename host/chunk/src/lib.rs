@@ -13,6 +13,6 @@ mod encoder;
 mod outline;
 mod packing;
 
-pub use chunk::{CHUNK_TICKS_MAX, Chunk, ChunkError};
+pub use chunk::{Chunk, ChunkError};
 pub use encoder::Encoder;
 pub use outline::{Bounds, Outline};

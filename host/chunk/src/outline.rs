@@ -114,7 +114,7 @@ impl Chunk {
                 marks &= marks - 1;
             }
         }
-        let summary = (bounds.series.0 == bounds.series.1).then(|| Summary {
+        let summary = (bounds.series.0 == bounds.series.1).then_some(Summary {
             ticks: bounds.ticks,
             bids,
             asks,

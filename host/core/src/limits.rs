@@ -65,6 +65,8 @@ pub const FILL_AGAIN_MS: u64 = 1;
 pub const FILL_AGAIN_MS_MAX: u64 = 1_000;
 /// Rows that an owner copies into one lane before it continues with the next.
 pub const FILL_BATCH: usize = 256;
+/// Ticks of a chunk, in files and in pages.
+pub const CHUNK_TICKS_MAX: usize = 1024;
 /// Ticks of a page that one copy fetches from another.
 pub const FETCH_TICKS_MAX: u64 = 1 << 15;
 /// Bytes of its chunks.

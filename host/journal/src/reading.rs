@@ -37,6 +37,8 @@ pub(crate) struct Reading<'a> {
     pub limit: u64,
     /// Damage with a loss of ticks.
     pub damage: Vec<String>,
+    /// Whether each tick of the checkpoint is known to be in the store or in a hole.
+    pub is_loaded: bool,
 }
 
 impl<'a> Reading<'a> {
@@ -51,7 +53,7 @@ impl<'a> Reading<'a> {
     ) -> Self {
         let limit = store.bytes().1;
         let replay = Replay::new(store, root.bits, shard, wall_ns);
-        Self { found, root, stream, replay, limit, damage: Vec::new() }
+        Self { found, root, stream, replay, limit, damage: Vec::new(), is_loaded: false }
     }
 
     /// Returns the manifest and the end of the log, unless the manifest is lost.
@@ -71,6 +73,7 @@ impl<'a> Reading<'a> {
         recovered.damage.extend(flaw);
         recovered.format = recovered.format.max(manifest.format());
         self.load(&mut manifest, recovered)?;
+        self.is_loaded = self.damage.is_empty() && manifest.catalog().is_some();
         let resumed = self.replay.resume(&manifest);
         let resumed = resumed.map_err(|error| refused(&self.stream.manifest(), error, self.limit));
         let first = self.stream.name(Kind::Log(manifest.position, manifest.format()));

@@ -175,9 +175,10 @@ impl Found {
             let stream = Stream { generation: root.generation, shard: old };
             let mut reading = Reading::new(self, root, stream, store, (shard, shards), wall_ns);
             let log = reading.all(&mut recovered)?;
-            let Reading { replay: Replay { producers, mut copies, .. }, damage, .. } = reading;
+            let Reading { replay: Replay { producers, mut copies, .. }, damage, is_loaded, .. } =
+                reading;
             if !damage.is_empty() {
-                if !log.as_ref().is_some_and(|(manifest, _)| is_loaded(manifest, stream, &damage)) {
+                if log.is_none() || !is_loaded {
                     // Any tick may be missing, so no other copy's ticks go behind these.
                     copies.all.values_mut().for_each(|copy| copy.settled = 1);
                 }
@@ -192,13 +193,6 @@ impl Found {
         }
         Ok(recovered)
     }
-}
-
-/// Whether each tick of a checkpoint is in the store or in a hole: no damage names its files.
-fn is_loaded(manifest: &Manifest, stream: Stream, damage: &[String]) -> bool {
-    let mut names = manifest.files().into_keys().map(|kind| stream.name(kind));
-    manifest.format() == Format::Two
-        && !names.any(|name| damage.iter().any(|text| text.contains(&name)))
 }
 
 /// Adds the producers of another stream, the newest first, as far as there is room.

@@ -1,7 +1,8 @@
 //! A chunk with a right checksum: it is refused, or has ticks that its outline describes.
 
 use xxhash_rust::xxh3::xxh3_64;
-use zepto_chunk::{CHUNK_TICKS_MAX, Chunk, ChunkError};
+use zepto_chunk::{Chunk, ChunkError};
+use zepto_core::limits::CHUNK_TICKS_MAX;
 
 use crate::Target;
 use crate::journal::GOLDEN;

@@ -51,6 +51,10 @@ fn with_checkpoint() -> Site {
     let mut site = journaled(3, SHORT_LOG);
     feed(&site, ROWS);
     wait_checkpoint(&mut site, 2);
+    // A start does not read the files of a checkpoint that a kill has interrupted.
+    site.until("no checkpoint is due", |site| {
+        (journal(site, 2)["counters"]["log_bytes"].as_u64()? < 64 << 10).then_some(())
+    });
     site
 }
 

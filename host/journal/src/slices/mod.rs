@@ -13,7 +13,7 @@ pub(crate) mod plan;
 pub(crate) mod slice;
 pub(crate) mod write;
 
-use zepto_chunk::CHUNK_TICKS_MAX;
+use zepto_core::limits::CHUNK_TICKS_MAX;
 
 /// The sizes of what a checkpoint writes. Readers need not know them. Only tests want small ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -2,11 +2,11 @@
 
 use core::ops::Range;
 use std::collections::BTreeMap;
-use zepto_chunk::{CHUNK_TICKS_MAX, Chunk, ChunkError, Encoder};
+use zepto_chunk::{Chunk, ChunkError, Encoder};
 use zepto_core::fetch::{Fetch, Page, Retained};
 use zepto_core::hash::partition_of;
 use zepto_core::limits::{
-    FETCH_BYTES_MAX, FETCH_TICKS_MAX, FIRST_SEQUENCE_MAX, SYMBOLS_MAX, TABLES_MAX,
+    CHUNK_TICKS_MAX, FETCH_BYTES_MAX, FETCH_TICKS_MAX, FIRST_SEQUENCE_MAX, SYMBOLS_MAX, TABLES_MAX,
 };
 use zepto_core::slot::Expired;
 use zepto_core::{Kind, Tick};
