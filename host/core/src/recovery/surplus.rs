@@ -242,8 +242,9 @@ impl Placement {
         if self.records_since().is_none() {
             return false;
         }
-        let (journals, base_epoch) = (Arc::clone(&self.journals), self.began(partition));
-        let copy = journals.offered(leader, partition).filter(|copy| copy.base_epoch >= base_epoch);
+        let base_epoch = self.began(partition);
+        let copy =
+            self.journals.offered(leader, partition).filter(|copy| copy.base_epoch >= base_epoch);
         let copy = *copy.unwrap_or(&OfferedCopy { partition, base_epoch, end: 1, settled: 1 });
         self.note_finished(partition, leader);
         self.limit_unfinished(partition, copy.end);
@@ -253,7 +254,8 @@ impl Placement {
             resumed.copy.settled = copy.settled.min(from);
             self.forget_surplus(partition, leader);
         }
-        let mut is_refuted = false;
+        // A change of the journals while this lives would copy them, once for each partition.
+        let (journals, mut is_refuted) = (Arc::clone(&self.journals), false);
         for (&node, offer) in journals.offers.iter().filter(|(node, _)| **node != leader) {
             let Some(copy) = offer.copy(partition) else { continue };
             // A fill may have changed any other copy since it was offered.
