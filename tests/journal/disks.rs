@@ -261,7 +261,7 @@ fn salvaged(disk: &SimDisk, generation: u64) -> Option<u64> {
     let (mut store, _) = zepto_store::open(config).expect("a store");
     let salvage = Salvage::open(Arc::new(disk.clone())).expect("a good disk");
     salvage
-        .replay(Source { generation, shard: 0, is_loose: false }, BITS, &mut store)
+        .replay(Source { generation, shard: 0, loose: None }, BITS, &mut store)
         .expect("room")
         .0
         .is_empty()

@@ -3,7 +3,7 @@
 use crate::node::{BITS, Change, Holding, Node, Options, files, flip, partitions};
 use std::sync::Arc;
 use zepto_core::{PartitionId, slot};
-use zepto_journal::{Disk, Pace, Salvage, Source};
+use zepto_journal::{Disk, Pace, Salvage};
 use zepto_store::StoreConfig;
 use zepto_tests::sim::journals::disk::SimDisk;
 
@@ -81,11 +81,35 @@ fn slices_are_salvaged_without_their_manifest() {
     let (disk, _) = running();
     disk.remove("1-0.manifest").unwrap();
     Node::next(&disk, 2);
-    let config =
-        StoreConfig { partition_bits: BITS, bytes_max: 64 << 20, retention: <_>::default() };
-    let (mut store, _) = zepto_store::open(config).unwrap();
-    let source = Source { generation: 1, shard: 0, is_loose: false };
-    let (damage, _) =
-        Salvage::open(Arc::new(disk)).unwrap().replay(source, BITS, &mut store).unwrap();
-    assert_eq!((store.rows(), damage.len()), (60, 1));
+    assert_eq!(loose_ticks(disk), [60]);
+}
+
+#[test]
+fn swapped_files_are_noticed_and_salvaged() {
+    let (disk, mut node) = running();
+    node.checkpoint();
+    let all = files(&disk, ".ticks");
+    for (name, bytes) in all.keys().zip(all.values().rev()) {
+        disk.open(name).unwrap().write_at(bytes, 0).unwrap();
+    }
+    let mut lost = Vec::new();
+    node.journal.check_files(&mut lost).unwrap();
+    assert_eq!(lost, ["1-0-000001.ticks"], "it has grown");
+    let swapped = all.keys().cloned().zip(all.values().rev().cloned());
+    disk.put_back(disk.backup().into_iter().chain(swapped).collect());
+    Node::start(Arc::new(disk.clone()), (2, 0), 2).unwrap();
+    assert_eq!(loose_ticks(disk), [5, 60]);
+}
+
+/// The number of ticks in each loose file.
+fn loose_ticks(disk: SimDisk) -> Vec<u64> {
+    let salvage = Salvage::open(Arc::new(disk)).expect("a good disk");
+    let count = |source| {
+        let config =
+            StoreConfig { partition_bits: BITS, bytes_max: 64 << 20, retention: <_>::default() };
+        let (mut store, _) = zepto_store::open(config).expect("a store");
+        assert_eq!(salvage.replay(source, BITS, &mut store).expect("room").0, [""; 0]);
+        store.rows()
+    };
+    salvage.loose().into_iter().map(count).collect()
 }

@@ -56,8 +56,9 @@ def host(*words: str) -> str:
 def start(stack: ExitStack, folder: str, name: str, more: list[str]) -> Node:
     flags = "--listen 127.0.0.1:0 --admin 127.0.0.1:0 --memory 4GiB --announce --exit-with-stdin"
     command = [os.environ["ZEPTO_HOST"], *flags.split(), "--node-id", name, *more]
-    log, pipe = stack.enter_context(Path(folder, f"{name}.log").open("w")), subprocess.PIPE
-    node = subprocess.Popen(command, cwd=folder, stdin=pipe, stdout=pipe, stderr=log)
+    pipe = subprocess.PIPE
+    with Path(folder, f"{name}.log").open("w") as log:
+        node = subprocess.Popen(command, cwd=folder, stdin=pipe, stdout=pipe, stderr=log)
     stack.enter_context(node)
     stack.callback(node.kill)
     assert node.stdout

@@ -165,6 +165,10 @@ impl Checkpointer {
             if (has_waited || !self.has_upkeep) && self.has_more_room()? {
                 log.is_checkpoint_owed.store(true, Relaxed);
                 log.wake(Worker::Shard);
+            } else if !has_waited && !self.has_upkeep {
+                tracing::warn!(
+                    "the journal keeps format 1 until its disk has room for both formats"
+                );
             }
         }
         Ok(())

@@ -119,6 +119,8 @@ impl Inventory {
         for (kind, stamp) in self.files() {
             let (name, Some(stamp)) = (stream.name(kind), stamp) else { continue };
             let is_there = match disk.find(&name, stamp)? {
+                // Only a log grows.
+                Some(file) if !matches!(kind, Kind::Log(..)) => Stamp::of(&name, &*file)? == stamp,
                 Some(file) => has_all(&*file, samples.iter().filter(|sample| sample.file == kind))
                     .map_err(JournalError::disk("read", &name))?,
                 None => false,

@@ -74,7 +74,10 @@ impl Reading<'_> {
             }
             let (intact, mut holes) = slice.sort(bytes);
             if !holes.is_empty() {
-                let flaw = JournalError::damaged(&name, "the checksum of a chunk is wrong");
+                let is_cut = (bytes.len() as u64) < slice.bytes();
+                let why =
+                    if is_cut { "its end is missing" } else { "the checksum of a chunk is wrong" };
+                let flaw = JournalError::damaged(&name, why);
                 flaws.entry(*file).or_insert(flaw.to_string());
             }
             holes.retain(|hole| !is_expired(copy, hole));

@@ -1,8 +1,8 @@
 //! Reads the ticks of a journal without its node, also from files that were set aside.
 
 use crate::disk::Disk;
-use crate::error::Result;
-use crate::manifest::{Manifest, SavedCopy, Ticks};
+use crate::error::{JournalError, Result};
+use crate::manifest::{Manifest, SavedCopy, SavedFile, Ticks};
 use crate::names::{DAMAGED, Format, Kind, Stream};
 use crate::reading::{Reading, refused};
 use crate::recover::{Found, Recovered};
@@ -30,9 +30,8 @@ pub struct Source {
     pub generation: u64,
     /// The shard.
     pub shard: u16,
-    /// Whether they are the checkpoints that are set aside and that its manifest does not name, or
-    /// else all others.
-    pub is_loose: bool,
+    /// The number of one [loose](Salvage::loose) file; `None` for those that a start would read.
+    pub loose: Option<u64>,
 }
 
 impl Salvage {
@@ -65,7 +64,9 @@ impl Salvage {
     pub fn generations(&self) -> BTreeMap<u64, BTreeSet<u16>> {
         let mut all = BTreeMap::<u64, BTreeSet<u16>>::new();
         all.extend(self.found.root.iter().map(|it| (it.generation, (0..it.shards).collect())));
-        for (stream, _) in self.found.names.iter().filter_map(|name| Stream::of(name)) {
+        let files = self.found.names.iter().filter_map(|name| Stream::of(name));
+        // Loose files outlive their generation.
+        for (stream, _) in files.filter(|(_, kind)| !matches!(kind, Kind::Rows(_, Format::Two))) {
             all.entry(stream.generation).or_default().insert(stream.shard);
         }
         all
@@ -79,18 +80,19 @@ impl Salvage {
     /// The ticks do not fit, or a later release has written them.
     pub fn replay(
         &self,
-        Source { generation, shard, is_loose }: Source,
+        Source { generation, shard, loose }: Source,
         bits: u8,
         store: &mut Store,
     ) -> Result<(Vec<String>, BTreeMap<PartitionId, u64>)> {
         let (root, stream) = (Root { bits, ..Root::default() }, Stream { generation, shard });
         let mut reading = Reading::new(&self.found, &root, stream, store, (0, 1), 0);
         let mut recovered = Recovered::default();
-        if !is_loose {
-            reading.all(&mut recovered)?;
-        }
-        if is_loose == self.manifest(stream).is_some() {
-            self.load_loose(&mut reading, &mut recovered)?;
+        match loose {
+            Some(number) => {
+                let loaded = self.load_loose(number, &mut reading, &mut recovered);
+                reading.note(loaded)?;
+            }
+            None => drop(reading.all(&mut recovered)?),
         }
         let Reading { replay: Replay { copies, .. }, mut damage, .. } = reading;
         let missing =
@@ -102,42 +104,60 @@ impl Salvage {
         Ok((damage, copies.all.iter().map(|(id, copy)| (*id, copy.deleted)).collect()))
     }
 
-    fn manifest(&self, stream: Stream) -> Option<Manifest> {
-        let name = self.found.stored(stream.manifest());
-        Some(Manifest::unseal(&name, &self.found.disk.read(&name).ok()?).ok()?.value)
-    }
-
-    /// Reads the files with slices that no manifest names: all of them if it is lost, and else
-    /// those that are set aside. Of two slices with the same sequences, the later one counts.
-    fn load_loose(&self, reading: &mut Reading<'_>, recovered: &mut Recovered) -> Result<()> {
-        let named = self.manifest(reading.stream).map(|manifest| manifest.files());
-        let (mut manifest, mut catalog) = (Manifest::empty(Format::Two), Catalog::default());
-        let files = reading.stream.files(&self.found.names).map(|(name, kind)| (kind, name));
-        for (kind, name) in BTreeMap::from_iter(files).into_iter().rev() {
-            let Kind::Rows(number, Format::Two) = kind else { continue };
-            let name = self.found.stored(name.into());
-            if named.as_ref().is_some_and(|it| it.contains_key(&kind) || !name.starts_with(DAMAGED))
-            {
+    /// The files with slices that are set aside, or whose manifest is lost. Each is a source of its
+    /// own: two of them may have one tick under two sequences, if it was restored in between.
+    pub fn loose(&self) -> Vec<Source> {
+        let (found, mut has_manifest, mut all) = (&self.found, BTreeMap::new(), Vec::new());
+        for name in BTreeSet::from_iter(&found.names) {
+            let Some((stream, Kind::Rows(number, Format::Two))) = Stream::of(name) else {
                 continue;
-            }
-            let read = self.found.disk.read(&name).and_then(|file| Directory::read(&name, &file));
-            for (partition, state, slice) in reading.note(read)?.unwrap_or_default().slices {
-                let (all, new) = (catalog.slices.entry(partition).or_default(), slice.sequences());
-                let place = all.partition_point(|(_, it)| it.sequences().end <= new.start);
-                if all.get(place).is_none_or(|(_, next)| next.sequences().start >= new.end) {
-                    all.insert(place, (number, slice));
-                    let copy = SavedCopy { state, end: 1, retained: None };
-                    let copy = manifest.copies.entry(partition).or_insert(copy);
-                    copy.end = copy.end.max(new.end);
-                    copy.state.deleted = copy.state.deleted.min(state.deleted);
-                }
+            };
+            let Stream { generation, shard } = stream;
+            if found.stored(name.clone()) != *name
+                || !*has_manifest
+                    .entry((generation, shard))
+                    .or_insert_with(|| self.named(stream).is_some())
+            {
+                all.push(Source { generation, shard, loose: Some(number) });
             }
         }
+        all
+    }
+
+    /// Reads one of them by its own directory, unless a manifest tells which of its ticks count.
+    fn load_loose(
+        &self,
+        number: u64,
+        reading: &mut Reading<'_>,
+        recovered: &mut Recovered,
+    ) -> Result<()> {
+        let (Reading { found, stream, limit, .. }, kind) =
+            (&*reading, Kind::Rows(number, Format::Two));
+        let (name, limit) = (found.stored(stream.name(kind)), *limit);
+        let (bytes, named) = (found.disk.read(&name)?, self.named(*stream));
+        if named.is_some_and(|all| all.get(&kind).is_some_and(|file| file.matches(&bytes))) {
+            return Ok(());
+        }
+        let Directory { cluster, slices, .. } = Directory::read(&name, &bytes)?;
+        if self.cluster().is_some_and(|(own, _)| own != cluster) {
+            return Err(JournalError::damaged(&name, format!("it is of cluster {cluster:032x}")));
+        }
+        let (mut manifest, mut catalog) = (Manifest::empty(Format::Two), Catalog::default());
+        for (partition, state, slice) in slices {
+            catalog.slices.entry(partition).or_default().push((number, slice));
+            let copy = SavedCopy { state, end: slice.sequences().end, retained: None };
+            manifest.copies.insert(partition, copy);
+        }
         manifest.ticks = Ticks::Slices(catalog);
-        let (name, limit) = (reading.stream.manifest(), reading.limit);
         reading.replay.begin(&manifest).map_err(|error| refused(&name, error, limit))?;
         reading.load(&mut manifest, recovered)?;
         reading.replay.resume(&manifest).map_err(|error| refused(&name, error, limit))
+    }
+
+    /// The files in the manifest of a stream, if it can be read.
+    fn named(&self, stream: Stream) -> Option<BTreeMap<Kind, SavedFile>> {
+        let name = self.found.stored(stream.manifest());
+        Some(Manifest::unseal(&name, &self.found.disk.read(&name).ok()?).ok()?.value.files())
     }
 
     /// The name of a symbol, if the journal has it in a file that can be read.

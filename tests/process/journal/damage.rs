@@ -47,14 +47,19 @@ fn repair_flipped_bit(mut site: Site, ending: &str) {
     assert_repaired(&mut site);
 }
 
+/// Waits until a node with a short log writes no checkpoint. A start does not read the files of one
+/// that a kill has interrupted.
+pub fn wait_last_checkpoint(site: &mut Site, node: usize) {
+    wait_checkpoint(site, node);
+    site.until("no checkpoint is due", |site| {
+        (site.status(node)?["journal"]["counters"]["log_bytes"].as_u64()? < 64 << 10).then_some(())
+    });
+}
+
 fn with_checkpoint() -> Site {
     let mut site = journaled(3, SHORT_LOG);
     feed(&site, ROWS);
-    wait_checkpoint(&mut site, 2);
-    // A start does not read the files of a checkpoint that a kill has interrupted.
-    site.until("no checkpoint is due", |site| {
-        (journal(site, 2)["counters"]["log_bytes"].as_u64()? < 64 << 10).then_some(())
-    });
+    wait_last_checkpoint(&mut site, 2);
     site
 }
 

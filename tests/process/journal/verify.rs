@@ -1,6 +1,6 @@
 //! `journal verify` repairs what memory has, and names what no copy has.
 
-use super::damage::flip_bit;
+use super::damage::{flip_bit, wait_last_checkpoint};
 use super::{
     SHORT_LOG, assert_no_loss, assert_rows, crash, feed, file, journal, journaled, kill_all,
     wait_checkpoint,
@@ -55,19 +55,25 @@ fn verify_names_the_ticks_that_no_copy_has() {
     site.run(0, &VERIFY).code(0);
 }
 
+/// The second time, two files have the same ticks under different sequences.
 #[test]
-fn checkpoint_that_turns_up_again_is_kept_and_restored() {
+fn checkpoints_that_turn_up_again_are_restored_once() {
     let mut site = at_rest();
-    kill_all(&mut site);
-    let (file, away) = (site.nodes[0].disk().files(".ticks").remove(0).1, site.path().join("away"));
-    fs::rename(&file, &away).unwrap();
-    site.start([0]);
-    site.wait_calm();
-    site.run(0, &VERIFY).code(1);
-    fs::rename(&away, &file).unwrap();
-    crash(&mut site);
-    site.wait_calm();
     let data_dir = site.path().join("a");
-    site.run(0, &["journal", "restore", data_dir.to_str().unwrap()]).code(0);
-    assert_rows(&mut site, ROWS);
+    site.nodes[0].config = SHORT_LOG.into();
+    for _ in 0..2 {
+        crash(&mut site);
+        wait_last_checkpoint(&mut site, 0);
+        kill_all(&mut site);
+        let files = site.nodes[0].disk().files(".ticks");
+        files.iter().for_each(|(_, it)| fs::rename(it, it.with_extension("away")).unwrap());
+        site.start([0]);
+        site.wait_calm();
+        site.run(0, &VERIFY).code(1);
+        files.iter().for_each(|(_, it)| fs::rename(it.with_extension("away"), it).unwrap());
+        crash(&mut site);
+        site.wait_calm();
+        site.run(0, &["journal", "restore", data_dir.to_str().unwrap()]).code(0);
+        assert_rows(&mut site, ROWS);
+    }
 }

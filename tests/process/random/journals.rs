@@ -169,6 +169,7 @@ fn rot_at_night(o: &mut Operator) {
                 o.note(format!("a bit flips in {}", file.display()));
                 o.site.nodes[node].disk().flip_bit(&file, |_| MAGIC_BYTES + o.rng.below(50));
                 spoiled.extend(ticks);
+                o.rotten.extend(file.file_name().map(|name| name.display().to_string()));
             }
         }
     }

@@ -36,6 +36,8 @@ pub struct Operator<'a> {
     pub may_report_loss: bool,
     /// Whether the current operation is one in which nodes may log errors.
     pub may_log_errors: bool,
+    /// The names of the files in which a start may find damage.
+    pub rotten: Vec<String>,
     subscriber: Option<Subscriber>,
     /// How many bytes of each log were checked.
     checked: Vec<usize>,
@@ -79,6 +81,7 @@ impl<'a> Operator<'a> {
             snapshot: None,
             may_report_loss: false,
             may_log_errors: false,
+            rotten: Vec::new(),
             subscriber: None,
             checked: vec![0; nodes],
             begun: now(),
@@ -232,8 +235,10 @@ impl<'a> Operator<'a> {
         let status = self.site.status(node)?;
         let gaps = &status["gaps"];
         if self.settings.has("reports") {
-            let damage = &status["journal"]["damage"][0];
-            assert!(damage.is_null(), "damage without a cause: {damage}");
+            for damage in status["journal"]["damage"].as_array().into_iter().flatten() {
+                let has_cause = self.rotten.iter().any(|name| damage.to_string().contains(name));
+                assert!(has_cause, "damage without a cause: {damage}");
+            }
             let has_loss = gaps["lost"].as_array().is_some_and(|lost| !lost.is_empty());
             assert!(self.may_report_loss || !has_loss, "a false loss in the status: {gaps}");
             if gaps["returning"] == 0

@@ -17,7 +17,8 @@ use zepto_console::format;
 use zepto_console::table::{Table, or_dash};
 
 /// What the nodes of a cluster without journal say.
-const OFF: &str = "off, so a crash of all copies loses ticks; `zepto-host journal on` changes that";
+pub(super) const OFF: &str =
+    "off, so a crash of all copies loses ticks; `zepto-host journal on` changes that";
 
 /// Switch the journal on, show it, or get ticks out of it
 #[derive(Args, Clone, Debug)]

@@ -1,5 +1,6 @@
 //! `zepto-host journal verify`: has all nodes read their files, and shows what is damaged.
 
+use super::journal::OFF;
 use crate::cluster::ClusterArgs;
 use crate::progress;
 use futures_util::future::join_all;
@@ -18,6 +19,9 @@ type Found = Result<Verification, String>;
 /// Runs the command.
 pub(super) async fn run(cluster: &ClusterArgs) -> Result<(), Failure> {
     let (client, members) = (cluster.client()?, cluster.status(WHAT).await?.members);
+    if !cluster.explain(WHAT, client.has_journal().await)? {
+        return Err(Failure::failed(&cluster.doing(WHAT), format!("the journal is {OFF}")));
+    }
     let bar = progress::bar(Some(0), progress::BYTES);
     let verify = async |member: &MemberStatus| -> Found {
         if member.state == MemberState::Dead {
@@ -75,7 +79,7 @@ fn missing(one: &MissingTicks) -> String {
     });
     let symbols = Vec::from_iter(symbols.chain(one.has_more_symbols.then(|| "others".into())));
     let advice = match one.is_lost {
-        true => "no copy had them; load them again with `zepto-host feed --overlap skip`",
+        true => "no copy had them; load these times with `zepto-host feed --overlap skip`",
         false => "another copy may have them; start all nodes",
     };
     format!(

@@ -228,9 +228,9 @@ fn damage(journal: &JournalStatus) -> Option<String> {
     let first = journal.damage.first()?;
     Some(format!(
         "this node found damage in {} of its journal when it started ({first}); other copies \
-         replace the ticks where there are any; `zepto-host journal restore` sends what the \
-         damaged files still have; if days lack ticks even then, load their files with \
-         `zepto-host feed --overlap skip`; check the disk of {}",
+         replace the ticks where there are any; only if `zepto-host losses` shows a loss, \
+         `zepto-host journal restore` sends what the damaged files still have; if days lack ticks \
+         even then, load their files with `zepto-host feed --overlap skip`; check the disk of {}",
         text::counted(journal.damage.len() as u64, "file"),
         journal.dir
     ))

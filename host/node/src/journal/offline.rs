@@ -141,7 +141,7 @@ impl OfflineJournal {
             report.damage.push("the file `journal` is lost, so whole shards may be missing".into());
         }
         for shard in shards {
-            let source = Source { generation, shard, is_loose: false };
+            let source = Source { generation, shard, loose: None };
             let Replayed { reader, parts, .. } = self.replay(source, &mut report)?;
             self.blocks((&reader, &parts), table, &mut report, &mut take)?;
         }

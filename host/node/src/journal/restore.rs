@@ -34,17 +34,18 @@ impl OfflineJournal {
                 Err(error) => report.damage.push(text(error)),
             }
         }
-        for (generation, shards) in self.salvage.generations() {
-            let has_all = has_current || Some(generation) != self.salvage.current();
-            let both = |shard| [false, true].map(|is_loose| Source { generation, shard, is_loose });
-            for source in shards.into_iter().flat_map(both).filter(|it| has_all || it.is_loose) {
-                let mut replayed = self.replay(source, &mut report)?;
-                if has_current {
-                    // The node may have followed another history of the control log.
-                    replayed.deleted.clear();
-                }
-                self.merge_shard(replayed, &mut merge, &mut report)?;
+        let mut generations = self.salvage.generations();
+        generations.retain(|one, _| has_current || Some(*one) != self.salvage.current());
+        let whole = generations.into_iter().flat_map(|(generation, shards)| {
+            shards.into_iter().map(move |shard| Source { generation, shard, loose: None })
+        });
+        for source in whole.chain(self.salvage.loose()) {
+            let mut replayed = self.replay(source, &mut report)?;
+            if has_current {
+                // The node may have followed another history of the control log.
+                replayed.deleted.clear();
             }
+            self.merge_shard(replayed, &mut merge, &mut report)?;
         }
         let merged = merge.finish().map_err(text)?;
         for name in done.iter().filter(|_| is_own) {

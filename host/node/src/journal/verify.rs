@@ -42,8 +42,8 @@ impl NodeJournal {
         if let Some(why) = self.failure() {
             return Err(refused(Refusal::LimitReached, &why));
         }
-        let off = "it has no journal; `zepto-host journal on` gives it one";
-        let journal = self.journal.get().ok_or_else(|| refused(Refusal::LimitReached, off))?;
+        let off = "it has not begun a journal";
+        let journal = self.journal.get().ok_or_else(|| refused(Refusal::NotReady, off))?;
         if begins {
             journal.scrub(Pace::Fast);
         }
