@@ -137,6 +137,11 @@ pub fn run(settings: Settings, args: &MovesArgs) -> Result<()> {
         let mut kills = args.kill && matches!(change, Change::Join);
         let waited = wait_until("the moves", MOVED_WITHIN, || {
             check_interrupted()?;
+            // A report of all moves takes the nodes long, and would be measured, too.
+            let is_filling = |assignment: &Assignment| assignment.filling().next().is_some();
+            if !kills && client.view().placement().assignments.iter().any(is_filling) {
+                return Ok(false);
+            }
             let (_, runtime) = nodes.with_runtime()?;
             let jobs = runtime.block_on(client.jobs(false, ANSWER_WITHIN));
             let Ok(jobs) = jobs else { return Ok(false) };

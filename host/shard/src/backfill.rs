@@ -27,6 +27,9 @@ use zepto_transport::Transport;
 /// Attempts of a replica without room before an optional copy is given up: about a second. Only
 /// replicas that cannot be asked for room get them (see [`super::room`]).
 const REFUSALS_MAX: u32 = 10;
+/// Pause after a step that had nothing to send, for each copy that fetches. A step looks at all of
+/// them, and a move has hundreds.
+const REST_FOR: Duration = Duration::from_micros(2);
 
 /// How copies may be sent in one step.
 pub(super) struct Allowance<'a> {
@@ -76,6 +79,8 @@ pub(super) struct Backfill {
     waiting: usize,
     /// Ticks that will wait there once they are sent.
     expected: usize,
+    /// The time of the next step.
+    pub rests_until: Nanos,
 }
 
 /// Backfills and repairs that have not started. Repairs go first: producers wait for them, while a
@@ -294,6 +299,17 @@ impl Backfill {
         self.jobs.values().any(|job| job.is_unsaved(&self.saved))
     }
 
+    /// The question about the replica's disk for the slot with this index, if one is due.
+    fn question(&mut self, index: u64, now: Nanos) -> Option<Control> {
+        if self.saved.below.is_some() && !self.has_unsaved() {
+            return None;
+        }
+        let is_awaited = |job: &Job| job.counts_when_complete && job.is_unsaved(&self.saved);
+        let has_more = self.jobs.values().any(|job| job.supply().is_some());
+        let may_wait = has_more && !self.jobs.values().any(is_awaited);
+        self.saved.question(index, now, may_wait)
+    }
+
     /// How far the copies are that are being filled.
     pub fn progress(&self, to: NodeId) -> impl Iterator<Item = CopyProgress> + '_ {
         let queued = self.queued.fills.keys().map(move |partition| CopyProgress {
@@ -401,11 +417,9 @@ impl<T: Transport> ReplicaLane<T> {
         }
         let before = self.head();
         let limit = before + FILL_BATCH as u64;
-        let is_unknown = self.backfill.saved.below.is_none() || self.backfill.has_unsaved();
         if allowance.pages.is_some()
-            && is_unknown
             && self.has_slot()
-            && let Some(question) = self.backfill.saved.question(before, now)
+            && let Some(question) = self.backfill.question(before, now)
         {
             self.push(&question.slot());
         }
@@ -417,6 +431,9 @@ impl<T: Transport> ReplicaLane<T> {
         let sent = (self.head() - before) as usize;
         if sent > 0 {
             self.publish();
+        } else {
+            let fetching = self.backfill.jobs.values().filter_map(Job::supply).count();
+            self.backfill.rests_until = now.after(REST_FOR * fetching as u32);
         }
         sent
     }

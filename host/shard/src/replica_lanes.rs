@@ -495,7 +495,7 @@ impl<T: Transport> ReplicaLanes<T> {
             view.as_ref().is_some_and(|view| is_optional(view.placement(), me, partition))
         };
         self.pace.advance(now);
-        for lane in &mut self.lanes {
+        for lane in self.lanes.iter_mut().filter(|lane| now >= lane.backfill.rests_until) {
             let (ticks, is_limited) = (self.pace.ticks(), self.pace.is_limited());
             let mut allowance =
                 Allowance { is_optional: &is_optional, ticks, is_limited, pages: self.pages };
@@ -519,12 +519,13 @@ impl<T: Transport> ReplicaLanes<T> {
         for lane in &mut self.lanes {
             let before = lane.acknowledged();
             let answers = lane.poll(ledger);
-            has_news |= lane.acknowledged() != before;
+            let is_further = lane.acknowledged() != before;
+            has_news |= is_further;
             refused.extend(answers.refused.into_iter().map(|refused| (lane.number, refused)));
             if answers.is_closed {
                 closed.push(lane.number);
             }
-            if lane.backfill.acknowledge(lane.acknowledged(), &mut counts) {
+            if is_further && lane.backfill.acknowledge(lane.acknowledged(), &mut counts) {
                 self.changed = true;
             }
         }

@@ -329,7 +329,8 @@ impl Placement {
     /// Whether another copy may still take the place of the owner's. Until the owner has released
     /// that, it takes no tick and begins no fill.
     pub fn is_unreleased(&self, partition: PartitionId) -> bool {
-        self.journals.has_eligible(partition) || self.claims(partition).next().is_some()
+        self.journals.has_eligible(partition)
+            || !self.recovery.evidence.surplus.is_empty() && self.claims(partition).next().is_some()
     }
 
     /// All such partitions.
