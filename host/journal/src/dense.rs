@@ -22,18 +22,21 @@ pub(crate) fn encode(records: &[Slot], bytes: &mut [u8]) -> usize {
 
 #[inline(always)]
 fn encode_each(records: &[Slot], bytes: &mut [u8]) -> usize {
-    let (mut before, mut used) = (&[0; 8], 0);
-    for record in records {
+    let Some(&first) = records.first() else { return 0 };
+    let (mut next, mut used) = (first, 0);
+    for (at, record) in records.iter().enumerate() {
+        // Many machines let no load pass a store whose address is still unknown, so loads go first.
+        let (changes, after) = (next, records.get(at + 1).unwrap_or(record));
+        next = core::array::from_fn(|word| record[word] ^ after[word]);
         let (window, mut end, mut lengths) = (&mut bytes[used..][..RECORD_BYTES_MAX], 4, 0);
-        for word in 0..record.len() {
-            let change = record[word] ^ before[word];
+        for (word, change) in changes.into_iter().enumerate() {
             let length = (u64::BITS + 7 - change.leading_zeros()) / 8;
             window[end..end + 8].copy_from_slice(&change.to_le_bytes());
             end += length as usize;
             lengths |= length << (4 * word);
         }
         window[..4].copy_from_slice(&u32::to_le_bytes(lengths));
-        (before, used) = (record, used + end);
+        used += end;
     }
     used
 }

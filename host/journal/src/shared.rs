@@ -128,7 +128,7 @@ pub(crate) struct Unsynced {
     /// The files that were written to.
     pub files: Vec<LogFile>,
     pub has_new_file: bool,
-    /// Whether a shard waits.
+    /// Whether a shard waits, or much was written.
     pub is_wanted: bool,
 }
 

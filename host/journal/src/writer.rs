@@ -21,6 +21,8 @@ use zepto_core::slot::{SLOT_BYTES, Slot};
 
 /// Bytes between two looks at the free space.
 const LOOK_EVERY_BYTES: u64 = 2 << 20;
+/// Bytes after which the log is synced in any case, so that the sync at the end of a load is short.
+const SYNC_EVERY_BYTES: u64 = 8 << 20;
 /// Pause before a block is written again that has found no room.
 const AGAIN_AFTER: Duration = Duration::from_millis(200);
 /// Intervals of log that may be written during one checkpoint, or a dense log of all ticks.
@@ -108,6 +110,8 @@ impl Writer {
     fn finish(&mut self, log: &Log, block: Block, end: u64, next: Option<LogFile>) {
         let Block { mut records, wants_sync, image, .. } = block;
         debug_assert!((self.file.start..=end).contains(&log.written.load(Relaxed)));
+        let wants_sync =
+            wants_sync || end / SYNC_EVERY_BYTES > log.written.load(Relaxed) / SYNC_EVERY_BYTES;
         log.written.store(end, Release);
         let was_synced = {
             let mut unsynced = log.unsynced.locked();
