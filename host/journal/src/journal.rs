@@ -227,7 +227,30 @@ impl Journal {
         }
     }
 
-    /// How far that is, and what is damaged.
+    /// Returns a function that asks for checkpoints of all that the logs have now, and tells
+    /// whether one is still to come. Damage to a log costs all its later ticks, and to a checkpoint
+    /// only a chunk.
+    pub fn empty_logs(&self) -> impl Fn() -> bool + '_ {
+        let logs = &self.shared.logs;
+        let ends = Vec::from_iter(logs.iter().map(|log| log.written.load(Relaxed)));
+        move || {
+            let can_write = self.failure().is_none() && !self.is_full() && !self.lacks_room();
+            let mut is_coming = false;
+            for (log, end) in logs.iter().zip(&ends) {
+                if can_write
+                    && log.is_converted.load(Relaxed)
+                    && log.checkpoint.load(Relaxed) < *end
+                {
+                    log.is_checkpoint_owed.store(true, Relaxed);
+                    log.wake(Worker::Shard);
+                    is_coming = true;
+                }
+            }
+            is_coming
+        }
+    }
+
+    /// How far the reading of the files is, and what is damaged.
     pub fn findings(&self) -> Findings {
         let all = self.shared.logs.iter().map(|log| log.findings.locked().clone());
         all.fold(Findings::default(), Findings::merge)

@@ -371,6 +371,9 @@ impl Node {
                 && own.secure_files(joined, patience).await
                 && journal::sync::shards(&joined.shards, 0, END_WITHIN.min(patience)).await;
             if let Some(abandoned) = &mut abandoned {
+                if is_journaled {
+                    own.write_last_checkpoint(patience).await;
+                }
                 (abandoned.is_journaled, abandoned.has_journal) = (is_journaled, own.is_complete());
                 save(snapshots, abandoned, interrupt.clone()).await;
             }

@@ -1,4 +1,5 @@
-//! Notices files of the journal that another program has removed or replaced.
+//! Notices files of the journal that another program has removed or replaced, and leaves them in
+//! good order at a stop.
 
 use super::NodeJournal;
 use crate::context::Joined;
@@ -6,13 +7,15 @@ use core::time::Duration;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use tokio::task::spawn_blocking;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use zepto_control::ControlLog;
 use zepto_core::text;
 
 /// Time for the check of a stopping node, and for writing all its ticks again.
 const CHECK_WITHIN: Duration = Duration::from_secs(10);
 const REWRITE_WITHIN: Duration = Duration::from_mins(10);
+/// Time for the last checkpoint. Without it, the log has the ticks.
+const CHECKPOINT_WITHIN: Duration = Duration::from_secs(3);
 /// Time between two questions whether they are written.
 const POLL_EVERY: Duration = Duration::from_millis(20);
 
@@ -60,5 +63,15 @@ impl NodeJournal {
             !journal.is_rewriting() && journal.failure().is_none()
         };
         timeout(REWRITE_WITHIN.min(patience), rewritten).await == Ok(true) && is_checked
+    }
+
+    /// Puts the ticks of the logs into checkpoints, which other copies can mend.
+    pub async fn write_last_checkpoint(&self, patience: Duration) {
+        let Some(journal) = self.journal.get() else { return };
+        let (is_coming, until) =
+            (journal.empty_logs(), Instant::now() + CHECKPOINT_WITHIN.min(patience));
+        while Instant::now() < until && is_coming() {
+            sleep(POLL_EVERY).await;
+        }
     }
 }

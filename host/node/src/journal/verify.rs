@@ -15,11 +15,13 @@ use zepto_rpc::HandlerError;
 /// Seconds until the first reading, and between two. A start does not read every byte.
 const FIRST_AFTER_S: u64 = 600;
 const EVERY_S: u64 = 24 * 3_600;
+/// Seconds after which the ticks of a quiet log go into a checkpoint.
+const CHECKPOINT_EVERY_S: u64 = 600;
 /// Groups of missing ticks in an answer, and symbols of each.
 const GROUPS_MAX: usize = 100;
 const SYMBOLS_MAX: usize = 16;
 
-/// Decides when the files are read without a request.
+/// Decides when files are read without a request, and when quiet logs are emptied.
 #[derive(Default)]
 pub(super) struct Schedule {
     copies: u8,
@@ -28,6 +30,9 @@ pub(super) struct Schedule {
 impl Schedule {
     /// Call it every second. With fewer copies, a file may have become the only one with its ticks.
     pub fn step(&mut self, journal: &Journal, second: u64, copies: u8) {
+        if (second + 1).is_multiple_of(CHECKPOINT_EVERY_S) {
+            journal.empty_logs()();
+        }
         if core::mem::replace(&mut self.copies, copies) > copies {
             journal.scrub(Pace::Fast);
         } else if second % EVERY_S == FIRST_AFTER_S && journal.findings().pace.is_none() {
