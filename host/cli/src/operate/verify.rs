@@ -46,6 +46,12 @@ pub(super) async fn run(cluster: &ClusterArgs) -> Result<(), Failure> {
     }
     cluster.print(&json!({ "nodes": nodes }), &text.join("\n"))?;
     if unsound.is_empty() {
+        if !cluster.explain(WHAT, client.recovery().await)?.losses.is_empty() {
+            eprintln!(
+                "zepto-host: warning: the files are sound now, but ticks may have been lost \
+                 earlier; `zepto-host losses` names their symbols"
+            );
+        }
         return Ok(());
     }
     let why = format!("the journal is damaged or was not checked on {}", unsound.join(", "));

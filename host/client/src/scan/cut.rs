@@ -118,7 +118,9 @@ impl Owners {
             };
             if is_final || Instant::now() >= until {
                 for owner in left.iter().filter_map(|partition| self.view.owner(partition)) {
-                    let moving = || Failed::moving(owner, "its partitions kept moving".into());
+                    let moving = || {
+                        Failed::moving(owner, self.view.placement().why_unserved(owner.id).into())
+                    };
                     failures.entry(owner.name.clone()).or_insert_with(moving);
                 }
                 break failures.into_values().filter(|_| !left.is_empty());

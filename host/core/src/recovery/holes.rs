@@ -88,7 +88,15 @@ impl Placement {
         self.mending_since(partition).is_some()
     }
 
-    /// The entry with which that began.
+    /// Why the partitions of a running owner may not have answered.
+    pub fn why_unserved(&self, owner: NodeId) -> &'static str {
+        match self.owned_by(owner).any(|partition| self.is_mending(partition)) {
+            true => "it is mending damaged files from other copies, which needs room on its disk",
+            false => "its partitions kept moving during the query",
+        }
+    }
+
+    /// The entry with which the mending of a partition began.
     pub fn mending_since(&self, partition: PartitionId) -> Option<Epoch> {
         Some(self.journals.holes.mending.get(&partition)?.0)
     }

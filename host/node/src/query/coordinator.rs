@@ -268,7 +268,7 @@ fn unavailable(missing: Missing) -> Failed {
 fn still_moving(view: &View, owner: Option<NodeId>) -> Failed {
     let member = owner.and_then(|owner| view.placement().member(owner));
     let node = member.map_or_else(|| no_owner().node, |member| member.name.clone());
-    let why = "its partitions kept moving during the query";
+    let why = view.placement().why_unserved(owner.unwrap_or_default());
     (Missing { node, why: why.into() }, refused(Refusal::NotReady, why))
 }
 
