@@ -11,6 +11,10 @@ use zepto_load::overlap::{Counts, Overlap};
 pub const WAITS_FOR_TURN: &str =
     "waiting for another command that compares or replaces ticks of the same table";
 
+/// What follows a number of old ticks that were not sent.
+pub const WITHOUT_ROOM: &str = "from before the stored ticks stayed out, since retention would drop \
+    newer ones instead; to keep both, raise the limits under [retention] first";
+
 /// The flag.
 #[derive(Args, Clone, Copy, Debug)]
 pub struct OverlapArgs {
@@ -34,6 +38,7 @@ pub fn add_json(object: &mut Value, counts: &Counts) {
     object["stored_before"] = json!(counts.stored_before);
     object["deleted_since"] = json!(counts.deleted_since);
     object["missing"] = json!(counts.missing);
+    object["without_room"] = json!(counts.without_room);
     object["overlapping"] = json!(counts.unchecked.is_none().then_some(counts.overlapping));
     object["replaced"] = json!(counts.replaced);
 }
@@ -44,6 +49,7 @@ pub fn clauses(counts: &Counts) -> String {
         (counts.stored_before, "stored before"),
         (counts.deleted_since, "deleted since"),
         (counts.missing, "missing"),
+        (counts.without_room, "without room"),
         (counts.replaced, "replaced"),
     ];
     let shown = all.iter().filter(|(ticks, _)| *ticks > 0);
@@ -92,6 +98,7 @@ pub fn warnings(name: &str, counts: &Counts, overlap: Overlap) -> Vec<String> {
                 Flag::With("overlap", "skip")
             ),
         ),
+        (counts.without_room, WITHOUT_ROOM.into()),
         (
             counts.concurrent,
             format!(

@@ -16,7 +16,7 @@ pub(crate) struct Deleted {
     selectors: Vec<Selector>,
     /// By table, symbol and period: the indexes of the selectors that concern it.
     groups: BTreeMap<(u16, u32, u64), Vec<usize>>,
-    /// The selectors of single ticks that have taken theirs.
+    /// The selectors of single ticks that have taken theirs, or others that have spared a tick.
     spent: BTreeSet<usize>,
 }
 
@@ -44,6 +44,22 @@ impl Deleted {
         });
         self.spent = spent;
         is_taken
+    }
+
+    /// Notes a tick that the cluster has: the deletions of its times were before it came.
+    pub fn note_stored(&mut self, tick: &Tick) {
+        let mut spent = core::mem::take(&mut self.spent);
+        self.any(tick, |index, selector| {
+            spent.extend(selector.single.is_none().then_some(index));
+            false
+        });
+        self.spent = spent;
+    }
+
+    /// The deletions that may have been later than those ticks.
+    pub fn into_later(self) -> impl Iterator<Item = Selector> {
+        let all = self.selectors.into_iter().enumerate();
+        all.filter(move |(index, _)| !self.spent.contains(index)).map(|(_, selector)| selector)
     }
 
     fn any(&mut self, tick: &Tick, mut accepts: impl FnMut(usize, &Selector) -> bool) -> bool {

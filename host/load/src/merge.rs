@@ -5,6 +5,7 @@
 
 use crate::deleted::Deleted;
 use crate::overlap::compare::{Comparison, Equality};
+use crate::overlap::room::Room;
 use crate::overlap::{Names, OverlapError};
 use zepto_client::blocking::Blocking;
 use zepto_client::message::{KnownDeletions, Operation};
@@ -44,6 +45,8 @@ pub struct Merged {
     pub deleted: u64,
     /// Those that a deletion selects which may be earlier or later. They were not sent.
     pub undecided: u64,
+    /// Those for which retention would have dropped newer ones. They were not sent.
+    pub without_room: u64,
     /// Whether a source may be older than the deletions that the cluster remembers.
     pub may_undelete: bool,
 }
@@ -57,8 +60,8 @@ pub struct Merge<'a> {
     deleted: Option<u64>,
     /// The deletions after that.
     later: Deleted,
-    /// Whether ticks of the source are [`Merged::undecided`].
-    has_undecided: bool,
+    /// Whether ticks of the source are [`Merged::undecided`] or [`Merged::without_room`].
+    has_rest: bool,
     /// The batch: whole series of one table. The symbol of a tick is a place among the names.
     names: Vec<String>,
     ticks: Vec<Tick>,
@@ -77,7 +80,7 @@ impl<'a> Merge<'a> {
             deletions,
             deleted,
             later,
-            has_undecided: false,
+            has_rest: false,
             names,
             ticks,
             merged,
@@ -86,7 +89,7 @@ impl<'a> Merge<'a> {
 
     /// Begins a source that has carried out the deletions up to an index of the log, if known.
     pub fn begin_source(&mut self, deleted: Option<u64>) {
-        (self.deleted, self.has_undecided) = (deleted, false);
+        (self.deleted, self.has_rest) = (deleted, false);
         let later = self.deletions.list.iter().filter(|(at, _)| *at > deleted.unwrap_or(0));
         self.later = Deleted::new(later.map(|(_, selector)| selector.clone()));
     }
@@ -96,7 +99,7 @@ impl<'a> Merge<'a> {
     /// # Errors
     /// Ticks are not in the cluster.
     pub fn end_source(&mut self) -> Result<bool, MergeError> {
-        self.send_batch().map(|()| !self.has_undecided)
+        self.send_batch().map(|()| !self.has_rest)
     }
 
     /// Adds a tick. Those of a series must come together.
@@ -126,32 +129,40 @@ impl<'a> Merge<'a> {
         Ok(self.merged)
     }
 
+    fn send(&mut self, tick: &Tick) -> Result<(), MergeError> {
+        if self.merged.sent == 0 {
+            self.sending.ask(note_restore)?;
+        }
+        self.sending.take(tick)?;
+        self.merged.sent += 1;
+        self.merged.may_undelete |= self.deleted.unwrap_or(0) < self.deletions.forgotten;
+        Ok(())
+    }
+
     fn send_batch(&mut self) -> Result<(), MergeError> {
         let (names, ticks) = (core::mem::take(&mut self.names), core::mem::take(&mut self.ticks));
         if ticks.is_empty() {
             return Ok(());
         }
         let (ids, count) = (self.sending.producer.symbols(&names, STALLED_AFTER)?, ticks.len());
-        let missing = missing(self.cluster, Names { texts: &names, ids: &ids }, ticks)?;
+        let names = Names { texts: &names, ids: &ids };
+        let missing = missing(self.cluster, names, ticks)?;
         self.merged.present += (count - missing.len()) as u64;
-        let deleted = self.deleted.unwrap_or(0);
-        for tick in missing {
-            let tick = Tick { symbol: ids[tick.symbol as usize], ..tick };
-            if self.later.takes(&tick) {
-                self.has_undecided = self.deleted.is_none();
-                match self.has_undecided {
-                    true => self.merged.undecided += 1,
-                    false => self.merged.deleted += 1,
+        let mut room = Room::new(self.cluster)?;
+        for (sequence, tick) in (0..).zip(missing) {
+            match (self.later.takes(&names.resolve(&tick)), self.deleted) {
+                (true, Some(_)) => self.merged.deleted += 1,
+                (true, None) => {
+                    self.merged.undecided += 1;
+                    self.has_rest = true;
                 }
-                continue;
+                _ if room.is_limited() => room.hold(&Tick { sequence, ..tick })?,
+                _ => self.send(&names.resolve(&tick))?,
             }
-            if self.merged.sent == 0 {
-                self.sending.ask(note_restore)?;
-            }
-            self.sending.take(&tick)?;
-            self.merged.sent += 1;
-            self.merged.may_undelete |= deleted < self.deletions.forgotten;
         }
+        let without_room = room.finish(names, |tick| self.send(&names.resolve(tick)))?;
+        self.merged.without_room += without_room;
+        self.has_rest |= without_room > 0;
         self.sending.settle(STALLED_AFTER)?;
         let refused = self.sending.producer.account().refused;
         refused.into_keys().next().map_or(Ok(()), |reason| Err(MergeError::Refused(reason)))

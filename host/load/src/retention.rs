@@ -8,15 +8,27 @@ use zepto_client::Client;
 use zepto_client::message::Retention;
 use zepto_client::real::Real;
 use zepto_core::env::Env as _;
+use zepto_core::topology::Member;
 use zepto_feed::Row;
 
 /// Time for a node to tell its retention. The feed does not depend on it.
 const ANSWER_WITHIN: Duration = Duration::from_secs(1);
 /// Least bytes of a stored tick.
-const TICK_BYTES_MIN: u64 = 32;
+pub(crate) const TICK_BYTES_MIN: u64 = 32;
 
 /// A limit, and the node that has it.
 pub type Limit = Option<(u64, String)>;
+
+/// The limits of the nodes. Those with older programs do not tell them.
+pub(crate) async fn limits_of(client: &Client) -> Vec<(Retention, Member)> {
+    let view = client.view();
+    let members = view.placement().members.iter().filter(|member| member.can_hold());
+    let answers = members.map(|member| async {
+        let told = client.retention_at(&member.address, ANSWER_WITHIN).await;
+        (told.unwrap_or_default(), member.clone())
+    });
+    join_all(answers).await
+}
 
 /// Compares the rows of one feed with the lowest limits of the nodes.
 pub struct Watch {
@@ -38,19 +50,13 @@ pub struct Watch {
 }
 
 impl Watch {
-    /// Asks the nodes for their limits. Those with older programs do not tell them.
+    /// Asks the nodes for their limits.
     pub async fn begin(client: &Client, target: &Target) -> Self {
-        let view = client.view();
-        let members = view.placement().members.iter().filter(|member| member.can_hold());
-        let answers = members.map(|member| async {
-            let told = client.retention_at(&member.address, ANSWER_WITHIN).await;
-            (told.unwrap_or_default(), member.name.clone())
-        });
-        let nodes = join_all(answers).await;
+        let (view, nodes) = (client.view(), limits_of(client).await);
         let lowest = |of: fn(&Retention) -> Option<u64>| {
-            nodes.iter().filter_map(|(limits, name)| Some((of(limits)?, name.clone()))).min()
+            nodes.iter().filter_map(|(limits, node)| Some((of(limits)?, node.name.clone()))).min()
         };
-        let add = |sum: u64, (limits, _): &(Retention, String)| sum.checked_add(limits.bytes_max?);
+        let add = |sum: u64, (limits, _): &(Retention, Member)| sum.checked_add(limits.bytes_max?);
         let copies = u64::from(view.placement().copies).min(nodes.len() as u64);
         Self {
             clock: Real::new(),

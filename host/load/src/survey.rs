@@ -180,20 +180,35 @@ impl<'a> Survey<'a> {
     /// Which rows before the position stay out of a comparison.
     ///
     /// A deletion from before the last feed of the file may be older or younger than its rows. It
-    /// counts, unless the loss has left nothing of the file.
+    /// counts, unless the loss has left nothing of the file, or it selects rows that are stored.
     pub fn fed_before(&self, feed: &mut dyn Feed) -> Result<FedBefore, OverlapError> {
         let since = self.from.since.0;
-        let mut has_survivors = false;
-        if self.selectors(|index| index <= since).next().is_some() {
-            let mut stored = Comparison::new(self.cluster, Equality::Market);
-            self.read(feed, self.end(), |names, _, tick| {
+        let mut respected = Vec::from_iter(self.selectors(|index| index > since));
+        let earlier = || self.selectors(move |index| index <= since);
+        if earlier().next().is_some() {
+            let (mut unsure, mut has_survivors) = (Deleted::new(earlier()), false);
+            let mut stored = Comparison::new(self.cluster, Equality::Exact);
+            let Reading { ids, .. } = self.read(feed, self.end(), |names, _, tick| {
                 let is_lost =
                     !self.from.is_kept(names.partition(tick, self.view), self.view.placement());
-                has_survivors = has_survivors || is_lost && stored.may_have(names, tick)?;
+                has_survivors |= is_lost && stored.holds(names, tick)?;
                 Ok(())
             })?;
+            let names = Names { texts: feed.names(), ids: &ids };
+            let others = stored.finish(names, |tick, is_stored| {
+                if is_stored {
+                    unsure.note_stored(&names.resolve(tick));
+                }
+                Ok(())
+            })?;
+            match others {
+                _ if !has_survivors => {}
+                0 => respected.extend(unsure.into_later()),
+                // Another version of the file may have replaced this one, with many equal rows.
+                _ => respected.extend(earlier()),
+            }
         }
-        let respected = Deleted::new(self.selectors(|index| has_survivors || index > since));
+        let respected = Deleted::new(respected);
         Ok(FedBefore {
             position: self.from,
             end: self.end(),

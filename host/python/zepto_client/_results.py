@@ -46,3 +46,5 @@ class Written:
     """Ticks that an earlier call has stored, and that stay deleted."""
     missing: int = 0
     """Ticks that an earlier call has stored, and that are gone for another reason."""
+    without_room: int = 0
+    """Old ticks that were not sent, because retention would have dropped newer ones instead."""

@@ -138,4 +138,5 @@ def _written(texts: list[str]) -> Written:
         replaced=total("replaced"),
         deleted_since=total("deleted_since"),
         missing=total("missing"),
+        without_room=total("without_room"),
     )

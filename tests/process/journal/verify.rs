@@ -5,8 +5,9 @@ use super::{
     SHORT_LOG, assert_no_loss, assert_rows, crash, feed, file, journal, journaled, kill_all,
     wait_checkpoint,
 };
+use rustix::process::Signal;
 use std::fs;
-use zepto_tests::harness::{LONG, Site};
+use zepto_tests::harness::{LONG, Site, data};
 
 const ROWS: u64 = 20_000;
 const VERIFY: [&str; 2] = ["journal", "verify"];
@@ -75,5 +76,62 @@ fn checkpoints_that_turn_up_again_are_restored_once() {
         site.wait_calm();
         site.run(0, &["journal", "restore", data_dir.to_str().unwrap()]).code(0);
         assert_rows(&mut site, ROWS);
+    }
+}
+
+/// Stops the only node, and starts it with a damaged chunk.
+fn rot(site: &mut Site) {
+    site.end([0], Signal::TERM);
+    flip_bit(site, 0, ".ticks");
+    site.start([0]);
+    site.wait_calm();
+}
+
+#[test]
+fn after_a_stop_a_wrong_bit_costs_only_a_chunk() {
+    let mut site = journaled(1, "");
+    feed(&site, ROWS);
+    rot(&mut site);
+    crash(&mut site);
+    site.wait_calm();
+    site.run(0, &VERIFY).reports(&["zepto-host losses"]);
+    assert!((1..=1024).contains(&feed(&site, ROWS)));
+}
+
+#[test]
+fn lost_rows_return_although_an_earlier_deletion_selects_them() {
+    let mut site = journaled(1, "");
+    let wrong = site.path().join("wrong.csv");
+    data::write_made(&wrong, 1..ROWS);
+    site.feed(&wrong).wait(LONG).code(0);
+    site.run(0, &["delete", "--all-symbols", "--yes"]).code(0);
+    feed(&site, ROWS);
+    rot(&mut site);
+    feed(&site, ROWS);
+    assert_rows(&mut site, ROWS);
+}
+
+#[test]
+fn old_ticks_that_are_sent_again_push_out_no_newer_ones() {
+    const MANY: u64 = 15 * ROWS;
+    for limit in ["ticks_per_symbol = 1000", "bytes = \"4MiB\""] {
+        let mut site = journaled(1, &format!("[retention]\n{limit}\n"));
+        feed(&site, ROWS);
+        rot(&mut site);
+        feed(&site, MANY);
+        let count = |site: &Site, more: &[&str]| {
+            site.run(0, &[&["query", "count", "--csv"], more].concat()).code(0).stdout
+        };
+        let old = site.run(0, &["export", "--to", &(data::START_NS + ROWS).to_string()]).code(0);
+        assert_eq!(old.stdout.lines().nth(1), None, "{limit}");
+        let from = (data::START_NS + MANY - ROWS).to_string();
+        let newest = count(&site, &["S1", "--from", &from]);
+        let data_dir = site.path().join("a");
+        site.run(0, &["journal", "restore", data_dir.to_str().unwrap()])
+            .code(1)
+            .reports(&["stayed out"]);
+        let again = site.feed_with(&file(&site, MANY), &["--overlap", "skip"]).wait(LONG).code(0);
+        assert!(again.last_json()["without_room"].as_u64() > Some(MANY / 2), "{limit}");
+        assert_eq!(count(&site, &["S1", "--from", &from]), newest, "{limit}");
     }
 }

@@ -8,6 +8,7 @@ use serde_json::json;
 use zepto_client::sending::Gauges;
 use zepto_console::failure::Failure;
 use zepto_console::format::{count, counted};
+use zepto_console::overlap::WITHOUT_ROOM;
 use zepto_console::signal::Signals;
 use zepto_load::merge::{Merge, Merged};
 use zepto_node::OfflineJournal;
@@ -64,7 +65,7 @@ pub(super) async fn run(args: RestoreArgs) -> Result<(), Failure> {
         journal.restore(Merge::new(&client, deletions, &Gauges::default()), (all, is_own))
     });
     let done = signals.unless_interrupted(work).await?.unwrap_or_else(|it| Err(it.to_string()));
-    let (Merged { sent, present, deleted, undecided, may_undelete }, report) =
+    let (Merged { sent, present, deleted, undecided, without_room, may_undelete }, report) =
         done.map_err(|why| Failure::failed(&doing, format!("{why}; the command can be repeated")))?;
     if may_undelete {
         eprintln!(
@@ -80,6 +81,9 @@ pub(super) async fn run(args: RestoreArgs) -> Result<(), Failure> {
             counted(undecided, "tick")
         );
     }
+    if without_room > 0 {
+        eprintln!("zepto-host: warning: {} {WITHOUT_ROOM}", counted(without_room, "tick"));
+    }
     let sentence = format!(
         "{} brought back, {} already there, {} deleted since; when nothing is missing any more, run \
          `zepto-host losses --clear`",
@@ -87,8 +91,10 @@ pub(super) async fn run(args: RestoreArgs) -> Result<(), Failure> {
         count(present),
         count(deleted)
     );
-    let object =
-        json!({"ticks": sent, "present": present, "deleted": deleted, "undecided": undecided});
+    let object = json!({
+        "ticks": sent, "present": present, "deleted": deleted, "undecided": undecided,
+        "without_room": without_room,
+    });
     cluster.print(&object, &sentence)?;
     report.faults().map_or(Ok(()), |why| Err(Failure::failed(&doing, why)))
 }

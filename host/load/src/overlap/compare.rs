@@ -8,6 +8,7 @@ use super::{Names, OverlapError, Passed, grown};
 use std::collections::BTreeMap;
 use zepto_client::ClientError;
 use zepto_client::blocking::Blocking;
+use zepto_client::query::Summary;
 use zepto_client::scan::Selection;
 use zepto_core::Tick;
 use zepto_core::hash::mix;
@@ -115,7 +116,8 @@ impl<'a> Comparison<'a> {
     pub fn may_have(&mut self, names: Names<'_>, tick: &Tick) -> Result<bool, ClientError> {
         let bounds = grown(&mut self.bounds, tick.table.into());
         if bounds.len() <= tick.symbol as usize {
-            bounds.extend(bounds_of(self.cluster, tick.table, &names.texts[bounds.len()..])?);
+            let stored = summaries_of(self.cluster, tick.table, &names.texts[bounds.len()..])?;
+            bounds.extend(stored.map(|it| it.first_time_ns.zip(it.last_time_ns)));
         }
         let has = |(first_ns, last_ns)| (first_ns..=last_ns).contains(&tick.event_time_ns);
         Ok(bounds[tick.symbol as usize].is_some_and(has))
@@ -179,19 +181,19 @@ impl<'a> Comparison<'a> {
     }
 }
 
+/// What the cluster has of some symbols, in their order.
 #[cold]
-fn bounds_of(
+pub(super) fn summaries_of(
     cluster: Blocking<'_>,
     table: u16,
     names: &[String],
-) -> Result<Vec<Option<(u64, u64)>>, ClientError> {
+) -> Result<impl Iterator<Item = Summary>, ClientError> {
     let summaries = cluster.persist(async || {
         let selection = Selection { table, ..Selection::of(names.to_vec()) };
         cluster.client.uncounted_scan(None, selection).await?.summaries().await
     })?;
     let summaries = BTreeMap::from_iter(summaries);
-    let of = |name| summaries.get(name).and_then(|it| it.first_time_ns.zip(it.last_time_ns));
-    Ok(names.iter().map(of).collect())
+    Ok(names.iter().map(move |name| summaries.get(name).cloned().unwrap_or_default()))
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 
 use super::compare::{Comparison, Equality};
 use super::extent::Extent;
+use super::room::Room;
 use super::{Counts, Names, OverlapError, Passed, Replacement, record, review};
 use crate::deleted::Deleted;
 use core::time::Duration;
@@ -9,7 +10,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use zepto_client::blocking::Blocking;
 use zepto_client::scan::{Cut, Selection};
-use zepto_client::sending::Sending;
+use zepto_client::sending::{STALLED_AFTER, Sending};
 use zepto_client::{ClientError, FeedPosition};
 use zepto_core::Tick;
 use zepto_core::view::View;
@@ -38,6 +39,7 @@ pub struct Gate<'a> {
     pub rows_read: u64,
     /// With a comparison, only missing ticks are sent.
     comparison: Option<Comparison<'a>>,
+    room: Option<Room<'a>>,
     pub(crate) fed_before: Option<FedBefore>,
     /// Deletions that may have taken other rows, of which no position tells.
     pub(crate) suspected: Deleted,
@@ -70,6 +72,7 @@ impl<'a> Gate<'a> {
 
     /// Lets only those ticks through that the cluster lacks.
     pub(crate) fn skip_stored(&mut self, cluster: Blocking<'a>) {
+        self.room = self.checked(Room::new(cluster)).filter(Room::is_limited);
         self.comparison = Some(Comparison::new(cluster, Equality::Market));
         self.skips = true;
     }
@@ -150,6 +153,12 @@ impl<'a> Gate<'a> {
         } else {
             self.counts.revived += u64::from(self.suspected.covers(&names.resolve(tick)));
         }
+        // Once the comparison is over, the input itself may have pushed this tick out.
+        if let Some(room) = &mut self.room
+            && self.comparison.as_ref().is_none_or(|it| it.is_before_stored(tick))
+        {
+            return room.hold(tick);
+        }
         sending.go_to(tick.sequence);
         self.send(sending, names, tick)
     }
@@ -165,6 +174,13 @@ impl<'a> Gate<'a> {
             self.counts.stored_before += u64::from(is_stored);
             if is_stored { Ok(()) } else { self.take_missing(sending, names, tick) }
         })?;
+        if let Some(room) = self.room.take() {
+            sending.settle(STALLED_AFTER)?;
+            self.counts.without_room = room.finish(names, |tick| {
+                sending.go_to(tick.sequence);
+                self.send(sending, names, tick)
+            })?;
+        }
         Ok(())
     }
 

@@ -13,6 +13,7 @@ pub(crate) mod gate;
 pub(crate) mod record;
 mod replace;
 mod review;
+pub(crate) mod room;
 mod sorter;
 
 pub use gate::Gate;
@@ -59,6 +60,8 @@ pub struct Counts {
     pub deleted_since: u64,
     /// Ticks that were not sent, because they were stored, and that are missing for another reason.
     pub missing: u64,
+    /// Ticks that were not sent, because retention would have dropped newer ones for them.
+    pub without_room: u64,
     /// The least number of the sent ticks that were gone at the end, as by retention.
     pub gone: u64,
     /// Ticks that were sent, although they may have been stored and deleted before.
@@ -77,7 +80,7 @@ pub struct Counts {
 impl Counts {
     /// The ticks that were left out on purpose.
     pub fn left_out(&self) -> u64 {
-        self.stored_before + self.deleted_since + self.missing
+        self.stored_before + self.deleted_since + self.missing + self.without_room
     }
 
     /// Counts a tick of an earlier feed that the cluster no longer has.

@@ -1,0 +1,116 @@
+//! Keeps old ticks from pushing out newer ones.
+//!
+//! Retention drops the ticks of a series in the order in which they were stored. So missing ticks
+//! wait until the end of their input. Of those from before the stored ones, the newest then get
+//! the room that the limits leave.
+
+use super::compare::summaries_of;
+use super::sorter::{Sorted, Sorter};
+use super::{Names, OverlapError, grown};
+use crate::retention::{TICK_BYTES_MIN, limits_of};
+use std::collections::BTreeMap;
+use zepto_client::ClientError;
+use zepto_client::blocking::Blocking;
+use zepto_client::message::Retention;
+use zepto_client::sending::STALLED_AFTER;
+use zepto_core::slot::{slot_of, tick_of};
+use zepto_core::topology::Member;
+use zepto_core::{NodeId, Tick};
+
+/// The part of a limit in bytes that is no room: memory comes and goes in whole segments.
+const SPARE_PART: u64 = 16;
+
+/// The missing ticks of one input, until it is known which of them fit.
+pub(crate) struct Room<'a> {
+    cluster: Blocking<'a>,
+    /// The nodes that limit ticks or bytes.
+    limits: Vec<(Retention, Member)>,
+    /// The newest first.
+    held: Sorter<10>,
+}
+
+impl<'a> Room<'a> {
+    pub fn new(cluster: Blocking<'a>) -> Result<Self, ClientError> {
+        let mut limits =
+            cluster.wait(async { Ok::<_, ClientError>(limits_of(cluster.client).await) })?;
+        limits.retain(|(it, _)| it.bytes_max.or(it.rows_per_series_max).is_some());
+        Ok(Self { cluster, limits, held: Sorter::default() })
+    }
+
+    pub fn is_limited(&self) -> bool {
+        !self.limits.is_empty()
+    }
+
+    pub fn hold(&mut self, tick: &Tick) -> Result<(), OverlapError> {
+        let mut record = [!tick.event_time_ns; _];
+        record[1] = !tick.sequence;
+        record[2..].copy_from_slice(&slot_of(tick));
+        Ok(self.held.push(record)?)
+    }
+
+    /// Gives the held ticks that fit, in the order of their rows, and counts the others. The rest
+    /// of the input must be stored by now.
+    pub fn finish<E: From<OverlapError>>(
+        self,
+        names: Names<'_>,
+        mut give: impl FnMut(&Tick) -> Result<(), E>,
+    ) -> Result<u64, E> {
+        let (mut fitting, others) = self.choose(names)?;
+        while let Some(slot) = fitting.pop().map_err(OverlapError::from)? {
+            give(&tick_of(&slot))?;
+        }
+        Ok(others)
+    }
+
+    fn choose(self, names: Names<'_>) -> Result<(Sorted<8>, u64), OverlapError> {
+        let (view, mut bytes) = (self.cluster.client.view(), self.bytes_left()?);
+        let ticks_max = self.limits.iter().filter_map(|(it, _)| it.rows_per_series_max).min();
+        let (mut held, mut tables) = (self.held.finish()?, Vec::<Vec<_>>::new());
+        let (mut fitting, mut others) = (Sorter::default(), 0);
+        while let Some([_, _, slot @ ..]) = held.pop()? {
+            self.cluster.check()?;
+            let tick = tick_of(&slot);
+            let stored = grown(&mut tables, tick.table.into());
+            if stored.is_empty() {
+                let all = summaries_of(self.cluster, tick.table, names.texts)?;
+                stored.extend(all.map(|it| (it.first_time_ns, it.ticks)));
+            }
+            let ((first_ns, ticks), size) = (&mut stored[tick.symbol as usize], bytes_of(&tick));
+            let copies = view.placement().assignments[names.partition(&tick, &view).0 as usize];
+            let is_full = ticks_max.is_some_and(|most| *ticks >= most)
+                || copies.in_sync().any(|node| bytes.get(&node).is_some_and(|left| *left < size));
+            if is_full && Some(tick.event_time_ns) <= *first_ns {
+                others += 1;
+                continue;
+            }
+            *ticks += 1;
+            for node in copies.in_sync() {
+                bytes.entry(node).and_modify(|left| *left = left.saturating_sub(size));
+            }
+            fitting.push(slot)?;
+        }
+        Ok((fitting.finish()?, others))
+    }
+
+    /// Of the running nodes that have a limit in bytes.
+    fn bytes_left(&self) -> Result<BTreeMap<NodeId, u64>, ClientError> {
+        let client = self.cluster.client;
+        self.cluster.persist(async || {
+            let (view, mut left) = (client.view(), BTreeMap::new());
+            for (limits, Member { id, .. }) in &self.limits {
+                let member = view.placement().member(*id).filter(|it| it.can_hold());
+                if let Some((most, member)) = limits.bytes_max.zip(member) {
+                    let status = client.status_at(&member.address, STALLED_AFTER).await?;
+                    left.insert(*id, (most - most / SPARE_PART).saturating_sub(status.store.bytes));
+                }
+            }
+            Ok(left)
+        })
+    }
+}
+
+/// About what a tick takes in a store.
+fn bytes_of(tick: &Tick) -> u64 {
+    let optional = [tick.receive_time_ns, tick.user[0], tick.user[1]];
+    TICK_BYTES_MIN + 8 * optional.iter().filter(|word| **word != 0).count() as u64
+}
