@@ -21,6 +21,10 @@ impl Topology {
     /// The first broken rule.
     pub fn check(&self) -> Result {
         self.placement.check()?;
+        // No rule for stored jobs: before version 18, two could get the same id.
+        if !self.jobs.iter().is_sorted_by(|a, b| a.id < b.id) {
+            return Err(Violation("jobs are not ordered".into()));
+        }
         let jobs = self.jobs.check(&self.placement);
         let all = jobs.and_then(|()| self.snapshots.check(&self.placement));
         let all = all.and_then(|()| self.placement.returns.check(&self.placement));

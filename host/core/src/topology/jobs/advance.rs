@@ -17,6 +17,11 @@ impl Topology {
     /// Begins the moves of a plan, or refuses all of it.
     pub(in super::super) fn plan(&mut self, epoch: Epoch, plan: &Plan) -> Result {
         self.check_plan(plan)?;
+        let id = if self.version.has_chunks() { self.jobs.next_id(epoch) } else { JobId(epoch.0) };
+        // Operators know their job by the index of its entry.
+        if id.0 != epoch.0 && plan.purpose != Purpose::Balance {
+            return Err(invalid("another job has begun at the same moment; try again"));
+        }
         let mut events = Vec::new();
         for (node, incarnation) in &plan.leave {
             events.extend(self.placement.leave(*node, *incarnation)?);
@@ -44,7 +49,6 @@ impl Topology {
         let job = match running.filter(|_| plan.purpose == Purpose::Balance) {
             Some(job) => job,
             None => {
-                let id = JobId(epoch.0);
                 events.push(Event::JobBegan(id, plan.purpose, trigger));
                 jobs.list.push(Job::new(id, plan.purpose));
                 let last = jobs.list.len() - 1;
@@ -284,9 +288,7 @@ impl Topology {
                 return;
             }
             let jobs = Arc::make_mut(&mut self.jobs);
-            // Several jobs may begin with one entry.
-            let last = jobs.list.last().map_or(0, |job| job.id.0);
-            let mut job = Job::new(JobId(epoch.0.max(last + 1)), purpose);
+            let mut job = Job::new(jobs.next_id(epoch), purpose);
             (job.changed, job.trigger) = (jobs.changed, jobs.trigger);
             job.partitions = partitions as u32;
             jobs.list.push(job);

@@ -320,6 +320,11 @@ pub struct Jobs {
 }
 
 impl Jobs {
+    /// The id of a job that begins with an entry. Several may begin with one.
+    fn next_id(&self, epoch: Epoch) -> JobId {
+        JobId(epoch.0.max(self.list.last().map_or(0, |job| job.id.0) + 1))
+    }
+
     /// All jobs, in the order in which they began.
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = &Job> {
         self.list.iter()
@@ -445,9 +450,6 @@ impl Jobs {
             if !job.open.keys().chain(job.failed.keys()).all(is_known) {
                 return Err("a job moves a partition that does not exist");
             }
-        }
-        if self.list.windows(2).any(|pair| pair[0].id >= pair[1].id) {
-            return Err("jobs are not ordered");
         }
         Ok(())
     }
