@@ -228,7 +228,9 @@ fn lost_control_log(o: &mut Operator) {
     o.start(&[node]);
     o.settle();
     let restore = ["journal", "restore", data_dir.to_str().expect("a path"), "--json"];
-    assert_eq!(o.site.run(node, &restore).code(0).json()["ticks"], 0);
+    let restored = o.site.run(node, &restore);
+    let has_damage = o.rotten.iter().any(|name| restored.stderr.contains(name));
+    assert_eq!(restored.code(has_damage.into()).json()["ticks"], 0);
 }
 
 /// Deletes a range of time, of all symbols or of one. That one may get later ticks meanwhile.

@@ -88,6 +88,9 @@ impl World {
         self.check_survival(&contents)?;
         self.check_rot(&contents)?;
         self.durability.at_end(&contents, true)?;
+        // A damaged log may have lost the record that took a refused tick back.
+        let sound = contents.iter().filter(|it| !levels.is_damaged(it.partition));
+        let sound = Vec::from_iter(sound.cloned());
         for feeder in self.feeders.iter().filter(|feeder| feeder.is_done()) {
             if feeder.plan.is_feed && !self.has_retention() {
                 // A named producer cannot go back before its position when synced ticks are lost.
@@ -107,7 +110,7 @@ impl World {
             // An owner that lacks ticks refuses the next ones, which a better copy may have.
             let may_return = self.journals.is_overtaken || levels.is_rolled_back;
             if !feeder.plan.is_feed && (refused.is_empty() || !may_return) {
-                self.conservation.tickets(feeder.number, outcomes, &contents, true)?;
+                self.conservation.tickets(feeder.number, outcomes, &sound, true)?;
             }
         }
         Ok(())

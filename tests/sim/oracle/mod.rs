@@ -84,6 +84,7 @@ pub fn ensure(oracle: Oracle, holds: bool, message: impl FnOnce() -> String) -> 
 }
 
 /// The content of one partition, as a reader sees it.
+#[derive(Clone)]
 pub struct Content {
     /// The partition.
     pub partition: PartitionId,
