@@ -34,7 +34,7 @@ use zepto_transport::Transport;
 /// Copies that a shard fetches for at a time, each with one page.
 const TRANSFERS_MAX: usize = 4;
 /// Steps of half a chunk that one block of the journal takes. New ticks wait for that block, too.
-const STEPS_PER_BLOCK: u32 = 4;
+const STEPS_PER_BLOCK: u32 = 16;
 /// Pause after a request without a page.
 const AGAIN_AFTER: Duration = Duration::from_millis(10);
 /// Time after which a request counts as lost in a full queue.
