@@ -136,8 +136,8 @@ fn shard(
     let identity = zepto_shard::Identity { node: NodeId(node), incarnation: INCARNATION, shard: 0 };
     let config =
         StoreConfig { partition_bits: 2, bytes_max: 64 << 20, retention: Default::default() };
-    let (store, _) = zepto_store::open(config).expect("a store");
-    let parts = journals.map(|folder| journal(&folder.join(node.to_string()), &store));
+    let (mut store, _) = zepto_store::open(config).expect("a store");
+    let parts = journals.map(|folder| journal(&folder.join(node.to_string()), &mut store));
     let mut shard = Shard::new(identity, Arc::clone(views), store, commands);
     let writer = parts.map(|Parts { recorder, producers, writer, .. }| {
         shard.recover(recorder, producers);
@@ -148,7 +148,7 @@ fn shard(
 }
 
 /// A new journal in which no further checkpoint is due.
-fn journal(folder: &Path, store: &Store) -> Parts {
+fn journal(folder: &Path, store: &mut Store) -> Parts {
     let folder = Folder::new(folder);
     folder.make().expect("a folder");
     let found = Found::read(Arc::new(folder), "a", "boot").expect("an empty folder");

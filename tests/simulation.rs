@@ -73,6 +73,7 @@ schedule_tests! {
     scans_and_subscribers_get_each_tick_once: Subscribers,
     copies_mend_each_other: Rot,
     interrupted_fills_go_on: Fills,
+    guarantees_survive_eviction: History,
 }
 
 fn schedule(text: &str) -> Schedule {

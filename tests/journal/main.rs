@@ -1,10 +1,12 @@
 //! The journal without a cluster: what a crash leaves of it, and the format of its files.
 #![forbid(unsafe_code)]
 
+mod cold_damage;
 mod conversion;
 mod crashes;
 mod disks;
 mod format;
+mod history;
 mod node;
 mod retention;
 mod rot;

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use zepto_core::kinds::KindSet;
 use zepto_core::slot::{self, Expired};
 use zepto_core::time::Nanos;
 use zepto_core::view::shard_of;
 use zepto_core::{Epoch, Incarnation, PartitionId, ProducerId, Tick, hash};
 use zepto_journal::{Disk, Format, Found, Grain, Journal, JournalError, Parts, Record, Setup};
-use zepto_store::{Retention, RowFilter, Store, StoreConfig, StoreReader};
+use zepto_store::{Mask, Retention, RowFilter, Store, StoreConfig, StoreReader};
 use zepto_tests::sim::feeder::{symbols, tick_of};
 use zepto_tests::sim::journals::disk::{Backup, SimDisk};
 use zepto_tests::sim::oracle::Content;
@@ -58,18 +59,20 @@ pub struct Options {
     pub format: Format,
     pub grain: Grain,
     pub interval: u64,
+    /// With history: the bytes that each shard keeps in memory.
+    pub hot_bytes: Option<u64>,
 }
 
 impl Default for Options {
     fn default() -> Self {
         let (retention, grain) = (Retention::default(), Grain { chunk: 8, span: 512 });
-        Self { retention, format: Format::Two, grain, interval: 1 << 20 }
+        Self { retention, format: Format::Two, grain, interval: 1 << 20, hot_bytes: None }
     }
 }
 
 pub struct Shard {
     pub store: Store,
-    reader: StoreReader,
+    pub reader: StoreReader,
     pub parts: Parts,
 }
 
@@ -124,7 +127,7 @@ impl Node {
         disk: Arc<dyn Disk>,
         (incarnation, boots): (u64, u64),
         shards: u16,
-        Options { retention, format, grain, interval }: Options,
+        Options { retention, format, grain, interval, hot_bytes }: Options,
     ) -> Result<Self, JournalError> {
         let found = Found::read(disk, "a", &boots.to_string())?;
         let config = StoreConfig { partition_bits: BITS, bytes_max: 64 << 20, retention };
@@ -132,6 +135,10 @@ impl Node {
         for shard in 0..shards {
             let (mut store, reader) = zepto_store::open(config).expect("a store");
             recovered.push(found.replay((shard, shards), &mut store, 0)?);
+            if let Some(bytes) = hot_bytes {
+                store.keep_history();
+                store.evict_beyond(bytes);
+            }
             stores.push((store, reader));
         }
         let setup = Setup {
@@ -146,8 +153,8 @@ impl Node {
             names: Arc::new(|symbol| format!("S{symbol}")),
         };
         let (journal, parts) = Journal::open(&found, &setup, recovered)?;
-        let shards = stores.into_iter().zip(parts).map(|((store, reader), mut parts)| {
-            parts.complete(&store).map(|()| Shard { store, reader, parts })
+        let shards = stores.into_iter().zip(parts).map(|((mut store, reader), mut parts)| {
+            parts.complete(&mut store).map(|()| Shard { store, reader, parts })
         });
         let shards = shards.collect::<Result<_, _>>()?;
         Ok(Self { journal, shards, id: incarnation << 32, now: Nanos(0), fills: BTreeMap::new() })
@@ -179,12 +186,29 @@ impl Node {
             while shard.parts.checkpointer.step(self.now).is_some_and(|pause| pause.is_zero()) {}
             shard.write();
             shard.parts.checkpointer.step(self.now);
+            shard.evict();
         }
     }
 
     pub fn checkpoint(&mut self) {
         self.shards.iter_mut().for_each(|shard| shard.parts.recorder.want_checkpoint());
         self.work();
+    }
+
+    /// Appends ticks of one partition, and settles them.
+    pub fn append(&mut self, partition: PartitionId, ticks: &[Tick]) {
+        self.shard_of(partition).change(
+            (partition, 0),
+            Change::Ticks(1, 0),
+            ticks.iter().copied(),
+            &mut 0,
+        );
+        self.change(partition, Change::Settle);
+    }
+
+    /// Deletes ticks.
+    pub fn delete(&mut self, partition: PartitionId, mask: &Mask) {
+        self.shard_of(partition).delete(partition, mask);
     }
 
     /// Changes a store and records that, as a shard does.
@@ -205,11 +229,40 @@ impl Node {
 }
 
 impl Shard {
+    pub fn evict(&mut self) {
+        while self.parts.recorder.evict(&mut self.store) {}
+    }
+
     /// Hands the records over, and writes them.
     pub fn write(&mut self) {
         self.parts.recorder.hand_over(&self.store, &self.parts.producers);
         self.parts.writer.step();
         self.parts.recorder.poll();
+    }
+
+    fn delete(&mut self, partition: PartitionId, mask: &Mask) {
+        let removed = self.store.delete(partition, mask).expect("an open partition");
+        if removed.series.is_empty() && !self.store.has_history() {
+            return;
+        }
+        let (RowFilter { times, sequences, kinds }, recorder) =
+            (mask.rows.clone(), &mut self.parts.recorder);
+        mask.series
+            .iter()
+            .for_each(|&(table, symbol)| recorder.record(Record::Selected { table, symbol }));
+        if kinds != KindSet::ALL {
+            recorder.record(Record::Narrowed { partition, first: 0, kinds });
+        }
+        let ((first_ns, last_ns), from, whole_table) =
+            (times.into_inner(), removed.from, mask.whole_table);
+        recorder.record(Record::Delete {
+            partition,
+            first_ns,
+            last_ns,
+            from,
+            below: sequences.end,
+            whole_table,
+        });
     }
 
     fn change(
@@ -251,25 +304,10 @@ impl Shard {
             Change::Settle => Record::Settled { partition, end },
             Change::Lead(epoch) => Record::Rebase { partition, base_epoch: Epoch(epoch) },
             Change::Delete(index, first_ns) => {
-                let (last_ns, below) = (first_ns + 2, end);
-                let removed = store.delete(
+                self.delete(
                     partition,
-                    |_, it| it == symbol,
-                    &RowFilter::new(first_ns..=last_ns, 0..end),
+                    &Mask::of([(0, symbol)], RowFilter::new(first_ns..=first_ns + 2, 0..end)),
                 );
-                let removed = removed.expect("an open partition");
-                if !removed.series.is_empty() {
-                    let from = removed.from;
-                    recorder.record(Record::Selected { table: 0, symbol });
-                    recorder.record(Record::Delete {
-                        partition,
-                        first_ns,
-                        last_ns,
-                        from,
-                        below,
-                        whole_table: None,
-                    });
-                }
                 Record::Deleted { partition, index }
             }
             Change::Fill(from) => {
@@ -289,7 +327,7 @@ impl Shard {
             Change::Expire => {
                 let ticks = Expired { table: 0, symbol, below: *fill };
                 store.create_series(0, symbol).expect("room");
-                store.drop_series(0, symbol);
+                store.drop_series(ticks);
                 store.note_expired(ticks);
                 Record::Expired(ticks)
             }
@@ -302,6 +340,6 @@ impl Shard {
                 Record::Filled { partition, end: *fill }
             }
         };
-        recorder.record(record);
+        self.parts.recorder.record(record);
     }
 }

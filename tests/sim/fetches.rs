@@ -8,7 +8,7 @@ use zepto_core::NodeId;
 use zepto_core::fetch::{Fetch, NoPage};
 use zepto_core::view::shard_of;
 use zepto_shard::ShardCommand;
-use zepto_shard::fetch::{Draft, Errand, Fetched, PageSize};
+use zepto_shard::fetch::{ColdRead, Draft, DraftError, Errand, Fetched, PageSize};
 
 /// Answers per million that are lost while there are faults.
 const LOST_PPM: u64 = 20_000;
@@ -18,6 +18,8 @@ const LOST_PPM: u64 = 20_000;
 pub struct Errands {
     new: Option<Receiver<Errand>>,
     requests: Vec<Request>,
+    /// Each with its time.
+    reads: Vec<(u64, ColdRead)>,
 }
 
 struct Request {
@@ -41,7 +43,10 @@ impl World {
             let take = move |errand| sender.send(errand).expect("the process of the shard");
             send(machine, shard, ShardCommand::Errands(Box::new(take), size));
             // Some clusters with journals fill their copies as earlier versions do.
-            if self.log.version().has_chunks() && !self.plan.step_ns.is_multiple_of(7) {
+            if self.log.version().has_chunks()
+                && (!self.plan.step_ns.is_multiple_of(7)
+                    || self.plan.journals.is_some_and(|it| it.history_ns.is_some()))
+            {
                 send(machine, shard, ShardCommand::FillWithPages);
             }
         }
@@ -57,10 +62,15 @@ impl World {
         for errand in errands.new.iter().flat_map(Receiver::try_iter) {
             match errand {
                 Errand::Propose(command) => self.propose(command),
+                Errand::Read(read) => errands.reads.push((self.next_hop(), read)),
                 Errand::Fetch(to, fetch) => {
                     errands.requests.push(Request { to, fetch, due: self.next_hop(), draft: None })
                 }
             }
+        }
+        let now = self.now();
+        for (_, read) in errands.reads.extract_if(.., |(due, _)| *due <= now) {
+            has_page |= (self.healed || !self.rng.chance(LOST_PPM)) && read.run().is_ok();
         }
         errands.requests.retain_mut(|request| {
             let Some(answer) = self.answer_to(request) else { return true };
@@ -107,7 +117,10 @@ impl World {
             Ok(draft) if self.healed || !self.rng.chance(LOST_PPM) => draft,
             _ => Err(NoPage::Later),
         };
-        let page = draft.map(|draft| draft.encode().expect("a page"));
+        let page = draft.and_then(|draft| match draft.encode() {
+            Err(DraftError::Read(_)) => Err(NoPage::Later),
+            page => Ok(page.expect("a page")),
+        });
         Some(
             page.map(|page| {
                 Fetched::decode(&request.fetch, page, self.plan.bits).expect("its ticks")

@@ -57,6 +57,8 @@ pub enum Focus {
     Rot,
     /// Fills meet deletions, lost lanes and power cuts.
     Fills,
+    /// Nodes evict ticks in the schedules of other focuses.
+    History,
 }
 
 impl Focus {
@@ -92,6 +94,7 @@ impl Focus {
         Self::Subscribers,
         Self::Rot,
         Self::Fills,
+        Self::History,
     ];
 
     /// The name on the command line.
@@ -123,6 +126,7 @@ impl Focus {
             Self::Subscribers => "subscribers",
             Self::Rot => "rot",
             Self::Fills => "fills",
+            Self::History => "history",
         }
     }
 

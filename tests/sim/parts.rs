@@ -17,7 +17,7 @@ use zepto_core::{Incarnation, NodeId, PartitionId, Tick};
 use zepto_shard::{ShardCommand, cut};
 use zepto_snapshot::manifest::{FileEntry, Manifest, Part, digest_of};
 use zepto_store::query::TimeRange;
-use zepto_store::{HeldSeries, Run, StoreReader};
+use zepto_store::{HeldPartition, ReadError, Run, StoreReader};
 
 /// Time for a copy to receive the last ticks below the cut.
 const SHOW_WITHIN_NS: u64 = 5_000_000;
@@ -51,7 +51,7 @@ enum Doing {
         until: u64,
     },
     /// A file is being written from memory that is held.
-    Writing(String, BTreeMap<PartitionId, Vec<HeldSeries>>),
+    Writing(String, BTreeMap<PartitionId, HeldPartition>),
 }
 
 impl World {
@@ -396,32 +396,41 @@ pub(super) fn reader_of<'a>(process: &'a Process) -> impl Fn(PartitionId) -> &'a
 }
 
 /// Reads all ticks that are held.
-fn read(held: BTreeMap<PartitionId, Vec<HeldSeries>>) -> Vec<(PartitionId, Tick)> {
+fn read(held: BTreeMap<PartitionId, HeldPartition>) -> Vec<(PartitionId, Tick)> {
     let mut rows = Vec::new();
     for (partition, series) in held {
-        for series in series {
+        for series in series.into_series().expect("a good disk") {
             let (table, symbol) = (series.table(), series.symbol());
-            series.ticks().read(TimeRange::ALL, |run| match run {
-                Run::Ticks(ticks) => rows.extend(ticks.iter().map(|tick| (partition, *tick))),
-                Run::Columns(columns) => {
-                    let word = |column: Option<&[u64]>, row: usize| column.map_or(0, |c| c[row]);
-                    rows.extend((0..columns.prices.len()).map(|row| {
-                        let tick = Tick {
-                            sequence: 0,
-                            event_time_ns: columns.event_times_ns[row],
-                            receive_time_ns: word(columns.receive_times_ns, row),
-                            symbol,
-                            table,
-                            kind: columns.kinds[row],
-                            flags: columns.flags.map_or(0, |flags| flags[row]),
-                            price: columns.prices[row],
-                            size: columns.sizes[row],
-                            user: columns.user.map(|column| word(column, row)),
-                        };
-                        (partition, tick)
-                    }));
-                }
-            });
+            series
+                .ticks()
+                .read(TimeRange::ALL, |run| {
+                    match run {
+                        Run::Ticks(ticks) => {
+                            rows.extend(ticks.iter().map(|tick| (partition, *tick)))
+                        }
+                        Run::Columns(columns) => {
+                            let word =
+                                |column: Option<&[u64]>, row: usize| column.map_or(0, |c| c[row]);
+                            rows.extend((0..columns.prices.len()).map(|row| {
+                                let tick = Tick {
+                                    sequence: 0,
+                                    event_time_ns: columns.event_times_ns[row],
+                                    receive_time_ns: word(columns.receive_times_ns, row),
+                                    symbol,
+                                    table,
+                                    kind: columns.kinds[row],
+                                    flags: columns.flags.map_or(0, |flags| flags[row]),
+                                    price: columns.prices[row],
+                                    size: columns.sizes[row],
+                                    user: columns.user.map(|column| word(column, row)),
+                                };
+                                (partition, tick)
+                            }));
+                        }
+                    }
+                    Ok::<_, ReadError>(())
+                })
+                .expect("a good disk");
         }
     }
     rows

@@ -250,6 +250,9 @@ pub struct Plan {
 impl Plan {
     /// Draws a plan.
     pub fn draw(focus: Focus, rng: &mut Rng) -> Self {
+        if focus == Focus::History {
+            return Self::draw_history(rng);
+        }
         if focus == Focus::Subscribers {
             return Self::draw_reading(rng);
         }
@@ -585,7 +588,9 @@ impl Fault {
                 pin, pin, pin, weigh, stop, stop, refeed, storm, storm, pause, time_out, stall,
                 stall, partition, sever, reconnect,
             ],
-            Focus::Subscribers => unreachable!("it has the faults of other focuses"),
+            Focus::Subscribers | Focus::History => {
+                unreachable!("it has the faults of other focuses")
+            }
             Focus::Jobs => &[
                 plan, plan, plan, cancel_job, undo, limit, no_limit, hold, go_on, weigh, sever,
                 crash, pause, time_out, more, more, same, same,

@@ -175,7 +175,8 @@ impl World {
         let network = Network::new(rng.split(), plan.latency, trace);
         let log = Log::new(&plan, &mut rng);
         let exchange = Rc::new(RefCell::new(Exchange::default()));
-        let program = if plan.upgrades { Version::FIRST } else { Version::NEWEST };
+        let program =
+            if plan.upgrades { Version::FIRST } else { Version::NEWEST.max(plan.version) };
         let machines = 1..=plan.nodes;
         let machines =
             machines.map(|id| Machine::new(id, Clock::draw(&mut rng), program)).collect();
@@ -461,7 +462,9 @@ impl World {
             return Ok(false);
         }
         let before = shard.counters();
+        let opened = self.journals.opened_files(node);
         shard.do_work(machine.clock.read(now), 1_700_000_000_000_000_000 + now);
+        assert_eq!(self.journals.opened_files(node), opened, "a shard waits for its disk");
         let counters = shard.counters();
         let progressed = counters.appended != before.appended
             || counters.replicated != before.replicated

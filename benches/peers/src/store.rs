@@ -138,7 +138,12 @@ fn query(settings: Settings) {
                 })
             }),
             ours("aggregate", || {
-                time(ROWS, || reader.aggregate(0, 0, TimeRange::ALL, &KindSet::TRADES).vwap())
+                time(ROWS, || {
+                    reader
+                        .aggregate(0, 0, TimeRange::ALL, &KindSet::TRADES)
+                        .expect("in memory")
+                        .vwap()
+                })
             }),
         ],
     );
@@ -189,7 +194,9 @@ fn bars(settings: Settings, reader: &StoreReader, ticks: &[Tick]) {
             ours("ohlcv", || {
                 let interval = std::num::NonZeroU64::new(INTERVAL_NS).expect("not zero");
                 time(ticks.len(), || {
-                    reader.ohlcv(0, 0, TimeRange::ALL, interval, &KindSet::TRADES, 2000)
+                    reader
+                        .ohlcv(0, 0, TimeRange::ALL, interval, &KindSet::TRADES, 2000)
+                        .expect("in memory")
                 })
             }),
         ],

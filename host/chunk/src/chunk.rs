@@ -8,6 +8,7 @@ use zepto_core::Tick;
 use zepto_core::defect::Defect;
 use zepto_core::limits::CHUNK_TICKS_MAX;
 use zepto_store::SequencedColumns;
+use zepto_store::cold::Decoded;
 
 const COLUMNS: usize = 10;
 /// The one column whose values do not follow from those before.
@@ -97,6 +98,39 @@ impl Chunk {
                 user: [a[row], b[row]],
             },
         )
+    }
+
+    /// The ticks for the readers of a store.
+    ///
+    /// # Errors
+    /// They are out of order, or their sequences are too far apart.
+    pub fn decoded(&self) -> Result<Decoded, ChunkError> {
+        let [keys, sequences, times, received, kinds, flags, prices, sizes, a, b] = &self.columns;
+        let (mut series, mut start, mut base, mut last) = (Vec::new(), 0, u64::MAX, 0);
+        for run in keys.chunk_by(|a, b| a == b) {
+            let (key, rows) = (series_of(run[0]), start..start + run.len());
+            let is_next = series.last().is_none_or(|(before, _)| *before < key);
+            if !is_next || !sequences[rows.clone()].is_sorted_by(|a, b| a < b) {
+                return Err(ChunkError::Malformed);
+            }
+            (base, last, start) =
+                (base.min(sequences[start]), last.max(sequences[rows.end - 1]), rows.end);
+            series.push((key, rows));
+        }
+        u32::try_from(last.saturating_sub(base)).or(Err(ChunkError::Malformed))?;
+        let is_used = |column: &&Vec<u64>| column.iter().fold(0, |a, b| a | b) != 0;
+        let bytes = |column: &Vec<u64>| column.iter().map(|value| *value as u8).collect();
+        Ok(Decoded {
+            series,
+            base,
+            offsets: sequences.iter().map(|sequence| (sequence - base) as u32).collect(),
+            times: times.clone(),
+            prices: prices.iter().map(|price| *price as i64).collect(),
+            sizes: sizes.clone(),
+            kinds: bytes(kinds),
+            flags: Some(flags).filter(is_used).map(bytes),
+            words: [received, a, b].map(|column| Some(column).filter(is_used).cloned()),
+        })
     }
 
     pub(crate) fn len(&self) -> usize {

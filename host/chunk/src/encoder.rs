@@ -1,15 +1,25 @@
 //! Cuts the ticks of a partition into chunks.
 
 use crate::chunk::{Chunk, ChunkError};
+use crate::outline::extremes;
 use core::ops::Range;
+use zepto_core::Tick;
 use zepto_core::limits::CHUNK_TICKS_MAX;
-use zepto_store::SeriesRows;
+use zepto_store::{SeriesRows, with_new_instructions};
 
 /// A series with this part of a chunk shares none, so that its chunks have summaries.
 const LARGE_PART: usize = 4;
 
+/// A series is *scattered* if more of its chunks than this would have the same time, on average.
+const OVERLAP_MAX: u128 = 3;
+/// Chunks whose ticks are sorted together: 8 MiB.
+const SORTED_CHUNKS: usize = 128;
+
 /// Encodes chunks. Use it again: it has large buffers.
 pub struct Encoder {
+    /// Whether a scattered series is cut into chunks by time, so that their sequences overlap. A
+    /// few late ticks would otherwise make a query for any time decode all chunks.
+    pub cuts_by_time: bool,
     ticks_max: usize,
     chunk: Chunk,
     bytes: Vec<u8>,
@@ -20,7 +30,13 @@ impl Encoder {
     /// For chunks of up to so many ticks. Only tests want fewer than [`CHUNK_TICKS_MAX`].
     pub fn new(ticks_max: usize) -> Self {
         let (chunk, bytes, back) = Default::default();
-        Self { ticks_max: ticks_max.clamp(1, CHUNK_TICKS_MAX), chunk, bytes, back }
+        Self {
+            cuts_by_time: false,
+            ticks_max: ticks_max.clamp(1, CHUNK_TICKS_MAX),
+            chunk,
+            bytes,
+            back,
+        }
     }
 
     /// Passes the ticks with some sequences to `take`, as chunks with their bytes. The series must
@@ -42,6 +58,11 @@ impl Encoder {
             }
             let is_large = count * LARGE_PART >= self.ticks_max;
             self.end_if(is_large || count > self.room(), take)?;
+            if self.cuts_by_time && count > self.ticks_max && self.is_scattered(series, &sequences)
+            {
+                self.cut_by_time(series.ticks(&sequences), take)?;
+                continue;
+            }
             for columns in series.columns(&sequences) {
                 let mut done = 0;
                 while done < columns.offsets.len() {
@@ -58,6 +79,41 @@ impl Encoder {
             self.end_if(is_large, take)?;
         }
         self.end_if(true, take)
+    }
+
+    fn is_scattered(&self, series: &SeriesRows, sequences: &Range<u64>) -> bool {
+        let (mut first, mut last, mut covered) = (u64::MAX, 0, 0);
+        for times in series
+            .columns(sequences)
+            .flat_map(|it| it.columns.event_times_ns.chunks(self.ticks_max))
+        {
+            let (low, high) = with_new_instructions(
+                #[inline(always)]
+                || extremes(times),
+            );
+            (first, last, covered) =
+                (first.min(low), last.max(high), covered + u128::from(high - low));
+        }
+        covered > OVERLAP_MAX * u128::from(last.saturating_sub(first))
+    }
+
+    fn cut_by_time(
+        &mut self,
+        mut all: impl Iterator<Item = Tick>,
+        take: &mut dyn FnMut(&Chunk, &[u8]),
+    ) -> Result<(), ChunkError> {
+        loop {
+            let mut ticks = Vec::from_iter(all.by_ref().take(SORTED_CHUNKS * self.ticks_max));
+            if ticks.is_empty() {
+                return Ok(());
+            }
+            ticks.sort_by_key(|tick| tick.event_time_ns);
+            for ticks in ticks.chunks_mut(self.ticks_max) {
+                ticks.sort_by_key(|tick| tick.sequence);
+                ticks.iter().for_each(|tick| self.chunk.push(tick));
+                self.end_if(true, take)?;
+            }
+        }
     }
 
     fn room(&self) -> usize {

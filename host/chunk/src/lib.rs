@@ -1,7 +1,7 @@
 //! Ticks in compressed columns, as files and fills have them. `docs/journal-format.md` has the
 //! bytes.
 //!
-//! An [`Encoder`] cuts ticks of a store into chunks. A [`Chunk`] decodes one, and its [`Outline`]
+//! An [`Encoder`] cuts ticks of a store into chunks. A [`Chunk`] decodes one, and its outline
 //! is what an index says about it.
 //!
 //! Architecture invariant: does no I/O, and no bytes make it panic.
@@ -15,4 +15,3 @@ mod packing;
 
 pub use chunk::{Chunk, ChunkError};
 pub use encoder::Encoder;
-pub use outline::{Bounds, Outline};

@@ -1,75 +1,16 @@
-//! What is known of some ticks without decoding them. Files have these fields in postcard, so they
-//! never change.
+//! Sums up a chunk for its index.
 
 use crate::chunk::{Chunk, series_of};
-use serde::{Deserialize, Serialize};
+
 use zepto_core::kinds::KindSet;
 use zepto_core::{Kind, slot};
+use zepto_store::cold::{Bounds, Outline};
 use zepto_store::query::{Aggregate, Edge, Summary};
 use zepto_store::with_new_instructions;
 
-/// Some ticks of a partition. Each pair is the lowest and the highest value.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Bounds {
-    /// Their number.
-    pub ticks: u64,
-    /// The wrapping sum of their [digests](slot::digest).
-    pub digest: u64,
-    /// Their tables and symbols.
-    pub series: ((u16, u32), (u16, u32)),
-    /// Their sequences.
-    pub sequences: (u64, u64),
-    /// Their event times.
-    pub times: (u64, u64),
-}
-
-/// What an index says about one or more chunks.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Outline {
-    /// Their ticks.
-    pub bounds: Bounds,
-    /// The kinds that occur.
-    pub kinds: KindSet,
-    /// The flags that occur.
-    pub flags: u8,
-    /// The bits of the longest price or size, without a sign.
-    pub number_bits: u8,
-    /// If all ticks are of one series.
-    pub summary: Option<Summary>,
-}
-
-fn widen<T: Ord + Copy>(bounds: &mut (T, T), other: (T, T)) {
-    *bounds = (bounds.0.min(other.0), bounds.1.max(other.1));
-}
-
-impl Bounds {
-    /// Adds other ticks.
-    pub fn merge(&mut self, other: &Self) {
-        self.ticks = self.ticks.saturating_add(other.ticks);
-        self.digest = self.digest.wrapping_add(other.digest);
-        widen(&mut self.series, other.series);
-        widen(&mut self.sequences, other.sequences);
-        widen(&mut self.times, other.times);
-    }
-}
-
-impl Outline {
-    /// Adds other chunks.
-    pub fn merge(&mut self, other: &Self) {
-        self.bounds.merge(&other.bounds);
-        self.kinds = self.kinds.union(other.kinds);
-        self.flags |= other.flags;
-        self.number_bits = self.number_bits.max(other.number_bits);
-        match (&mut self.summary, &other.summary, self.bounds.series) {
-            (Some(own), Some(other), (first, last)) if first == last => own.merge(other),
-            _ => self.summary = None,
-        }
-    }
-}
-
 /// The lowest and the highest value.
 #[inline(always)]
-fn extremes(values: &[u64]) -> (u64, u64) {
+pub(crate) fn extremes(values: &[u64]) -> (u64, u64) {
     values.iter().fold((u64::MAX, 0), |(low, high), it| (low.min(*it), high.max(*it)))
 }
 

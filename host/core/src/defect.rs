@@ -156,6 +156,20 @@ pub enum Defect {
     PageKeepsRemoved,
     /// A fill goes on with ticks from before its partition began again.
     FillMixesHistories,
+    /// Readers of cold ticks do not know of deletions.
+    ColdTicksUnmasked,
+    /// A scan lists only the series that are in memory.
+    ColdSeriesUnlisted,
+    /// Evicted ticks count as dropped by retention.
+    EvictedIsExpired,
+    /// A checkpoint keeps only the ticks that are in memory.
+    EvictedIsDead,
+    /// Readers get a checkpoint without the deletions since it began.
+    DeletionLostInCheckpoint,
+    /// A hole in cold ticks is mended with deleted ticks.
+    PatchRevivesDeleted,
+    /// A fill cuts off ticks that its owner has on a disk, and has not read.
+    CutBeforeRead,
 }
 
 impl Defect {
@@ -236,6 +250,13 @@ impl Defect {
         Self::FillRevivesDeleted,
         Self::PageKeepsRemoved,
         Self::FillMixesHistories,
+        Self::ColdTicksUnmasked,
+        Self::ColdSeriesUnlisted,
+        Self::EvictedIsExpired,
+        Self::EvictedIsDead,
+        Self::DeletionLostInCheckpoint,
+        Self::PatchRevivesDeleted,
+        Self::CutBeforeRead,
     ];
 
     /// Whether this defect is switched on in this thread.

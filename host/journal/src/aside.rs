@@ -7,17 +7,83 @@ use crate::disk::Disk;
 use crate::error::{JournalError, Result};
 use crate::rows::{FILE_BYTES, RowsReader, RowsWriter};
 use crate::shared::{Log, Shared, Worker};
+use std::collections::BTreeSet;
 use xxhash_rust::xxh3::xxh3_64;
+use zepto_core::fetch::SeriesKey;
 use zepto_core::{Epoch, Tick};
-use zepto_store::SeriesImage;
+use zepto_store::{ColdImage, PartitionImage, SeriesImage, SeriesRows};
 
 /// The ticks of a series that are to be set aside.
 pub(crate) struct Surplus {
-    pub series: SeriesImage,
-    pub from: u64,
-    pub began: Epoch,
+    key: SeriesKey,
+    ticks: Ticks,
+    from: u64,
+    began: Epoch,
     /// See [`AsideFile::deleted`].
-    pub deleted: u64,
+    deleted: u64,
+}
+
+/// Where they are.
+enum Ticks {
+    /// Stands for all series with cold ticks, until the writer has listed them.
+    Unlisted(ColdImage),
+    Cold(ColdImage),
+    Hot(SeriesImage),
+    Fetched(Vec<Tick>),
+}
+
+impl Surplus {
+    /// The ticks of a copy from a sequence on.
+    pub fn all_of(
+        image: PartitionImage,
+        from: u64,
+        began: Epoch,
+        deleted: u64,
+    ) -> impl Iterator<Item = Self> {
+        let cold = ((0, 0), Ticks::Unlisted(image.cold.clone()));
+        let hot = image.into_series().into_iter().map(|series| (series.key(), Ticks::Hot(series)));
+        hot.chain([cold]).map(move |(key, ticks)| Self { key, ticks, from, began, deleted })
+    }
+
+    /// Ticks in order of table, symbol and sequence.
+    pub fn fetched(ticks: &[Tick], began: Epoch, deleted: u64) -> impl Iterator<Item = Self> {
+        ticks.chunk_by(|a, b| (a.table, a.symbol) == (b.table, b.symbol)).map(move |it| Self {
+            key: (it[0].table, it[0].symbol),
+            ticks: Ticks::Fetched(it.into()),
+            from: 0,
+            began,
+            deleted,
+        })
+    }
+
+    /// One for each series that this one stands for.
+    fn list(&self) -> Result<Vec<Self>> {
+        let (Ticks::Unlisted(cold), mut keys) = (&self.ticks, BTreeSet::new()) else {
+            return Ok(Vec::new());
+        };
+        for part in cold.intact(ColdImage::ALL_SERIES, self.from) {
+            keys.extend(part?.iter().map(SeriesRows::key));
+        }
+        Ok(keys
+            .into_iter()
+            .map(|key| Self { key, ticks: Ticks::Cold(cold.clone()), ..*self })
+            .collect())
+    }
+
+    fn write(&self, shared: &Shared, writer: &mut RowsWriter) -> Result<()> {
+        let (key, sequences) = (self.key, self.from..u64::MAX);
+        let describe = || ((shared.names)(key.1), self.began);
+        let mut push =
+            |tick| writer.push(&tick, describe).map(drop).map_err(JournalError::unwritable);
+        match &self.ticks {
+            Ticks::Unlisted(_) => Ok(()),
+            Ticks::Cold(cold) => cold.intact((key, key), self.from).try_for_each(|part| {
+                part?.iter().flat_map(|rows| rows.ticks(&sequences)).try_for_each(&mut push)
+            }),
+            Ticks::Hot(series) => series.rows().ticks(&sequences).try_for_each(push),
+            Ticks::Fetched(ticks) => ticks.iter().copied().try_for_each(push),
+        }
+    }
 }
 
 /// A file with ticks that are set aside.
@@ -82,15 +148,16 @@ impl AsideFile {
 
 /// Writes the ticks, and takes from the list those that are on the disk.
 pub(crate) fn write(shared: &Shared, log: &Log, all: &mut Vec<Surplus>) -> Result<()> {
-    all.sort_by_key(|one| (one.deleted, one.series.key()));
+    let listed = all.iter().map(Surplus::list).collect::<Result<Vec<_>>>()?;
+    all.retain(|one| !matches!(one.ticks, Ticks::Unlisted(_)));
+    all.extend(listed.into_iter().flatten());
+    all.sort_by_key(|one| (one.deleted, one.key, matches!(one.ticks, Ticks::Hot(_))));
     while let Some(deleted) = all.first().map(|first| first.deleted) {
         let (mut writer, mut done) = (RowsWriter::new().map_err(JournalError::unwritable)?, 0);
-        while writer.bytes() < FILE_BYTES
-            && let Some(one) = all.get(done).filter(|one| one.deleted == deleted)
+        while let Some(one) = all.get(done).filter(|one| one.deleted == deleted)
+            && (writer.bytes() < FILE_BYTES || all[done - 1].key == one.key)
         {
-            let describe = || ((shared.names)(one.series.key().1), one.began);
-            let push = |tick: &Tick| writer.push(tick, describe).map(drop);
-            one.series.read(one.from, push).map_err(JournalError::unwritable)?;
+            one.write(shared, &mut writer)?;
             done += 1;
         }
         let (ticks, bytes) = (writer.rows, writer.finish().map_err(JournalError::unwritable)?);

@@ -1,40 +1,9 @@
 //! How copies have changed since a checkpoint, other than by new ticks.
 
-use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet};
-use zepto_chunk::Bounds;
-use zepto_core::{PartitionId, Tick};
-use zepto_store::RowFilter;
+use std::collections::BTreeMap;
 
-/// A deletion. It hides ticks in files until these are written again.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Mask {
-    pub series: BTreeSet<(u16, u32)>,
-    /// A table of which all series are selected.
-    pub whole_table: Option<u16>,
-    pub rows: RowFilter,
-}
-
-impl Mask {
-    pub fn selects(&self, table: u16, symbol: u32) -> bool {
-        self.whole_table == Some(table) || self.series.contains(&(table, symbol))
-    }
-
-    pub fn hides(&self, tick: &Tick) -> bool {
-        self.rows.has(tick) && self.selects(tick.table, tick.symbol)
-    }
-
-    /// Whether it may hide some of these ticks.
-    pub fn touches(&self, Bounds { series: (low, high), sequences, times, .. }: &Bounds) -> bool {
-        let has_series = self.whole_table.is_some_and(|table| (low.0..=high.0).contains(&table))
-            || self.series.range(low..).next().is_some_and(|first| first <= high);
-        has_series
-            && self.rows.sequences.start <= sequences.1
-            && self.rows.sequences.end > sequences.0
-            && *self.rows.times.start() <= times.1
-            && *self.rows.times.end() >= times.0
-    }
-}
+use zepto_core::PartitionId;
+use zepto_store::Mask;
 
 /// The changes of one copy.
 #[derive(Debug)]

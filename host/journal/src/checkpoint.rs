@@ -4,28 +4,29 @@
 //! manifest that replaces them is on the disk.
 
 use crate::changes::Changes;
+use crate::cold::{ColdCopy, ColdFiles, News, Patch};
 use crate::compat::{self, Filling};
 use crate::copies::{CopyState, Holes};
 use crate::draft::{AllSeries, Draft};
 use crate::error::{JournalError, Result};
 use crate::manifest::{Manifest, Retained, SavedCopy, SavedProducer, Ticks};
-use crate::names::{Format, Kind};
-use crate::scrub::Scrubber;
+use crate::names::{Format, Kind, Stream};
+use crate::scrub::{Scrubber, note_damage};
 use crate::sealed::seal;
 use crate::shared::{Log, Shared, Worker};
 use crate::slices::plan::{self, Budget};
 use crate::slices::write::SliceWriter;
-use crate::tidy::tidy;
+use crate::tidy::{remove_released, tidy};
 use core::time::Duration;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::{Relaxed, Release};
-use std::sync::mpsc::Receiver;
-use zepto_chunk::Bounds;
+use std::sync::mpsc::{Receiver, SyncSender};
 use zepto_core::PartitionId;
 use zepto_core::defect::Defect;
 use zepto_core::lock::Lock;
 use zepto_core::time::Nanos;
+use zepto_store::cold::{Bounds, Saved};
 use zepto_store::{PartitionImage, SeriesImage};
 
 /// Pause after a checkpoint that has found no room, or has left work.
@@ -52,6 +53,9 @@ pub(crate) struct Image {
     /// The ticks in the store.
     pub rows: u64,
     pub has_retention: bool,
+    /// With history: the bytes for the cache of cold ticks.
+    pub cache_bytes: Option<u64>,
+    pub patches: BTreeMap<PartitionId, Vec<Patch>>,
 }
 
 /// Writes the checkpoints of one shard, and reads its files between them.
@@ -59,6 +63,7 @@ pub struct Checkpointer {
     shared: Arc<Shared>,
     shard: usize,
     images: Receiver<Box<Image>>,
+    news: SyncSender<Vec<News>>,
     /// The one on the disk.
     manifest: Manifest,
     /// Whether the journal still waits for the first checkpoint of this shard.
@@ -83,7 +88,7 @@ impl Checkpointer {
     /// Goes on from a manifest, if the shard has one.
     pub(crate) fn new(
         (shared, shard): (Arc<Shared>, usize),
-        images: Receiver<Box<Image>>,
+        (images, news): (Receiver<Box<Image>>, SyncSender<Vec<News>>),
         manifest: Option<Manifest>,
     ) -> Result<Self> {
         let is_first = manifest.is_none();
@@ -94,6 +99,7 @@ impl Checkpointer {
             shared,
             shard,
             images,
+            news,
             manifest,
             is_first,
             changes: Changes::default(),
@@ -135,7 +141,17 @@ impl Checkpointer {
         }
         let image = self.images.try_recv().ok().filter(|_| shared.failure.get().is_none());
         let Some(image) = image else { return Ok(()) };
-        let (number, written) = (image.number, self.write(log, *image));
+        let cold = image.cache_bytes.map(|bytes| {
+            shared.cold_files(self.shard, || ColdFiles::new(shared.disk.clone(), bytes))
+        });
+        let mut news = Vec::new();
+        let (number, written) = (image.number, self.write(log, *image, &mut news));
+        if cold.is_some() {
+            if self.news.try_send(news).is_err() {
+                tracing::debug!("the shard of a journal has ended");
+            }
+            log.wake(Worker::Shard);
+        }
         log.has_failed.store(written.is_err(), Relaxed);
         self.paused = written.is_err().then(|| now.after(AGAIN_AFTER));
         self.idle = Some(now.after(IDLE_AFTER));
@@ -154,6 +170,14 @@ impl Checkpointer {
     /// Asks for a checkpoint while work is left that may fit, and frees what lies idle.
     fn look_ahead(&mut self, now: Nanos) -> Result<()> {
         let (shared, log) = (&self.shared, &self.shared.logs[self.shard]);
+        if let Some(cold) = log.cold.get().filter(|_| shared.failure.get().is_none()) {
+            core::mem::take(&mut *cold.damaged.locked())
+                .iter()
+                .for_each(|name| note_damage(log, name));
+            if cold.take_released() {
+                remove_released(shared, log, &self.manifest)?;
+            }
+        }
         if self.idle.take_if(|idle| now >= *idle).is_some() {
             (self.writer, self.too_little) = (None, 0);
             shared.remove_spare(log)?;
@@ -192,15 +216,15 @@ impl Checkpointer {
         Ok(!self.has_failed() && self.room()? / 3 * 2 > self.too_little)
     }
 
-    fn write(&mut self, log: &Log, mut image: Image) -> Result<()> {
+    fn write(&mut self, log: &Log, mut image: Image, news: &mut Vec<News>) -> Result<()> {
         self.changes.extend(core::mem::take(&mut image.changes));
         log.findings.locked().note_holes(&image.holes, &image.given_up);
         let (name, shared) = (log.stream.manifest(), Arc::clone(&self.shared));
-        let built = self.build(log, image).and_then(|(manifest, filling)| {
+        let built = self.build(log, image).and_then(|(manifest, filling, cold)| {
             let bytes = seal(&name, manifest.format(), &manifest)?;
-            Ok((shared.disk.prepare(&name, &bytes)?, bytes, manifest, filling))
+            Ok((shared.disk.prepare(&name, &bytes)?, bytes, manifest, filling, cold))
         });
-        let (stamp, bytes, manifest, filling) = built.or_else(|error| {
+        let (stamp, bytes, manifest, filling, cold) = built.or_else(|error| {
             // The manifest on the disk is the old one for sure, so the new files are of no use.
             tidy(&shared, log, &self.manifest, false)?;
             self.too_little = self.room()?;
@@ -214,6 +238,7 @@ impl Checkpointer {
         let stamp = shared.disk.commit_or_repeat(&name, &bytes, stamp);
         log.inventory.add(Kind::Manifest, stamp.inspect_err(|error| shared.fail(error))?);
         log.note_manifest(&manifest);
+        news.extend(cold.into_iter().filter_map(|(id, cold)| self.news_of(&manifest, id, &cold)));
         (self.manifest, self.filling) = (manifest, filling);
         let has_deleted = core::mem::take(&mut self.changes).has_deletions();
         tidy(&shared, log, &self.manifest, !has_deleted && !shared.refuses())?;
@@ -222,6 +247,27 @@ impl Checkpointer {
             self.is_first = false;
         }
         Ok(())
+    }
+
+    /// What the next manifest changes for the readers of a copy, if anything.
+    fn news_of(&self, next: &Manifest, partition: PartitionId, cold: &ColdCopy) -> Option<News> {
+        let (log, catalog) = (&self.shared.logs[self.shard], next.catalog()?);
+        let (slices, masks) = (catalog.slices_of(partition), catalog.masks_of(partition));
+        // The holes of a start are mended in memory.
+        let holes = catalog.holes.get(&partition).into_iter().flatten();
+        let end = holes.map(|hole| hole.sequences.0).fold(next.copies[&partition].end, u64::min);
+        let is_known = cold.image.0.as_ref().map_or(slices.is_empty(), |known| {
+            (known.saved.end, &*known.saved.masks, &known.saved.holes) == (end, masks, &cold.holes)
+                && !self.is_first
+                && self.manifest.catalog().is_some_and(|old| old.slices_of(partition) == slices)
+        });
+        let slices = log.cold.get().filter(|_| !is_known)?.slices(log.stream, slices);
+        Some(
+            cold.news(
+                partition,
+                Saved { slices, masks: masks.into(), holes: cold.holes.clone(), end },
+            ),
+        )
     }
 
     /// The upkeep of a checkpoint. It gives way if new ticks come faster than they are saved.
@@ -238,9 +284,19 @@ impl Checkpointer {
     }
 
     /// Writes the new files, and returns the manifest with them.
-    fn build(&mut self, log: &Log, image: Image) -> Result<(Manifest, Filling)> {
+    fn build(
+        &mut self,
+        log: &Log,
+        mut image: Image,
+    ) -> Result<(Manifest, Filling, BTreeMap<PartitionId, ColdCopy>)> {
+        let (has_history, patches, mut cold) =
+            (image.cache_bytes.is_some(), &mut image.patches, BTreeMap::new());
         let (mut copies, mut series) = (BTreeMap::new(), AllSeries::new());
         for (partition, state, image) in image.copies {
+            if has_history {
+                let patches = patches.remove(&partition).unwrap_or_default();
+                cold.insert(partition, ColdCopy::new(image.cold.clone(), patches)?);
+            }
             let retained = Some(Retained::new(image.kept_from, image.forgotten));
             copies.insert(partition, SavedCopy { state, end: image.end, retained });
             series
@@ -249,7 +305,7 @@ impl Checkpointer {
                 .sort_unstable_by_key(SeriesImage::key);
         }
         let (shared, old, changes) = (&*self.shared, &self.manifest, &self.changes);
-        let mut draft = Draft { shared, log, old, changes, copies, next_file: old.next_file };
+        let mut draft = Draft { shared, log, old, changes, copies, next_file: old.next_file, cold };
         let (ticks, filling) = match &old.ticks {
             Ticks::Layers(layers) if image.format == Format::One || !self.has_more_room()? => {
                 let (layers, filling) =
@@ -267,16 +323,35 @@ impl Checkpointer {
                 let mut writer = self.writer.take().unwrap_or_else(|| SliceWriter::new(shared));
                 writer.write(&mut draft, series, &mut catalog)?;
                 self.writer = Some(writer);
+                if draft.cold.values().any(|copy| copy.has_new_holes) {
+                    catalog.retired.extend(retire_damaged(shared, log));
+                }
                 catalog.holes =
                     if Defect::HoleForgotten.planted() { Holes::new() } else { image.holes };
                 (Ticks::Slices(catalog), Filling::new())
             }
         };
-        let Draft { mut copies, next_file, .. } = draft;
+        let Draft { mut copies, next_file, cold, .. } = draft;
+        let holed = cold.iter().filter(|(_, copy)| !copy.holes.is_empty());
+        let history = (has_history && matches!(ticks, Ticks::Slices(_)))
+            .then(|| holed.map(|(id, copy)| (*id, copy.holes.clone())).collect());
         for copy in copies.values_mut() {
             copy.retained.take_if(|retained| retained.kept_from <= 1 && !image.has_retention);
         }
         let Image { position, producers, .. } = image;
-        Ok((Manifest { position, copies, producers, ticks, next_file }, filling))
+        Ok((Manifest { position, copies, producers, ticks, next_file, history }, filling, cold))
     }
+}
+
+/// The files of a shard in which a checkpoint has met damage. Those of an earlier generation are
+/// noted in the root.
+fn retire_damaged(shared: &Shared, log: &Log) -> Vec<u64> {
+    let (names, mut own) = (log.cold.get().map(|cold| cold.damaged.locked().clone()), Vec::new());
+    for file in names.iter().flatten().filter_map(|name| Stream::of(name)) {
+        match file {
+            (stream, Kind::Rows(number, _)) if stream == log.stream => own.push(number),
+            (stream, _) => shared.root.locked().damaged.push((stream.generation, stream.shard)),
+        }
+    }
+    own
 }

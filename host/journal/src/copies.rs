@@ -1,14 +1,16 @@
 //! What the records say about the copies of a shard, apart from their ticks. The recorder and a
 //! replay follow the records in the same way.
 
-use crate::changes::{Changes, Mask};
+use crate::changes::Changes;
+use crate::cold::Patch;
 use crate::record::Record;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
-use zepto_chunk::Bounds;
+use zepto_core::hash::partition_of;
 use zepto_core::kinds::KindSet;
 use zepto_core::{Epoch, PartitionId};
-use zepto_store::RowFilter;
+use zepto_store::cold::Bounds;
+use zepto_store::{Mask, RowFilter};
 
 /// The copy of a partition in a journal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -35,6 +37,9 @@ pub(crate) struct Copies {
     pub holes: Holes,
     /// Since the last checkpoint.
     pub changes: Changes,
+    pub patches: BTreeMap<PartitionId, Vec<Patch>>,
+    /// With history: the cluster has 2^bits partitions.
+    pub history_bits: Option<u8>,
     /// The series of the next deletion, and its first sequence and kinds.
     selected: BTreeSet<(u16, u32)>,
     narrowed: Option<(u64, KindSet)>,
@@ -44,10 +49,18 @@ impl Copies {
     /// A copy loses its ticks from a sequence on.
     fn cut(&mut self, partition: PartitionId, from: u64) {
         self.changes.note(partition, from);
+        self.patches.remove(&partition);
         let mut holes = self.holes.remove(&partition).unwrap_or_default();
         holes.retain(|hole| hole.sequences.0 < from);
         holes.iter_mut().for_each(|hole| hole.sequences.1 = hole.sequences.1.min(from - 1));
         self.add_holes(partition, holes);
+    }
+
+    fn hide(&mut self, partition: PartitionId, mask: Mask, from: u64) {
+        for patch in self.patches.get_mut(&partition).into_iter().flatten() {
+            patch.ticks.retain(|tick| !mask.hides(tick));
+        }
+        self.changes.note_deleted(partition, vec![mask], from);
     }
 
     pub fn add_holes(&mut self, partition: PartitionId, holes: Vec<Bounds>) {
@@ -67,11 +80,11 @@ impl Copies {
                 let rows = RowFilter { times: first_ns..=last_ns, sequences: first..below, kinds };
                 let mut series = core::mem::take(&mut self.selected);
                 series.retain(|(table, _)| whole_table != Some(*table));
-                self.changes.note_deleted(
-                    partition,
-                    vec![Mask { series, whole_table, rows }],
-                    from,
-                );
+                self.hide(partition, Mask { series, whole_table, rows }, from);
+            }
+            // Only masks tell which cold ticks are gone.
+            Record::Expired(ticks) if let Some(bits) = self.history_bits => {
+                self.hide(partition_of(ticks.table, ticks.symbol, bits), ticks.into(), u64::MAX)
             }
             _ => {}
         }

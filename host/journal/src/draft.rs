@@ -1,6 +1,7 @@
 //! A checkpoint that is being written.
 
 use crate::changes::Changes;
+use crate::cold::ColdCopy;
 use crate::error::{JournalError, Result};
 use crate::manifest::{Manifest, SavedCopy, SavedFile};
 use crate::names::{Format, Kind};
@@ -24,6 +25,8 @@ pub(crate) struct Draft<'a> {
     /// For the next manifest.
     pub copies: BTreeMap<PartitionId, SavedCopy>,
     pub next_file: u64,
+    /// All of them, if the store has history.
+    pub cold: BTreeMap<PartitionId, ColdCopy>,
 }
 
 impl Draft<'_> {

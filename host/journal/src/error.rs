@@ -52,6 +52,9 @@ pub enum JournalError {
         .0.div_ceil(1 << 20)
     )]
     Memory(u64),
+    /// Cold ticks that a checkpoint needs cannot be read.
+    #[error(transparent)]
+    Cold(#[from] zepto_store::ReadError),
     /// The node stops.
     #[error("the node stops")]
     Stopped,

@@ -3,6 +3,7 @@
 use crate::aside::AsideFile;
 use crate::block::LogFile;
 use crate::checkpoint::Checkpointer;
+use crate::cold::Evictor;
 use crate::disk::{Disk, Stamp};
 use crate::error::{JournalError, Result};
 use crate::inventory::Inventory;
@@ -123,6 +124,7 @@ impl Journal {
             disk,
             is_converting: (root.format == Format::Two).into(),
             grain: setup.grain,
+            bits: setup.bits,
             root: Mutex::new(root),
             shards_pending: if goes_on { 0 } else { logs.len() }.into(),
             names: Arc::clone(&setup.names),
@@ -389,6 +391,7 @@ fn begin_log(
     let log = Log {
         stream,
         inventory,
+        cold: Default::default(),
         positions: Positions::begin(disk, stream, end)?,
         first: end,
         written: end.into(),
@@ -416,15 +419,25 @@ fn begin_log(
 impl Parts {
     fn new(
         (shared, shard): (&Arc<Shared>, usize),
-        Recovered { producers, copies, log, records, damage, flawed, .. }: Recovered,
+        Recovered { producers, copies, log, records, damage, flawed, cold, .. }: Recovered,
         file: LogFile,
     ) -> Result<Self> {
         let ((blocks, taken), (returned, buffers)) = (sync_channel(1), sync_channel(1));
         let (images, received) = sync_channel(1);
         let is_first = !shared.is_complete();
+        let (news, checkpoints) = sync_channel(1);
+        let mut evictor = Evictor::new(checkpoints);
+        if let Some(files) = cold {
+            shared.cold_files(shard, || files);
+            evictor.holed.extend(copies.all.keys());
+        }
         shared.logs[shard].findings.locked().note_holes(&copies.holes, &[]);
-        let mut recorder =
-            Recorder::new((shared.clone(), shard), (blocks, buffers), copies, &producers);
+        let mut recorder = Recorder::new(
+            (shared.clone(), shard),
+            (blocks, buffers),
+            (copies, evictor),
+            &producers,
+        );
         if !is_first {
             records.into_iter().for_each(|record| recorder.record(record));
             flawed.into_iter().for_each(|kind| shared.logs[shard].inventory.add_lost(kind));
@@ -444,7 +457,7 @@ impl Parts {
             bytes: Vec::new(),
         };
         let manifest = log.filter(|_| !is_first).map(|(manifest, _)| manifest);
-        let checkpointer = Checkpointer::new((shared.clone(), shard), received, manifest)?;
+        let checkpointer = Checkpointer::new((shared.clone(), shard), (received, news), manifest)?;
         let syncer = Syncer { shared: shared.clone(), shard, due: None };
         Ok(Self { recorder, producers, writer, syncer, checkpointer })
     }
@@ -453,7 +466,7 @@ impl Parts {
     ///
     /// # Errors
     /// The system refuses to write.
-    pub fn complete(&mut self, store: &Store) -> Result<()> {
+    pub fn complete(&mut self, store: &mut Store) -> Result<()> {
         if !self.checkpointer.is_first {
             return Ok(());
         }
@@ -461,6 +474,8 @@ impl Parts {
         self.writer.step();
         self.checkpointer.try_step(Nanos(0))?;
         self.recorder.poll();
+        // The files that the replay has given to the store are about to go.
+        while self.recorder.evict(store) {}
         match self.checkpointer.is_first {
             true => Err(JournalError::disk("begin", "the log")(io::ErrorKind::StorageFull.into())),
             false => Ok(()),

@@ -22,6 +22,7 @@ mod block;
 mod changes;
 mod check;
 mod checkpoint;
+mod cold;
 mod compat;
 mod copies;
 mod dense;
@@ -55,6 +56,7 @@ mod writer;
 
 pub use aside::AsideFile;
 pub use checkpoint::Checkpointer;
+pub use cold::Patch;
 pub use copies::CopyState;
 pub use disk::{Disk, DiskFile};
 pub use error::JournalError;

@@ -2,7 +2,10 @@
 //!
 //! A damaged chunk leaves a *hole* in its copy, and costs no other tick. In format 1, a damaged
 //! file costs all its ticks, and nothing tells which ones they were.
+//!
+//! With history, only the ticks that may be unsettled are read. The others are cold.
 
+use crate::cold::ColdFiles;
 use crate::compat::Layer;
 use crate::disk::{retry, unreadable};
 use crate::error::{JournalError, Result};
@@ -14,9 +17,12 @@ use crate::rows::RowsReader;
 use crate::slices::catalog::Catalog;
 use crate::slices::slice::Slice;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use zepto_chunk::{Bounds, Chunk};
+use zepto_chunk::Chunk;
 use zepto_core::PartitionId;
+use zepto_core::limits::FILL_RECENT_MAX;
+use zepto_store::cold::{Bounds, Saved};
 
 /// What the slices of a catalog are read with, and what they show.
 #[derive(Default)]
@@ -41,9 +47,31 @@ impl Reading<'_> {
         }
         let Ticks::Slices(catalog) = &mut manifest.ticks else { return Ok(()) };
         let mut slices = Slices::default();
+        // A salvage has to pass over damage, which readers of cold ticks do not.
+        let files = (manifest.history.is_some() && self.found.salvaged.is_none()).then(|| {
+            let new = || ColdFiles::new(self.found.disk.clone(), self.replay.store.cache_bytes());
+            recovered.cold.get_or_insert_with(new).clone()
+        });
+        if files.is_some() {
+            self.note_missing(catalog, &mut slices);
+        }
         for (&partition, copy) in &manifest.copies {
             if self.replay.is_mine(partition) {
-                let loaded = self.load_copy(catalog, (partition, copy), &mut slices);
+                let holes = manifest
+                    .history
+                    .as_ref()
+                    .and_then(|all| all.get(&partition))
+                    .cloned()
+                    .unwrap_or_default();
+                let loaded = match &files {
+                    Some(files) => {
+                        self.load_cold((catalog, files), (partition, copy), holes, &mut slices)
+                    }
+                    None => {
+                        self.replay.copies.add_holes(partition, holes);
+                        self.load_copy(catalog, (partition, copy), &mut 1, &mut slices).map(drop)
+                    }
+                };
                 self.note(loaded)?;
             }
         }
@@ -54,16 +82,76 @@ impl Reading<'_> {
         Ok(())
     }
 
+    /// Notes the files that the folder lacks, without opening any.
+    fn note_missing(&self, catalog: &Catalog, slices: &mut Slices) {
+        let names = BTreeSet::from_iter(&self.found.names);
+        for file in &catalog.files {
+            let name = self.stream.name(Kind::Rows(file.number, Format::Two));
+            if !names.contains(&name) {
+                slices
+                    .flaws
+                    .insert(file.number, JournalError::damaged(&name, "it is missing").to_string());
+            }
+        }
+    }
+
+    /// Gives the slices of a copy to the store, and loads the ticks that a fill may need at once.
+    fn load_cold(
+        &mut self,
+        (catalog, files): (&Catalog, &Arc<ColdFiles>),
+        of @ (partition, copy): (PartitionId, &SavedCopy),
+        holes: Vec<Bounds>,
+        slices: &mut Slices,
+    ) -> Result<()> {
+        let all = || catalog.slices_of(partition).iter().map(|(_, slice)| slice.bounds);
+        let fits =
+            |it: Bounds| (1..=it.range().end.saturating_sub(it.sequences.0)).contains(&it.ticks);
+        if !all().all(fits) || !all().is_sorted_by(|a, b| a.sequences.1 < b.sequences.0) {
+            return Err(JournalError::damaged(&self.stream.manifest(), "its slices overlap"));
+        }
+        let recent = if self.replay.store.is_tight() { 0 } else { FILL_RECENT_MAX };
+        let mut border = copy.state.settled.clamp(copy.end.saturating_sub(recent), copy.end);
+        let ticks = self.load_copy(catalog, of, &mut border, slices)?;
+        let within = |range| Vec::from_iter(holes.iter().filter_map(|hole| hole.within(&range)));
+        self.replay.copies.add_holes(partition, within(border..u64::MAX));
+        let (slices, masks) = (
+            files.slices(self.stream, catalog.slices_of(partition)),
+            catalog.masks_of(partition).into(),
+        );
+        let saved = Saved {
+            slices,
+            masks,
+            holes: within(1..border),
+            end: self.before_holes(partition, copy.end),
+        };
+        self.replay.store.set_saved(partition, saved, border, ticks);
+        Ok(())
+    }
+
+    /// A sequence, or the first one of an earlier hole. Such holes are mended in memory.
+    fn before_holes(&self, partition: PartitionId, sequence: u64) -> u64 {
+        let holes = self.replay.copies.holes.get(&partition).into_iter().flatten();
+        holes.map(|hole| hole.sequences.0).fold(sequence, u64::min)
+    }
+
+    /// Loads the ticks from a border on, which holes may lower. Returns the number of the others.
     fn load_copy(
         &mut self,
         catalog: &Catalog,
         of @ (partition, copy): (PartitionId, &SavedCopy),
+        border: &mut u64,
         Slices { bytes, chunk, flaws, holed }: &mut Slices,
-    ) -> Result<()> {
+    ) -> Result<u64> {
         self.replay
             .copies
             .add_holes(partition, catalog.holes.get(&partition).cloned().unwrap_or_default());
-        for (file, slice) in catalog.slices.get(&partition).into_iter().flatten() {
+        *border = self.before_holes(partition, *border);
+        let (has_history, mut cold) = (self.replay.copies.history_bits.is_some(), 0u64);
+        for (file, slice) in catalog.slices_of(partition) {
+            if slice.sequences().end <= *border {
+                cold = cold.saturating_add(slice.bounds.ticks);
+                continue;
+            }
             let name = self.found.stored(self.stream.name(Kind::Rows(*file, Format::Two)));
             match self.read_slice(&name, slice, bytes) {
                 Err(error) if self.goes_on_after(&error) => {
@@ -80,23 +168,35 @@ impl Reading<'_> {
                 let flaw = JournalError::damaged(&name, why);
                 flaws.entry(*file).or_insert(flaw.to_string());
             }
-            holes.retain(|hole| !is_expired(copy, hole));
+            holes.retain(|hole| has_history || !is_expired(copy, hole));
             holed.extend((!holes.is_empty()).then_some(*file));
             self.replay.copies.add_holes(partition, holes);
-            let masks = catalog.masks.get(&partition).into_iter().flatten();
+            *border = self.before_holes(partition, *border);
+            let masks = catalog.masks_of(partition).iter();
             let masks = Vec::from_iter(masks.filter(|mask| mask.touches(&slice.bounds)));
+            let (mut unsorted, of_masks) = (Vec::new(), (&masks[..], *border));
             for mut chunks in intact {
                 while !chunks.is_empty() {
                     chunk
                         .decode(&mut chunks)
                         .map_err(|error| JournalError::damaged(&name, error))?;
-                    let loaded = self.replay.load_chunk(of, &masks, chunk);
-                    loaded.map_err(|error| refused(&name, error, self.limit))?;
+                    // These chunks may be cut by time.
+                    if has_history || self.found.salvaged.is_some() {
+                        chunk.ticks().for_each(|tick| {
+                            if tick.sequence < *border { cold += 1 } else { unsorted.push(tick) }
+                        });
+                    } else {
+                        let loaded = self.replay.load_slice(of, of_masks, chunk.ticks());
+                        loaded.map_err(|error| refused(&name, error, self.limit))?;
+                    }
                 }
             }
+            unsorted.sort_by_key(|tick| (tick.table, tick.symbol, tick.sequence));
+            let loaded = self.replay.load_slice(of, of_masks, unsorted.into_iter());
+            loaded.map_err(|error| refused(&name, error, self.limit))?;
             self.found.done.fetch_add(slice.bytes(), Relaxed);
         }
-        Ok(())
+        Ok(cold)
     }
 
     /// Reads as much of a slice as its file has.

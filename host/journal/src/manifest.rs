@@ -3,7 +3,7 @@
 //! The fields never change within a format.
 
 use crate::compat::Layer;
-use crate::copies::CopyState;
+use crate::copies::{CopyState, Holes};
 use crate::error::Result;
 use crate::names::{Format, Kind};
 use crate::sealed::{Unsealed, unseal_with};
@@ -29,6 +29,10 @@ pub(crate) struct Manifest<T = Ticks> {
     pub ticks: T,
     /// The number of the next file with ticks.
     pub next_file: u64,
+    /// The cold holes, if the store has history. Then only masks hide ticks of the slices. Without
+    /// history, the manifest ends before this.
+    #[serde(skip_serializing_if = "Option::is_none", skip_deserializing)]
+    pub history: Option<Holes>,
 }
 
 /// Where the ticks are. The format of the manifest tells which kind it has.
@@ -122,8 +126,8 @@ impl Retained {
 
 impl<T> Manifest<T> {
     fn tagged(self, tag: fn(T) -> Ticks) -> Manifest {
-        let Self { position, copies, producers, ticks, next_file } = self;
-        Manifest { position, copies, producers, ticks: tag(ticks), next_file }
+        let Self { position, copies, producers, ticks, next_file, history } = self;
+        Manifest { position, copies, producers, ticks: tag(ticks), next_file, history }
     }
 }
 
@@ -133,13 +137,24 @@ impl Manifest {
             Format::One => Ticks::Layers(Vec::new()),
             Format::Two => Ticks::Slices(Catalog::default()),
         };
-        Self { position: 0, copies: BTreeMap::new(), producers: Vec::new(), ticks, next_file: 0 }
+        Self {
+            position: 0,
+            copies: BTreeMap::new(),
+            producers: Vec::new(),
+            ticks,
+            next_file: 0,
+            history: None,
+        }
     }
 
     pub fn unseal(name: &str, bytes: &[u8]) -> Result<Unsealed<Self>> {
         unseal_with(name, bytes, |format, body| match format {
             Format::One => Ok(Manifest::tagged(postcard::from_bytes(body)?, Ticks::Layers)),
-            Format::Two => Ok(Manifest::tagged(postcard::from_bytes(body)?, Ticks::Slices)),
+            Format::Two => {
+                let (manifest, rest) = postcard::take_from_bytes(body)?;
+                let history = if rest.is_empty() { None } else { postcard::from_bytes(rest)? };
+                Ok(Self { history, ..Manifest::tagged(manifest, Ticks::Slices) })
+            }
         })
     }
 

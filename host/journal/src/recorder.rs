@@ -5,27 +5,32 @@
 
 use crate::aside::Surplus;
 use crate::checkpoint::Image;
+use crate::cold::{Evictor, Patch};
 use crate::copies::{Copies, CopyState};
 use crate::manifest::SavedProducer;
 use crate::names::Format;
 use crate::record::{ROW, Record};
 use crate::shared::{Log, Shared, Worker};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::{Acquire, Relaxed};
 use std::sync::mpsc::{Receiver, SyncSender};
-use zepto_chunk::Bounds;
 use zepto_core::dedupe::Producers;
 use zepto_core::recovery::fate::Aside;
 use zepto_core::recovery::holes::HoledCopy;
 use zepto_core::slot::{self, Slot};
 use zepto_core::topology::journals::OfferedCopy;
-use zepto_core::{PartitionId, ProducerId};
+use zepto_core::{PartitionId, ProducerId, Tick};
 use zepto_store::Store;
+use zepto_store::cold::Bounds;
 
 /// Records in a buffer from which the shard takes no further batch: 2 MiB.
 pub(crate) const BUFFER_RECORDS: usize = 1 << 15;
 /// Bytes of log from which a checkpoint is worth trying on a full disk: it makes them smaller.
 const FULL_DISK_INTERVAL: u64 = 4 << 20;
+
+/// Ticks of patches from which further ones wait for a checkpoint: 8 MiB.
+const PATCHED_TICKS_MAX: usize = 1 << 17;
 
 /// What the shard hands over at a time.
 pub(crate) struct Block {
@@ -62,13 +67,16 @@ pub struct Recorder {
     /// By the shard's index: the producer that a replay has there.
     producers: Vec<ProducerId>,
     copies: Copies,
+    evictor: Evictor,
+    /// Whether new ticks wait for an eviction.
+    is_pressed: bool,
 }
 
 impl Recorder {
     pub(crate) fn new(
         (shared, shard): (Arc<Shared>, usize),
         (blocks, returned): (SyncSender<Block>, Receiver<Vec<Slot>>),
-        copies: Copies,
+        (copies, evictor): (Copies, Evictor),
         replayed: &Producers,
     ) -> Self {
         let mut producers = Vec::new();
@@ -94,6 +102,8 @@ impl Recorder {
             is_sealed: false,
             producers,
             copies,
+            evictor,
+            is_pressed: false,
         }
     }
 
@@ -135,6 +145,10 @@ impl Recorder {
             // Only a checkpoint takes holes out of the findings.
             self.wants_checkpoint |= self.copies.holes.len() < holed;
             self.records.push(record.slot());
+            if let (Record::Settled { partition, .. }, Some(_)) = (record, self.copies.history_bits)
+            {
+                self.evictor.settled.push(partition);
+            }
         }
     }
 
@@ -170,9 +184,22 @@ impl Recorder {
         if let Some(&CopyState { began, is_filling, .. }) = self.copy(partition)
             && let Some(image) = store.image(partition, is_filling).filter(|_| !self.is_sealed)
         {
-            let all = image.into_series().into_iter();
-            self.surplus.extend(all.map(|series| Surplus { series, from, began, deleted }));
+            self.surplus.extend(Surplus::all_of(image, from, began, deleted));
         }
+    }
+
+    /// The same for ticks of another copy, which had carried out the deletions up to an index.
+    /// Returns the block with which they are written.
+    pub fn set_fetched_aside(
+        &mut self,
+        partition: PartitionId,
+        ticks: &[Tick],
+        deleted: u64,
+    ) -> u64 {
+        let began = self.copy(partition).map(|copy| copy.began).unwrap_or_default();
+        self.surplus.extend(Surplus::fetched(ticks, began, deleted));
+        self.wanted = self.sent + 1;
+        self.wanted
     }
 
     /// The copies in the journal.
@@ -286,7 +313,7 @@ impl Recorder {
     /// Whether the shard may take another batch.
     #[inline]
     pub fn has_room(&self) -> bool {
-        self.records.len() < BUFFER_RECORDS
+        self.records.len() < BUFFER_RECORDS && !self.is_pressed
     }
 
     /// Whether new ticks have to be refused, because the disk is full or has failed.
@@ -310,6 +337,51 @@ impl Recorder {
         debug_assert!(self.written.max(self.synced) <= self.sent && self.wanted <= self.sent + 1);
         self.refuses = self.shared.refuses();
         before != (self.written, self.synced.min(self.wanted))
+    }
+
+    /// Lets a store with history evict some ticks. Call it between two batches. Returns whether
+    /// there was work.
+    #[inline]
+    pub fn evict(&mut self, store: &mut Store) -> bool {
+        self.is_pressed = false;
+        if !store.has_history() || self.is_sealed {
+            return false;
+        }
+        self.follow_history(store);
+        let has_news = self.evictor.tell(store, &self.copies);
+        self.wants_checkpoint |= self.evictor.wants_checkpoint(store);
+        // An image holds evicted rows until its checkpoint ends.
+        let (is_tight, is_busy) = (store.is_tight(), self.evictor.is_busy());
+        let has_evicted = self.has_files() && store.evict_surplus(is_tight && !is_busy);
+        self.is_pressed = is_tight
+            && (is_busy || has_evicted || self.wants_checkpoint)
+            && !self.log().has_failed.load(Relaxed);
+        has_news || has_evicted
+    }
+
+    fn follow_history(&mut self, store: &Store) {
+        if store.has_history() && self.copies.history_bits.is_none() {
+            (self.copies.history_bits, self.wants_checkpoint) = (Some(self.shared.bits), true);
+        }
+    }
+
+    /// The copies that may have got cold holes since the last call.
+    pub fn take_holed(&mut self) -> BTreeSet<PartitionId> {
+        core::mem::take(&mut self.evictor.holed)
+    }
+
+    /// Whether there is room for another patch.
+    pub fn takes_patch(&self) -> bool {
+        self.copies.patches.values().flatten().map(|it| it.ticks.len()).sum::<usize>()
+            < PATCHED_TICKS_MAX
+    }
+
+    /// Has the next checkpoint mend a cold hole, and returns its number. If it fails, the hole
+    /// stays as it is.
+    pub fn patch(&mut self, partition: PartitionId, patch: Patch) -> u64 {
+        self.copies.patches.entry(partition).or_default().push(patch);
+        self.wants_checkpoint = true;
+        self.images + 1
     }
 
     /// Hands the records to the writer, if it is ready. Call it between two batches, with the store
@@ -340,6 +412,7 @@ impl Recorder {
         // A checkpoint that has just ended is seen here, with all its effects.
         log.takes_image.load(Acquire)
             && !self.is_sealed
+            && !self.evictor.is_busy()
             && (self.wants_checkpoint
                 || log.is_checkpoint_owed.load(Relaxed)
                 || log.inventory.has_lost()
@@ -348,8 +421,10 @@ impl Recorder {
 
     fn image(&mut self, store: &Store, producers: &Producers) -> Image {
         self.log().takes_image.store(false, Relaxed);
-        self.wants_checkpoint = false;
         self.images += 1;
+        self.follow_history(store);
+        self.wants_checkpoint = false;
+        self.evictor.note_image(store);
         // A replay must know the same producers whether the checkpoint is completed or not.
         for (index, sequences) in producers.by_age() {
             self.introduce(index, sequences.producer());
@@ -367,6 +442,8 @@ impl Recorder {
             producers: saved.collect(),
             changes: core::mem::take(&mut self.copies.changes),
             rows: store.rows(),
+            cache_bytes: store.has_history().then(|| store.cache_bytes()),
+            patches: core::mem::take(&mut self.copies.patches),
             has_retention: store.has_retention(),
             holes: self.copies.holes.clone(),
             given_up: core::mem::take(&mut self.given_up),

@@ -1,5 +1,6 @@
 //! Reads a journal at the start of a node, and finds out how much of it can be believed.
 
+use crate::cold::ColdFiles;
 use crate::copies::Copies;
 use crate::disk::Disk;
 use crate::error::{JournalError, Result};
@@ -39,6 +40,8 @@ pub struct Found {
 pub struct Recovered {
     pub(crate) producers: Producers,
     pub(crate) copies: Copies,
+    /// The files of its cold ticks, if it has history.
+    pub(crate) cold: Option<Arc<ColdFiles>>,
     /// The manifest and the end of the log, if the shard can go on with them.
     pub(crate) log: Option<(Manifest, u64)>,
     /// See [`Replay::end`].
@@ -189,6 +192,7 @@ impl Found {
             recovered.copies.all.extend(copies.all);
             recovered.copies.holes.extend(copies.holes);
             recovered.copies.changes = copies.changes;
+            recovered.copies.history_bits = copies.history_bits;
             merge(&mut recovered.producers, producers);
         }
         Ok(recovered)

@@ -3,18 +3,18 @@
 //! The node may have another number of shards than the journal. So a replay takes only the
 //! partitions of its store, and leaves out all others.
 
-use crate::changes::Mask;
 use crate::compat::Layer;
 use crate::copies::Copies;
 use crate::manifest::{Manifest, Retained, SavedCopy};
 use crate::record::{ROW, Record};
 use std::collections::BTreeMap;
-use zepto_chunk::Chunk;
+
 use zepto_core::dedupe::Producers;
 use zepto_core::hash::partition_of;
 use zepto_core::slot::{self, Expired, Slot};
 use zepto_core::view::shard_of;
 use zepto_core::{Epoch, PartitionId, Tick};
+use zepto_store::Mask;
 use zepto_store::{Store, StoreError};
 
 /// Records between two runs of retention.
@@ -27,7 +27,7 @@ type Result = core::result::Result<(), StoreError>;
 
 /// The replay of one stream.
 pub(crate) struct Replay<'a> {
-    store: &'a mut Store,
+    pub store: &'a mut Store,
     bits: u8,
     /// The shard of the store, and the number of shards.
     shard: (u16, u16),
@@ -58,6 +58,10 @@ impl<'a> Replay<'a> {
 
     /// Opens the copies of a checkpoint. Their ticks follow.
     pub fn begin(&mut self, manifest: &Manifest) -> Result {
+        if manifest.history.is_some() {
+            self.copies.history_bits = Some(self.bits);
+            self.store.keep_history();
+        }
         for (&partition, copy) in &manifest.copies {
             if self.is_mine(partition) {
                 self.store.open_partition(partition, Epoch(0), 1)?;
@@ -79,18 +83,21 @@ impl<'a> Replay<'a> {
         Ok(())
     }
 
-    /// Stores those ticks of a chunk that still count.
-    pub fn load_chunk(
+    /// Stores those ticks of a slice that still count, from the border of their copy on.
+    pub fn load_slice(
         &mut self,
         (partition, copy): (PartitionId, &SavedCopy),
-        masks: &[&Mask],
-        chunk: &Chunk,
+        (masks, border): (&[&Mask], u64),
+        ticks: impl Iterator<Item = Tick>,
     ) -> Result {
         let (mut series, mut first) = (None, 0);
-        for tick in chunk.ticks() {
+        for tick in ticks {
             let key = (tick.table, tick.symbol);
             if series.replace(key) != Some(key) {
-                first = copy.first(key).unwrap_or(u64::MAX);
+                first = match self.copies.history_bits {
+                    Some(_) => border,
+                    None => copy.first(key).unwrap_or(u64::MAX),
+                };
                 if self.partition(key) != partition {
                     return Err(StoreError::OutOfBounds);
                 }
@@ -143,6 +150,7 @@ impl<'a> Replay<'a> {
             }
             self.store.resume(partition, copy.end)?;
             self.store.raise_watermark(partition, copy.end)?;
+            self.store.note_settled(partition, copy.state.settled);
             if let Some(retained) = &copy.retained {
                 self.store.note_kept_from(partition, retained.kept_from);
                 let forgotten = retained.forgotten();
@@ -172,6 +180,7 @@ impl<'a> Replay<'a> {
             }
             self.count += 1;
             if self.count.is_multiple_of(EXPIRE_EVERY) {
+                while self.store.evict_surplus(false) {}
                 let limit = self.store.bytes().1;
                 self.store.expire_in_replay(self.wall_ns, limit.saturating_add(limit / 10));
                 self.check_room()?;
@@ -245,14 +254,14 @@ impl<'a> Replay<'a> {
             }
             Record::Expired(ticks) => {
                 self.store.create_series(ticks.table, ticks.symbol)?;
-                self.store.drop_series(ticks.table, ticks.symbol);
+                self.store.drop_series(ticks);
                 self.store.note_expired(ticks);
             }
+            Record::Settled { partition, end } => self.store.note_settled(partition, end),
             Record::Dropped { ticks, .. } => self.store.drop_again(ticks),
             Record::Delete { partition, .. } => return self.delete(partition, record),
             Record::Selected { .. }
             | Record::Narrowed { .. }
-            | Record::Settled { .. }
             | Record::Rebase { .. }
             | Record::Deleted { .. } => {}
         }
@@ -263,8 +272,8 @@ impl<'a> Replay<'a> {
     fn delete(&mut self, partition: PartitionId, record: Record) -> Result {
         self.copies.follow(record);
         let Some(mask) = self.copies.changes.of(partition).masks.last() else { return Ok(()) };
-        let is_selected = |table, symbol| mask.selects(table, symbol);
-        let removed = self.store.delete(partition, is_selected, &mask.rows)?;
+
+        let removed = self.store.delete(partition, mask)?;
         // The replay may have ticks that retention had dropped, so more may change now.
         self.copies.changes.note_deleted(partition, Vec::new(), removed.from);
         Ok(())

@@ -5,15 +5,15 @@ use crate::block::Blocks;
 use crate::copies::Holes;
 use crate::error::Result;
 use crate::manifest::Manifest;
-use crate::names::{Kind, ROOT};
+use crate::names::{Kind, ROOT, Stream};
 use crate::sealed::is_intact;
 use crate::shared::{Log, Shared, Worker};
 use core::time::Duration;
 use std::sync::atomic::Ordering::{Acquire, Relaxed};
-use zepto_chunk::Bounds;
 use zepto_core::PartitionId;
 use zepto_core::lock::Lock;
 use zepto_core::time::Nanos;
+use zepto_store::cold::Bounds;
 
 /// Bytes that the shards of a node together read in a second, at a slow pace.
 const SLOW_BYTES_PER_S: u64 = 16 << 20;
@@ -46,6 +46,8 @@ pub struct Findings {
     pub damaged_files: u64,
     /// The ticks that copies lack, and may still get from others.
     pub holes: Vec<(PartitionId, Bounds)>,
+    /// The same for cold ticks.
+    pub cold_holes: Vec<(PartitionId, Bounds)>,
     /// The holes that were given up since the start.
     pub given_up: Vec<(PartitionId, Bounds)>,
     /// Whether the reading has to begin again.
@@ -75,6 +77,7 @@ impl Findings {
         self.damaged.extend(other.damaged);
         self.errors.extend(other.errors);
         self.holes.extend(other.holes);
+        self.cold_holes.extend(other.cold_holes);
         self.given_up.extend(other.given_up);
         self
     }
@@ -131,8 +134,18 @@ impl Scrubber {
     }
 }
 
-const REPLACED: &str =
-    "a file of the journal is damaged; the node writes it again from memory; check the disk";
+const REPLACED: &str = "a file of the journal is damaged; the node writes it again; check the disk";
+
+/// A reader of cold ticks has found a file damaged.
+pub(crate) fn note_damage(log: &Log, file: &str) {
+    if let Some((_, kind)) = Stream::of(file).filter(|(stream, _)| *stream == log.stream)
+        && log.inventory.stamp(kind).is_some_and(|stamp| log.inventory.lose(kind, stamp))
+    {
+        tracing::error!(file, "{REPLACED}");
+        log.findings.locked().damaged_files += 1;
+        log.wake(Worker::Shard);
+    }
+}
 
 /// The files of a shard with the bytes that count.
 fn list(log: &Log) -> Vec<(Kind, u64)> {

@@ -1,6 +1,7 @@
 //! What the shards and the workers of a journal share.
 
 use crate::block::LogFile;
+use crate::cold::ColdFiles;
 use crate::disk::Disk;
 use crate::error::{JournalError, Result};
 use crate::inventory::Inventory;
@@ -51,6 +52,8 @@ pub struct Counters {
 pub(crate) struct Shared {
     pub disk: Arc<dyn Disk>,
     pub logs: Vec<Log>,
+    /// The cluster has 2^bits partitions.
+    pub bits: u8,
     /// The root as it is once the journal is complete.
     pub root: Mutex<Root>,
     /// The shards that have no checkpoint yet. It changes only while the root is locked.
@@ -87,6 +90,8 @@ pub(crate) struct Log {
     pub stream: Stream,
     pub positions: Positions,
     pub inventory: Inventory,
+    /// Once its store has history.
+    pub cold: OnceLock<Arc<ColdFiles>>,
     /// The position at the start.
     pub first: u64,
     pub written: AtomicU64,
@@ -141,6 +146,9 @@ impl Log {
 
     /// A manifest is the one on the disk.
     pub fn note_manifest(&self, manifest: &Manifest) {
+        let holes = manifest.history.iter().flatten();
+        self.findings.locked().cold_holes =
+            holes.flat_map(|(id, all)| all.iter().map(|hole| (*id, *hole))).collect();
         self.checkpoint.store(manifest.position, Relaxed);
         self.checkpoint_bytes.store(manifest.bytes(), Relaxed);
         self.is_converted.store(manifest.format() == Format::Two, Relaxed);
@@ -165,6 +173,20 @@ impl Shared {
     /// The newest format that may be written.
     pub fn format(&self) -> Format {
         if self.is_converting.load(Acquire) { Format::Two } else { Format::One }
+    }
+
+    /// The files that the store of a shard reads.
+    pub fn cold_files(
+        self: &Arc<Self>,
+        shard: usize,
+        new: impl FnOnce() -> Arc<ColdFiles>,
+    ) -> &Arc<ColdFiles> {
+        let (files, shared) = (self.logs[shard].cold.get_or_init(new), Arc::downgrade(self));
+        let wake = move || {
+            shared.upgrade().iter().for_each(|it| it.logs[shard].wake(Worker::Checkpointer))
+        };
+        files.wake.get_or_init(|| Box::new(wake));
+        files
     }
 
     pub fn remove_spare(&self, log: &Log) -> Result<()> {

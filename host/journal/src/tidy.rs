@@ -19,7 +19,6 @@ pub(crate) fn tidy(
         Kind::Rows(..) => !needed.contains_key(&kind),
         Kind::Manifest | Kind::Position => false,
     };
-    let is_retired = |number| manifest.catalog().is_some_and(|it| it.retired.contains(&number));
     let spare = log.inventory.files().into_iter().find(|(kind, stamp)| {
         let has_size = stamp.is_some_and(|stamp| stamp.size / shared.interval == 1);
         keeps_spare && has_size && matches!(kind, Kind::Log(_, Format::Two)) && is_obsolete(*kind)
@@ -27,11 +26,30 @@ pub(crate) fn tidy(
     let spare = spare.map(|(kind, _)| log.stream.name(kind));
     log.spare.locked().clone_from(&spare);
     log.inventory.forget(is_obsolete);
+    remove(shared, log, manifest, |name, kind| is_obsolete(kind) && spare.as_deref() != Some(name))
+}
+
+/// Removes the files that only readers of cold ticks have kept.
+pub(crate) fn remove_released(shared: &Shared, log: &Log, manifest: &Manifest) -> Result<()> {
+    let needed = manifest.files();
+    remove(shared, log, manifest, |_, kind| {
+        matches!(kind, Kind::Rows(..)) && !needed.contains_key(&kind)
+    })
+}
+
+fn remove(
+    shared: &Shared,
+    log: &Log,
+    manifest: &Manifest,
+    is_obsolete: impl Fn(&str, Kind) -> bool,
+) -> Result<()> {
+    let is_retired = |number| manifest.catalog().is_some_and(|it| it.retired.contains(&number));
     let names = shared.disk.names()?;
-    for (name, kind) in log.stream.files(&names).filter(|(_, kind)| is_obsolete(*kind)) {
+    for (name, kind) in log.stream.files(&names).filter(|(name, kind)| is_obsolete(name, *kind)) {
         match kind {
+            _ if log.cold.get().is_some_and(|cold| cold.is_held(name)) => {}
             Kind::Rows(number, _) if is_retired(number) => shared.disk.set_aside(name, &names)?,
-            _ if spare.as_deref() == Some(name) => {}
+
             _ => shared.disk.delete(name)?,
         }
     }

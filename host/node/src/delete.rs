@@ -9,8 +9,8 @@
 use crate::context::Joined;
 use crate::journal::sync::{self, AGAIN_AFTER, left};
 use crate::log::Log;
-use crate::refusal::{catch_up, committed, refused};
-use crate::shards::{ShardPort, confirmed_ends, port_of};
+use crate::refusal::{catch_up, committed, refused, unread};
+use crate::shards::{confirmed_ends, port_of};
 use core::time::Duration;
 use futures_util::future::join_all;
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,6 +28,7 @@ use zepto_protocol::message::{
 };
 use zepto_rpc::{HandlerError, Peers};
 use zepto_store::query::TimeRange;
+use zepto_store::{HeldPartition, ReadError};
 
 /// Time for which a deletion waits for a partition to become ready, as after a failover.
 const HINDERED_MAX: Duration = Duration::from_secs(3);
@@ -214,27 +215,45 @@ pub(crate) async fn cut(
     let (state, shards) = (joined.log.state(), joined.shards.clone());
     let known = state.wait_for(index, left(until)).await;
     known.map_err(|error| refused(Refusal::NotReady, &error.to_string()))?;
-    let ends = confirmed_ends(&shards, (&state.view(), joined.node), &partitions).await?;
+    let view = state.view();
+    let ends = confirmed_ends(&shards, (&view, joined.node), &partitions).await?;
     let counted = tokio::task::spawn_blocking(move || {
-        ends.into_iter().filter_map(|end| count(&shards, end, &selector)).collect()
+        let cuts = ends.into_iter().filter_map(|(partition, end)| {
+            // Otherwise it has moved away.
+            let held = port_of(&shards, partition).reader().hold(partition, end)?;
+            Some(
+                count(held, &selector, |symbol| {
+                    view.partition(selector.table, symbol) == partition
+                })
+                .map(|selected| PartitionCut { partition, end, selected }),
+            )
+        });
+        cuts.collect::<Result<_, _>>()
     });
-    counted.await.map(Response::Cut).map_err(|error| HandlerError::Unknown(error.to_string()))
+    let counted = counted.await.map_err(|error| HandlerError::Unknown(error.to_string()))?;
+    Ok(Response::Cut(counted.map_err(unread)?))
 }
 
-/// Counts the selected ticks of a partition below its end; `None` if it has moved away.
+/// Counts the selected ticks of a partition.
 fn count(
-    shards: &[ShardPort],
-    (partition, end): (PartitionId, u64),
+    held: HeldPartition,
     selector: &Selector,
-) -> Option<PartitionCut> {
+    is_here: impl Fn(u32) -> bool,
+) -> Result<Deleted, ReadError> {
     let range = TimeRange { from_ns: selector.first_ns, to_ns: selector.last_ns.saturating_add(1) };
+    let all = match &selector.symbols {
+        Some(named) => named
+            .iter()
+            .filter(|id| is_here(**id))
+            .map(|id| held.series((selector.table, *id)))
+            .collect(),
+        None => held.into_series()?,
+    };
     let mut selected = Deleted::default();
-    for series in port_of(shards, partition).reader().hold(partition, end)? {
-        if selector.has_series(series.table(), series.symbol()) {
-            let ticks = series.ticks().summary(range).ticks;
-            selected.ticks += ticks;
-            selected.symbols += u64::from(ticks > 0);
-        }
+    for series in all.iter().filter(|series| series.table() == selector.table) {
+        let ticks = series.ticks().summary(range)?.ticks;
+        selected.ticks += ticks;
+        selected.symbols += u64::from(ticks > 0);
     }
-    Some(PartitionCut { partition, end, selected })
+    Ok(selected)
 }

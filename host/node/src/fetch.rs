@@ -51,6 +51,14 @@ pub(crate) fn start(joined: &Joined, peers: &Peers, tasks: &mut Tasks) {
 async fn run(errand: Errand, joined: Arc<Joined>, peers: Peers) {
     match errand {
         Errand::Propose(command) => propose_note(&joined.log, command).await,
+        Errand::Read(read) => {
+            let (partition, port) = (read.partition, port_of(&joined.shards, read.partition));
+            if let Some((Err(error), _awaited)) = port.copier().run(|| (read.run(), read)).await {
+                tracing::error!(%partition, %error, "a subscriber or a fill waits for cold ticks");
+                tokio::time::sleep(WRONG_PAUSE).await;
+            }
+            port.send(ShardCommand::Wake);
+        }
         Errand::Fetch(node, fetch) => {
             let answer = request((&joined, &peers), node, fetch).await;
             port_of(&joined.shards, fetch.partition)

@@ -4,6 +4,7 @@ use core::time::Duration;
 use zepto_control::{ControlLog, Outcome, Reason};
 use zepto_core::Refusal;
 use zepto_rpc::HandlerError;
+use zepto_store::ReadError;
 
 /// A refusal with its text.
 pub(crate) fn refused(reason: Refusal, text: &str) -> HandlerError {
@@ -32,4 +33,9 @@ fn refusal_of(why: &Reason) -> Refusal {
         Reason::Stopped => Refusal::Draining,
         Reason::Topology(_) | Reason::Invalid(_) => Refusal::Malformed,
     }
+}
+
+/// The refusal for cold ticks that were not read.
+pub(crate) fn unread(error: ReadError) -> (Refusal, String) {
+    (Refusal::Offline, error.to_string())
 }

@@ -333,7 +333,7 @@ impl Backfill {
                 Stage::Unsettled(..) | Stage::Earlier(_) => job.rows,
                 Stage::Sent(_) | Stage::Complete => job.of,
             },
-            of: job.supply().map_or(job.of, |supply| supply.border - 1),
+            of: job.supply().map_or(job.of, |supply| supply.frontier - 1),
         });
         queued.chain(jobs)
     }
@@ -447,7 +447,7 @@ impl<T: Transport> ReplicaLane<T> {
                 Some(supply.due((ledger, partition), self.backfill.waiting, size)?),
             )),
         });
-        for (partition, border) in Vec::from_iter(due.take(FILL_BATCH)) {
+        for (partition, frontier) in Vec::from_iter(due.take(FILL_BATCH)) {
             if !self.has_room() {
                 return;
             }
@@ -455,13 +455,13 @@ impl<T: Transport> ReplicaLane<T> {
                 (ledger.epoch(partition), ledger.store.next_sequence(partition).unwrap_or(1));
             self.bind(partition, epoch, next, ledger);
             let at = (epoch, self.head());
-            if let Some(border) = border
+            if let Some(frontier) = frontier
                 && let Some(Job { stage: Stage::Fetching(supply), waiting, .. }) =
                     self.backfill.jobs.get_mut(&partition)
             {
                 let (record, left) = (
-                    supply.tell(partition, border, at),
-                    (*waiting).min(next.saturating_sub(border) as usize),
+                    supply.tell(partition, frontier, at),
+                    (*waiting).min(next.saturating_sub(frontier) as usize),
                 );
                 self.backfill.waiting -= core::mem::replace(waiting, left) - left;
                 self.push(&record.slot());
@@ -490,6 +490,7 @@ impl<T: Transport> ReplicaLane<T> {
             ledger.epoch(**partition) > queued.beyond
                 && now >= queued.from
                 && !ledger.has_undeleted(**partition)
+                && (queued.need.keeps() || !ledger.unchecked.contains(*partition))
                 && !(is_busy && queued.need == Need::Fill && is_optional(**partition))
         };
         let Queue { repairs, fills } = &self.backfill.queued;
@@ -503,18 +504,26 @@ impl<T: Transport> ReplicaLane<T> {
             self.backfill.queued.remove(partition);
             return true;
         };
-        let commit_watermark = ledger.unsettled(partition);
+        // Cold ticks never go through a lane. In-sync copies have them.
+        let border = ledger.store.border(partition);
+        let settled =
+            if need.keeps() { border } else { border.min(ledger.recorded_settled(partition)) };
+        let commit_watermark = ledger.unsettled(partition).max(settled);
         // A new copy with more unsettled ticks than `FILL_RECENT_MAX` counts only when complete.
         let unsettled = match need.keeps() {
             true => commit_watermark,
-            false => commit_watermark.max(next.saturating_sub(FILL_RECENT_MAX)),
+            false => commit_watermark.max(next.saturating_sub(FILL_RECENT_MAX)).max(border),
         };
-        // Where retention has overtaken a copy, only pages tell which of its ticks may stay.
+        // Where retention has overtaken a copy, only pages tell which of its ticks may stay. It
+        // could not follow them with cold ticks.
         let (kept_from, has_pages) =
             (ledger.store.kept_from(partition).unwrap_or(1), allowance.pages.is_some());
         let from = self.caught_up_from(ledger, partition).filter(|from| (2..=next).contains(from));
-        let from =
-            from.filter(|from| !need.keeps() && (has_pages || kept_from <= *from)).unwrap_or(0);
+        let from = from
+            .filter(|from| {
+                !need.keeps() && (has_pages && !ledger.store.has_history() || kept_from <= *from)
+            })
+            .unwrap_or(0);
         let (commit_watermark, unsettled) = (commit_watermark.max(from), unsettled.max(from));
         let fetches =
             has_pages && !need.keeps() && unsettled > 1 && from < unsettled.max(kept_from);
@@ -571,7 +580,7 @@ impl<T: Transport> ReplicaLane<T> {
         let placement = ledger.view.as_ref()?.placement();
         let copy = placement.journals.offered(self.to.node, partition)?;
         let from = placement.catches_up_from(self.to.node, partition);
-        let from = from.or(Defect::FillMixesHistories.planted().then_some(copy.settled))?;
+        let from = from.or(Defect::FillMixesHistories.planted().then_some(copy.end))?;
         Some(if Defect::UnsettledTailKept.planted() { copy.end } else { from })
     }
 

@@ -15,6 +15,7 @@ use zepto_core::fetch::{Fetch, NoPage};
 use zepto_core::limits::LANES_PER_SHARD_MAX;
 use zepto_core::{Epoch, NodeId, PartitionId, ProducerId};
 use zepto_journal::Recorder;
+use zepto_store::cold::Bounds;
 use zepto_store::subscription::Terms;
 use zepto_transport::Transport;
 use zepto_transport::mailbox::{LaneReceiver, LaneSender, Link, Opened};
@@ -67,6 +68,12 @@ pub enum ShardCommand<T: Transport> {
     Draft(Fetch, Reply<Result<Draft, NoPage>>),
     /// Takes the answer of a member. A request that has failed counts as [`NoPage::Later`].
     Fetched(NodeId, Fetch, Result<Fetched, NoPage>),
+    /// Does nothing but a round: an errand has ended.
+    Wake,
+    /// See [`Store::evict_beyond`](zepto_store::Store::evict_beyond).
+    EvictBeyond(u64),
+    /// Goes on without the ticks of [unmended](Shard::unmended) holes. The log has their loss.
+    Discard(Vec<(PartitionId, Bounds)>),
 }
 
 impl<T: Transport> ShardCommand<T> {
@@ -170,7 +177,12 @@ impl<T: Transport> Shard<T> {
                 (self.fetcher.errands, self.fetcher.size) = (Some(errands), size)
             }
             ShardCommand::Draft(fetch, answer) => answer(self.draft(fetch)),
-            ShardCommand::Fetched(node, fetch, answer) => self.fetcher.take((node, fetch), answer),
+            ShardCommand::Fetched(node, fetch, answer) => {
+                self.fetcher.take((node, fetch), answer, &mut self.ledger)
+            }
+            ShardCommand::Wake => {}
+            ShardCommand::EvictBeyond(bytes) => self.ledger.store.evict_beyond(bytes),
+            ShardCommand::Discard(holes) => self.discard(&holes),
         }
     }
 

@@ -15,10 +15,14 @@ pub struct Uncounted {
 }
 
 impl Uncounted {
-    /// Reads all ticks. `None` if retention has dropped some.
+    /// Reads all ticks. `None` if retention has dropped some, or cold ones cannot be read.
     pub fn count(self) -> Option<Contents> {
         let Self { image, from, to } = self;
-        let (mut kept_from, mut ticks, mut checksum) = (image.kept_from, 0, 0u64);
+        let cold = image
+            .cold
+            .digest(from..to)
+            .inspect_err(|error| tracing::warn!(%error, "cannot compare a copy"));
+        let (mut kept_from, (mut ticks, mut checksum)) = (image.kept_from, cold.ok()?);
         for rows in image.into_series().iter().map(|series| series.rows()) {
             kept_from = kept_from.max(rows.left.expired_below);
             rows.ticks(&(from..to)).for_each(|tick| {

@@ -11,7 +11,7 @@ use zepto_core::topology::{Assignment, Placement};
 use zepto_core::view::View;
 use zepto_core::{NodeId, PartitionId};
 use zepto_store::reading::{self, End, Page, Part, Question, Step, StepError};
-use zepto_store::{HeldSeries, StoreReader};
+use zepto_store::{HeldPartition, ReadError, StoreReader};
 
 /// How far the partitions are that this node owns: all ticks that were acknowledged when the view
 /// became valid are below these sequences.
@@ -56,7 +56,7 @@ pub fn watermark(
 pub fn hold<'a>(
     ends: &BTreeMap<PartitionId, u64>,
     reader_of: impl Fn(PartitionId) -> &'a StoreReader,
-) -> BTreeMap<PartitionId, Vec<HeldSeries>> {
+) -> BTreeMap<PartitionId, HeldPartition> {
     let hold = |(&partition, &end): (&PartitionId, &u64)| {
         let reader = reader_of(partition);
         let end =
@@ -78,13 +78,13 @@ pub fn with_lives(view: &View, ends: &[(PartitionId, u64)]) -> Vec<End> {
 /// owner has the same ticks below a cut.
 ///
 /// # Errors
-/// The first part has another owner, or the scan cannot be completed.
+/// As of [`reading::read`]. A part has moved if it has another owner.
 pub fn read<'a>(
     view: &View,
     me: NodeId,
     step: &Step,
     reader_of: impl Fn(PartitionId) -> &'a StoreReader,
-) -> Result<Page, StepError> {
+) -> Result<Result<Page, StepError>, ReadError> {
     let placement = view.placement();
     reading::read(step, |part| {
         let End { partition, life, .. } = part.end;

@@ -100,6 +100,10 @@ const RELEASE_EVERY: Duration = Duration::from_secs(1);
 /// Time between two records of how far partitions are settled. A copy that returns gets the ticks
 /// of about this time again.
 const RECORD_SETTLED_EVERY: Duration = Duration::from_secs(1);
+/// With history, copies evict only ticks with such a record. So one also comes after so many
+/// ticks, and after this part of the memory.
+const RECORD_SETTLED_TICKS: u64 = 1 << 17;
+const RECORD_SETTLED_PART: u64 = 32;
 /// Longest sleep while a lane may have work that nobody wakes the shard for.
 const POLL_EVERY: Duration = Duration::from_millis(1);
 
@@ -146,7 +150,9 @@ pub struct Shard<T: Transport> {
     /// The number of replicated ticks at the last step of [`SETTLE_EVERY_TICKS`].
     settled_at: u64,
     watermarks_checked: Nanos,
-    settled_recorded: Nanos,
+    /// The time of the last records of settled ticks, and the appended ticks and grown bytes by
+    /// then.
+    settled_recorded: (Nanos, u64, u64),
     /// Whether the node saves its copies. A tick that it confirmed now would be in no file of it.
     is_saved: bool,
     /// Work so far that another thread or process handed over, rather than the clock.
@@ -179,7 +185,7 @@ impl<T: Transport> Shard<T> {
             no_surplus: Nanos(0),
             settled_at: 0,
             watermarks_checked: Nanos(0),
-            settled_recorded: Nanos(0),
+            settled_recorded: (Nanos(0), 0, 0),
             is_saved: false,
             handed_over: 0,
         }
@@ -196,6 +202,7 @@ impl<T: Transport> Shard<T> {
         let mut work = self.take_commands();
         work += self.install();
         work += usize::from(self.ledger.journal.as_mut().is_some_and(Recorder::poll));
+        work += usize::from(self.ledger.evict());
         work += self.replica_lanes.send_watermarks(&self.ledger);
         match self.is_saved {
             true => self.owner_lanes.iter_mut().for_each(OwnerLane::ignore),
@@ -207,9 +214,14 @@ impl<T: Transport> Shard<T> {
         work += usize::from(self.replica_lanes.poll(&mut self.ledger, now));
         self.handed_over += work as u64;
         work += filled + self.settle(now);
-        work += self.subscribers.deliver(&mut self.ledger, &self.replica_lanes);
+        work += self.subscribers.deliver(
+            &mut self.ledger,
+            &self.replica_lanes,
+            &mut self.fetcher.errands,
+        );
         work += self.barriers.advance(&mut self.ledger, &mut self.replica_lanes, now);
         work += self.fetcher.advance(&mut self.ledger, now);
+        work += self.fetcher.tend_cold(&mut self.ledger, now);
         work += usize::from(self.ledger.delete_next());
         let lanes = &self.producer_lanes;
         work +=
@@ -260,8 +272,13 @@ impl<T: Transport> Shard<T> {
         for lane in &mut self.owner_lanes {
             lane.settle(&self.ledger);
         }
-        if now.since(self.settled_recorded) >= RECORD_SETTLED_EVERY {
-            self.settled_recorded = now;
+        let (Ledger { store, counters, .. }, (at, ticks, bytes)) =
+            (&self.ledger, self.settled_recorded);
+        let is_needed = store.has_history()
+            && (counters.appended - ticks >= RECORD_SETTLED_TICKS
+                || store.grown().abs_diff(bytes) > store.hot_room() / RECORD_SETTLED_PART);
+        if is_needed || now.since(at) >= RECORD_SETTLED_EVERY {
+            self.settled_recorded = (now, counters.appended, store.grown());
             self.replica_lanes.queue_watermarks(&self.ledger.record_all_settled());
             self.replica_lanes.send_watermarks(&self.ledger);
         }
@@ -295,6 +312,7 @@ impl<T: Transport> Shard<T> {
         } else if self.ledger.store.has_retention()
             || !self.barriers.is_empty()
             || !self.fetcher.is_idle()
+            || !self.ledger.unchecked.is_empty()
             || self.subscribers.holds_ticks()
         {
             EXPIRE_EVERY
@@ -387,7 +405,7 @@ impl<T: Transport> Shard<T> {
         self.owner_lanes.iter_mut().for_each(|lane| lane.install(&view));
         self.producer_lanes.iter_mut().for_each(|lane| lane.install(&view));
         self.subscribers.install(&mut self.ledger);
-        self.fetcher.install(self.identity, view.placement(), &self.ledger);
+        self.fetcher.install(self.identity, view.placement(), &mut self.ledger);
         self.ledger.view = Some(view);
         1
     }

@@ -489,6 +489,10 @@ impl<T: Transport> ReplicaLanes<T> {
         if self.lanes.iter().all(|lane| lane.backfill.is_idle()) {
             return 0;
         }
+        // Only pages can have cold ticks.
+        if self.pages.is_none() && ledger.store.has_history() {
+            return 0;
+        }
         let (mut changed, mut sent) = (Vec::new(), 0);
         let (view, me) = (self.view.clone(), self.me.node);
         let is_optional = |partition| {

@@ -43,6 +43,9 @@ pub enum SnapshotError {
         /// Number of partitions without an intact copy.
         partitions: usize,
     },
+    /// Cold ticks cannot be read.
+    #[error(transparent)]
+    Cold(#[from] zepto_store::ReadError),
     /// The caller has stopped the work.
     #[error("{0}")]
     Stopped(String),

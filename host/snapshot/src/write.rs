@@ -71,14 +71,18 @@ pub fn write(
 ) -> Result<Written, SnapshotError> {
     sources.sort_by(|a, b| (&a.symbol, a.held.table()).cmp(&(&b.symbol, b.held.table())));
     // Earlier releases cannot read a column that may have nulls, even if it has none.
-    target.numbers.has_nulls = target.numbers.has_nulls
-        && sources.iter().inspect(|_| give_way()).any(|one| one.held.ticks().lacks_a_price());
+    let mut lacking =
+        sources.iter().inspect(|_| give_way()).map(|one| one.held.ticks().lacks_a_price());
+    target.numbers.has_nulls =
+        target.numbers.has_nulls && lacking.find(|it| *it != Ok(false)).unwrap_or(Ok(false))?;
     let mut series: Vec<Series> = sources.into_iter().map(Series::new).collect();
     // By day: the series that have ticks on it.
     let mut due: BTreeMap<u64, Vec<usize>> = BTreeMap::new();
     for (index, one) in series.iter().enumerate() {
         give_way();
-        if let Some(first_ns) = one.next_time(0) {
+        if let Some(held) = &one.held
+            && let Some(first_ns) = held.ticks().next_time(0)?
+        {
             due.entry(first_ns / DAY_NS).or_default().push(index);
         }
     }
@@ -132,10 +136,6 @@ impl Series {
         Self { symbol, partition, table, held: Some(held), summary: Summary::default() }
     }
 
-    fn next_time(&self, from_ns: u64) -> Option<u64> {
-        self.held.as_ref()?.ticks().next_time(from_ns)
-    }
-
     /// Writes the ticks of a day. Returns the time of the next tick after it.
     fn write_day(
         &mut self,
@@ -149,15 +149,9 @@ impl Series {
         let range = TimeRange { from_ns: day * DAY_NS, to_ns: end_ns.unwrap_or(TimeRange::NO_END) };
         let ticks = held.ticks();
         // The totals come from the code that answers queries.
-        self.summary.merge(&ticks.summary(range));
-        let mut done = Ok(());
-        ticks.read(range, |run| {
-            if done.is_ok() {
-                done = writer.take(day, (&self.symbol, self.table), &run, batch, file);
-            }
-        });
-        done?;
-        let next = end_ns.and_then(|end_ns| ticks.next_time(end_ns));
+        self.summary.merge(&ticks.summary(range)?);
+        ticks.read(range, |run| writer.take(day, (&self.symbol, self.table), &run, batch, file))?;
+        let next = end_ns.map_or(Ok(None), |end_ns| ticks.next_time(end_ns))?;
         if next.is_none() {
             self.held = None;
         }

@@ -57,7 +57,11 @@ fn sources(reader: &StoreReader, partitions: impl IntoIterator<Item = u32>) -> V
         let held = reader
             .hold(partition, reader.watermark(partition).expect("a partition"))
             .expect("a partition");
-        held.into_iter().map(move |held| Source { symbol: name(held.symbol()), partition, held })
+        held.into_series().expect("in memory").into_iter().map(move |held| Source {
+            symbol: name(held.symbol()),
+            partition,
+            held,
+        })
     });
     held.collect()
 }

@@ -122,7 +122,7 @@ mod tests {
         }
         store.publish();
         while store.expire(NOW) > 0 {}
-        let ticks = reader.range(0, 0, TimeRange::ALL, None, 1 << 16).ticks;
+        let ticks = reader.range(0, 0, TimeRange::ALL, None, 1 << 16).unwrap().ticks;
         ticks.iter().map(|tick| tick.event_time_ns).collect()
     }
 

@@ -42,12 +42,14 @@ impl Store {
 
     /// The most bytes that can be held with room left for new ticks.
     pub(crate) fn ceiling(&self) -> u64 {
-        let (memory, kept) = (self.shared.budget.max(), self.shared.retention.bytes_max);
-        ceiling(memory, kept).map_or(u64::MAX, |ceiling| {
-            let unused = self.cursors.capacity() - self.cursors.len() + self.free.len();
-            let partitions = self.partitions.len() as u64 * PARTITION_BYTES;
-            ceiling.saturating_sub((unused * SLOT_BYTES) as u64 + partitions)
-        })
+        let (memory, kept) = (self.shared.budget.max(), self.shared.retention().bytes_max);
+        ceiling(memory, kept).map_or(u64::MAX, |ceiling| ceiling.saturating_sub(self.fixed_bytes()))
+    }
+
+    /// About the bytes in use that are not held, and that dropping ticks would not free.
+    pub(crate) fn fixed_bytes(&self) -> u64 {
+        let unused = self.cursors.capacity() - self.cursors.len() + self.free.len();
+        (unused * SLOT_BYTES) as u64 + self.partitions.len() as u64 * PARTITION_BYTES
     }
 
     /// Counts the new ticks since the last call, and returns the bytes that may be held.
@@ -82,7 +84,7 @@ impl Store {
 
     /// Lets all that is held stay until new ticks come.
     pub(crate) fn allow_all(&mut self) {
-        let limit = self.shared.retention.bytes_max.unwrap_or(u64::MAX);
+        let limit = self.shared.retention().bytes_max.unwrap_or(u64::MAX);
         let (credit, counted) = (self.held().saturating_sub(limit), self.appended);
         self.expiry.allowance = Allowance { credit, counted, ..Allowance::default() };
     }
@@ -95,6 +97,7 @@ impl Store {
     /// Whether the store can take `bytes` of a new copy, and then still new ticks.
     pub fn has_room_for(&self, bytes: u64) -> bool {
         match (self.ceiling(), self.expiry.allowance.busy_ns) {
+            _ if self.has_history() => !self.is_full(),
             (u64::MAX, _) => self.shared.budget.has_room_for(bytes),
             (ceiling, Some(_)) => !self.is_full() && bytes < ceiling,
             (ceiling, None) => !self.is_full() && self.held().saturating_add(bytes) < ceiling,

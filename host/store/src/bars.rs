@@ -10,6 +10,8 @@ use std::num::NonZeroU64;
 
 use zepto_core::limits::BARS_MAX;
 
+use crate::ReadError;
+use crate::cold::walk::BY_TIME;
 use crate::query::{Aggregate, Bar, Bars, KindSet, TimeRange};
 use crate::rows::Rows;
 use crate::scan::{each_run_of, edge_of, run_aggregate};
@@ -22,10 +24,29 @@ pub(crate) fn bars(
     interval_ns: NonZeroU64,
     kinds: &KindSet,
     limit: usize,
-) -> Bars {
-    let Some(last_ns) = range.last_ns() else { return Bars::default() };
+) -> Result<Bars, ReadError> {
+    let Some(last_ns) = range.last_ns() else { return Ok(Bars::default()) };
     let limit = limit.clamp(1, BARS_MAX);
     let mut first = FirstBars { bars: BTreeMap::new(), wanted: limit + 1 };
+    if let Some(cold) = &view.cold {
+        let mut walk = cold.walk((range.from_ns, last_ns), BY_TIME);
+        while let Some(node) = walk.pop().filter(|node| !first.is_beyond(node.bounds().times.0)) {
+            let (start, latest) =
+                (start_of(node.bounds().times.0, interval_ns), node.bounds().times.1);
+            let is_one_bar = *kinds == KindSet::TRADES && latest - start < interval_ns.get();
+            match walk.summary(&node).filter(|_| is_one_bar) {
+                _ if !node.may_have(kinds) => {}
+                Some(summary) => first.add(start, &summary.trades),
+                None => {
+                    for rows in walk.open(&node)? {
+                        each_run_of(rows.rows(), range.from_ns, last_ns, |run| {
+                            first.add_run(run, interval_ns, kinds)
+                        });
+                    }
+                }
+            }
+        }
+    }
     for rows in view.segments(range.from_ns, last_ns) {
         if first.is_beyond(rows.time_bounds().0) {
             if view.ordered {
@@ -42,7 +63,7 @@ pub(crate) fn bars(
             first.add(start_of(tick.event_time_ns, interval_ns), &one);
         }
     }
-    first.into_bars(limit)
+    Ok(first.into_bars(limit))
 }
 
 fn start_of(time_ns: u64, interval_ns: NonZeroU64) -> u64 {

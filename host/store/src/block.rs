@@ -220,7 +220,7 @@ impl BlockBuilder {
     pub(crate) fn add_rows(&mut self, symbol: u32, rows: Rows<'_>, picked: Option<&[u16]>) {
         let (Self { block, columns: set, rows: before }, from) = (&mut *self, rows.columns());
         let adding = Adding { set: *set, before: *before, picked };
-        let first = rows.segment.first_sequence;
+        let first = rows.base;
         let sequence = |offset| first + u64::from(offset);
         adding.with(ColumnSet::SEQUENCE, &mut block.sequences, rows.offsets, sequence);
         adding.add(ColumnSet::TIME, &mut block.event_times_ns, Some(rows.times));

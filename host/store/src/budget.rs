@@ -62,6 +62,11 @@ impl Budget {
         Ok(())
     }
 
+    /// Takes bytes for good, also beyond the limit.
+    pub(crate) fn force(&self, bytes: u64) {
+        self.used.fetch_add(bytes, Relaxed);
+    }
+
     pub(crate) fn give_back(&self, bytes: usize) {
         self.used.fetch_sub(bytes as u64, Relaxed);
     }

@@ -106,6 +106,7 @@ impl Store {
         let local = &self.partitions[id.0 as usize];
         let partition = local.shared.as_ref()?;
         let begin = range.start;
+        debug_assert!(begin >= end || begin.max(1) >= self.border(id), "the rows are in memory");
         let series = if begin < end { partition.all_series() } else { Vec::new() };
         let below = local.forgotten_below.min(end);
         let forgotten = (below > begin).then(|| Expired { below, ..local.forgotten() });
@@ -150,7 +151,12 @@ impl Store {
     }
 
     /// Drops all rows of a series, because the source of the copy has dropped later ones.
-    pub fn drop_series(&mut self, table: u16, symbol: u32) {
+    pub fn drop_series(&mut self, ticks @ Expired { table, symbol, .. }: Expired) {
+        let id = partition_of(table, symbol, self.shared.partition_bits);
+        if let Some(partition) = self.partitions[id.0 as usize].shared.clone() {
+            let cold = partition.cold().map(|cold| cold.changed(|saved| saved.hide(&ticks.into())));
+            self.set_cold(&partition, cold);
+        }
         if let Some(series) = self.series(table, symbol) {
             let rows = self.on_credit(|store| store.drop_all(series.0 as usize));
             self.shared.counters.appended.set(self.appended);
@@ -210,7 +216,9 @@ impl Store {
         self.touched.retain(|touched| *touched != id.0);
         // A series without rows stands for all that retention has removed at the source.
         let local = &mut self.partitions[id.0 as usize];
-        if let Some(partition) = local.shared.as_ref().filter(|_| local.kept_from > 1) {
+        if let Some(partition) =
+            local.shared.as_ref().filter(|it| local.kept_from > 1 && it.cold().is_none())
+        {
             let all = partition.series_list();
             let empty = all.iter().filter(|series| series.view(u64::MAX).first_time().is_none());
             empty.for_each(|series| local.note_forgotten(series.expired()));
@@ -262,7 +270,7 @@ mod tests {
     fn contents(reader: &StoreReader) -> Vec<Tick> {
         let mut all = Vec::new();
         for symbol in symbols() {
-            all.extend(reader.range(0, symbol, TimeRange::ALL, None, 1 << 16).ticks);
+            all.extend(reader.range(0, symbol, TimeRange::ALL, None, 1 << 16).unwrap().ticks);
         }
         all
     }
@@ -310,7 +318,7 @@ mod tests {
         let (mut target, copied) = store();
         while !copy.is_done() {
             if let Some(ticks) = copy.read(20, |tick| target.backfill(tick).unwrap()) {
-                target.drop_series(ticks.table, ticks.symbol);
+                target.drop_series(ticks);
                 target.create_series(ticks.table, ticks.symbol).unwrap();
                 target.note_expired(ticks);
             }

@@ -54,6 +54,9 @@ pub(crate) struct Counters {
     pub(crate) appended: Counter,
     /// Ticks that were dropped because their partition was closed, or their owner had dropped them.
     pub(crate) closed: Counter,
+    /// Ticks that have ever left the memory for the disk, and those that are only there now.
+    pub(crate) evicted: Counter,
+    pub(crate) cold: Counter,
     pub(crate) expired_by_count: Counter,
     pub(crate) expired_by_bytes: Counter,
     pub(crate) expired_by_age: Counter,
@@ -68,7 +71,7 @@ impl Counters {
         let gone = self.closed.get() + expired_by_count + expired_by_bytes + expired_by_age;
         let appended = self.appended.get();
         StoreCounters {
-            rows: appended.saturating_sub(gone),
+            rows: (appended + self.cold.get()).saturating_sub(gone + self.evicted.get()),
             bytes,
             series: self.series.get(),
             partitions: self.partitions.get(),

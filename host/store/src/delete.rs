@@ -11,17 +11,17 @@ use serde::{Deserialize, Serialize};
 use zepto_abi::{PartitionId, Tick};
 use zepto_core::limits::{SEGMENT_ROWS_MIN, STAGED_ROWS};
 
+use crate::cold::Saved;
 use crate::query::KindSet;
 use crate::row::pack;
-use crate::rows::Rows;
 use crate::segment::{Segment, SegmentWriter};
 use crate::series::Series;
 use crate::staging::Staging;
 use crate::store::Next;
 use crate::tail::Tail;
-use crate::{Store, StoreError};
+use crate::{Mask, Store, StoreError};
 
-/// What a deletion has removed from a partition.
+/// What a deletion has removed from the memory of a partition.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Removed {
     /// Table and symbol of the series that have lost rows.
@@ -47,7 +47,7 @@ impl RowFilter {
         Self { times, sequences, kinds: KindSet::ALL }
     }
 
-    fn spans(&self, time_ns: u64, sequence: u64) -> bool {
+    pub(crate) fn spans(&self, time_ns: u64, sequence: u64) -> bool {
         self.times.contains(&time_ns) && self.sequences.contains(&sequence)
     }
 
@@ -57,9 +57,9 @@ impl RowFilter {
     }
 
     /// Number of the rows of a segment that stay.
-    fn survivors(&self, rows: Rows<'_>) -> usize {
-        let (min_ns, max_ns) = rows.segment.time_bounds();
-        let (first, end) = (rows.segment.first_sequence, rows.segment.end_sequence());
+    fn survivors(&self, segment: &Segment) -> usize {
+        let (rows, (min_ns, max_ns)) = (segment.rows(u64::MAX, false), segment.time_bounds());
+        let (first, end) = (segment.first_sequence, segment.end_sequence());
         let is_apart = max_ns < *self.times.start()
             || min_ns > *self.times.end()
             || end <= self.sequences.start
@@ -98,18 +98,18 @@ impl Store {
     ///
     /// # Errors
     /// `NotOpen`; `Full` if the system has no memory for the edges. Nothing has changed.
-    pub fn delete(
-        &mut self,
-        id: PartitionId,
-        is_selected: impl Fn(u16, u32) -> bool,
-        doomed: &RowFilter,
-    ) -> Result<Removed, StoreError> {
-        self.remove(id, |series| is_selected(series.table, series.symbol).then(|| doomed.clone()))
+    pub fn delete(&mut self, id: PartitionId, mask: &Mask) -> Result<Removed, StoreError> {
+        let doomed = |it: &Series| mask.selects(it.table, it.symbol).then(|| mask.rows.clone());
+        self.remove(id, doomed, |saved| saved.hide(mask))
     }
 
     /// Removes the rows of a partition that count as dropped by retention.
     pub(crate) fn remove_expired(&mut self, id: PartitionId) -> Result<Removed, StoreError> {
-        self.remove(id, |series| Some(RowFilter::new(0..=u64::MAX, 0..series.expired_below())))
+        self.remove(
+            id,
+            |series| Some(RowFilter::new(0..=u64::MAX, 0..series.expired_below())),
+            |_| {},
+        )
     }
 
     /// Cuts a partition back: it loses the rows from sequence `end` on, and goes on there.
@@ -122,9 +122,14 @@ impl Store {
             return Err(StoreError::OutOfBounds);
         }
         self.on_credit(|store| {
-            store.remove(id, |_| Some(RowFilter::new(0..=u64::MAX, end..u64::MAX)))
+            store.remove(
+                id,
+                |_| Some(RowFilter::new(0..=u64::MAX, end..u64::MAX)),
+                |saved| saved.cut(end),
+            )
         })?;
         self.shared.lower_watermark(id, end);
+        self.unsettle(id, end);
         self.next[id.0 as usize] = Next::untouched(end);
         self.touched.retain(|touched| *touched != id.0);
         let local = &mut self.partitions[id.0 as usize];
@@ -137,9 +142,10 @@ impl Store {
         &mut self,
         id: PartitionId,
         doomed: impl Fn(&Series) -> Option<RowFilter>,
+        change: impl FnOnce(&mut Saved),
     ) -> Result<Removed, StoreError> {
         let before = self.shared.budget.set_overdraft(true);
-        let removed = self.try_remove(id, doomed);
+        let removed = self.try_remove(id, doomed, change);
         self.shared.budget.set_overdraft(before);
         removed
     }
@@ -148,6 +154,7 @@ impl Store {
         &mut self,
         id: PartitionId,
         doomed: impl Fn(&Series) -> Option<RowFilter>,
+        change: impl FnOnce(&mut Saved),
     ) -> Result<Removed, StoreError> {
         let local = self.partitions.get(id.0 as usize);
         let partition = local.and_then(|local| local.shared.clone()).ok_or(StoreError::NotOpen)?;
@@ -163,11 +170,15 @@ impl Store {
             }
         }
         let mut removed = Removed { series: Vec::new(), from: u64::MAX };
+        let before = partition.cold();
+        let cold = before.as_ref().map(|cold| cold.changed(change));
         if replacements.is_empty() {
+            self.set_cold(&partition, cold);
             return Ok(removed);
         }
         let count = kept.len() as u32;
-        partition.replace_series(kept)?;
+        partition.replace(kept, cold)?;
+        self.note_cold(id, before);
         let local = &mut self.partitions[id.0 as usize];
         self.shared.counters.series.sub(u64::from(local.series - count));
         local.series = count;
@@ -193,7 +204,7 @@ impl Store {
         let directory = old.directory();
         let all = directory.iter().flat_map(|directory| directory.segments());
         let mut segments: Vec<(&Arc<Segment>, usize)> =
-            all.map(|segment| (segment, doomed.survivors(segment.rows(u64::MAX, false)))).collect();
+            all.map(|segment| (segment, doomed.survivors(segment))).collect();
         let (gone, staged): (Vec<&Tick>, Vec<&Tick>) =
             view.staged().iter().partition(|tick| doomed.has(tick));
         let touched = segments.iter().filter(|(segment, left)| *left < segment.len());
@@ -233,7 +244,11 @@ impl Store {
     }
 
     /// A segment with the rows of another one that stay. It takes over its number.
-    fn copy(&self, old: &Segment, doomed: &RowFilter) -> Result<SegmentWriter, StoreError> {
+    pub(crate) fn copy(
+        &self,
+        old: &Segment,
+        doomed: &RowFilter,
+    ) -> Result<SegmentWriter, StoreError> {
         let rows = old.rows(u64::MAX, false);
         let ticks = (0..rows.len()).map(|row| rows.tick(row, 0, 0));
         let ticks: Vec<Tick> = ticks.filter(|tick| !doomed.has(tick)).collect();

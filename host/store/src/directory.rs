@@ -70,6 +70,14 @@ impl Directory {
         Self { groups }
     }
 
+    /// Puts a segment in the place of the oldest one.
+    pub(crate) fn replace_oldest(&mut self, segment: Arc<Segment>) {
+        if let Some(group) = self.groups.first_mut() {
+            let segments = [segment].into_iter().chain(group.segments().skip(1).cloned());
+            *group = Arc::new(Group::new(segments, group.places.len()));
+        }
+    }
+
     /// All segments, oldest first.
     pub(crate) fn segments(&self) -> impl DoubleEndedIterator<Item = &Arc<Segment>> {
         self.groups.iter().flat_map(|group| group.segments())

@@ -1,4 +1,6 @@
-//! The error type of the store, small enough for a register.
+//! The error types of the store. That of the writer is small enough for a register.
+
+use crate::cold::Bounds;
 
 /// Why the store refused a call. The store is unchanged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -17,4 +19,19 @@ pub enum StoreError {
     /// A table, symbol, partition, sequence or setting is beyond its limit. Do not retry.
     #[error("a table, symbol, partition, sequence or setting is beyond its limit")]
     OutOfBounds,
+}
+
+/// Why ticks that have left the memory were not read. No answer has only some of its ticks.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ReadError {
+    /// The disk has lost these ticks. Retry: another copy may have them.
+    #[error("the ticks from {} to {} ns are damaged on the disk of this node; try again once it has \
+         fetched them from another copy, or leave out these times", .0.times.0, .0.times.1)]
+    Damaged(Bounds),
+    /// The system has refused to read a file, which proves no damage.
+    #[error("{0}; check the disk of this node")]
+    Unreadable(String),
+    /// The time of the reader is over.
+    #[error("the ticks were not read from the disk in time; allow more time, or ask for fewer")]
+    Stopped,
 }

@@ -2,17 +2,36 @@
 //!
 //! Such a reader takes long, and appending and retention go on meanwhile. Retention drops whole
 //! segments, and those stay in memory until the reader lets go of them. Staged ticks are copied.
+//! With history, the reader holds the files of saved ticks instead of their memory.
+
+use core::ops::ControlFlow::{Break, Continue};
+use std::sync::Arc;
 
 use zepto_abi::Tick;
-use zepto_core::limits::RANGE_ROWS_MAX;
+use zepto_core::fetch::SeriesKey;
 
-use crate::query::{Position, Summary, TimeRange, price_of};
-use crate::row::is_long;
-use crate::series::{KeptView, ReadView, Series};
-use crate::{range, scan};
+use crate::cold::walk::{ALL_SERIES, ColdView, Patience};
+use crate::cold::{Cold, Outline};
+use crate::merge::{self, Piece};
+use crate::partition::SeriesList;
+use crate::query::{KindSet, NO_PRICE, Summary, TimeRange, price_of};
+use crate::row::{LONG_BITS, is_long};
+use crate::segment::Segment;
+use crate::series::{KeptView, ReadView};
+use crate::{ReadError, range, scan};
+
+/// The ticks of a partition below a sequence.
+#[derive(Debug)]
+pub struct HeldPartition {
+    /// The series in memory, in order.
+    hot: Vec<HeldSeries>,
+    /// The cold ticks of all series.
+    cold: Option<ColdView>,
+    end: u64,
+}
 
 /// The ticks of one series below a sequence.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct HeldSeries(KeptView);
 
 /// The ticks of a [`HeldSeries`], ready to be read.
@@ -47,9 +66,73 @@ pub struct Columns<'a> {
     pub user: [Option<&'a [u64]>; 2],
 }
 
+impl HeldPartition {
+    pub(crate) fn new(list: SeriesList, end: u64, patience: &Patience) -> Self {
+        let saved = |view: &mut ReadView, cold: &Arc<Cold>| {
+            let (key, end) = ((view.table, view.symbol), end.min(cold.saved.end));
+            let sequences = 1..view.release_below(end).min(end);
+            ColdView {
+                cold: cold.clone(),
+                series: (key, key),
+                sequences,
+                patience: patience.clone(),
+            }
+        };
+        let mut hot = Vec::from_iter(list.iter().map(|series| {
+            let mut view = series.view(end);
+            view.cold = list.cold.as_ref().map(|cold| saved(&mut view, cold));
+            HeldSeries(view.keep())
+        }));
+        hot.sort_unstable_by_key(HeldSeries::key);
+        let cold = list.cold.map(|cold| ColdView {
+            series: ALL_SERIES,
+            sequences: 1..end.min(cold.border),
+            cold,
+            patience: patience.clone(),
+        });
+        Self { hot, cold, end }
+    }
+
+    /// All series.
+    ///
+    /// # Errors
+    /// Those that are not in memory cannot be listed.
+    pub fn into_series(self) -> Result<Vec<HeldSeries>, ReadError> {
+        let mut keys = Default::default();
+        self.cold.iter().try_for_each(|cold| cold.add_keys(&mut keys, usize::MAX))?;
+        keys.extend(self.hot.iter().map(HeldSeries::key));
+        Ok(keys.into_iter().map(|key| self.series(key)).collect())
+    }
+
+    /// See [`HeldTicks::has_long_numbers`]. Also true if that cannot be read.
+    pub fn may_have_long_numbers(&self) -> bool {
+        let mut all = ReadView::empty((0, 0));
+        all.cold = self
+            .cold
+            .clone()
+            .map(|it| ColdView { sequences: 1..self.end.min(it.cold.saved.end), ..it });
+        let hot = self.hot.iter().map(|series| {
+            let mut view = series.0.view();
+            view.cold = None;
+            view
+        });
+        hot.chain([all]).any(|view| HeldTicks(view).has_long_numbers() != Ok(false))
+    }
+
+    /// One series, which may have no ticks.
+    pub fn series(&self, key: SeriesKey) -> HeldSeries {
+        if let Ok(place) = self.hot.binary_search_by_key(&key, HeldSeries::key) {
+            return self.hot[place].clone();
+        }
+        let mut view = ReadView::empty(key);
+        view.cold = self.cold.clone().map(|cold| ColdView { series: (key, key), ..cold });
+        HeldSeries(view.keep())
+    }
+}
+
 impl HeldSeries {
-    pub(crate) fn new(series: &Series, end: u64) -> Self {
-        Self(series.view(end).keep())
+    fn key(&self) -> SeriesKey {
+        (self.0.table, self.0.symbol)
     }
 
     /// The table.
@@ -68,77 +151,71 @@ impl HeldSeries {
     }
 }
 
+#[expect(clippy::missing_errors_doc, reason = "all reads fail in the ways of `ReadError`")]
 impl HeldTicks {
     /// The summary of the ticks in a range of event time.
-    pub fn summary(&self, range: TimeRange) -> Summary {
+    pub fn summary(&self, range: TimeRange) -> Result<Summary, ReadError> {
         scan::summary(&self.0, range)
     }
 
     /// The earliest event time from `from_ns` on.
-    pub fn next_time(&self, from_ns: u64) -> Option<u64> {
+    pub fn next_time(&self, from_ns: u64) -> Result<Option<u64>, ReadError> {
         let range = TimeRange { from_ns, to_ns: TimeRange::NO_END };
-        range::page(&self.0, range, None, 1).ticks.first().map(|tick| tick.event_time_ns)
+        Ok(range::page(&self.0, range, None, 1)?.ticks.first().map(|tick| tick.event_time_ns))
     }
 
     /// Whether a price or a size has more than 18 decimal digits. Reads only segments with such
     /// a number, which may belong to a later tick.
-    pub fn has_long_numbers(&self) -> bool {
-        let marked = self.0.segments(0, u64::MAX).filter(|rows| rows.segment.has_long_number());
+    pub fn has_long_numbers(&self) -> Result<bool, ReadError> {
+        let marked = self
+            .0
+            .segments(0, u64::MAX)
+            .filter(|rows| rows.segment().is_none_or(Segment::has_long_number));
         let moved = marked.flat_map(|rows| rows.prices.iter().zip(rows.sizes));
         let staged = self.0.staged().iter().map(|tick| (&tick.price, &tick.size));
-        moved.chain(staged).any(|(price, size)| is_long(*price, *size))
+        Ok(moved.chain(staged).any(|(price, size)| is_long(*price, *size))
+            || self.any_cold(|it| it.number_bits >= LONG_BITS, |it| is_long(it.price, it.size))?)
     }
 
     /// Whether a tick has no price. Reads only segments with flags.
-    pub fn lacks_a_price(&self) -> bool {
+    pub fn lacks_a_price(&self) -> Result<bool, ReadError> {
         let lacks = |tick: &Tick| price_of(tick).is_none();
         let mut moved = self.0.segments(0, u64::MAX);
-        self.0.staged().iter().any(lacks)
+        let in_memory = self.0.staged().iter().any(lacks)
             || moved.any(|rows| {
                 let Columns { flags, prices, sizes, .. } = rows.columns();
                 let mut ticks = flags.unwrap_or_default().iter().zip(prices).zip(sizes);
                 ticks.any(|((&flags, &price), &size)| {
                     lacks(&Tick { flags, price, size, ..Tick::default() })
                 })
-            })
+            });
+        Ok(in_memory || self.any_cold(|it| it.flags & NO_PRICE != 0, lacks)?)
     }
 
-    /// Gives the ticks in a range of event time, in order of (event time, sequence).
-    pub fn read(&self, range: TimeRange, mut give: impl FnMut(Run<'_>)) {
-        if self.is_in_order() {
-            scan::each_run(&self.0, range, |rows| give(Run::Columns(rows.columns())));
-            let staged = self.0.staged();
-            let from = staged.partition_point(|tick| tick.event_time_ns < range.from_ns);
-            let inside =
-                staged[from..].iter().take_while(|tick| range.contains(tick.event_time_ns));
-            let to = from + inside.count();
-            if from < to {
-                give(Run::Ticks(&staged[from..to]));
-            }
-            return;
-        }
-        let mut after: Option<Position> = None;
-        loop {
-            let page = range::page(&self.0, range, after, RANGE_ROWS_MAX);
-            if !page.ticks.is_empty() {
-                give(Run::Ticks(&page.ticks));
-            }
-            match page.next {
-                Some(next) => after = Some(next),
-                None => return,
-            }
-        }
+    fn any_cold(
+        &self,
+        may: fn(&Outline) -> bool,
+        is: fn(&Tick) -> bool,
+    ) -> Result<bool, ReadError> {
+        self.0.cold.as_ref().map_or(Ok(false), |cold| cold.any(may, is))
     }
 
-    /// Whether the order of sequence is that of event time.
-    fn is_in_order(&self) -> bool {
-        let staged = self.0.staged();
-        let Some(first) = staged.first() else { return self.0.ordered };
-        let moved =
-            || self.0.segments(0, u64::MAX).rev().find_map(|rows| rows.times.last().copied());
-        self.0.ordered
-            && staged.is_sorted_by_key(|tick| tick.event_time_ns)
-            && moved().is_none_or(|last| last <= first.event_time_ns)
+    /// Gives the ticks in a range of event time, in order of (event time, sequence), until `give`
+    /// fails.
+    pub fn read<E: From<ReadError>>(
+        &self,
+        range: TimeRange,
+        mut give: impl FnMut(Run<'_>) -> Result<(), E>,
+    ) -> Result<(), E> {
+        let mut given = Ok(());
+        let read = merge::in_order(&self.0, (range, KindSet::ALL), None, |piece| {
+            given = give(match piece {
+                Piece::Rows(rows) => Run::Columns(rows.columns()),
+                Piece::Staged(tick) => Run::Ticks(core::slice::from_ref(tick)),
+            });
+            if given.is_ok() { Continue(()) } else { Break(()) }
+        });
+        read.map_err(E::from).and(given)
     }
 }
 
@@ -169,20 +246,26 @@ mod tests {
     /// All ticks of a held series in a range, as (event time, first user word).
     fn read(held: &HeldTicks, range: TimeRange) -> Vec<(u64, u64)> {
         let mut rows = Vec::new();
-        held.read(range, |run| match run {
-            Run::Ticks(ticks) => rows.extend(ticks.iter().map(|t| (t.event_time_ns, t.user[0]))),
-            Run::Columns(columns) => {
-                let user = |row: usize| columns.user[0].map_or(0, |user| user[row]);
-                let times = columns.event_times_ns.iter().enumerate();
-                rows.extend(times.map(|(row, time)| (*time, user(row))));
+        held.read(range, |run| {
+            match run {
+                Run::Ticks(ticks) => {
+                    rows.extend(ticks.iter().map(|t| (t.event_time_ns, t.user[0])))
+                }
+                Run::Columns(columns) => {
+                    let user = |row: usize| columns.user[0].map_or(0, |user| user[row]);
+                    let times = columns.event_times_ns.iter().enumerate();
+                    rows.extend(times.map(|(row, time)| (*time, user(row))));
+                }
             }
-        });
+            Ok::<_, ReadError>(())
+        })
+        .unwrap();
         rows
     }
 
     fn hold(reader: &StoreReader, end: u64) -> HeldSeries {
         let partition = zepto_core::hash::partition_of(0, 1, 1);
-        reader.hold(partition, end).unwrap().pop().unwrap()
+        reader.hold(partition, end).unwrap().into_series().unwrap().pop().unwrap()
     }
 
     #[test]
@@ -202,10 +285,13 @@ mod tests {
         assert!(reader.counters().rows < 2_000);
         let ticks = held.ticks();
         assert_eq!(read(&ticks, TimeRange::ALL), expected);
-        assert_eq!(ticks.summary(TimeRange::ALL).ticks, 4_000);
+        assert_eq!(ticks.summary(TimeRange::ALL).unwrap().ticks, 4_000);
         let later = TimeRange { from_ns: 3_995, to_ns: 3_998 };
         assert_eq!(read(&ticks, later), expected[3_994..3_997]);
-        assert_eq!((ticks.next_time(17), ticks.next_time(4_001)), (Some(17), None));
+        assert_eq!(
+            (ticks.next_time(17).unwrap(), ticks.next_time(4_001).unwrap()),
+            (Some(17), None)
+        );
         let before = reader.counters().bytes;
         drop((held, ticks));
         assert!(reader.counters().bytes < before, "the memory is free again");
@@ -224,7 +310,7 @@ mod tests {
                 append(&mut store, n, n);
                 store.publish();
             }
-            assert_eq!(held.ticks().summary(TimeRange::ALL).ticks, count);
+            assert_eq!(held.ticks().summary(TimeRange::ALL).unwrap().ticks, count);
         }
     }
 
@@ -236,7 +322,7 @@ mod tests {
             store.publish();
             for (from_ns, last) in [(1, end), (1, end), (1_500, end), (1, 1_500), (1, end)] {
                 let range = TimeRange { from_ns, ..TimeRange::ALL };
-                let summary = hold(&reader, last + 1).ticks().summary(range);
+                let summary = hold(&reader, last + 1).ticks().summary(range).unwrap();
                 assert_eq!((summary.ticks, summary.last_time_ns), (last + 1 - from_ns, Some(last)));
             }
         }
@@ -250,10 +336,10 @@ mod tests {
         assert!(reader.hold(partition, 2).is_none());
         store.publish();
         assert!(reader.hold(partition, 2).is_some());
-        assert!(!hold(&reader, 2).ticks().has_long_numbers());
+        assert!(!hold(&reader, 2).ticks().has_long_numbers().unwrap());
         append(&mut store, 1, 10u64.pow(18));
         store.publish();
-        assert!(hold(&reader, 3).ticks().has_long_numbers());
+        assert!(hold(&reader, 3).ticks().has_long_numbers().unwrap());
     }
 
     #[test]
@@ -268,7 +354,8 @@ mod tests {
                 store.append(series, &Tick { price, size, ..Tick::default() }).unwrap();
             }
             store.publish();
-            let found = [100, 101, 501].map(|end| hold(&reader, end).ticks().has_long_numbers());
+            let found =
+                [100, 101, 501].map(|end| hold(&reader, end).ticks().has_long_numbers().unwrap());
             assert_eq!(found, [false, true, true], "{long:?}");
         }
     }

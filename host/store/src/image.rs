@@ -4,14 +4,23 @@
 //! a reader finds out which rows it has dropped meanwhile.
 
 use core::ops::Range;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use zepto_abi::{PartitionId, Tick};
+use zepto_core::fetch::SeriesKey;
 use zepto_core::slot::Expired;
 
+use crate::cold::walk::{ALL_SERIES, ColdView, Patience};
+use crate::cold::{Bounds, Cold, ColdRows};
 use crate::partition::SeriesList;
-use crate::series::{KeptView, Series};
-use crate::{Columns, Store};
+use crate::rows::Rows;
+use crate::series::{KeptView, ReadView, Series};
+use crate::since::first_from;
+use crate::{Columns, ReadError, Store};
+
+/// Ticks in each part of [`ColdImage::intact`].
+const LOADED_TICKS_MAX: u64 = 1 << 17;
 
 /// The series of a partition, with or without a watermark above their rows.
 #[derive(Debug)]
@@ -22,8 +31,14 @@ pub struct PartitionImage {
     pub kept_from: u64,
     /// See [`Store::note_forgotten`]. Its sequence is zero if no series was removed.
     pub forgotten: Expired,
+    /// The ticks that its series lack, because they have left the memory.
+    pub cold: ColdImage,
     series: Listed,
 }
+
+/// The saved ticks of a [`PartitionImage`], if its store has any.
+#[derive(Clone, Debug, Default)]
+pub struct ColdImage(pub Option<Arc<Cold>>);
 
 #[derive(Debug)]
 enum Listed {
@@ -44,8 +59,10 @@ pub struct SeriesImage {
 /// The rows of a [`SeriesImage`], by their sequences.
 #[derive(Debug)]
 pub struct SeriesRows {
+    /// Rows before those in memory, if they were [loaded](ColdImage::load).
+    cold: Vec<ColdRows>,
     view: KeptView,
-    /// Where they begin.
+    /// Where those in memory begin.
     pub left: Left,
 }
 
@@ -86,6 +103,7 @@ impl Store {
             end,
             kept_from: local.kept_from,
             forgotten: local.forgotten(),
+            cold: ColdImage(partition.cold()),
             series,
         })
     }
@@ -110,6 +128,75 @@ impl PartitionImage {
     }
 }
 
+#[expect(clippy::missing_errors_doc, reason = "all reads fail in the ways of `ReadError`")]
+impl ColdImage {
+    /// The lowest and the highest series that there can be.
+    pub const ALL_SERIES: (SeriesKey, SeriesKey) = ALL_SERIES;
+
+    /// See [`Cold::border`].
+    pub fn border(&self) -> u64 {
+        self.0.as_ref().map_or(1, |cold| cold.border)
+    }
+
+    /// The beginning of some sequences that has at most so many cold ticks.
+    pub fn first_of(&self, sequences: &Range<u64>, ticks: u64) -> Range<u64> {
+        let reach = self.0.as_ref().map_or(u64::MAX, |cold| cold.reach(sequences.start, ticks));
+        sequences.start..sequences.end.min(reach)
+    }
+
+    fn view(&self, series: (SeriesKey, SeriesKey), sequences: Range<u64>) -> Option<ColdView> {
+        ColdView::of(self.0.as_ref()?, series, sequences, &Patience::Endless)
+    }
+
+    /// Adds the cold ticks among some series and sequences to rows that are in order of their keys.
+    /// Returns those that are damaged.
+    pub fn load(
+        &self,
+        series: (SeriesKey, SeriesKey),
+        sequences: Range<u64>,
+        all: &mut Vec<SeriesRows>,
+    ) -> Result<Vec<Bounds>, ReadError> {
+        let mut holes = Vec::new();
+        if let Some(view) = self.view(series, sequences) {
+            SeriesRows::add(all, view.load(&mut holes)?);
+        }
+        Ok(holes)
+    }
+
+    /// The intact cold ticks of some series from a sequence on, a bounded number at a time.
+    pub fn intact(
+        &self,
+        series: (SeriesKey, SeriesKey),
+        mut from: u64,
+    ) -> impl Iterator<Item = Result<Vec<SeriesRows>, ReadError>> {
+        core::iter::from_fn(move || {
+            let next = Some(self.first_of(&(from..self.border()), LOADED_TICKS_MAX))
+                .filter(|it| !it.is_empty())?;
+            let mut all = Vec::new();
+            from = next.end;
+            Some(self.load(series, next, &mut all).map(|_| all))
+        })
+    }
+
+    /// The series that have a cold tick among some sequences.
+    pub fn keys(
+        &self,
+        series: (SeriesKey, SeriesKey),
+        sequences: Range<u64>,
+    ) -> Result<BTreeSet<SeriesKey>, ReadError> {
+        let mut keys = BTreeSet::new();
+        self.view(series, sequences)
+            .iter()
+            .try_for_each(|it| it.add_keys(&mut keys, usize::MAX))?;
+        Ok(keys)
+    }
+
+    /// The number of the cold ticks among some sequences, and the sum of their digests.
+    pub fn digest(&self, sequences: Range<u64>) -> Result<(u64, u64), ReadError> {
+        self.view(ALL_SERIES, sequences).map_or(Ok((0, 0)), |view| view.digest())
+    }
+}
+
 impl SeriesImage {
     /// The table and the symbol.
     pub fn key(&self) -> (u16, u32) {
@@ -125,7 +212,7 @@ impl SeriesImage {
         let staged = view.staged().first().map(|tick| tick.sequence);
         let first = moved.map(|rows| rows.sequence(0)).or(staged).unwrap_or(self.end);
         let left = Left { first: first.max(expired_below), expired_below };
-        SeriesRows { view: view.keep(), left }
+        SeriesRows { cold: Vec::new(), view: view.keep(), left }
     }
 
     /// Passes the rows from sequence `from` on to `give`, in order.
@@ -144,6 +231,35 @@ impl SeriesImage {
 }
 
 impl SeriesRows {
+    /// Adds ticks from below the border, in order of table, symbol and sequence, to rows in order
+    /// of their keys. Those that are there already are skipped.
+    pub fn add_cold(all: &mut Vec<Self>, ticks: &[Tick]) {
+        let mut more = BTreeMap::<_, Vec<_>>::new();
+        ColdRows::all_of(ticks).for_each(|rows| more.entry(rows.key).or_default().push(rows));
+        Self::add(all, more);
+    }
+
+    fn add(all: &mut Vec<Self>, mut more: BTreeMap<SeriesKey, Vec<ColdRows>>) {
+        for rows in all.iter_mut() {
+            rows.cold.extend(more.remove(&rows.key()).unwrap_or_default());
+            ColdRows::sort(&mut rows.cold);
+        }
+        let left = Left { first: u64::MAX, expired_below: 0 };
+        all.extend(more.into_iter().map(|(key, cold)| Self {
+            cold,
+            view: ReadView::empty(key).keep(),
+            left,
+        }));
+        all.sort_by_key(Self::key);
+    }
+
+    fn runs(&self, sequences: &Range<u64>) -> impl Iterator<Item = Rows<'_>> {
+        let (from, end) = (sequences.start, sequences.end.max(sequences.start));
+        let cold = self.cold.iter().map(ColdRows::rows);
+        let cold = cold.map(move |rows| rows.slice(first_from(rows, from), first_from(rows, end)));
+        cold.chain(self.view.segments_in(sequences))
+    }
+
     /// The table and the symbol.
     pub fn key(&self) -> (u16, u32) {
         (self.view.table, self.view.symbol)
@@ -151,20 +267,20 @@ impl SeriesRows {
 
     /// The lowest of some sequences that a row has.
     pub fn first(&self, sequences: &Range<u64>) -> Option<u64> {
-        let moved = self.view.segments_in(sequences).find(|rows| rows.len() > 0);
+        let moved = self.runs(sequences).find(|rows| rows.len() > 0);
         moved.map(|rows| rows.sequence(0)).or_else(|| Some(self.staged(sequences).next()?.sequence))
     }
 
     /// The number of rows with some sequences.
     pub fn count(&self, sequences: &Range<u64>) -> u64 {
-        let moved: usize = self.view.segments_in(sequences).map(|rows| rows.len()).sum();
+        let moved: usize = self.runs(sequences).map(|rows| rows.len()).sum();
         (moved + self.staged(sequences).count()) as u64
     }
 
     /// These rows, in order.
     pub fn ticks(&self, sequences: &Range<u64>) -> impl Iterator<Item = Tick> {
         let (table, symbol) = self.key();
-        let all = self.view.segments_in(sequences);
+        let all = self.runs(sequences);
         let moved =
             all.flat_map(move |rows| (0..rows.len()).map(move |row| rows.tick(row, table, symbol)));
         moved.chain(self.staged(sequences).copied())
@@ -172,8 +288,8 @@ impl SeriesRows {
 
     /// Those of these rows that are in columns, in order.
     pub fn columns(&self, sequences: &Range<u64>) -> impl Iterator<Item = SequencedColumns<'_>> {
-        self.view.segments_in(sequences).map(|rows| SequencedColumns {
-            base: rows.segment.first_sequence,
+        self.runs(sequences).map(|rows| SequencedColumns {
+            base: rows.base,
             offsets: rows.offsets,
             columns: rows.columns(),
         })

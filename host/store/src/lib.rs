@@ -11,6 +11,8 @@
 //!   └── watermark ───────┴────── ReadView ─────┴─────────────────────────┘       per reader
 //! ```
 //!
+//! A store with history evicts ticks that are saved, and its readers find them in [`cold`].
+//!
 //! Architecture invariant: the crate knows no node, no network and no clock. Only `segment`,
 //! `arena`, `allocator` and `vectors` contain `unsafe` code.
 #![deny(unsafe_code)]
@@ -24,17 +26,21 @@ mod arena;
 mod bars;
 mod block;
 mod budget;
+pub mod cold;
 mod config;
 mod copy;
 mod counters;
 mod delete;
 mod directory;
 mod error;
+mod evict;
 mod held;
+mod history;
 mod image;
 mod index;
 mod lifecycle;
 mod load;
+mod mask;
 mod merge;
 mod oldest;
 mod partition;
@@ -71,11 +77,12 @@ pub use config::{Retention, StoreConfig};
 pub use copy::PartitionCopy;
 pub use counters::StoreCounters;
 pub use delete::{Removed, RowFilter};
-pub use error::StoreError;
-pub use held::{Columns, HeldSeries, HeldTicks, Run};
-pub use image::{Left, PartitionImage, SequencedColumns, SeriesImage, SeriesRows};
+pub use error::{ReadError, StoreError};
+pub use held::{Columns, HeldPartition, HeldSeries, HeldTicks, Run};
+pub use image::{ColdImage, Left, PartitionImage, SequencedColumns, SeriesImage, SeriesRows};
 pub use lifecycle::ClosedPartition;
 pub use load::Load;
+pub use mask::Mask;
 pub use prepare::Preparer;
 pub use reader::StoreReader;
 pub use store::{SeriesIndex, Store, open};

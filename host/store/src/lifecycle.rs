@@ -65,6 +65,8 @@ impl Store {
     pub fn close_partition(&mut self, id: PartitionId) -> Option<ClosedPartition> {
         let partition = self.partitions.get_mut(id.0 as usize)?.shared.take()?;
         self.shared.close(id);
+        self.unsettle(id, 1);
+        self.note_cold(id, partition.cold());
         if self.next[id.0 as usize].is_touched() {
             self.touched.retain(|touched| *touched != id.0);
         }
@@ -245,7 +247,7 @@ impl Store {
         Ok(())
     }
 
-    fn open_partition_at(&self, id: PartitionId) -> Option<&Partition> {
+    pub(crate) fn open_partition_at(&self, id: PartitionId) -> Option<&Partition> {
         self.partitions.get(id.0 as usize)?.shared.as_deref()
     }
 }
@@ -284,7 +286,7 @@ mod tests {
             }
             assert_eq!(reader.counters().series, 0);
             assert_eq!(store.series(0, day * SYMBOLS), None);
-            assert_eq!(reader.range(0, 0, TimeRange::ALL, None, 10).ticks, []);
+            assert_eq!(reader.range(0, 0, TimeRange::ALL, None, 10).unwrap().ticks, []);
         }
         assert!(used[18] < used[0] + used[0] / 100, "{used:?}");
     }

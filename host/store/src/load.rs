@@ -10,7 +10,7 @@ use crate::since;
 pub struct Load {
     /// Ticks.
     pub ticks: u64,
-    /// Bytes of these ticks and of their series.
+    /// Bytes of these ticks and of their series in memory.
     pub bytes: u64,
     /// Its busiest symbols, the busiest first: table, symbol and new ticks.
     pub busiest: Vec<(u16, u32, u64)>,
@@ -18,14 +18,15 @@ pub struct Load {
 
 /// The load of a partition, with up to `symbols` symbols that have ticks from `from` on.
 pub(crate) fn load(partition: &Partition, watermark: u64, from: u64, symbols: usize) -> Load {
-    let mut load = Load::default();
-    for series in partition.all_series() {
+    let list = partition.series_list();
+    let mut load = Load { ticks: list.cold.as_ref().map_or(0, |it| it.ticks), ..Load::default() };
+    for series in list.iter() {
         let view = series.view(watermark);
         load.ticks += view.staged().len() as u64;
         load.bytes += (SERIES_BYTES + SLOT_BYTES) as u64;
         for rows in view.segments(0, u64::MAX) {
             load.ticks += rows.len() as u64;
-            load.bytes += rows.segment.bytes() as u64;
+            load.bytes += rows.segment().map_or(0, |segment| segment.bytes() as u64);
         }
         let new = if symbols > 0 { since::count(&view, from) } else { 0 };
         if new > 0 {

@@ -6,12 +6,15 @@
 //! costs the time of one segment.
 
 use core::cmp::Reverse;
+use core::ops::ControlFlow::{Break, Continue};
 use core::ops::{ControlFlow, Range};
 use std::collections::BinaryHeap;
 
 use zepto_abi::Tick;
 
-use crate::query::{Position, TimeRange};
+use crate::ReadError;
+use crate::cold::order::InOrder;
+use crate::query::{KindSet, Position, TimeRange};
 use crate::rows::Rows;
 use crate::series::ReadView;
 
@@ -23,16 +26,31 @@ pub(crate) enum Piece<'a> {
     Staged(&'a Tick),
 }
 
-/// Gives the ticks of a range that follow a position, until `give` breaks.
+/// Gives the ticks of a range that follow a position, until `give` breaks. It may leave out those
+/// of other kinds.
 pub(crate) fn in_order(
     view: &ReadView,
-    range: TimeRange,
+    (range, kinds): (TimeRange, KindSet),
     after: Option<Position>,
     mut give: impl FnMut(Piece<'_>) -> ControlFlow<()>,
-) -> ControlFlow<()> {
-    let Some(last_ns) = range.last_ns() else { return ControlFlow::Continue(()) };
+) -> Result<ControlFlow<()>, ReadError> {
+    let Some(last_ns) = range.last_ns() else { return Ok(Continue(())) };
     let start = Position { time_ns: range.from_ns, sequence: 0 };
     let window = Window { after: after.map_or(start, |after| after.max(start)), last_ns };
+    let Some(cold) = &view.cold else { return Ok(in_memory(view, window, give)) };
+    let mut cold = InOrder::new(cold, window, kinds);
+    let mut both = || {
+        in_memory(view, window, |piece| cold.give_with(piece, &mut give))?;
+        cold.give_until(None, &mut give)
+    };
+    both().break_value().map_or(Ok(Continue(())), |stop| stop.map(Break))
+}
+
+fn in_memory<B>(
+    view: &ReadView,
+    window: Window,
+    mut give: impl FnMut(Piece<'_>) -> ControlFlow<B>,
+) -> ControlFlow<B> {
     let mut staged: Vec<&Tick> =
         view.staged().iter().filter(|tick| window.has(Position::of(tick))).collect();
     staged.sort_unstable_by_key(|tick| Reverse(Position::of(tick)));
@@ -49,7 +67,7 @@ pub(crate) fn in_order(
         give(Piece::Rows(rows))
     };
     if view.ordered {
-        for rows in view.segments(window.after.time_ns, last_ns) {
+        for rows in view.segments(window.after.time_ns, window.last_ns) {
             let inside = window.of_ordered(rows);
             if !inside.is_empty() {
                 give_rows(rows.slice(inside.start, inside.end))?;
@@ -63,9 +81,9 @@ pub(crate) fn in_order(
 
 /// The positions that are asked for. No tick has the sequence zero.
 #[derive(Clone, Copy)]
-struct Window {
-    after: Position,
-    last_ns: u64,
+pub(crate) struct Window {
+    pub(crate) after: Position,
+    pub(crate) last_ns: u64,
 }
 
 impl Window {
@@ -79,7 +97,7 @@ impl Window {
     }
 
     /// The rows of a segment in order, as stretches of neighbours. The first stretch is last.
-    fn stretches(self, rows: Rows<'_>) -> Vec<Range<usize>> {
+    pub(crate) fn stretches(self, rows: Rows<'_>) -> Vec<Range<usize>> {
         if rows.ordered {
             return Some(self.of_ordered(rows)).into_iter().filter(|it| !it.is_empty()).collect();
         }
@@ -93,11 +111,11 @@ impl Window {
 
 /// Merges segments. The heap has each one under a position that none of its remaining rows is
 /// before. Their groups join it only when their time has come.
-fn merge<'a>(
+fn merge<'a, B>(
     view: &'a ReadView,
     window: Window,
-    mut give: impl FnMut(Rows<'a>) -> ControlFlow<()>,
-) -> ControlFlow<()> {
+    mut give: impl FnMut(Rows<'a>) -> ControlFlow<B>,
+) -> ControlFlow<B> {
     let mut groups: Vec<_> = view.groups(window.after.time_ns, window.last_ns).collect();
     groups.sort_by_key(|(_, first_ns)| *first_ns);
     let mut groups = groups.into_iter().peekable();
@@ -109,33 +127,42 @@ fn merge<'a>(
             |first_ns: u64, top: Option<Position>| top.is_none_or(|it| first_ns <= it.time_ns);
         while let Some((group, _)) = groups.next_if(|(_, first_ns)| is_due(*first_ns, top(&heap))) {
             for rows in group {
-                let (time_ns, sequence) =
-                    (rows.segment.time_bounds().0, rows.segment.first_sequence);
+                let (time_ns, sequence) = (rows.time_bounds().0, rows.base);
                 heap.push(Reverse((Position { time_ns, sequence }, segments.len())));
                 segments.push((rows, None));
             }
         }
-        let Some(Reverse((_, index))) = heap.pop() else { return ControlFlow::Continue(()) };
+        let Some(Reverse((_, index))) = heap.pop() else { return Continue(()) };
         let (rows, sorted) = &mut segments[index];
         let stretches = sorted.get_or_insert_with(|| window.stretches(*rows));
         let next_group =
             groups.peek().map(|(_, time_ns)| Position { time_ns: *time_ns, sequence: 0 });
         let limit = top(&heap).into_iter().chain(next_group).min();
-        while let Some(stretch) = stretches.last_mut() {
-            let these = rows.slice(stretch.start, stretch.end);
-            let due = these.count_while(|position| limit.is_none_or(|limit| position <= limit));
-            if due > 0 {
-                give(these.slice(0, due))?;
-            }
-            if due < these.len() {
-                stretch.start += due;
-                heap.push(Reverse((these.position(due), index)));
-                break;
-            }
-            stretches.pop();
-        }
-        if stretches.is_empty() {
-            *stretches = Vec::new();
+        match give_due(*rows, stretches, limit, &mut give)? {
+            Some(next) => heap.push(Reverse((next, index))),
+            None => *stretches = Vec::new(),
         }
     }
+}
+
+/// Gives the stretches of some rows up to a position. Returns that of the next row, if one is left.
+pub(crate) fn give_due<'a, B>(
+    rows: Rows<'a>,
+    stretches: &mut Vec<Range<usize>>,
+    limit: Option<Position>,
+    mut give: impl FnMut(Rows<'a>) -> ControlFlow<B>,
+) -> ControlFlow<B, Option<Position>> {
+    while let Some(stretch) = stretches.last_mut() {
+        let these = rows.slice(stretch.start, stretch.end);
+        let due = these.count_while(|position| limit.is_none_or(|limit| position <= limit));
+        if due > 0 {
+            give(these.slice(0, due))?;
+        }
+        if due < these.len() {
+            stretch.start += due;
+            return Continue(Some(these.position(due)));
+        }
+        stretches.pop();
+    }
+    Continue(None)
 }

@@ -2,17 +2,22 @@
 //!
 //! Reopening a partition makes a new value. A reader of the old value finishes with the old data.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::{Acquire, Release};
 use std::sync::{Arc, OnceLock};
 
-use arc_swap::ArcSwap;
+use arc_swap::{ArcSwap, ArcSwapOption};
 use zepto_abi::{Epoch, PartitionId};
+use zepto_core::defect::Defect;
+use zepto_core::fetch::SeriesKey;
 use zepto_core::hash::mix64;
 
-use crate::StoreError;
 use crate::budget::Budget;
-use crate::series::Series;
+use crate::cold::Cold;
+use crate::cold::walk::{ColdView, Patience};
+use crate::series::{ReadView, Series};
+use crate::{ReadError, StoreError};
 
 #[derive(Debug)]
 pub(crate) struct Partition {
@@ -59,13 +64,30 @@ impl Partition {
 
     /// The series of now, which a removal or a replacement does not change.
     pub(crate) fn series_list(&self) -> SeriesList {
-        SeriesList(self.series.load_full())
+        let table = self.series.load_full();
+        SeriesList { cold: table.cold.load_full(), table }
+    }
+
+    /// The ticks of a series below a watermark, which the caller has loaded before.
+    pub(crate) fn view(&self, key: SeriesKey, watermark: u64, patience: &Patience) -> ReadView {
+        let table = self.series.load();
+        table.view(table.cold.load().as_ref(), key, watermark, patience)
+    }
+
+    /// Its saved ticks. Others than the writer need a [`SeriesList`], whose series fit them.
+    pub(crate) fn cold(&self) -> Option<Arc<Cold>> {
+        self.series.load().cold.load_full()
+    }
+
+    /// Replaces them, while the series stay as they are (writer only).
+    pub(crate) fn set_cold(&self, cold: Option<Arc<Cold>>) {
+        self.series.load().cold.store(cold);
     }
 
     /// Adds a new series to the `count` existing ones (writer only). On `Full` nothing has changed.
     pub(crate) fn insert(&self, series: Arc<Series>, count: usize) -> Result<(), StoreError> {
         let table = self.series.load();
-        if SeriesTable::places_for(count + 1) <= table.0.len() {
+        if SeriesTable::places_for(count + 1) <= table.places.len() {
             table.insert(series);
             return Ok(());
         }
@@ -77,8 +99,17 @@ impl Partition {
         &self,
         all: impl IntoIterator<Item = Arc<Series>>,
     ) -> Result<(), StoreError> {
-        let all: Vec<_> = all.into_iter().collect();
-        let table = SeriesTable::create(&self.budget, SeriesTable::places_for(all.len()))?;
+        self.replace(all.into_iter().collect(), self.cold())
+    }
+
+    /// The same, and the saved ticks at the same instant.
+    pub(crate) fn replace(
+        &self,
+        all: Vec<Arc<Series>>,
+        cold: Option<Arc<Cold>>,
+    ) -> Result<(), StoreError> {
+        let mut table = SeriesTable::create(&self.budget, SeriesTable::places_for(all.len()))?;
+        table.cold = cold.into();
         all.into_iter().for_each(|series| table.insert(series));
         self.series.store(Arc::new(table));
         Ok(())
@@ -93,11 +124,58 @@ impl Drop for Partition {
 
 /// The series that a partition had at one time, and perhaps some that came later.
 #[derive(Debug)]
-pub(crate) struct SeriesList(Arc<SeriesTable>);
+pub(crate) struct SeriesList {
+    table: Arc<SeriesTable>,
+    pub(crate) cold: Option<Arc<Cold>>,
+}
 
 impl SeriesList {
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Arc<Series>> {
-        self.0.iter()
+        self.table.iter()
+    }
+
+    /// A series in memory.
+    pub(crate) fn find(&self, (table, symbol): SeriesKey) -> Option<&Arc<Series>> {
+        self.table.find(table, symbol)
+    }
+
+    /// See [`Partition::view`].
+    pub(crate) fn view(&self, key: SeriesKey, watermark: u64, patience: &Patience) -> ReadView {
+        self.table.view(self.cold.as_ref(), key, watermark, patience)
+    }
+
+    /// Whether some ticks may have left the memory.
+    pub(crate) fn has_cold(&self) -> bool {
+        self.cold.as_ref().is_some_and(|cold| cold.border > 1)
+    }
+
+    /// The first `limit` series from a lowest to a highest one, in memory or not, in order.
+    pub(crate) fn keys(
+        &self,
+        (low, high): (SeriesKey, SeriesKey),
+        limit: usize,
+        patience: &Patience,
+    ) -> Result<Vec<SeriesKey>, ReadError> {
+        let mut keys = match low == high {
+            true if self.find(low).is_some() => return Ok(vec![low]),
+            true => Vec::new(),
+            false => self.iter().map(|series| (series.table, series.symbol)).collect(),
+        };
+        keys.retain(|key| (low..=high).contains(key));
+        if keys.len() > limit {
+            keys.select_nth_unstable(limit);
+            keys.truncate(limit);
+        }
+        keys.sort_unstable();
+        let cold =
+            self.cold.as_ref().filter(|_| low <= high && !Defect::ColdSeriesUnlisted.planted());
+        let Some(cold) = cold.and_then(|it| ColdView::of(it, (low, high), 1..u64::MAX, patience))
+        else {
+            return Ok(keys);
+        };
+        let mut keys = BTreeSet::from_iter(keys);
+        cold.add_keys(&mut keys, limit)?;
+        Ok(keys.into_iter().collect())
     }
 }
 
@@ -105,15 +183,20 @@ impl SeriesList {
 /// to remove series, the writer makes a new table. The number of places is a power of two, and at
 /// least one place is empty.
 #[derive(Debug)]
-struct SeriesTable(Box<[OnceLock<Arc<Series>>]>, Arc<Budget>);
+struct SeriesTable {
+    places: Box<[OnceLock<Arc<Series>>]>,
+    /// These series have no row below its border.
+    cold: ArcSwapOption<Cold>,
+    budget: Arc<Budget>,
+}
 
 impl SeriesTable {
     const PLACES_MIN: usize = 4;
 
     fn create(budget: &Arc<Budget>, places: usize) -> Result<Self, StoreError> {
         budget.take(Self::bytes(places))?;
-        let table = std::iter::repeat_with(OnceLock::new).take(places).collect();
-        Ok(Self(table, budget.clone()))
+        let places = std::iter::repeat_with(OnceLock::new).take(places).collect();
+        Ok(Self { places, cold: ArcSwapOption::empty(), budget: budget.clone() })
     }
 
     /// The places for this number of series: at most three in four are taken.
@@ -131,6 +214,19 @@ impl SeriesTable {
             .find(|series| series.table == table && series.symbol == symbol)
     }
 
+    fn view(
+        &self,
+        cold: Option<&Arc<Cold>>,
+        key: SeriesKey,
+        watermark: u64,
+        patience: &Patience,
+    ) -> ReadView {
+        let mut view =
+            self.find(key.0, key.1).map_or_else(|| ReadView::empty(key), |it| it.view(watermark));
+        view.cold = cold.and_then(|cold| ColdView::of(cold, (key, key), 1..watermark, patience));
+        view
+    }
+
     fn insert(&self, series: Arc<Series>) {
         let place = self.probe(series.table, series.symbol).find(|place| place.get().is_none());
         let set = place.is_some_and(|place| place.set(series).is_ok());
@@ -140,16 +236,17 @@ impl SeriesTable {
     /// The places of a key, in probing order. The partition took the high bits of the hash.
     fn probe(&self, table: u16, symbol: u32) -> impl Iterator<Item = &OnceLock<Arc<Series>>> {
         let start = mix64(table, symbol) as usize;
-        (0..self.0.len()).map(move |step| &self.0[start.wrapping_add(step) & (self.0.len() - 1)])
+        (0..self.places.len())
+            .map(move |step| &self.places[start.wrapping_add(step) & (self.places.len() - 1)])
     }
 
     fn iter(&self) -> impl Iterator<Item = &Arc<Series>> {
-        self.0.iter().filter_map(OnceLock::get)
+        self.places.iter().filter_map(OnceLock::get)
     }
 }
 
 impl Drop for SeriesTable {
     fn drop(&mut self) {
-        self.1.give_back(Self::bytes(self.0.len()));
+        self.budget.give_back(Self::bytes(self.places.len()));
     }
 }

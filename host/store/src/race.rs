@@ -120,7 +120,7 @@ fn readers_miss_no_row() {
             for symbol in (0..SYMBOLS).filter(of_partition) {
                 let mut after = None;
                 loop {
-                    let page = reader.range(TABLE, symbol, range, after, 50);
+                    let page = reader.range(TABLE, symbol, range, after, 50).unwrap();
                     for tick in page.ticks {
                         assert_whole(&tick);
                         assert_eq!(tick.sequence, tick.user[0]);
@@ -161,10 +161,10 @@ fn queries_agree_during_appends() {
         let watermark = reader.watermark(id).unwrap();
         let (from, range) = recent(watermark);
         let interval = NonZeroU64::new(10).unwrap();
-        let whole = reader.aggregate(TABLE, symbol, range, &KindSet::TRADES);
-        let summary = reader.symbol_summary(TABLE, symbol, range);
-        let bars = reader.ohlcv(TABLE, symbol, range, interval, &KindSet::TRADES, 1 << 16);
-        let last = reader.last(TABLE, symbol, range, &KindSet::ALL);
+        let whole = reader.aggregate(TABLE, symbol, range, &KindSet::TRADES).unwrap();
+        let summary = reader.symbol_summary(TABLE, symbol, range).unwrap();
+        let bars = reader.ohlcv(TABLE, symbol, range, interval, &KindSet::TRADES, 1 << 16).unwrap();
+        let last = reader.last(TABLE, symbol, range, &KindSet::ALL).unwrap();
         let end = reader.watermark(id).unwrap();
 
         if end > watermark + KEPT / 2 {
@@ -207,7 +207,7 @@ fn expiry_leaves_no_gap() {
         }
     };
     race(write, || {
-        let answer = reader.range(TABLE, symbol, TimeRange::ALL, None, 1 << 16);
+        let answer = reader.range(TABLE, symbol, TimeRange::ALL, None, 1 << 16).unwrap();
         answer.ticks.iter().for_each(assert_whole);
         for pair in answer.ticks.windows(2) {
             assert_eq!(pair[0].user[0] + 1, pair[1].user[0], "a gap in the middle");
@@ -237,7 +237,7 @@ fn answer_never_mixes_two_openings() {
         }
     };
     race(write, || {
-        let ticks = reader.range(TABLE, symbol, TimeRange::ALL, None, 1 << 16).ticks;
+        let ticks = reader.range(TABLE, symbol, TimeRange::ALL, None, 1 << 16).unwrap().ticks;
         ticks.iter().for_each(assert_whole);
         let Some(first) = ticks.first() else { return Check::Done };
         let generation = first.user[1];
@@ -271,7 +271,7 @@ fn summary_at_epoch_is_complete() {
     };
     race(write, || {
         let epoch = latest.load(Relaxed);
-        let summaries = reader.summary(&[(id, Epoch(epoch))]);
+        let summaries = reader.summary(&[(id, Epoch(epoch))]).unwrap();
         let Some(summaries) = summaries.filter(|_| epoch > 1) else { return Check::Skipped };
         let ticks: u64 = summaries.iter().map(|(_, _, summary)| summary.ticks).sum();
         assert_eq!(ticks, 10, "all rows of the epoch");

@@ -5,8 +5,11 @@ use core::ops::ControlFlow::{Break, Continue};
 use zepto_abi::{Kind, Tick};
 use zepto_core::limits::RANGE_ROWS_MAX;
 
+use crate::ReadError;
+use crate::cold::walk::LATEST_FIRST;
 use crate::merge::{self, Piece};
 use crate::query::{KindSet, Position, RangePage, TimeRange};
+use crate::rows::Rows;
 use crate::scan::each_run_of;
 use crate::series::ReadView;
 
@@ -19,10 +22,10 @@ pub(crate) fn page(
     range: TimeRange,
     after: Option<Position>,
     limit: usize,
-) -> RangePage {
+) -> Result<RangePage, ReadError> {
     let (limit, mut ticks) = (limit.clamp(1, RANGE_ROWS_MAX), Vec::new());
     // One tick more, to know whether another page follows.
-    let read = merge::in_order(view, range, after, |piece| {
+    let read = merge::in_order(view, (range, KindSet::ALL), after, |piece| {
         match piece {
             Piece::Staged(tick) => ticks.push(*tick),
             Piece::Rows(rows) => {
@@ -31,55 +34,65 @@ pub(crate) fn page(
             }
         }
         if ticks.len() > limit { Break(()) } else { Continue(()) }
-    });
+    })?;
     ticks.truncate(limit);
     let next = ticks.last().filter(|_| read.is_break()).map(Position::of);
-    RangePage { ticks, next }
+    Ok(RangePage { ticks, next })
 }
 
-/// The last tick of the given kinds in a range.
-pub(crate) fn last(view: &ReadView, range: TimeRange, kinds: &KindSet) -> Option<Tick> {
-    last_within(view, range, kinds, usize::MAX).flatten()
-}
-
-/// The same, if few segments tell it.
-pub(crate) fn last_at_once(
+/// The last tick of the given kinds in a range. A search `at_once` stops unless few segments tell
+/// it.
+pub(crate) fn last(
     view: &ReadView,
     range: TimeRange,
     kinds: &KindSet,
-) -> Option<Option<Tick>> {
+    at_once: bool,
+) -> Result<Option<Tick>, ReadError> {
+    let Some(last_ns) = range.last_ns() else { return Ok(None) };
     // Without order, even the segments outside the range are visited.
-    let is_long = !view.ordered && view.segments(0, u64::MAX).nth(AT_ONCE_SEGMENTS).is_some();
-    if is_long { None } else { last_within(view, range, kinds, AT_ONCE_SEGMENTS) }
+    if at_once && !view.ordered && view.segments(0, u64::MAX).nth(AT_ONCE_SEGMENTS).is_some() {
+        return Err(ReadError::Stopped);
+    }
+    let mut last = Last { view, times: (range.from_ns, last_ns), kinds, best: None };
+    let wanted =
+        |tick: &&Tick| range.contains(tick.event_time_ns) && last.counts(tick.kind, tick.size);
+    last.best = view.staged().iter().filter(wanted).max_by_key(|tick| Position::of(tick)).copied();
+    for (visited, rows) in view.segments(range.from_ns, last_ns).rev().enumerate() {
+        if at_once && visited == AT_ONCE_SEGMENTS {
+            return Err(ReadError::Stopped);
+        }
+        let is_earlier = last.best.is_some_and(|best| rows.time_bounds().1 < best.event_time_ns);
+        if (is_earlier || last.search(rows)) && view.ordered {
+            break;
+        }
+    }
+    last.search_cold()?;
+    Ok(last.best)
 }
 
-/// `None` if more than `segments_max` segments in the range have to be visited.
-fn last_within(
-    view: &ReadView,
-    range: TimeRange,
-    kinds: &KindSet,
-    segments_max: usize,
-) -> Option<Option<Tick>> {
-    let Some(last_ns) = range.last_ns() else { return Some(None) };
-    // A trade of size 0 is none.
-    let counts = |kind, size| kinds.contains(kind) && (kind != Kind::TRADE || size > 0);
-    let wanted = |tick: &&Tick| range.contains(tick.event_time_ns) && counts(tick.kind, tick.size);
-    let mut best =
-        view.staged().iter().filter(wanted).max_by_key(|tick| Position::of(tick)).copied();
-    for (visited, rows) in view.segments(range.from_ns, last_ns).rev().enumerate() {
-        if visited == segments_max {
-            return None;
-        }
-        let latest = rows.time_bounds().1;
-        if best.is_some_and(|best| latest < best.event_time_ns) {
-            if view.ordered {
-                break;
-            }
-            continue;
-        }
+/// The search for the last tick.
+struct Last<'a> {
+    view: &'a ReadView,
+    times: (u64, u64),
+    kinds: &'a KindSet,
+    best: Option<Tick>,
+}
+
+impl Last<'_> {
+    /// A trade of size 0 is none.
+    fn counts(&self, kind: u8, size: u64) -> bool {
+        self.kinds.contains(kind) && (kind != Kind::TRADE || size > 0)
+    }
+
+    fn is_later(&self, position: Position) -> bool {
+        self.best.is_none_or(|best| Position::of(&best) < position)
+    }
+
+    /// Returns whether one of the rows counts.
+    fn search(&mut self, rows: Rows<'_>) -> bool {
         let mut found = false;
-        each_run_of(rows, range.from_ns, last_ns, |run| {
-            let counted = |row: &usize| counts(run.kinds[*row], run.sizes[*row]);
+        each_run_of(rows, self.times.0, self.times.1, |run| {
+            let counted = |row: &usize| self.counts(run.kinds[*row], run.sizes[*row]);
             let mut kept = (0..run.len()).rev().filter(counted);
             let row = match run.ordered {
                 true => kept.next(),
@@ -87,13 +100,28 @@ fn last_within(
             };
             let Some(row) = row else { return };
             found = true;
-            if best.is_none_or(|best| Position::of(&best) < run.position(row)) {
-                best = Some(run.tick(row, view.table, view.symbol));
+            if self.is_later(run.position(row)) {
+                self.best = Some(run.tick(row, self.view.table, self.view.symbol));
             }
         });
-        if view.ordered && found {
-            break;
-        }
+        found
     }
-    Some(best)
+
+    fn search_cold(&mut self) -> Result<(), ReadError> {
+        // At the same time, a tick in memory comes after all cold ones.
+        let from_ns = self.best.map_or(Some(self.times.0), |it| it.event_time_ns.checked_add(1));
+        let (Some(cold), Some(from_ns)) = (&self.view.cold, from_ns) else { return Ok(()) };
+        let mut walk = cold.walk((from_ns, self.times.1), LATEST_FIRST);
+        while let Some(node) = walk.pop()
+            && let (time_ns, sequence) = (node.bounds().times.1, node.bounds().sequences.1)
+            && self.is_later(Position { time_ns, sequence })
+        {
+            if node.may_have(self.kinds)
+                && let Some(rows) = walk.open(&node)?.pop()
+            {
+                self.search(rows.rows());
+            }
+        }
+        Ok(())
+    }
 }

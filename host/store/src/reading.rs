@@ -5,21 +5,22 @@
 
 use core::ops::ControlFlow::{Break, Continue};
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use zepto_abi::{Epoch, PartitionId};
 use zepto_core::defect::Defect;
+use zepto_core::fetch::SeriesKey;
 use zepto_core::limits::{BLOCK_ROWS_MAX, SCAN_SYMBOLS_MAX};
 
 use crate::block::BlockBuilder;
 pub use crate::block::{Block, BlockSeries, ColumnSet};
+use crate::cold::walk::Patience;
 use crate::merge::{self, Piece};
-use crate::partition::Partition;
+use crate::partition::SeriesList;
 use crate::query::{KindSet, Position, Summary, TimeRange};
 use crate::rows::Rows;
-use crate::series::{ReadView, Series};
-use crate::{StoreReader, range, scan};
+use crate::series::ReadView;
+use crate::{ReadError, StoreReader, range, scan};
 
 /// Rows that a step looks at, for each row that its block may have: few may be of the right kinds.
 const LOOKED_AT_PER_ROW: usize = 16;
@@ -153,15 +154,36 @@ pub enum StepError {
     WrongUnit(String),
 }
 
+/// Why a step has no page, here or anywhere.
+#[derive(Debug, thiserror::Error)]
+enum Failure {
+    #[error(transparent)]
+    Step(#[from] StepError),
+    #[error(transparent)]
+    Read(#[from] ReadError),
+}
+
 /// Reads a page. `copy_of` returns the store that has a part, and the epoch that the partition must
 /// have there. The page ends before the first part that has moved.
 ///
 /// # Errors
-/// The first part has moved, or the scan cannot be completed.
+/// Cold ticks cannot be read. The inner error is for the client: the first part has moved, or the
+/// scan cannot be completed.
 pub fn read<'a>(
     step: &Step,
     copy_of: impl Fn(&Part) -> Result<(&'a StoreReader, Epoch), StepError>,
-) -> Result<Page, StepError> {
+) -> Result<Result<Page, StepError>, ReadError> {
+    match read_parts(step, copy_of) {
+        Ok(page) => Ok(Ok(page)),
+        Err(Failure::Step(error)) => Ok(Err(error)),
+        Err(Failure::Read(error)) => Err(error),
+    }
+}
+
+fn read_parts<'a>(
+    step: &Step,
+    copy_of: impl Fn(&Part) -> Result<(&'a StoreReader, Epoch), StepError>,
+) -> Result<Page, Failure> {
     let mut reading = Reading::new(step);
     let mut page = Page { cursor: step.cursor, ..Page::default() };
     for part in &step.parts {
@@ -175,10 +197,12 @@ pub fn read<'a>(
             opened => opened?,
         };
         let end = if Defect::ScansBeyondCut.planted() { watermark } else { sequence };
-        page.cursor = reading.part(&partition, (part, end), page.cursor, &mut page)?;
+        let source =
+            Source { list: partition.series_list(), part, end, patience: &reader.patience };
+        page.cursor = reading.part(&source, &mut page)?;
         // A copy that has lost its role may have been cut back meanwhile.
         if reader.epoch(id) != Some(epoch) {
-            return Err(StepError::Moved(id));
+            return Err(StepError::Moved(id).into());
         }
         page.done += u32::from(page.cursor.is_none());
         if page.cursor.is_some() || reading.is_full() {
@@ -187,6 +211,51 @@ pub fn read<'a>(
     }
     page.block = reading.block.finish();
     Ok(page)
+}
+
+/// A part in its store.
+struct Source<'a> {
+    list: SeriesList,
+    part: &'a Part,
+    end: u64,
+    patience: &'a Patience,
+}
+
+impl Source<'_> {
+    fn selects(&self, table: Option<u16>, key: SeriesKey) -> bool {
+        match &self.part.symbols {
+            Some(symbols) => table.unwrap_or(0) == key.0 && symbols.contains(&key.1),
+            None => table.is_none_or(|table| table == key.0),
+        }
+    }
+
+    /// The series of the part from one on, in order. If there are fewer than `limit`, none follow.
+    fn keys(
+        &self,
+        table: Option<u16>,
+        from: SeriesKey,
+        limit: usize,
+    ) -> Result<Vec<SeriesKey>, ReadError> {
+        let Some(symbols) = &self.part.symbols else {
+            let all = (from.max((table.unwrap_or(0), 0)), (table.unwrap_or(u16::MAX), u32::MAX));
+            return self.list.keys(all, limit, self.patience);
+        };
+        let mut named = Vec::from_iter(symbols.iter().map(|symbol| (table.unwrap_or(0), *symbol)));
+        named.sort_unstable();
+        let named = named.into_iter().filter(|key| *key >= from);
+        let found =
+            named.map(|key| self.list.keys((key, key), 1, self.patience).map(|mut it| it.pop()));
+        found.filter_map(Result::transpose).take(limit).collect()
+    }
+
+    /// Whether retention has dropped ticks of a series from a sequence on.
+    fn is_overtaken(&self, key: SeriesKey, unread: u64) -> bool {
+        match self.list.find(key) {
+            series if self.list.has_cold() => series.is_some_and(|it| it.expired_below() > unread),
+            Some(series) => series.expired_below().max(series.first_sequence) > unread,
+            None => unread < self.end,
+        }
+    }
 }
 
 /// A page in the making, and the work that it may still take.
@@ -216,62 +285,58 @@ impl Reading {
         self.block.len() < self.rows_max && !self.block.is_large() && self.looks_left > 0
     }
 
-    /// Reads from a cursor on. Returns where to continue, or `None` at the end of the part.
-    fn part(
-        &mut self,
-        partition: &Partition,
-        (part, end): (&Part, u64),
-        cursor: Option<Cursor>,
-        page: &mut Page,
-    ) -> Result<Option<Cursor>, StepError> {
-        let all = self.series(partition, part, cursor.map_or((0, 0), |cursor| cursor.series));
-        let mut within = cursor.and_then(|cursor| cursor.within);
-        if all.first().map(key) != cursor.map(|cursor| cursor.series)
-            && within.take().is_some_and(|(_, unread)| unread < end)
+    /// Reads from the cursor of a page on. Returns where to continue, or `None` at the end of the
+    /// part.
+    fn part(&mut self, source: &Source<'_>, page: &mut Page) -> Result<Option<Cursor>, Failure> {
+        let mut from = Some(page.cursor.map_or((0, 0), |cursor| cursor.series));
+        if let Some(Cursor { series, within: within @ Some(_) }) = page.cursor
+            && source.selects(self.question.table, series)
         {
-            return Err(StepError::Overtaken);
+            if let cursor @ Some(_) = self.series(source, Cursor { series, within }, page)? {
+                return Ok(cursor);
+            }
+            from = key_after(series);
         }
-        for series in &all {
-            if self.is_full() {
-                return Ok(Some(Cursor { series: key(series), within: None }));
-            }
-            self.series_left -= 1;
-            let view = series.view(end);
-            match within {
-                Some((_, unread)) if series.expired_below().max(series.first_sequence) > unread => {
-                    return Err(StepError::Overtaken);
+        // Listing cold series takes time, and the first one may fill the page.
+        let mut limit = if source.list.has_cold() { 1 } else { self.series_left + 1 };
+        while let Some(first) = from {
+            let keys = source.keys(self.question.table, first, limit)?;
+            for &series in &keys {
+                if let cursor @ Some(_) =
+                    self.series(source, Cursor { series, within: None }, page)?
+                {
+                    return Ok(cursor);
                 }
-                None if part.symbols.is_some() => {
-                    let checked = self.question.times.check_unit(|| scan::time_bounds(&view));
-                    checked.map_err(|found| StepError::WrongUnit(found.to_string()))?;
-                }
-                _ => {}
             }
-            within = self.one_series(&view, within.map(|(after, _)| after), page);
-            if within.is_some() {
-                return Ok(Some(Cursor { series: key(series), within }));
-            }
+            from = keys.get(limit - 1).copied().and_then(key_after);
+            limit = (limit * 16).min(self.series_left + 1);
         }
         Ok(None)
     }
 
-    /// The series of a part from one on, in order: at least one more than the page can take.
-    fn series(&self, partition: &Partition, part: &Part, from: (u16, u32)) -> Vec<Arc<Series>> {
-        let table = self.question.table;
-        let mut all = match &part.symbols {
-            Some(symbols) => {
-                let find = |symbol: &u32| partition.find(table.unwrap_or(0), *symbol);
-                symbols.iter().filter_map(find).collect()
-            }
-            None => partition.all_series(),
-        };
-        all.retain(|series| table.is_none_or(|it| it == series.table) && key(series) >= from);
-        if all.len() > self.series_left + 1 {
-            all.select_nth_unstable_by_key(self.series_left, key);
-            all.truncate(self.series_left + 1);
+    /// Reads the series of a cursor. Returns where to continue if the page is full before its end.
+    fn series(
+        &mut self,
+        source: &Source<'_>,
+        cursor @ Cursor { series, within }: Cursor,
+        page: &mut Page,
+    ) -> Result<Option<Cursor>, Failure> {
+        if self.is_full() {
+            return Ok(Some(cursor));
         }
-        all.sort_unstable_by_key(key);
-        all
+        self.series_left -= 1;
+        let view = source.list.view(series, source.end, source.patience);
+        if within.is_some_and(|(_, unread)| source.is_overtaken(series, unread)) {
+            return Err(StepError::Overtaken.into());
+        }
+        if within.is_none()
+            && source.part.symbols.is_some()
+            && let Some(found) = scan::wrong_unit(&view, self.question.times)?
+        {
+            return Err(StepError::WrongUnit(found.to_string()).into());
+        }
+        let within = self.one_series(&view, within.map(|(after, _)| after), page)?;
+        Ok(within.map(|_| Cursor { series, within }))
     }
 
     /// Returns [`Cursor::within`] if the page is full before the series ends.
@@ -280,37 +345,43 @@ impl Reading {
         view: &ReadView,
         after: Option<Position>,
         page: &mut Page,
-    ) -> Option<(Position, u64)> {
+    ) -> Result<Option<(Position, u64)>, ReadError> {
         let Question { times, kinds, wanted, .. } = self.question;
         let counted = match wanted {
             Wanted::Ticks(_) => return self.ticks(view, after),
             Wanted::Last => {
-                range::last(view, times, &kinds).iter().for_each(|tick| self.block.add_tick(tick));
+                range::last(view, times, &kinds, false)?
+                    .iter()
+                    .for_each(|tick| self.block.add_tick(tick));
                 0
             }
             Wanted::Summaries => {
-                let summary = scan::summary(view, times);
+                let summary = scan::summary(view, times)?;
                 let ticks = summary.ticks;
                 page.summaries.push((view.table, view.symbol, String::new(), summary));
                 ticks
             }
             Wanted::Count => {
                 let ticks = match kinds {
-                    KindSet::ALL => scan::summary(view, times).ticks,
-                    _ => scan::aggregate(view, times, &kinds).count,
+                    KindSet::ALL => scan::summary(view, times)?.ticks,
+                    _ => scan::aggregate(view, times, &kinds)?.count,
                 };
                 page.counts.entry(view.table).or_default().add(Count { symbols: 1, ticks });
                 ticks
             }
         };
         self.looks_left = self.looks_left.saturating_sub((counted / COUNTED_PER_LOOK) as usize);
-        None
+        Ok(None)
     }
 
-    fn ticks(&mut self, view: &ReadView, after: Option<Position>) -> Option<(Position, u64)> {
+    fn ticks(
+        &mut self,
+        view: &ReadView,
+        after: Option<Position>,
+    ) -> Result<Option<(Position, u64)>, ReadError> {
         let Question { times, kinds, .. } = self.question;
         let (mut last, mut picked) = (None, Vec::new());
-        let read = merge::in_order(view, times, after, |piece| {
+        let read = merge::in_order(view, (times, kinds), after, |piece| {
             let (position, looks) = match piece {
                 Piece::Staged(tick) => {
                     if kinds.contains(tick.kind) {
@@ -337,22 +408,26 @@ impl Reading {
             };
             (last, self.looks_left) = (Some(position), self.looks_left.saturating_sub(looks));
             if self.takes_rows() { Continue(()) } else { Break(()) }
-        });
-        last.filter(|_| read.is_break()).map(|last| (last, first_unread(view, last, times)))
+        })?;
+        Ok(last.filter(|_| read.is_break()).map(|last| (last, first_unread(view, last, times))))
     }
 }
 
-fn key(series: &Arc<Series>) -> (u16, u32) {
-    (series.table, series.symbol)
+fn key_after((table, symbol): SeriesKey) -> Option<SeriesKey> {
+    symbol.checked_add(1).map(|next| (table, next)).or_else(|| Some((table.checked_add(1)?, 0)))
 }
 
 /// A sequence that no tick of the range after a position is below.
 fn first_unread(view: &ReadView, last: Position, times: TimeRange) -> u64 {
+    if view.cold.is_some() {
+        // With history, retention drops nothing.
+        return u64::MAX;
+    }
     let mut segments = view.segments(last.time_ns, times.last_ns().unwrap_or(0));
     let is_unread = |rows: &Rows<'_>| match rows.ordered {
         true => rows.len() > 0 && rows.position(rows.len() - 1) > last,
         false => true,
     };
-    let moved = segments.find(is_unread).map(|rows| rows.segment.first_sequence);
+    let moved = segments.find(is_unread).map(|rows| rows.base);
     moved.or(view.staged().first().map(|tick| tick.sequence)).unwrap_or(u64::MAX)
 }

@@ -56,6 +56,11 @@ impl Expiry {
         }
     }
 
+    /// Drops nothing from now on.
+    pub(crate) fn end(&mut self) {
+        *self = Self { bytes: self.bytes, ..Self::new(Retention::default()) };
+    }
+
     /// The most rows of a new segment. A segment that is being filled goes only with its series, so
     /// these may take only half of the limit in bytes.
     #[inline(always)]

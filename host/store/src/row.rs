@@ -13,6 +13,9 @@ pub(crate) const PRICE: usize = 4;
 pub(crate) const SIZE: usize = 5;
 pub(crate) const USER: [usize; 2] = [6, 7];
 
+/// The fewest bits of a number that [`is_long`].
+pub(crate) const LONG_BITS: u8 = 10u64.pow(18).ilog2() as u8 + 1;
+
 /// Whether a price or a size has more than 18 decimal digits.
 #[inline(always)]
 pub(crate) fn is_long(price: i64, size: u64) -> bool {

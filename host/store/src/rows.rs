@@ -1,16 +1,26 @@
-//! Slices of the columns of a segment.
+//! Slices of the columns of a segment or a chunk.
 
 use zepto_abi::Tick;
 
+use crate::cold::ColdRows;
 use crate::held::Columns;
 use crate::query::{Edge, Position};
-use crate::segment::Segment;
+use crate::segment::{OptionalValues, Segment};
 
-/// Consecutive rows of one segment, as a reader sees them.
+/// What rows are a part of.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Origin<'a> {
+    Segment(&'a Segment),
+    Chunk(&'a ColdRows),
+}
+
+/// Consecutive rows of one segment or chunk, as a reader sees them.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Rows<'a> {
-    pub(crate) segment: &'a Segment,
-    /// Index of the first row in its segment.
+    pub(crate) origin: Origin<'a>,
+    /// The sequence of a row is this plus its offset.
+    pub(crate) base: u64,
+    /// Index of the first row in its origin.
     pub(crate) from: usize,
     /// The rows are in order of time, and therefore of (time, sequence).
     pub(crate) ordered: bool,
@@ -22,10 +32,18 @@ pub(crate) struct Rows<'a> {
 }
 
 impl<'a> Rows<'a> {
+    /// Their segment, if they are in memory.
+    pub(crate) fn segment(&self) -> Option<&'a Segment> {
+        if let Origin::Segment(segment) = self.origin { Some(segment) } else { None }
+    }
+
     /// The rows with their optional values.
     pub(crate) fn columns(&self) -> Columns<'a> {
         let rows = self.from..self.from + self.len();
-        let (flags, [receive_times_ns, first, second]) = self.segment.optional_columns(rows);
+        let (flags, [receive_times_ns, first, second]) = match self.origin {
+            Origin::Segment(segment) => segment.optional_columns(rows),
+            Origin::Chunk(chunk) => chunk.optional_columns(rows),
+        };
         Columns {
             event_times_ns: self.times,
             prices: self.prices,
@@ -57,7 +75,7 @@ impl Rows<'_> {
     }
 
     pub(crate) fn sequence(&self, row: usize) -> u64 {
-        self.segment.first_sequence + u64::from(self.offsets[row])
+        self.base + u64::from(self.offsets[row])
     }
 
     pub(crate) fn position(&self, row: usize) -> Position {
@@ -83,15 +101,24 @@ impl Rows<'_> {
 
     /// Bounds of the event times. They may be wider than needed.
     pub(crate) fn time_bounds(&self) -> (u64, u64) {
-        match self.times {
-            [first, .., last] if self.ordered => (*first, *last),
-            _ => self.segment.time_bounds(),
+        match (self.times, self.origin) {
+            ([first, .., last], _) if self.ordered => (*first, *last),
+            (_, Origin::Segment(segment)) => segment.time_bounds(),
+            (_, Origin::Chunk(chunk)) => chunk.times,
         }
     }
 
     /// The whole row as a tick.
     pub(crate) fn tick(&self, row: usize, table: u16, symbol: u32) -> Tick {
-        let optional = self.segment.optional_values(self.from + row);
+        let at = self.from + row;
+        let optional = match self.origin {
+            Origin::Segment(segment) => segment.optional_values(at),
+            Origin::Chunk(chunk) => {
+                let (flags, words) = chunk.optional_columns(at..at + 1);
+                let [receive_time_ns, user @ ..] = words.map(|word| word.map_or(0, |it| it[0]));
+                OptionalValues { receive_time_ns, user, flags: flags.map_or(0, |it| it[0]) }
+            }
+        };
         Tick {
             sequence: self.sequence(row),
             event_time_ns: self.times[row],

@@ -7,28 +7,42 @@
 //! A tick of size 0 counts, but has no price: see [`Aggregate`].
 
 use zepto_abi::{Kind, Tick};
+use zepto_core::time_unit::{Contradiction, nanoseconds};
 
+use crate::cold::walk::AS_STORED;
 use crate::query::{Aggregate, Edge, KindSet, Summary, TimeRange};
 use crate::rows::Rows;
 use crate::series::ReadView;
 use crate::sums::{Numbers, Sums, count_where};
-use crate::vectors;
+use crate::{ReadError, vectors};
 
 /// The aggregate of a view's ticks of some kinds in a range of event time.
-pub(crate) fn aggregate(view: &ReadView, range: TimeRange, kinds: &KindSet) -> Aggregate {
+pub(crate) fn aggregate(
+    view: &ReadView,
+    range: TimeRange,
+    kinds: &KindSet,
+) -> Result<Aggregate, ReadError> {
     let mut whole = Aggregate::default();
+    each_cold(view, range, kinds, *kinds == KindSet::TRADES, |part| match part {
+        Part::Summed(summary) => whole.merge(&summary.trades),
+        Part::Rows(run) => whole.merge(&read_aggregate(run, kinds)),
+    })?;
     each_run(view, range, |run| whole.merge(&run_aggregate(run, kinds)));
     for tick in view.staged() {
         if range.contains(tick.event_time_ns) && kinds.contains(tick.kind) {
             whole.add(edge_of(tick), tick.size);
         }
     }
-    whole
+    Ok(whole)
 }
 
 /// The summary of a view's ticks in a range of event time.
-pub(crate) fn summary(view: &ReadView, range: TimeRange) -> Summary {
+pub(crate) fn summary(view: &ReadView, range: TimeRange) -> Result<Summary, ReadError> {
     let mut whole = Summary::default();
+    each_cold(view, range, &KindSet::ALL, true, |part| match part {
+        Part::Summed(summary) => whole.merge(summary),
+        Part::Rows(run) => whole.merge(&run_summary(run)),
+    })?;
     each_run(view, range, |run| match kept_summary(run) {
         Some(kept) => whole.merge(kept),
         None => whole.merge(&run_summary(run)),
@@ -38,11 +52,60 @@ pub(crate) fn summary(view: &ReadView, range: TimeRange) -> Summary {
             whole.merge(&tick_summary(tick));
         }
     }
-    whole
+    Ok(whole)
 }
 
-/// Bounds of the event times of a view; `None` without ticks.
-pub(crate) fn time_bounds(view: &ReadView) -> Option<(u64, u64)> {
+/// Some cold ticks.
+enum Part<'a> {
+    Summed(&'a Summary),
+    Rows(Rows<'a>),
+}
+
+/// Gives the cold ticks in a range, apart from chunks without some kinds.
+fn each_cold(
+    view: &ReadView,
+    range: TimeRange,
+    kinds: &KindSet,
+    takes_summaries: bool,
+    mut give: impl FnMut(Part<'_>),
+) -> Result<(), ReadError> {
+    let (Some(cold), Some(last_ns)) = (&view.cold, range.last_ns()) else { return Ok(()) };
+    let mut walk = cold.walk((range.from_ns, last_ns), AS_STORED);
+    while let Some(node) = walk.pop() {
+        if let Some(summary) = walk.summary(&node).filter(|_| takes_summaries) {
+            give(Part::Summed(summary));
+        } else if node.may_have(kinds)
+            && let Some(rows) = walk.open(&node)?.pop()
+        {
+            each_run_of(rows.rows(), range.from_ns, last_ns, |run| give(Part::Rows(run)));
+        }
+    }
+    Ok(())
+}
+
+/// How the unit of a range differs from that of the ticks, if it does.
+pub(crate) fn wrong_unit(
+    view: &ReadView,
+    range: TimeRange,
+) -> Result<Option<Contradiction>, ReadError> {
+    let Some(cold) = view.cold.as_ref().filter(|_| range != TimeRange::ALL) else {
+        return Ok(range.check_unit(|| time_bounds(view)).err());
+    };
+    let hot = time_bounds(view);
+    let with = |(first, last): (u64, u64)| {
+        hot.map_or((first, last), |it| (first.min(it.0), last.max(it.1)))
+    };
+    // Usually, the range and all cold ticks of the partition are in nanoseconds.
+    let widest = with(cold.cold.times);
+    if nanoseconds(widest.0).is_ok() && range.check_unit(|| Some(widest)).is_ok() {
+        return Ok(None);
+    }
+    let exact = cold.time_bounds()?.map(with).or(hot);
+    Ok(range.check_unit(|| exact).err())
+}
+
+/// Bounds of the event times in memory; `None` without ticks.
+fn time_bounds(view: &ReadView) -> Option<(u64, u64)> {
     let mut segments = view.segments(0, u64::MAX).filter(|rows| rows.len() > 0);
     let ends = [segments.next(), segments.next_back()].into_iter().flatten();
     let between = if view.ordered { 0 } else { usize::MAX };
@@ -52,9 +115,13 @@ pub(crate) fn time_bounds(view: &ReadView) -> Option<(u64, u64)> {
     all.reduce(|(first, last), (from, to)| (first.min(from), last.max(to)))
 }
 
-/// Whether the segments with event times in the range have more rows than `most`.
+/// Whether the range may have cold ticks, or its segments have more rows than `most`.
 pub(crate) fn reads_more_than(view: &ReadView, range: TimeRange, most: usize) -> bool {
     let Some(last_ns) = range.last_ns() else { return false };
+    if view.cold.iter().any(|cold| cold.walk((range.from_ns, last_ns), AS_STORED).peek().is_some())
+    {
+        return true;
+    }
     let mut sum = 0;
     view.segments(range.from_ns, last_ns).any(|rows| {
         sum += rows.len();
@@ -63,7 +130,7 @@ pub(crate) fn reads_more_than(view: &ReadView, range: TimeRange, most: usize) ->
 }
 
 /// Calls `run` for each run of consecutive rows in columns that are in the range.
-pub(crate) fn each_run(view: &ReadView, range: TimeRange, mut run: impl FnMut(Rows<'_>)) {
+fn each_run(view: &ReadView, range: TimeRange, mut run: impl FnMut(Rows<'_>)) {
     let Some(last_ns) = range.last_ns() else { return };
     for rows in view.segments(range.from_ns, last_ns) {
         each_run_of(rows, range.from_ns, last_ns, &mut run);
@@ -112,12 +179,12 @@ pub(crate) fn run_aggregate(rows: Rows<'_>, kinds: &KindSet) -> Aggregate {
 
 /// The summary of the rows, if they are all rows of a segment that keeps it.
 fn kept_summary(rows: Rows<'_>) -> Option<&Summary> {
-    rows.segment.summary(rows.len(), || run_summary(rows))
+    rows.segment()?.summary(rows.len(), || run_summary(rows))
 }
 
 fn read_aggregate(rows: Rows<'_>, kinds: &KindSet) -> Aggregate {
     // Copies of the loop, so that the usual queries need one comparison per row.
-    if *kinds == KindSet::TRADES && !rows.segment.has_trade_without_size() {
+    if *kinds == KindSet::TRADES && rows.segment().is_some_and(|it| !it.has_trade_without_size()) {
         aggregate_where::<false>(rows, kinds, |kind| kind == Kind::TRADE)
     } else if *kinds == KindSet::ALL {
         aggregate_where::<true>(rows, kinds, |_| true)

@@ -27,7 +27,7 @@ use crate::arena::Block;
 use crate::budget::Budget;
 use crate::query::Summary;
 use crate::row::{KIND_FLAGS, PRICE, RECEIVE_TIME, SEQUENCE, SIZE, TIME, USER, is_long};
-use crate::rows::Rows;
+use crate::rows::{Origin, Rows};
 use crate::staging::Staging;
 
 /// A column of the shared block. The number is the size of the earlier columns per row.
@@ -400,7 +400,8 @@ impl Segment {
             _ => offsets.partition_point(visible),
         };
         Rows {
-            segment: self,
+            origin: Origin::Segment(self),
+            base: self.first_sequence,
             from: 0,
             ordered: known_ordered || self.ordered.load(Relaxed),
             times: &self.filled(&TIMES)[..len],

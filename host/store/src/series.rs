@@ -16,6 +16,7 @@ use zepto_core::slot::Expired;
 
 use crate::StoreError;
 use crate::budget::Budget;
+use crate::cold::walk::ColdView;
 use crate::directory::Directory;
 use crate::pause::pause;
 use crate::row::{SEQUENCE, unpack};
@@ -85,6 +86,12 @@ impl Series {
         self.directory.store(Some(Arc::new(directory.without_oldest(count))));
     }
 
+    /// Takes over the later segments of the series that this one replaces (writer only).
+    pub(crate) fn inherit(&self, old: &Self, directory: Directory) {
+        self.ordered.store(old.ordered.load(Relaxed), Relaxed);
+        self.directory.store(Some(Arc::new(directory)));
+    }
+
     /// Drops all rows (writer only). The staged rows must be below `end`.
     pub(crate) fn drop_all(&self, end: u64) {
         // In this order, a reader in between sees only the newest rows, never only the oldest.
@@ -140,6 +147,7 @@ impl Series {
             directory: self.directory.load_full(),
             staged: ticks,
             staged_len: rows.len(),
+            cold: None,
         }
     }
 }
@@ -162,9 +170,29 @@ pub(crate) struct ReadView {
     directory: Option<Arc<Directory>>,
     staged: [Tick; STAGED_ROWS],
     staged_len: usize,
+    /// The earlier ticks. The methods here leave them out.
+    pub(crate) cold: Option<ColdView>,
 }
 
 impl ReadView {
+    /// The view of a series that is not in memory.
+    pub(crate) fn empty((table, symbol): (u16, u32)) -> Self {
+        let (staged, staged_len, directory, cold) = Default::default();
+        Self { table, symbol, below: 0, ordered: true, directory, staged, staged_len, cold }
+    }
+
+    /// Lets go of the segments that end at a sequence or before. Returns where its rows begin then.
+    pub(crate) fn release_below(&mut self, end: u64) -> u64 {
+        if let Some(all) = &mut self.directory {
+            *all =
+                Arc::new(all.without_oldest(
+                    all.segments().take_while(|it| it.end_sequence() <= end).count(),
+                ));
+        }
+        let moved = self.segments_since(0).next().filter(|rows| rows.len() > 0);
+        moved.map(|rows| rows.base).or(self.staged().first().map(|it| it.sequence)).unwrap_or(end)
+    }
+
     /// The rows in columns by segment, oldest first. Skips segments without event times from
     /// `from_ns` to `last_ns`.
     pub(crate) fn segments(
@@ -204,8 +232,8 @@ impl ReadView {
     /// The view in the form that takes the least memory.
     pub(crate) fn keep(self) -> KeptView {
         let staged = self.staged().into();
-        let Self { table, symbol, below, ordered, directory, .. } = self;
-        KeptView { table, symbol, below, ordered, directory, staged }
+        let Self { table, symbol, below, ordered, directory, cold, .. } = self;
+        KeptView { table, symbol, below, ordered, directory, staged, cold: cold.map(Box::new) }
     }
 
     /// The rows not yet in columns, in order of sequence. Their sequences are above all others.
@@ -215,7 +243,7 @@ impl ReadView {
 }
 
 /// A [`ReadView`] without its unused places for staged rows. A snapshot keeps one for each series.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct KeptView {
     pub(crate) table: u16,
     pub(crate) symbol: u32,
@@ -223,6 +251,7 @@ pub(crate) struct KeptView {
     ordered: bool,
     directory: Option<Arc<Directory>>,
     pub(crate) staged: Box<[Tick]>,
+    cold: Option<Box<ColdView>>,
 }
 
 impl KeptView {
@@ -242,6 +271,7 @@ impl KeptView {
         let (directory, staged_len) = (self.directory.clone(), self.staged.len());
         let mut staged = [Tick::default(); STAGED_ROWS];
         staged[..staged_len].copy_from_slice(&self.staged);
-        ReadView { table, symbol, below, ordered, directory, staged, staged_len }
+        let cold = self.cold.as_deref().cloned();
+        ReadView { table, symbol, below, ordered, directory, staged, staged_len, cold }
     }
 }

@@ -5,8 +5,8 @@
 //! and its watermark belong together.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
+use std::sync::atomic::{AtomicBool, AtomicU64};
 
 use arc_swap::ArcSwapOption;
 use zepto_abi::PartitionId;
@@ -20,7 +20,9 @@ use crate::pause::pause;
 #[derive(Debug)]
 pub(crate) struct Shared {
     pub(crate) partition_bits: u8,
-    pub(crate) retention: Retention,
+    retention: Retention,
+    /// Ticks are evicted instead of dropped.
+    pub(crate) has_history: AtomicBool,
     partitions: Box<[ArcSwapOption<Partition>]>,
     /// By partition, the first sequence that readers do not see.
     watermarks: Box<[AtomicU64]>,
@@ -38,11 +40,17 @@ impl Shared {
         Self {
             partition_bits,
             retention,
+            has_history: AtomicBool::new(false),
             partitions: std::iter::repeat_with(ArcSwapOption::empty).take(count).collect(),
             watermarks: std::iter::repeat_with(AtomicU64::default).take(count).collect(),
             counters: Counters::default(),
             budget,
         }
+    }
+
+    /// The limits beyond which ticks are dropped.
+    pub(crate) fn retention(&self) -> Retention {
+        if self.has_history.load(Relaxed) { Retention::default() } else { self.retention }
     }
 
     /// An open partition and its watermark. The rows below the watermark are visible to the caller.

@@ -1,40 +1,43 @@
 //! Ticks in order of sequence: pages of the ticks since a sequence.
 
-use zepto_abi::Tick;
 use zepto_core::limits::RANGE_ROWS_MAX;
 
+use crate::ReadError;
 use crate::query::NewTicks;
 use crate::rows::Rows;
 use crate::series::ReadView;
 
 /// The first `limit` ticks (at least one, at most `RANGE_ROWS_MAX`) whose sequence is `from` or
 /// more. `end` is the first sequence of the partition that is not readable yet.
-pub(crate) fn page(view: &ReadView, from: u64, limit: usize, end: u64) -> NewTicks {
+pub(crate) fn page(
+    view: &ReadView,
+    from: u64,
+    limit: usize,
+    end: u64,
+) -> Result<NewTicks, ReadError> {
     let limit = limit.clamp(1, RANGE_ROWS_MAX);
-    // Rows are in order of sequence, so the new ones are at the end.
-    let is_new = |rows: &Rows<'_>| rows.sequence(rows.len() - 1) >= from;
-    // A segment that was begun after this view was taken has no rows in it.
-    let rows = view.segments(0, u64::MAX).rev().filter(|rows| rows.len() > 0);
-    let rows: Vec<Rows<'_>> = rows.take_while(is_new).collect();
-    let mut ticks: Vec<Tick> = Vec::new();
-    for rows in rows.iter().rev() {
-        let room = limit + 1 - ticks.len();
-        let first = first_from(*rows, from);
-        let these = first..rows.len().min(first + room);
-        ticks.extend(these.map(|row| rows.tick(row, view.table, view.symbol)));
-        if ticks.len() > limit {
-            break;
+    let mut ticks = Vec::new();
+    if let Some(mut cold) = view.cold.clone() {
+        cold.sequences.start = from;
+        while !cold.sequences.is_empty() && ticks.len() <= limit {
+            let new = cold.first_ticks(limit + 1 - ticks.len(), |_| true, |_| true)?;
+            ticks.extend(new.ticks);
+            cold.sequences.start = new.next;
         }
     }
-    let room = (limit + 1).saturating_sub(ticks.len());
-    ticks.extend(view.staged().iter().filter(|tick| tick.sequence >= from).take(room));
+    let moved = view.segments_since(from).flat_map(|rows| {
+        (first_from(rows, from)..rows.len()).map(move |row| rows.tick(row, view.table, view.symbol))
+    });
+    let staged = view.staged().iter().filter(|tick| tick.sequence >= from).copied();
+    // One tick more, to know whether another page follows.
+    ticks.extend(moved.chain(staged).take(limit + 1 - ticks.len()));
     let more = ticks.len() > limit;
     ticks.truncate(limit);
     let last = ticks.last().filter(|_| more).map(|tick| tick.sequence + 1);
-    NewTicks { ticks, next: last.unwrap_or(end) }
+    Ok(NewTicks { ticks, next: last.unwrap_or(end) })
 }
 
-/// Number of ticks whose sequence is `from` or more.
+/// Number of ticks in memory whose sequence is `from` or more.
 pub(crate) fn count(view: &ReadView, from: u64) -> u64 {
     let new = |rows: &Rows<'_>| rows.len() - first_from(*rows, from);
     let rows = view.segments(0, u64::MAX).rev().filter(|rows| rows.len() > 0);
@@ -65,11 +68,11 @@ mod tests {
         let other = (2..).find(|symbol| partition_of(0, *symbol, 1) == partition).unwrap();
         store.open_partition(partition, Epoch(1), 1).unwrap();
         assert_eq!(
-            reader.since(0, one, u64::MAX, 10).unwrap().next,
+            reader.since(0, one, u64::MAX, 10).unwrap().unwrap().next,
             reader.watermark(partition).unwrap()
         );
         let series = [one, other].map(|symbol| store.create_series(0, symbol).unwrap());
-        let mut from = reader.since(0, one, u64::MAX, 10).unwrap().next;
+        let mut from = reader.since(0, one, u64::MAX, 10).unwrap().unwrap().next;
         let mut seen = Vec::new();
         for i in 0..1_000u64 {
             let tick = Tick {
@@ -88,7 +91,7 @@ mod tests {
                 store.publish();
                 let mut pages = 0;
                 loop {
-                    let new = reader.since(0, one, from, 10).unwrap();
+                    let new = reader.since(0, one, from, 10).unwrap().unwrap();
                     assert!(new.ticks.len() <= 10);
                     seen.extend(new.ticks.iter().map(|tick| tick.user[0]));
                     from = new.next;
@@ -102,11 +105,21 @@ mod tests {
         }
         store.publish();
         seen.extend(
-            reader.since(0, one, from, 1_000).unwrap().ticks.iter().map(|tick| tick.user[0]),
+            reader
+                .since(0, one, from, 1_000)
+                .unwrap()
+                .unwrap()
+                .ticks
+                .iter()
+                .map(|tick| tick.user[0]),
         );
         assert_eq!(seen, (0..1_000).collect::<Vec<_>>());
         let end = reader.watermark(partition).unwrap();
-        assert_eq!(reader.since(0, one, end + 5, 10).unwrap().next, end, "it may be reopened");
-        assert!(reader.since(0, one, end, 10).unwrap().ticks.is_empty());
+        assert_eq!(
+            reader.since(0, one, end + 5, 10).unwrap().unwrap().next,
+            end,
+            "it may be reopened"
+        );
+        assert!(reader.since(0, one, end, 10).unwrap().unwrap().ticks.is_empty());
     }
 }

@@ -13,6 +13,7 @@ use zepto_core::limits::{PARTITION_BITS_MAX, SEGMENT_ROWS_MIN, STAGED_ROWS, TABL
 use zepto_core::slot::Expired;
 
 use crate::budget::Budget;
+use crate::history::History;
 use crate::index::{NO_SERIES, SymbolIndex};
 use crate::partition::Partition;
 use crate::retention::Expiry;
@@ -23,8 +24,8 @@ use crate::shared::Shared;
 use crate::tail::Tail;
 use crate::{StoreConfig, StoreError, StoreReader};
 
-/// The index of a series in its store. It is valid until the next [`Store::expire`], and until the
-/// partition is closed. After that, it may refer to another series.
+/// The index of a series in its store. It is valid until the next [`Store::expire`] or eviction,
+/// and until the partition is closed. After that, it may refer to another series.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct SeriesIndex(pub(crate) u32);
 
@@ -54,6 +55,7 @@ pub struct Store {
     /// Series whose staged rows have to be moved: the newest, and the one before it.
     full: [u32; 2],
     pub(crate) expiry: Expiry,
+    pub(crate) history: Option<History>,
 }
 
 #[derive(Debug)]
@@ -154,6 +156,7 @@ pub fn open(config: StoreConfig) -> Result<(Store, StoreReader), StoreError> {
         segments: 0,
         full: [NO_SERIES; 2],
         expiry: Expiry::new(config.retention),
+        history: None,
     };
     Ok((store, StoreReader::new(shared)))
 }

@@ -10,11 +10,12 @@ use serde::{Deserialize, Serialize};
 use zepto_abi::{Epoch, Kind, PartitionId, Tick};
 use zepto_core::slot::{self, Slot};
 
-use crate::Store;
-use crate::query::KindSet;
+use crate::cold::walk::{ColdView, Node, Patience};
+use crate::query::{KindSet, NewTicks};
 use crate::reading::End;
 use crate::series::{ReadView, Series};
 use crate::since::first_from;
+use crate::{ReadError, Store};
 
 /// Segments from before a subscriber's first time that one call passes, in each series.
 const PASSED_SEGMENTS_MAX: usize = 256;
@@ -148,11 +149,52 @@ pub struct Past {
     pub work: usize,
 }
 
+/// A read of cold ticks for a subscriber, for another thread than that of the store.
+#[derive(Debug)]
+pub struct ColdPast {
+    view: ColdView,
+    interest: Interest,
+    place: Place,
+}
+
+impl ColdPast {
+    /// The next wanted ticks in order of sequence: at most so many, and perhaps none.
+    ///
+    /// # Errors
+    /// They are damaged, or cannot be read.
+    pub fn read(&self, limit: usize) -> Result<NewTicks, ReadError> {
+        let Self { view, interest, place } = self;
+        let key = |symbol: u32| (interest.table, symbol);
+        let may_have = |node: &Node<'_>| {
+            let (low, high) = node.bounds().series;
+            let named = place.symbols.get(place.symbols.partition_point(|it| key(*it) < low));
+            let has_series =
+                named.into_iter().chain(&interest.symbols_from).any(|it| key(*it) <= high);
+            has_series
+                && node.bounds().times.1 >= interest.from_ns
+                && node.may_have(&interest.kinds)
+        };
+        view.first_ticks(limit, may_have, |tick| interest.wants(place, tick))
+    }
+}
+
 impl Store {
+    /// The read of what a subscriber wants next below `end`, if that has left the memory.
+    pub fn cold_past(&self, (interest, place): (&Interest, &Place), end: u64) -> Option<ColdPast> {
+        let series = ((interest.table, 0), (interest.table, u32::MAX));
+        let view = ColdView::of(
+            &self.cold(place.partition)?,
+            series,
+            place.next..end,
+            &Patience::Endless,
+        )?;
+        Some(ColdPast { view, interest: *interest, place: place.clone() })
+    }
+
     /// Puts into `slots` what a subscriber wants from its place on and below `end`: first a
     /// note for each series that has dropped some of it, then ticks in order of sequence. It reads
     /// about `rows` sequences. Where the partition has more series than that, it reads up to
-    /// `rows_max`, to make up for them.
+    /// `rows_max`, to make up for them. Of a [cold past](Self::cold_past), it has only the notes.
     pub fn read_past(
         &self,
         (interest, place): (&Interest, &Place),
@@ -197,6 +239,9 @@ impl Store {
             let view = series.view(end);
             slots.extend(note(Some(series.symbol), dropped(series, &view)));
             first = first.min(first_candidate(&view, from, interest.from_ns).unwrap_or(end));
+        }
+        if from.max(1) < self.border(place.partition) {
+            return Past { next: from, work };
         }
         let notes = slots.len();
         let window = first..end.min(first.saturating_add(rows.max(work).min(rows_max) as u64));

@@ -29,7 +29,7 @@ pub(crate) struct Tail {
     /// Whether the series is in retention's list of series to count. `clear` keeps it.
     pub(crate) grown: bool,
     /// Latest event time that was moved into columns.
-    latest_ns: u64,
+    pub(crate) latest_ns: u64,
 }
 
 impl Tail {

@@ -69,12 +69,15 @@ impl Node {
     }
 
     fn ticks(&self, symbol: u32) -> Vec<Tick> {
-        self.reader.range(0, symbol, TimeRange::ALL, None, 1 << 16).ticks
+        self.reader.range(0, symbol, TimeRange::ALL, None, 1 << 16).expect("in memory").ticks
     }
 
     fn count(&self, symbols: &[u32], Range { start, end }: Range<u64>) -> u64 {
         let range = TimeRange { from_ns: start, to_ns: end };
-        symbols.iter().map(|symbol| self.reader.symbol_summary(0, *symbol, range).ticks).sum()
+        symbols
+            .iter()
+            .map(|symbol| self.reader.symbol_summary(0, *symbol, range).expect("in memory").ticks)
+            .sum()
     }
 
     fn dropped(&self) -> u64 {

@@ -5,7 +5,7 @@ use zepto_abi::{Epoch, PartitionId, Tick};
 use zepto_core::hash::partition_of;
 use zepto_core::slot::Expired;
 use zepto_store::query::{KindSet, TimeRange};
-use zepto_store::{Retention, RowFilter, Store, StoreConfig, StoreReader};
+use zepto_store::{Mask, Retention, RowFilter, Store, StoreConfig, StoreReader};
 
 const P: PartitionId = PartitionId(0);
 
@@ -55,8 +55,9 @@ proptest! {
         let (mut all, mut now) = (Vec::<Tick>::new(), 0u64);
         for step in steps {
             let next = store.next_sequence(P).expect("open");
-            let held = reader.hold(P, next).expect("readable");
-            let count = || held.iter().map(|one| one.ticks().summary(TimeRange::ALL).ticks).sum();
+            let held = reader.hold(P, next).expect("readable").into_series().expect("in memory");
+            let each = || held.iter().map(|one| one.ticks().summary(TimeRange::ALL).unwrap());
+            let count = || each().map(|summary| summary.ticks).sum();
             let before: u64 = count();
             match step {
                 Step::Append(symbol, count, back) => {
@@ -73,7 +74,8 @@ proptest! {
                     let kinds = if first % 3 == 0 { KindSet::TRADES } else { KindSet::ALL };
                     let sequences = if last % 4 == 0 { below.saturating_sub(1) } else { 0 }..below;
                     let rows = RowFilter { kinds, ..RowFilter::new(times.clone(), sequences) };
-                    let removed = store.delete(P, |_, symbol| has(symbol), &rows);
+                    let series = symbols.iter().filter(|it| has(**it)).map(|it| (0, *it));
+                    let removed = store.delete(P, &Mask::of(series, rows.clone()));
                     let from = removed.unwrap().from;
                     let is_gone = |tick: &mut Tick| {
                         let is_selected = has(tick.symbol) && times.contains(&tick.event_time_ns);
@@ -95,9 +97,10 @@ proptest! {
             for &symbol in &symbols {
                 let mut own = all.clone();
                 own.retain(|tick| tick.symbol == symbol);
-                prop_assert_eq!(&reader.since(0, symbol, 0, usize::MAX).unwrap().ticks, &own);
+                let new = reader.since(0, symbol, 0, usize::MAX).unwrap();
+                prop_assert_eq!(&new.unwrap().ticks, &own);
                 own.sort_by_key(|tick| tick.event_time_ns);
-                let by_time = reader.range(0, symbol, TimeRange::ALL, None, usize::MAX);
+                let by_time = reader.range(0, symbol, TimeRange::ALL, None, usize::MAX).unwrap();
                 prop_assert_eq!(by_time.ticks, own);
             }
         }
@@ -110,7 +113,13 @@ fn full_store_deletes_and_has_its_memory_back() {
     let ticks = (0..).map_while(|time| append(&mut store, symbols[0], time)).count() as u64;
     let full = reader.counters().bytes;
     store
-        .delete(P, |_, _| true, &RowFilter::new(100..=ticks - 100, 0..u64::MAX))
+        .delete(
+            P,
+            &Mask {
+                whole_table: Some(0),
+                ..Mask::of([], RowFilter::new(100..=ticks - 100, 0..u64::MAX))
+            },
+        )
         .expect("a deletion");
     assert_eq!(store.rows(), 199);
     assert!(reader.counters().bytes < full / 20);
@@ -138,12 +147,18 @@ fn retention_goes_on_after_a_deletion() {
         append(&mut store, symbols[usize::from(time >= 20_000)], time).expect("room");
         if time == 19_999 {
             store
-                .delete(P, |_, _| true, &RowFilter::new(10_000..=u64::MAX, 0..u64::MAX))
+                .delete(
+                    P,
+                    &Mask {
+                        whole_table: Some(0),
+                        ..Mask::of([], RowFilter::new(10_000..=u64::MAX, 0..u64::MAX))
+                    },
+                )
                 .expect("a deletion");
         }
         store.publish();
         store.expire_surplus();
     }
     assert!(reader.counters().bytes < 5 << 18, "{:?}", reader.counters());
-    assert!(reader.symbol_summary(0, symbols[0], TimeRange::ALL).ticks <= 1024);
+    assert!(reader.symbol_summary(0, symbols[0], TimeRange::ALL).expect("in memory").ticks <= 1024);
 }

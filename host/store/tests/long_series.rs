@@ -87,9 +87,13 @@ fn check(reader: &StoreReader, ticks: &[Tick], random: &mut Random, end_ns: u64,
     let last = chosen.filter(|tick| tick.kind != Kind::TRADE || tick.size > 0);
     let last = last.max_by_key(|tick| Position::of(tick)).copied();
     let case = format!("seed {seed}, {range:?}, {kinds:?}, bars of {interval}");
-    assert_eq!(reader.aggregate(0, 0, range, &kinds), whole, "{case}");
-    assert_eq!(reader.ohlcv(0, 0, range, interval, &kinds, usize::MAX).bars, bars, "{case}");
-    assert_eq!(reader.last_at_once(0, 0, range, &kinds), Some(last), "{case}");
+    assert_eq!(reader.aggregate(0, 0, range, &kinds).expect("in memory"), whole, "{case}");
+    assert_eq!(
+        reader.ohlcv(0, 0, range, interval, &kinds, usize::MAX).expect("in memory").bars,
+        bars,
+        "{case}"
+    );
+    assert_eq!(reader.at_once().last(0, 0, range, &kinds), Ok(last), "{case}");
 }
 
 #[test]
@@ -108,7 +112,7 @@ fn results_equal_sums_over_single_ticks() {
             visible = ticks.len().saturating_sub(random.below(1_500) as usize).max(visible);
             store.raise_watermark(PARTITION, visible as u64 + 1).unwrap();
             store.expire(0);
-            let oldest = reader.since(0, 0, 0, 1).unwrap().ticks.pop();
+            let oldest = reader.since(0, 0, 0, 1).expect("in memory").unwrap().ticks.pop();
             let expired = oldest.map_or(visible, |tick| tick.sequence as usize - 1);
             (0..6)
                 .for_each(|_| check(&reader, &ticks[expired..visible], &mut random, time_ns, seed));
@@ -125,8 +129,8 @@ fn distant_last_tick_is_not_found_at_once() {
         (0..count).for_each(|_| assert!(store.append(series, &tick).is_ok()));
         store.publish();
     };
-    let at_once = |kind| reader.last_at_once(0, 0, TimeRange::ALL, &KindSet::of(kind));
-    let last = |kind| reader.last(0, 0, TimeRange::ALL, &KindSet::of(kind));
+    let at_once = |kind| reader.at_once().last(0, 0, TimeRange::ALL, &KindSet::of(kind)).ok();
+    let last = |kind| reader.last(0, 0, TimeRange::ALL, &KindSet::of(kind)).expect("in memory");
     append(Kind::TRADE, 1, 1);
     append(Kind::BID, 2, 300_000);
     assert_eq!(

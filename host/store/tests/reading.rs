@@ -70,7 +70,7 @@ impl Filled {
 
     /// Reads a page; returns whether more follow.
     fn read(&self, step: &mut Step, ticks: &mut Vec<Tick>) -> Result<bool, StepError> {
-        let page = read(step, |_| Ok((&self.reader, EPOCH)))?;
+        let page = read(step, |_| Ok((&self.reader, EPOCH))).expect("in memory")?;
         assert!(page.block.has_columns(ColumnSet::ALL));
         assert!(page.block.len() <= step.rows_max as usize);
         ticks.extend(page.block.ticks().map(|(_, tick)| tick));

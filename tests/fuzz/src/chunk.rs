@@ -3,13 +3,14 @@
 use xxhash_rust::xxh3::xxh3_64;
 use zepto_chunk::{Chunk, ChunkError};
 use zepto_core::limits::CHUNK_TICKS_MAX;
+use zepto_store::cold::Decoded;
 
 use crate::Target;
 use crate::journal::GOLDEN;
 
 /// The target.
 pub const TARGET: Target =
-    Target { name: "chunk", run, seeds, bytes_fixed: 256 << 10, bytes_per_byte: 4 };
+    Target { name: "chunk", run, seeds, bytes_fixed: 512 << 10, bytes_per_byte: 4 };
 
 /// The input is what follows the checksum and the length.
 pub fn run(input: &[u8]) {
@@ -22,6 +23,9 @@ pub fn run(input: &[u8]) {
         return assert_eq!(decoded, Err(ChunkError::Malformed));
     };
     assert!(decoded.is_ok() && chunk.ticks().len() <= CHUNK_TICKS_MAX);
+    if let Ok(columns) = chunk.decoded() {
+        assert_eq!(columns.offsets, Decoded::of(&Vec::from_iter(chunk.ticks())).offsets);
+    }
     let times = || chunk.ticks().map(|tick| tick.event_time_ns);
     assert_eq!(times().min().zip(times().max()), Some(outline.bounds.times));
     assert!(chunk.ticks().all(|tick| outline.kinds.contains(tick.kind)));

@@ -6,7 +6,7 @@ use zepto_core::fetch::{Fetch, Page, Purpose, Retained};
 use zepto_core::slot::Expired;
 use zepto_core::{Epoch, PartitionId, Tick};
 use zepto_shard::fetch::Fetched;
-use zepto_store::{RowFilter, SeriesRows, Store};
+use zepto_store::{Mask, RowFilter, SeriesRows, Store};
 
 use crate::Target;
 use crate::reading::store;
@@ -35,7 +35,13 @@ pub fn run(input: &[u8]) {
     let Ok(fetched) = Fetched::decode(&fetch, page, 1) else { return };
     let (mut store, _) = store();
     store
-        .delete(P, |_, _| true, &RowFilter::new(0..=u64::MAX, from.into()..to.into()))
+        .delete(
+            P,
+            &Mask {
+                whole_table: Some(0),
+                ..Mask::of([], RowFilter::new(0..=u64::MAX, from.into()..to.into()))
+            },
+        )
         .expect("memory");
     let (mut expected, rows) = (ticks(&store), store.rows());
     let others = rows - expected.len() as u64;

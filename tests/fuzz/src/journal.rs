@@ -15,7 +15,7 @@ use zepto_core::hash::mix;
 use zepto_core::lock::Lock;
 use zepto_core::topology::journals::{Condition, Life, OfferedCopy};
 use zepto_journal::{Disk, DiskFile, Format, Found, Journal, JournalError, Setup};
-use zepto_store::StoreConfig;
+use zepto_store::{ColdImage, StoreConfig};
 
 use crate::Target;
 
@@ -104,8 +104,15 @@ fn start(
     };
     let (journal, parts) = Journal::open(&found, &setup, recovered)?;
     let mut copies = Vec::new();
-    for (mut parts, store) in parts.into_iter().zip(&stores) {
+    for (mut parts, store) in parts.into_iter().zip(&mut stores) {
         parts.complete(store)?;
+        for image in parts.recorder.copies().filter_map(|(id, _)| store.image(id, false)) {
+            image
+                .cold
+                .intact(ColdImage::ALL_SERIES, 1)
+                .take(100)
+                .try_for_each(|part| part.map(drop))?;
+        }
         copies.extend(parts.recorder.offer(store));
     }
     let is_whole = |life: &Life| life.condition == Condition::Whole;
@@ -140,6 +147,8 @@ fn seeds() -> Vec<Vec<u8>> {
             add(file, bytes);
             if file < LOG {
                 add(FILES + file, &bytes[SEAL_BYTES..bytes.len() / 2]);
+                // This gives history to a manifest.
+                add(FILES + file, &[&bytes[SEAL_BYTES..bytes.len() / 2], &[1, 0]].concat());
             }
         }
         let mut log = &files[LOG].1[..];

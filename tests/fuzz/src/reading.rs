@@ -70,7 +70,7 @@ pub fn run(input: &[u8]) {
 }
 
 fn read(step: &Step) -> Result<Page, StepError> {
-    STORE.with(|(_, reader)| reading::read(step, |_| Ok((reader, EPOCH))))
+    STORE.with(|(_, reader)| reading::read(step, |_| Ok((reader, EPOCH))).expect("in memory"))
 }
 
 /// The slots fit the terms, and the place advances.

@@ -333,7 +333,9 @@ impl<'a> Operator<'a> {
                     self.may_report_loss
                 } else {
                     let is_refused_deploy = line.contains("which is not granted");
-                    self.may_log_errors || is_refused_deploy || !system::is_error(line)
+                    // A start does not read the dead slices of a file, and a later scrub does.
+                    let is_rotten = self.rotten.iter().any(|file| line.contains(file));
+                    self.may_log_errors || is_refused_deploy || is_rotten || !system::is_error(line)
                 };
                 assert!(is_allowed, "{} has logged without a cause: {line}", node.name);
             }

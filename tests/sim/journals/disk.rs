@@ -48,6 +48,7 @@ struct State {
     /// How many reads succeed, and how many fail after them.
     bad_reads: (u64, u64),
     mounts: u64,
+    opened: u64,
 }
 
 /// What another program does to a file.
@@ -108,6 +109,7 @@ impl SimDisk {
             has_refused: false,
             bad_reads: (0, 0),
             mounts: 1,
+            opened: 0,
         })))
     }
 
@@ -126,6 +128,11 @@ impl SimDisk {
     pub fn leave_free(&self, bytes: Option<u64>) {
         let mut state = self.0.locked();
         state.capacity = bytes.map_or(u64::MAX, |bytes| state.used() + bytes);
+    }
+
+    /// How often a file was opened.
+    pub fn opened(&self) -> u64 {
+        self.0.locked().opened
     }
 
     /// Whether the process was killed in a call.
@@ -362,6 +369,7 @@ impl Disk for SimDisk {
     }
 
     fn open(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
+        self.0.locked().opened += 1;
         Ok(self.handle(self.0.locked().find(name)?))
     }
 

@@ -2,6 +2,7 @@
 //!
 //! * [`disk`]: the disks under the real journal.
 //! * [`plan`]: the faults. `rot`: damage to several disks at once.
+//! * `history`: eviction.
 //! * `start`: how a node returns. `workers`: who writes, syncs and checkpoints.
 //! * `requests`: syncs, deletions and the positions of feeds.
 //! * `checks`: what [`Levels`] gets to see.
@@ -11,6 +12,7 @@
 
 mod checks;
 pub mod disk;
+mod history;
 pub mod plan;
 mod requests;
 mod rot;
@@ -79,6 +81,11 @@ struct Site {
 }
 
 impl Journals {
+    /// How often a node has opened a file.
+    pub fn opened_files(&self, node: usize) -> u64 {
+        self.sites.get(node).map_or(0, |site| site.disk.opened())
+    }
+
     /// Whether a node has a process whose shards do not run yet.
     pub fn is_starting(&self, node: usize) -> bool {
         self.sites.get(node).is_some_and(|site| site.starting.is_some())

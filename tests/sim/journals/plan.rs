@@ -31,6 +31,8 @@ pub struct JournalPlan {
     pub has_faults: bool,
     /// Whether nothing but one [`JournalFault::Rot`] may cost ticks.
     pub has_only_rot: bool,
+    /// From this time on, nodes keep history.
+    pub history_ns: Option<u64>,
 }
 
 impl JournalPlan {
@@ -145,6 +147,7 @@ impl Plan {
             cuts_power: false,
             has_faults: false,
             has_only_rot: false,
+            history_ns: None,
         });
         for producer in &mut self.producers {
             producer.is_synced = !producer.memory_only && rng.chance(200_000);
@@ -181,6 +184,7 @@ impl Plan {
             cuts_power: rng.chance(650_000),
             has_faults: true,
             has_only_rot: false,
+            history_ns: None,
         };
         self.journals = Some(journals);
         for producer in &mut self.producers {

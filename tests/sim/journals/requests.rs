@@ -265,7 +265,13 @@ impl World {
         for (node, process, ends) in told {
             let read =
                 |(id, _): &(_, u64)| Content::read(reader_of(process)(*id), *id, self.plan.bits);
-            let ticks = ends.iter().filter_map(read).flat_map(|content| content.ticks);
+            // An owner counts the ticks, so it must be able to read them.
+            let ticks = ends
+                .iter()
+                .map(read)
+                .collect::<Option<Vec<_>>>()?
+                .into_iter()
+                .flat_map(|content| content.ticks);
             let selected = ticks.filter(|it| selector.covers(it));
             deleting.ids.extend(selected.map(|tick| tick.user[0]));
             answers.extend(self.ask_copies(node, &cut::to_confirm(&ends)));

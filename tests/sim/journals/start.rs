@@ -84,7 +84,7 @@ impl World {
         let (damage, mut copies) = (journal.damage(), Vec::new());
         self.network.trace.note(|| format!("node {} has found damage: {damage:?}", node + 1));
         self.journals.levels.check_damage(damage);
-        for (parts, (store, _)) in all.iter_mut().zip(&starting.stores) {
+        for (parts, (store, _)) in all.iter_mut().zip(&mut starting.stores) {
             parts.complete(store)?;
             copies.extend(parts.recorder.offer(store));
         }
@@ -109,6 +109,12 @@ impl World {
                 !assignment.holds(id) && assignment.in_sync().count() >= placement.copies.into();
             let rotten = &self.journals.rotten;
             if is_spare && !rotten.is_empty() && !rotten.contains(&(id, copy.partition)) {
+                continue;
+            }
+            // With history, a start does not find all damage, so that holds for any spare copy.
+            let had_spare = rotten.iter().filter(|it| it.0.0 > 0 && it.1 == copy.partition).count()
+                > placement.copies.into();
+            if placement.journals.has_history && !rotten.is_empty() && (is_spare || had_spare) {
                 continue;
             }
             // Nothing tells later ticks from those that any copy may be ahead by.

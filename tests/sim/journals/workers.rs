@@ -134,6 +134,7 @@ impl World {
                     return self.end_by_disk(node);
                 }
                 self.look_at_space(node);
+                self.operate_history(node);
             }
         }
         let pause = self.pause_after(self.plan.step_ns, self.machines[node].idle);

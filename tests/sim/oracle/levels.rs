@@ -57,7 +57,7 @@ pub struct Levels {
     selectors: Vec<Selector>,
     /// Whether a file of a checkpoint was lost. Its partitions still know the numbers of its ticks,
     /// so a feed does not bring them back.
-    has_holes: bool,
+    pub has_holes: bool,
     /// Copies that began to be filled, and have not been in sync since.
     unfinished: BTreeSet<(NodeId, PartitionId)>,
     /// Partitions that went on from such a copy, or of which a start has found one. It may have

@@ -21,7 +21,7 @@ use super::feeder::{MIXED, symbols, symbols_of};
 use zepto_core::hash::partition_of;
 use zepto_core::{PartitionId, Tick};
 use zepto_store::query::TimeRange;
-use zepto_store::{Store, StoreReader};
+use zepto_store::{ColdImage, Store, StoreReader};
 
 /// The oracle that failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -95,14 +95,15 @@ pub struct Content {
 }
 
 impl Content {
-    /// Reads a partition of a store with 2^`bits` partitions; `None` if it is not open there.
+    /// Reads a partition of a store with 2^`bits` partitions; `None` if it is not open there, or
+    /// cannot be read.
     pub fn read(reader: &StoreReader, partition: PartitionId, bits: u8) -> Option<Self> {
         let watermark = reader.watermark(partition)?;
         let mut ticks = Vec::new();
         for symbol in symbols(bits).into_iter().chain(symbols_of(MIXED, bits)) {
             if partition_of(0, symbol, bits) == partition {
                 // Every schedule has far fewer ticks than one page.
-                let page = reader.range(0, symbol, TimeRange::ALL, None, 1 << 16);
+                let page = reader.range(0, symbol, TimeRange::ALL, None, 1 << 16).ok()?;
                 ticks.extend(page.ticks);
             }
         }
@@ -111,16 +112,12 @@ impl Content {
     }
 }
 
-/// All ticks of a partition in a store, also those that readers do not see.
+/// All intact ticks of a partition in a store, also those that readers do not see.
 pub fn stored(store: &Store, partition: PartitionId) -> Vec<Tick> {
-    let mut ticks = Vec::new();
-    for series in store.image(partition, false).into_iter().flat_map(|it| it.into_series()) {
-        let Ok(_) = series.read(0, |tick| {
-            ticks.push(*tick);
-            Ok::<_, core::convert::Infallible>(())
-        });
-    }
-    ticks
+    let Some(image) = store.image(partition, false) else { return Vec::new() };
+    let mut all = Vec::from_iter(image.cold.intact(ColdImage::ALL_SERIES, 1).flatten().flatten());
+    all.extend(image.into_rows(|_| true));
+    all.iter().flat_map(|rows| rows.ticks(&(0..u64::MAX))).collect()
 }
 
 /// A name for messages: the number of the producer and of its tick.

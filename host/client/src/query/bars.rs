@@ -237,7 +237,8 @@ mod tests {
         let mut bars = Vec::new();
         loop {
             let (range, limit) = (TimeRange { from_ns, ..TimeRange::ALL }, merge.limit() as usize);
-            let answer = reader.ohlcv(0, 0, range, interval, &KindSet::TRADES, limit.min(page_max));
+            let answer =
+                reader.ohlcv(0, 0, range, interval, &KindSet::TRADES, limit.min(page_max)).unwrap();
             let page = merge.add(answer.bars, answer.next_start_ns);
             bars.extend(page.bars);
             match page.then {

@@ -18,6 +18,7 @@ pub(crate) mod choice;
 pub mod disks;
 pub mod fate;
 pub mod files;
+mod history;
 pub mod holes;
 pub mod losses;
 mod offline;

@@ -283,6 +283,40 @@ impl Placement {
         lacking.chain(surplus.map(|it| it.from)).min()
     }
 
+    /// The copy from which a partition went on with a base epoch, if its sequences can be trusted.
+    pub(super) fn shortened_to(
+        &self,
+        partition: PartitionId,
+        base_epoch: Epoch,
+    ) -> Option<&OfferedCopy> {
+        let Evidence { resumed, forked, .. } = &self.recovery.evidence;
+        let all = resumed.get(&partition).filter(|_| !forked.contains(&partition))?;
+        all.iter().find(|one| one.at == base_epoch).map(|one| &one.copy)
+    }
+
+    /// Whether the copy that a member has offered was in sync when its partition last stood still,
+    /// and its log is intact. Then it has no other ticks than the leader had settled.
+    pub fn was_in_sync(&self, partition: PartitionId, node: NodeId) -> bool {
+        let (Some(assignment), Some(offer)) =
+            (self.assignment(partition), self.journals.offers.get(&node))
+        else {
+            return false;
+        };
+        let resumed = self.recovery.evidence.resumed.get(&partition).and_then(|all| all.last());
+        let resumed = resumed.filter(|it| {
+            it.at == assignment.base_epoch
+                && offer.copy(partition).is_some_and(|copy| copy.base_epoch == it.copy.base_epoch)
+        });
+        let mut holders = self
+            .journals
+            .eligible
+            .get(&partition)
+            .into_iter()
+            .chain(resumed.map(|it| &it.holders))
+            .flatten();
+        holders.any(|it| it.0 == node && offer.condition(it.1) >= Some(Condition::Short))
+    }
+
     fn surplus_from(&self, partition: PartitionId, node: NodeId) -> Option<u64> {
         Some(self.recovery.evidence.surplus.get(&(partition, node))?.from)
     }

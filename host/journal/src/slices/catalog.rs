@@ -1,12 +1,12 @@
 //! What a manifest of format 2 says about ticks. The fields never change.
 
 use super::slice::Slice;
-use crate::changes::Mask;
 use crate::copies::Holes;
 use crate::manifest::SavedFile;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use zepto_core::PartitionId;
+use zepto_store::Mask;
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Catalog {
@@ -24,6 +24,14 @@ pub(crate) struct Catalog {
 }
 
 impl Catalog {
+    pub fn slices_of(&self, partition: PartitionId) -> &[(u64, Slice)] {
+        self.slices.get(&partition).map_or(&[], Vec::as_slice)
+    }
+
+    pub fn masks_of(&self, partition: PartitionId) -> &[Mask] {
+        self.masks.get(&partition).map_or(&[], Vec::as_slice)
+    }
+
     /// Forgets the files without slices, and the masks that hide nothing any more.
     pub fn prune(&mut self) {
         let Self { files, slices, masks, masked, .. } = self;

@@ -16,6 +16,7 @@ use std::collections::BTreeMap;
 use zepto_core::PartitionId;
 use zepto_core::defect::Defect;
 use zepto_store::SeriesImage;
+use zepto_store::cold::Cold;
 
 /// Slices that become one, and the factor by which the first of them grows at least.
 const FAN: usize = 8;
@@ -36,7 +37,7 @@ struct Candidate {
     partition: PartitionId,
     file: u64,
     slice: Slice,
-    /// Its ticks that are still in memory; zero if it goes.
+    /// Its ticks that are still in memory, or all of a cold one; zero if it goes.
     live: u64,
 }
 
@@ -87,16 +88,37 @@ fn candidates(
     // Beyond its end, a copy that was being filled had only some series.
     let end = draft.saved_end(partition).min(change.from);
     let kept_from = draft.copies[&partition].retained.as_ref().map_or(0, |it| it.kept_from);
+    let cold = draft.cold.get(&partition);
+    let (evicted, begins_history) =
+        (cold.and_then(|it| it.image.0.as_deref()), cold.is_some() && draft.old.history.is_none());
     let (mut rows, mut all) = (None, Vec::new());
     for &(file, slice) in slices {
         let (sequences, mut live) = (slice.sequences(), slice.bounds.ticks);
-        let is_touched = change.masks.iter().any(|mask| mask.touches(&slice.bounds));
-        if is_touched || sequences.start < kept_from || catalog.masked.contains(&file) {
-            let rows =
-                rows.get_or_insert_with(|| Vec::from_iter(series.iter().map(|it| it.rows())));
-            live = rows.iter().map(|rows| rows.count(&sequences)).sum();
+        let mut touching = change.masks.iter().filter(|mask| mask.touches(&slice.bounds));
+        match evicted.filter(|cold| sequences.start < cold.border) {
+            Some(Cold { saved, .. }) => {
+                let is_touched = touching.any(|mask| saved.is_touched(sequences.start, mask));
+                catalog.masked.extend(is_touched.then_some(file));
+                let is_patched = cold.is_some_and(|cold| !cold.gained(&sequences).is_empty());
+                if is_patched || saved.masks.iter().any(|mask| mask.covers(&slice.bounds)) {
+                    continue;
+                }
+            }
+            None => {
+                let (is_touched, may_be_expired) =
+                    (touching.next().is_some(), sequences.start < kept_from);
+                if is_touched || may_be_expired || catalog.masked.contains(&file) {
+                    let rows = rows
+                        .get_or_insert_with(|| Vec::from_iter(series.iter().map(|it| it.rows())));
+                    live = rows.iter().map(|rows| rows.count(&sequences)).sum();
+                }
+                catalog.masked.extend((is_touched && live < slice.bounds.ticks).then_some(file));
+                // Readers of cold ticks would see what retention has dropped.
+                if begins_history && may_be_expired && live < slice.bounds.ticks {
+                    continue;
+                }
+            }
         }
-        catalog.masked.extend((is_touched && live < slice.bounds.ticks).then_some(file));
         let is_cut =
             sequences.end > end && !(Defect::CutSliceKept.planted() && sequences.start < end);
         if live > 0 && !is_cut && !draft.log.inventory.is_lost(Kind::Rows(file, Format::Two)) {

@@ -8,24 +8,25 @@ use crate::error::{JournalError, Result};
 use core::ops::Range;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
-use zepto_chunk::{Bounds, Encoder, Outline};
+use zepto_chunk::{Chunk, Encoder};
 use zepto_store::SeriesRows;
+use zepto_store::cold::{Bounds, Entry, Outline};
 
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Slice {
     pub bounds: Bounds,
     /// Its place in its file.
     pub offset: u64,
-    chunks: Part,
+    pub chunks: Part,
     /// The last page, which leads to all others.
-    index: Part,
+    pub index: Part,
 }
 
 /// Some bytes of a slice.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-struct Part {
-    offset: u32,
-    length: u32,
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Part {
+    pub offset: u32,
+    pub length: u32,
     checksum: [u8; 8],
 }
 
@@ -47,7 +48,24 @@ impl Part {
     /// Its bytes, if they are intact.
     fn read(self, slice: &[u8]) -> Option<&[u8]> {
         let bytes = slice.get(self.offset as usize..)?.get(..self.length as usize)?;
-        (xxh3_64(bytes).to_le_bytes() == self.checksum).then_some(bytes)
+        self.matches(bytes).then_some(bytes)
+    }
+
+    pub fn matches(self, bytes: &[u8]) -> bool {
+        xxh3_64(bytes).to_le_bytes() == self.checksum
+    }
+
+    /// See [`Entry::address`].
+    pub fn address(self) -> [u64; 2] {
+        [u64::from(self.offset) << 32 | u64::from(self.length), u64::from_le_bytes(self.checksum)]
+    }
+
+    pub fn at([place, checksum]: [u64; 2]) -> Self {
+        Self {
+            offset: (place >> 32) as u32,
+            length: place as u32,
+            checksum: checksum.to_le_bytes(),
+        }
     }
 
     fn page(self, slice: &[u8]) -> Option<Page> {
@@ -96,11 +114,34 @@ impl Slice {
 
     /// From the first sequence up to, but without, the one after the last.
     pub fn sequences(&self) -> Range<u64> {
-        self.bounds.sequences.0..self.bounds.sequences.1.saturating_add(1)
+        self.bounds.range()
     }
 
     pub fn bytes(&self) -> u64 {
         u64::from(self.index.offset) + u64::from(self.index.length)
+    }
+
+    /// The entries of a page.
+    pub fn entries(page: &[u8]) -> Option<Vec<Entry>> {
+        let (entries, is_chunk) = match postcard::from_bytes(page).ok()? {
+            Page::Chunks(entries) => (entries, true),
+            Page::Pages(entries) => (entries, false),
+        };
+        let entry =
+            |(part, outline): (Part, _)| Entry { outline, is_chunk, address: part.address() };
+        Some(entries.into_iter().map(entry).collect())
+    }
+
+    /// The entries for all chunks of a slice, from their bytes.
+    pub fn index_again(chunks: &[u8]) -> Option<Vec<Entry>> {
+        let (mut rest, mut chunk, mut entries) = (chunks, Chunk::default(), Vec::new());
+        while !rest.is_empty() {
+            let offset = chunks.len() - rest.len();
+            chunk.decode(&mut rest).ok()?;
+            let address = Part::rest_of(&chunks[..chunks.len() - rest.len()], offset).address();
+            entries.push(Entry { outline: chunk.outline()?, is_chunk: true, address });
+        }
+        Some(entries)
     }
 
     /// Sorts what a file has of the slice: the bytes of intact chunks, in order, and the ticks of

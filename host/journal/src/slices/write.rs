@@ -1,4 +1,4 @@
-//! Writes the ticks in memory that no slice of a catalog has.
+//! Writes the ticks of a store that no slice of a catalog has.
 
 use super::catalog::Catalog;
 use super::file::Directory;
@@ -10,6 +10,7 @@ use crate::shared::Shared;
 use core::ops::Range;
 use zepto_chunk::Encoder;
 use zepto_core::PartitionId;
+use zepto_core::defect::Defect;
 use zepto_core::lock::Lock;
 use zepto_store::{SeriesImage, SeriesRows};
 
@@ -36,6 +37,7 @@ impl SliceWriter {
         all: AllSeries,
         catalog: &mut Catalog,
     ) -> Result<()> {
+        self.encoder.cuts_by_time = !draft.cold.is_empty();
         for (partition, series) in all {
             let kept = catalog.slices.get(&partition).into_iter().flatten();
             let (mut gaps, mut from) = (Vec::new(), 1);
@@ -44,39 +46,56 @@ impl SliceWriter {
             }
             let copy = &draft.copies[&partition];
             gaps.push(from..if copy.state.is_filling { u64::MAX } else { copy.end });
+            let mut cold = draft.cold.remove(&partition);
+            let border = cold.as_ref().map_or(1, |cold| cold.image.border());
+            let kept = catalog.slices_of(partition).iter().map(|(_, slice)| slice.sequences());
+            let mut at_border = kept.take_while(|it| it.start < border).last().unwrap_or(0..0);
             for mut gap in gaps {
                 while !gap.is_empty() {
+                    draft.go_on()?;
                     // Retention cannot free these rows, so they are held for one slice only.
-                    let rows = Vec::from_iter(series.iter().map(SeriesImage::rows));
-                    let file = self.append(draft, (partition, &rows), &mut gap)?;
+                    let (mut rows, mut part) =
+                        (Vec::from_iter(series.iter().map(SeriesImage::rows)), gap.clone());
+                    if let Some(cold) = cold.as_mut().filter(|_| !Defect::EvictedIsDead.planted()) {
+                        part = cold.image.first_of(&gap, 2 * draft.shared.grain.ripe());
+                        cold.load(&part, &mut rows)?;
+                    }
+                    let Some(first) = rows.iter().filter_map(|rows| rows.first(&part)).min() else {
+                        gap.start = part.end;
+                        continue;
+                    };
+                    gap.start = (first + 1).next_multiple_of(draft.shared.grain.span).min(part.end);
+                    if (at_border.start..border).contains(&first) {
+                        at_border = first..gap.start;
+                    }
+                    let file = self.append(draft, (partition, &rows), first..gap.start)?;
                     drop(rows);
                     file.map_or(Ok(()), |file| self.finish(draft, file, catalog))?;
                 }
             }
             draft.copies.entry(partition).and_modify(|copy| {
-                series.iter().for_each(|series| copy.note_left(series.key(), series.rows().left));
+                for rows in series.iter().map(SeriesImage::rows) {
+                    cold.iter_mut().for_each(|cold| cold.hot_in_slice += rows.count(&at_border));
+                    if cold.is_none() || rows.left.expired_below > 0 {
+                        copy.note_left(rows.key(), rows.left);
+                    }
+                }
             });
+            draft.cold.extend(cold.map(|cold| (partition, cold)));
         }
         (0..self.files.len()).try_for_each(|file| self.finish(draft, file, catalog))?;
         catalog.slices.values_mut().for_each(|all| all.sort_by_key(|(_, it)| it.bounds.sequences));
         Ok(())
     }
 
-    /// Takes the first slice from some sequences. Returns the file that it has filled, if any.
+    /// Appends a slice. Returns the file that it has filled, if any.
     fn append(
         &mut self,
         draft: &Draft<'_>,
         (partition, rows): (PartitionId, &[SeriesRows]),
-        gap: &mut Range<u64>,
+        sequences: Range<u64>,
     ) -> Result<Option<usize>> {
-        draft.go_on()?;
-        let Some(first) = rows.iter().filter_map(|rows| rows.first(gap)).min() else {
-            gap.start = gap.end;
-            return Ok(None);
-        };
         let grain = draft.shared.grain;
-        gap.start = (first + 1).next_multiple_of(grain.span).min(gap.end);
-        let sequences = first..gap.start;
         let ticks: u64 = rows.iter().map(|rows| rows.count(&sequences)).sum();
         let file = usize::from(ticks >= grain.ripe());
         let (bytes, directory) = &mut self.files[file];

@@ -237,7 +237,7 @@ fn scan(
     let mut step = Step { question, index: 0, parts: parts.to_vec(), cursor: None, rows_max };
     while !step.parts.is_empty() {
         let page = reading::read(&step, |_| Ok((reader, Epoch(0))));
-        let page = page.map_err(|error| error.to_string())?;
+        let page = page.map_err(|error| error.to_string())?.map_err(|error| error.to_string())?;
         step.parts.drain(..page.done as usize);
         step.cursor = page.cursor;
         take(page)?;

@@ -116,10 +116,10 @@ impl NodeJournal {
         let (stores, recovered): (Vec<_>, Vec<_>) = shards.into_iter().unzip();
         let (this, found) = (Arc::clone(self), Arc::clone(found));
         let parts = apart(failure, move || this.begin(&found, &setup, recovered)).await?;
-        let completed = stores.into_iter().zip(parts).map(|(store, mut parts)| {
+        let completed = stores.into_iter().zip(parts).map(|(mut store, mut parts)| {
             let this = Arc::clone(self);
             apart(failure, move || {
-                parts.complete(&store.0).map_err(|error| this.place.describe(&error))?;
+                parts.complete(&mut store.0).map_err(|error| this.place.describe(&error))?;
                 Ok((store, parts))
             })
         });

@@ -4,13 +4,13 @@ use super::NodeJournal;
 use crate::context::Joined;
 use crate::refusal::refused;
 use std::collections::BTreeMap;
-use zepto_chunk::Bounds;
 use zepto_control::ControlLog;
 use zepto_core::hash::partition_of;
 use zepto_core::{PartitionId, Refusal};
 use zepto_journal::{Findings, Journal, Pace};
 use zepto_protocol::message::{MissingTicks, Verification};
 use zepto_rpc::HandlerError;
+use zepto_store::cold::Bounds;
 
 /// Seconds until the first reading, and between two. A start does not read every byte.
 const FIRST_AFTER_S: u64 = 600;

@@ -1,9 +1,11 @@
 //! The owner's part of a query: answers from the stores of its shards, if the coordinator knows the
 //! same epochs.
 
+use crate::refusal::unread;
 use crate::shards::{ShardPort, by_shard, confirm, port_of};
 use core::num::NonZeroU64;
 use std::sync::Arc;
+use tokio::time::Instant;
 use zepto_control::State;
 use zepto_core::limits::{BARS_MAX, RANGE_ROWS_MAX};
 use zepto_core::slot;
@@ -62,13 +64,20 @@ impl Scan {
     /// # Errors
     /// As for [`Self::run`].
     pub fn run_at_once(&self) -> Option<Result<PartialResult, (Refusal, String)>> {
-        let Self { reader, series, range, of: SeriesQuery::Last(kinds), .. } = self else {
+        let Self { series: (table, symbol), range, of: SeriesQuery::Last(kinds), .. } = *self
+        else {
             return None;
         };
-        let last = reader.last_at_once(series.0, series.1, *range, kinds)?;
+        let reader = self.reader.at_once();
+        let last = reader.last(table, symbol, range, &kinds).ok()?;
         let part = PartialResult::Last(last.as_ref().map(slot::slot_of));
-        let read = || check_units(reader, *series, *range).map(|()| part);
-        Some(read_unchanged(reader, self.partition, self.held, read))
+        let is_right = reader.wrong_unit(table, symbol, range).ok()?.is_none();
+        is_right.then(|| read_unchanged(&reader, self.partition, self.held, || Ok(part)))
+    }
+
+    /// The same read, which gives up cold ticks at a deadline.
+    pub fn until(self, deadline: Instant) -> Self {
+        Self { reader: until(&self.reader, deadline), ..self }
     }
 
     /// Reads the ticks, if they are few.
@@ -142,14 +151,14 @@ impl Owner {
             let held: Vec<_> = owned.into_iter().map(|id| (id, view.epoch(id))).collect();
             // A shard installs a view between two batches: it may not have this one yet, or already
             // have the next one.
-            let read = port.reader().summary(&held).ok_or_else(moved)?;
+            let read = port.reader().summary(&held).map_err(unread)?.ok_or_else(moved)?;
             rows.extend(read);
         }
         Ok(PartialResult::Summaries(rows))
     }
 }
 
-/// Reads a series from memory.
+/// Reads a series.
 fn read(
     reader: &StoreReader,
     (table, symbol): (u16, u32),
@@ -157,15 +166,19 @@ fn read(
     of: &SeriesQuery,
     base_epoch: Epoch,
 ) -> Result<PartialResult, (Refusal, String)> {
-    check_units(reader, (table, symbol), range)?;
+    if let Some(found) = reader.wrong_unit(table, symbol, range).map_err(unread)? {
+        return Err((Refusal::Malformed, found.to_string()));
+    }
     let rows = |limit: u32| (limit as usize).clamp(1, RANGE_ROWS_MAX);
     Ok(match of {
-        SeriesQuery::Summary => PartialResult::Summary(reader.symbol_summary(table, symbol, range)),
+        SeriesQuery::Summary => {
+            PartialResult::Summary(reader.symbol_summary(table, symbol, range).map_err(unread)?)
+        }
         SeriesQuery::Aggregate(kinds) => {
-            PartialResult::Aggregate(reader.aggregate(table, symbol, range, kinds))
+            PartialResult::Aggregate(reader.aggregate(table, symbol, range, kinds).map_err(unread)?)
         }
         SeriesQuery::Last(kinds) => {
-            let last = reader.last(table, symbol, range, kinds);
+            let last = reader.last(table, symbol, range, kinds).map_err(unread)?;
             PartialResult::Last(last.as_ref().map(slot::slot_of))
         }
         SeriesQuery::Bars { interval_ns, kinds, limit } => {
@@ -173,18 +186,19 @@ fn read(
             let interval =
                 interval.ok_or((Refusal::Malformed, "the interval must not be 0".into()))?;
             let limit = (*limit as usize).clamp(1, BARS_MAX);
-            let bars = reader.ohlcv(table, symbol, range, interval, kinds, limit);
+            let bars =
+                reader.ohlcv(table, symbol, range, interval, kinds, limit).map_err(unread)?;
             PartialResult::Bars { bars: bars.bars, next_ns: bars.next_start_ns }
         }
         SeriesQuery::Range { after, limit } => {
-            let page = reader.range(table, symbol, range, *after, rows(*limit));
+            let page = reader.range(table, symbol, range, *after, rows(*limit)).map_err(unread)?;
             let ticks = page.ticks.iter().map(slot::slot_of).collect();
             PartialResult::Range { ticks, next: page.next }
         }
         SeriesQuery::Since { life: known, from, limit } => {
             // After the partition was emptied, earlier sequences mean nothing: all ticks are new.
             let from = if known.is_none_or(|known| known == base_epoch) { *from } else { 1 };
-            let new = reader.since(table, symbol, from, rows(*limit));
+            let new = reader.since(table, symbol, from, rows(*limit)).map_err(unread)?;
             let new = new.ok_or_else(moved)?;
             let ticks = new.ticks.iter().map(slot::slot_of).collect();
             PartialResult::Since { ticks, life: base_epoch, next: new.next }
@@ -192,14 +206,9 @@ fn read(
     })
 }
 
-/// Refuses a range whose unit of time is not that of the series.
-fn check_units(
-    reader: &StoreReader,
-    (table, symbol): (u16, u32),
-    range: TimeRange,
-) -> Result<(), (Refusal, String)> {
-    let checked = range.check_unit(|| reader.time_bounds(table, symbol));
-    checked.map_err(|found| (Refusal::Malformed, found.to_string()))
+/// A reader that gives up cold ticks at a deadline.
+pub(super) fn until(reader: &StoreReader, deadline: Instant) -> StoreReader {
+    reader.patient_while(move || Instant::now() < deadline)
 }
 
 /// The epoch in which the partition was last empty, if the view has the same epoch as the shard.

@@ -1,11 +1,13 @@
 //! The owner's part of a scan: the ends for its cut, and its pages.
 
-use super::owner::Owner;
-use crate::refusal::refused;
-use crate::shards::{confirmed_ends, port_of};
+use super::owner::{Owner, until};
+use crate::refusal::{refused, unread};
+use crate::shards::confirmed_ends;
+use tokio::time::Instant;
 use zepto_core::Refusal;
 use zepto_core::limits::SCAN_SYMBOLS_MAX;
 use zepto_core::partitions::Partitions;
+use zepto_core::view::shard_of;
 use zepto_protocol::message::{ReadAnswer, Response};
 use zepto_rpc::HandlerError;
 use zepto_shard::cut;
@@ -20,14 +22,16 @@ impl Owner {
     }
 
     /// The encoded page of a scan, with the names of its symbols.
-    pub fn page(&self, step: &Step) -> Result<Vec<u8>, HandlerError> {
+    pub fn page(&self, step: &Step, deadline: Instant) -> Result<Vec<u8>, HandlerError> {
         let view = self.state.view();
         let symbols = step.parts.iter().map(|part| part.symbols.as_ref().map_or(1, Vec::len));
         if step.parts.len().max(symbols.sum()) > SCAN_SYMBOLS_MAX {
             let text = format!("a step of a scan names at most {SCAN_SYMBOLS_MAX} symbols");
             return Err(refused(Refusal::LimitReached, &text));
         }
-        let mut page = cut::read(&view, self.me, step, |id| port_of(&self.shards, id).reader());
+        let readers = Vec::from_iter(self.shards.iter().map(|port| until(port.reader(), deadline)));
+        let reader_of = |id| &readers[usize::from(shard_of(id, readers.len() as u16))];
+        let mut page = cut::read(&view, self.me, step, reader_of).map_err(unread)?;
         if let Ok(page) = &mut page {
             self.name(page);
         }

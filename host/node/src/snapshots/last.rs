@@ -11,7 +11,6 @@ use crate::shards::{ShardPort, by_shard};
 use core::fmt;
 use core::time::Duration;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::mpsc::sync_channel;
 use tokio::time::Instant;
 use zepto_control::ControlLog;
@@ -25,6 +24,7 @@ use zepto_shard::{Save, ShardCommand};
 use zepto_snapshot::SnapshotError;
 use zepto_snapshot::directory;
 use zepto_snapshot::manifest::{Manifest, format_of};
+use zepto_store::HeldPartition;
 
 /// Time between two checks of the writer.
 const POLL_EVERY: Duration = Duration::from_millis(20);
@@ -114,11 +114,11 @@ impl Snapshots {
         Plan { writer, mut ends, feeds, numbers, .. }: Plan,
         interrupt: impl Future<Output = ()>,
     ) -> Result<Manifest, String> {
-        let (state, shards) = (Arc::clone(self.log.state()), self.shards.clone());
+        let shards = self.shards.clone();
         let raised = ends.iter().copied().collect();
         let held = tokio::task::spawn_blocking(move || {
-            let (held, sources, ticks) = hold(&state, &shards, &raised);
-            let is_long = sources.iter().any(|source| source.held.ticks().has_long_numbers());
+            let (held, sources, ticks) = hold(&shards, &raised);
+            let is_long = sources.values().any(HeldPartition::may_have_long_numbers);
             (held, sources, ticks, is_long)
         });
         let (held, sources, ticks, is_long) = held.await.map_err(|error| error.to_string())?;

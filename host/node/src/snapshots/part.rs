@@ -31,7 +31,7 @@ use zepto_snapshot::manifest::{FileEntry, Manifest, Part, digest_of};
 use zepto_snapshot::schema::Numbers;
 use zepto_snapshot::write::{Progress, Source, Target, write};
 use zepto_snapshot::{SnapshotError, directory};
-use zepto_store::{HeldSeries, StoreReader};
+use zepto_store::{HeldPartition, HeldSeries, StoreReader};
 
 /// Time for this node to apply an entry of the log that another node knows.
 const APPLY_WITHIN: Duration = Duration::from_secs(5);
@@ -206,7 +206,7 @@ impl Work {
         number: u32,
         job: WriteJob,
     ) -> Result<zepto_snapshot::write::Written, SnapshotError> {
-        let WriteJob { sources, numbers, node, incarnation, pace, shards, env } = job;
+        let WriteJob { held, state, numbers, node, incarnation, pace, shards, env } = job;
         let directory = directory::partial(&self.base, &self.name);
         let prefix = format!("{node}-{incarnation}-{number}");
         let target = Target { directory: &directory, prefix: &prefix, numbers };
@@ -246,13 +246,17 @@ impl Work {
                 }
             }
         };
-        write(target, sources, &mut step, &pace.give_way(&*env, &shards))
+        write(target, sources(&state, held)?, &mut step, &pace.give_way(&*env, &shards))
     }
 }
 
+/// The ticks of partitions.
+type Held = BTreeMap<PartitionId, HeldPartition>;
+
 /// What a writer needs.
 pub(crate) struct WriteJob {
-    sources: Vec<Source>,
+    held: Held,
+    state: Arc<State>,
     numbers: Numbers,
     /// This node and its incarnation, for the names of files.
     node: u32,
@@ -263,10 +267,11 @@ pub(crate) struct WriteJob {
 }
 
 impl WriteJob {
-    pub fn new(snapshots: &Snapshots, sources: Vec<Source>, is_long: bool, pace: Pace) -> Self {
+    pub fn new(snapshots: &Snapshots, held: Held, is_long: bool, pace: Pace) -> Self {
         let has_nulls = snapshots.log.state().version().has_null_prices();
         Self {
-            sources,
+            held,
+            state: Arc::clone(snapshots.log.state()),
             numbers: Numbers { is_long, has_nulls },
             node: snapshots.node.0,
             incarnation: snapshots.incarnation.0,
@@ -361,8 +366,7 @@ impl Snapshots {
         }
         let told = tokio::task::spawn_blocking(move || {
             let held = cut::hold(&ends.iter().copied().collect(), reader_of(&shards));
-            let mut series = held.values().flatten();
-            let is_long = series.any(|series| series.ticks().has_long_numbers());
+            let is_long = held.values().any(HeldPartition::may_have_long_numbers);
             SnapshotAnswer::Ends { ends, is_long }
         });
         told.await.unwrap_or(none)
@@ -389,7 +393,7 @@ impl Snapshots {
             return Some(work.report());
         }
         let shards = self.shards.clone();
-        let job = tokio::task::spawn_blocking(move || hold(&state, &shards, &raised));
+        let job = tokio::task::spawn_blocking(move || hold(&shards, &raised));
         let (held, sources, of) = job.await.ok()?;
         let pace = Pace::background(self.bytes_per_s, self.env.wall_ms(), work.deadline_ms);
         let job = WriteJob::new(self, sources, cut.is_long, pace);
@@ -437,26 +441,31 @@ pub(super) async fn raise_watermarks(
 }
 
 /// Holds the ticks of partitions below their ends. Returns the partitions that are still here,
-/// their series, and about how many ticks they have.
+/// their ticks, and about how many these are.
 pub(super) fn hold(
-    state: &State,
     shards: &[ShardPort],
     ends: &BTreeMap<PartitionId, u64>,
-) -> (Partitions, Vec<Source>, u64) {
+) -> (Partitions, Held, u64) {
     let reader_of = reader_of(shards);
     let held = cut::hold(ends, &reader_of);
     let load = |partition: &PartitionId| reader_of(*partition).load(*partition, 0, 0);
     let ticks = held.keys().filter_map(load).map(|load| load.ticks).sum();
-    let partitions = held.keys().copied().collect();
-    let series = held.into_iter().flat_map(|(p, held)| held.into_iter().map(move |one| (p, one)));
-    let sources = state.with_topology(|topology| {
-        let source = |(partition, held): (PartitionId, HeldSeries)| {
-            let symbol = topology.symbols.name(held.symbol()).unwrap_or_default().to_owned();
-            Source { symbol, partition, held }
-        };
-        series.map(source).collect()
-    });
-    (partitions, sources, ticks)
+    (held.keys().copied().collect(), held, ticks)
+}
+
+/// The series of partitions, with their names.
+fn sources(state: &State, held: Held) -> Result<Vec<Source>, SnapshotError> {
+    let mut all = Vec::new();
+    for (partition, held) in held {
+        let series = held.into_series()?;
+        state.with_topology(|topology| {
+            all.extend(series.into_iter().map(|held: HeldSeries| {
+                let symbol = topology.symbols.name(held.symbol()).unwrap_or_default().to_owned();
+                Source { symbol, partition, held }
+            }))
+        });
+    }
+    Ok(all)
 }
 
 /// The reader of the shard that has a partition.

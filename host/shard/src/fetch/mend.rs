@@ -7,13 +7,13 @@ use super::page::{Draft, Fetched, PageSize, order};
 use crate::ledger::Ledger;
 use core::ops::Range;
 use std::collections::BTreeSet;
-use zepto_chunk::Bounds;
 use zepto_core::defect::Defect;
 use zepto_core::fetch::{Fetch, Page, Purpose, SeriesKey};
 use zepto_core::recovery::holes::{Mended, Source};
 use zepto_core::topology::Placement;
 use zepto_core::{Epoch, NodeId, PartitionId, Tick, slot};
 use zepto_store::SeriesRows;
+use zepto_store::cold::Bounds;
 
 /// The mending of one copy.
 pub(super) struct Mend {
@@ -55,11 +55,7 @@ struct Own {
     forgotten_below: u64,
 }
 
-fn sequences(hole: &Bounds) -> Range<u64> {
-    hole.sequences.0..hole.sequences.1.saturating_add(1)
-}
-
-fn has_digest(hole: &Bounds, ticks: impl Iterator<Item = Tick>) -> bool {
+pub(super) fn has_digest(hole: &Bounds, ticks: impl Iterator<Item = Tick>) -> bool {
     let add = |(count, sum): (u64, u64), tick| {
         (count + 1, sum.wrapping_add(slot::digest(&slot::slot_of(&tick))))
     };
@@ -71,7 +67,7 @@ impl Own {
         let image = ledger.store.image(partition, false)?;
         let forgotten_below = image.forgotten.below;
         let all = image.into_rows(|key| (hole.series.0..=hole.series.1).contains(&key));
-        Some(Self { all, hole: sequences(hole), forgotten_below })
+        Some(Self { all, hole: hole.range(), forgotten_below })
     }
 
     fn series(&self, key: SeriesKey) -> Option<&SeriesRows> {
@@ -117,7 +113,7 @@ impl Mend {
         let (hole, partition) = (self.open.last()?, self.report.partition);
         let &Source { node, base_epoch, .. } = self.sources.get(self.search.source)?;
         placement.journals.offered(node, partition)?;
-        let purpose = Purpose::Mend { base_epoch, to: sequences(hole).end, series: hole.series };
+        let purpose = Purpose::Mend { base_epoch, to: hole.range().end, series: hole.series };
         Some((node, Fetch { partition, from: self.search.reached.max(hole.sequences.0), purpose }))
     }
 
@@ -127,7 +123,7 @@ impl Mend {
         let (Some(hole), Some(source)) = (self.open.last(), self.sources.get(search.source)) else {
             return true;
         };
-        let end = sequences(hole).end;
+        let end = hole.range().end;
         if page.to <= search.reached || page.to > end || page.deleted < deletions.forgotten {
             return true;
         }
@@ -211,7 +207,7 @@ impl Mend {
 }
 
 /// The sequence from which a page has all ticks of a hole; zero if it lacks none.
-fn whole_from(page: &Page, Bounds { series: (low, high), .. }: &Bounds) -> u64 {
+pub(super) fn whole_from(page: &Page, Bounds { series: (low, high), .. }: &Bounds) -> u64 {
     match &page.retained {
         _ if page.has_holes && !Defect::OtherHoleIgnored.planted() => page.to,
         None => 0,
@@ -237,6 +233,7 @@ pub(super) fn draft(ledger: &Ledger, fetch: Fetch, size: PageSize) -> Option<Dra
             && series.0 <= hole.series.1
     };
     let has_holes = journal.holes(partition).iter().any(overlaps);
-    let page = Page { to, deleted: copy.deleted, has_holes, ..Page::default() };
+    let settled = if ledger.is_complete(partition) { image.end } else { copy.settled };
+    let page = Page { to, settled, deleted: copy.deleted, has_holes, ..Page::default() };
     Some(Draft { fetch, image, size, page, is_optional: false })
 }

@@ -8,17 +8,23 @@
 //! Shards decide, and store. The node sends the requests, and has other threads encode and decode.
 //! An answer counts only while its request is still the next one of its copy.
 
+mod check;
 mod mend;
 mod page;
+mod patch;
+mod read;
 mod supply;
 
-pub use page::{Draft, Fetched, PageSize};
+pub use page::{Draft, DraftError, Fetched, PageSize};
+pub use read::ColdRead;
 pub(crate) use supply::Supply;
 
 use crate::ledger::Ledger;
 use crate::{Identity, Shard};
+use check::Checks;
 use core::time::Duration;
 use mend::Mend;
+use patch::Patcher;
 use std::collections::{BTreeMap, BTreeSet};
 use zepto_core::balance::is_optional;
 use zepto_core::defect::Defect;
@@ -43,12 +49,13 @@ const LOST_AFTER: Duration = Duration::from_millis(2 * FETCH_MS);
 const REPORT_EVERY: Duration = Duration::from_millis(200);
 
 /// What a shard has its node do. If that is lost, the shard asks again.
-#[derive(Debug)]
 pub enum Errand {
     /// Asks a member, and answers with [`ShardCommand::Fetched`](crate::ShardCommand::Fetched).
     Fetch(NodeId, Fetch),
     /// Proposes an entry.
     Propose(Command),
+    /// Reads cold ticks, and then wakes the shard.
+    Read(ColdRead),
 }
 
 /// Takes errands on the thread of the shard, so it must not wait.
@@ -66,6 +73,8 @@ pub(crate) struct Fetcher {
     node: NodeId,
     transfers: BTreeMap<PartitionId, Transfer>,
     mends: BTreeMap<PartitionId, Mend>,
+    patcher: Patcher,
+    checks: Checks,
     /// The checkpoint that has all mended ticks, and the time of the next report.
     checkpoint: u64,
     report_at: Nanos,
@@ -82,12 +91,17 @@ enum Transfer {
 
 impl Fetcher {
     pub fn is_idle(&self) -> bool {
-        self.queue.is_empty() && self.transfers.is_empty() && self.mends.is_empty()
+        self.queue.is_empty()
+            && self.transfers.is_empty()
+            && self.mends.is_empty()
+            && self.patcher.is_idle()
     }
 
     /// Begins and ends the mending of copies, after the ledger has followed a view.
-    pub fn install(&mut self, me: Identity, placement: &Placement, ledger: &Ledger) {
+    pub fn install(&mut self, me: Identity, placement: &Placement, ledger: &mut Ledger) {
+        self.checks.install(placement, ledger);
         self.node = me.node;
+        self.patcher.hope();
         self.mends.retain(|id, mend| placement.mending_since(*id) == Some(mend.report.since));
         let member = placement.member(me.node).filter(|it| it.incarnation == me.incarnation);
         let is_mine = |id: &_| member.is_some_and(|it| shard_of(*id, it.shards) == me.shard);
@@ -110,12 +124,29 @@ impl Fetcher {
     }
 
     /// Takes the answer to a request.
-    pub fn take(&mut self, request: (NodeId, Fetch), answer: Result<Fetched, NoPage>) {
+    pub fn take(
+        &mut self,
+        request: (NodeId, Fetch),
+        answer: Result<Fetched, NoPage>,
+        ledger: &mut Ledger,
+    ) {
+        if self.patcher.awaits(request) {
+            return self.patcher.take(request.1.partition, answer, ledger);
+        }
         if let Some(transfer) = self.transfers.get_mut(&request.1.partition)
             && matches!(transfer, Transfer::Asked(asked, _) if *asked == request)
         {
             *transfer = Transfer::Answered(request, answer);
         }
+    }
+
+    /// Goes on with the checks and the holes of cold ticks. Returns how many checks got further.
+    pub fn tend_cold(&mut self, ledger: &mut Ledger, now: Nanos) -> usize {
+        let Some(errands) = self.errands.as_mut().filter(|_| ledger.store.has_history()) else {
+            return 0;
+        };
+        self.patcher.advance(ledger, self.node, now, errands);
+        self.checks.advance(ledger, &self.patcher, now, errands)
     }
 
     /// Takes one step for each copy whose turn it is. Returns how many got further.

@@ -3,14 +3,14 @@
 use core::ops::Range;
 use std::collections::BTreeMap;
 use zepto_chunk::{Chunk, ChunkError, Encoder};
-use zepto_core::fetch::{Fetch, Page, Retained};
+use zepto_core::fetch::{Fetch, Page, Purpose, Retained};
 use zepto_core::hash::partition_of;
 use zepto_core::limits::{
     CHUNK_TICKS_MAX, FETCH_BYTES_MAX, FETCH_TICKS_MAX, FIRST_SEQUENCE_MAX, SYMBOLS_MAX, TABLES_MAX,
 };
 use zepto_core::slot::Expired;
 use zepto_core::{Kind, Tick};
-use zepto_store::{PartitionImage, SeriesRows};
+use zepto_store::{ColdImage, PartitionImage, ReadError, SeriesRows};
 
 /// The most ticks of a chunk and of a page. Only tests want small ones.
 #[derive(Clone, Copy, Debug)]
@@ -48,16 +48,37 @@ pub struct Fetched {
     pub page: Page,
 }
 
+/// Why a page was not made.
+#[derive(Debug, thiserror::Error)]
+pub enum DraftError {
+    /// [`ChunkError::Unfaithful`].
+    #[error(transparent)]
+    Chunk(#[from] ChunkError),
+    /// Its ticks are cold, and cannot be read now.
+    #[error(transparent)]
+    Read(#[from] ReadError),
+}
+
 impl Draft {
     /// Makes the page.
     ///
     /// # Errors
-    /// [`ChunkError::Unfaithful`].
-    pub fn encode(self) -> Result<Page, ChunkError> {
+    /// A page for a hole passes over damaged ticks, and says so. One for a new copy fails.
+    pub fn encode(self) -> Result<Page, DraftError> {
         let Self { fetch, image, mut size, mut page, .. } = self;
         let (from, kept_from, forgotten) = (fetch.from, image.kept_from, image.forgotten);
-        let (all, mut encoder) =
+        let cold = image.cold.clone();
+        let (mut all, mut encoder) =
             (image.into_rows(|key| fetch.wants(key)), Encoder::new(size.chunk));
+        page.to = cold.first_of(&(from..page.to), size.ticks).end;
+        let series = match fetch.purpose {
+            Purpose::Mend { series, .. } => series,
+            Purpose::Fill { .. } => ColdImage::ALL_SERIES,
+        };
+        match (cold.load(series, from..page.to, &mut all)?.first(), fetch.purpose) {
+            (Some(hole), Purpose::Fill { .. }) => return Err(ReadError::Damaged(*hole).into()),
+            (hole, _) => page.has_holes |= hole.is_some(),
+        }
         loop {
             page.to = end_of(&all, from..page.to, size.ticks);
             page.chunks.clear();
@@ -78,8 +99,9 @@ impl Draft {
         let expired =
             Vec::from_iter(expired.map(|it| Expired { below: it.below.min(page.to), ..it }));
         if kept_from > from || !expired.is_empty() {
-            let unbroken = all.iter().filter(|rows| rows.left.first < from).map(SeriesRows::key);
-            page.retained = Some(Retained { unbroken: unbroken.collect(), expired });
+            let mut unbroken = cold.keys(series, 1..from)?;
+            unbroken.extend(all.iter().filter(|rows| rows.left.first < from).map(SeriesRows::key));
+            page.retained = Some(Retained { unbroken: unbroken.into_iter().collect(), expired });
         }
         Ok(page)
     }

@@ -1,8 +1,8 @@
 //! The owner's side of a fill whose earlier ticks are fetched.
 //!
-//! The copy fetches the ticks below a *border*, while later ones wait in its memory. When many
-//! wait, the border rises: the copy drops them, and fetches them, too. So however long that takes,
-//! no producer waits.
+//! The copy fetches the ticks below a *frontier*, while later ones wait in its memory. When many
+//! wait, the frontier rises: the copy drops them, and fetches them, too. So however long that
+//! takes, no producer waits.
 
 use super::{Draft, PageSize};
 use crate::ledger::Ledger;
@@ -20,7 +20,7 @@ const FALLS_BEHIND_MAX: u64 = 1 << 20;
 pub(crate) struct Supply {
     attempt: u64,
     base_epoch: Epoch,
-    pub border: u64,
+    pub frontier: u64,
     /// The epoch of the last record, and the slot after the first one.
     told: Option<(Epoch, u64)>,
     /// As of the last request: the end of the copy, and the ticks that it has stored.
@@ -28,7 +28,7 @@ pub(crate) struct Supply {
     stored: u64,
     /// The fewest sequences that it has ever lacked.
     behind_min: u64,
-    /// Whether the last page reaches the border, which then stays if it can.
+    /// Whether the last page reaches the frontier, which then stays if it can.
     is_near: bool,
     pub is_too_slow: bool,
     /// Whether it needs no further page.
@@ -36,12 +36,12 @@ pub(crate) struct Supply {
 }
 
 impl Supply {
-    pub fn new(attempt: u64, base_epoch: Epoch, border: u64) -> Self {
+    pub fn new(attempt: u64, base_epoch: Epoch, frontier: u64) -> Self {
         let (told, stored, is_near, is_too_slow, is_over) = Default::default();
         Self {
             attempt,
             base_epoch,
-            border,
+            frontier,
             told,
             reached: 1,
             stored,
@@ -57,7 +57,7 @@ impl Supply {
         self.told.is_some_and(|(_, end)| end <= acknowledged)
     }
 
-    /// The border that the copy has to be told, while so many ticks of its lane wait. A new epoch
+    /// The frontier that the copy has to be told, while so many ticks of its lane wait. A new epoch
     /// may have ended the fill there, and then the copy refuses the record.
     pub fn due(
         &self,
@@ -68,23 +68,23 @@ impl Supply {
         let most = if self.is_near { FILL_WAITING_MAX / 2 } else { size.ticks as usize / 2 };
         if waiting >= most
             && let Some(next) = ledger.store.next_sequence(partition)
-            && let Some(border) = ledger.store.watermark(partition)
-            && border > self.border.midpoint(next)
+            && let Some(frontier) = ledger.store.watermark(partition)
+            && frontier > self.frontier.midpoint(next)
         {
-            return Some(border);
+            return Some(frontier);
         }
-        self.told.is_none_or(|(epoch, _)| epoch != ledger.epoch(partition)).then_some(self.border)
+        self.told.is_none_or(|(epoch, _)| epoch != ledger.epoch(partition)).then_some(self.frontier)
     }
 
-    /// The record with such a border, for the slot with this index.
+    /// The record with such a frontier, for the slot with this index.
     pub fn tell(
         &mut self,
         partition: PartitionId,
         below: u64,
         (epoch, index): (Epoch, u64),
     ) -> Control {
-        self.is_near &= below == self.border;
-        (self.border, self.told) = (below, Some((epoch, self.told.map_or(index + 1, |it| it.1))));
+        self.is_near &= below == self.frontier;
+        (self.frontier, self.told) = (below, Some((epoch, self.told.map_or(index + 1, |it| it.1))));
         Control::Fetch { partition, below, attempt: self.attempt }
     }
 
@@ -104,14 +104,15 @@ impl Supply {
         let is_current = (attempt.1, ledger.life(partition)) == (self.attempt, self.base_epoch);
         let image =
             ledger.store.image(partition, false).filter(|_| is_current).ok_or(NoPage::End)?;
-        let new = stored.unwrap_or(0).min(self.border).saturating_sub(self.stored);
+        let new = stored.unwrap_or(0).min(self.frontier).saturating_sub(self.stored);
         ledger.counters.rows_copied += new;
-        (self.stored, self.reached) = (self.stored + new, from.clamp(self.reached, self.border));
-        self.is_over |= has_failed || from > self.border || from == self.border && stored.is_some();
+        (self.stored, self.reached) = (self.stored + new, from.clamp(self.reached, self.frontier));
+        self.is_over |=
+            has_failed || from > self.frontier || from == self.frontier && stored.is_some();
         if self.is_over {
             return Err(NoPage::End);
         }
-        let (left, behind) = (self.border - from, image.end.saturating_sub(self.reached));
+        let (left, behind) = (self.frontier - from, image.end.saturating_sub(self.reached));
         self.behind_min = self.behind_min.min(behind);
         self.is_too_slow = behind - self.behind_min > FALLS_BEHIND_MAX;
         let is_optional = pace.is_some();
@@ -120,7 +121,7 @@ impl Supply {
         }
         self.is_near = left <= size.ticks;
         let page = Page {
-            to: self.border,
+            to: self.frontier,
             deleted: ledger.deleted(partition),
             settled: ledger.lasting(partition),
             ..Page::default()

@@ -218,11 +218,7 @@ impl Ledger {
 
     /// Drops a copy.
     pub fn close(&mut self, partition: PartitionId) {
-        if let (Some(aside), Some(journal)) =
-            (self.partitions[partition].aside.take(), &mut self.journal)
-        {
-            journal.set_aside(&self.store, partition, aside);
-        }
+        self.set_aside(partition);
         if self.store.close_partition(partition).is_some() {
             self.record(Record::Close { partition });
         }

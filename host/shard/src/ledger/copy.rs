@@ -220,7 +220,7 @@ impl Ledger {
     /// Drops all that a new copy has of a series.
     pub(super) fn drop_expired(&mut self, ticks: Expired) {
         if !Defect::CopyKeepsExpired.planted() {
-            self.store.drop_series(ticks.table, ticks.symbol);
+            self.store.drop_series(ticks);
         }
         self.store.note_expired(ticks);
         self.record(Record::Expired(ticks));
@@ -245,7 +245,7 @@ impl Ledger {
         };
         fill.drop_expired();
         for (&(table, symbol), &below) in &fill.expired {
-            self.store.drop_series(table, symbol);
+            self.store.drop_series(Expired { table, symbol, below });
             self.record(Record::Expired(Expired { table, symbol, below }));
         }
         if fill.kept > 0 {

@@ -10,7 +10,7 @@ use zepto_core::hash::partition_of;
 use zepto_core::topology::Placement;
 use zepto_core::topology::deletions::{Deletion, Selector};
 use zepto_journal::Record;
-use zepto_store::{Removed, RowFilter, StoreError};
+use zepto_store::{Mask, Removed, RowFilter, StoreError};
 
 impl Ledger {
     /// Notes the copies that have deletions to carry out, after the roles have changed.
@@ -72,12 +72,20 @@ impl Ledger {
         let selector = &deletion.selector;
         let Selector { table, first_ns, last_ns, kinds, .. } = *selector;
         let rows = RowFilter { times: first_ns..=last_ns, sequences, kinds };
-        let is_selected = |table, symbol| selector.has_series(table, symbol);
-        let Removed { mut series, from } = self.store.delete(partition, is_selected, &rows)?;
-        if let Some(named) = &selector.symbols {
-            let bits = self.partitions.count().trailing_zeros() as u8;
-            let here = named.iter().filter(|id| partition_of(table, **id, bits) == partition);
-            series = here.map(|id| (table, *id)).collect();
+        let (bits, whole_table) = (
+            self.partitions.count().trailing_zeros() as u8,
+            selector.symbols.is_none().then_some(table),
+        );
+        let here = selector
+            .symbols
+            .iter()
+            .flatten()
+            .filter(|id| partition_of(table, **id, bits) == partition);
+        let mask = Mask { whole_table, ..Mask::of(here.map(|id| (table, *id)), rows) };
+        let Removed { mut series, from } = self.store.delete(partition, &mask)?;
+        let Mask { series: named, rows, .. } = mask;
+        if whole_table.is_none() {
+            series = named.into_iter().collect();
         }
         for (table, symbol) in series {
             self.record(Record::Selected { table, symbol });
@@ -85,7 +93,7 @@ impl Ledger {
         if selector.is_narrow() {
             self.record(Record::Narrowed { partition, first: rows.sequences.start, kinds });
         }
-        let whole_table = selector.symbols.is_none().then_some(table);
+
         let below = rows.sequences.end;
         self.record(Record::Delete { partition, first_ns, last_ns, from, below, whole_table });
         Ok(())

@@ -87,6 +87,17 @@ impl Ledger {
         }
     }
 
+    /// See [`Recorder::evict`].
+    #[inline]
+    pub fn evict(&mut self) -> bool {
+        self.journal.as_mut().is_some_and(|journal| journal.evict(&mut self.store))
+    }
+
+    /// The sequence below which the journal knows the ticks of a copy to be on all copies.
+    pub fn recorded_settled(&self, partition: PartitionId) -> u64 {
+        self.journal.as_ref().and_then(|it| it.copy(partition)).map_or(1, |copy| copy.settled)
+    }
+
     /// Follows what a view says about journals, before the roles change.
     pub(super) fn follow_journals(&mut self, me: Identity, placement: &Placement) {
         let is_over = placement.member(me.node).is_some_and(|member| {
@@ -95,6 +106,9 @@ impl Ledger {
         });
         if let Some(journal) = self.journal.as_mut().filter(|_| is_over) {
             journal.seal();
+        }
+        if placement.journals.has_history {
+            self.store.keep_history();
         }
         for partition in self.partitions.ids() {
             let gate = &mut self.partitions[partition].gate;
@@ -176,14 +190,32 @@ impl Ledger {
     ) -> Result<(), Refusal> {
         let epoch = self.epoch(partition);
         let copy = self.journal.as_ref().and_then(|journal| journal.copy(partition)).copied();
+        let (base_epoch, aside) = (self.life(partition), self.partitions[partition].aside);
+        let shares = |earlier| {
+            self.view.as_ref().and_then(|view| view.placement().shared_below(partition, earlier))
+                >= Some(from)
+                && aside.is_none_or(|aside| earlier != base_epoch && aside.from >= from)
+        };
         let copy = copy.filter(|copy| {
-            copy.base_epoch == self.partitions[partition].base_epoch
-                && self.partitions[partition].aside.is_none()
-                && (copy.settled >= from || Defect::UnsettledTailKept.planted())
+            shares(copy.base_epoch) && (copy.settled >= from || Defect::UnsettledTailKept.planted())
                 || Defect::FillMixesHistories.planted()
         });
-        let index = copy.ok_or(Refusal::OutOfOrder)?.deleted.min(epoch.0);
-        self.continue_from(partition, from, index)
+        let copy = copy.ok_or(Refusal::OutOfOrder)?;
+        self.set_aside(partition);
+        self.continue_from(partition, from, copy.deleted.min(epoch.0))?;
+        if copy.base_epoch != base_epoch {
+            self.record(Record::Rebase { partition, base_epoch });
+        }
+        Ok(())
+    }
+
+    /// Saves the ticks of a kept copy that its owner may lack. Call it just before they go.
+    pub(super) fn set_aside(&mut self, partition: PartitionId) {
+        if let (Some(aside), Some(journal)) =
+            (self.partitions[partition].aside.take(), &mut self.journal)
+        {
+            journal.set_aside(&self.store, partition, aside);
+        }
     }
 
     /// Cuts a copy back for a fill, at whose end it carries out the deletions after an index.

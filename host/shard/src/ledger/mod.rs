@@ -65,6 +65,8 @@ pub(super) struct Ledger {
     pub has_new_demand: bool,
     /// The copies that were told to fetch since this was last cleared.
     pub unfetched: Vec<PartitionId>,
+    /// The partitions whose fills wait until some cold ticks were read.
+    pub unchecked: BTreeSet<PartitionId>,
     partitions: Partitions,
     /// The partitions that have a commit watermark.
     uncommitted: BTreeSet<PartitionId>,
@@ -103,6 +105,7 @@ impl Ledger {
             recent: Recent::default(),
             has_new_demand: false,
             unfetched: Vec::new(),
+            unchecked: BTreeSet::new(),
             partitions: Partitions::default(),
             uncommitted: BTreeSet::new(),
             replicated: false,

@@ -65,7 +65,7 @@ impl Ledger {
             .filter(|it| (it.unsettled..=it.next).contains(&below));
         fill.and_then(|fill| fill.pages.as_mut()).ok_or(Refusal::Malformed)?.attempt =
             Some(attempt);
-        self.partitions.raise_border(partition, below);
+        self.partitions.raise_frontier(partition, below);
         self.unfetched.push(partition);
         Ok(())
     }

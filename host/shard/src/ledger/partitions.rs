@@ -159,12 +159,12 @@ impl Partitions {
     }
 
     /// Raises the sequence from which the rows of a fill wait, and drops the earlier ones.
-    pub fn raise_border(&mut self, id: PartitionId, border: u64) {
+    pub fn raise_frontier(&mut self, id: PartitionId, frontier: u64) {
         let Some(fill) = self.fill_mut(id) else { return };
         let (lane, before) = (fill.lane, fill.waiting.len());
-        fill.unsettled = border;
-        fill.waiting.retain(|row| row[0] >= border);
-        fill.expired.retain(|_, below| *below > border);
+        fill.unsettled = frontier;
+        fill.waiting.retain(|row| row[0] >= frontier);
+        fill.expired.retain(|_, below| *below > frontier);
         let dropped = before - fill.waiting.len();
         self.waiting.entry(lane).and_modify(|waiting| *waiting -= dropped);
     }

@@ -1,6 +1,7 @@
 //! The lane to one subscriber, and its cursors.
 
 use super::Ends;
+use super::cold::{Window, Windows};
 use crate::recent::Recent;
 use std::collections::{BTreeMap, VecDeque};
 use zepto_core::defect::Defect;
@@ -24,9 +25,19 @@ pub(super) enum Wait {
     Ended,
 }
 
+/// Where a place is after its turn at the store.
+enum Turn {
+    Behind,
+    /// The store has no more for it now.
+    Live,
+    /// It has asked for cold ticks.
+    Asked,
+}
+
 pub(super) struct SubscriberLane<X: Transport> {
     sender: LaneSender<X>,
     terms: Terms,
+    pub cold: Windows,
     /// The places in which the subscriber is behind, in turn, and by place whether it is.
     behind: VecDeque<u32>,
     is_behind: Vec<bool>,
@@ -48,6 +59,7 @@ impl<X: Transport> SubscriberLane<X> {
             terms,
             behind,
             is_behind,
+            cold: Windows::default(),
             noted,
             told: 0,
             is_parked: false,
@@ -119,6 +131,7 @@ impl<X: Transport> SubscriberLane<X> {
     /// Takes in what has arrived from the subscriber.
     pub fn look(&mut self) -> Wait {
         self.sender.link().receive();
+        self.cold.next_place().into_iter().for_each(|at| self.behind.push_front(at));
         if self.is_broken || self.sender.is_left() {
             Wait::Ended
         } else if !self.behind.is_empty() && self.has_room() {
@@ -141,66 +154,84 @@ impl<X: Transport> SubscriberLane<X> {
             && self.sender.room() > 0
             && let Some(at) = self.behind.pop_front()
         {
-            let (done, is_live) = self.catch_up(at as usize, ends, slots, held);
+            let (done, turn) = self.catch_up(at as usize, ends, slots, held);
             work += done;
-            match is_live {
-                true => {
+            match turn {
+                Turn::Asked => {}
+                Turn::Live => {
                     self.is_behind[at as usize] = false;
                     self.noted.remove(&(at as usize));
                     recent.watch(self.terms.places[at as usize].partition, true);
                 }
-                false => self.behind.push_back(at),
+                Turn::Behind => self.behind.push_back(at),
             }
         }
         if self.is_broken { Wait::Ended } else { Wait::Others }
     }
 
-    /// Advances a place; returns the work, and whether the store has no more for it now.
+    /// Advances a place; also returns the work.
     fn catch_up<T: Transport>(
         &mut self,
         at: usize,
         ends: &Ends<'_, T>,
         slots: &mut Vec<Slot>,
         held: &mut Vec<PartitionId>,
-    ) -> (usize, bool) {
-        let Self { sender, terms: Terms { interest, places }, noted, .. } = self;
+    ) -> (usize, Turn) {
+        let Self { sender, terms: Terms { interest, places }, noted, cold, .. } = self;
+        let window = cold.current.take_if(|window| window.at == at as u32);
         let place = &mut places[at];
         let (partition, life) = (place.partition, ends.ledger.life(place.partition));
         // Otherwise the view of the shard or that of the subscriber is about to change.
         let Some((end, watermark)) = ends.of(partition).filter(|_| life >= place.life) else {
-            return (1, true);
+            return (1, Turn::Live);
         };
         if life > place.life {
             if sender.push(&Note::Began(life).slot(partition)).is_ok() {
                 (place.life, place.next, place.past_end) = (life, 1, None);
                 noted.remove(&at);
             }
-            return (1, false);
+            return (1, Turn::Behind);
         }
         // All copies had the ticks of a cut.
         let end = end.max(place.past_end.unwrap_or(0).min(watermark));
-        let mut work = 1;
-        if place.next < end {
+        let (validity, mut work) = ((life, ends.ledger.deleted(partition)), 1);
+        if let Some(mut window) = window.filter(|window| window.validity == validity) {
+            let Window { ticks, next: Some(next), .. } = &mut window else {
+                held.push(partition);
+                return (work, Turn::Live);
+            };
+            while work < PAST_ROWS
+                && ticks.pop_front_if(|it| sender.push(&slot::slot_of(it)).is_ok()).is_some()
+            {
+                work += 1;
+            }
+            place.next = ticks.front().map_or(*next, |tick| tick.sequence);
+            cold.current = Some(window).filter(|window| !window.ticks.is_empty());
+        } else if place.next < end {
             let room = sender.room() as usize;
             let rows = (PAST_ROWS.min(room), room);
             let past = ends.ledger.store.read_past((interest, place), end, rows, slots);
             let (notes, ticks) = slots.split_at(slots.partition_point(slot::is_control));
             if !notes.is_empty() && !send_notes(sender, notes, noted.entry(at).or_default()) {
-                return (past.work, false);
+                return (past.work, Turn::Behind);
+            }
+            if let Some(read) = ends.ledger.store.cold_past((interest, place), end) {
+                cold.ask((at as u32, partition), validity, read, sender.capacity() as usize / 2);
+                return (past.work, Turn::Asked);
             }
             let left_over = ticks.iter().find(|slot| sender.push(slot).is_err());
             (place.next, work) = (left_over.map_or(past.next, |slot| slot[0]), past.work);
         }
         if place.past_end.is_some_and(|past_end| past_end <= place.next) {
             if sender.push(&Note::Passed(place.next).slot(partition)).is_err() {
-                return (work, false);
+                return (work, Turn::Behind);
             }
             place.past_end = None;
         }
         if place.next >= end && place.next < watermark {
             held.push(partition);
         }
-        (work, place.next >= end)
+        (work, if place.next >= end { Turn::Live } else { Turn::Behind })
     }
 
     /// Tells the subscriber of new slots.

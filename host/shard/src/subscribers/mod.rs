@@ -6,8 +6,10 @@
 //! *behind* in this partition, and gets its ticks from the store, a few in each round, until it is
 //! *live* again. That is how it gets the past, and all that a full lane leads to.
 
+mod cold;
 mod lane;
 
+use super::fetch::{Errand, Errands};
 use super::ledger::Ledger;
 use super::replica_lanes::ReplicaLanes;
 use lane::{SubscriberLane, Wait};
@@ -106,7 +108,7 @@ impl<X: Transport> Subscribers<X> {
 
     /// Whether ticks wait for something that does not wake the shard.
     pub fn holds_ticks(&self) -> bool {
-        !self.held.is_empty()
+        !self.held.is_empty() || self.lanes.iter().flatten().any(|lane| lane.cold.is_reading())
     }
 
     /// Looks again at the partitions with ticks that were not final.
@@ -116,14 +118,20 @@ impl<X: Transport> Subscribers<X> {
 
     /// Sends what has settled, and some stored ticks to one subscriber that is behind.
     #[inline]
-    pub fn deliver<T: Transport>(&mut self, ledger: &mut Ledger, lanes: &ReplicaLanes<T>) -> usize {
-        if self.count == 0 { 0 } else { self.deliver_to_some(ledger, lanes) }
+    pub fn deliver<T: Transport>(
+        &mut self,
+        ledger: &mut Ledger,
+        lanes: &ReplicaLanes<T>,
+        errands: &mut Option<Errands>,
+    ) -> usize {
+        if self.count == 0 { 0 } else { self.deliver_to_some(ledger, lanes, errands) }
     }
 
     fn deliver_to_some<T: Transport>(
         &mut self,
         ledger: &mut Ledger,
         replica_lanes: &ReplicaLanes<T>,
+        errands: &mut Option<Errands>,
     ) -> usize {
         let mut recent = core::mem::take(&mut ledger.recent);
         let (ends, mut work) = (Ends { ledger, replica_lanes }, 0);
@@ -156,6 +164,9 @@ impl<X: Transport> Subscribers<X> {
             if wait == Wait::Store && !has_read {
                 (has_read, self.turn) = (true, index);
                 wait = lane.send_past(&ends, &mut self.slots, &mut self.held, &mut recent);
+                if let (Some(read), Some(errands)) = (lane.cold.errand.take(), &mut *errands) {
+                    errands(Errand::Read(read));
+                }
                 work += 1;
             }
             lane.publish();

@@ -8,6 +8,7 @@
 
 use super::{Event, Member, MemberState, Placement, Refused, Topology};
 use crate::limits::{IN_SYNC_MAX, LIVES_MAX};
+use crate::partitions::Partitions;
 use crate::recovery::holes::{HoledCopy, Holes, Mended};
 use crate::recovery::unfinished::Unfinished;
 use crate::version::Version;
@@ -33,6 +34,9 @@ pub struct Journals {
     /// The same for the fills that have lost their owners.
     #[serde(skip)]
     pub unfinished: Unfinished,
+    /// Whether members evict ticks instead of dropping or refusing them.
+    #[serde(skip)]
+    pub has_history: bool,
 }
 
 /// What the journal of a starting node has.
@@ -128,6 +132,10 @@ pub enum JournalStep {
     },
     /// A node has mended copies as far as it could.
     Mended(Vec<Mended>),
+    /// Switches history on, for good.
+    History,
+    /// An operator gives up the cold ticks that a member has lost, and no other one has.
+    Discard(NodeId, Partitions),
 }
 
 impl JournalStep {
@@ -149,6 +157,7 @@ impl JournalStep {
         match self {
             Self::Create { .. } | Self::On | Self::Offer { .. } => Version::JOURNAL,
             Self::HoledOffer { .. } | Self::Mended(_) => Version::CHUNKS,
+            Self::History | Self::Discard(..) => Version::HISTORY,
         }
     }
 }
@@ -246,6 +255,10 @@ impl Topology {
                 placement.take_offer((*node, *incarnation), offer, holed)
             }
             JournalStep::Mended(all) => Ok(placement.note_mended(epoch, all)),
+            JournalStep::History => placement.begin_history().map(|()| Vec::new()),
+            JournalStep::Discard(node, partitions) => {
+                placement.discard(epoch, *node, partitions).map(|()| Vec::new())
+            }
         }
     }
 
@@ -298,8 +311,11 @@ impl Placement {
     /// owner's earlier ticks.
     pub fn catches_up_from(&self, node: NodeId, partition: PartitionId) -> Option<u64> {
         let copy = self.journals.offered(node, partition)?;
-        (copy.base_epoch == self.assignment(partition)?.base_epoch)
-            .then(|| copy.settled.min(self.trusted_below(partition, node)))
+        let shared = match copy.base_epoch == self.assignment(partition)?.base_epoch {
+            true => u64::MAX,
+            false => self.outlasts_below(node, copy)?,
+        };
+        Some(copy.settled.min(shared).min(self.trusted_below(partition, node)))
     }
 
     /// Whether an eligible holder of a partition is starting. Its copy saves a fill.
@@ -391,7 +407,8 @@ impl Placement {
                     || self.is_mending(copy.partition)
                     || self.claims(copy.partition).any(|(claimant, _)| claimant == *node)
                     || (may_mend || assignment.is_filling(*node))
-                        && !self.has_surplus(copy.partition, *node)
+                        && (!self.has_surplus(copy.partition, *node)
+                            || self.outlasts_below(*node, copy).is_some())
                     || !self.member(assignment.copies[0]).is_some_and(Member::takes_part)
             });
             let is_holder = |partition| self.journals.is_eligible(*node, partition);

@@ -126,7 +126,7 @@ impl Queries {
     /// The encoded page of a scan.
     pub async fn page(&self, step: Step, deadline: Instant) -> Result<Vec<u8>, HandlerError> {
         let (owner, is_short) = (Arc::clone(&self.owner), step.question.wanted == Wanted::Last);
-        let page = move || owner.page(&step);
+        let page = move || owner.page(&step, deadline);
         if is_short {
             let _permit = self.newest.enter(halfway(deadline)).await?;
             return block(move || Ok(page())).await?;
@@ -164,7 +164,7 @@ impl Queries {
                 if let Some(part) = scan.run_at_once() {
                     return Ok(part?);
                 }
-                match block(move || scan.run_if_short()).await? {
+                match block(move || scan.until(deadline).run_if_short()).await? {
                     Checked::Answer(part) => Ok(part),
                     Checked::Long(scan) => {
                         self.scans

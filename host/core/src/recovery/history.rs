@@ -1,0 +1,72 @@
+//! What is different about recovery with history. Part of `apply`.
+//!
+//! A start does not read cold ticks, so the copy that leads may have damage that nobody knows of.
+//! And it may have years of ticks. So when a partition is shortened, its other copies keep the
+//! ticks that they share with the leader, and catch up from there.
+
+use super::losses::Loss;
+
+use crate::partitions::Partitions;
+use crate::topology::journals::OfferedCopy;
+use crate::topology::{Placement, Refused};
+use std::sync::Arc;
+use zepto_abi::{Epoch, NodeId, PartitionId};
+
+impl Placement {
+    pub(crate) fn begin_history(&mut self) -> Result<(), Refused> {
+        if !self.journals.is_on() {
+            return Err(Refused::Invalid("history needs the journal; switch that on first".into()));
+        }
+        Arc::make_mut(&mut self.journals).has_history = true;
+        Ok(())
+    }
+
+    /// Records the loss of cold ticks. Their sequences are never used again, so the partitions keep
+    /// their base epochs.
+    pub(crate) fn discard(
+        &mut self,
+        epoch: Epoch,
+        node: NodeId,
+        partitions: &Partitions,
+    ) -> Result<(), Refused> {
+        let exist =
+            !partitions.is_empty() && partitions.iter().all(|id| self.assignment(id).is_some());
+        if !self.journals.has_history || !exist {
+            return Err(Refused::Invalid("these partitions have no cold ticks".into()));
+        }
+        partitions.iter().for_each(|partition| self.note_shortened(epoch, partition));
+        let loss = Loss::shortened(epoch.0, &[node], partitions.clone(), self);
+        Arc::make_mut(&mut self.recovery).losses.add(loss);
+        Ok(())
+    }
+
+    /// The sequence below which a partition still has the ticks that were settled under a base
+    /// epoch.
+    pub fn shared_below(&self, partition: PartitionId, base_epoch: Epoch) -> Option<u64> {
+        let (mut lives, mut below) =
+            ([self.assignment(partition)?.base_epoch, base_epoch], u64::MAX);
+        // Both go back to the last base epoch that they have in common.
+        while lives[0] != lives[1] {
+            lives.sort_unstable();
+            let leader = self
+                .shortened_to(partition, lives[1])
+                .filter(|it| self.journals.has_history && it.base_epoch < lives[1])?;
+            (lives[1], below) = (leader.base_epoch, below.min(leader.settled));
+        }
+        Some(below)
+    }
+
+    /// The same for a member's copy from before its partition was shortened.
+    pub(crate) fn outlasts_below(&self, node: NodeId, copy: &OfferedCopy) -> Option<u64> {
+        self.assignment(copy.partition).filter(|it| it.base_epoch != copy.base_epoch)?;
+        let shared = self.shared_below(copy.partition, copy.base_epoch)?;
+        Some(shared.min(self.undisputed_below(node, copy))).filter(|it| *it > 1)
+    }
+
+    /// The sequence from which a member's copy may have other ticks than the owner's.
+    pub fn undisputed_below(&self, node: NodeId, copy: &OfferedCopy) -> u64 {
+        self.lacking_from(node, copy)
+            .unwrap_or(u64::MAX)
+            .min(self.trusted_below(copy.partition, node))
+    }
+}

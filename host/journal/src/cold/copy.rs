@@ -1,0 +1,117 @@
+//! The cold ticks of one copy in a checkpoint.
+
+use crate::error::Result;
+use core::ops::Range;
+
+use zepto_core::{PartitionId, Tick, slot};
+use zepto_store::cold::{Bounds, Saved};
+use zepto_store::{ColdImage, SeriesRows};
+
+/// What another copy has of a cold hole.
+#[derive(Debug)]
+pub struct Patch {
+    /// The hole. It may have shrunk meanwhile.
+    pub hole: Bounds,
+    /// Some of its sequences.
+    pub sequences: Range<u64>,
+    /// In order of table, symbol and sequence. The copy may have some of them.
+    pub ticks: Vec<Tick>,
+    /// Whether no further tick is to be expected there.
+    pub is_whole: bool,
+}
+
+/// What a checkpoint has changed about the saved ticks of a copy.
+pub(crate) struct News {
+    pub partition: PartitionId,
+    pub saved: Saved,
+    /// By how much the image has counted too few cold ticks.
+    pub miscount: i64,
+}
+
+#[derive(Default)]
+pub(crate) struct ColdCopy {
+    pub image: ColdImage,
+    /// Its cold holes after the checkpoint.
+    pub holes: Vec<Bounds>,
+    /// Whether the checkpoint has found some of them.
+    pub has_new_holes: bool,
+    /// See [`News::miscount`]: the ticks in memory of the slice at the border.
+    pub hot_in_slice: u64,
+    /// The ticks of patches that it lacks, in order of sequence.
+    gained: Vec<Tick>,
+}
+
+impl ColdCopy {
+    pub fn new(image: ColdImage, patches: Vec<Patch>) -> Result<Self> {
+        let holes = image.0.as_ref().map(|cold| cold.saved.holes.clone()).unwrap_or_default();
+        let mut copy = Self { image, holes, ..Self::default() };
+        patches.into_iter().try_for_each(|patch| copy.take(patch))?;
+        Ok(copy)
+    }
+
+    fn take(&mut self, Patch { hole, sequences, mut ticks, is_whole }: Patch) -> Result<()> {
+        let Bounds { series, times, .. } = hole;
+        if !ticks.is_empty() {
+            let mut present = Vec::new();
+            self.image.load(series, sequences.clone(), &mut present)?;
+            let present = present.iter().flat_map(|rows| rows.ticks(&sequences));
+            let mut present = Vec::from_iter(
+                present.chain(self.gained(&sequences).iter().copied()).map(|it| it.sequence),
+            );
+            present.sort_unstable();
+            ticks.retain(|tick| present.binary_search(&tick.sequence).is_err());
+        }
+        self.holes.retain_mut(|hole| {
+            if (hole.series, hole.times) != (series, times) {
+                return true;
+            }
+            let (range, times) = (hole.range(), hole.times.0..=hole.times.1);
+            for tick in ticks.iter().filter(|tick| {
+                range.contains(&tick.sequence) && times.contains(&tick.event_time_ns)
+            }) {
+                hole.ticks = hole.ticks.saturating_sub(1);
+                hole.digest = hole.digest.wrapping_sub(slot::digest(&slot::slot_of(tick)));
+            }
+            if is_whole && sequences.contains(&range.start) {
+                hole.sequences.0 = sequences.end;
+            }
+            (hole.ticks, hole.digest) != (0, 0) && !hole.range().is_empty()
+        });
+        self.gained.extend(ticks);
+        self.gained.sort_by_key(|tick| tick.sequence);
+        Ok(())
+    }
+
+    /// The ticks with some sequences that patches add.
+    pub fn gained(&self, sequences: &Range<u64>) -> &[Tick] {
+        let place = |sequence| self.gained.partition_point(|tick| tick.sequence < sequence);
+        &self.gained[place(sequences.start)..place(sequences.end)]
+    }
+
+    /// Adds the cold ticks with some sequences to the rows in memory.
+    pub fn load(&mut self, sequences: &Range<u64>, rows: &mut Vec<SeriesRows>) -> Result<()> {
+        let Some(cold) = self.image.0.as_ref().filter(|it| sequences.start < it.border) else {
+            return Ok(());
+        };
+        let found = self.image.load(ColdImage::ALL_SERIES, sequences.clone(), rows)?;
+        for hole in found.iter().filter_map(|hole| hole.within(&(1..cold.border))) {
+            if !cold.saved.holes.contains(&hole) && !self.holes.contains(&hole) {
+                self.holes.push(hole);
+                self.has_new_holes = true;
+            }
+        }
+        let mut gained = self.gained(sequences).to_vec();
+        gained.sort_by_key(|tick| (tick.table, tick.symbol));
+        SeriesRows::add_cold(rows, &gained);
+        Ok(())
+    }
+
+    /// What the store has to learn of the new slices.
+    pub fn news(&self, partition: PartitionId, saved: Saved) -> News {
+        let cold =
+            saved.slices.bounds().iter().take_while(|it| it.sequences.0 < self.image.border());
+        let ticks = cold.map(|slice| slice.ticks).sum::<u64>() - self.hot_in_slice;
+        let counted = self.image.0.as_ref().map_or(0, |cold| cold.ticks);
+        News { partition, saved, miscount: ticks.wrapping_sub(counted).cast_signed() }
+    }
+}

@@ -1,0 +1,204 @@
+//! Reads pages and chunks for the readers of a store, on their threads.
+
+use crate::disk::{Disk, retry, unreadable};
+use crate::names::{Format, Kind, Stream};
+use crate::slices::slice::{Part, Slice};
+use core::cell::RefCell;
+use core::fmt;
+use quick_cache::Weighter;
+use quick_cache::unsync::{Cache, DefaultLifecycle};
+use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{BuildHasherDefault, DefaultHasher};
+use std::io::ErrorKind::{NotFound, UnexpectedEof};
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::{AcqRel, Release};
+use std::sync::{Arc, Mutex, OnceLock, Weak};
+use zepto_chunk::Chunk;
+use zepto_core::lock::Lock;
+use zepto_store::ReadError;
+use zepto_store::cold::{Bounds, Entry, Opened, Slices};
+
+/// A longer part gets memory only if its file is that long.
+const TRUSTED_BYTES_MAX: u32 = 128 << 10;
+
+std::thread_local! {
+static CHUNK: RefCell<Chunk> = RefCell::default();
+}
+
+/// By their addresses, which have their checksums.
+type Cached = Cache<[u64; 2], Opened, ByBytes, BuildHasherDefault<DefaultHasher>>;
+
+struct ByBytes;
+
+impl Weighter<[u64; 2], Opened> for ByBytes {
+    fn weight(&self, _: &[u64; 2], opened: &Opened) -> u64 {
+        128 + match opened {
+            Opened::Page(entries) => size_of_val(&**entries) as u64,
+            Opened::Chunk(chunk) => chunk.bytes() as u64,
+        }
+    }
+}
+
+/// The files with the saved ticks of one store.
+pub(crate) struct ColdFiles {
+    disk: Arc<dyn Disk>,
+    /// Pages, and chunks of several series. The system caches the bytes of all others.
+    cache: Mutex<Cached>,
+    /// The files that the store or a reader may hold, by name.
+    held: Mutex<BTreeMap<String, Weak<File>>>,
+    /// The files in which a reader has found damage.
+    pub damaged: Mutex<BTreeSet<String>>,
+    has_released: AtomicBool,
+    /// Wakes the checkpointer.
+    pub wake: OnceLock<Box<dyn Fn() + Send + Sync>>,
+}
+
+/// A file that must keep its name. It is open only during a read: a node may have 100,000.
+struct File {
+    name: String,
+    all: Arc<ColdFiles>,
+}
+
+struct CopySlices {
+    bounds: Vec<Bounds>,
+    slices: Vec<(Arc<File>, Slice)>,
+}
+
+impl ColdFiles {
+    pub fn new(disk: Arc<dyn Disk>, cache_bytes: u64) -> Arc<Self> {
+        let cache = Cached::with(cache_bytes, ByBytes, <_>::default(), DefaultLifecycle::default());
+        let (held, damaged, has_released, wake) = Default::default();
+        Arc::new(Self { disk, cache: cache.into(), held, damaged, has_released, wake })
+    }
+
+    /// The slices of a copy in the catalog of a stream.
+    pub fn slices(self: &Arc<Self>, stream: Stream, all: &[(u64, Slice)]) -> Arc<dyn Slices> {
+        let mut held = self.held.locked();
+        let slices = all.iter().map(|&(number, slice)| {
+            let name = stream.name(Kind::Rows(number, Format::Two));
+            let file = held.get(&name).and_then(Weak::upgrade).unwrap_or_else(|| {
+                let file = Arc::new(File { name: name.clone(), all: self.clone() });
+                held.insert(name, Arc::downgrade(&file));
+                file
+            });
+            (file, slice)
+        });
+        Arc::new(CopySlices {
+            slices: slices.collect(),
+            bounds: all.iter().map(|it| it.1.bounds).collect(),
+        })
+    }
+
+    pub fn is_held(&self, name: &str) -> bool {
+        self.held.locked().get(name).is_some_and(|file| file.strong_count() > 0)
+    }
+
+    /// Whether a file has lost its last holder since the last call.
+    pub fn take_released(&self) -> bool {
+        let has_released = self.has_released.swap(false, AcqRel);
+        if has_released {
+            self.held.locked().retain(|_, file| file.strong_count() > 0);
+        }
+        has_released
+    }
+
+    fn wake(&self) {
+        self.wake.get().into_iter().for_each(|wake| wake());
+    }
+}
+
+impl Drop for File {
+    fn drop(&mut self) {
+        self.all.has_released.store(true, Release);
+        self.all.wake();
+    }
+}
+
+impl File {
+    /// The bytes of a part, if they are intact.
+    fn read(&self, slice: &Slice, part: Part) -> Result<Option<Vec<u8>>, ReadError> {
+        let read = || {
+            let file = self.all.disk.open(&self.name)?;
+            if part.length > TRUSTED_BYTES_MAX && file.size()? < part.length.into() {
+                return Err(UnexpectedEof.into());
+            }
+            let mut bytes = vec![0; part.length as usize];
+            file.read_at(&mut bytes, slice.offset.saturating_add(part.offset.into()))
+                .map(|()| bytes)
+        };
+        match retry(read) {
+            Ok(bytes) if part.matches(&bytes) => return Ok(Some(bytes)),
+            Err(error) if ![NotFound, UnexpectedEof].contains(&error.kind()) => {
+                return Err(ReadError::Unreadable(unreadable(&self.name, error).to_string()));
+            }
+            _ => {}
+        }
+        self.all.damaged.locked().insert(self.name.clone());
+        self.all.wake();
+        Ok(None)
+    }
+
+    fn page(&self, slice: &Slice, part: Part) -> Result<Option<Vec<Entry>>, ReadError> {
+        if let Some(entries) = self.read(slice, part)?.and_then(|bytes| Slice::entries(&bytes)) {
+            return Ok(Some(entries));
+        }
+        // Intact chunks tell all that their index did.
+        let chunks = self.read(slice, slice.chunks)?.and_then(|bytes| Slice::index_again(&bytes));
+        match chunks {
+            Some(chunks) if part != slice.index => {
+                Ok(self.page(slice, slice.index)?.and_then(|root| chunks_of(part, &root, chunks)))
+            }
+            all => Ok(all),
+        }
+    }
+
+    fn chunk(&self, slice: &Slice, part: Part) -> Result<Option<Opened>, ReadError> {
+        let decode = |bytes: Vec<u8>| {
+            CHUNK.with_borrow_mut(|it| it.decode(&mut &bytes[..]).and_then(|()| it.decoded()).ok())
+        };
+        Ok(self.read(slice, part)?.and_then(decode).map(|chunk| Opened::Chunk(chunk.into())))
+    }
+}
+
+/// Those of all chunks of a slice that a page has listed.
+fn chunks_of(page: Part, root: &[Entry], mut chunks: Vec<Entry>) -> Option<Vec<Entry>> {
+    let (ticks, mut sum) = (|entry: &Entry| entry.outline.bounds.ticks, 0);
+    let place = root.iter().position(|entry| entry.address == page.address())?;
+    let before: u64 = root[..place].iter().map(ticks).sum();
+    chunks.retain(|chunk| {
+        sum += ticks(chunk);
+        before < sum && sum - before <= ticks(&root[place])
+    });
+    Some(chunks)
+}
+
+impl Slices for CopySlices {
+    fn bounds(&self) -> &[Bounds] {
+        &self.bounds
+    }
+
+    fn open(&self, slice: usize, entry: Option<&Entry>) -> Result<Opened, ReadError> {
+        let (file, slice) = &self.slices[slice];
+        let (part, bounds) = entry
+            .map_or((slice.index, slice.bounds), |it| (Part::at(it.address), it.outline.bounds));
+        let is_chunk = entry.is_some_and(|entry| entry.is_chunk);
+        let cache =
+            Some(&file.all.cache).filter(|_| !is_chunk || bounds.series.0 < bounds.series.1);
+        if let Some(opened) = cache.and_then(|cache| cache.locked().get(&part.address()).cloned()) {
+            return Ok(opened);
+        }
+        let opened = match is_chunk {
+            true => file.chunk(slice, part)?,
+            false => file.page(slice, part)?.map(|entries| Opened::Page(entries.into())),
+        };
+        let opened = opened.ok_or(ReadError::Damaged(bounds))?;
+        cache.iter().for_each(|cache| cache.locked().insert(part.address(), opened.clone()));
+        Ok(opened)
+    }
+}
+
+impl fmt::Debug for CopySlices {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.bounds.fmt(f)
+    }
+}

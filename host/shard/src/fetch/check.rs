@@ -1,0 +1,113 @@
+//! A fill cuts back the copy that its node has offered. If the owner has those ticks only on its
+//! disk, they may be damaged there. So it reads them first, and mends its holes from that copy.
+
+use super::patch::Patcher;
+use super::{AGAIN_AFTER, ColdRead, Errand, Errands, TRANSFERS_MAX};
+use crate::ledger::Ledger;
+use core::ops::Range;
+use std::collections::BTreeMap;
+use std::sync::mpsc::{Receiver, TryRecvError};
+use zepto_core::PartitionId;
+use zepto_core::defect::Defect;
+use zepto_core::time::Nanos;
+use zepto_core::topology::Placement;
+use zepto_store::ColdImage;
+use zepto_store::cold::Bounds;
+
+/// Ticks of one read.
+const READ_TICKS_MAX: u64 = 1 << 17;
+
+/// The checks of a shard. No fill of a partition begins while it is in [`Ledger::unchecked`].
+#[derive(Default)]
+pub(super) struct Checks {
+    all: BTreeMap<PartitionId, Check>,
+    /// Each with the end of its sequences. The result is their holes.
+    reads: BTreeMap<PartitionId, (u64, Receiver<Vec<Bounds>>)>,
+}
+
+struct Check {
+    /// The sequences that fills will cut off, and the first one that is not known to be readable.
+    cut: Range<u64>,
+    next: u64,
+    due: Nanos,
+}
+
+impl Checks {
+    /// Follows a view, after the ledger has.
+    pub fn install(&mut self, placement: &Placement, ledger: &mut Ledger) {
+        let mut before = core::mem::take(&mut self.all);
+        ledger.unchecked.clear();
+        if !ledger.store.has_history() || Defect::CutBeforeRead.planted() {
+            return;
+        }
+        for (partition, assignment) in (0..).map(PartitionId).zip(&placement.assignments) {
+            let cuts = assignment.filling().filter(|_| ledger.owns(partition)).filter_map(|node| {
+                let end = placement.journals.offered(node, partition)?.end;
+                let from = placement.catches_up_from(node, partition);
+                Some(
+                    from.filter(|from| ledger.store.kept_from(partition) <= Some(*from))
+                        .unwrap_or(1)..end,
+                )
+            });
+            let Some(cut) = cuts.reduce(|a, b| a.start.min(b.start)..a.end.max(b.end)) else {
+                continue;
+            };
+            let known = before
+                .remove(&partition)
+                .filter(|it| it.cut.start <= cut.start && cut.end <= it.cut.end);
+            let check = known.unwrap_or_else(|| {
+                self.reads.remove(&partition);
+                Check { next: cut.start, cut, due: Nanos(0) }
+            });
+            if check.next < check.cut.end.min(ledger.store.border(partition)) {
+                ledger.unchecked.insert(partition);
+            }
+            self.all.insert(partition, check);
+        }
+        self.reads.retain(|partition, _| ledger.unchecked.contains(partition));
+    }
+
+    /// Takes the results of reads, and begins the next ones. Returns how many have ended.
+    pub fn advance(
+        &mut self,
+        ledger: &mut Ledger,
+        patcher: &Patcher,
+        now: Nanos,
+        errands: &mut Errands,
+    ) -> usize {
+        let running = self.reads.len();
+        self.reads.retain(|partition, (end, result)| {
+            let Some(check) = self.all.get_mut(partition) else { return false };
+            match result.try_recv() {
+                Err(TryRecvError::Empty) => return true,
+                Ok(holes) if holes.iter().all(|hole| patcher.is_unmended(*partition, hole)) => {
+                    check.next = *end
+                }
+                _ => check.due = now.after(AGAIN_AFTER),
+            }
+            if check.next >= check.cut.end {
+                ledger.unchecked.remove(partition);
+            }
+            false
+        });
+        let ended = running - self.reads.len();
+        for &partition in &ledger.unchecked {
+            if self.reads.len() == TRANSFERS_MAX {
+                break;
+            }
+            if let Some(check) = self.all.get(&partition).filter(|it| it.due <= now)
+                && !self.reads.contains_key(&partition)
+            {
+                let cold = ColdImage(ledger.store.cold(partition));
+                let Range { start, end } =
+                    cold.first_of(&(check.next..check.cut.end), READ_TICKS_MAX);
+                let (read, result) = ColdRead::new(partition, move || {
+                    cold.load(ColdImage::ALL_SERIES, start..end, &mut Vec::new())
+                });
+                self.reads.insert(partition, (end, result));
+                errands(Errand::Read(read));
+            }
+        }
+        ended
+    }
+}

@@ -1,0 +1,37 @@
+//! A shard never waits for the disk. Another thread reads cold ticks for it.
+
+use std::sync::mpsc::{Receiver, sync_channel};
+use zepto_core::PartitionId;
+use zepto_store::ReadError;
+
+/// One such read. If it is dropped without a result, the shard asks again.
+pub struct ColdRead {
+    /// The partition of the ticks.
+    pub partition: PartitionId,
+    job: Box<dyn Fn() -> Result<(), ReadError> + Send>,
+}
+
+impl ColdRead {
+    /// Also returns where the result arrives.
+    pub(crate) fn new<T: Send + 'static>(
+        partition: PartitionId,
+        read: impl Fn() -> Result<T, ReadError> + Send + 'static,
+    ) -> (Self, Receiver<T>) {
+        let (sender, result) = sync_channel(1);
+        let job = move || {
+            if sender.try_send(read()?).is_err() {
+                tracing::debug!("nobody waits for cold ticks any more");
+            }
+            Ok(())
+        };
+        (Self { partition, job: Box::new(job) }, result)
+    }
+
+    /// Reads the ticks, and leaves the result for the shard.
+    ///
+    /// # Errors
+    /// They are damaged, or cannot be read.
+    pub fn run(&self) -> Result<(), ReadError> {
+        (self.job)()
+    }
+}

@@ -1,0 +1,142 @@
+//! The ticks of a partition that have left the memory.
+//!
+//! A partition has one *border*. Its ticks from that sequence on are in memory. The earlier ones
+//! are
+//! *cold*: they are only in the slices of a checkpoint, which the journal reads for the store
+//! ([`Slices`]). Readers get the series and the border of a partition in one load, so they see each
+//! tick once.
+//!
+//! A reader descends through the index of each slice (`walk`). It decodes a chunk only if bounds
+//! and summary do not answer its question. The writer of the store never opens a slice.
+
+mod decoded;
+pub(crate) mod order;
+mod outline;
+mod search;
+mod sequences;
+pub(crate) mod walk;
+
+use core::fmt::Debug;
+use std::sync::Arc;
+
+pub(crate) use decoded::ColdRows;
+pub use decoded::Decoded;
+pub use outline::{Bounds, Outline};
+
+use crate::{Mask, ReadError};
+
+/// The slices of one copy. Their files stay while this value lives.
+pub trait Slices: Debug + Send + Sync {
+    /// Their ticks, in order of sequence. No two ranges of sequences overlap.
+    fn bounds(&self) -> &[Bounds];
+
+    /// Reads what an entry of a slice stands for, or else the first page of its index.
+    ///
+    /// # Errors
+    /// The bytes are damaged, or cannot be read.
+    fn open(&self, slice: usize, entry: Option<&Entry>) -> Result<Opened, ReadError>;
+}
+
+/// An entry in the index of a slice.
+#[derive(Clone, Debug)]
+pub struct Entry {
+    /// Its ticks.
+    pub outline: Outline,
+    /// Whether it stands for a chunk, rather than a page.
+    pub is_chunk: bool,
+    /// Where that is. Only [`Slices::open`] knows what it means.
+    pub address: [u64; 2],
+}
+
+/// A part of a slice.
+#[derive(Clone, Debug)]
+pub enum Opened {
+    /// A page of its index.
+    Page(Arc<[Entry]>),
+    /// A chunk.
+    Chunk(Arc<Decoded>),
+}
+
+/// What the disk has of a copy.
+#[derive(Clone, Debug)]
+pub struct Saved {
+    /// The ticks.
+    pub slices: Arc<dyn Slices>,
+    /// Those of them that are deleted.
+    pub masks: Vec<Mask>,
+    /// The ticks that are missing, because their chunks were damaged.
+    pub holes: Vec<Bounds>,
+    /// All this holds below this sequence.
+    pub end: u64,
+}
+
+impl Saved {
+    /// Leaves out the ticks from a sequence on.
+    pub fn cut(&mut self, end: u64) {
+        self.end = self.end.min(end);
+        self.holes = self.holes.iter().filter_map(|hole| hole.within(&(0..end))).collect();
+    }
+
+    /// Adds a deletion.
+    pub fn hide(&mut self, mask: &Mask) {
+        self.holes.retain(|hole| !mask.covers(hole));
+        if self.slices.bounds().iter().any(|bounds| mask.touches(bounds)) {
+            self.masks.push(mask.clone());
+        }
+    }
+
+    /// The slices that have this sequence or a higher one.
+    pub(crate) fn since(&self, from: u64) -> &[Bounds] {
+        &self.slices.bounds()[self.place_of(from)..]
+    }
+
+    fn place_of(&self, from: u64) -> usize {
+        self.slices.bounds().partition_point(|slice| slice.sequences.1 < from)
+    }
+}
+
+/// The saved ticks of a partition, and which of them are cold.
+#[derive(Clone, Debug)]
+pub struct Cold {
+    /// What the disk has.
+    pub saved: Saved,
+    /// The first sequence that is in memory.
+    pub border: u64,
+    /// The cold ticks. Deleted ones count until their files are written again.
+    pub ticks: u64,
+    /// None of them has an event time outside of these.
+    pub(crate) times: (u64, u64),
+}
+
+impl Cold {
+    pub(crate) fn new(saved: Saved, border: u64, ticks: u64) -> Arc<Self> {
+        debug_assert!(border <= saved.end, "the disk has all cold ticks");
+        let slices = saved.slices.bounds().iter().take_while(|slice| slice.sequences.0 < border);
+        let widen =
+            |(first, last): (u64, u64), it: &Bounds| (first.min(it.times.0), last.max(it.times.1));
+        let times = slices.chain(&saved.holes).fold((u64::MAX, 0), widen);
+        Arc::new(Self { saved, border, ticks, times })
+    }
+
+    /// The same after a deletion or a cut.
+    pub(crate) fn changed(&self, change: impl FnOnce(&mut Saved)) -> Arc<Self> {
+        let mut saved = self.saved.clone();
+        change(&mut saved);
+        let border = self.border.min(saved.end);
+        Self::new(saved, border, self.ticks.saturating_sub(self.border - border))
+    }
+
+    /// The end of the sequences from `from` on that have at most so many cold ticks.
+    pub fn reach(&self, from: u64, mut ticks: u64) -> u64 {
+        let cold = self.saved.since(from).iter().map_while(|it| it.within(&(from..self.border)));
+        for (earlier, slice) in cold.enumerate() {
+            let range = slice.range();
+            match ticks.checked_sub(slice.ticks.min(range.end - range.start)) {
+                Some(left) => ticks = left,
+                None if earlier == 0 => return range.start + ticks.max(1),
+                None => return range.start,
+            }
+        }
+        u64::MAX
+    }
+}

@@ -1,0 +1,113 @@
+//! The cold ticks of a series in order of (event time, sequence). A chunk is decoded when its turn
+//! comes.
+
+use core::ops::{ControlFlow, Range};
+use std::collections::BTreeMap;
+
+use super::ColdRows;
+use super::walk::{BY_TIME, ColdView, Node, Walk};
+use crate::ReadError;
+use crate::merge::{Piece, Window, give_due};
+use crate::query::{KindSet, Position};
+
+/// Chunks with overlapping times that stay decoded. Further ones are decoded for each turn.
+const OPEN_MAX: usize = 128;
+
+/// The reader needs no more ticks, or cannot get them.
+pub(crate) type Stop = Result<(), ReadError>;
+
+/// The rows of a chunk, and the [stretches](Window::stretches) that are left.
+type Open = (ColdRows, Vec<Range<usize>>);
+
+pub(crate) struct InOrder<'a> {
+    walk: Walk<'a>,
+    window: Window,
+    /// Chunks without these kinds are left out.
+    kinds: KindSet,
+    /// The chunks that were begun, by their next positions.
+    begun: BTreeMap<Position, (Node<'a>, Option<Open>)>,
+    open: usize,
+}
+
+impl<'a> InOrder<'a> {
+    pub(crate) fn new(view: &'a ColdView, window: Window, kinds: KindSet) -> Self {
+        let walk = view.walk((window.after.time_ns, window.last_ns), BY_TIME);
+        Self { walk, window, kinds, begun: BTreeMap::new(), open: 0 }
+    }
+
+    /// Gives a piece from the memory, and all cold ticks before its end.
+    pub(crate) fn give_with(
+        &mut self,
+        piece: Piece<'_>,
+        give: &mut impl FnMut(Piece<'_>) -> ControlFlow<()>,
+    ) -> ControlFlow<Stop> {
+        let mut rows = match piece {
+            Piece::Rows(rows) => rows,
+            Piece::Staged(tick) => {
+                self.give_until(Some(Position::of(tick)), give)?;
+                return give(piece).map_break(Ok);
+            }
+        };
+        while rows.len() > 0 {
+            self.give_until(Some(rows.position(0)), give)?;
+            let next = self.next();
+            let due = rows.count_while(|position| next.is_none_or(|next| position < next));
+            give(Piece::Rows(rows.slice(0, due))).map_break(Ok)?;
+            rows = rows.slice(due, rows.len());
+        }
+        ControlFlow::Continue(())
+    }
+
+    /// Gives the cold ticks up to a position, or all.
+    pub(crate) fn give_until(
+        &mut self,
+        end: Option<Position>,
+        give: &mut impl FnMut(Piece<'_>) -> ControlFlow<()>,
+    ) -> ControlFlow<Stop> {
+        while let Some(next) = self.next().filter(|next| end.is_none_or(|end| *next <= end)) {
+            let (node, (rows, mut stretches)) = match self.take(next) {
+                Ok(Some(taken)) => taken,
+                Ok(None) => continue,
+                Err(error) => return ControlFlow::Break(Err(error)),
+            };
+            let limit = self.next().into_iter().chain(end).min();
+            let left = give_due(rows.rows(), &mut stretches, limit, |rows| {
+                self.window.after = rows.position(rows.len() - 1);
+                give(Piece::Rows(rows))
+            });
+            if let Some(position) = left.map_break(Ok)? {
+                let open = (self.open < OPEN_MAX).then_some((rows, stretches));
+                self.open += usize::from(open.is_some());
+                self.begun.insert(position, (node, open));
+            }
+        }
+        ControlFlow::Continue(())
+    }
+
+    /// A position that no cold tick which is left is before.
+    fn next(&self) -> Option<Position> {
+        let closed =
+            self.walk.peek().map(|it| Position { time_ns: it.times.0, sequence: it.sequences.0 });
+        closed.into_iter().chain(self.begun.keys().next().copied()).min()
+    }
+
+    /// Takes the node with that position. `None` unless it is a chunk with wanted rows.
+    fn take(&mut self, next: Position) -> Result<Option<(Node<'a>, Open)>, ReadError> {
+        let node = match self.begun.remove(&next).or_else(|| Some((self.walk.pop()?, None))) {
+            Some((node, Some(open))) => {
+                self.open -= 1;
+                return Ok(Some((node, open)));
+            }
+            Some((node, None)) => node,
+            None => return Ok(None),
+        };
+        let last = Position { time_ns: node.bounds().times.1, sequence: node.bounds().sequences.1 };
+        if last <= self.window.after || !node.may_have(&self.kinds) {
+            return Ok(None);
+        }
+        Ok(self.walk.open(&node)?.pop().map(|rows| {
+            let stretches = self.window.stretches(rows.rows());
+            (node, (rows, stretches))
+        }))
+    }
+}

@@ -1,0 +1,107 @@
+//! Questions about cold ticks that their index answers for the most part.
+
+use std::collections::BTreeSet;
+
+use zepto_abi::Tick;
+use zepto_core::fetch::SeriesKey;
+use zepto_core::slot;
+
+use super::walk::{ALL_TIMES, AS_STORED, BY_SERIES, BY_TIME, ColdView, LATEST_FIRST, Rank};
+use super::{ColdRows, Entry, Opened, Outline, Saved};
+use crate::{Mask, ReadError};
+
+impl ColdView {
+    /// Adds the series that have a tick to some others, of which the `limit` lowest stay.
+    pub(crate) fn add_keys(
+        &self,
+        keys: &mut BTreeSet<SeriesKey>,
+        limit: usize,
+    ) -> Result<(), ReadError> {
+        let (mut walk, wanted) = (self.walk(ALL_TIMES, BY_SERIES), self.series.0..=self.series.1);
+        while let Some(node) = walk.pop() {
+            let (low, high) = node.bounds().series;
+            if self.is_whole(&node) {
+                keys.extend([low, high].into_iter().filter(|key| wanted.contains(key)));
+            }
+            let (low, high) = (low.max(self.series.0), high.min(self.series.1));
+            if low < high || !keys.contains(&low) {
+                keys.extend(walk.open(&node)?.iter().map(|rows| rows.key));
+            }
+            while keys.len() > limit {
+                keys.pop_last();
+            }
+            let next = walk.peek().map(|next| next.series.0.max(self.series.0));
+            if keys.len() == limit && keys.last() <= next.as_ref() {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// The earliest and the latest event time of a view of one series.
+    pub(crate) fn time_bounds(&self) -> Result<Option<(u64, u64)>, ReadError> {
+        let lowest = |rank: Rank, of: fn((u64, u64)) -> u64| {
+            let (mut walk, mut best) = (self.walk(ALL_TIMES, rank), None);
+            while let Some(node) = walk.pop()
+                && best.is_none_or(|best| of(node.bounds().times) < best)
+            {
+                best = match walk.summary(&node) {
+                    Some(_) => Some(of(node.bounds().times)),
+                    None => walk.open(&node)?.iter().map(|rows| of(rows.times)).chain(best).min(),
+                };
+            }
+            Ok::<_, ReadError>(best)
+        };
+        let (first, last) = (lowest(BY_TIME, |it| it.0)?, lowest(LATEST_FIRST, |it| !it.1)?);
+        Ok(first.zip(last.map(|last| !last)))
+    }
+
+    /// Whether some tick `is` something. Reads only the chunks that `may` have one.
+    pub(crate) fn any(
+        &self,
+        may: impl Fn(&Outline) -> bool,
+        is: impl Fn(&Tick) -> bool,
+    ) -> Result<bool, ReadError> {
+        let mut walk = self.walk(ALL_TIMES, AS_STORED);
+        while let Some(node) = walk.pop() {
+            if node.may(&may)
+                && walk.open(&node)?.iter().flat_map(ColdRows::ticks).any(|it| is(&it))
+            {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// The number and the digest of the ticks in a view of all series.
+    pub(crate) fn digest(&self) -> Result<(u64, u64), ReadError> {
+        let (mut walk, mut sum) = (self.walk(ALL_TIMES, AS_STORED), (0, 0u64));
+        let mut add = |ticks, digest| sum = (sum.0 + ticks, sum.1.wrapping_add(digest));
+        while let Some(node) = walk.pop() {
+            if self.is_whole(&node) {
+                add(node.bounds().ticks, node.bounds().digest);
+                continue;
+            }
+            for tick in walk.open(&node)?.iter().flat_map(ColdRows::ticks) {
+                add(1, slot::digest(&slot::slot_of(&tick)));
+            }
+        }
+        Ok(sum)
+    }
+}
+
+impl Saved {
+    /// Whether a deletion may hide ticks of the slice that begins at a sequence. Reads its index.
+    pub fn is_touched(&self, first: u64, mask: &Mask) -> bool {
+        self.since(first).is_empty() || self.touches(self.place_of(first), None, mask)
+    }
+
+    fn touches(&self, slice: usize, page: Option<&Entry>, mask: &Mask) -> bool {
+        let Ok(Opened::Page(entries)) = self.slices.open(slice, page) else { return true };
+        entries.iter().any(|entry| {
+            mask.touches(&entry.outline.bounds)
+                && mask.rows.kinds.intersects(entry.outline.kinds)
+                && (entry.is_chunk || self.touches(slice, Some(entry), mask))
+        })
+    }
+}

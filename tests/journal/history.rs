@@ -1,0 +1,341 @@
+//! A store that evicts gives the answers of one that keeps all ticks in memory.
+
+use crate::node::{BITS, Change, Node, Options, files};
+use std::sync::Arc;
+use zepto_core::hash::partition_of;
+use zepto_core::{Epoch, PartitionId, Tick};
+use zepto_journal::Grain;
+use zepto_store::query::{KindSet, TimeRange};
+use zepto_store::reading::{self, ColumnSet, Count, End, Part, Question, Step, Wanted};
+use zepto_store::{Mask, ReadError, RowFilter, StoreReader};
+use zepto_tests::sim::rng::Rng;
+
+pub const P: PartitionId = PartitionId(0);
+/// A time in nanoseconds.
+pub const START: u64 = 1_700_000_000_000_000_000;
+
+pub fn evicting() -> Options {
+    Options { hot_bytes: Some(0), ..Options::default() }
+}
+
+pub fn symbols() -> impl Iterator<Item = u32> {
+    (0..).filter(|symbol| partition_of(0, *symbol, BITS) == P)
+}
+
+/// Trades of one symbol, at these times after the start.
+pub fn trades(times: impl Iterator<Item = u64>) -> Vec<Tick> {
+    let trade = Tick {
+        symbol: symbols().next().expect("a symbol"),
+        kind: 1,
+        price: 7,
+        size: 1,
+        ..Tick::default()
+    };
+    times.map(|time| Tick { event_time_ns: START + time, ..trade }).collect()
+}
+
+/// A reader that sees all ticks.
+pub fn reader(node: &mut Node) -> StoreReader {
+    let shard = node.shard_of(P);
+    shard.store.raise_watermark(P, u64::MAX).expect("an open partition");
+    shard.reader.clone()
+}
+
+fn draw_tick(rng: &mut Rng, symbols: &[u32], (now, late_ppm): (&mut u64, u64)) -> Tick {
+    *now += rng.below(3);
+    let symbol = symbols[rng.log_within(1, symbols.len() as u64 + 1) as usize - 1];
+    let time = if rng.chance(late_ppm) { rng.below(*now + 100) } else { *now };
+    let mut rare = |value: u64| value * u64::from(rng.chance(3_000));
+    let (flags, receive_time_ns, user, long) =
+        (rare(1) as u8, rare(time), [rare(3), rare(4)], rare(1 << 62));
+    // One symbol has milliseconds.
+    let event_time_ns = time + if symbol == symbols[3] { START / 1_000_000 } else { START };
+    let (kind, price, size) = (rng.below(4) as u8, rng.below(5) as i64 - 2, rng.below(3) + long);
+    Tick {
+        symbol,
+        event_time_ns,
+        receive_time_ns,
+        kind,
+        flags,
+        price,
+        size,
+        user,
+        ..Tick::default()
+    }
+}
+
+/// All pages of a scan, without their borders.
+fn scan(
+    reader: &StoreReader,
+    question: Question,
+    part: &Part,
+    rows_max: u32,
+) -> Result<String, ReadError> {
+    let mut step = Step { question, index: 0, parts: vec![part.clone()], cursor: None, rows_max };
+    let (mut ticks, mut summaries, mut count) = (Vec::new(), Vec::new(), Count::default());
+    loop {
+        let page = match reading::read(&step, |_| Ok((reader, reader.epoch(P).expect("open"))))? {
+            Ok(page) => page,
+            Err(error) => return Ok(error.to_string()),
+        };
+        ticks.extend(page.block.ticks().map(|(_, tick)| tick));
+        summaries.extend(page.summaries);
+        page.counts.into_values().for_each(|more| count.add(more));
+        step.cursor = page.cursor;
+        if page.done > 0 {
+            return Ok(format!("{count:?} {summaries:?} {ticks:?}"));
+        }
+    }
+}
+
+/// The answers to one question of each kind.
+fn answers(
+    reader: &StoreReader,
+    symbols: &[u32],
+    now: u64,
+    mut rng: Rng,
+) -> Result<Vec<String>, ReadError> {
+    let (symbol, end) =
+        (symbols[rng.log_within(1, 9) as usize - 1], reader.watermark(P).expect("open"));
+    let from_ns = START + rng.below(now + 1);
+    let part = TimeRange { from_ns, to_ns: from_ns + rng.log_within(1, now + 2) };
+    let times = *rng.pick(&[TimeRange::ALL, part, part]);
+    let (kinds, limit) = (
+        *rng.pick(&[KindSet::TRADES, KindSet::ALL, KindSet::of(2)]),
+        rng.log_within(1, 500) as usize,
+    );
+    let interval = rng.log_within(1, 2_000).try_into().expect("not zero");
+    let first = reader.range(0, symbol, times, None, limit)?;
+    let mut all = vec![
+        format!("{first:?} {:?}", reader.range(0, symbol, times, first.next, limit)?),
+        format!("{:?}", reader.aggregate(0, symbol, times, &kinds)?),
+        format!("{:?}", reader.last(0, symbol, times, &kinds)?),
+        format!("{:?}", reader.ohlcv(0, symbol, times, interval, &kinds, limit)?),
+        format!("{:?}", reader.since(0, symbol, rng.below(end + 1), limit)?),
+        format!("{:?}", reader.wrong_unit(0, symbol, times)?),
+        format!("{:?}", reader.summary(&[(P, reader.epoch(P).expect("open"))])?),
+    ];
+    let held = reader.hold(P, end).expect("open");
+    all.push(held.may_have_long_numbers().to_string());
+    for ticks in held.into_series()?.iter().map(|series| series.ticks()) {
+        all.push(format!(
+            "{:?}",
+            (ticks.summary(times)?, ticks.next_time(from_ns)?, ticks.lacks_a_price()?)
+        ));
+    }
+    let named = rng
+        .chance(500_000)
+        .then(|| symbols[4..].iter().copied().filter(|_| rng.chance(300_000)).collect());
+    let part = Part {
+        end: End { partition: P, life: Epoch(0), sequence: end - rng.below(end.min(200)) },
+        symbols: named,
+    };
+    for wanted in [Wanted::Ticks(ColumnSet::ALL), Wanted::Last, Wanted::Summaries, Wanted::Count] {
+        all.push(scan(
+            reader,
+            Question { table: Some(0), times, kinds, wanted },
+            &part,
+            limit as u32 + 8,
+        )?);
+    }
+    Ok(all)
+}
+
+fn draw_mask(rng: &mut Rng, symbols: &[u32], now: u64, end: u64) -> Mask {
+    let first = START + rng.below(now + 1);
+    let times =
+        if rng.chance(200_000) { 0..=u64::MAX } else { first..=first + rng.log_within(1, now + 2) };
+    let rows =
+        RowFilter { times, sequences: 0..end, kinds: *rng.pick(&[KindSet::ALL, KindSet::TRADES]) };
+    Mask {
+        whole_table: rng.chance(200_000).then_some(0),
+        ..Mask::of([(0, *rng.pick(&symbols[..6]))], rows)
+    }
+}
+
+#[test]
+fn nobody_sees_the_border() {
+    let seeds = std::env::var("ZEPTO_JOURNAL_SEEDS").map_or(1, |text| text.parse().unwrap());
+    for seed in 0..24 * seeds {
+        let (mut rng, symbols, mut now) = (Rng::new(seed), Vec::from_iter(symbols().take(20)), 0);
+        let grain = Grain { chunk: *rng.pick(&[4, 16]), span: *rng.pick(&[64, 1024]) };
+        let options =
+            Options { grain, hot_bytes: Some(*rng.pick(&[0, 0, 30_000])), ..Options::default() };
+        let ((disk, mut cold), (_, mut hot)) =
+            (Node::first(options), Node::first(Options::default()));
+        let late_ppm = *rng.pick(&[0, 10_000, 900_000]);
+        for step in 2..70 {
+            let end = hot.shard_of(P).store.next_sequence(P).unwrap();
+            match rng.below(16) {
+                0 | 1 => {
+                    let mask = draw_mask(&mut rng, &symbols, now, end);
+                    [&mut cold, &mut hot].into_iter().for_each(|node| node.delete(P, &mask));
+                }
+                2 => {
+                    let from = end - rng.below(end.min(100));
+                    for change in [Change::Fill(from), Change::Filled(1)] {
+                        [&mut cold, &mut hot].into_iter().for_each(|node| node.change(P, change));
+                    }
+                }
+                3 => {
+                    cold.shard_of(P).write();
+                    cold = Node::start_with(
+                        Arc::new(disk.clone()),
+                        (step, 0),
+                        *rng.pick(&[1, 1, 2]),
+                        options,
+                    )
+                    .unwrap();
+                }
+                // The checkpoint ends after the next changes.
+                4 | 5 => {
+                    cold.shard_of(P).parts.recorder.want_checkpoint();
+                    cold.shard_of(P).write();
+                }
+                6..9 => cold.checkpoint(),
+                _ => {
+                    let ticks = Vec::from_iter(
+                        (0..rng.log_within(1, 400))
+                            .map(|_| draw_tick(&mut rng, &symbols, (&mut now, late_ppm))),
+                    );
+                    [&mut cold, &mut hot].into_iter().for_each(|node| node.append(P, &ticks));
+                }
+            }
+            let [given, right] = [&mut cold, &mut hot].map(|node| {
+                answers(&reader(node), &symbols, now, Rng::new(seed << 8 | step)).unwrap()
+            });
+            given
+                .iter()
+                .zip(&right)
+                .for_each(|(a, b)| assert_eq!(a, b, "seed {seed}, step {step}"));
+        }
+        cold.change(P, Change::Settle);
+        (0..40).for_each(|_| cold.checkpoint());
+        let [given, right] = [&mut cold, &mut hot].map(|node| reader(node).counters());
+        assert_eq!(given.rows, right.rows, "seed {seed}");
+        assert!(given.series == 0 || options.hot_bytes > Some(0), "seed {seed}: {given:?}");
+    }
+}
+
+#[test]
+fn summaries_spare_the_chunks_and_a_start_reads_none() {
+    let options = Options { grain: Grain::default(), ..evicting() };
+    let (disk, mut node) = Node::first(options);
+    let ticks = trades(0..300_000);
+    node.append(P, &ticks);
+    node.checkpoint();
+    let mut node = Node::start_with(Arc::new(disk.clone()), (2, 0), 1, options).unwrap();
+    let (reader, symbol, before) = (reader(&mut node), ticks[0].symbol, disk.opened());
+    assert_eq!((reader.counters().rows, reader.counters().series), (300_000, 0));
+    let range = TimeRange { from_ns: START + 5, to_ns: START + 299_995 };
+    assert_eq!(reader.aggregate(0, symbol, range, &KindSet::TRADES).unwrap().count, 299_990);
+    assert_eq!(disk.opened() - before, 5, "the first page, and a page and a chunk at each end");
+
+    let last = || reader.at_once().last(0, symbol, TimeRange::ALL, &KindSet::TRADES);
+    assert_eq!(last(), Err(ReadError::Stopped));
+    assert_eq!(
+        reader.patient_while(|| false).symbol_summary(0, symbol, range),
+        Err(ReadError::Stopped)
+    );
+    node.append(P, &trades(299_999..300_000));
+    self::reader(&mut node);
+    assert_eq!(last().unwrap().unwrap().sequence, 300_001);
+}
+
+#[test]
+fn files_stay_while_a_reader_holds_them_and_no_longer() {
+    let (disk, mut node) = Node::first(evicting());
+    let ticks = trades(0..1_000);
+    node.append(P, &ticks);
+    node.checkpoint();
+    let held = reader(&mut node).hold(P, 1_001).unwrap().series((0, ticks[0].symbol));
+    node.delete(P, &Mask::of([(0, ticks[0].symbol)], RowFilter::new(0..=u64::MAX, 0..1_001)));
+    (0..2).for_each(|_| node.checkpoint());
+    assert_eq!(held.ticks().next_time(START + 500), Ok(Some(START + 500)));
+    drop(held);
+    node.work();
+    assert!(files(&disk, ".ticks").is_empty());
+}
+
+/// The store has 64 MiB, and gets more than three times as much.
+#[test]
+fn new_ticks_wait_for_a_checkpoint_and_none_is_refused() {
+    for ticks_per_symbol in [1, 1 << 20] {
+        let options = Options {
+            grain: Grain::default(),
+            hot_bytes: Some(u64::MAX),
+            interval: 1 << 30,
+            ..evicting()
+        };
+        let ((_, mut node), mut sent, mut waits) = (Node::first(options), 0, 0);
+        let mut symbols =
+            symbols().flat_map(|symbol| std::iter::repeat_n(symbol, ticks_per_symbol));
+        while node.shard_of(P).store.grown() < 200 << 20 {
+            let mut ticks = trades(sent..sent + 256);
+            ticks
+                .iter_mut()
+                .for_each(|tick| (tick.symbol, tick.user) = (symbols.next().unwrap(), [1, 2]));
+            node.append(P, &ticks);
+            sent += 256;
+            let shard = node.shard_of(P);
+            assert!(!shard.store.is_full(), "after {sent} ticks");
+            shard.write();
+            shard.evict();
+            // The checkpointer is as slow as it can be.
+            while !node.shard_of(P).parts.recorder.has_room() {
+                node.work();
+                waits += 1;
+                assert!(waits < 100);
+            }
+        }
+        assert_eq!(reader(&mut node).counters().rows, sent);
+    }
+}
+
+#[test]
+fn late_ticks_do_not_make_a_query_decode_all_chunks() {
+    let (disk, mut node) = Node::first(Options { grain: Grain::default(), ..evicting() });
+    let ticks = trades((0..200_000).map(|time| if time % 1_000 == 999 { 0 } else { time }));
+    node.append(P, &ticks);
+    node.checkpoint();
+    let (range, before) =
+        (TimeRange { from_ns: START + 5_000, to_ns: START + 5_010 }, disk.opened());
+    assert_eq!(
+        reader(&mut node).range(0, ticks[0].symbol, range, None, 99).unwrap().ticks.len(),
+        10
+    );
+    assert!(disk.opened() - before <= 5, "of about 200 chunks");
+}
+
+/// Each slice has all times, so hundreds of chunks overlap.
+#[test]
+fn ticks_in_any_order_are_read_in_order() {
+    let (_, mut node) = Node::first(Options { grain: Grain { chunk: 4, span: 4 }, ..evicting() });
+    let ticks = trades((0..2_000).map(|row| row * 501 % 2_000));
+    node.append(P, &ticks);
+    node.checkpoint();
+    let page = reader(&mut node).range(0, ticks[0].symbol, TimeRange::ALL, None, 9_999).unwrap();
+    assert!(page.ticks.iter().map(|tick| tick.event_time_ns).eq(START..START + 2_000));
+}
+
+#[test]
+fn reader_on_another_thread_sees_each_tick_once() {
+    let (_, mut node) = Node::first(Options { hot_bytes: Some(4_000), ..evicting() });
+    let (reading, symbol) = (reader(&mut node), trades(0..1)[0].symbol);
+    std::thread::scope(|scope| {
+        let writer = scope.spawn(move || {
+            for round in 0..600 {
+                node.append(P, &trades(round * 13..(round + 1) * 13));
+                reader(&mut node);
+                node.checkpoint();
+            }
+        });
+        while !writer.is_finished() {
+            let before = reading.watermark(P).unwrap();
+            let all = reading.aggregate(0, symbol, TimeRange::ALL, &KindSet::TRADES).unwrap();
+            assert!(
+                all.count == all.last.map_or(0, |last| last.sequence) && all.count + 1 >= before
+            );
+        }
+    });
+}

@@ -1,0 +1,99 @@
+//! Nodes with history. They evict at random, under the oracles of all other focuses.
+
+use crate::sim::focus::Focus;
+use crate::sim::lanes::send;
+use crate::sim::oracle::levels::Cause;
+use crate::sim::plan::Plan;
+use crate::sim::rng::Rng;
+use crate::sim::world::World;
+use zepto_core::topology::Command;
+use zepto_core::topology::journals::JournalStep;
+use zepto_core::version::Version;
+use zepto_journal::Grain;
+use zepto_shard::ShardCommand;
+
+/// The focuses whose schedules get history.
+const FOCUSES: &[Focus] = &[
+    Focus::Journals,
+    Focus::Journals,
+    Focus::Subscribers,
+    Focus::Subscribers,
+    Focus::Fills,
+    Focus::Rot,
+    Focus::Failover,
+    Focus::Laggards,
+    Focus::Mixed,
+    Focus::Moves,
+    Focus::Drains,
+    Focus::Stops,
+    Focus::Snapshots,
+    Focus::Retention,
+    Focus::Readers,
+];
+/// The chance per million that an operator acts on a shard in a step.
+const CHANGE_PPM: u64 = 50_000;
+
+impl Plan {
+    pub(in crate::sim) fn draw_history(rng: &mut Rng) -> Self {
+        let mut plan = Self::draw(*rng.pick(FOCUSES), rng);
+        plan.add_journals(rng);
+        plan.version = Version::HISTORY;
+        let ticks: u64 = plan.producers.iter().map(|producer| producer.ticks).sum();
+        if let Some(journals) = &mut plan.journals {
+            journals.history_ns = Some(rng.below(plan.heal_ns) * u64::from(rng.chance(300_000)));
+            if !journals.has_faults {
+                (journals.interval, journals.speed) = (500 + rng.below(4 * ticks + 1), 100);
+                journals.grain = Grain { chunk: *rng.pick(&[4, 16]), span: *rng.pick(&[64, 512]) };
+            }
+        }
+        plan
+    }
+}
+
+impl World {
+    /// Now and then, switches history on, or tells a shard how much it may keep in memory.
+    pub(super) fn operate_history(&mut self, node: usize) {
+        if self.journal_plan().history_ns.is_none_or(|from| self.now() < from)
+            || !self.rng.chance(CHANGE_PPM)
+        {
+            return;
+        }
+        if !self.log.placement().journals.has_history {
+            return self.propose(Command::Journal(Box::new(JournalStep::History)));
+        }
+        let (shard, bytes) = (
+            self.rng.below(self.plan.shards.into()) as u16,
+            *self.rng.pick(&[0, 0, 0, 8_000, u64::MAX]),
+        );
+        send(&self.machines[node], shard, ShardCommand::EvictBeyond(bytes));
+        if self.healed {
+            self.discard(node, shard);
+        }
+    }
+
+    /// Gives up the ticks that no copy has, while all nodes run.
+    fn discard(&mut self, node: usize, number: u16) {
+        let machine = &self.machines[node];
+        let Some(process) = &machine.process else { return };
+        let shard = &process.shards[usize::from(number)].shard;
+        let (holes, index) = (shard.unmended(), self.log.index());
+        let all_run = self.machines.iter().all(|it| it.is_lost || self.is_healthy(it.id));
+        if holes.is_empty() || !all_run || shard.view_index() < self.log.placement().index {
+            return;
+        }
+        let losses = &self.log.placement().recovery.losses;
+        if !holes.iter().all(|(id, _)| losses.iter().any(|loss| loss.partitions.contains(*id))) {
+            let step = JournalStep::Discard(machine.id, holes.iter().map(|(id, _)| *id).collect());
+            return self.propose(Command::Journal(Box::new(step)));
+        }
+        self.trace().note(|| format!("node {} discards {holes:?}", node + 1));
+        (self.lost_data, self.journals.levels.has_holes) = (true, true);
+        for (partition, hole) in &holes {
+            assert!(
+                self.journals.levels.reported(*partition, index, Cause::Damage),
+                "{hole:?} has no cause"
+            );
+        }
+        send(machine, number, ShardCommand::Discard(holes));
+    }
+}
