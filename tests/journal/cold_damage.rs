@@ -72,6 +72,22 @@ fn flipped_bit_fails_the_reads_of_one_chunk_until_it_is_patched() {
 }
 
 #[test]
+fn second_flipped_bit_costs_one_more_chunk_at_most() {
+    let (name, bytes) = files(&running().0, ".ticks").pop_first().unwrap();
+    for place in 17..bytes.len() {
+        let (disk, mut node, _) = running();
+        [16, place].into_iter().for_each(|place| flip(&disk, &name, place));
+        assert!(read(&mut node, 0).is_err());
+        node.work();
+        let lost: u64 = node.journal.findings().cold_holes.iter().map(|it| it.1.ticks).sum();
+        assert!(
+            lost <= 16 && stored(&node.shard_of(P).store, P).len() as u64 == 50 - lost,
+            "byte {place}"
+        );
+    }
+}
+
+#[test]
 fn start_notices_a_missing_file() {
     let (disk, ..) = running();
     files(&disk, ".ticks").keys().for_each(|name| disk.remove(name).unwrap());

@@ -57,6 +57,18 @@ fn flipped_bit_costs_one_chunk_at_most_and_is_never_forgotten() {
 }
 
 #[test]
+fn second_flipped_bit_costs_one_more_chunk_at_most() {
+    let (name, bytes) = files(&running().0, ".ticks").pop_first().unwrap();
+    for place in 17..bytes.len() {
+        let (disk, mut node) = running();
+        // The length of the first chunk.
+        [16, place].into_iter().for_each(|place| flip(&disk, &name, place));
+        let lost = missing(&mut Node::next(&disk, 2), &node.holdings());
+        assert!(lost <= 2 * Options::default().grain.chunk, "byte {place}: {lost}");
+    }
+}
+
+#[test]
 fn scrubbing_repairs_any_flipped_bit() {
     for (name, bytes) in running().0.backup() {
         let is_used = |place: &usize| !name.ends_with(".position") || !(16..512).contains(place);

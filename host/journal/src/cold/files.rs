@@ -3,23 +3,22 @@
 use crate::disk::{Disk, retry, unreadable};
 use crate::names::{Format, Kind, Stream};
 use crate::slices::slice::{Part, Slice};
+use crate::slices::unindexed::Unindexed;
 use core::cell::RefCell;
 use core::fmt;
 use quick_cache::Weighter;
 use quick_cache::unsync::{Cache, DefaultLifecycle};
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasherDefault, DefaultHasher};
-use std::io::ErrorKind::{NotFound, UnexpectedEof};
+use std::io::ErrorKind::NotFound;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::{AcqRel, Release};
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 use zepto_chunk::Chunk;
+use zepto_core::kinds::KindSet;
 use zepto_core::lock::Lock;
 use zepto_store::ReadError;
-use zepto_store::cold::{Bounds, Entry, Opened, Slices};
-
-/// A longer part gets memory only if its file is that long.
-const TRUSTED_BYTES_MAX: u32 = 128 << 10;
+use zepto_store::cold::{Bounds, Entry, Opened, Outline, Slices};
 
 std::thread_local! {
 static CHUNK: RefCell<Chunk> = RefCell::default();
@@ -115,41 +114,53 @@ impl Drop for File {
 }
 
 impl File {
-    /// The bytes of a part, if they are intact.
-    fn read(&self, slice: &Slice, part: Part) -> Result<Option<Vec<u8>>, ReadError> {
+    /// As much of a part as the file has.
+    fn bytes(&self, slice: &Slice, part: Part) -> Result<Vec<u8>, ReadError> {
+        let offset = slice.offset.saturating_add(part.offset.into());
         let read = || {
             let file = self.all.disk.open(&self.name)?;
-            if part.length > TRUSTED_BYTES_MAX && file.size()? < part.length.into() {
-                return Err(UnexpectedEof.into());
-            }
-            let mut bytes = vec![0; part.length as usize];
-            file.read_at(&mut bytes, slice.offset.saturating_add(part.offset.into()))
-                .map(|()| bytes)
+            let mut bytes =
+                vec![0; file.size()?.saturating_sub(offset).min(part.length.into()) as usize];
+            file.read_at(&mut bytes, offset).map(|()| bytes)
         };
-        match retry(read) {
-            Ok(bytes) if part.matches(&bytes) => return Ok(Some(bytes)),
-            Err(error) if ![NotFound, UnexpectedEof].contains(&error.kind()) => {
-                return Err(ReadError::Unreadable(unreadable(&self.name, error).to_string()));
-            }
-            _ => {}
+        retry(read).or_else(|error| match error.kind() {
+            NotFound => Ok(Vec::new()),
+            _ => Err(ReadError::Unreadable(unreadable(&self.name, error).to_string())),
+        })
+    }
+
+    /// The bytes of a part, if they are intact.
+    fn read(&self, slice: &Slice, part: Part) -> Result<Option<Vec<u8>>, ReadError> {
+        let bytes = Some(self.bytes(slice, part)?).filter(|bytes| part.matches(bytes));
+        if bytes.is_none() {
+            self.all.damaged.locked().insert(self.name.clone());
+            self.all.wake();
         }
-        self.all.damaged.locked().insert(self.name.clone());
-        self.all.wake();
-        Ok(None)
+        Ok(bytes)
     }
 
     fn page(&self, slice: &Slice, part: Part) -> Result<Option<Vec<Entry>>, ReadError> {
-        if let Some(entries) = self.read(slice, part)?.and_then(|bytes| Slice::entries(&bytes)) {
-            return Ok(Some(entries));
+        let entries = |part| {
+            Ok::<_, ReadError>(self.read(slice, part)?.and_then(|bytes| Slice::entries(&bytes)))
+        };
+        if let intact @ Some(_) = entries(part)? {
+            return Ok(intact);
         }
-        // Intact chunks tell all that their index did.
-        let chunks = self.read(slice, slice.chunks)?.and_then(|bytes| Slice::index_again(&bytes));
-        match chunks {
-            Some(chunks) if part != slice.index => {
-                Ok(self.page(slice, slice.index)?.and_then(|root| chunks_of(part, &root, chunks)))
+        let (pages, place) = match part == slice.index {
+            true => (vec![slice.bounds], Some(0)),
+            false => {
+                let root = entries(slice.index)?.unwrap_or_default();
+                (
+                    root.iter().map(|it| it.outline.bounds).collect(),
+                    root.iter().position(|it| it.address == part.address()),
+                )
             }
-            all => Ok(all),
-        }
+        };
+        let unindexed = Unindexed::find(slice, &self.bytes(slice, slice.chunks)?);
+        let found = place
+            .map(|place| unindexed.of_page(&pages, place))
+            .filter(|(chunks, _)| !chunks.is_empty());
+        Ok(found.map(|(chunks, hole)| chunks.into_iter().chain(hole.map(entry_of_hole)).collect()))
     }
 
     fn chunk(&self, slice: &Slice, part: Part) -> Result<Option<Opened>, ReadError> {
@@ -160,16 +171,16 @@ impl File {
     }
 }
 
-/// Those of all chunks of a slice that a page has listed.
-fn chunks_of(page: Part, root: &[Entry], mut chunks: Vec<Entry>) -> Option<Vec<Entry>> {
-    let (ticks, mut sum) = (|entry: &Entry| entry.outline.bounds.ticks, 0);
-    let place = root.iter().position(|entry| entry.address == page.address())?;
-    let before: u64 = root[..place].iter().map(ticks).sum();
-    chunks.retain(|chunk| {
-        sum += ticks(chunk);
-        before < sum && sum - before <= ticks(&root[place])
-    });
-    Some(chunks)
+/// An entry that may have any ticks within some bounds, and cannot be opened.
+fn entry_of_hole(bounds: Bounds) -> Entry {
+    let outline = Outline {
+        bounds,
+        kinds: KindSet::ALL,
+        flags: u8::MAX,
+        number_bits: u8::MAX,
+        summary: None,
+    };
+    Entry { outline, is_chunk: true, is_hole: true, address: [0; 2] }
 }
 
 impl Slices for CopySlices {

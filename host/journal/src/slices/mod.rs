@@ -11,6 +11,7 @@ pub(crate) mod catalog;
 pub(crate) mod file;
 pub(crate) mod plan;
 pub(crate) mod slice;
+pub(crate) mod unindexed;
 pub(crate) mod write;
 
 use zepto_core::limits::CHUNK_TICKS_MAX;

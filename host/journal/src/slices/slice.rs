@@ -1,14 +1,16 @@
 //! The bytes of a slice: its chunks, and then the pages of its index.
 //!
-//! Chunks can be read without the index, and the index finds those after a damaged one. All
-//! checksums hang on the manifest, so the intact bytes of another file never pass.
+//! All checksums hang on the manifest, so the intact bytes of another file do not pass. Where a
+//! page of the index is damaged, [`Unindexed`] finds its chunks.
 
 use super::Grain;
+use super::unindexed::Unindexed;
 use crate::error::{JournalError, Result};
+use core::cell::LazyCell;
 use core::ops::Range;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
-use zepto_chunk::{Chunk, Encoder};
+use zepto_chunk::Encoder;
 use zepto_store::SeriesRows;
 use zepto_store::cold::{Bounds, Entry, Outline};
 
@@ -40,7 +42,7 @@ enum Page {
 
 impl Part {
     /// The bytes of a slice from an offset on.
-    fn rest_of(slice: &[u8], offset: usize) -> Self {
+    pub fn rest_of(slice: &[u8], offset: usize) -> Self {
         let (length, checksum) = (slice.len() - offset, xxh3_64(&slice[offset..]).to_le_bytes());
         Self { offset: offset as u32, length: length as u32, checksum }
     }
@@ -127,21 +129,13 @@ impl Slice {
             Page::Chunks(entries) => (entries, true),
             Page::Pages(entries) => (entries, false),
         };
-        let entry =
-            |(part, outline): (Part, _)| Entry { outline, is_chunk, address: part.address() };
+        let entry = |(part, outline): (Part, _)| Entry {
+            outline,
+            is_chunk,
+            is_hole: false,
+            address: part.address(),
+        };
         Some(entries.into_iter().map(entry).collect())
-    }
-
-    /// The entries for all chunks of a slice, from their bytes.
-    pub fn index_again(chunks: &[u8]) -> Option<Vec<Entry>> {
-        let (mut rest, mut chunk, mut entries) = (chunks, Chunk::default(), Vec::new());
-        while !rest.is_empty() {
-            let offset = chunks.len() - rest.len();
-            chunk.decode(&mut rest).ok()?;
-            let address = Part::rest_of(&chunks[..chunks.len() - rest.len()], offset).address();
-            entries.push(Entry { outline: chunk.outline()?, is_chunk: true, address });
-        }
-        Some(entries)
     }
 
     /// Sorts what a file has of the slice: the bytes of intact chunks, in order, and the ticks of
@@ -150,14 +144,18 @@ impl Slice {
         if let Some(all) = self.chunks.read(bytes) {
             return (vec![all], Vec::new());
         }
-        let pages = match self.index.page(bytes) {
+        let pages: Vec<_> = match self.index.page(bytes) {
             Some(Page::Pages(all)) => all.iter().map(|(part, it)| (*part, it.bounds)).collect(),
             _ => vec![(self.index, self.bounds)],
         };
-        let (mut intact, mut holes) = (Vec::new(), Vec::new());
-        for (page, bounds) in pages {
+        let (pages, bounds): (Vec<_>, Vec<_>) = pages.into_iter().unzip();
+        let (mut intact, mut holes, unindexed) =
+            (Vec::new(), Vec::new(), LazyCell::new(|| Unindexed::find(self, bytes)));
+        for (place, page) in pages.into_iter().enumerate() {
             let Some(Page::Chunks(entries)) = page.page(bytes) else {
-                holes.push(bounds);
+                let (chunks, hole) = unindexed.of_page(&bounds, place);
+                intact.extend(chunks.iter().filter_map(|it| Part::at(it.address).read(bytes)));
+                holes.extend(hole);
                 continue;
             };
             for (part, outline) in entries {

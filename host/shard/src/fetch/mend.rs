@@ -182,7 +182,8 @@ impl Mend {
         self.gained.0 += found.len();
         self.gained.1.extend(found.iter().map(|found| found.node));
         if !is_closed {
-            let lacking = hole.ticks.saturating_sub((found.len() + present().count()) as u64);
+            let earlier = Some(present().count() as u64).filter(|it| *it < hole.ticks);
+            let lacking = hole.ticks.saturating_sub(found.len() as u64 + earlier.unwrap_or(0));
             let (_, ticks) = self.report.left.get_or_insert((own.hole.start, 0));
             *ticks = ticks.saturating_add(lacking.max(1));
             self.left.push(hole);

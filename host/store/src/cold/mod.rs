@@ -42,6 +42,8 @@ pub trait Slices: Debug + Send + Sync {
 pub struct Entry {
     /// Its ticks.
     pub outline: Outline,
+    /// Whether it stands for damaged ticks, which are somewhere within its bounds.
+    pub is_hole: bool,
     /// Whether it stands for a chunk, rather than a page.
     pub is_chunk: bool,
     /// Where that is. Only [`Slices::open`] knows what it means.

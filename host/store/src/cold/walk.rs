@@ -168,6 +168,7 @@ impl ColdView {
     /// Whether all ticks of a node are there, and have sequences of the view.
     pub(crate) fn is_whole(&self, node: &Node<'_>) -> bool {
         !matches!(node, Node::Hole(_))
+            && node.entry().is_none_or(|entry| !entry.is_hole)
             && self.has_sequences(node.bounds().sequences)
             && !self.masks().any(|mask| mask.touches(node.bounds()))
     }
