@@ -96,6 +96,15 @@ struct Polled {
 }
 
 impl Client {
+    /// The ticks of a series with the lowest sequences.
+    #[doc(hidden)]
+    pub async fn first_stored(&self, series: Series, limit: u32) -> Result<Vec<Tick>, ClientError> {
+        let (symbol, selection) = (series.symbol.clone(), Selection::new(self, series, ..));
+        Polled { selection, symbol, base_epoch: None, from: 1, limit, pause: Duration::ZERO }
+            .poll()
+            .await
+    }
+
     /// Subscribes to the ticks that arrive from now on. A new symbol gets an id.
     ///
     /// ```no_run

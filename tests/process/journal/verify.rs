@@ -135,3 +135,24 @@ fn old_ticks_that_are_sent_again_push_out_no_newer_ones() {
         assert_eq!(count(&site, &["S1", "--from", &from]), newest, "{limit}");
     }
 }
+
+/// A file with trades of one symbol: their times after the start, and their prices.
+fn trades_of_one(site: &Site, rows: impl Iterator<Item = (u64, u64)>) -> std::path::PathBuf {
+    let (file, start) = (site.path().join("one.csv"), 1_700_000_000_000_000_000u64);
+    let lines: String =
+        rows.map(|(time, price)| format!("{},A,trade,{price},1\n", start + time)).collect();
+    std::fs::write(&file, format!("ts_ns,symbol,kind,price,size\n{lines}")).expect("a file");
+    file
+}
+
+#[test]
+fn late_tick_does_not_let_old_ticks_push_out_newer_ones() {
+    let site = journaled(1, "[retention]\nticks_per_symbol = 1000\n");
+    let file =
+        trades_of_one(&site, (0..20_000).map(|row| (if row == 19_900 { 0 } else { row }, row)));
+    site.feed(&file).wait(LONG).code(0);
+    let last = || site.run(0, &["query", "last", "A", "--csv"]).code(0).stdout;
+    let newest = last();
+    site.feed_with(&file, &["--overlap", "skip"]).wait(LONG).code(0);
+    assert_eq!(last(), newest);
+}

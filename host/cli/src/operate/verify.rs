@@ -85,7 +85,10 @@ fn missing(one: &MissingTicks) -> String {
     });
     let symbols = Vec::from_iter(symbols.chain(one.has_more_symbols.then(|| "others".into())));
     let advice = match one.is_lost {
-        true => "no copy had them; load these times with `zepto-host feed --overlap skip`",
+        true => {
+            "no running copy had them; try `zepto-host journal restore` with the data directory of \
+             each node, or load these times with `zepto-host feed --overlap skip`"
+        }
         false => "another copy may have them; start all nodes",
     };
     format!(

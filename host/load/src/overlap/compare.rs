@@ -19,13 +19,14 @@ use zepto_core::slot::{slot_of, tick_of};
 pub(crate) enum Equality {
     /// All fields but the sequence are equal.
     Exact,
-    /// Symbol, time, kind, price and size are equal: two downloads may differ in all else. Ticks
-    /// that differ only in the number of their row are paired first.
+    /// Symbol, time, kind, price and size are equal: two downloads may differ in all else. Equal
+    /// ticks are paired first, and then those that differ only in the number of their row.
     Market,
 }
 
-/// The time, a digest of what [`Equality::Market`] compares, one of the rest, and the row.
-type Key = [u64; 4];
+/// The time, a digest of what [`Equality::Market`] compares, one of the rest, the first user word,
+/// and the row.
+type Key = [u64; 5];
 
 fn digest(words: &[u64]) -> u64 {
     words.iter().fold(0, |state, word| mix(state ^ word))
@@ -38,10 +39,9 @@ pub(super) fn market_digest(tick: &Tick) -> u64 {
 }
 
 impl Equality {
-    fn key(self, tick: &Tick, row: u64) -> Key {
-        let number = if self == Self::Exact { tick.user[0] } else { 0 };
-        let rest = digest(&[tick.flags.into(), tick.receive_time_ns, tick.user[1], number]);
-        [tick.event_time_ns, market_digest(tick), rest, row]
+    fn key(tick: &Tick, row: u64) -> Key {
+        let rest = digest(&[tick.flags.into(), tick.receive_time_ns, tick.user[1]]);
+        [tick.event_time_ns, market_digest(tick), rest, tick.user[0], row]
     }
 
     /// The rows of the input that no stored tick stands for.
@@ -51,9 +51,9 @@ impl Equality {
         check: impl Fn() -> Result<(), ClientError>,
     ) -> Result<Sorted<1>, OverlapError> {
         if self == Self::Market {
-            sides = sides.unpaired(&check)?;
+            sides = sides.unpaired(3, &check)?.unpaired(2, &check)?;
         }
-        let mut unpaired = sides.unpaired(&check)?.input.finish()?;
+        let mut unpaired = sides.unpaired(2, &check)?.input.finish()?;
         let mut rows = Sorter::default();
         while let Some([.., row]) = unpaired.pop()? {
             rows.push([row])?;
@@ -64,23 +64,30 @@ impl Equality {
 
 #[derive(Default)]
 struct Sides {
-    input: Sorter<4>,
-    stored: Sorter<4>,
+    input: Sorter<5>,
+    stored: Sorter<5>,
 }
 
 impl Sides {
-    /// Removes pairs of equal keys, the earliest rows first. The others lose their second digest.
-    fn unpaired(self, check: impl Fn() -> Result<(), ClientError>) -> Result<Self, OverlapError> {
-        let coarse = |[time_ns, market, _, row]: Key| [time_ns, market, 0, row];
+    /// Removes pairs of equal keys, the earliest rows first. The others keep so many words.
+    fn unpaired(
+        self,
+        kept: usize,
+        check: impl Fn() -> Result<(), ClientError>,
+    ) -> Result<Self, OverlapError> {
+        let coarse = |mut key: Key| {
+            key[kept..4].fill(0);
+            key
+        };
         let mut input = self.input.finish()?;
         let mut stored = self.stored.finish()?;
         let mut left = Self::default();
         while let Some(key) = input.pop()? {
             check()?;
-            while let Some(other) = stored.pop_if(|other| other[..3] < key[..3])? {
+            while let Some(other) = stored.pop_if(|other| other[..4] < key[..4])? {
                 left.stored.push(coarse(other))?;
             }
-            if stored.pop_if(|other| other[..3] == key[..3])?.is_none() {
+            if stored.pop_if(|other| other[..4] == key[..4])?.is_none() {
                 left.input.push(coarse(key))?;
             }
         }
@@ -137,7 +144,7 @@ impl<'a> Comparison<'a> {
         }
         self.extent.add(tick);
         self.held.push(slot_of(tick))?;
-        self.sides.input.push(self.equality.key(&names.resolve(tick), tick.sequence))?;
+        self.sides.input.push(Equality::key(&names.resolve(tick), tick.sequence))?;
         Ok(true)
     }
 
@@ -166,7 +173,7 @@ impl<'a> Comparison<'a> {
                 return Ok(());
             }
             others += u64::from(indexes.get(&tick.symbol).is_some_and(|at| is_between(tick, *at)));
-            sides.stored.push(equality.key(tick, 0))
+            sides.stored.push(Equality::key(tick, 0))
         })?;
         let mut missing = equality.missing(sides, || cluster.check())?;
         let mut held = held.finish()?;
@@ -222,10 +229,11 @@ mod tests {
             let mut rows: Vec<(u64, Tick)> = (0..).zip(ticks(seed)).collect();
             let mut stored = ticks(seed + 100);
             let mut sides = Sides::default();
-            rows.iter().for_each(|(row, tick)| sides.input.push(equality.key(tick, *row)).unwrap());
-            stored.iter().for_each(|tick| sides.stored.push(equality.key(tick, 0)).unwrap());
+            rows.iter()
+                .for_each(|(row, tick)| sides.input.push(Equality::key(tick, *row)).unwrap());
+            stored.iter().for_each(|tick| sides.stored.push(Equality::key(tick, 0)).unwrap());
             // The user words from this one on are compared.
-            for from in if equality == Equality::Exact { 0..1 } else { 1..3 } {
+            for from in if equality == Equality::Exact { 0..1 } else { 0..3 } {
                 let values = |it: &Tick| (it.event_time_ns, it.size, it.user[from..].to_vec());
                 rows.retain(|(_, tick)| {
                     let equal = stored.iter().position(|other| values(other) == values(tick));
@@ -236,5 +244,15 @@ mod tests {
             let found = core::iter::from_fn(|| missing.pop().unwrap());
             assert!(found.eq(rows.iter().map(|(row, _)| [*row])), "seed {seed}");
         }
+    }
+
+    #[test]
+    fn of_two_equal_trades_the_one_whose_number_is_not_stored_is_missing() {
+        let (mut sides, twin) =
+            (Sides::default(), |number| Tick { user: [number, 0], ..Tick::default() });
+        (0..2).for_each(|row| sides.input.push(Equality::key(&twin(row), row)).unwrap());
+        sides.stored.push(Equality::key(&twin(1), 0)).unwrap();
+        let mut missing = Equality::Market.missing(sides, || Ok(())).unwrap();
+        assert_eq!([missing.pop().unwrap(), missing.pop().unwrap()], [Some([0]), None]);
     }
 }

@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 use zepto_client::ClientError;
 use zepto_client::blocking::Blocking;
 use zepto_client::message::Retention;
+use zepto_client::query::Series;
 use zepto_client::sending::STALLED_AFTER;
 use zepto_core::slot::{slot_of, tick_of};
 use zepto_core::topology::Member;
@@ -19,6 +20,8 @@ use zepto_core::{NodeId, Tick};
 
 /// The part of a limit in bytes that is no room: memory comes and goes in whole segments.
 const SPARE_PART: u64 = 16;
+/// The first stored ticks of a series, of whose times the median counts.
+const FRONT_TICKS: u32 = 9;
 
 /// The missing ticks of one input, until it is known which of them fit.
 pub(crate) struct Room<'a> {
@@ -73,13 +76,17 @@ impl<'a> Room<'a> {
             let stored = grown(&mut tables, tick.table.into());
             if stored.is_empty() {
                 let all = summaries_of(self.cluster, tick.table, names.texts)?;
-                stored.extend(all.map(|it| (it.first_time_ns, it.ticks)));
+                stored.extend(all.map(|it| (it.first_time_ns, it.ticks, None)));
             }
-            let ((first_ns, ticks), size) = (&mut stored[tick.symbol as usize], bytes_of(&tick));
+            let ((first_ns, ticks, front_ns), size) =
+                (&mut stored[tick.symbol as usize], bytes_of(&tick));
             let copies = view.placement().assignments[names.partition(&tick, &view).0 as usize];
             let is_full = ticks_max.is_some_and(|most| *ticks >= most)
                 || copies.in_sync().any(|node| bytes.get(&node).is_some_and(|left| *left < size));
-            if is_full && Some(tick.event_time_ns) <= *first_ns {
+            if is_full && front_ns.is_none() && first_ns.is_some_and(|it| it < tick.event_time_ns) {
+                *front_ns = Some(front_of(self.cluster, names, &tick)?);
+            }
+            if is_full && Some(tick.event_time_ns) <= (*first_ns).max(*front_ns) {
                 others += 1;
                 continue;
             }
@@ -107,6 +114,18 @@ impl<'a> Room<'a> {
             Ok(left)
         })
     }
+}
+
+/// The usual time of the ticks that retention drops next from the series of a tick. Its earliest
+/// time may be that of a late tick.
+fn front_of(cluster: Blocking<'_>, names: Names<'_>, tick: &Tick) -> Result<u64, ClientError> {
+    let series =
+        || Series { table: tick.table, ..Series::from(&*names.texts[tick.symbol as usize]) };
+    let ticks =
+        cluster.persist(async || cluster.client.first_stored(series(), FRONT_TICKS).await)?;
+    let mut times = Vec::from_iter(ticks.iter().map(|tick| tick.event_time_ns));
+    times.sort_unstable();
+    Ok(times.get(times.len().saturating_sub(1) / 2).copied().unwrap_or(0))
 }
 
 /// About what a tick takes in a store.
