@@ -203,7 +203,12 @@ impl Slices for CopySlices {
             false => file.page(slice, part)?.map(|entries| Opened::Page(entries.into())),
         };
         let opened = opened.ok_or(ReadError::Damaged(bounds))?;
-        cache.iter().for_each(|cache| cache.locked().insert(part.address(), opened.clone()));
+        // Once it is mended, the slice has the same addresses again.
+        let has_hole =
+            matches!(&opened, Opened::Page(entries) if entries.iter().any(|it| it.is_hole));
+        if let Some(cache) = cache.filter(|_| !has_hole) {
+            cache.locked().insert(part.address(), opened.clone());
+        }
         Ok(opened)
     }
 }
