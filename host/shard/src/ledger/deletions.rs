@@ -47,15 +47,22 @@ impl Ledger {
     /// Carries out the deletions of a partition. If the system has no memory, they stay due.
     pub fn apply_deletions(&mut self, partition: PartitionId) {
         self.undeleted.remove(&partition);
-        let deletions = Arc::clone(&self.deletions);
-        if deletions.last() == 0 || !self.is_complete(partition) {
-            return;
+        if self.deletions.last() > 0
+            && self.is_complete(partition)
+            && !self.delete_up_to(partition, u64::MAX)
+        {
+            self.undeleted.insert(partition);
         }
+    }
+
+    /// Carries out those up to an index of the log. Returns whether the system had the memory.
+    pub(super) fn delete_up_to(&mut self, partition: PartitionId, last: u64) -> bool {
+        let (deletions, mut is_done) = (Arc::clone(&self.deletions), true);
         let before = self.partitions[partition].deleted;
-        for (index, deletion) in deletions.after(before) {
+        for (index, deletion) in deletions.after(before).take_while(|(index, _)| *index <= last) {
             if let Err(error) = self.delete(partition, deletion) {
                 tracing::error!(%partition, %error, "cannot delete ticks; trying again");
-                self.undeleted.insert(partition);
+                is_done = false;
                 break;
             }
             self.partitions[partition].deleted = *index;
@@ -63,6 +70,7 @@ impl Ledger {
         if self.partitions[partition].deleted != before {
             self.record(Record::Deleted { partition, index: self.partitions[partition].deleted });
         }
+        is_done
     }
 
     /// Records the whole selection, also where no tick is left in memory: the journal may have

@@ -204,6 +204,10 @@ impl Ledger {
         self.set_aside(partition);
         self.continue_from(partition, from, copy.deleted.min(epoch.0))?;
         if copy.base_epoch != base_epoch {
+            // Earlier deletions may name sequences that the partition has used again.
+            if !self.delete_up_to(partition, base_epoch.0) {
+                return Err(Refusal::Overloaded);
+            }
             self.record(Record::Rebase { partition, base_epoch });
         }
         Ok(())
