@@ -191,6 +191,11 @@ impl Pending {
             self.is_announced = true;
             return Some(self);
         }
+        if let Barrier::Confirm(partitions, _) = &self.barrier
+            && partitions.iter().filter(|partition| !ledger.make_lasting(**partition)).count() > 0
+        {
+            return Some(self);
+        }
         match self.barrier {
             Barrier::Freeze(mut partitions, answer) => {
                 // A partition that was fenced or moved meanwhile is no longer frozen.

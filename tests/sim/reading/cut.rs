@@ -80,6 +80,7 @@ impl World {
         shared.retain(|partition| {
             let assignment = view.placement().assignment(*partition);
             assignment.is_some_and(|it| it.replicas().chain(it.filling()).next().is_some())
+                || view.placement().is_unreleased(*partition)
         });
         Some(Asked {
             index: view.index(),

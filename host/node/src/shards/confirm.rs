@@ -36,8 +36,18 @@ pub async fn confirmed_ends(
 ) -> Result<Vec<(PartitionId, u64)>, (Refusal, String)> {
     let mut ends = cut::ends(view, me, |partition| port_of(shards, partition).reader());
     ends.retain(|(partition, _)| asked.contains(*partition));
-    confirm(shards, view, &cut::to_confirm(&ends)).await?;
+    let placement = view.placement();
+    // An eligible holder may lack the last ticks, and use their sequences again.
+    let shared = cut::to_confirm(&ends)
+        .into_iter()
+        .filter(|id| is_replicated(view, *id) || placement.is_unreleased(*id));
+    ask_shards(shards, by_shard(shared, shards.len())).await?;
     Ok(ends)
+}
+
+fn is_replicated(view: &View, partition: PartitionId) -> bool {
+    let assignment = view.placement().assignment(partition);
+    assignment.is_some_and(|a| a.replicas().chain(a.filling()).next().is_some())
 }
 
 /// Checks with the replicas that no other node has become the owner: otherwise a node that was
@@ -51,13 +61,15 @@ pub async fn confirm(
     view: &View,
     partitions: &[PartitionId],
 ) -> Result<(), (Refusal, String)> {
-    let replicated = |partition: &PartitionId| {
-        let assignment = view.placement().assignment(*partition);
-        assignment.is_some_and(|a| a.replicas().chain(a.filling()).next().is_some())
-    };
-    let replicated = partitions.iter().copied().filter(replicated);
-    let mine = shards.iter().zip(by_shard(replicated, shards.len()));
-    let asked = mine.filter(|(_, mine)| !mine.is_empty());
+    let replicated = partitions.iter().copied().filter(|id| is_replicated(view, *id));
+    ask_shards(shards, by_shard(replicated, shards.len())).await
+}
+
+async fn ask_shards(
+    shards: &[ShardPort],
+    by_shard: Vec<Vec<PartitionId>>,
+) -> Result<(), (Refusal, String)> {
+    let asked = shards.iter().zip(by_shard).filter(|(_, mine)| !mine.is_empty());
     // All shards ask their replicas at the same time.
     let answers: Vec<_> =
         asked.map(|(port, mine)| port.ask(|reply| ShardCommand::Confirm(mine, reply))).collect();

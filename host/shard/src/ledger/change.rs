@@ -42,6 +42,20 @@ impl Ledger {
         self.is_written(self.installed_block) && !self.is_unreleased(partition)
     }
 
+    /// Whether no later owner will have other ticks at the readable sequences. An eligible holder
+    /// may
+    /// lack the unsettled ones, so the log is asked to release it.
+    pub fn make_lasting(&mut self, partition: PartitionId) -> bool {
+        let has_unsettled = self
+            .commit_watermark(partition)
+            .is_some_and(|from| Some(from) < self.store.watermark(partition));
+        let is_open = has_unsettled && self.is_unreleased(partition);
+        if is_open {
+            self.demand_release(partition);
+        }
+        !is_open
+    }
+
     /// Notes the commit watermark that the owner of a copy has sent.
     pub fn note_commit_watermark(&mut self, partition: PartitionId, from: u64) {
         if let Some(end) = self.store.next_sequence(partition).filter(|end| from >= *end) {
