@@ -14,7 +14,7 @@ pub(crate) fn judged_lives(old: &Root, shards: &[Recovered]) -> Vec<Life> {
     let mut lives = old.lives.clone();
     for shard in shards {
         for life in lives.iter_mut().filter(|_| shard.is_unmeasured) {
-            life.condition = life.condition.min(Condition::Short);
+            life.condition = Condition::Damaged;
         }
         match lives.last_mut() {
             _ if !shard.damaged.is_empty() => {

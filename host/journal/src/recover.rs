@@ -58,7 +58,7 @@ pub struct Recovered {
     pub(crate) format: Format,
     /// Whether a log may have lost its end.
     pub(crate) is_short: bool,
-    /// Whether nothing tells how long a log was, so that any incarnation may have lost ticks.
+    /// Whether nothing tells how long a log was, so that even synced ticks may be missing.
     pub(crate) is_unmeasured: bool,
     /// Whether the files were copied from a node that had not stopped, and may have gone on.
     pub(crate) is_copy: bool,
