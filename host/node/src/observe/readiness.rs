@@ -78,6 +78,10 @@ impl Observer {
         if let Some(shard) = late {
             return Some(format!("shard {shard} has not installed the view yet"));
         }
+        let placement = view.placement();
+        if placement.owned_by(joined.node).any(|partition| placement.is_mending(partition)) {
+            return Some("this node is mending damaged files from other copies".to_owned());
+        }
         // An operator who restarts all nodes continues with the next one when this one is ready.
         match self.condition.awaited(|| self.awaited(joined)) {
             0 => None,

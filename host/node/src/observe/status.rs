@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use zepto_control::ControlLog;
 use zepto_control::raft::PeerRole;
 use zepto_core::NodeId;
+use zepto_core::PartitionId;
 use zepto_core::balance;
 use zepto_core::topology::{Assignment, Member, MemberState, Placement};
 use zepto_plugin::manager::Report;
@@ -37,7 +38,10 @@ impl Observer {
             self.member_status(joined, member, share, voters.contains(&member.name))
         });
         let partitions = &placement.assignments;
-        let short = |a: &&Assignment| a.in_sync().count() < usize::from(placement.copies);
+        let short = |(id, a): &(u32, &Assignment)| {
+            a.in_sync().count() < usize::from(placement.copies)
+                || placement.is_mending(PartitionId(*id))
+        };
         let moving = |a: &&Assignment| balance::is_moving(placement, a);
         Status {
             name: self.local.name.clone(),
@@ -51,7 +55,7 @@ impl Observer {
             copies: placement.copies,
             partitions: placement.assignments.len() as u32,
             offline: placement.offline().count() as u32,
-            short_of_copies: partitions.iter().filter(short).count() as u32,
+            short_of_copies: (0..).zip(partitions).filter(short).count() as u32,
             moving: partitions.iter().filter(moving).count() as u32,
             symbols: state.with_topology(|topology| topology.symbols.count()),
             transport: transport::name(&self.local.transports).into(),
