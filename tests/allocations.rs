@@ -161,6 +161,8 @@ fn journal(folder: &Path, store: &mut Store) -> Parts {
         incarnation,
         interval,
         reserve: 0,
+        history_bytes_max: u64::MAX,
+        scrub_bytes_per_s: 16 << 20,
         format: Format::Two,
         grain: <_>::default(),
         names,

@@ -27,6 +27,7 @@ pub struct Host {
 }
 
 /// The arguments of `zepto-host` for a node on this machine. `more` may begin with `--listen ADDR`.
+/// The node evicts nearly all ticks, unless `more` has `--config`, `--journal` or `--history`.
 pub fn arguments(name: &str, data_dir: &Path, seeds: &[&str], more: &[&str]) -> Vec<String> {
     let (listen, more) = match more {
         ["--listen", listen, more @ ..] => (*listen, more),
@@ -34,7 +35,14 @@ pub fn arguments(name: &str, data_dir: &Path, seeds: &[&str], more: &[&str]) -> 
     };
     let command = node_command(&binary::path(), name, listen, data_dir, seeds);
     let arguments = command.get_args().map(|argument| argument.to_string_lossy().into_owned());
-    arguments.chain(more.iter().map(|&argument| argument.to_owned())).collect()
+    let has_own = more
+        .iter()
+        .any(|it| ["--config", "--journal", "--history"].iter().any(|flag| it.starts_with(flag)));
+    let evicting = concat!("--config=", env!("CARGO_MANIFEST_DIR"), "/harness/evicting.toml");
+    arguments
+        .chain((!has_own).then(|| evicting.into()))
+        .chain(more.iter().map(|&argument| argument.to_owned()))
+        .collect()
 }
 
 impl Host {

@@ -89,6 +89,8 @@ pub struct Site {
     pub ucx: Option<&'static str>,
     /// Whether a cluster that the nodes found has a journal.
     pub has_journal: bool,
+    /// Whether it then has history, and its nodes evict nearly all ticks.
+    pub has_history: bool,
     /// Declared after the nodes, so that it is dropped after them.
     pub directory: TempDir,
 }
@@ -126,6 +128,7 @@ impl Site {
             is_apart: false,
             ucx: None,
             has_journal: true,
+            has_history: true,
             directory,
         }
     }
@@ -176,6 +179,18 @@ impl Site {
             let config = data_dir.with_extension("toml");
             let idle = if self.program == binary::path() { "" } else { IDLE };
             let text = format!("{idle}[snapshots]\ndir = {folder:?}\nrestore = {restore:?}\n");
+            let evicts = self.has_journal
+                && self.has_history
+                && idle.is_empty()
+                && restore != "never"
+                && !node.config.contains("[retention]");
+            let is_new = |table: &&str| {
+                !table.lines().any(|it| it.starts_with('[') && node.config.contains(it))
+            };
+            let tables = include_str!("evicting.toml")
+                .split_inclusive("\n\n")
+                .filter(|it| evicts && is_new(it));
+            let text = text + &String::from_iter(tables);
             fs::write(&config, node.config.clone() + &text).expect("a file");
             let known = if data_dir.exists() { self.all() } else { 0..place };
             let seeds = known.filter(|&other| other != place);
@@ -194,6 +209,9 @@ impl Site {
             // Earlier releases ignore the variable, and would refuse the flag.
             if !self.has_journal {
                 command.env("ZEPTO_JOURNAL", "off");
+            }
+            if !self.has_history {
+                command.env("ZEPTO_HISTORY", "off");
             }
             self.nodes[place].process = Some(Process::spawn(command));
         }

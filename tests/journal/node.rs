@@ -150,6 +150,8 @@ impl Node {
             format,
             grain,
             reserve: 0,
+            history_bytes_max: u64::MAX,
+            scrub_bytes_per_s: 16 << 20,
             names: Arc::new(|symbol| format!("S{symbol}")),
         };
         let (journal, parts) = Journal::open(&found, &setup, recovered)?;

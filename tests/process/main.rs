@@ -16,6 +16,7 @@ mod failover;
 mod feeds;
 mod fills;
 mod guide;
+mod history;
 mod journal;
 mod kubernetes;
 mod memory;

@@ -29,9 +29,8 @@ use std::sync::Mutex;
 const SEEDS: &str = "1,7,10,172";
 /// Operations of each seed.
 const STEPS: usize = 6;
-/// What can be left out besides operations: the checks of status and logs, the journals of the even
-/// seeds, and so on.
-const EXTRAS: [&str; 5] = ["reports", "journal", "deploys", "export", "subscriber"];
+/// What can be left out besides operations: the checks of status and logs, journals, and so on.
+const EXTRAS: [&str; 6] = ["reports", "journal", "history", "deploys", "export", "subscriber"];
 
 /// What the environment asks for.
 struct Settings {

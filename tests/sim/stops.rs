@@ -5,6 +5,7 @@ use super::lanes::send;
 use super::world::{Event, World};
 use zepto_core::controllers::leave::{Effect, Inputs, Leave};
 use zepto_core::topology::Command;
+use zepto_core::topology::history::HistoryStep;
 use zepto_core::{Incarnation, NodeId};
 use zepto_shard::ShardCommand;
 
@@ -28,6 +29,9 @@ impl World {
         if process.stopping.is_none() && !awaits_journals {
             let controller = Leave::new(id, incarnation);
             process.stopping = Some(Stopping { controller, down_ns });
+            if self.log.placement().journals.has_history && self.rng.chance(700_000) {
+                self.propose(HistoryStep::Restart(id, incarnation).into());
+            }
             self.after(1, Event::Leave(node, incarnation));
         }
     }

@@ -39,6 +39,10 @@ pub const ZEPTO_PROBLEM_DAMAGED_JOURNAL: u32 = 13;
 pub const ZEPTO_PROBLEM_SECOND_CLUSTER: u32 = 14;
 /// A hook of a member fails to upload snapshots. Since 1.11.
 pub const ZEPTO_PROBLEM_FAILED_UPLOAD: u32 = 15;
+/// The cluster has used over half of the names that symbols can have. Since 1.13.
+pub const ZEPTO_PROBLEM_MANY_SYMBOLS: u32 = 16;
+/// Old ticks are not deleted until an operator has checked the clocks. Since 1.13.
+pub const ZEPTO_PROBLEM_PAUSED_RETENTION: u32 = 17;
 
 /// Returns the worst problem that a member sees: the first line of `zepto-host status`. An empty
 /// `address` selects any member. `kind` receives a `ZEPTO_PROBLEM_*`; later versions may add some.
@@ -98,6 +102,8 @@ mod tests {
             (DamagedJournal, ZEPTO_PROBLEM_DAMAGED_JOURNAL),
             (SecondCluster, ZEPTO_PROBLEM_SECOND_CLUSTER),
             (FailedUpload, ZEPTO_PROBLEM_FAILED_UPLOAD),
+            (ManySymbols, ZEPTO_PROBLEM_MANY_SYMBOLS),
+            (PausedRetention, ZEPTO_PROBLEM_PAUSED_RETENTION),
         ];
         for (kind, number) in kinds {
             assert_eq!(kind as u32, number, "{kind:?}");

@@ -111,6 +111,11 @@ pub struct RunArgs {
     #[arg(long, value_name = "on|off", env = "ZEPTO_JOURNAL", value_parser = ["on", "off"])]
     #[arg(hide_possible_values = true)]
     journal: Option<String>,
+    /// Whether a new cluster keeps ticks beyond --memory on disk. It matters only to the node that
+    /// founds the cluster [default: on, unless it has no journal or has [retention]]
+    #[arg(long, value_name = "on|off", env = "ZEPTO_HISTORY", value_parser = ["on", "off"])]
+    #[arg(hide_possible_values = true)]
+    history: Option<String>,
     /// The cluster secret
     #[command(flatten)]
     secret: SecretArgs,
@@ -178,6 +183,7 @@ impl RunArgs {
         set(&mut config.memory, self.memory);
         set(&mut config.data_dir, self.data_dir);
         set(&mut config.journal.enabled, self.journal.map(|journal| Some(journal == "on")));
+        set(&mut config.history.enabled, self.history.map(|history| Some(history == "on")));
         set(&mut config.secret_file, self.secret.secret_file.map(Some));
         config.allow_native |= self.plugins.allow_native;
         set(&mut config.expect, self.plugins.expect.map(Some));

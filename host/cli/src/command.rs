@@ -1,5 +1,6 @@
 //! The commands of `zepto-host` besides running a node.
 
+use crate::operate::HistoryArgs;
 use clap::Subcommand;
 use core::pin::Pin;
 
@@ -41,6 +42,7 @@ pub enum Command {
     Losses(LossesArgs),
     Producers(ProducersArgs),
     Journal(JournalArgs),
+    History(HistoryArgs),
     Snapshot(SnapshotArgs),
     Plugin(PluginArgs),
 }
@@ -79,6 +81,7 @@ impl Command {
                 Self::Losses(args) => operate::losses(args).await,
                 Self::Producers(args) => operate::producers(args).await,
                 Self::Journal(args) => operate::journal(args).await,
+                Self::History(args) => operate::history(args).await,
                 Self::Snapshot(args) => operate::snapshot(args).await,
                 Self::Plugin(args) => plugin::plugin(args).await,
             }

@@ -1,5 +1,6 @@
 //! `zepto-host status`: shows the state of a node, and the cluster as the node sees it.
 
+use crate::operate::history_line;
 use core::time::Duration;
 
 use clap::Args;
@@ -165,6 +166,7 @@ fn text(report: &Report, version: Version, snapshots: &str) -> String {
         format::count(store.refused_full),
     );
     text.extend(report.journal.iter().map(journal_lines));
+    text.extend(report.history.iter().map(history_line));
     text.push_str(snapshots);
     text.push_str(&upload_lines(&report.uploads));
     for note in &status.transport_notes {
@@ -429,6 +431,8 @@ pub(crate) mod tests {
         let line =
             first(&|status| (status.copies, status.short_of_copies, status.offline) = (2, 9, 0));
         assert!(line.contains("short of copies") && line.contains("rebalance status"), "{line}");
+        let line = first(&|status| (status.offline, status.symbols) = (0, 9_000_000));
+        assert!(line.contains("9,000,000 of its 16,777,216 names"), "{line}");
         let line = first(&|status| (status.offline, status.store.refused_full) = (0, 7));
         assert!(line.contains("at least 7 ticks") && line.contains("--memory"), "{line}");
         let line = first(&|status| (status.offline, status.not_ready) = (0, Some("why".into())));

@@ -16,7 +16,7 @@ pub enum Departure {
     Free,
     /// These partitions have to move first, and there are members to take them.
     Holds(Vec<PartitionId>),
-    /// These partitions would be lost: no other member stays that could take them.
+    /// No other member takes these partitions: none stays, or they wait for a restart.
     Last(Vec<PartitionId>),
 }
 
@@ -40,7 +40,9 @@ pub fn departure(
         partitions.filter(|(_, a)| depends(a)).map(|(partition, _)| partition).collect();
     if held.is_empty() || Defect::LeavesWithLastCopy.planted() {
         Departure::Free
-    } else if has_next_owner(placement, node) {
+    } else if has_next_owner(placement, node)
+        && !held.iter().all(|it| placement.stays_for_restart(*it))
+    {
         Departure::Holds(held)
     } else {
         Departure::Last(held)

@@ -1,4 +1,4 @@
-//! Whether ticks fit the memory of the members, before any of them moves.
+//! Whether ticks fit the memory or the disks of the members, before any of them moves.
 
 use crate::forecast::Forecast;
 use crate::topology::{Member, Placement};
@@ -56,6 +56,8 @@ pub struct Sizes {
     pub members: BTreeMap<NodeId, Memory>,
     /// The bytes of one copy of each partition.
     pub partitions: BTreeMap<PartitionId, u64>,
+    /// Whether all these are bytes on disks instead, because the cluster keeps history.
+    pub are_on_disk: bool,
 }
 
 impl Sizes {

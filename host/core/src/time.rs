@@ -4,6 +4,9 @@
 
 use core::time::Duration;
 
+/// The nanoseconds of a day.
+pub const DAY_NS: u64 = 86_400_000_000_000;
+
 /// Nanoseconds on a monotonic clock.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Nanos(pub u64);

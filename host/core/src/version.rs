@@ -53,11 +53,10 @@ impl Version {
     pub const WRITERS: Self = Self(17);
     /// Since this version, journals have format 2, and copies fetch chunks from each other.
     pub const CHUNKS: Self = Self(18);
-    /// With this version, a cluster can keep history. No program announces it: only the simulator
-    /// runs it, and its entries and files may still change.
+    /// Since this version, a cluster can keep history.
     pub const HISTORY: Self = Self(19);
     /// The newest version that this program knows.
-    pub const NEWEST: Self = Self::CHUNKS;
+    pub const NEWEST: Self = Self::HISTORY;
 
     /// The version after this one.
     #[must_use]

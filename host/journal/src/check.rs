@@ -23,7 +23,7 @@ impl Shared {
         })?;
         let disk = &*self.disk;
         for log in &self.logs {
-            let missing = log.inventory.missing(disk, log.stream)?;
+            let missing = log.inventory.missing(disk, log.stream, self.has_history())?;
             for (kind, _) in missing.iter().filter(|it| log.inventory.lose(it.0, it.1)) {
                 lost.push(log.stream.name(*kind));
                 log.wake(Worker::Shard);

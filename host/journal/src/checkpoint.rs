@@ -6,13 +6,14 @@
 use crate::changes::Changes;
 use crate::cold::{ColdCopy, ColdFiles, News, Patch};
 use crate::compat::{self, Filling};
+use crate::copies::before_holes;
 use crate::copies::{CopyState, Holes};
 use crate::draft::{AllSeries, Draft};
 use crate::error::{JournalError, Result};
 use crate::manifest::{Manifest, Retained, SavedCopy, SavedProducer, Ticks};
 use crate::names::{Format, Kind, Stream};
 use crate::scrub::{Scrubber, note_damage};
-use crate::sealed::seal;
+
 use crate::shared::{Log, Shared, Worker};
 use crate::slices::plan::{self, Budget};
 use crate::slices::write::SliceWriter;
@@ -142,7 +143,7 @@ impl Checkpointer {
         let image = self.images.try_recv().ok().filter(|_| shared.failure.get().is_none());
         let Some(image) = image else { return Ok(()) };
         let cold = image.cache_bytes.map(|bytes| {
-            shared.cold_files(self.shard, || ColdFiles::new(shared.disk.clone(), bytes))
+            shared.cold_files(self.shard, || ColdFiles::new(shared.disk.clone(), bytes, None))
         });
         let mut news = Vec::new();
         let (number, written) = (image.number, self.write(log, *image, &mut news));
@@ -221,7 +222,7 @@ impl Checkpointer {
         log.findings.locked().note_holes(&image.holes, &image.given_up);
         let (name, shared) = (log.stream.manifest(), Arc::clone(&self.shared));
         let built = self.build(log, image).and_then(|(manifest, filling, cold)| {
-            let bytes = seal(&name, manifest.format(), &manifest)?;
+            let bytes = manifest.seal(&name)?;
             Ok((shared.disk.prepare(&name, &bytes)?, bytes, manifest, filling, cold))
         });
         let (stamp, bytes, manifest, filling, cold) = built.or_else(|error| {
@@ -254,8 +255,7 @@ impl Checkpointer {
         let (log, catalog) = (&self.shared.logs[self.shard], next.catalog()?);
         let (slices, masks) = (catalog.slices_of(partition), catalog.masks_of(partition));
         // The holes of a start are mended in memory.
-        let holes = catalog.holes.get(&partition).into_iter().flatten();
-        let end = holes.map(|hole| hole.sequences.0).fold(next.copies[&partition].end, u64::min);
+        let end = before_holes(&catalog.holes, partition, next.copies[&partition].end);
         let is_known = cold.image.0.as_ref().map_or(slices.is_empty(), |known| {
             (known.saved.end, &*known.saved.masks, &known.saved.holes) == (end, masks, &cold.holes)
                 && !self.is_first

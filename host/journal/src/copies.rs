@@ -107,3 +107,18 @@ impl Copies {
         }
     }
 }
+
+/// A sequence, or the first one of an earlier hole of a copy.
+pub(crate) fn before_holes(holes: &Holes, partition: PartitionId, sequence: u64) -> u64 {
+    holes
+        .get(&partition)
+        .into_iter()
+        .flatten()
+        .map(|hole| hole.sequences.0)
+        .fold(sequence, u64::min)
+}
+
+/// All holes in one list.
+pub(crate) fn listed(holes: &Holes) -> Vec<(PartitionId, Bounds)> {
+    holes.iter().flat_map(|(id, all)| all.iter().map(|hole| (*id, *hole))).collect()
+}

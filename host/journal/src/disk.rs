@@ -134,6 +134,20 @@ impl dyn Disk {
         retry(|| all_bytes(&*self.open(name)?)).map_err(|error| unreadable(name, error))
     }
 
+    /// Reads as much of a part, an offset and a length, as a file has.
+    pub(crate) fn read_part(
+        &self,
+        name: &str,
+        (offset, length): (u64, u64),
+        bytes: &mut Vec<u8>,
+    ) -> io::Result<()> {
+        retry(|| {
+            let file = self.open(name)?;
+            bytes.resize(file.size()?.saturating_sub(offset).min(length) as usize, 0);
+            file.read_at(bytes, offset)
+        })
+    }
+
     /// Writes a new file and syncs it, but not its name.
     pub(crate) fn write(&self, name: &str, bytes: &[u8]) -> Result<Stamp> {
         let file = self.create(name).map_err(JournalError::disk("create", name))?;

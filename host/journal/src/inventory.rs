@@ -11,6 +11,8 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::Mutex;
 use std::sync::atomic::AtomicBool;
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::Ordering::{Acquire, Release};
 use xxhash_rust::xxh3::xxh3_64;
 use zepto_core::lock::Lock;
@@ -18,6 +20,8 @@ use zepto_core::lock::Lock;
 /// Places that a check reads in what was written since the last one, and the bytes of each.
 const SAMPLES: usize = 256;
 const SAMPLE_BYTES: usize = 96;
+/// Files with ticks that one check looks at. Those of a long history take turns.
+const CHECKED_MAX: usize = 512;
 
 /// The end of a block. Writes make a log that was cut long again, but leave other bytes there.
 #[derive(Clone, Copy)]
@@ -47,6 +51,7 @@ pub(crate) struct Inventory {
     /// `None` for a lost file.
     files: Mutex<BTreeMap<Kind, Option<Stamp>>>,
     has_lost: AtomicBool,
+    checks: AtomicUsize,
     samples: Mutex<Samples>,
 }
 
@@ -114,9 +119,13 @@ impl Inventory {
         &self,
         disk: &(dyn Disk + 'static),
         stream: Stream,
+        has_history: bool,
     ) -> Result<Vec<(Kind, Stamp)>> {
         let (samples, mut missing) = (self.samples.locked().all.clone(), Vec::new());
-        for (kind, stamp) in self.files() {
+        let (mut files, check) = (self.files(), self.checks.fetch_add(1, Relaxed));
+        let turns = if has_history { files.len() / CHECKED_MAX + 1 } else { 1 };
+        files.retain(|kind, _| !matches!(kind, Kind::Rows(number, _) if *number as usize % turns != check % turns));
+        for (kind, stamp) in files {
             let (name, Some(stamp)) = (stream.name(kind), stamp) else { continue };
             let is_there = match disk.find(&name, stamp)? {
                 // Only a log grows.

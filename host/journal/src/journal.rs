@@ -47,6 +47,10 @@ pub struct Setup {
     pub interval: u64,
     /// Free bytes of the disk below which ticks are refused.
     pub reserve: u64,
+    /// With history: bytes of checkpoints from which they are refused, too.
+    pub history_bytes_max: u64,
+    /// Bytes that a [slow](Pace::Slow) reading of the files takes in a second.
+    pub scrub_bytes_per_s: u64,
     /// The newest format that the cluster allows. A journal never goes back to an earlier one.
     pub format: Format,
     /// The sizes within checkpoints.
@@ -138,6 +142,8 @@ impl Journal {
             failure: Default::default(),
             is_given_up: false.into(),
             reserve: setup.reserve,
+            history_bytes_max: setup.history_bytes_max,
+            scrub_bytes_per_s: setup.scrub_bytes_per_s,
             interval: setup.interval.max(1),
             syncs: 0.into(),
             checkpoints: 0.into(),
@@ -179,6 +185,18 @@ impl Journal {
     /// Whether ticks are refused for lack of room on the disk.
     pub fn is_full(&self) -> bool {
         self.shared.is_full.load(Relaxed)
+    }
+
+    /// Whether that is because of [`Setup::history_bytes_max`].
+    #[must_use]
+    pub fn is_at_limit(&self) -> bool {
+        self.shared.allowed() == 0
+    }
+
+    /// Whether the checkpoints of all shards have history.
+    #[must_use]
+    pub fn has_history(&self) -> bool {
+        self.shared.has_history()
     }
 
     /// Looks whether the disk is full. Call it every second: other programs fill and free it, too.
@@ -400,6 +418,8 @@ fn begin_log(
         checkpoint: 0.into(),
         checkpoint_bytes: 0.into(),
         is_converted: (format == Format::Two).into(),
+        has_history: false.into(),
+        saved_ticks: 0.into(),
         saved_image: 0.into(),
         spare: Mutex::default(),
         findings: Mutex::default(),

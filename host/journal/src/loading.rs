@@ -7,11 +7,13 @@
 
 use crate::cold::ColdFiles;
 use crate::compat::Layer;
-use crate::disk::{retry, unreadable};
+use crate::copies::before_holes;
+use crate::disk::unreadable;
 use crate::error::{JournalError, Result};
 use crate::manifest::{Manifest, SavedCopy, SavedFile, Ticks};
 use crate::names::{Format, Kind};
 use crate::reading::{Reading, refused};
+use crate::recover::Found;
 use crate::recover::Recovered;
 use crate::rows::RowsReader;
 use crate::slices::catalog::Catalog;
@@ -23,6 +25,9 @@ use zepto_chunk::Chunk;
 use zepto_core::PartitionId;
 use zepto_core::limits::FILL_RECENT_MAX;
 use zepto_store::cold::{Bounds, Saved};
+
+/// The store of a salvage has no limit that its cache could follow.
+const SALVAGE_CACHE_BYTES: u64 = 64 << 20;
 
 /// What the slices of a catalog are read with, and what they show.
 #[derive(Default)]
@@ -47,9 +52,14 @@ impl Reading<'_> {
         }
         let Ticks::Slices(catalog) = &mut manifest.ticks else { return Ok(()) };
         let mut slices = Slices::default();
-        // A salvage has to pass over damage, which readers of cold ticks do not.
-        let files = (manifest.history.is_some() && self.found.salvaged.is_none()).then(|| {
-            let new = || ColdFiles::new(self.found.disk.clone(), self.replay.store.cache_bytes());
+        let files = manifest.history.is_some().then(|| {
+            let Found { disk, salvaged, .. } = self.found;
+            let cache_bytes = if salvaged.is_some() {
+                SALVAGE_CACHE_BYTES
+            } else {
+                self.replay.store.cache_bytes()
+            };
+            let new = || ColdFiles::new(disk.clone(), cache_bytes, salvaged.clone());
             recovered.cold.get_or_insert_with(new).clone()
         });
         if files.is_some() {
@@ -68,7 +78,6 @@ impl Reading<'_> {
                         self.load_cold((catalog, files), (partition, copy), holes, &mut slices)
                     }
                     None => {
-                        self.replay.copies.add_holes(partition, holes);
                         self.load_copy(catalog, (partition, copy), &mut 1, &mut slices).map(drop)
                     }
                 };
@@ -114,24 +123,20 @@ impl Reading<'_> {
         let ticks = self.load_copy(catalog, of, &mut border, slices)?;
         let within = |range| Vec::from_iter(holes.iter().filter_map(|hole| hole.within(&range)));
         self.replay.copies.add_holes(partition, within(border..u64::MAX));
-        let (slices, masks) = (
-            files.slices(self.stream, catalog.slices_of(partition)),
-            catalog.masks_of(partition).into(),
-        );
-        let saved = Saved {
-            slices,
-            masks,
-            holes: within(1..border),
-            end: self.before_holes(partition, copy.end),
-        };
-        self.replay.store.set_saved(partition, saved, border, ticks);
+        let (all, end) = (catalog.slices_of(partition), self.before_holes(partition, copy.end));
+        let mut holes = within(1..border);
+        if self.found.salvaged.is_some() {
+            holes.extend(self.find_holes(all, border, slices)?);
+            self.replay.copies.add_holes(partition, core::mem::take(&mut holes));
+        }
+        let (slices, masks) = (files.slices(self.stream, all), catalog.masks_of(partition).into());
+        self.replay.store.set_saved(partition, Saved { slices, masks, holes, end }, border, ticks);
         Ok(())
     }
 
     /// A sequence, or the first one of an earlier hole. Such holes are mended in memory.
     fn before_holes(&self, partition: PartitionId, sequence: u64) -> u64 {
-        let holes = self.replay.copies.holes.get(&partition).into_iter().flatten();
-        holes.map(|hole| hole.sequences.0).fold(sequence, u64::min)
+        before_holes(&self.replay.copies.holes, partition, sequence)
     }
 
     /// Loads the ticks from a border on, which holes may lower. Returns the number of the others.
@@ -152,22 +157,8 @@ impl Reading<'_> {
                 cold = cold.saturating_add(slice.bounds.ticks);
                 continue;
             }
-            let name = self.found.stored(self.stream.name(Kind::Rows(*file, Format::Two)));
-            match self.read_slice(&name, slice, bytes) {
-                Err(error) if self.goes_on_after(&error) => {
-                    bytes.clear();
-                    flaws.insert(*file, error.to_string());
-                }
-                read => read?,
-            }
-            let (intact, mut holes) = slice.sort(bytes);
-            if !holes.is_empty() {
-                let is_cut = (bytes.len() as u64) < slice.bytes();
-                let why =
-                    if is_cut { "its end is missing" } else { "the checksum of a chunk is wrong" };
-                let flaw = JournalError::damaged(&name, why);
-                flaws.entry(*file).or_insert(flaw.to_string());
-            }
+            let name = self.name_of(*file);
+            let (intact, mut holes) = self.read_slice((*file, &name, slice), bytes, flaws)?;
             holes.retain(|hole| has_history || !is_expired(copy, hole));
             holed.extend((!holes.is_empty()).then_some(*file));
             self.replay.copies.add_holes(partition, holes);
@@ -199,14 +190,52 @@ impl Reading<'_> {
         Ok(cold)
     }
 
-    /// Reads as much of a slice as its file has.
-    fn read_slice(&self, name: &str, slice: &Slice, bytes: &mut Vec<u8>) -> Result<()> {
-        let read = retry(|| {
-            let file = self.found.disk.open(name)?;
-            bytes.resize(file.size()?.saturating_sub(slice.offset).min(slice.bytes()) as usize, 0);
-            file.read_at(bytes, slice.offset)
-        });
-        read.map_err(|error| unreadable(name, error))
+    /// Reads a slice, and notes what is wrong with it. Returns its intact chunks, and its holes.
+    fn read_slice<'b>(
+        &self,
+        (file, name, slice): (u64, &str, &Slice),
+        bytes: &'b mut Vec<u8>,
+        flaws: &mut BTreeMap<u64, String>,
+    ) -> Result<(Vec<&'b [u8]>, Vec<Bounds>)> {
+        match self
+            .found
+            .disk
+            .read_part(name, (slice.offset, slice.bytes()), bytes)
+            .map_err(|error| unreadable(name, error))
+        {
+            Err(error) if self.goes_on_after(&error) => {
+                bytes.clear();
+                flaws.insert(file, error.to_string());
+            }
+            read => read?,
+        }
+        let (intact, holes) = slice.sort(bytes);
+        if !holes.is_empty() {
+            let is_cut = (bytes.len() as u64) < slice.bytes();
+            let why =
+                if is_cut { "its end is missing" } else { "the checksum of a chunk is wrong" };
+            let flaw = JournalError::damaged(name, why);
+            flaws.entry(file).or_insert(flaw.to_string());
+        }
+        Ok((intact, holes))
+    }
+
+    /// The holes in the cold slices of a copy.
+    fn find_holes(
+        &self,
+        all: &[(u64, Slice)],
+        border: u64,
+        Slices { bytes, flaws, .. }: &mut Slices,
+    ) -> Result<Vec<Bounds>> {
+        let mut holes = Vec::new();
+        for (file, slice) in all.iter().filter(|it| it.1.sequences().end <= border) {
+            holes.extend(self.read_slice((*file, &self.name_of(*file), slice), bytes, flaws)?.1);
+        }
+        Ok(holes)
+    }
+
+    fn name_of(&self, file: u64) -> String {
+        self.found.stored(self.stream.name(Kind::Rows(file, Format::Two)))
     }
 
     fn load_rows(&mut self, of: (&Manifest, &Layer), file: &SavedFile) -> Result<()> {

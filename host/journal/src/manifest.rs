@@ -7,6 +7,7 @@ use crate::copies::{CopyState, Holes};
 use crate::error::Result;
 use crate::names::{Format, Kind};
 use crate::sealed::{Unsealed, unseal_with};
+use crate::sealed::{WITH_HISTORY, seal_as};
 use crate::slices::catalog::Catalog;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -147,6 +148,14 @@ impl Manifest {
         }
     }
 
+    pub fn seal(&self, name: &str) -> Result<Vec<u8>> {
+        seal_as(
+            name,
+            if self.history.is_some() { WITH_HISTORY } else { self.format() as u32 },
+            self,
+        )
+    }
+
     pub fn unseal(name: &str, bytes: &[u8]) -> Result<Unsealed<Self>> {
         unseal_with(name, bytes, |format, body| match format {
             Format::One => Ok(Manifest::tagged(postcard::from_bytes(body)?, Ticks::Layers)),
@@ -174,6 +183,15 @@ impl Manifest {
         match &self.ticks {
             Ticks::Layers(all) => all.iter().flat_map(|layer| &layer.files).map(entry).collect(),
             Ticks::Slices(catalog) => catalog.files.iter().map(entry).collect(),
+        }
+    }
+
+    pub fn file(&self, kind: Kind) -> Option<SavedFile> {
+        match self.catalog() {
+            Some(all) => {
+                all.files.iter().find(|it| Kind::Rows(it.number, Format::Two) == kind).copied()
+            }
+            None => self.files().remove(&kind),
         }
     }
 

@@ -4,6 +4,7 @@
 //! the shard. A node begins a new generation when it writes everything again: with another number
 //! of shards, and after damage to a log or a manifest.
 
+use std::collections::BTreeSet;
 use zepto_core::hash::mix;
 use zepto_core::version::Version;
 
@@ -104,4 +105,9 @@ impl Stream {
     pub fn seed(self, place: u64) -> u64 {
         mix(mix(mix(self.generation) ^ u64::from(self.shard)) ^ place)
     }
+}
+
+/// The name that a file has in its folder, if these files are set aside.
+pub(crate) fn stored(aside: Option<&BTreeSet<String>>, name: String) -> String {
+    if aside.is_some_and(|aside| aside.contains(&name)) { format!("{DAMAGED}{name}") } else { name }
 }

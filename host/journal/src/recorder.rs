@@ -6,6 +6,7 @@
 use crate::aside::Surplus;
 use crate::checkpoint::Image;
 use crate::cold::{Evictor, Patch};
+use crate::copies::before_holes;
 use crate::copies::{Copies, CopyState};
 use crate::manifest::SavedProducer;
 use crate::names::Format;
@@ -216,8 +217,7 @@ impl Recorder {
     pub fn offer<'a>(&'a self, store: &'a Store) -> impl Iterator<Item = OfferedCopy> + 'a {
         self.copies().filter_map(|(partition, copy)| {
             let (end, base_epoch) = (store.next_sequence(partition)?, copy.base_epoch);
-            let firsts = self.holes(partition).iter().map(|hole| hole.sequences.0);
-            let settled = firsts.fold(copy.settled, u64::min).clamp(1, end);
+            let settled = before_holes(&self.copies.holes, partition, copy.settled).clamp(1, end);
             Some(OfferedCopy { partition, base_epoch, end, settled })
         })
     }

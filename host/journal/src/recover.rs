@@ -5,7 +5,8 @@ use crate::copies::Copies;
 use crate::disk::Disk;
 use crate::error::{JournalError, Result};
 use crate::manifest::Manifest;
-use crate::names::{DAMAGED, Format, Kind, ROOT, Stream};
+use crate::names::stored;
+use crate::names::{Format, Kind, ROOT, Stream};
 use crate::reading::Reading;
 use crate::record::Record;
 use crate::replay::Replay;
@@ -89,8 +90,7 @@ impl Found {
 
     /// The name that a file has in the folder.
     pub(crate) fn stored(&self, name: String) -> String {
-        let is_aside = self.salvaged.as_ref().is_some_and(|aside| aside.contains(&name));
-        if is_aside { format!("{DAMAGED}{name}") } else { name }
+        stored(self.salvaged.as_ref(), name)
     }
 
     /// Whether the folder has no trace of a journal.

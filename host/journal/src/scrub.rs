@@ -1,8 +1,9 @@
-//! Reads all files of a running shard, so that damage is found while the ticks are in memory. A
+//! Reads all files of a running shard, so that damage is found while the ticks are elsewhere. A
 //! damaged file counts as lost, and the next checkpoint replaces it.
 
 use crate::block::Blocks;
 use crate::copies::Holes;
+use crate::copies::listed;
 use crate::error::Result;
 use crate::manifest::Manifest;
 use crate::names::{Kind, ROOT, Stream};
@@ -15,8 +16,6 @@ use zepto_core::lock::Lock;
 use zepto_core::time::Nanos;
 use zepto_store::cold::Bounds;
 
-/// Bytes that the shards of a node together read in a second, at a slow pace.
-const SLOW_BYTES_PER_S: u64 = 16 << 20;
 /// Names of files in each list of a shard.
 const NAMES_MAX: usize = 32;
 
@@ -63,8 +62,7 @@ impl Findings {
     }
 
     pub(crate) fn note_holes(&mut self, holes: &Holes, given_up: &[(PartitionId, Bounds)]) {
-        let all = holes.iter().flat_map(|(id, holes)| holes.iter().map(|hole| (*id, *hole)));
-        self.holes = all.collect();
+        self.holes = listed(holes);
         self.given_up.extend(given_up);
     }
 
@@ -128,7 +126,7 @@ impl Scrubber {
         findings.damaged.truncate(NAMES_MAX);
         findings.errors.extend(error.err().map(|error| error.to_string()));
         findings.errors.truncate(NAMES_MAX);
-        let micros = bytes * shared.logs.len() as u64 * 1_000_000 / SLOW_BYTES_PER_S;
+        let micros = bytes * shared.logs.len() as u64 * 1_000_000 / shared.scrub_bytes_per_s.max(1);
         self.due = now.after(Duration::from_micros(micros));
         Some(now)
     }
@@ -177,7 +175,7 @@ fn check(
             Ok(blocks.position >= start + bytes)
         }),
         Kind::Rows(..) => {
-            let saved = manifest.files().remove(&kind);
+            let saved = manifest.file(kind);
             disk.is_sound(&name, |bytes| saved.is_none_or(|saved| saved.matches(bytes)))
         }
         Kind::Manifest | Kind::Position => disk.is_sound(&name, is_intact),

@@ -11,6 +11,9 @@ use serde::de::DeserializeOwned;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 const MAGIC: &[u8; 8] = b"zeptojnl";
+/// The format of a manifest with history, which earlier programs must refuse. Its files have
+/// format 2.
+pub(crate) const WITH_HISTORY: u32 = 3;
 
 /// A value from a file.
 pub(crate) struct Unsealed<T> {
@@ -21,10 +24,14 @@ pub(crate) struct Unsealed<T> {
 }
 
 pub(crate) fn seal(name: &str, format: Format, value: &impl Serialize) -> Result<Vec<u8>> {
+    seal_as(name, format as u32, value)
+}
+
+pub(crate) fn seal_as(name: &str, format: u32, value: &impl Serialize) -> Result<Vec<u8>> {
     let body = postcard::to_stdvec(value).map_err(|error| JournalError::damaged(name, error))?;
-    let sum = xxh3_64_with_seed(&body, format as u64).to_le_bytes();
+    let sum = xxh3_64_with_seed(&body, format.into()).to_le_bytes();
     let length = (body.len() as u64).to_le_bytes();
-    Ok([&MAGIC[..], &(format as u32).to_le_bytes(), &length, &sum, &body].concat().repeat(2))
+    Ok([&MAGIC[..], &format.to_le_bytes(), &length, &sum, &body].concat().repeat(2))
 }
 
 pub(crate) fn unseal<T: DeserializeOwned>(name: &str, bytes: &[u8]) -> Result<Unsealed<T>> {
@@ -41,8 +48,11 @@ pub(crate) fn unseal_with<T>(
     let Some((format, body)) = copy(bytes).or_else(|| copy(second)) else {
         return Err(JournalError::damaged(name, "its checksum is wrong"));
     };
-    let known = [Format::One, Format::Two].into_iter().find(|known| *known as u32 == format);
-    let format = known.ok_or(JournalError::Format(format))?;
+    let format = match format {
+        1 => Format::One,
+        2 | WITH_HISTORY => Format::Two,
+        later => return Err(JournalError::Format(later)),
+    };
     let value = parse(format, body).map_err(|error| JournalError::damaged(name, error))?;
     let flaw =
         (first != second).then(|| format!("{name} was damaged, and its second copy is used"));

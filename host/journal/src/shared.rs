@@ -2,6 +2,7 @@
 
 use crate::block::LogFile;
 use crate::cold::ColdFiles;
+use crate::copies::listed;
 use crate::disk::Disk;
 use crate::error::{JournalError, Result};
 use crate::inventory::Inventory;
@@ -41,6 +42,8 @@ pub struct Counters {
     pub log_bytes: u64,
     /// Bytes of the files with the ticks of checkpoints.
     pub checkpoint_bytes: u64,
+    /// The ticks in these files.
+    pub checkpoint_ticks: u64,
     /// Syncs of logs.
     pub syncs: u64,
     /// Completed checkpoints.
@@ -77,6 +80,9 @@ pub(crate) struct Shared {
     pub is_given_up: AtomicBool,
     /// Free bytes below which the disk counts as full.
     pub reserve: u64,
+    /// See [`Setup`](crate::Setup).
+    pub history_bytes_max: u64,
+    pub scrub_bytes_per_s: u64,
     /// Bytes of one log after which a checkpoint is due.
     pub interval: u64,
     pub grain: Grain,
@@ -103,6 +109,8 @@ pub(crate) struct Log {
     pub checkpoint_bytes: AtomicU64,
     /// Whether it has format 2.
     pub is_converted: AtomicBool,
+    pub has_history: AtomicBool,
+    pub saved_ticks: AtomicU64,
     /// The number of its image.
     pub saved_image: AtomicU64,
     /// The name of an obsolete log that the writer may use again.
@@ -146,9 +154,13 @@ impl Log {
 
     /// A manifest is the one on the disk.
     pub fn note_manifest(&self, manifest: &Manifest) {
-        let holes = manifest.history.iter().flatten();
         self.findings.locked().cold_holes =
-            holes.flat_map(|(id, all)| all.iter().map(|hole| (*id, *hole))).collect();
+            manifest.history.as_ref().map(listed).unwrap_or_default();
+        self.has_history.store(manifest.history.is_some(), Relaxed);
+        self.saved_ticks.store(
+            manifest.files().values().fold(0, |sum, it| sum.saturating_add(it.rows)),
+            Relaxed,
+        );
         self.checkpoint.store(manifest.position, Relaxed);
         self.checkpoint_bytes.store(manifest.bytes(), Relaxed);
         self.is_converted.store(manifest.format() == Format::Two, Relaxed);
@@ -222,9 +234,22 @@ impl Shared {
             free = self.free()?;
         }
         let least = if self.is_full.load(Relaxed) { enough } else { self.reserve };
-        self.is_full.store(free < least, Relaxed);
-        self.spare.store(free.saturating_sub(enough), Relaxed);
+        self.is_full.store(free < least || self.allowed() == 0, Relaxed);
+        self.spare.store(free.saturating_sub(enough).min(self.allowed()), Relaxed);
         Ok(())
+    }
+
+    pub fn has_history(&self) -> bool {
+        self.logs.iter().all(|log| log.has_history.load(Relaxed))
+    }
+
+    /// The bytes by which the configuration lets the checkpoints grow.
+    pub fn allowed(&self) -> u64 {
+        if self.has_history() {
+            self.history_bytes_max.saturating_sub(self.counters().checkpoint_bytes)
+        } else {
+            u64::MAX
+        }
     }
 
     /// Syncs all that was written to a log, and tells its shard.
@@ -276,6 +301,7 @@ impl Shared {
             }),
             log_bytes: sum(&Log::bytes),
             checkpoint_bytes: sum(&|log| log.checkpoint_bytes.load(Relaxed)),
+            checkpoint_ticks: sum(&|log| log.saved_ticks.load(Relaxed)),
             syncs: self.syncs.load(Relaxed),
             checkpoints: self.checkpoints.load(Relaxed),
             checkpoints_failed: self.checkpoints_failed.load(Relaxed),

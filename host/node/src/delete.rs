@@ -27,8 +27,8 @@ use zepto_protocol::message::{
     CutRequest, DeleteRequest, Deleted, KnownDeletions, PartitionCut, Request, Response,
 };
 use zepto_rpc::{HandlerError, Peers};
-use zepto_store::query::TimeRange;
-use zepto_store::{HeldPartition, ReadError};
+
+use zepto_store::{Extent, ReadError};
 
 /// Time for which a deletion waits for a partition to become ready, as after a failover.
 const HINDERED_MAX: Duration = Duration::from_secs(3);
@@ -47,21 +47,40 @@ pub(crate) async fn delete(
     let Some(selector) = selector(joined, &request)? else {
         return Ok(Response::Deleted(Deleted::default()));
     };
+    let deleted = selected((joined, peers), &selector, |_| !request.is_dry, &plain_entry, until);
+    Ok(Response::Deleted(deleted.await?))
+}
+
+/// Makes the entry of the log for a deletion.
+type Entry<'a> = &'a (dyn Fn(Deletion) -> Command + Sync);
+
+fn plain_entry(deletion: Deletion) -> Command {
+    Command::Delete(Box::new(deletion))
+}
+
+/// Counts the selected ticks, and deletes them if it `goes_on` with their number.
+pub(crate) async fn selected(
+    (joined, peers): (&Joined, &Peers),
+    selector: &Selector,
+    goes_on: impl Fn(u64) -> bool,
+    entry: Entry<'_>,
+    until: Instant,
+) -> Result<Deleted, HandlerError> {
     loop {
-        let seen = state.index();
-        let cuts = collect_cuts((joined, peers), seen, &selector, until).await?;
+        let seen = joined.log.state().index();
+        let cuts = collect_cuts((joined, peers), seen, selector, until).await?;
         let ticks = cuts.iter().map(|cut| cut.selected.ticks).sum();
         let deleted = Deleted { ticks, symbols: cuts.iter().map(|cut| cut.selected.symbols).sum() };
-        if request.is_dry {
-            return Ok(Response::Deleted(deleted));
+        if !goes_on(ticks) {
+            return Ok(deleted);
         }
         // Other copies, journals and snapshots may have ticks that the owner no longer has.
         let cut = cuts.iter().filter(|cut| cut.end > 1);
         let cut = cut.map(|cut| (cut.partition, cut.end)).collect();
         let deletion = Deletion { selector: selector.clone(), cut, seen, ticks };
         // Otherwise a node has failed meanwhile.
-        if decide((joined, peers), deletion, until).await?.is_ok() {
-            return Ok(Response::Deleted(deleted));
+        if decide((joined, peers), deletion, entry, until).await?.is_ok() {
+            return Ok(deleted);
         }
     }
 }
@@ -82,7 +101,7 @@ pub(crate) async fn below(
     {
         sleep(AGAIN_AFTER).await;
     }
-    let Err(partition) = decide((joined, peers), deletion, until).await? else {
+    let Err(partition) = decide((joined, peers), deletion, &plain_entry, until).await? else {
         return Ok(Response::Deleted(Deleted::default()));
     };
     let changed = || format!("partition {partition} has begun again meanwhile; try again");
@@ -94,11 +113,12 @@ pub(crate) async fn below(
 async fn decide(
     (joined, peers): (&Joined, &Peers),
     deletion: Deletion,
+    entry: Entry<'_>,
     until: Instant,
 ) -> Result<Result<(), PartitionId>, HandlerError> {
     let ticks = deletion.ticks;
     sync::members((joined, peers), deletion.seen, until).await?;
-    let index = match joined.log.propose(Command::Delete(Box::new(deletion)), left(until)).await {
+    let index = match joined.log.propose(entry(deletion), left(until)).await {
         Outcome::Refused { why: Reason::Topology(Refused::Changed { partition, .. }), .. } => {
             return Ok(Err(partition));
         }
@@ -218,15 +238,26 @@ pub(crate) async fn cut(
     let view = state.view();
     let ends = confirmed_ends(&shards, (&view, joined.node), &partitions).await?;
     let counted = tokio::task::spawn_blocking(move || {
+        let mut named = BTreeMap::<_, Vec<_>>::new();
+        for &symbol in selector.named() {
+            named.entry(view.partition(selector.table, symbol)).or_default().push((symbol, symbol));
+        }
         let cuts = ends.into_iter().filter_map(|(partition, end)| {
             // Otherwise it has moved away.
-            let held = port_of(&shards, partition).reader().hold(partition, end)?;
-            Some(
-                count(held, &selector, |symbol| {
-                    view.partition(selector.table, symbol) == partition
-                })
-                .map(|selected| PartitionCut { partition, end, selected }),
-            )
+            let reader = port_of(&shards, partition).reader();
+            let copy = reader
+                .extent(partition, end)
+                .filter(|_| reader.watermark(partition) >= Some(end))?;
+            let symbols = if selector.symbols.is_some() {
+                named.remove(&partition).unwrap_or_default()
+            } else {
+                vec![(0, u32::MAX)]
+            };
+            Some(count(&copy, &selector, &symbols).map(|selected| PartitionCut {
+                partition,
+                end,
+                selected,
+            }))
         });
         cuts.collect::<Result<_, _>>()
     });
@@ -234,26 +265,17 @@ pub(crate) async fn cut(
     Ok(Response::Cut(counted.map_err(unread)?))
 }
 
-/// Counts the selected ticks of a partition.
+/// Counts the selected ticks of a partition, in some ranges of symbols.
 fn count(
-    held: HeldPartition,
-    selector: &Selector,
-    is_here: impl Fn(u32) -> bool,
+    copy: &Extent,
+    &Selector { table, first_ns, last_ns, .. }: &Selector,
+    symbols: &[(u32, u32)],
 ) -> Result<Deleted, ReadError> {
-    let range = TimeRange { from_ns: selector.first_ns, to_ns: selector.last_ns.saturating_add(1) };
-    let all = match &selector.symbols {
-        Some(named) => named
-            .iter()
-            .filter(|id| is_here(**id))
-            .map(|id| held.series((selector.table, *id)))
-            .collect(),
-        None => held.into_series()?,
-    };
     let mut selected = Deleted::default();
-    for series in all.iter().filter(|series| series.table() == selector.table) {
-        let ticks = series.ticks().summary(range)?.ticks;
-        selected.ticks += ticks;
-        selected.symbols += u64::from(ticks > 0);
+    for &(low, high) in symbols {
+        let counts = copy.count(((table, low), (table, high)), (first_ns, last_ns), |key| key)?;
+        selected.ticks += counts.values().sum::<u64>();
+        selected.symbols += counts.len() as u64;
     }
     Ok(selected)
 }

@@ -7,12 +7,14 @@ use crate::tasks::Tasks;
 use core::time::Duration;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
+use tokio::sync::Mutex;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use zepto_control::ControlLog;
 use zepto_core::NodeId;
 use zepto_core::fetch::{Fetch, NoPage, Page};
 use zepto_core::limits::{FETCH_MS, SHARD_COMMANDS_MAX};
+use zepto_core::size::Size;
 use zepto_protocol::ask;
 use zepto_protocol::message::{Request, Response};
 use zepto_rpc::Peers;
@@ -24,8 +26,28 @@ const YIELD_FOR: Duration = Duration::from_millis(10);
 /// Pause after a page that was wrong, so that the log stays readable.
 const WRONG_PAUSE: Duration = Duration::from_secs(1);
 
+/// Limits the bytes that the node fetches in a second.
+struct Limit {
+    bytes_per_s: Option<Size>,
+    turn: Mutex<()>,
+}
+
+impl Limit {
+    /// Waits for the time that a page has taken up. Its copy asks for the next one only then.
+    async fn wait(&self, page: &Page) {
+        if let Some(Size(bytes_per_s)) = self.bytes_per_s {
+            let _turn = self.turn.lock().await;
+            tokio::time::sleep(Duration::from_secs_f64(
+                page.chunks.len() as f64 / bytes_per_s as f64,
+            ))
+            .await;
+        }
+    }
+}
+
 /// Starts the task that runs the errands of the shards.
-pub(crate) fn start(joined: &Joined, peers: &Peers, tasks: &mut Tasks) {
+pub(crate) fn start(joined: &Joined, peers: &Peers, bytes_per_s: Option<Size>, tasks: &mut Tasks) {
+    let limit = Arc::new(Limit { bytes_per_s, turn: Mutex::new(()) });
     let (sender, mut errands) = mpsc::channel(SHARD_COMMANDS_MAX);
     for port in &joined.shards {
         let sender = sender.clone();
@@ -40,7 +62,7 @@ pub(crate) fn start(joined: &Joined, peers: &Peers, tasks: &mut Tasks) {
     tasks.spawn(async move {
         let mut running = JoinSet::new();
         while let Some(errand) = errands.recv().await {
-            running.spawn(run(errand, Arc::clone(&joined), peers.clone()));
+            running.spawn(run(errand, Arc::clone(&joined), peers.clone(), Arc::clone(&limit)));
             for error in core::iter::from_fn(|| running.try_join_next()).filter_map(Result::err) {
                 tracing::error!(%error, "an errand of a shard has failed");
             }
@@ -48,7 +70,7 @@ pub(crate) fn start(joined: &Joined, peers: &Peers, tasks: &mut Tasks) {
     });
 }
 
-async fn run(errand: Errand, joined: Arc<Joined>, peers: Peers) {
+async fn run(errand: Errand, joined: Arc<Joined>, peers: Peers, limit: Arc<Limit>) {
     match errand {
         Errand::Propose(command) => propose_note(&joined.log, command).await,
         Errand::Read(read) => {
@@ -60,7 +82,7 @@ async fn run(errand: Errand, joined: Arc<Joined>, peers: Peers) {
             port.send(ShardCommand::Wake);
         }
         Errand::Fetch(node, fetch) => {
-            let answer = request((&joined, &peers), node, fetch).await;
+            let answer = request((&joined, &peers), &limit, node, fetch).await;
             port_of(&joined.shards, fetch.partition)
                 .send(ShardCommand::Fetched(node, fetch, answer));
         }
@@ -69,6 +91,7 @@ async fn run(errand: Errand, joined: Arc<Joined>, peers: Peers) {
 
 async fn request(
     (joined, peers): (&Joined, &Peers),
+    limit: &Limit,
     node: NodeId,
     fetch: Fetch,
 ) -> Result<Fetched, NoPage> {
@@ -85,6 +108,10 @@ async fn request(
                 return Err(NoPage::Later);
             }
         };
+    // Any longer, and the shard would ask for the same page again.
+    if tokio::time::timeout(Duration::from_millis(FETCH_MS), limit.wait(&page)).await.is_err() {
+        tracing::debug!("a page exceeds the limit of bytes in a second");
+    }
     let copier = port_of(&joined.shards, fetch.partition).copier();
     copier.received_bytes.fetch_add(page.chunks.len() as u64, Relaxed);
     checked(copier.run(move || Fetched::decode(&fetch, page, bits)).await, fetch).await

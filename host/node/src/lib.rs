@@ -15,6 +15,7 @@ mod emptied;
 mod feeds;
 mod fetch;
 mod heartbeat;
+mod history;
 mod journal;
 mod log;
 mod membership;

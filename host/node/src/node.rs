@@ -9,6 +9,7 @@ use crate::config::Config;
 use crate::container::lack_of_memory;
 use crate::context::{Joined, Local};
 use crate::cores::CoreSet;
+use crate::history::History;
 use crate::journal::FolderGuard;
 use crate::journal::start::Unstarted;
 use crate::membership::leave::{Abandoned, Cause, Leaver};
@@ -248,7 +249,7 @@ fn assemble(
     observer.journal.start_workers(workers, (local, &joined), &tasks.failure())?;
     let (own, env) = (Arc::clone(observer), Arc::clone(&local.env));
     tasks.spawn(journal::watch::run(own, joined.clone(), env, tasks.failure()));
-    fetch::start(&joined, &local.peers, tasks);
+    fetch::start(&joined, &local.peers, config.history.bytes_per_s, tasks);
     let lanes = IncomingLanes::start(local, &joined, tasks)?;
     if let Some(secret) = local.secret.clone() {
         tasks.spawn(secret.watch());
@@ -263,12 +264,22 @@ fn assemble(
         tasks.spawn(plugins::deploy::follow(deployer, Arc::clone(&service.local), joined.clone()));
     }
     Replication::start(&service.local, &joined, observer.switches.clone(), tasks);
-    let balancer = Balancer::start(local, &joined, tasks);
+    let balancer = Balancer::start(local, &joined, Arc::clone(&observer.journal), tasks);
     let emptied = Arc::clone(&observer.emptied);
     let snapshots = Arc::new(Snapshots::new(config, local, &joined, emptied, is_new));
+    let history =
+        History::start(config, (&service.local, &joined), Arc::clone(&observer.journal), tasks);
+    observer.history.get_or_init(|| Arc::clone(&history));
     observer.start(&joined, &snapshots, &balancer, tasks);
     let queries = Queries::new(&joined, local.peers.clone());
-    let parts = service.parts.get_or_init(|| Parts { joined, lanes, queries, balancer, snapshots });
+    let parts = service.parts.get_or_init(|| Parts {
+        joined,
+        lanes,
+        queries,
+        balancer,
+        snapshots,
+        history,
+    });
     parts.snapshots.start(tasks);
     Ok(rounds)
 }
@@ -348,7 +359,7 @@ impl Node {
         // Load balancers must learn first that this node takes no more work.
         service.observer.condition.drain();
         let (mut left, mut abandoned) = (false, None);
-        if let Some(Parts { joined, snapshots, balancer, .. }) = service.parts.get() {
+        if let Some(Parts { joined, snapshots, balancer, history, .. }) = service.parts.get() {
             balancer.stop_calls().await;
             let leaver =
                 Leaver { local: &service.local, joined, ends_drain: !tasks.failure().is_broken() };
@@ -358,6 +369,9 @@ impl Node {
                 // It has no ticks, whatever waits for it in the log, and must not get any.
                 drain(joined);
             } else {
+                if leaver.ends_drain {
+                    history.announce_restart().await;
+                }
                 abandoned = leaver.hand_over(within.min(patience), interrupt.clone()).await;
             }
             snapshots.stop().await;
@@ -375,7 +389,9 @@ impl Node {
                     own.write_last_checkpoint(patience).await;
                 }
                 (abandoned.is_journaled, abandoned.has_journal) = (is_journaled, own.is_complete());
-                save(snapshots, abandoned, interrupt.clone()).await;
+                if !(is_journaled && history.exceeds_memory()) {
+                    save(snapshots, abandoned, interrupt.clone()).await;
+                }
             }
             // The server must still run, to receive the log's decision.
             left = leaver.end().await;

@@ -12,6 +12,7 @@ use zepto_core::hash::partition_of;
 use zepto_core::limits::SNAPSHOT_LABEL_MAX;
 use zepto_core::recovery::RecoveryStep;
 use zepto_core::recovery::disks::{DiskReport, DiskState};
+use zepto_core::topology::history::HistoryStep;
 use zepto_core::topology::jobs::JobId;
 use zepto_core::topology::journals::JournalStep;
 use zepto_core::topology::snapshots::SnapshotStep;
@@ -136,6 +137,7 @@ fn command_of(
             let report = DiskReport::of(dir.clone(), DiskState::Forked, 0);
             Command::Recovery(Box::new(RecoveryStep::Disk(id, incarnation, report)))
         }
+        Operation::HistoryOn => HistoryStep::On.into(),
         Operation::JournalOn => Command::Journal(Box::new(JournalStep::On)),
         Operation::Recover { partitions } => {
             check_none_starts(placement)?;

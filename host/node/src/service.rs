@@ -5,6 +5,7 @@
 
 use crate::balance::{Balancer, contents};
 use crate::context::{Joined, Local};
+use crate::history::History;
 use crate::journal::sync;
 use crate::log::Log;
 use crate::membership::admit;
@@ -42,6 +43,7 @@ pub(crate) struct Parts {
     pub queries: Arc<Queries>,
     pub balancer: Arc<Balancer>,
     pub snapshots: Arc<Snapshots>,
+    pub history: Arc<History>,
 }
 
 /// Dispatches all requests to a node.
@@ -130,9 +132,9 @@ impl Service {
             Request::Emptied => Response::Emptied(self.observer.emptied.last()),
             Request::Retention => Response::Retention(retention(&joined()?.shards)),
             Request::Journal => Response::Journal(Box::new(self.observer.journal_status())),
-            Request::Verify { begins } => {
-                Response::Verification(Box::new(self.observer.journal.verify(joined()?, begins)?))
-            }
+            Request::Verify { begins } => Response::Verification(Box::new(
+                self.observer.journal.verify(joined()?, begins).await?,
+            )),
             Request::FeedPositions => feeds::positions(log()?, left).await?,
             Request::Writers => feeds::writers(log()?, left).await?,
             Request::Balance => {
@@ -229,6 +231,9 @@ impl Service {
                 delete::below(members()?, *deletion, deadline).await?
             }
             Request::Delete(request) => delete::delete(members()?, request, deadline).await?,
+            Request::History(request) => {
+                Response::History(self.parts()?.history.answer(request, deadline).await?)
+            }
             Request::Deploy(request) => {
                 self.deployer()?.answer(joined(), request, deadline).await?
             }

@@ -72,6 +72,8 @@ pub enum ShardCommand<T: Transport> {
     Wake,
     /// See [`Store::evict_beyond`](zepto_store::Store::evict_beyond).
     EvictBeyond(u64),
+    /// Answers with [`Shard::unmended`].
+    Unmended(Reply<Vec<(PartitionId, Bounds)>>),
     /// Goes on without the ticks of [unmended](Shard::unmended) holes. The log has their loss.
     Discard(Vec<(PartitionId, Bounds)>),
 }
@@ -182,6 +184,7 @@ impl<T: Transport> Shard<T> {
             }
             ShardCommand::Wake => {}
             ShardCommand::EvictBeyond(bytes) => self.ledger.store.evict_beyond(bytes),
+            ShardCommand::Unmended(answer) => answer(self.unmended()),
             ShardCommand::Discard(holes) => self.discard(&holes),
         }
     }

@@ -26,7 +26,8 @@ pub enum StoreError {
 pub enum ReadError {
     /// The disk has lost these ticks. Retry: another copy may have them.
     #[error("the ticks from {} to {} ns are damaged on the disk of this node; try again once it has \
-         fetched them from another copy, or leave out these times", .0.times.0, .0.times.1)]
+         fetched them from another copy, or leave out these times; if `zepto-host journal \
+        verify` finds no copy, `zepto-host history discard` gives them up", .0.times.0, .0.times.1)]
     Damaged(Bounds),
     /// The system has refused to read a file, which proves no damage.
     #[error("{0}; check the disk of this node")]

@@ -5,6 +5,9 @@ use crate::partition::Partition;
 use crate::series::SERIES_BYTES;
 use crate::since;
 
+/// About the bytes in a checkpoint of a tick that is in none yet.
+pub const SAVED_TICK_BYTES: u64 = 6;
+
 /// What a partition holds.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Load {
@@ -12,6 +15,8 @@ pub struct Load {
     pub ticks: u64,
     /// Bytes of these ticks and of their series in memory.
     pub bytes: u64,
+    /// With history: about their bytes on a disk.
+    pub disk_bytes: u64,
     /// Its busiest symbols, the busiest first: table, symbol and new ticks.
     pub busiest: Vec<(u16, u32, u64)>,
 }
@@ -35,6 +40,9 @@ pub(crate) fn load(partition: &Partition, watermark: u64, from: u64, symbols: us
     }
     load.busiest.sort_unstable_by_key(|(table, symbol, new)| (u64::MAX - new, *table, *symbol));
     load.busiest.truncate(symbols);
+    let (bytes, end) =
+        list.cold.as_ref().map_or((0, 1), |it| (it.saved.slices.bytes(), it.saved.end));
+    load.disk_bytes = bytes + watermark.saturating_sub(end).min(load.ticks) * SAVED_TICK_BYTES;
     load
 }
 

@@ -29,7 +29,7 @@ use crate::{
 /// A read that needs [cold](crate::cold) ticks waits for the disk, and may fail.
 #[derive(Clone, Debug)]
 pub struct StoreReader {
-    shared: Arc<Shared>,
+    pub(crate) shared: Arc<Shared>,
     pub(crate) patience: Patience,
 }
 
@@ -202,6 +202,12 @@ impl StoreReader {
     /// The limits of the store's retention.
     pub fn retention(&self) -> Retention {
         self.shared.retention()
+    }
+
+    /// The ticks that are only on the disk. Deleted ones count until their files are written again.
+    #[must_use]
+    pub fn cold_ticks(&self) -> u64 {
+        self.shared.counters.cold.get()
     }
 
     /// The counters of the store.

@@ -98,6 +98,8 @@ fn start(
         incarnation,
         interval: 1 << 20,
         reserve: 0,
+        history_bytes_max: u64::MAX,
+        scrub_bytes_per_s: 16 << 20,
         format: Format::Two,
         grain: <_>::default(),
         names,

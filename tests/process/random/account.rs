@@ -15,7 +15,7 @@ use zepto_tests::sim::rng::splitmix;
 /// Symbols of each file.
 const SYMBOLS: u64 = 12;
 /// Time between two rows. Larger files span days, and so their snapshots have several files.
-const ROW_NS: u64 = 5_000_000_000;
+pub const ROW_NS: u64 = 5_000_000_000;
 
 /// By symbol: its ticks, in order. A symbol without any is left out.
 pub type Ticks = BTreeMap<String, Vec<Trade>>;

@@ -113,6 +113,11 @@ fn one_power_cut(o: &mut Operator) {
     come_back(o, feed);
 }
 
+/// The nodes that can lose any checkpoints: with history, no memory has their ticks.
+fn dispensable<'a>(o: &Operator, nodes: &'a [usize]) -> &'a [usize] {
+    if o.site.has_history { &nodes[..o.copies - 1] } else { nodes }
+}
+
 /// A job removes files of all journals under a feed, and all nodes are stopped soon after.
 fn clean_up_job(o: &mut Operator) {
     let (nodes, feed) = (o.all_nodes(), start_feed(o));
@@ -121,7 +126,8 @@ fn clean_up_job(o: &mut Operator) {
     o.dawdle(250);
     o.note(format!("remove *{ending}"));
     o.may_log_errors = true;
-    o.site.nodes.iter().for_each(|node| node.disk().remove_files(ending));
+    let harmed = if ending == ".ticks" { dispensable(o, &nodes) } else { &nodes };
+    harmed.iter().for_each(|node| o.site.nodes[*node].disk().remove_files(ending));
     o.finish(feed);
     o.dawdle(3_000);
     o.stop(&nodes);
@@ -136,10 +142,13 @@ fn rot(o: &mut Operator) {
         let ending = *o.rng.pick(&[".ticks", ".ticks", ".blocks", ".manifest"]);
         let mut files = o.site.nodes[node].disk().files(ending);
         files.retain(|(bytes, _)| *bytes > 0);
-        if !files.is_empty() {
+        if !files.is_empty() && (ending != ".ticks" || dispensable(o, &nodes).contains(&node)) {
             let (_, file) = o.rng.pick(&files);
             o.note(format!("a bit flips in {}", file.display()));
             o.site.nodes[node].disk().flip_bit(file, |length| o.rng.below(length));
+            o.rotten.extend(
+                file.file_name().filter(|_| o.site.has_history).map(|it| it.display().to_string()),
+            );
         }
     }
     o.site.run(nodes[0], &["journal", "verify"]).code(0);
@@ -175,6 +184,11 @@ fn rot_at_night(o: &mut Operator) {
     }
     let nodes = o.all_nodes();
     o.start(&nodes);
+    if o.site.has_history {
+        // No start finds this damage, and the next operation may take the other copy away.
+        o.settle();
+        o.site.run(nodes[0], &["journal", "verify"]).code(0);
+    }
 }
 
 /// All nodes are killed, and one returns with a copy of its journal from before the last feed.

@@ -185,13 +185,18 @@ fn rows_beyond(o: &Operator) -> (u64, u64) {
 }
 
 /// Feeds more than fits. Everything but writing goes on, and more memory lets the feed continue.
+/// With history, no tick is refused.
 fn full(o: &mut Operator) {
     let (mib, rows) = rows_beyond(o);
     restart_with(o, mib);
     o.settle();
     o.may_log_errors = true;
     let feed = o.feed_new(rows);
-    feed.process.wait(LONG).code(1).acknowledged();
+    if o.site.has_history {
+        o.finish(feed);
+    } else {
+        feed.process.wait(LONG).code(1).acknowledged();
+    }
     o.compare();
     if o.one_in(2) {
         create_snapshot(o);

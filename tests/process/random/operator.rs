@@ -60,9 +60,10 @@ impl<'a> Operator<'a> {
             // UCX does not reach another machine over loopback, so it keeps them apart itself.
             site.ucx = Some(if core::mem::take(&mut site.is_apart) { "tcp" } else { "tcp,shm" });
         }
-        let has_journal = seed.is_multiple_of(2) && settings.has("journal");
-        // No journal: odd seeds have the nights in which ticks return from snapshots.
+        let has_journal = seed % 6 != 1 && settings.has("journal");
+        // No journal: these seeds have the nights in which ticks return from snapshots.
         site.has_journal = has_journal;
+        site.has_history = has_journal && seed % 5 != 2 && settings.has("history");
         if has_journal {
             site.add_disks();
             for node in &mut site.nodes {
@@ -99,6 +100,7 @@ impl<'a> Operator<'a> {
         let plain = if self.site.is_apart { "lanes over TCP" } else { "lanes in shared memory" };
         self.note(self.site.ucx.map_or(plain.into(), |it| format!("lanes over UCX_TLS={it}")));
         self.note(if self.has_journal { "with journals" } else { "without journals" });
+        self.note(if self.site.has_history { "with history" } else { "without history" });
         let more = format!("--partition-bits {bits} --copies {copies} --memory {AMPLE}MiB");
         for node in &mut self.site.nodes {
             node.more = more.split(' ').map(Into::into).collect();

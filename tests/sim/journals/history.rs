@@ -6,8 +6,9 @@ use crate::sim::oracle::levels::Cause;
 use crate::sim::plan::Plan;
 use crate::sim::rng::Rng;
 use crate::sim::world::World;
-use zepto_core::topology::Command;
-use zepto_core::topology::journals::JournalStep;
+
+use zepto_core::topology::history::HistoryStep;
+
 use zepto_core::version::Version;
 use zepto_journal::Grain;
 use zepto_shard::ShardCommand;
@@ -59,13 +60,19 @@ impl World {
             return;
         }
         if !self.log.placement().journals.has_history {
-            return self.propose(Command::Journal(Box::new(JournalStep::History)));
+            return self.propose(HistoryStep::On.into());
         }
         let (shard, bytes) = (
             self.rng.below(self.plan.shards.into()) as u16,
             *self.rng.pick(&[0, 0, 0, 8_000, u64::MAX]),
         );
         send(&self.machines[node], shard, ShardCommand::EvictBeyond(bytes));
+        let restarting = self.log.placement().journals.history.restarting.first_key_value();
+        if let Some((&node, &(incarnation, _))) = restarting
+            && (self.healed || self.rng.chance(10_000))
+        {
+            self.propose(HistoryStep::Overdue(node, incarnation).into());
+        }
         if self.healed {
             self.discard(node, shard);
         }
@@ -83,8 +90,8 @@ impl World {
         }
         let losses = &self.log.placement().recovery.losses;
         if !holes.iter().all(|(id, _)| losses.iter().any(|loss| loss.partitions.contains(*id))) {
-            let step = JournalStep::Discard(machine.id, holes.iter().map(|(id, _)| *id).collect());
-            return self.propose(Command::Journal(Box::new(step)));
+            let step = HistoryStep::Discard(machine.id, holes.iter().map(|(id, _)| *id).collect());
+            return self.propose(step.into());
         }
         self.trace().note(|| format!("node {} discards {holes:?}", node + 1));
         (self.lost_data, self.journals.levels.has_holes) = (true, true);

@@ -53,6 +53,8 @@ impl World {
             incarnation: self.machines[node].incarnation,
             interval: self.journal_plan().interval,
             reserve: RESERVE_BYTES,
+            history_bytes_max: u64::MAX,
+            scrub_bytes_per_s: 16 << 20,
             format: self.journal_plan().format(self.now()),
             grain: self.journal_plan().grain,
             names: Arc::new(|symbol| symbol.to_string()),
@@ -60,7 +62,10 @@ impl World {
     }
 
     fn replay(&mut self, node: usize) -> Result<(), JournalError> {
-        let stores = self.machines[node].begin_incarnation(&self.plan);
+        let mut stores = self.machines[node].begin_incarnation(&self.plan);
+        if self.log.placement().journals.has_history {
+            stores.iter_mut().for_each(|(store, _)| store.keep_history());
+        }
         self.journals.sites[node].disk.reopen();
         let (found, shards) = (self.read_folder(node), self.plan.shards);
         let starting = Starting { stores, replayed: None, opened: None, offer: None };

@@ -20,7 +20,7 @@ pub struct CopiesArgs {
     /// The number of copies, at most that of the nodes
     #[arg(value_parser = clap::value_parser!(u8).range(1..=COPIES_MAX as i64))]
     pub copies: u8,
-    /// Begin even if the ticks will not fit the memory of the nodes
+    /// Begin even if the ticks will not fit the nodes, and drop copies of history unchecked
     #[arg(long)]
     pub force: bool,
     /// The cluster
@@ -36,6 +36,7 @@ pub async fn copies(args: CopiesArgs) -> Result<(), Failure> {
     let CopiesArgs { copies, force, cluster } = args;
     if !force {
         check_room(&cluster, "copies", &[], Some(copies)).await?;
+        super::verify::before_fewer_copies(&cluster, copies).await?;
     }
     let index = cluster.operate("copies", Operation::Copies { copies }).await?;
     let sentence = match copies {

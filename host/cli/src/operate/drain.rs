@@ -29,7 +29,7 @@ Examples:
 Other nodes take over the partitions and copies while clients keep using them. `zepto-host rebalance
 plan --drain c` shows beforehand what will move. Exit code 0 means that the node is empty (with
 --no-wait: that the drain has started), 1 that it was not empty after --timeout; the drain then
-continues. A drain does not begin if the ticks will not fit the memory of the other nodes.")]
+continues. A drain does not begin if the ticks will not fit the other nodes.")]
 pub struct DrainArgs {
     /// Name of the node [default: the node at --at]
     pub node: Option<String>,
@@ -53,7 +53,7 @@ pub struct DrainArgs {
     /// How long to wait
     #[arg(long, value_name = "LENGTH", default_value = "60s", value_parser = parse_wait)]
     pub timeout: Duration,
-    /// Begin even if the ticks will not fit the memory of the nodes
+    /// Begin even if the ticks will not fit the nodes
     #[arg(long, conflicts_with = "cancel")]
     pub force: bool,
     /// The cluster

@@ -4,6 +4,7 @@
 mod copies;
 mod delete;
 mod drain;
+mod history;
 mod journal;
 mod losses;
 mod member;
@@ -28,6 +29,8 @@ use zepto_console::table::or_dash;
 pub use copies::{CopiesArgs, copies};
 pub use delete::{DeleteArgs, delete};
 pub use drain::{DrainArgs, drain};
+pub(crate) use history::history_line;
+pub use history::{HistoryArgs, history};
 pub(crate) use journal::journal_lines;
 pub use journal::{JournalArgs, journal};
 pub use losses::{LossesArgs, losses};

@@ -5,6 +5,7 @@ use crate::cluster::ClusterArgs;
 use crate::progress;
 use futures_util::future::join_all;
 use serde_json::json;
+use zepto_client::Client;
 use zepto_client::message::{MemberStatus, MissingTicks, Verification};
 use zepto_console::argument::show_time;
 use zepto_console::failure::Failure;
@@ -22,21 +23,7 @@ pub(super) async fn run(cluster: &ClusterArgs) -> Result<(), Failure> {
     if !cluster.explain(WHAT, client.has_journal().await)? {
         return Err(Failure::failed(&cluster.doing(WHAT), format!("the journal is {OFF}")));
     }
-    let bar = progress::bar(Some(0), progress::BYTES);
-    let verify = async |member: &MemberStatus| -> Found {
-        if member.state == MemberState::Dead {
-            return Err("it does not run; start it, or remove it from the cluster".into());
-        }
-        let mut shown = (0, 0);
-        let found = client.verify_journal(&member.address, |now| {
-            bar.set_length(bar.length().unwrap_or(shown.1) + now.bytes - shown.1);
-            bar.set_position(bar.position() + now.done_bytes - shown.0);
-            shown = (now.done_bytes, now.bytes);
-        });
-        found.await.map_err(|error| error.to_string())
-    };
-    let all = join_all(members.iter().map(verify)).await;
-    bar.finish_and_clear();
+    let all = verify_all(client, &members).await;
     let (mut nodes, mut text, mut unsound) = (Vec::new(), Vec::new(), Vec::new());
     for (MemberStatus { name, .. }, found) in members.iter().zip(&all) {
         let (journal, error) = (found.as_ref().ok(), found.as_ref().err());
@@ -56,6 +43,45 @@ pub(super) async fn run(cluster: &ClusterArgs) -> Result<(), Failure> {
     }
     let why = format!("the journal is damaged or was not checked on {}", unsound.join(", "));
     Err(Failure::failed(&cluster.doing(WHAT), why))
+}
+
+/// With history, has the running members mend each other before some copies are dropped.
+pub(super) async fn before_fewer_copies(cluster: &ClusterArgs, copies: u8) -> Result<(), Failure> {
+    let (client, mut status) = (cluster.client()?, cluster.status("copies").await?);
+    if copies >= status.copies || !cluster.explain("copies", client.has_history().await)? {
+        return Ok(());
+    }
+    status.members.retain(|member| member.state != MemberState::Dead && !member.suspect);
+    for (member, found) in status.members.iter().zip(verify_all(client, &status.members).await) {
+        if !found.is_ok_and(|found| found.errors.is_empty()) {
+            let why = format!(
+                "the history of node {} is damaged or was not checked, so the only sound copy \
+                 might go; see `zepto-host journal verify`, or add --force",
+                member.name
+            );
+            return Err(Failure::failed(&cluster.doing("copies"), why));
+        }
+    }
+    Ok(())
+}
+
+async fn verify_all(client: &Client, members: &[MemberStatus]) -> Vec<Found> {
+    let bar = progress::bar(Some(0), progress::BYTES);
+    let verify = async |member: &MemberStatus| -> Found {
+        if member.state == MemberState::Dead {
+            return Err("it does not run; start it, or remove it from the cluster".into());
+        }
+        let mut shown = (0, 0);
+        let found = client.verify_journal(&member.address, |now| {
+            bar.set_length(bar.length().unwrap_or(shown.1) + now.bytes - shown.1);
+            bar.set_position(bar.position() + now.done_bytes - shown.0);
+            shown = (now.done_bytes, now.bytes);
+        });
+        found.await.map_err(|error| error.to_string())
+    };
+    let all = join_all(members.iter().map(verify)).await;
+    bar.finish_and_clear();
+    all
 }
 
 fn is_sound(found: &Verification) -> bool {
@@ -79,11 +105,6 @@ fn lines(found: &Found) -> Vec<String> {
 }
 
 fn missing(one: &MissingTicks) -> String {
-    let symbols = one.symbols.iter().map(|(table, name)| match table {
-        0 => name.clone(),
-        _ => format!("{name} in table {table}"),
-    });
-    let symbols = Vec::from_iter(symbols.chain(one.has_more_symbols.then(|| "others".into())));
     let advice = match one.is_lost {
         true => {
             "no running copy had them; try `zepto-host journal restore` with the data directory of \
@@ -91,8 +112,18 @@ fn missing(one: &MissingTicks) -> String {
         }
         false => "another copy may have them; start all nodes",
     };
+    format!("lacks up to {}: {advice}", which(one))
+}
+
+/// The number, the symbols and the times of some ticks.
+pub(super) fn which(one: &MissingTicks) -> String {
+    let symbols = one.symbols.iter().map(|(table, name)| match table {
+        0 => name.clone(),
+        _ => format!("{name} in table {table}"),
+    });
+    let symbols = Vec::from_iter(symbols.chain(one.has_more_symbols.then(|| "others".into())));
     format!(
-        "lacks up to {} of {} from {} to {}: {advice}",
+        "{} of {} from {} to {}",
         counted(one.ticks, "tick"),
         symbols.join(", "),
         show_time(one.first_ns),

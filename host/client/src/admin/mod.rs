@@ -1,5 +1,5 @@
 //! What operators do: read the state of a cluster and what is wrong with it, change it, plan moves,
-//! make snapshots, switch the journal on, delete ticks, and deploy plugins.
+//! make snapshots, switch journal and history on, delete ticks, and deploy plugins.
 //!
 //! Any member accepts an operation and proposes it to the control log. The operation is done once
 //! the log has committed it. The cluster then moves partitions on its own.
@@ -24,6 +24,7 @@
 
 mod delete;
 mod drain;
+mod history;
 mod journal;
 mod offline;
 mod plan;
@@ -37,6 +38,7 @@ mod uploads;
 
 pub use crate::message::{Deleted, Operation};
 pub use delete::Symbols;
+pub use history::MemberHistory;
 pub use journal::MemberJournal;
 pub use offline::Offline;
 pub use plan::{Cost, Goal, Loads, Plan};

@@ -5,6 +5,7 @@ use crate::message::{
     Emptied, Gaps, JournalState, JournalStatus, MemberStatus, RestoreReport, SecondCluster, Status,
 };
 use jiff::Timestamp;
+use zepto_core::limits::SYMBOLS_MAX;
 use zepto_core::text;
 use zepto_core::topology::MemberState;
 
@@ -48,16 +49,20 @@ pub enum ProblemKind {
     FullDisk = 11,
     /// The disk of a node's journal has failed, so that node takes no ticks.
     FailedJournal = 12,
-    /// The node found damaged files in its journal when it started.
+    /// The node found damaged files in its journal when it started, or damaged history.
     DamagedJournal = 13,
     /// A member runs in another cluster, or another cluster has this node as a member.
     SecondCluster = 14,
     /// A hook of a member fails to upload snapshots.
     FailedUpload = 15,
+    /// The cluster has used over half of the names that symbols can have.
+    ManySymbols = 16,
+    /// Old ticks are not deleted until an operator has checked the clocks.
+    PausedRetention = 17,
 }
 
 impl ProblemKind {
-    fn of(self, text: Option<String>) -> Option<Problem> {
+    pub(super) fn of(self, text: Option<String>) -> Option<Problem> {
         text.map(|text| Problem { kind: self, text })
     }
 }
@@ -104,6 +109,18 @@ impl Problem {
              are intended, run `zepto-host member remove {node} --at {seed}`"
         );
         Self { kind: ProblemKind::SecondCluster, text }
+    }
+
+    /// Names are never freed, so the warning comes while as many are left as were ever used.
+    pub(super) fn of_symbols(status: &Status) -> Option<Self> {
+        ProblemKind::ManySymbols.of((status.symbols >= SYMBOLS_MAX / 2).then(|| {
+            format!(
+                "the cluster has used {} of its {} names for symbols, and deletions free none; \
+                 send new symbols to another cluster before they are refused",
+                text::count(status.symbols.into()),
+                text::count(SYMBOLS_MAX.into())
+            )
+        }))
     }
 
     /// Why the journal takes no ticks, if so.

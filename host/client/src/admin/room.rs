@@ -1,4 +1,4 @@
-//! Whether ticks fit the memory of the nodes: beforehand, and after ticks were refused.
+//! Whether ticks fit the nodes: beforehand, and after ticks were refused.
 
 use super::MemberJournal;
 use crate::message::Status;
@@ -11,7 +11,9 @@ use zepto_core::topology::{Member, Placement};
 use zepto_core::{NodeId, text};
 
 /// What helps if ticks do not fit.
-pub(super) const ADVICE: &str = "raise --memory, add a node, or set [retention]";
+pub(super) const ADVICE: &str = "raise --memory, add a node, or set [retention]; or keep old \
+    ticks on disk with `zepto-host history on`";
+const DISK_ADVICE: &str = "free disk space, add a node, or see `zepto-host history keep`";
 /// Time for owners to tell a replica about the ticks that they have refused for it.
 const TOLD_WITHIN: Duration = Duration::from_millis(100);
 
@@ -38,13 +40,15 @@ impl Shortage {
             return None;
         }
         let missing = sizes.missing(before, leaving, after.copies);
+        let (room, advice) =
+            if sizes.are_on_disk { ("disk", DISK_ADVICE) } else { ("memory", ADVICE) };
         let text = match missing {
             0 => format!(
-                "the ticks fit only with nodes whose memory is full, which then refuse new ticks: \
-                 {needs}; lower their weights, {ADVICE}"
+                "the ticks fit only with nodes whose {room} is full, which then refuse new ticks: \
+                 {needs}; lower their weights, {advice}"
             ),
             _ => format!(
-                "the ticks do not fit the memory of the nodes, by {}: {needs}; {ADVICE}",
+                "the ticks do not fit the {room} of the nodes, by {}: {needs}; {advice}",
                 text::bytes(missing)
             ),
         };
@@ -86,7 +90,8 @@ impl Client {
             Some((*id, Memory { used, limit, kept }, load.partitions))
         };
         let members = placement.members.iter().filter(|member| member.takes_part());
-        let mut sizes = Sizes::default();
+        let mut sizes =
+            Sizes { are_on_disk: self.has_history().await.unwrap_or(false), ..Sizes::default() };
         for (node, memory, partitions) in join_all(members.map(ask)).await.into_iter().flatten() {
             sizes.members.insert(node, memory);
             sizes.partitions.extend(partitions.iter().map(|load| (load.partition, load.bytes)));

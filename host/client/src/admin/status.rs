@@ -2,6 +2,7 @@
 
 use super::{Problem, ProblemKind, Uploads};
 use crate::ask::{TRY_PAUSES, answer, if_supported};
+use crate::message::HistoryStatus;
 use crate::message::{
     Emptied, Gaps, JournalStatus, MemberStatus, Request, Response, RestoreReport, Retention,
     SecondCluster, Status,
@@ -62,6 +63,8 @@ pub struct Report {
     pub commit: Option<String>,
     /// The snapshots that wait for their upload.
     pub uploads: Uploads,
+    /// The history of the member, without times; `None` if it runs an older program.
+    pub history: Option<HistoryStatus>,
 }
 
 impl Report {
@@ -86,16 +89,21 @@ impl Report {
         let none = JournalStatus::default();
         let problem = Problem::worst(&status, &gaps, restores, journal.as_ref().unwrap_or(&none));
         let uploads = Uploads::of_one(&status);
-        let problem = problem.or_else(|| uploads.problem());
-        Self { status, emptied, gaps, journal, problem, commit: None, uploads }
+        let problem =
+            problem.or_else(|| uploads.problem()).or_else(|| Problem::of_symbols(&status));
+        Self { status, emptied, gaps, journal, problem, commit: None, uploads, history: None }
     }
 
     /// Asks the other members for their uploads, for up to a second. Their failures go after any
     /// other problem.
     pub async fn add_uploads(&mut self, peers: &Peers) {
         self.uploads = Uploads::of_all(&self.status, peers).await;
-        let worse = self.problem.take().filter(|it| it.kind != ProblemKind::FailedUpload);
-        self.problem = worse.or_else(|| self.uploads.problem());
+        let worse = self
+            .problem
+            .take()
+            .filter(|it| !matches!(it.kind, ProblemKind::FailedUpload | ProblemKind::ManySymbols));
+        self.problem =
+            worse.or_else(|| self.uploads.problem()).or_else(|| Problem::of_symbols(&self.status));
     }
 
     /// Puts a second cluster, if there is one, before any other problem.
@@ -120,7 +128,7 @@ impl Report {
 }
 
 /// Several problems as one, of the kind of the first.
-fn joined(all: impl Iterator<Item = Problem>) -> Option<Problem> {
+pub(super) fn joined(all: impl Iterator<Item = Problem>) -> Option<Problem> {
     all.reduce(|first, next| Problem { text: format!("{first}; besides, {next}"), ..first })
 }
 
@@ -141,6 +149,7 @@ impl Client {
             report.commit = self.commit_of(&report.status).await;
         }
         report.add_uploads(&self.inner.peers).await;
+        report.add_history(self.history().await?);
         report.add_disks(&if_supported(self.recovery().await)?.unwrap_or_default().disks);
         if let Some(response) = if_supported(self.ask(Request::SecondCluster).await)? {
             let found = answer!(response, Response::SecondCluster(found) => found)?;

@@ -6,9 +6,9 @@
 //! also the jobs, from version 5 on the snapshots of ticks, from version 6 on whether the
 //! number of copies is still open, from version 10 on the return of ticks, from version 11 on
 //! journals and deletions, from version 12 on deploys and the state of the strategy, from version
-//! 15 on losses, disks and drains, from version 17 on the writers that must be alone, and from
-//! version 18 on holes and unfinished fills. From version 6 on, the first name may be empty: no
-//! symbol has its id.
+//! 15 on losses, disks and drains, from version 17 on the writers that must be alone, from
+//! version 18 on holes and unfinished fills, and from version 19 on history. From version 6 on, the
+//! first name may be empty: no symbol has its id.
 //! Clusters of version 1 use format 1, because their members may know no other. The format is
 //! stable, on disk and on the wire. A snapshot is not trusted more than a message: [`decode`]
 //! returns only a topology that obeys every rule.
@@ -120,6 +120,10 @@ fn extend_without_names(mut bytes: Vec<u8>, topology: &Topology) -> Result<Vec<u
     }
     if *version >= Version::CHUNKS {
         let both = (&placement.journals.holes, &placement.journals.unfinished);
+        bytes = postcard::to_extend(&both, bytes).map_err(malformed)?;
+    }
+    if *version >= Version::HISTORY {
+        let both = (placement.journals.has_history, &placement.journals.history);
         bytes = postcard::to_extend(&both, bytes).map_err(malformed)?;
     }
     Ok(bytes)
@@ -260,6 +264,9 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<Topology, SnapshotError> {
         let placement = &mut topology.placement;
         let journals = Arc::make_mut(&mut placement.journals);
         ((journals.holes, journals.unfinished), body) = take(body)?;
+        if version >= Version::HISTORY {
+            ((journals.has_history, journals.history), body) = take(body)?;
+        }
         placement.journals.check(placement).map_err(malformed)?;
     }
     let (count, mut body) = take::<u32>(body)?;

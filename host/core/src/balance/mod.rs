@@ -58,7 +58,8 @@ pub fn planned(placement: &Placement, me: NodeId, guide: &Guide<'_>) -> Vec<Assi
     }
     let is_mine = |change: &AssignmentChange| owner_of(placement, change.partition) == Some(me);
     let mut changes: Vec<AssignmentChange> = surplus_copies(placement).filter(is_mine).collect();
-    changes.extend(owner_moves(placement, guide.givers()).into_iter().filter(is_mine));
+    let is_due = |it: &AssignmentChange| is_mine(it) && !placement.stays_for_restart(it.partition);
+    changes.extend(owner_moves(placement, guide.givers()).into_iter().filter(is_due));
     if changes.is_empty() && (guide.jobs.is_some() || is_calm(placement)) {
         changes = copy_moves(placement, guide.givers()).into_iter().filter(is_mine).collect();
     }

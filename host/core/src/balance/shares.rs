@@ -117,7 +117,9 @@ pub(super) fn copy_moves(placement: &Placement, givers: Givers) -> Vec<Assignmen
     let quotas = copy_quotas(&candidates, &held, partitions);
     let pairs = || held.iter().zip(&quotas);
     let mut excess: Vec<usize> = pairs().map(|(held, quota)| held.saturating_sub(*quota)).collect();
-    let gives = members.iter().map(|member| givers.include(placement, member.id));
+    let gives = members
+        .iter()
+        .map(|it| givers.include(placement, it.id) && !placement.is_restarting(it.id));
     excess.iter_mut().zip(gives).for_each(|(excess, gives)| *excess *= usize::from(gives));
     let mut room: Vec<usize> = pairs().map(|(held, quota)| quota.saturating_sub(*held)).collect();
     let mut changes = Vec::new();

@@ -85,6 +85,12 @@ impl Version {
     pub fn has_chunks(self) -> bool {
         self >= Self::CHUNKS
     }
+
+    /// Whether the cluster can keep history.
+    #[must_use]
+    pub fn can_keep_history(self) -> bool {
+        self >= Self::HISTORY
+    }
 }
 
 impl Offer {

@@ -13,14 +13,6 @@ use std::sync::Arc;
 use zepto_abi::{Epoch, NodeId, PartitionId};
 
 impl Placement {
-    pub(crate) fn begin_history(&mut self) -> Result<(), Refused> {
-        if !self.journals.is_on() {
-            return Err(Refused::Invalid("history needs the journal; switch that on first".into()));
-        }
-        Arc::make_mut(&mut self.journals).has_history = true;
-        Ok(())
-    }
-
     /// Records the loss of cold ticks. Their sequences are never used again, so the partitions keep
     /// their base epochs.
     pub(crate) fn discard(
@@ -31,7 +23,7 @@ impl Placement {
     ) -> Result<(), Refused> {
         let exist =
             !partitions.is_empty() && partitions.iter().all(|id| self.assignment(id).is_some());
-        if !self.journals.has_history || !exist {
+        if !exist {
             return Err(Refused::Invalid("these partitions have no cold ticks".into()));
         }
         partitions.iter().for_each(|partition| self.note_shortened(epoch, partition));

@@ -5,6 +5,7 @@
 
 use super::copies::Tally;
 use super::event::Event;
+use super::history::HistoryStep;
 use super::journals::JournalStep;
 use super::{Assignment, Balancing, Command, Member, MemberState, Placement, Refused, Topology};
 use crate::defect::Defect;
@@ -82,11 +83,16 @@ impl Topology {
             return self.found(*cluster, *bits, *copies);
         }
         if let Command::Journal(step) = command
-            && let JournalStep::Create { cluster, bits, copies } = **step
+            && let JournalStep::Create { cluster, bits, copies }
+            | JournalStep::CreateWithHistory { cluster, bits, copies } = **step
         {
             let mut events = self.found(cluster, bits, copies)?;
             self.upgrade(Version::JOURNAL)?;
             events.extend(self.step_journal(epoch, &JournalStep::On)?);
+            if matches!(**step, JournalStep::CreateWithHistory { .. }) {
+                self.upgrade(Version::HISTORY)?;
+                self.placement.step_history(epoch, &HistoryStep::On)?;
+            }
             return Ok(events);
         }
         if placement.cluster == 0 {
@@ -296,6 +302,7 @@ impl Placement {
             events.push(Event::DataLost { node, partitions });
         }
         self.note_back(epoch, node);
+        self.end_restart(node);
         events.extend(self.resume_drain(node, incarnation)?);
         let may_exceed = |other| other == node && balancing == Balancing::Running;
         self.prefer_offered(epoch, may_exceed, &mut tally);
@@ -420,6 +427,7 @@ impl Placement {
         self.drained.remove(&node);
         self.forget_holder(node);
         self.forget_disk(node);
+        self.end_restart(node);
         let resumed = self.resume_without(epoch, node, &mut Tally::default());
         Ok([Event::Removed { name }].into_iter().chain(resumed).collect())
     }

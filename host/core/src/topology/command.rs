@@ -3,6 +3,7 @@
 use super::FeedPosition;
 use super::deletions::Deletion;
 use super::deploys::DeployStep;
+use super::history::HistoryStep;
 use super::jobs::{JobId, Obstacle, Plan};
 use super::journals::JournalStep;
 use super::returns::ReturnStep;
@@ -220,6 +221,12 @@ pub enum Balancing {
     Paused,
 }
 
+impl From<HistoryStep> for Command {
+    fn from(step: HistoryStep) -> Self {
+        Self::Journal(Box::new(JournalStep::History(step)))
+    }
+}
+
 impl Command {
     /// The first cluster version whose members can read this entry.
     pub fn since(&self) -> Version {
@@ -276,7 +283,9 @@ impl Command {
     /// Whether the entry sets the version of the cluster, and so may be newer than the cluster.
     pub fn sets_version(&self) -> bool {
         match self {
-            Self::Journal(step) => matches!(**step, JournalStep::Create { .. }),
+            Self::Journal(step) => {
+                matches!(**step, JournalStep::Create { .. } | JournalStep::CreateWithHistory { .. })
+            }
             other => matches!(other, Self::Upgrade { .. } | Self::CreateCluster { .. }),
         }
     }

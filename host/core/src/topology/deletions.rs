@@ -3,6 +3,7 @@
 //! A deletion names ticks below a sequence of each partition. So it has the same result whether a
 //! copy applies it at once, late, after a fill or twice, and it spares ticks that are loaded later.
 
+use super::Assignment;
 use super::{Event, Placement, Refused};
 use crate::limits::{DELETED_SYMBOLS_MAX, DELETION_WORDS_MAX, DELETIONS_KEPT_MAX, TABLES_MAX};
 pub use crate::selector::Selector;
@@ -40,6 +41,18 @@ impl Deletion {
     pub fn has(&self, partition: PartitionId, tick: &Tick) -> bool {
         self.selector.covers(tick)
             && self.sequences(partition).is_some_and(|deleted| deleted.contains(&tick.sequence))
+    }
+
+    /// Whether it deletes all ticks of an earlier one, since which no sequence was used again.
+    fn replaces(&self, (index, earlier): &(u64, Self), assignments: &[Assignment]) -> bool {
+        let Selector { table, last_ns, .. } = self.selector;
+        let up_to = |last_ns| Selector::new(table, None, 0..=last_ns);
+        self.selector == up_to(last_ns)
+            && earlier.selector == up_to(earlier.selector.last_ns.min(last_ns))
+            && earlier.cut.iter().all(|&(partition, end)| {
+                self.sequences(partition).is_some_and(|it| it.end >= end)
+                    && assignments[partition.0 as usize].base_epoch.0 <= *index
+            })
     }
 
     fn words(&self) -> usize {
@@ -124,6 +137,10 @@ impl Placement {
             return Err(Refused::Invalid(RETURNING.into()));
         }
         let deletions = Arc::make_mut(&mut self.deletions);
+        if self.journals.has_history {
+            // Otherwise daily sweeps would make the log forget all other deletions.
+            deletions.list.retain(|earlier| !deletion.replaces(earlier, &self.assignments));
+        }
         deletions.list.push_back((epoch.0, deletion.clone()));
         let mut words: usize = deletions.list.iter().map(|(_, one)| one.words()).sum();
         while deletions.list.len() > DELETIONS_KEPT_MAX || words > DELETION_WORDS_MAX {

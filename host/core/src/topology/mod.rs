@@ -13,6 +13,7 @@ pub mod deploys;
 mod drains;
 mod event;
 mod feeds;
+pub mod history;
 pub mod jobs;
 pub mod journals;
 pub mod restores;

@@ -1,6 +1,7 @@
 //! Reads pages and chunks for the readers of a store, on their threads.
 
-use crate::disk::{Disk, retry, unreadable};
+use crate::disk::{Disk, unreadable};
+use crate::names::stored;
 use crate::names::{Format, Kind, Stream};
 use crate::slices::slice::{Part, Slice};
 use crate::slices::unindexed::Unindexed;
@@ -48,6 +49,8 @@ pub(crate) struct ColdFiles {
     /// The files in which a reader has found damage.
     pub damaged: Mutex<BTreeSet<String>>,
     has_released: AtomicBool,
+    /// See [`Found::salvaged`](crate::Found). Its readers pass over damage, which it has reported.
+    salvaged: Option<BTreeSet<String>>,
     /// Wakes the checkpointer.
     pub wake: OnceLock<Box<dyn Fn() + Send + Sync>>,
 }
@@ -64,17 +67,21 @@ struct CopySlices {
 }
 
 impl ColdFiles {
-    pub fn new(disk: Arc<dyn Disk>, cache_bytes: u64) -> Arc<Self> {
+    pub fn new(
+        disk: Arc<dyn Disk>,
+        cache_bytes: u64,
+        salvaged: Option<BTreeSet<String>>,
+    ) -> Arc<Self> {
         let cache = Cached::with(cache_bytes, ByBytes, <_>::default(), DefaultLifecycle::default());
         let (held, damaged, has_released, wake) = Default::default();
-        Arc::new(Self { disk, cache: cache.into(), held, damaged, has_released, wake })
+        Arc::new(Self { disk, cache: cache.into(), held, damaged, has_released, salvaged, wake })
     }
 
     /// The slices of a copy in the catalog of a stream.
     pub fn slices(self: &Arc<Self>, stream: Stream, all: &[(u64, Slice)]) -> Arc<dyn Slices> {
         let mut held = self.held.locked();
         let slices = all.iter().map(|&(number, slice)| {
-            let name = stream.name(Kind::Rows(number, Format::Two));
+            let name = stored(self.salvaged.as_ref(), stream.name(Kind::Rows(number, Format::Two)));
             let file = held.get(&name).and_then(Weak::upgrade).unwrap_or_else(|| {
                 let file = Arc::new(File { name: name.clone(), all: self.clone() });
                 held.insert(name, Arc::downgrade(&file));
@@ -116,17 +123,15 @@ impl Drop for File {
 impl File {
     /// As much of a part as the file has.
     fn bytes(&self, slice: &Slice, part: Part) -> Result<Vec<u8>, ReadError> {
-        let offset = slice.offset.saturating_add(part.offset.into());
-        let read = || {
-            let file = self.all.disk.open(&self.name)?;
-            let mut bytes =
-                vec![0; file.size()?.saturating_sub(offset).min(part.length.into()) as usize];
-            file.read_at(&mut bytes, offset).map(|()| bytes)
-        };
-        retry(read).or_else(|error| match error.kind() {
-            NotFound => Ok(Vec::new()),
-            _ => Err(ReadError::Unreadable(unreadable(&self.name, error).to_string())),
-        })
+        let (offset, mut bytes) = (slice.offset.saturating_add(part.offset.into()), Vec::new());
+        self.all
+            .disk
+            .read_part(&self.name, (offset, part.length.into()), &mut bytes)
+            .map(|()| bytes)
+            .or_else(|error| match error.kind() {
+                NotFound => Ok(Vec::new()),
+                _ => Err(ReadError::Unreadable(unreadable(&self.name, error).to_string())),
+            })
     }
 
     /// The bytes of a part, if they are intact.
@@ -188,6 +193,10 @@ impl Slices for CopySlices {
         &self.bounds
     }
 
+    fn bytes(&self) -> u64 {
+        self.slices.iter().map(|it| it.1.bytes()).sum()
+    }
+
     fn open(&self, slice: usize, entry: Option<&Entry>) -> Result<Opened, ReadError> {
         let (file, slice) = &self.slices[slice];
         let (part, bounds) = entry
@@ -199,10 +208,13 @@ impl Slices for CopySlices {
             return Ok(opened);
         }
         let opened = match is_chunk {
-            true => file.chunk(slice, part)?,
-            false => file.page(slice, part)?.map(|entries| Opened::Page(entries.into())),
+            true => file.chunk(slice, part),
+            false => file.page(slice, part).map(|entries| Some(Opened::Page(entries?.into()))),
         };
-        let opened = opened.ok_or(ReadError::Damaged(bounds))?;
+        let opened = match opened {
+            Ok(None) | Err(_) if file.all.salvaged.is_some() => return Ok(Opened::Page([].into())),
+            opened => opened?.ok_or(ReadError::Damaged(bounds))?,
+        };
         // Once it is mended, the slice has the same addresses again.
         let has_hole =
             matches!(&opened, Opened::Page(entries) if entries.iter().any(|it| it.is_hole));

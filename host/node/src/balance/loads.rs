@@ -57,6 +57,12 @@ impl Balancer {
         sleep(Duration::from_millis(window_ms.min(WINDOW_MS_MAX).into())).await;
         let symbols = usize::from(symbols.min(SYMBOLS_MAX));
         let state = Arc::clone(self.log.state());
+        // With history, the disk limits what a node can hold.
+        let disk = self
+            .journal
+            .get()
+            .filter(|_| view.placement().journals.has_history)
+            .map(|it| it.space());
         let measured = tokio::task::spawn_blocking(move || {
             let seconds = begun.elapsed().as_secs_f64().max(0.001);
             let rate = |ticks: u64| (ticks as f64 / seconds).round() as u64;
@@ -68,7 +74,7 @@ impl Balancer {
                     partition,
                     ticks_per_s: rate(now.saturating_sub(before)),
                     ticks: load.ticks,
-                    bytes: load.bytes,
+                    bytes: if disk.is_some() { load.disk_bytes } else { load.bytes },
                     symbols: busiest
                         .map(|(table, symbol, new)| SymbolLoad {
                             table,
@@ -82,8 +88,12 @@ impl Balancer {
         });
         NodeLoad {
             partitions: measured.await.unwrap_or_default(),
-            used_bytes: self.shards.iter().map(|port| port.reader().counters().bytes).sum(),
-            capacity_bytes: self.store_limit_bytes,
+            used_bytes: disk.map_or_else(
+                || self.shards.iter().map(|port| port.reader().counters().bytes).sum(),
+                |it| it.used,
+            ),
+            capacity_bytes: disk
+                .map_or(self.store_limit_bytes, |it| it.used.saturating_add(it.spare).max(1)),
         }
     }
 

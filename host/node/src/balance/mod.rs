@@ -19,6 +19,7 @@ mod report;
 mod strategy;
 
 use crate::context::{Joined, Local};
+use crate::journal::NodeJournal;
 use crate::log::Log;
 use crate::shards::ShardPort;
 use crate::tasks::Tasks;
@@ -36,6 +37,7 @@ pub(crate) struct Balancer {
     log: Log,
     shards: Vec<ShardPort>,
     store_limit_bytes: u64,
+    journal: Arc<NodeJournal>,
     peers: Peers,
     env: Arc<dyn Env>,
     strategy: Option<Strategy>,
@@ -45,7 +47,12 @@ pub(crate) struct Balancer {
 
 impl Balancer {
     /// Starts the task that plans moves while this node leads the log.
-    pub fn start(local: &Local, joined: &Joined, tasks: &mut Tasks) -> Arc<Self> {
+    pub fn start(
+        local: &Local,
+        joined: &Joined,
+        journal: Arc<NodeJournal>,
+        tasks: &mut Tasks,
+    ) -> Arc<Self> {
         if let Some(plugins) = local.plugins.get() {
             strategy::offer_partitions(plugins, &joined.log);
         }
@@ -56,6 +63,7 @@ impl Balancer {
             log: joined.log.clone(),
             shards: joined.shards.clone(),
             store_limit_bytes: joined.store_limit_bytes,
+            journal,
             peers: local.peers.clone(),
             env: Arc::clone(&local.env),
             strategy: local.plugins.get().and_then(|all| Strategy::among(all)),

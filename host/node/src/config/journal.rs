@@ -33,7 +33,10 @@ impl Config {
 
     /// Whether a cluster that this node founds keeps journals.
     pub(crate) fn founds_with_journal(&self) -> bool {
-        self.journal.enabled.unwrap_or(!self.embedded && self.snapshots.restore != Return::Never)
+        self.journal.enabled.unwrap_or(
+            self.history.enabled == Some(true)
+                || !self.embedded && self.snapshots.restore != Return::Never,
+        )
     }
 
     pub(super) fn check_journal(&self) -> Result<(), ConfigError> {

@@ -4,11 +4,13 @@
 //! error that names it. `--print-config` prints the effective configuration as a file.
 
 mod cores;
+mod history;
 mod idle;
 mod journal;
 mod shards;
 
 pub use cores::CoreList;
+pub use history::HistoryConfig;
 pub use idle::IdleConfig;
 pub use journal::JournalConfig;
 
@@ -85,6 +87,8 @@ pub struct Config {
     pub retention: RetentionConfig,
     /// The journal, which keeps ticks on the disk.
     pub journal: JournalConfig,
+    /// Ticks beyond the memory.
+    pub history: HistoryConfig,
     /// Snapshots of the ticks.
     pub snapshots: SnapshotsConfig,
     /// What idle shard threads do.
@@ -195,6 +199,7 @@ impl Default for Config {
             heartbeat: HeartbeatConfig::default(),
             retention: RetentionConfig::default(),
             journal: JournalConfig::default(),
+            history: HistoryConfig::default(),
             snapshots: SnapshotsConfig::default(),
             idle: IdleConfig::default(),
             embedded: false,
@@ -311,6 +316,7 @@ impl Config {
         self.check_plugins()?;
         self.check_shards()?;
         self.check_journal()?;
+        self.check_history()?;
         let weight = self.weight.unwrap_or_default();
         value("weight", weight <= WEIGHT_MAX, || format!("0 to {WEIGHT_MAX}"))?;
         let bits = self.cluster.partition_bits;

@@ -29,7 +29,8 @@ impl NodeJournal {
         if let Some(first) = lost.first() {
             tracing::error!(
                 "another program has removed or replaced {} of the journal in {}, such as {first}; \
-                 the node writes their ticks again from memory; keep clean-up jobs away from there",
+                 the node writes their ticks again from memory or other copies; keep clean-up jobs \
+                 away from there",
                 text::counted(lost.len() as u64, "file"),
                 self.place.dir.display()
             );

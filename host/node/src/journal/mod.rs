@@ -16,17 +16,19 @@ mod report;
 mod restore;
 pub(crate) mod start;
 pub(crate) mod sync;
-mod verify;
+pub(crate) mod verify;
 pub(crate) mod watch;
 mod workers;
 
-use crate::config::Config;
+use crate::config::{Config, HistoryConfig};
 use crate::context::Local;
 use crate::log::Log;
 use place::Place;
 pub(crate) use place::{FolderGuard, in_memory_warning};
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
+use tokio::time::Instant;
 use workers::Workers;
 use zepto_control::ControlLog;
 use zepto_core::Incarnation;
@@ -37,6 +39,9 @@ use zepto_protocol::message::{JournalCounters, JournalState, JournalStatus};
 /// Free bytes of the disk below which ticks are refused. They are for the ticks that are on their
 /// way, for a checkpoint, and for the control log.
 pub(crate) const RESERVE: u64 = 128 << 20;
+/// How fast the files are read without a request, by default.
+const SCRUB_BYTES_PER_S: u64 = 16 << 20;
+const LESS_HISTORY: &str = ", add a node, or delete old ticks with `zepto-host history keep`";
 
 /// The journal of this node, whether the cluster keeps journals or not.
 pub(crate) struct NodeJournal {
@@ -45,6 +50,9 @@ pub(crate) struct NodeJournal {
     incarnation: Incarnation,
     shards: u16,
     checkpoint_bytes: u64,
+    history: HistoryConfig,
+    /// When all files were last read.
+    verified: Mutex<Option<Instant>>,
     journal: OnceLock<Journal>,
     /// Why a journal that was switched on could not begin.
     unbegun: OnceLock<String>,
@@ -62,6 +70,8 @@ impl NodeJournal {
             incarnation: local.incarnation,
             shards: config.shard_count(),
             checkpoint_bytes: config.journal.checkpoint_bytes.0,
+            history: config.history.clone(),
+            verified: Mutex::default(),
             journal: OnceLock::new(),
             unbegun: OnceLock::new(),
             replayed_ticks: AtomicU64::new(0),
@@ -79,10 +89,17 @@ impl NodeJournal {
             incarnation: self.incarnation,
             interval: self.checkpoint_bytes / u64::from(self.shards),
             reserve: RESERVE,
+            history_bytes_max: self.history.max_bytes.map_or(u64::MAX, |it| it.0),
+            scrub_bytes_per_s: self.history.bytes_per_s.map_or(SCRUB_BYTES_PER_S, |it| it.0),
             format: Format::of(state.version()),
             grain: Grain::default(),
             names: Arc::new(move |symbol| state.symbol_name(symbol).unwrap_or_default()),
         }
+    }
+
+    /// The journal, once it has begun.
+    pub fn get(&self) -> Option<&Journal> {
+        self.journal.get()
     }
 
     /// Once the start has locked the folder, it stays locked as long as this lives.
@@ -115,10 +132,18 @@ impl NodeJournal {
         let (journal, dir) = (self.journal.get(), self.place.dir.display().to_string());
         let (state, problem) = match self.failure() {
             Some(why) => (JournalState::Failed, Some(why)),
+            None if journal.is_some_and(|it| it.is_full() && it.is_at_limit()) => {
+                let text = format!(
+                    "the history in {dir} is full: it has reached `max_bytes` under [history], so \
+                     ticks are refused; raise that{LESS_HISTORY}"
+                );
+                (JournalState::Full, Some(text))
+            }
             None if journal.is_some_and(Journal::is_full) => {
+                let or = if journal.is_some_and(Journal::has_history) { LESS_HISTORY } else { "" };
                 let text = format!(
                     "the disk of the journal in {dir} has less than {} free, so ticks are refused; \
-                     free space there",
+                     free space there{or}",
                     Size(RESERVE)
                 );
                 (JournalState::Full, Some(text))

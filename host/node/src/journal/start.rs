@@ -85,6 +85,10 @@ impl NodeJournal {
         let (begun, wall_ns) = (Instant::now(), local.env.wall_ns());
         let replays = (0..).zip(open_stores(config, bits)?).map(|(shard, mut store)| {
             let (this, found) = (Arc::clone(self), Arc::clone(&found));
+            if log.state().view().placement().journals.has_history {
+                // The manifest may be from before, and retention must not run in the replay.
+                store.0.keep_history();
+            }
             apart(failure, move || {
                 let recovered = found.replay((shard, this.shards), &mut store.0, wall_ns);
                 Ok((store, recovered.map_err(|error| this.place.refusal(&error))?))

@@ -3,47 +3,72 @@
 use super::NodeJournal;
 use crate::context::Joined;
 use crate::refusal::refused;
+use futures_util::future::join_all;
 use std::collections::BTreeMap;
+use tokio::time::Instant;
 use zepto_control::ControlLog;
 use zepto_core::hash::partition_of;
+use zepto_core::lock::Lock;
 use zepto_core::{PartitionId, Refusal};
 use zepto_journal::{Findings, Journal, Pace};
 use zepto_protocol::message::{MissingTicks, Verification};
 use zepto_rpc::HandlerError;
+use zepto_shard::ShardCommand;
 use zepto_store::cold::Bounds;
 
 /// Seconds until the first reading, and between two. A start does not read every byte.
 const FIRST_AFTER_S: u64 = 600;
 const EVERY_S: u64 = 24 * 3_600;
+const WITH_HISTORY_EVERY_S: u64 = 7 * EVERY_S;
 /// Seconds after which the ticks of a quiet log go into a checkpoint.
 const CHECKPOINT_EVERY_S: u64 = 600;
 /// Groups of missing ticks in an answer, and symbols of each.
 const GROUPS_MAX: usize = 100;
 const SYMBOLS_MAX: usize = 16;
+const UNMENDED: &str = "queries of damaged ticks fail until another copy has mended them, or \
+    `zepto-host history discard` has given them up";
+
+type Holes = Vec<(PartitionId, Bounds)>;
 
 /// Decides when files are read without a request, and when quiet logs are emptied.
 #[derive(Default)]
 pub(super) struct Schedule {
     copies: u8,
+    was_reading: bool,
 }
 
 impl Schedule {
     /// Call it every second. With fewer copies, a file may have become the only one with its ticks.
-    pub fn step(&mut self, journal: &Journal, second: u64, copies: u8) {
+    pub fn step(&mut self, (own, journal): (&NodeJournal, &Journal), second: u64, copies: u8) {
+        let is_reading = journal.findings().pace.is_some();
+        if core::mem::replace(&mut self.was_reading, is_reading) && !is_reading {
+            *own.verified.locked() = Some(Instant::now());
+        }
+        let every_s = if journal.has_history() { WITH_HISTORY_EVERY_S } else { EVERY_S };
         if (second + 1).is_multiple_of(CHECKPOINT_EVERY_S) {
             journal.empty_logs()();
         }
         if core::mem::replace(&mut self.copies, copies) > copies {
             journal.scrub(Pace::Fast);
-        } else if second % EVERY_S == FIRST_AFTER_S && journal.findings().pace.is_none() {
+        } else if second % every_s == FIRST_AFTER_S && !is_reading {
+            self.was_reading = true;
             journal.scrub(Pace::Slow);
         }
     }
 }
 
 impl NodeJournal {
+    /// Seconds since all files were read.
+    pub fn verified_s(&self) -> Option<u64> {
+        self.verified.locked().map(|at| at.elapsed().as_secs())
+    }
+
     /// Answers [`Request::Verify`](zepto_protocol::message::Request::Verify).
-    pub fn verify(&self, joined: &Joined, begins: bool) -> Result<Verification, HandlerError> {
+    pub async fn verify(
+        &self,
+        joined: &Joined,
+        begins: bool,
+    ) -> Result<Verification, HandlerError> {
         if let Some(why) = self.failure() {
             return Err(refused(Refusal::LimitReached, &why));
         }
@@ -52,10 +77,27 @@ impl NodeJournal {
         if begins {
             journal.scrub(Pace::Fast);
         }
-        let Findings {
-            pace, done_bytes, bytes, mut damaged, mut errors, holes, mut given_up, ..
-        } = journal.findings();
+        // In this order, because damage shows in one after the other.
+        let pace = journal.findings().pace;
         let (is_rewriting, has_room) = (journal.is_rewriting(), !journal.lacks_room());
+        let Findings {
+            done_bytes,
+            bytes,
+            mut damaged,
+            mut errors,
+            holes,
+            cold_holes,
+            mut given_up,
+            ..
+        } = journal.findings();
+        let is_mending = is_rewriting || !unmended(joined, &cold_holes).await;
+        if pace.is_none() && bytes > 0 {
+            *self.verified.locked() = Some(Instant::now());
+        }
+        if !cold_holes.is_empty() {
+            errors.extend(damaged.drain(..).map(|name| format!("{name} is damaged")));
+            errors.push(UNMENDED.into());
+        }
         if is_rewriting && !has_room {
             errors.extend(damaged.drain(..).map(|name| format!("{name} is damaged")));
             let why = "its disk has no room to write damaged files again; free space there";
@@ -65,24 +107,49 @@ impl NodeJournal {
         let view = joined.log.state().view();
         let losses = || view.placement().recovery.losses.iter();
         given_up.retain(|(id, _)| losses().any(|loss| loss.partitions.contains(*id)));
-        let mut groups = BTreeMap::<_, Bounds>::new();
-        for (is_lost, holes) in [(false, holes), (true, given_up)] {
-            for (partition, hole) in holes {
-                let group = groups.entry((partition, is_lost, hole.series));
-                group.and_modify(|group| group.merge(&hole)).or_insert(hole);
-            }
-        }
-        let listed = groups.iter().take(GROUPS_MAX);
+        let all_run = view.placement().members.iter().all(|member| member.takes_part());
+        let (missing_ticks, missing) =
+            missing(joined, [(false, holes), (true, given_up), (all_run, cold_holes)]);
         Ok(Verification {
-            is_running: pace.is_some() || is_rewriting && has_room,
+            is_running: pace.is_some() || is_mending && has_room,
             done_bytes,
             bytes,
             repaired: damaged,
             errors,
-            missing_ticks: groups.values().map(|group| group.ticks).sum(),
-            missing: listed.map(|(key, group)| describe(joined, key.0, group, key.1)).collect(),
+            missing_ticks,
+            missing,
         })
     }
+}
+
+/// Whether the shards have asked all running copies for some cold holes, in vain.
+pub(crate) async fn unmended(joined: &Joined, holes: &Holes) -> bool {
+    let asked = joined
+        .shards
+        .iter()
+        .filter(|_| !holes.is_empty())
+        .map(|port| port.ask(ShardCommand::Unmended));
+    let in_vain = Vec::from_iter(join_all(asked).await.into_iter().flatten().flatten());
+    holes.iter().all(|hole| in_vain.contains(hole))
+}
+
+/// The number of the ticks in holes that are lost or not, and the first of them.
+pub(crate) fn missing(
+    joined: &Joined,
+    all: impl IntoIterator<Item = (bool, Holes)>,
+) -> (u64, Vec<MissingTicks>) {
+    let mut groups = BTreeMap::<_, Bounds>::new();
+    for (is_lost, holes) in all {
+        for (partition, hole) in holes {
+            let group = groups.entry((partition, is_lost, hole.series));
+            group.and_modify(|group| group.merge(&hole)).or_insert(hole);
+        }
+    }
+    let listed = groups.iter().take(GROUPS_MAX);
+    (
+        groups.values().map(|group| group.ticks).sum(),
+        listed.map(|(key, group)| describe(joined, key.0, group, key.1)).collect(),
+    )
 }
 
 fn describe(joined: &Joined, partition: PartitionId, hole: &Bounds, is_lost: bool) -> MissingTicks {

@@ -59,7 +59,7 @@ pub(crate) async fn run(
             if stuck_looks >= STUCK_LOOKS_MAX && full.has_left() && has_to_end(&joined) {
                 journal.fail("its disk has no room even to hand the partitions over");
             }
-            schedule.step(&journal, look, state.view().placement().copies);
+            schedule.step((&own, &journal), look, state.view().placement().copies);
             // A disk that hangs gets one question at a time.
             looking.try_join_next();
             if looking.is_empty() {

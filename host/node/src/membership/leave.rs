@@ -14,7 +14,7 @@ use tokio::time::Instant;
 use zepto_control::raft::{Peer, PeerRole};
 use zepto_control::{Command, ControlLog, Outcome};
 use zepto_core::controllers::leave::{Effect, Inputs, Leave};
-use zepto_core::departure::{Departure, departure};
+use zepto_core::departure::{Departure, departure, has_next_owner};
 use zepto_core::detect::Opinion;
 use zepto_core::partitions::Partitions;
 use zepto_core::topology::{Member, MemberState};
@@ -61,6 +61,8 @@ pub struct Abandoned {
 pub enum Cause {
     /// No other node stays: all others are stopping, too, or are dead.
     Alone,
+    /// Another node would first need all their history.
+    History,
     /// The time limit was reached.
     TimeUp,
     /// The caller ended the wait.
@@ -81,7 +83,7 @@ impl Abandoned {
 
     /// Whether the node has done all that it could, and its stop is no failure.
     pub fn is_orderly(&self) -> bool {
-        matches!(self.why, Cause::Alone | Cause::NoRoom) && !self.is_refused
+        matches!(self.why, Cause::Alone | Cause::NoRoom | Cause::History) && !self.is_refused
     }
 }
 
@@ -89,6 +91,7 @@ impl fmt::Display for Abandoned {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let why = match self.why {
             Cause::Alone => "no other node is running",
+            Cause::History => "no other node has their history (`zepto-host drain` moves it)",
             Cause::TimeUp => "the time limit was reached (--stop-timeout)",
             Cause::Interrupted => "a second signal ended the wait",
             Cause::Leaderless => "the control log has no leader",
@@ -132,6 +135,11 @@ impl Leaver<'_> {
         let (partitions, why) = match self.departure() {
             Departure::Free => return None,
             Departure::Holds(partitions) => (partitions, why),
+            Departure::Last(partitions)
+                if has_next_owner(self.joined.log.state().view().placement(), self.joined.node) =>
+            {
+                (partitions, Cause::History)
+            }
             Departure::Last(partitions) => (partitions, Cause::Alone),
         };
         Some(Abandoned {

@@ -135,7 +135,7 @@ async fn enter_with(
     if founds {
         let cluster = random_128();
         starting.check_cluster(journal, cluster)?;
-        bootstrap(config, &log, cluster).await?;
+        bootstrap(config, &log, cluster, older.as_ref().is_some_and(|it| !it.is_empty())).await?;
     }
     joining.founding.set_clustered();
     let request = request(config, local, known, log.id());
@@ -221,10 +221,23 @@ pub(crate) async fn activate_first(
 }
 
 /// Starts a new cluster, with this node as its only voter.
-async fn bootstrap(config: &Config, log: &Log, cluster: u128) -> Result<(), StartError> {
+async fn bootstrap(
+    config: &Config,
+    log: &Log,
+    cluster: u128,
+    has_older: bool,
+) -> Result<(), StartError> {
     log.bootstrap().await.map_err(|why| StartError::Log(why.to_string()))?;
     let (bits, copies) = (config.cluster.partition_bits, config.cluster.copies.unwrap_or(0));
+    if config.founds_with_history() && has_older {
+        tracing::warn!(
+            "some nodes run an older program; upgrade them, then run `zepto-host history on`"
+        );
+    }
     let command = match config.founds_with_journal() {
+        true if config.founds_with_history() && !has_older => {
+            Command::Journal(Box::new(JournalStep::CreateWithHistory { cluster, bits, copies }))
+        }
         true => Command::Journal(Box::new(JournalStep::Create { cluster, bits, copies })),
         false => Command::CreateCluster { cluster, bits, copies },
     };

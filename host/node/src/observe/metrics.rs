@@ -6,6 +6,7 @@
 //! compares both.
 
 pub(crate) mod format;
+mod history;
 mod jobs;
 mod journal;
 mod plugins;
@@ -89,6 +90,10 @@ impl Collector for Numbers {
             &mut page,
             state.and_then(|state| state.snapshots()).as_deref(),
             is_returning,
+        )?;
+        history::write(
+            &mut page,
+            &self.observer.history.get().map(|it| it.status()).unwrap_or_default(),
         )?;
         journal::write(
             &mut page,

@@ -15,6 +15,7 @@ use crate::config::Config;
 use crate::context::{Joined, Local};
 use crate::emptied::EmptiedPartitions;
 use crate::heartbeat::tally::HeartbeatTally;
+use crate::history::History;
 use crate::journal::NodeJournal;
 use crate::snapshots::{Backlog, Snapshots};
 use crate::tasks::Tasks;
@@ -54,6 +55,7 @@ pub(crate) struct Observer {
     /// Set once the node is a member.
     member: OnceLock<(Joined, Arc<Snapshots>)>,
     balancer: OnceLock<Arc<Balancer>>,
+    pub history: OnceLock<Arc<History>>,
 }
 
 impl Observer {
@@ -71,6 +73,7 @@ impl Observer {
             commit: config.commit.clone(),
             member: OnceLock::new(),
             balancer: OnceLock::new(),
+            history: OnceLock::new(),
         }
     }
 

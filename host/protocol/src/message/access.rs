@@ -2,6 +2,7 @@
 //!
 //! No `match` here has a default arm, so a new request must be given its group.
 
+use super::HistoryRequest;
 use super::{DeployRequest, LanePurpose, PluginRequest, Request, SnapshotRequest};
 
 /// The group of callers that a request is meant for. Nodes do not enforce it: every caller that has
@@ -41,6 +42,7 @@ impl Request {
             | Self::Emptied
             | Self::Retention
             | Self::Journal
+            | Self::History(HistoryRequest::Status { .. })
             | Self::FeedPositions
             | Self::Writers
             | Self::Balance
@@ -59,6 +61,7 @@ impl Request {
             | Self::Deploy(DeployRequest::Upload { .. } | DeployRequest::Begin { .. })
             | Self::DecideAlone { .. }
             | Self::Verify { .. }
+            | Self::History(HistoryRequest::Keep { .. } | HistoryRequest::Discard { .. })
             | Self::MakePlan { .. }
             | Self::Plugin(PluginRequest::Reload { .. } | PluginRequest::Confirm) => {
                 Access::Operate
@@ -73,6 +76,7 @@ impl Request {
             | Self::SyncNode { .. }
             | Self::Cut(_)
             | Self::Fetch(_)
+            | Self::History(HistoryRequest::Tables(_))
             | Self::NoteSecondCluster(_)
             | Self::Deploy(DeployRequest::Fetch { .. })
             | Self::Contents(_) => Access::Peer,

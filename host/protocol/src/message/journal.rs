@@ -82,11 +82,11 @@ pub struct Verification {
     pub done_bytes: u64,
     /// The bytes of its files; zero if it has not begun since its start.
     pub bytes: u64,
-    /// The first files that were damaged, and that it writes again from memory.
+    /// The first files that were damaged, and that it writes again.
     pub repaired: Vec<String>,
     /// Why it could not check or replace files.
     pub errors: Vec<String>,
-    /// The ticks of chunks that its start has found damaged, and that no other copy has given it.
+    /// The ticks of damaged chunks that no other copy has given it.
     pub missing_ticks: u64,
     /// The first of them.
     pub missing: Vec<MissingTicks>,

@@ -8,6 +8,7 @@
 
 mod access;
 mod encoding;
+mod history;
 mod jobs;
 mod journal;
 mod operation;
@@ -20,6 +21,7 @@ mod status;
 
 pub use access::Access;
 pub use encoding::{MessageError, VERSION, decode, encode};
+pub use history::{HistoryAnswer, HistoryRequest, HistoryStatus, Keep, OldTicks};
 pub use jobs::{
     JobReport, JobsReport, MoveReport, NamedMove, NamedPlan, NodeLoad, Outlook, PartitionLoad,
     SenderReport, SymbolLoad, Waiting,
@@ -219,6 +221,8 @@ pub enum Request {
     },
     /// Ticks for another copy of a partition.
     Fetch(Fetch),
+    /// A request about history.
+    History(HistoryRequest),
 }
 
 impl Request {
@@ -229,6 +233,7 @@ impl Request {
             Self::FeedPositions | Self::KeepFeedPosition(_) => Version::FEED_POSITIONS,
             Self::Writers | Self::Writer(..) => Version::WRITERS,
             Self::Verify { .. } | Self::Fetch(_) => Version::CHUNKS,
+            Self::History(_) => Version::HISTORY,
             Self::Balance => Version::BALANCING,
             Self::Jobs { .. }
             | Self::Copies
@@ -445,6 +450,8 @@ pub enum Response {
     Verification(Box<Verification>),
     /// To [`Request::Fetch`].
     Fetched(Result<Page, NoPage>),
+    /// To [`Request::History`].
+    History(HistoryAnswer),
 }
 
 /// A command of an operator about plugins.

@@ -119,6 +119,8 @@ pub enum Operation {
         /// Its data directory.
         dir: String,
     },
+    /// Makes the cluster keep history.
+    HistoryOn,
 }
 
 impl Operation {
@@ -140,6 +142,7 @@ impl Operation {
             Self::CreateSnapshot { .. } | Self::CancelSnapshot { .. } => Version::SNAPSHOTS,
             Self::Copies { .. } => Version::COPIES,
             Self::JournalOn => Version::JOURNAL,
+            Self::HistoryOn => Version::HISTORY,
             Self::ClearLosses { .. } | Self::NoteRestore | Self::NoteFork { .. } => Version::DISKS,
         }
     }

@@ -68,6 +68,8 @@ pub(crate) struct Fetcher {
     pub size: PageSize,
     /// The copies that wait for their turn, each with whether it is optional.
     queue: BTreeSet<(bool, PartitionId)>,
+    /// Those that wait for the next view, because a member with their ticks is restarting.
+    deferred: BTreeSet<PartitionId>,
     /// The block of the journal with the last stored ticks, and the steps in it.
     block: (u64, u32),
     node: NodeId,
@@ -102,6 +104,7 @@ impl Fetcher {
         self.checks.install(placement, ledger);
         self.node = me.node;
         self.patcher.hope();
+        ledger.unfetched.extend(core::mem::take(&mut self.deferred));
         self.mends.retain(|id, mend| placement.mending_since(*id) == Some(mend.report.since));
         let member = placement.member(me.node).filter(|it| it.incarnation == me.incarnation);
         let is_mine = |id: &_| member.is_some_and(|it| shard_of(*id, it.shards) == me.shard);
@@ -182,6 +185,12 @@ impl Fetcher {
         let mend = self.mends.get_mut(&partition).filter(|mend| !mend.is_done());
         let next = match &mend {
             Some(mend) => mend.next(placement),
+            None if matches!(transfer, Transfer::Ready)
+                && placement.defers_fill(partition, self.node) =>
+            {
+                self.deferred.insert(partition);
+                return None;
+            }
             None => Some(ledger.next_page(self.node, partition)?),
         };
         let fetched = match (&mut *transfer, next) {

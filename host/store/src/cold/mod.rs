@@ -1,8 +1,7 @@
 //! The ticks of a partition that have left the memory.
 //!
 //! A partition has one *border*. Its ticks from that sequence on are in memory. The earlier ones
-//! are
-//! *cold*: they are only in the slices of a checkpoint, which the journal reads for the store
+//! are *cold*: they are only in the slices of a checkpoint, which the journal reads for the store
 //! ([`Slices`]). Readers get the series and the border of a partition in one load, so they see each
 //! tick once.
 //!
@@ -29,6 +28,9 @@ use crate::{Mask, ReadError};
 pub trait Slices: Debug + Send + Sync {
     /// Their ticks, in order of sequence. No two ranges of sequences overlap.
     fn bounds(&self) -> &[Bounds];
+
+    /// Their bytes in files.
+    fn bytes(&self) -> u64;
 
     /// Reads what an entry of a slice stands for, or else the first page of its index.
     ///

@@ -54,7 +54,7 @@ where it is until nodes, weights, zones or pins change; `zepto-host pin` holds a
 pub struct ApplyArgs {
     /// A file that `rebalance plan --json` has written, or - for standard input
     pub plan: PathBuf,
-    /// Begin even if the ticks will not fit the memory of the nodes
+    /// Begin even if the ticks will not fit the nodes
     #[arg(long)]
     pub force: bool,
     /// The cluster
@@ -78,6 +78,7 @@ pub(super) async fn plan(args: &PlanArgs) -> Result<(), Failure> {
         object["fits"] = json!(shortage.as_ref().is_none_or(|shortage| !shortage.is_final));
         object["shortage"] = json!(shortage.map(|shortage| shortage.text));
         object["memory"] = memory_json(&forecast, &sizes);
+        object["on_disk"] = sizes.are_on_disk.into();
         return format::print(&format!("{object}\n"));
     }
     let (owners, copies) = (forecast.owners().count() as u64, forecast.copies().count() as u64);
@@ -182,7 +183,9 @@ fn shares(forecast: &Forecast, loads: Option<&Loads>, sizes: &Sizes) -> String {
         .count("THEN", |node| held(after, node.id))
         .right("TICKS/S", |node| rate(before, node.id))
         .right("THEN", |node| rate(after, node.id))
-        .right("MEMORY", |node| bytes(sizes.members.get(&node.id).map(|memory| memory.used)))
+        .right(if sizes.are_on_disk { "DISK" } else { "MEMORY" }, |node| {
+            bytes(sizes.members.get(&node.id).map(|memory| memory.used))
+        })
         .right("THEN", |node| bytes(sizes.used_after(forecast, node.id)))
         .right("LIMIT", |node| bytes(sizes.members.get(&node.id).map(|memory| memory.limit)))
         .text()

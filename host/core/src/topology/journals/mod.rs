@@ -6,9 +6,10 @@
 //! journal has. When a partition has no running copy, [`crate::recovery`] gives it to one of the
 //! eligible holders.
 
+use super::history::{History, HistoryStep};
 use super::{Event, Member, MemberState, Placement, Refused, Topology};
 use crate::limits::{IN_SYNC_MAX, LIVES_MAX};
-use crate::partitions::Partitions;
+
 use crate::recovery::holes::{HoledCopy, Holes, Mended};
 use crate::recovery::unfinished::Unfinished;
 use crate::version::Version;
@@ -37,6 +38,9 @@ pub struct Journals {
     /// Whether members evict ticks instead of dropping or refusing them.
     #[serde(skip)]
     pub has_history: bool,
+    /// All else about that. Snapshots of the log have both apart.
+    #[serde(skip)]
+    pub history: History,
 }
 
 /// What the journal of a starting node has.
@@ -132,10 +136,17 @@ pub enum JournalStep {
     },
     /// A node has mended copies as far as it could.
     Mended(Vec<Mended>),
-    /// Switches history on, for good.
-    History,
-    /// An operator gives up the cold ticks that a member has lost, and no other one has.
-    Discard(NodeId, Partitions),
+    /// Switches history on, or changes it.
+    History(HistoryStep),
+    /// The same as [`Self::Create`], with history.
+    CreateWithHistory {
+        /// The random id of the cluster.
+        cluster: u128,
+        /// The cluster has 2^bits partitions.
+        bits: u8,
+        /// Declared copies of every partition, or zero.
+        copies: u8,
+    },
 }
 
 impl JournalStep {
@@ -157,7 +168,7 @@ impl JournalStep {
         match self {
             Self::Create { .. } | Self::On | Self::Offer { .. } => Version::JOURNAL,
             Self::HoledOffer { .. } | Self::Mended(_) => Version::CHUNKS,
-            Self::History | Self::Discard(..) => Version::HISTORY,
+            Self::History(_) | Self::CreateWithHistory { .. } => Version::HISTORY,
         }
     }
 }
@@ -242,7 +253,9 @@ impl Topology {
     ) -> Result<Vec<Event>, Refused> {
         let placement = &mut self.placement;
         match step {
-            JournalStep::Create { .. } => Err(Refused::Bootstrapped),
+            JournalStep::Create { .. } | JournalStep::CreateWithHistory { .. } => {
+                Err(Refused::Bootstrapped)
+            }
             JournalStep::On if placement.journals.is_on() => Ok(Vec::new()),
             JournalStep::On => {
                 Arc::make_mut(&mut placement.journals).since = epoch.0;
@@ -255,10 +268,7 @@ impl Topology {
                 placement.take_offer((*node, *incarnation), offer, holed)
             }
             JournalStep::Mended(all) => Ok(placement.note_mended(epoch, all)),
-            JournalStep::History => placement.begin_history().map(|()| Vec::new()),
-            JournalStep::Discard(node, partitions) => {
-                placement.discard(epoch, *node, partitions).map(|()| Vec::new())
-            }
+            JournalStep::History(step) => placement.step_history(epoch, step),
         }
     }
 

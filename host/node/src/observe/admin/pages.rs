@@ -74,6 +74,7 @@ async fn status(State(observer): State<Arc<Observer>>) -> Response {
     let mut report = Report::with_journal(status, emptied, gaps, &restores, journal);
     report.commit.clone_from(&observer.commit);
     report.add_uploads(&observer.local.peers).await;
+    report.add_history(observer.history.get().map(|it| it.status()));
     report.add_disks(&joined.log.state().view().placement().reported_disks());
     report.add_second_cluster(observer.second_cluster.get());
     match serde_json::to_string(&report) {

@@ -17,7 +17,7 @@ pub(super) fn write(
     page.gauge("zepto_journal_state", help, by("state", states))?;
     let help = "Damaged files that the node found in its journal when it started";
     page.gauge("zepto_journal_damaged_files", help, plain(journal.damage.len() as f64))?;
-    let help = "Damaged files that the node found while it ran, and writes again from memory";
+    let help = "Damaged files that the node found while it ran, and writes again";
     page.gauge("zepto_journal_repaired_files", help, plain(repairs as f64))?;
     let help = "The format of the checkpoints; 1 until they are converted, and 0 without a journal";
     page.gauge("zepto_journal_format", help, plain(f64::from(format)))?;

@@ -1,0 +1,180 @@
+//! History: switching it on, how much the members have, and how long it is kept.
+
+use super::{Operation, Problem, ProblemKind, Report};
+use crate::ask::{answer, if_supported};
+use crate::message::{
+    HistoryAnswer, HistoryRequest, HistoryStatus, MemberStatus, MissingTicks, OldTicks, Request,
+    Response,
+};
+use crate::{Client, ClientError};
+use core::time::Duration;
+use futures_util::future::join_all;
+use zepto_core::text;
+use zepto_core::topology::MemberState;
+use zepto_core::version::Version;
+
+/// Time between two questions whether the members have begun their history.
+const POLL_EVERY: Duration = Duration::from_millis(100);
+/// Time for a member to tell its history.
+const STATUS_WITHIN: Duration = Duration::from_secs(10);
+
+/// The history of one member.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct MemberHistory {
+    /// The member.
+    pub member: MemberStatus,
+    /// Its history, or why that is unknown.
+    pub history: Result<HistoryStatus, ClientError>,
+}
+
+impl Client {
+    /// The history of any member, without times; `None` if that member runs an older program.
+    pub async fn history(&self) -> Result<Option<HistoryStatus>, ClientError> {
+        if_supported(self.history_status(false).await)
+    }
+
+    /// Whether the cluster keeps history.
+    pub async fn has_history(&self) -> Result<bool, ClientError> {
+        Ok(self.history().await?.is_some_and(|history| history.is_on))
+    }
+
+    async fn history_status(&self, has_times: bool) -> Result<HistoryStatus, ClientError> {
+        let response = self.ask(Request::History(HistoryRequest::Status { has_times })).await?;
+        answer!(response, Response::History(HistoryAnswer::Status(status)) => *status)
+    }
+
+    /// The histories of all members. To find their times takes longer.
+    pub async fn histories(&self, has_times: bool) -> Result<Vec<MemberHistory>, ClientError> {
+        let ask = async |member: MemberStatus| MemberHistory {
+            history: match member.state {
+                MemberState::Dead => Err(ClientError::Failed("it does not run".into())),
+                _ => self.at(&member.address).within(STATUS_WITHIN).history_status(has_times).await,
+            },
+            member,
+        };
+        Ok(join_all(self.status(self.timeout).await?.members.into_iter().map(ask)).await)
+    }
+
+    /// Makes the cluster keep history, for good: `[retention]` then drops no tick any more. Returns
+    /// the index of the entry in the control log.
+    ///
+    /// # Errors
+    /// As for [`Client::operate`]. It is refused without a journal, and while a node runs an older
+    /// program.
+    pub async fn switch_history_on(&self) -> Result<u64, ClientError> {
+        self.allow_time_for(Version::HISTORY).await?;
+        self.operate(Operation::HistoryOn, self.timeout).await
+    }
+
+    /// Waits until all members that are not dead have begun their history. Give it a timeout.
+    ///
+    /// # Errors
+    /// As for [`Client::wait_for_journals`].
+    pub async fn wait_for_histories(&self) -> Result<(), ClientError> {
+        let is_late = |it: &MemberHistory| {
+            it.member.state != MemberState::Dead
+                && !it.history.as_ref().is_ok_and(|it| it.has_begun)
+        };
+        while self.histories(false).await?.iter().any(is_late) {
+            self.wait_for_journals(|_| ()).await?;
+            tokio::time::sleep(POLL_EVERY).await;
+        }
+        Ok(())
+    }
+
+    /// Counts what [`Client::keep_history`] would delete now.
+    ///
+    /// # Errors
+    /// A partition is offline, or a member does not answer.
+    pub async fn count_old_ticks(
+        &self,
+        table: Option<u16>,
+        age: Option<Duration>,
+    ) -> Result<Vec<OldTicks>, ClientError> {
+        self.ask_keep(table, age, true).await
+    }
+
+    /// Keeps ticks up to an age by event time, or forever, and deletes older ones now and from now
+    /// on. Without a table, that holds for all tables that have no age of their own.
+    ///
+    /// # Errors
+    /// As for [`Client::delete`]. It is refused without history.
+    pub async fn keep_history(
+        &self,
+        table: Option<u16>,
+        age: Option<Duration>,
+    ) -> Result<Vec<OldTicks>, ClientError> {
+        self.ask_keep(table, age, false).await
+    }
+
+    async fn ask_keep(
+        &self,
+        table: Option<u16>,
+        age: Option<Duration>,
+        is_dry: bool,
+    ) -> Result<Vec<OldTicks>, ClientError> {
+        self.allow_time_for(Version::HISTORY).await?;
+        let age_ns = age.map(|age| age.as_nanos().try_into().unwrap_or(u64::MAX));
+        let response =
+            self.ask(Request::History(HistoryRequest::Keep { table, age_ns, is_dry })).await?;
+        answer!(response, Response::History(HistoryAnswer::Keep(old)) => old)
+    }
+
+    /// Gives up the damaged ticks of the member at an address that no copy has, unless it `is_dry`.
+    /// Returns their number at most, and the first of them. The cluster records their loss.
+    ///
+    /// # Errors
+    /// A member that may have them does not run.
+    pub async fn discard_damaged(
+        &self,
+        address: &str,
+        is_dry: bool,
+    ) -> Result<(u64, Vec<MissingTicks>), ClientError> {
+        let response =
+            self.at(address).ask(Request::History(HistoryRequest::Discard { is_dry })).await?;
+        answer!(response, Response::History(HistoryAnswer::Discard(ticks, first)) => (ticks, first))
+    }
+}
+
+impl Report {
+    /// Adds the history of the member. What is wrong with it goes after any other problem.
+    pub fn add_history(&mut self, history: Option<HistoryStatus>) {
+        let Some(history) = history else { return };
+        if let Some(short) =
+            self.problem.as_mut().filter(|it| it.kind == ProblemKind::ShortOfCopies)
+            && let Some(name) = history.restarting.first()
+        {
+            short.text += &format!(
+                "; they wait some minutes for the restart of node {name}, unless you run \
+                 `zepto-host member remove {name}`"
+            );
+        }
+        self.problem = super::status::joined(
+            self.problem.take().into_iter().chain(Problem::of_history(&history)),
+        );
+        self.history = Some(history);
+    }
+}
+
+impl Problem {
+    /// What is wrong with the history of a member.
+    pub fn of_history(history: &HistoryStatus) -> impl Iterator<Item = Self> + use<> {
+        let damaged = (history.damaged_ticks > 0).then(|| {
+            format!(
+                "the disk of this node has damaged up to {}, and queries of their times fail until \
+                 another copy has mended them; `zepto-host journal verify` names them",
+                text::counted(history.damaged_ticks, "tick")
+            )
+        });
+        let paused = history.keep.is_paused(history.now_ns).then(|| {
+            "old ticks are not deleted, because the clock of this node is over seven days from the \
+             last sweep; check the clocks, then repeat `zepto-host history keep`"
+                .into()
+        });
+        ProblemKind::DamagedJournal
+            .of(damaged)
+            .into_iter()
+            .chain(ProblemKind::PausedRetention.of(paused))
+    }
+}

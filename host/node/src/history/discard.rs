@@ -1,0 +1,69 @@
+//! Gives up the damaged ticks that no copy has, so that their times can be read again.
+
+use super::History;
+use crate::journal::sync::{AGAIN_AFTER, left};
+use crate::journal::verify::{missing, unmended};
+use crate::refusal::{catch_up, refused};
+use tokio::time::{Instant, sleep};
+use zepto_control::ControlLog;
+use zepto_core::Refusal;
+use zepto_core::topology::Member;
+use zepto_core::topology::history::HistoryStep;
+use zepto_protocol::message::HistoryAnswer;
+use zepto_rpc::HandlerError;
+use zepto_shard::ShardCommand;
+
+impl History {
+    /// The log records the loss before the journal forgets it.
+    pub(super) async fn discard(
+        &self,
+        is_dry: bool,
+        until: Instant,
+    ) -> Result<HistoryAnswer, HandlerError> {
+        let (joined, holes) = (&self.joined, || {
+            self.journal.get().map(|it| it.findings().cold_holes).unwrap_or_default()
+        });
+        let lost = loop {
+            catch_up(&joined.log, left(until)).await?;
+            let (view, all) = (joined.log.state().view(), holes());
+            if let Some(Member { name, .. }) =
+                view.placement().members.iter().find(|it| !it.takes_part() && !all.is_empty())
+            {
+                return Err(refused(
+                    Refusal::Malformed,
+                    &format!("node {name} may have the damaged ticks; start it, or remove it"),
+                ));
+            }
+            if unmended(joined, &all).await {
+                break all;
+            }
+            if left(until) <= AGAIN_AFTER {
+                return Err(refused(
+                    Refusal::NotReady,
+                    "it still asks other nodes for its damaged ticks; try again",
+                ));
+            }
+            sleep(AGAIN_AFTER).await;
+        };
+        if !is_dry && !lost.is_empty() {
+            self.propose(
+                HistoryStep::Discard(joined.node, lost.iter().map(|it| it.0).collect()),
+                until,
+            )
+            .await?;
+            for port in &joined.shards {
+                port.send(ShardCommand::Discard(lost.clone()));
+            }
+            while holes().iter().any(|hole| lost.contains(hole)) {
+                if left(until) <= AGAIN_AFTER {
+                    return Err(HandlerError::Unknown(
+                        "its journal has not written a checkpoint yet; try again".into(),
+                    ));
+                }
+                sleep(AGAIN_AFTER).await;
+            }
+        }
+        let (ticks, first) = missing(joined, [(true, lost)]);
+        Ok(HistoryAnswer::Discard(ticks, first))
+    }
+}

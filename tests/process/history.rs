@@ -1,0 +1,268 @@
+//! Nodes that keep more ticks than their memory holds.
+
+use crate::journal::{assert_summary, crash};
+use rustix::process::Signal;
+use serde_json::Value;
+use zepto_core::time::DAY_NS;
+use zepto_tests::harness::site::Site;
+use zepto_tests::harness::{LONG, data};
+
+/// Several times what the memory of these nodes holds.
+const ROWS: u64 = 300_000;
+/// The empty table keeps the harness from adding its settings, so all others are the defaults.
+const SMALL: &str = "memory = \"4MiB\"\n[retention]\n";
+
+fn found(nodes: usize, config: &str, flags: &[&str]) -> Site {
+    let mut site = Site::new(nodes, false);
+    site.add_disks();
+    for node in &mut site.nodes {
+        node.config = format!("{SMALL}{config}");
+        node.more = ["--partition-bits=6"].iter().chain(flags).map(ToString::to_string).collect();
+    }
+    site.found();
+    site.wait_calm();
+    site
+}
+
+fn fill(site: &Site) -> Value {
+    let made = data::make(site.path(), ROWS);
+    site.feed(&made.file).wait(LONG).code(0);
+    made.expected
+}
+
+fn history(site: &Site) -> Value {
+    site.run(0, &["history", "status", "--json"]).code(0).json()["nodes"][0]["history"].take()
+}
+
+fn restart(site: &mut Site, node: usize) {
+    assert!(site.end([node], Signal::TERM));
+    site.start([node]);
+    site.wait_calm();
+}
+
+fn filled_ticks(site: &Site) -> u64 {
+    let of = |node| site.status(node).expect("a status")["shards"][0]["rows_filled"].as_u64();
+    site.running().into_iter().map(|node| of(node).expect("a number")).sum()
+}
+
+fn now_ns() -> u64 {
+    jiff::Timestamp::now().as_nanosecond() as u64
+}
+
+/// Feeds 1,000 ticks at each of these times.
+fn feed_at(site: &Site, table: &str, times: impl Iterator<Item = u64>) {
+    let file = site.path().join(format!("{}.csv", now_ns()));
+    data::write(
+        &file,
+        times.flat_map(|at| (0..1_000).map(move |it| (format!("S{}", it % 7), (at + it, 5, 1)))),
+    );
+    site.feed_with(&file, &["--table", table]).wait(LONG).code(0);
+}
+
+fn ticks(site: &Site, table: &str) -> usize {
+    site.run(0, &["export", "--table", table]).code(0).stdout.lines().count() - 1
+}
+
+#[test]
+fn new_cluster_keeps_more_than_its_memory() {
+    let mut site = found(1, "", &[]);
+    let expected = fill(&site);
+    let status = history(&site);
+    let [hot, cold] =
+        ["memory_ticks", "disk_ticks"].map(|key| status[key].as_u64().expect("ticks"));
+    assert!(hot + cold == ROWS && cold > hot, "{status}");
+    assert_eq!(status["oldest_ns"], data::START_NS);
+    let exported = site.run(0, &["export"]).code(0).stdout;
+    crash(&mut site);
+    assert_summary(&mut site, &expected);
+    site.nodes[0].more.push("--shards=2".into());
+    restart(&mut site, 0);
+    assert!(site.run(0, &["export"]).code(0).stdout == exported);
+    assert!(
+        !site.nodes[0]
+            .folder
+            .read_dir()
+            .is_ok_and(|mut it| it.any(|it| it.expect("an entry").path().is_dir())),
+        "a stop has written all history"
+    );
+    site.end([0], Signal::TERM);
+    let offline = site
+        .spawn(&["journal", "export", site.path().join("a").to_str().expect("a path")])
+        .wait(LONG)
+        .code(0)
+        .stdout;
+    let [offline, exported] =
+        [&offline, &exported].map(|it| std::collections::BTreeSet::from_iter(it.lines()));
+    assert!(offline == exported);
+}
+
+#[test]
+fn full_cluster_goes_on_once_history_is_switched_on() {
+    let mut site = found(2, "", &["--history=off"]);
+    let made = data::make(site.path(), ROWS);
+    site.feed(&made.file).wait(LONG).code(1).reports(&["history on"]);
+    site.run(0, &["history", "keep", "1d", "--yes"]).code(1).reports(&["history on"]);
+    site.run(1, &["history", "on"]).code(0);
+    site.feed(&made.file).wait(LONG).code(0);
+    crash(&mut site);
+    assert_summary(&mut site, &made.expected);
+}
+
+#[test]
+fn retention_is_replaced_only_by_an_explicit_age() {
+    let mut site = found(1, "ticks_per_symbol = 2000\n", &[]);
+    feed_at(&site, "1", [now_ns() - 9 * DAY_NS].into_iter());
+    site.run(0, &["history", "on"]).code(1).reports(&["node a", "--keep"]);
+    site.run(0, &["history", "on", "--keep", "5d"]).code(1).reports(&["1,000 ticks", "--yes"]);
+    assert_eq!(history(&site)["is_on"], false);
+    site.run(0, &["history", "on", "--keep", "forever"]).code(0);
+    fill(&site);
+    crash(&mut site);
+    site.wait_calm();
+    assert_eq!((ticks(&site, "0"), ticks(&site, "1")), (ROWS as usize, 1_000));
+    assert!(site.run(0, &["status"]).code(0).stdout.contains("only evicts"));
+}
+
+#[test]
+fn keep_counts_first_and_old_ticks_never_return() {
+    let mut site = found(3, "", &[]);
+    let now = now_ns() - DAY_NS / 2;
+    for table in ["0", "1", "2"] {
+        feed_at(&site, table, (0..100).rev().map(|day| now - day * DAY_NS));
+    }
+    assert!(history(&site)["days_until_full"].as_u64() > Some(100));
+    let keep = |site: &Site, words: &[&str]| {
+        site.run(1, &[&["history", "keep", "--json"], words].concat()).code(0).json()["ticks"]
+            .take()
+    };
+    assert_eq!(keep(&site, &["30d"]), 210_000);
+    assert_eq!(keep(&site, &["forever", "--table=1", "--yes"]), 0);
+    assert_eq!(keep(&site, &["50d", "--table=2", "--yes"]), 50_000);
+    site.end([2], Signal::KILL);
+    site.until("two copies", |site| {
+        site.status(0)
+            .filter(|it| it["members"][2]["state"] == "DEAD" && it["short_of_copies"] == 0)
+    });
+    assert_eq!(keep(&site, &["40d", "--yes"]), 60_000);
+    assert_eq!(keep(&site, &["30d", "--yes"]), 10_000);
+    assert_eq!(keep(&site, &["forever", "--yes"]), 0);
+    crash(&mut site);
+    site.wait_calm();
+    assert_eq!(["0", "1", "2"].map(|table| ticks(&site, table)), [30_000, 100_000, 50_000]);
+    assert_eq!(history(&site)["keep"]["tables"]["2"], 50 * DAY_NS);
+}
+
+#[test]
+fn ticks_go_by_themselves_when_they_are_too_old() {
+    let mut site = found(1, "", &[]);
+    site.run(0, &["history", "keep", "2s", "--yes"]).code(0);
+    restart(&mut site, 0);
+    let later = now_ns() + DAY_NS;
+    feed_at(&site, "3", [now_ns(), later].into_iter());
+    site.until("a sweep", |site| (history(site)["oldest_ns"] == later).then_some(()));
+    assert_eq!(ticks(&site, "3"), 1_000);
+}
+
+#[test]
+fn full_history_refuses_ticks_by_name_and_drops_none() {
+    let mut site = found(1, "[history]\nmax_bytes = \"1MiB\"\n", &[]);
+    let file = site.path().join("noise.csv");
+    data::write(
+        &file,
+        (0..2 * ROWS)
+            .map(|it| ("S".into(), (data::START_NS + it, zepto_core::hash::mix(it) >> 32, 1))),
+    );
+    let taken = site.feed(&file).wait(LONG).code(1).reports(&["max_bytes"]).acknowledged();
+    assert_eq!(ticks(&site, "0") as u64, taken);
+    site.run(0, &["history", "keep", "1d", "--yes"]).code(0);
+    site.until("room", |site| site.status(0).filter(|it| it["journal"]["state"] == "on"));
+    feed_at(&site, "0", [now_ns()].into_iter());
+}
+
+#[test]
+fn drain_counts_disks_and_not_memory() {
+    let mut site = found(2, "[history]\nmax_bytes = \"2MiB\"\n", &["--copies=1"]);
+    let (file, noise) = (site.path().join("noise.csv"), |it| zepto_core::hash::mix(it) >> 33);
+    data::write(
+        &file,
+        (0..ROWS)
+            .map(|it| (format!("S{}", it % 200), (data::START_NS + it, noise(it), noise(!it)))),
+    );
+    site.feed(&file).wait(LONG).code(0);
+    site.run(0, &["drain", "b"]).code(1).reports(&["disk", "a would need"]);
+    site.nodes[0].config = SMALL.into();
+    restart(&mut site, 0);
+    site.run(0, &["drain", "b"]).code(0);
+    assert_eq!(ticks(&site, "0") as u64, ROWS);
+}
+
+#[test]
+fn rolling_restart_copies_no_history() {
+    for copies in ["--copies=1", "--copies=2"] {
+        let mut site = found(3, "", &[copies]);
+        let expected = fill(&site);
+        for node in site.all() {
+            assert!(site.end([node], Signal::TERM));
+            if copies == "--copies=2" {
+                feed_at(&site, "1", [now_ns()].into_iter());
+            }
+            site.start([node]);
+            site.wait_calm();
+            assert!(filled_ticks(&site) < 10_000, "{copies}: {} ticks", filled_ticks(&site));
+        }
+        site.run(0, &["delete", "--all-symbols", "--table=1", "--yes"]).code(0);
+        assert_summary(&mut site, &expected);
+    }
+}
+
+#[test]
+fn node_that_stays_away_is_replaced_after_the_wait() {
+    let mut site = found(3, "[history]\nrestart_ms = 3000\nbytes_per_s = \"1MiB\"\n", &[]);
+    let expected = fill(&site);
+    assert!(site.end([2], Signal::TERM));
+    site.until("two copies", |site| {
+        site.status(0)
+            .filter(|it| it["members"][2]["state"] == "DEAD" && it["short_of_copies"] == 0)
+    });
+    assert_summary(&mut site, &expected);
+}
+
+/// Damages the first chunk of the largest file of a node, all of whose ticks are cold.
+fn damage(site: &Site, node: usize) {
+    let disk = site.nodes[node].disk();
+    disk.flip_bit(&disk.files(".ticks").into_iter().max().expect("a file").1, |_| 30);
+}
+
+#[test]
+fn copies_mend_each_other_before_one_is_dropped() {
+    let mut site = found(2, "", &[]);
+    let expected = fill(&site);
+    restart(&mut site, 0);
+    site.nodes[0]
+        .disk()
+        .files(".ticks")
+        .iter()
+        .for_each(|(_, file)| site.nodes[0].disk().flip_bit(file, |bytes| bytes / 3));
+    site.run(1, &["copies", "1"]).code(0);
+    site.wait_calm();
+    assert_summary(&mut site, &expected);
+}
+
+#[test]
+fn damage_to_the_only_copy_fails_queries_until_it_is_discarded() {
+    let mut site = found(1, "", &[]);
+    let expected = fill(&site);
+    restart(&mut site, 0);
+    damage(&site, 0);
+    let found = site.run(0, &["history", "verify", "--json"]).code(1).json();
+    let lost = found["nodes"][0]["journal"]["missing_ticks"].as_u64().expect("a number");
+    assert!((1..=1_024).contains(&lost), "{found}");
+    assert_eq!(site.status(0).expect("a status")["problem"]["kind"], "damaged_journal");
+    site.run(0, &["history", "discard"]).code(0);
+    site.run(0, &["export", "--timeout=1s"]).code(1).reports(&["history discard"]);
+    site.run(0, &["history", "discard", "--yes"]).code(0);
+    assert_eq!(ticks(&site, "0") as u64, ROWS - lost);
+    assert_eq!(site.status(0).expect("a status")["problem"]["kind"], "lost_ticks");
+    site.feed_with(&data::make(site.path(), ROWS).file, &["--overlap=skip"]).wait(LONG).code(0);
+    assert_summary(&mut site, &expected);
+}
