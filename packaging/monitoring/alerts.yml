@@ -52,13 +52,40 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} refuses ticks, because its memory is full"
-          description: Raise `--memory`, add a node, or set `[retention]`.
+          description: Raise `--memory`, add a node, set `[retention]`, or run `zepto-host history on`.
       - alert: ZeptoDiskFull
         expr: zepto_journal_state{state="full"} == 1
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} refuses ticks, because the disk of its journal is full"
           description: Free space on the disk that `zepto-host journal status` names. The node then goes on by itself.
+      - alert: ZeptoDiskFills
+        expr: predict_linear(zepto_history_free_bytes[7d], 14 * 86400) < 0 and zepto_history_on == 1
+        for: 6h
+        labels: {severity: warning}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} will be full within two weeks"
+          description: See `zepto-host history status`. Enlarge the disk, add a node, or run `zepto-host history keep`.
+      - alert: ZeptoHistoryDamaged
+        expr: zepto_history_damaged_ticks > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has damaged ticks that no other copy has mended"
+          description: Queries of their times fail. Start all nodes, and run `zepto-host history verify`.
+      - alert: ZeptoRetentionPaused
+        expr: zepto_history_keep_paused == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The clock of {{ $labels.instance }} is over seven days from the last deletion of old ticks"
+          description: Check the clocks of the nodes, then repeat `zepto-host history keep`.
+      - alert: ZeptoManySymbols
+        expr: max by (job) (zepto_symbols) >= 8388608
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} has used half of its names for symbols"
+          description: Names cannot be deleted. Send new symbols to another cluster before they are refused.
       - alert: ZeptoJournalFailed
         expr: zepto_journal_state{state="failed"} == 1
         labels: {severity: critical}
@@ -79,7 +106,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has written {{ $value }} damaged files of its journal again"
-          description: No tick is lost, but the disk may be failing. The log of the node names the files.
+          description: The disk may be failing. The log of the node names the files.
       - alert: ZeptoCheckpointsFail
         expr: increase(zepto_journal_checkpoints_failed_total[15m]) > 0
         labels: {severity: warning}

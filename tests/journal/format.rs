@@ -1,7 +1,8 @@
-//! `format-1/` and `format-2/` have a journal of each format. Every later program must read them,
+//! `format-1/` to `format-3/` have a journal of each format. Every later program must read them,
 //! so their files never change. A program that writes other bytes needs a new format, and another
 //! such folder, which `ZEPTO_GOLDEN=write` fills.
 
+use crate::history::{evicting, trades};
 use crate::node::{Change, Node, Options, flip, partitions};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -138,10 +139,7 @@ fn write_format_2() -> (SimDisk, Node) {
 #[test]
 fn journal_of_format_2_keeps_its_bytes_and_its_ticks() {
     let ((disk, mut written), folder) = (write_format_2(), golden(Format::Two));
-    if std::env::var("ZEPTO_GOLDEN").is_ok_and(|what| what == "write") {
-        disk.backup().iter().for_each(|(name, bytes)| fs::write(folder.join(name), bytes).unwrap());
-    }
-    assert_eq!(disk.backup(), files(&folder));
+    assert_golden(&disk, &folder);
     assert!(folder.join("1-0-000001.ticks").exists(), "the file with deleted ticks");
     for shards in [1, 2] {
         disk.put_back(files(&folder));
@@ -149,4 +147,31 @@ fn journal_of_format_2_keeps_its_bytes_and_its_ticks() {
         assert_eq!(node.holdings(), written.holdings());
         assert_eq!(node.shards[0].parts.recorder.holes(PartitionId(0)).len(), 1);
     }
+}
+
+fn assert_golden(disk: &SimDisk, folder: &Path) {
+    if std::env::var("ZEPTO_GOLDEN").is_ok_and(|what| what == "write") {
+        disk.backup()
+            .iter()
+            .for_each(|(name, bytes)| fs::write(folder.join(name), bytes).expect("a folder"));
+    }
+    assert_eq!(disk.backup(), files(folder));
+}
+
+#[test]
+fn journal_with_history_keeps_its_bytes_and_its_ticks() {
+    let ((disk, mut node), first) = (Node::first(evicting()), PartitionId(0));
+    let late = Vec::from_iter(trades(0..50).into_iter().rev());
+    node.append(first, &late);
+    node.checkpoint();
+    let (name, _) = crate::node::files(&disk, ".ticks").pop_first().unwrap();
+    flip(&disk, &name, 30);
+    node.journal.scrub(zepto_journal::Pace::Fast);
+    (0..2).for_each(|_| node.work());
+    node.journal.close().unwrap();
+    let folder = golden(Format::Two).with_file_name("format-3");
+    assert_golden(&disk, &folder);
+    assert_eq!(files(&folder)["1-0.manifest"][8], 3, "earlier programs refuse this format");
+    let mut next = Node::next(&disk, 2);
+    assert_eq!((next.holdings(), next.journal.findings().cold_holes.len()), (node.holdings(), 1));
 }

@@ -20,6 +20,7 @@ import pyarrow.parquet
 from frames import repeated
 
 NODES, COPIES = 3, 2
+MEMORY = "--memory=4GiB"
 THREADS = ["shard", "memory", "write", "sync", "save"]
 
 
@@ -54,7 +55,7 @@ def host(*words: str) -> str:
 
 
 def start(stack: ExitStack, folder: str, name: str, more: list[str]) -> Node:
-    flags = "--listen 127.0.0.1:0 --admin 127.0.0.1:0 --memory 4GiB --announce --exit-with-stdin"
+    flags = "--listen 127.0.0.1:0 --admin 127.0.0.1:0 --announce --exit-with-stdin"
     command = [os.environ["ZEPTO_HOST"], *flags.split(), "--node-id", name, *more]
     pipe = subprocess.PIPE
     with Path(folder, f"{name}.log").open("w") as log:
@@ -80,9 +81,9 @@ def at_rest(nodes: list[Node]) -> Counter[str]:
 
 def zepto(file: Path, rows: int, journal: str) -> dict[str, float]:
     with tempfile.TemporaryDirectory() as folder, ExitStack() as stack:
-        nodes = [start(stack, folder, "n0", ["--journal", journal])]
+        nodes = [start(stack, folder, "n0", [MEMORY, "--journal", journal])]
         at = nodes[0].address
-        nodes += [start(stack, folder, f"n{it}", ["--seed", at]) for it in range(1, NODES)]
+        nodes += [start(stack, folder, f"n{it}", [MEMORY, "--seed", at]) for it in range(1, NODES)]
         before, begun = at_rest(nodes), time.perf_counter()
         host("feed", str(file), "--to", at)
         figures = {"million ticks/s": rows / (time.perf_counter() - begun) / 1e6}

@@ -41,12 +41,17 @@ class Store:
     vwap: Callable[[], Any]
     bars: Callable[[], pa.Table]
     tidy: Callable[[], object] = lambda: None
+    between: Callable[[str, str], pa.Table] | None = None
 
 
 def with_sql(write: Callable[[], object], ask: Callable[[str], pa.Table], bar: list[str]) -> Store:
     """`bar` are the expressions for start, open and close."""
     return Store(
-        write, partial(ask, READ), lambda: ask(VWAP)[0][0].as_py(), partial(ask, BARS.format(*bar))
+        write,
+        partial(ask, READ),
+        lambda: ask(VWAP)[0][0].as_py(),
+        partial(ask, BARS.format(*bar)),
+        between=lambda start, end: ask(f"{READ} and time >= '{start}' and time < '{end}'"),
     )
 
 
@@ -69,8 +74,9 @@ def zepto(journal: str, ticks: pa.Table, folder: Path) -> Iterator[Store]:
             lambda: db.ticks(SYMBOL, columns=ticks.column_names).to_arrow(),
             lambda: db.vwap(SYMBOL),
             lambda: db.ohlcv(SYMBOL, "1m").to_arrow(),
+            between=lambda *times: db.ticks(SYMBOL, *times, columns=ticks.column_names).to_arrow(),
         )
-        node.kill()
+        node.terminate()
 
 
 @contextmanager
@@ -95,7 +101,8 @@ def clickhouse(ticks: pa.Table, folder: Path) -> Iterator[Store]:
         db.query("set output_format_arrow_compression_method = 'none'")
         db.query("set output_format_arrow_low_cardinality_as_dictionary = 1")
         db.query(
-            "create table ticks (symbol LowCardinality(String), time DateTime64(9, 'UTC'),"
+            "create table if not exists ticks"
+            " (symbol LowCardinality(String), time DateTime64(9, 'UTC'),"
             " kind LowCardinality(String), price Float64, size Float64)"
             " engine = MergeTree order by (symbol, time)"
         )
@@ -177,10 +184,10 @@ STORES: dict[str, Callable[[pa.Table, Path], Any]] = {
 }
 
 
-def repeated(path: Path, rows: int) -> pa.Table:
-    """The ticks of a file again and again, each time later."""
+def repeated(path: Path, rows: int, span: int = 0) -> pa.Table:
+    """The ticks of a file again and again, each time later: at once, or by `span` ns."""
     once = pyarrow.csv.read_csv(path).sort_by("ts_ns")
-    span = once["ts_ns"][-1].as_py() - once["ts_ns"][0].as_py() + 1
+    span = span or once["ts_ns"][-1].as_py() - once["ts_ns"][0].as_py() + 1
     copies = range(math.ceil(rows / len(once)))
     times = (pc.add(once["ts_ns"], it * span).cast(pa.timestamp("ns", "UTC")) for it in copies)
     ticks = pa.concat_tables(once.append_column("time", it) for it in times)

@@ -9,6 +9,7 @@ use zepto_core::recovery::disks::{DiskReport, DiskState};
 use zepto_core::recovery::holes::{HoledCopy, Mended};
 use zepto_core::topology::deletions::{Deletion, Selector};
 use zepto_core::topology::deploys::{Answer, DeployChange, DeployStep, Module};
+use zepto_core::topology::history::{HistoryStep, Keep};
 use zepto_core::topology::jobs::{JobId, Obstacle, Plan, PlannedMove, Purpose, Role};
 use zepto_core::topology::journals::{Condition, JournalStep, Life, Offer, OfferedCopy};
 use zepto_core::topology::restores::{RestoreEnd, RestorePart, RestoreStep};
@@ -176,7 +177,28 @@ fn of_journals() -> Vec<(Command, &'static str)> {
     let holed = JournalStep::HoledOffer { node, incarnation, offer: Offer::default(), holed };
     let mended =
         JournalStep::Mended(vec![Mended { partition, since: Epoch(9), left: Some((4, 2)) }]);
+    let keep = Keep { age_ns: Some(1), tables: [(2, None)].into(), swept_ns: 3 };
+    let old = Deletion {
+        selector: Selector::new(1, None, 0..=2),
+        cut: vec![(partition, 4)],
+        seen: 5,
+        ticks: 6,
+    };
+    let with_history = JournalStep::CreateWithHistory { cluster: 300, bits: 12, copies: 2 };
     vec![
+        (Command::Journal(Box::new(with_history)), "14 19 06 ac02 0c 02"),
+        (HistoryStep::On.into(), "14 19 05 00"),
+        (
+            HistoryStep::Discard(node, [partition].into_iter().collect()).into(),
+            "14 19 05 01 07 01 0303",
+        ),
+        (HistoryStep::Keep(Keep::default(), keep).into(), "14 19 05 02 000000 0101 010200 03"),
+        (
+            HistoryStep::Sweep(Keep::default(), old).into(),
+            "14 19 05 03 000000 01000002 010304 05 06",
+        ),
+        (HistoryStep::Restart(node, incarnation).into(), "14 19 05 04 07 ac02"),
+        (HistoryStep::Overdue(node, incarnation).into(), "14 19 05 05 07 ac02"),
         (Command::Journal(Box::new(holed)), "13 19 03 07 ac02 00 00 01 03 02 05"),
         (Command::Journal(Box::new(mended)), "13 19 04 01 03 09 01 04 02"),
         (Command::Journal(Box::new(create)), "0c 19 00 ac02 0c 02"),

@@ -1,22 +1,28 @@
 //! The files `aside-TICKS-DELETED-CHECKSUM.parquet`: ticks that their partitions went on without.
 //!
-//! No series is split between two of them. The writer syncs them before it writes the record that
-//! drops their copies. No node removes them.
+//! A series is split between two of them only by time, so equal ticks stay together. The writer
+//! syncs them before it writes the record that drops their copies. No node removes them.
 
 use crate::disk::Disk;
 use crate::error::{JournalError, Result};
 use crate::rows::{FILE_BYTES, RowsReader, RowsWriter};
 use crate::shared::{Log, Shared, Worker};
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use xxhash_rust::xxh3::xxh3_64;
 use zepto_core::fetch::SeriesKey;
 use zepto_core::{Epoch, Tick};
 use zepto_store::{ColdImage, PartitionImage, SeriesImage, SeriesRows};
 
-/// The ticks of a series that are to be set aside.
+/// About the cold ticks of a copy in one period. A file is made in memory.
+const PERIOD_TICKS: u64 = 1 << 20;
+
+/// The ticks of a series in one period that are to be set aside.
 pub(crate) struct Surplus {
     key: SeriesKey,
     ticks: Ticks,
+    /// The number of the period in its copy, and its first and last time.
+    period: (usize, (u64, u64)),
     from: u64,
     began: Epoch,
     /// See [`AsideFile::deleted`].
@@ -25,8 +31,8 @@ pub(crate) struct Surplus {
 
 /// Where they are.
 enum Ticks {
-    /// Stands for all series with cold ticks, until the writer has listed them.
-    Unlisted(ColdImage),
+    /// Stands for all series, until the writer has listed them.
+    Unlisted(ColdImage, Arc<[SeriesImage]>),
     Cold(ColdImage),
     Hot(SeriesImage),
     Fetched(Vec<Tick>),
@@ -40,9 +46,15 @@ impl Surplus {
         began: Epoch,
         deleted: u64,
     ) -> impl Iterator<Item = Self> {
-        let cold = ((0, 0), Ticks::Unlisted(image.cold.clone()));
-        let hot = image.into_series().into_iter().map(|series| (series.key(), Ticks::Hot(series)));
-        hot.chain([cold]).map(move |(key, ticks)| Self { key, ticks, from, began, deleted })
+        let (cold, hot) = (image.cold.clone(), Arc::<[_]>::from(image.into_series()));
+        cold.periods(PERIOD_TICKS).into_iter().enumerate().map(move |period| Self {
+            key: (0, 0),
+            ticks: Ticks::Unlisted(cold.clone(), hot.clone()),
+            period,
+            from,
+            began,
+            deleted,
+        })
     }
 
     /// Ticks in order of table, symbol and sequence.
@@ -50,6 +62,7 @@ impl Surplus {
         ticks.chunk_by(|a, b| (a.table, a.symbol) == (b.table, b.symbol)).map(move |it| Self {
             key: (it[0].table, it[0].symbol),
             ticks: Ticks::Fetched(it.into()),
+            period: (0, (0, u64::MAX)),
             from: 0,
             began,
             deleted,
@@ -58,28 +71,32 @@ impl Surplus {
 
     /// One for each series that this one stands for.
     fn list(&self) -> Result<Vec<Self>> {
-        let (Ticks::Unlisted(cold), mut keys) = (&self.ticks, BTreeSet::new()) else {
+        let (Ticks::Unlisted(cold, hot), mut keys) = (&self.ticks, BTreeSet::new()) else {
             return Ok(Vec::new());
         };
-        for part in cold.intact(ColdImage::ALL_SERIES, self.from) {
+        for part in cold.intact(ColdImage::ALL_SERIES, self.period.1, self.from) {
             keys.extend(part?.iter().map(SeriesRows::key));
         }
-        Ok(keys
-            .into_iter()
-            .map(|key| Self { key, ticks: Ticks::Cold(cold.clone()), ..*self })
-            .collect())
+        let hot = hot.iter().map(|series| (series.key(), Ticks::Hot(series.clone())));
+        let all = keys.into_iter().map(|key| (key, Ticks::Cold(cold.clone()))).chain(hot);
+        Ok(all.map(|(key, ticks)| Self { key, ticks, ..*self }).collect())
     }
 
     fn write(&self, shared: &Shared, writer: &mut RowsWriter) -> Result<()> {
         let (key, sequences) = (self.key, self.from..u64::MAX);
         let describe = || ((shared.names)(key.1), self.began);
-        let mut push =
-            |tick| writer.push(&tick, describe).map(drop).map_err(JournalError::unwritable);
+        let (_, (first_ns, last_ns)) = self.period;
+        let mut push = |tick: Tick| match (first_ns..=last_ns).contains(&tick.event_time_ns) {
+            true => writer.push(&tick, describe).map(drop).map_err(JournalError::unwritable),
+            false => Ok(()),
+        };
         match &self.ticks {
-            Ticks::Unlisted(_) => Ok(()),
-            Ticks::Cold(cold) => cold.intact((key, key), self.from).try_for_each(|part| {
-                part?.iter().flat_map(|rows| rows.ticks(&sequences)).try_for_each(&mut push)
-            }),
+            Ticks::Unlisted(..) => Ok(()),
+            Ticks::Cold(cold) => {
+                cold.intact((key, key), self.period.1, self.from).try_for_each(|part| {
+                    part?.iter().flat_map(|rows| rows.ticks(&sequences)).try_for_each(&mut push)
+                })
+            }
             Ticks::Hot(series) => series.rows().ticks(&sequences).try_for_each(push),
             Ticks::Fetched(ticks) => ticks.iter().copied().try_for_each(push),
         }
@@ -148,13 +165,19 @@ impl AsideFile {
 
 /// Writes the ticks, and takes from the list those that are on the disk.
 pub(crate) fn write(shared: &Shared, log: &Log, all: &mut Vec<Surplus>) -> Result<()> {
-    let listed = all.iter().map(Surplus::list).collect::<Result<Vec<_>>>()?;
-    all.retain(|one| !matches!(one.ticks, Ticks::Unlisted(_)));
-    all.extend(listed.into_iter().flatten());
-    all.sort_by_key(|one| (one.deleted, one.key, matches!(one.ticks, Ticks::Hot(_))));
-    while let Some(deleted) = all.first().map(|first| first.deleted) {
+    // Only those of one group can share a file.
+    let group_of = |one: &Surplus| (one.deleted, one.period.0);
+    while let Some(group @ (deleted, _)) = all.iter().map(group_of).min() {
+        let listed = all
+            .iter()
+            .filter(|one| group_of(one) == group)
+            .map(Surplus::list)
+            .collect::<Result<Vec<_>>>()?;
+        all.retain(|one| group_of(one) != group || !matches!(one.ticks, Ticks::Unlisted(..)));
+        all.extend(listed.into_iter().flatten());
+        all.sort_by_key(|one| (group_of(one), one.key, matches!(one.ticks, Ticks::Hot(_))));
         let (mut writer, mut done) = (RowsWriter::new().map_err(JournalError::unwritable)?, 0);
-        while let Some(one) = all.get(done).filter(|one| one.deleted == deleted)
+        while let Some(one) = all.get(done).filter(|one| group_of(one) == group)
             && (writer.bytes() < FILE_BYTES || all[done - 1].key == one.key)
         {
             one.write(shared, &mut writer)?;

@@ -62,7 +62,7 @@ pub struct Merge<'a> {
     later: Deleted,
     /// Whether ticks of the source are [`Merged::undecided`] or [`Merged::without_room`].
     has_rest: bool,
-    /// The batch: whole series of one table. The symbol of a tick is a place among the names.
+    /// The batch: series of one table. The symbol of a tick is a place among the names.
     names: Vec<String>,
     ticks: Vec<Tick>,
     merged: Merged,
@@ -117,6 +117,19 @@ impl<'a> Merge<'a> {
         }
         self.ticks.push(Tick { symbol: self.names.len() as u32 - 1, sequence: 0, ..tick });
         Ok(())
+    }
+
+    /// The same for a source whose series are in order of time, and may exceed the memory.
+    ///
+    /// # Errors
+    /// As there.
+    pub fn push_in_order(&mut self, name: &str, tick: Tick) -> Result<(), MergeError> {
+        if self.ticks.len() >= BATCH_TICKS
+            && self.ticks.last().is_some_and(|last| last.event_time_ns != tick.event_time_ns)
+        {
+            self.send_batch()?;
+        }
+        self.push(name, tick)
     }
 
     /// Waits until all ticks are on the disks of the cluster, also those that it had.

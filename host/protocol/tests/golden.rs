@@ -28,6 +28,7 @@ use zepto_protocol::message::{
     SnapshotReport, SnapshotRequest, StoredSnapshot, SubQuery, SubscribeRequest, SymbolLoad,
     Waiting, decode, encode,
 };
+use zepto_protocol::message::{HistoryAnswer, HistoryRequest, HistoryStatus, Keep, OldTicks};
 use zepto_store::query::{KindSet, Position, Summary, TimeRange};
 use zepto_store::reading::{
     Block, BlockSeries, ColumnSet, Count, Cursor, End, Page, Part, Question, Step, StepError,
@@ -596,8 +597,52 @@ fn examples() -> Vec<(Vec<Request>, Vec<Response>)> {
             of_writers(),
             of_verification(),
             of_fetches(),
+            of_history(),
         ])
         .collect()
+}
+
+fn of_history() -> (Vec<Request>, Vec<Response>) {
+    let keep = HistoryRequest::Keep { table: Some(2), age_ns: Some(3), is_dry: true };
+    let asked = [
+        HistoryRequest::Status { has_times: true },
+        keep,
+        HistoryRequest::Tables(4),
+        HistoryRequest::Discard { is_dry: true },
+    ];
+    let status = HistoryStatus {
+        is_on: true,
+        has_begun: false,
+        keep: Keep::default().with(Some(1), Some(2)),
+        restarting: vec!["a".into()],
+        now_ns: 3,
+        has_retention: true,
+        memory_ticks: 4,
+        memory_bytes: 5,
+        disk_ticks: 6,
+        disk_bytes: 7,
+        free_bytes: 8,
+        damaged_ticks: 9,
+        verified_s: Some(10),
+        oldest_ns: Some(11),
+        bytes_per_day: Some(12),
+        days_until_full: Some(13),
+    };
+    let old = HistoryAnswer::Keep(vec![OldTicks { table: 1, before_ns: 2, ticks: 3 }]);
+    let answers = [
+        HistoryAnswer::Status(status.into()),
+        old,
+        HistoryAnswer::Tables(vec![1]),
+        HistoryAnswer::Discard(2, Vec::new()),
+    ];
+    (
+        asked
+            .map(Request::History)
+            .into_iter()
+            .chain([Request::Operate(Operation::HistoryOn)])
+            .collect(),
+        answers.map(Response::History).into(),
+    )
 }
 
 fn of_disks() -> (Vec<Request>, Vec<Response>) {
@@ -724,6 +769,7 @@ fn requests_keep_their_access() {
         let (prefix, text) = match request {
             Request::Snapshot(inner) => ("Snapshot", format!("{inner:?}")),
             Request::Deploy(inner) => ("Deploy", format!("{inner:?}")),
+            Request::History(inner) => ("History", format!("{inner:?}")),
             Request::OpenLane(lane) => ("Lane", format!("{:?}", lane.purpose)),
             other => ("", format!("{other:?}")),
         };
@@ -743,7 +789,8 @@ fn requests_keep_their_access() {
     assert_eq!(
         group(Access::Read),
         "Balance Commit Deletions DeletionsAfter DeployReport Emptied FeedPositions Gaps HashAt \
-         Jobs Journal Leader Loads Outlook Ping Placement PlacementNews Plugins Query Read ReadAt \
+         HistoryStatus Jobs Journal Leader Loads Outlook Ping Placement PlacementNews Plugins \
+         Query Read ReadAt \
          Recovery Retention SecondCluster SnapshotList Status Version Writers"
     );
     assert_eq!(
@@ -752,7 +799,7 @@ fn requests_keep_their_access() {
     );
     assert_eq!(
         group(Access::Operate),
-        "DecideAlone Delete DeleteBelow DeployBegin DeployUpload MakePlan Operate Plugin \
-         SnapshotCancelReturn SnapshotDelete SnapshotMayRestore Verify"
+        "DecideAlone Delete DeleteBelow DeployBegin DeployUpload HistoryDiscard HistoryKeep \
+         MakePlan Operate Plugin SnapshotCancelReturn SnapshotDelete SnapshotMayRestore Verify"
     );
 }

@@ -202,7 +202,7 @@ impl<T: Transport> Shard<T> {
         let mut work = self.take_commands();
         work += self.install();
         work += usize::from(self.ledger.journal.as_mut().is_some_and(Recorder::poll));
-        work += usize::from(self.ledger.evict());
+        work += usize::from(self.ledger.evict(now));
         work += self.replica_lanes.send_watermarks(&self.ledger);
         match self.is_saved {
             true => self.owner_lanes.iter_mut().for_each(OwnerLane::ignore),
@@ -276,6 +276,7 @@ impl<T: Transport> Shard<T> {
             (&self.ledger, self.settled_recorded);
         let is_needed = store.has_history()
             && (counters.appended - ticks >= RECORD_SETTLED_TICKS
+                || store.is_tight() && now.since(at) >= WATERMARKS_EVERY
                 || store.grown().abs_diff(bytes) > store.hot_room() / RECORD_SETTLED_PART);
         if is_needed || now.since(at) >= RECORD_SETTLED_EVERY {
             self.settled_recorded = (now, counters.appended, store.grown());
@@ -310,6 +311,7 @@ impl<T: Transport> Shard<T> {
         if self.needs_polling() {
             POLL_EVERY
         } else if self.ledger.store.has_retention()
+            || self.ledger.store.is_tight()
             || !self.barriers.is_empty()
             || !self.fetcher.is_idle()
             || !self.ledger.unchecked.is_empty()

@@ -126,7 +126,7 @@ impl<X: Transport> ProducerLane<X> {
         if !self.continue_recheck(ledger) {
             return Ok(0);
         }
-        if ledger.waits_for_disk() || (self.terms.is_synced && ledger.journal.is_none()) {
+        if ledger.holds_up_new_ticks() || (self.terms.is_synced && ledger.journal.is_none()) {
             return Ok(0);
         }
         let taken = |ledger: &Ledger| ledger.counters.appended + ledger.counters.duplicates;

@@ -20,29 +20,38 @@ pub(crate) struct Budget {
     usable: u64,
     /// Memory is taken also beyond `max`. Only the writer uses it.
     overdraft: AtomicBool,
+    /// The same, and the store is never full: its writer waits for an eviction instead.
+    pub(crate) is_elastic: AtomicBool,
     arena: Arena,
 }
 
 impl Budget {
     pub(crate) fn new(max: u64) -> Self {
         let (used, overdraft) = (AtomicU64::new(0), AtomicBool::new(false));
-        Self { used, max, usable: usable(max), overdraft, arena: Arena::default() }
+        Self {
+            used,
+            max,
+            usable: usable(max),
+            overdraft,
+            is_elastic: false.into(),
+            arena: Arena::default(),
+        }
     }
 
     /// Allows an overdraft, or ends it. Returns whether it was allowed before.
     pub(crate) fn set_overdraft(&self, is_allowed: bool) -> bool {
-        let before = self.has_overdraft();
+        let before = self.overdraft.load(Relaxed);
         self.overdraft.store(is_allowed, Relaxed);
         before
     }
 
     pub(crate) fn has_overdraft(&self) -> bool {
-        self.overdraft.load(Relaxed)
+        self.overdraft.load(Relaxed) || self.is_elastic.load(Relaxed)
     }
 
     #[inline]
     pub(crate) fn is_full(&self) -> bool {
-        self.used() >= self.usable
+        self.used() >= self.usable && !self.is_elastic.load(Relaxed)
     }
 
     /// Whether `bytes` can be taken before the store is full.

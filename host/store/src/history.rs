@@ -3,9 +3,11 @@
 //! Only ticks that are saved and settled leave the memory, those with the oldest event times first.
 //! Three eighths of the memory stay free for the ticks that come until a checkpoint has saved them.
 
+use core::time::Duration;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
+use zepto_core::time::Nanos;
 
 use zepto_abi::PartitionId;
 
@@ -18,6 +20,10 @@ const CACHE_PART: u64 = 16;
 /// Sequences that one step evicts, and more for each series of their partition.
 const STEP_SEQUENCES: u64 = 1 << 15;
 const STEP_SEQUENCES_PER_SERIES: u64 = 256;
+/// The time without an eviction, and the bytes beyond the limit, from which a store that has no
+/// room refuses ticks after all. Readers or unsettled ticks may hold its memory.
+const STALLED_AFTER: Duration = Duration::from_secs(5);
+const OVERDRAFT_BYTES: u64 = 32 << 20;
 
 #[derive(Debug)]
 pub(crate) struct History {
@@ -29,6 +35,8 @@ pub(crate) struct History {
     queue: BTreeSet<(u64, PartitionId)>,
     /// All bytes that were ever evicted.
     pub(crate) evicted_bytes: u64,
+    /// Since when it has no room, and no eviction is coming.
+    stalled: Option<Nanos>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -51,8 +59,13 @@ impl Store {
         self.shared.budget.force(self.cache_bytes() + size_of_val(&copies[..]) as u64);
         self.shared.has_history.store(true, Relaxed);
         self.expiry.end();
-        self.history =
-            Some(History { hot_bytes_max, copies, queue: BTreeSet::new(), evicted_bytes: 0 });
+        self.history = Some(History {
+            hot_bytes_max,
+            copies,
+            queue: BTreeSet::new(),
+            evicted_bytes: 0,
+            stalled: None,
+        });
     }
 
     /// Changes that limit, if the store has history.
@@ -124,6 +137,29 @@ impl Store {
     #[inline]
     pub fn is_tight(&self) -> bool {
         self.has_history() && !self.shared.budget.has_room_for(self.shared.budget.max() / 16)
+    }
+
+    /// Lets a store with history exceed its limit instead of refusing ticks, unless it has stalled.
+    /// Call it before each round, and begin no batch of new ticks while it [awaits](Self::awaits_room)
+    /// room.
+    pub fn watch_room(&mut self, now: Nanos, is_evicting: bool) {
+        let (Some(History { stalled, .. }), budget) = (&mut self.history, &self.shared.budget)
+        else {
+            return;
+        };
+        *stalled = (!budget.has_room_for(0) && !is_evicting).then(|| stalled.unwrap_or(now));
+        let is_near = budget.used().saturating_sub(budget.max()) < OVERDRAFT_BYTES;
+        budget.is_elastic.store(
+            stalled.is_none_or(|since| is_near && now.since(since) < STALLED_AFTER),
+            Relaxed,
+        );
+    }
+
+    /// Whether it has no room, and is not [full](Self::is_full) only because of that.
+    #[must_use]
+    #[inline]
+    pub fn awaits_room(&self) -> bool {
+        self.has_history() && !self.shared.budget.has_room_for(0) && !self.is_full()
     }
 
     /// Whether some ticks in memory are saved and settled.

@@ -3,6 +3,7 @@
 //! Taking an image costs the writer almost nothing, and it holds no rows. So retention goes on, and
 //! a reader finds out which rows it has dropped meanwhile.
 
+use crate::cold::walk::ALL_TIMES;
 use core::ops::Range;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -144,6 +145,23 @@ impl ColdImage {
         sequences.start..sequences.end.min(reach)
     }
 
+    /// Ranges that cover all event times, each with about so many cold ticks.
+    #[must_use]
+    pub fn periods(&self, ticks: u64) -> Vec<(u64, u64)> {
+        let mut slices = self.0.as_ref().map_or(Vec::new(), |it| it.saved.slices.bounds().to_vec());
+        slices.sort_unstable_by_key(|slice| slice.times.1);
+        let (mut periods, mut first, mut sum) = (Vec::new(), 0, 0);
+        for Bounds { times: (_, last), ticks: more, .. } in slices {
+            sum += more;
+            if sum >= ticks && (first..u64::MAX).contains(&last) {
+                periods.push((first, last));
+                (first, sum) = (last + 1, 0);
+            }
+        }
+        periods.push((first, u64::MAX));
+        periods
+    }
+
     fn view(&self, series: (SeriesKey, SeriesKey), sequences: Range<u64>) -> Option<ColdView> {
         ColdView::of(self.0.as_ref()?, series, sequences, &Patience::Endless)
     }
@@ -158,15 +176,17 @@ impl ColdImage {
     ) -> Result<Vec<Bounds>, ReadError> {
         let mut holes = Vec::new();
         if let Some(view) = self.view(series, sequences) {
-            SeriesRows::add(all, view.load(&mut holes)?);
+            SeriesRows::add(all, view.load(ALL_TIMES, &mut holes)?);
         }
         Ok(holes)
     }
 
-    /// The intact cold ticks of some series from a sequence on, a bounded number at a time.
+    /// The intact cold ticks of some series from a sequence on, a bounded number at a time. Chunks
+    /// without any of the `times` are left out.
     pub fn intact(
         &self,
         series: (SeriesKey, SeriesKey),
+        times: (u64, u64),
         mut from: u64,
     ) -> impl Iterator<Item = Result<Vec<SeriesRows>, ReadError>> {
         core::iter::from_fn(move || {
@@ -174,7 +194,8 @@ impl ColdImage {
                 .filter(|it| !it.is_empty())?;
             let mut all = Vec::new();
             from = next.end;
-            Some(self.load(series, next, &mut all).map(|_| all))
+            let loaded = self.view(series, next)?.load(times, &mut Vec::new());
+            Some(loaded.map(|rows| SeriesRows::add(&mut all, rows)).map(|()| all))
         })
     }
 

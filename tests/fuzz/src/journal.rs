@@ -111,7 +111,7 @@ fn start(
         for image in parts.recorder.copies().filter_map(|(id, _)| store.image(id, false)) {
             image
                 .cold
-                .intact(ColdImage::ALL_SERIES, 1)
+                .intact(ColdImage::ALL_SERIES, (0, u64::MAX), 1)
                 .take(100)
                 .try_for_each(|part| part.map(drop))?;
         }

@@ -115,7 +115,9 @@ impl Content {
 /// All intact ticks of a partition in a store, also those that readers do not see.
 pub fn stored(store: &Store, partition: PartitionId) -> Vec<Tick> {
     let Some(image) = store.image(partition, false) else { return Vec::new() };
-    let mut all = Vec::from_iter(image.cold.intact(ColdImage::ALL_SERIES, 1).flatten().flatten());
+    let mut all = Vec::from_iter(
+        image.cold.intact(ColdImage::ALL_SERIES, (0, u64::MAX), 1).flatten().flatten(),
+    );
     all.extend(image.into_rows(|_| true));
     all.iter().flat_map(|rows| rows.ticks(&(0..u64::MAX))).collect()
 }

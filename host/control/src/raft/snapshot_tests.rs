@@ -8,6 +8,7 @@ use zepto_core::recovery::RecoveryStep;
 use zepto_core::recovery::disks::{DiskReport, DiskState};
 use zepto_core::topology::deletions::{Deletion, Selector};
 use zepto_core::topology::deploys::{Answer, DeployChange, DeployStep, Module};
+use zepto_core::topology::history::{HistoryStep, Keep};
 use zepto_core::topology::jobs::{Plan, PlannedMove, Purpose, Role};
 use zepto_core::topology::journals::{Condition, JournalStep, Life, Offer, OfferedCopy};
 use zepto_core::topology::strategy::{Call, Change, Choice};
@@ -114,6 +115,18 @@ fn with_recovery() -> Topology {
     let mut all = after(with_journal_after([Command::Upgrade { version: Version::DISKS }]), steps);
     all.placement.drained.insert(node);
     all
+}
+
+#[test]
+fn bytes_of_history_are_stable() {
+    let keep = HistoryStep::Keep(Keep::default(), Keep::default().with(Some(2), Some(5)));
+    let steps = [HistoryStep::On, keep, HistoryStep::Restart(NodeId(1), Incarnation(3))];
+    let before = with_journal_after([Command::Upgrade { version: Version::HISTORY }]);
+    let topology = after(before, [activate(1, 3)].into_iter().chain(steps.map(Command::from)));
+    let bytes = encode(&topology).unwrap();
+    let (is_on, keep, restarting, names) = ([1], [0, 1, 2, 1, 5, 0], [1, 1, 3, 1, 0, 1], [1, 0]);
+    assert!(bytes.ends_with(&[&is_on[..], &keep, &restarting, &names].concat()), "{bytes:?}");
+    assert_eq!(decode(&bytes).unwrap().placement, topology.placement);
 }
 
 #[test]

@@ -119,7 +119,7 @@ impl OfflineJournal {
     }
 
     /// Passes the ticks of a table to `take`, until that fails. Without a `generation`, they are
-    /// those that a start would replay. One shard at a time is in memory.
+    /// those that a start would replay. Memory has the hot ticks of one shard at a time.
     ///
     /// # Errors
     /// The journal has no such generation, or cannot be replayed at all.

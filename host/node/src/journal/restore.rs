@@ -69,7 +69,10 @@ impl OfflineJournal {
             merge.begin_source(index(&parts[0]));
             for table in tables.keys() {
                 self.blocks((&reader, parts), *table, report, |block| {
-                    block.ticks().try_for_each(|(name, it)| merge.push(name, it)).map_err(text)
+                    block
+                        .ticks()
+                        .try_for_each(|(name, it)| merge.push_in_order(name, it))
+                        .map_err(text)
                 })?;
             }
             merge.end_source().map_err(text)?;

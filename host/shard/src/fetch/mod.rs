@@ -224,7 +224,7 @@ impl Fetcher {
             } else {
                 self.block.1
             };
-            if (steps >= STEPS_PER_BLOCK || ledger.waits_for_disk()) && !ledger.disk_refuses() {
+            if (steps >= STEPS_PER_BLOCK || ledger.holds_up_new_ticks()) && !ledger.disk_refuses() {
                 return Some(false);
             }
             if ledger.store_page(partition, fetched, self.size.chunk.div_ceil(2)) {

@@ -14,6 +14,7 @@ use std::collections::BTreeSet;
 use zepto_core::dedupe::Producers;
 use zepto_core::defect::Defect;
 use zepto_core::recovery::fate::{Fate, fate};
+use zepto_core::time::Nanos;
 use zepto_core::topology::journals::OfferedCopy;
 use zepto_core::topology::{AssignmentChange, MemberState, Placement};
 use zepto_core::{Epoch, PartitionId, Refusal};
@@ -89,8 +90,18 @@ impl Ledger {
 
     /// See [`Recorder::evict`].
     #[inline]
-    pub fn evict(&mut self) -> bool {
-        self.journal.as_mut().is_some_and(|journal| journal.evict(&mut self.store))
+    pub fn evict(&mut self, now: Nanos) -> bool {
+        let Some(journal) = &mut self.journal else { return false };
+        let has_worked = journal.evict(&mut self.store);
+        self.store.watch_room(now, !journal.has_room());
+        has_worked
+    }
+
+    /// Whether producers and fills have to wait. Owners do not wait for memory alone: their lanes
+    /// tell which ticks are settled, and so can be evicted.
+    #[inline]
+    pub fn holds_up_new_ticks(&self) -> bool {
+        self.waits_for_disk() || self.store.awaits_room() && !self.disk_refuses()
     }
 
     /// The sequence below which the journal knows the ticks of a copy to be on all copies.

@@ -49,12 +49,13 @@ impl ColdView {
         Ok(new)
     }
 
-    /// All ticks that are intact, by series. The others are added to `holes`.
+    /// The ticks of the intact chunks with some times, by series. The others are added to `holes`.
     pub(crate) fn load(
         &self,
+        times: (u64, u64),
         holes: &mut Vec<Bounds>,
     ) -> Result<BTreeMap<SeriesKey, Vec<ColdRows>>, ReadError> {
-        let (mut walk, mut all) = (self.walk(ALL_TIMES, AS_STORED), BTreeMap::<_, Vec<_>>::new());
+        let (mut walk, mut all) = (self.walk(times, AS_STORED), BTreeMap::<_, Vec<_>>::new());
         while let Some(node) = walk.pop() {
             match walk.open(&node) {
                 Err(ReadError::Damaged(hole)) => holes.push(hole),

@@ -5,6 +5,7 @@ mod surplus;
 
 use super::*;
 use crate::topology::deletions::{Deletion, Selector};
+use crate::topology::history::Keep;
 use crate::topology::{Applied, Assignment, AssignmentChange, ChangeKind, Command, FeedPosition};
 
 use Condition::{Damaged, Short, Whole};
@@ -276,6 +277,27 @@ fn log_tells_which_deletions_it_has_forgotten() {
     let deletions = &log.0.placement.deletions;
     assert_eq!((deletions.forgotten, deletions.last()), (first, log.0.placement.index));
     assert_eq!(deletions.after(0).next().map(|(index, _)| *index), Some(first + 1));
+}
+
+#[test]
+fn sweep_replaces_those_that_it_covers_and_ends_with_its_retention() {
+    let (mut log, keep) = (Log::new(), Keep::default().with(None, Some(1)));
+    log.ok(HistoryStep::On.into());
+    log.ok(HistoryStep::Keep(Keep::default(), keep.clone()).into());
+    let seen = log.0.placement.index;
+    let sweep = |table, last_ns, end| {
+        let selector = Selector::new(table, None, 0..=last_ns);
+        HistoryStep::Sweep(keep.clone(), Deletion { selector, cut: vec![(P, end)], seen, ticks: 1 })
+            .into()
+    };
+    let kept =
+        [(0, 5, 5), (1, 9, 9), (0, 4, 9), (0, 9, 4), (0, 9, 9)].map(|(table, last_ns, end)| {
+            log.ok(sweep(table, last_ns, end));
+            log.0.placement.deletions.after(0).count()
+        });
+    assert_eq!((kept, log.0.placement.deletions.forgotten), ([1, 2, 3, 4, 2], 0));
+    log.ok(HistoryStep::Keep(keep.clone(), Keep::default()).into());
+    assert!(matches!(log.run(sweep(0, 10, 10)), Applied::Refused(_)));
 }
 
 proptest! {
