@@ -26,6 +26,14 @@ pub struct Host {
     pub admin: Option<String>,
 }
 
+/// The same as [`arguments`] without eviction, as earlier releases need them.
+#[must_use]
+pub fn plain_arguments(name: &str, data_dir: &Path, seeds: &[&str], more: &[&str]) -> Vec<String> {
+    let mut all = arguments(name, data_dir, seeds, more);
+    all.retain(|it| !it.ends_with("evicting.toml"));
+    all
+}
+
 /// The arguments of `zepto-host` for a node on this machine. `more` may begin with `--listen ADDR`.
 /// The node evicts nearly all ticks, unless `more` has `--config`, `--journal` or `--history`.
 pub fn arguments(name: &str, data_dir: &Path, seeds: &[&str], more: &[&str]) -> Vec<String> {

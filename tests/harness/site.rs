@@ -91,6 +91,9 @@ pub struct Site {
     pub has_journal: bool,
     /// Whether it then has history, and its nodes evict nearly all ticks.
     pub has_history: bool,
+    /// Whether the founder has had no settings against that, once it was started.
+    evicts: bool,
+    was_started: bool,
     /// Declared after the nodes, so that it is dropped after them.
     pub directory: TempDir,
 }
@@ -129,6 +132,8 @@ impl Site {
             ucx: None,
             has_journal: true,
             has_history: true,
+            evicts: false,
+            was_started: false,
             directory,
         }
     }
@@ -172,6 +177,18 @@ impl Site {
     /// Starts those of these nodes that do not run, without waiting for them.
     #[track_caller]
     pub fn start(&mut self, nodes: impl IntoIterator<Item = usize>) {
+        if !core::mem::replace(&mut self.was_started, true) {
+            let Node { name, more, .. } = &self.nodes[0];
+            let is_new = self.program == binary::path() && !self.path().join(name).exists();
+            let has_flag =
+                more.iter().any(|it| it.starts_with("--journal") || it.starts_with("--history"));
+            self.evicts = is_new
+                && !has_flag
+                && self.has_journal
+                && self.has_history
+                && self.restore != "never"
+                && !self.nodes[0].config.contains("[retention]");
+        }
         for place in nodes {
             let node = &self.nodes[place];
             let Node { name, address, folder, more, process: None, .. } = node else { continue };
@@ -179,11 +196,7 @@ impl Site {
             let config = data_dir.with_extension("toml");
             let idle = if self.program == binary::path() { "" } else { IDLE };
             let text = format!("{idle}[snapshots]\ndir = {folder:?}\nrestore = {restore:?}\n");
-            let evicts = self.has_journal
-                && self.has_history
-                && idle.is_empty()
-                && restore != "never"
-                && !node.config.contains("[retention]");
+            let evicts = self.evicts && !node.config.contains("[retention]");
             let is_new = |table: &&str| {
                 !table.lines().any(|it| it.starts_with('[') && node.config.contains(it))
             };

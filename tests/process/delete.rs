@@ -127,6 +127,7 @@ fn deletion_takes_only_what_it_names_and_only_with_yes() {
 #[test]
 fn full_cluster_takes_ticks_again_after_a_deletion() {
     let mut site = small(2);
+    site.has_history = false;
     site.nodes.iter_mut().for_each(|node| node.more.extend(["--memory".into(), "8MiB".into()]));
     site.add_disks();
     let mut site = found(site, "");

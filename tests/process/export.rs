@@ -278,7 +278,7 @@ fn export_fails_if_retention_has_taken_ticks_from_it() {
     let directory = tempfile::tempdir().expect("a directory");
     let config = directory.path().join("b.toml");
     fs::write(&config, "[retention]\nticks_per_symbol = 20000\n").expect("a file");
-    let a = Host::start("a", &directory.path().join("a"), &[], &["--copies", "1"]);
+    let a = Host::start("a", &directory.path().join("a"), &[], &["--copies", "1", "--history=off"]);
     let flags = ["--config", config.to_str().expect("a path")];
     let b = Host::start("b", &directory.path().join("b"), &[&a.address], &flags);
     b.wait_ready();

@@ -221,7 +221,7 @@ fn interrupted_feed_reports_acknowledged_rows() {
 
 #[test]
 fn ticks_beyond_memory_are_refused() {
-    let cluster = Cluster::start(&["--memory", "2MiB", "--copies", "1"]);
+    let cluster = Cluster::start(&["--memory", "2MiB", "--copies", "1", "--history=off"]);
     let made = data::make(cluster.path(), 500_000);
     let fed = cluster.feed(&made.file, &[]).code(1);
     let acked = fed.acknowledged();
@@ -233,7 +233,7 @@ fn ticks_beyond_memory_are_refused() {
 #[test]
 fn overload_stays_within_memory_limit() {
     const MEMORY: u64 = 16 << 20;
-    let cluster = Cluster::start(&["--memory", "16MiB", "--copies", "1"]);
+    let cluster = Cluster::start(&["--memory", "16MiB", "--copies", "1", "--history=off"]);
     // A row takes 32 bytes or more; three nodes hold less than a tenth of these.
     let made = data::make(cluster.path(), 3_000_000);
     let feeds = [0; 5].map(|_| cluster.start_feed(&made.file, &["--again"]));

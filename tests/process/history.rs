@@ -201,6 +201,8 @@ fn rolling_restart_copies_no_history() {
     for copies in ["--copies=1", "--copies=2"] {
         let mut site = found(3, "", &[copies]);
         let expected = fill(&site);
+        // A copy gets the ticks of its last second again.
+        zepto_tests::harness::pause(core::time::Duration::from_secs(3));
         for node in site.all() {
             assert!(site.end([node], Signal::TERM));
             if copies == "--copies=2" {
@@ -231,6 +233,24 @@ fn node_that_stays_away_is_replaced_after_the_wait() {
 fn damage(site: &Site, node: usize) {
     let disk = site.nodes[node].disk();
     disk.flip_bit(&disk.files(".ticks").into_iter().max().expect("a file").1, |_| 30);
+}
+
+#[test]
+fn query_waits_until_its_damaged_chunk_is_mended() {
+    let mut site = found(2, "", &[]);
+    fill(&site);
+    site.run(0, &["pin", "S1", "a"]).code(0);
+    restart(&mut site, 0);
+    let ask = |site: &Site| {
+        site.run(0, &["query", "range", "S1", "--limit=10000", "--json"]).code(0).stdout
+    };
+    let right = ask(&site);
+    site.nodes[0]
+        .disk()
+        .files(".ticks")
+        .iter()
+        .for_each(|(bytes, file)| std::fs::write(file, vec![0; *bytes as usize]).expect("a file"));
+    assert!(ask(&site) == right);
 }
 
 #[test]

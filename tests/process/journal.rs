@@ -58,7 +58,16 @@ pub fn journaled(nodes: usize, config: &str) -> Site {
     found(site, config)
 }
 
-/// The same with one copy of each partition.
+/// The same without history, so that all ticks are in memory.
+#[track_caller]
+pub fn in_memory(nodes: usize, config: &str) -> Site {
+    let mut site = small(nodes);
+    site.has_history = false;
+    site.add_disks();
+    found(site, config)
+}
+
+/// A [`journaled`] cluster with one copy of each partition.
 #[track_caller]
 pub fn one_copy(nodes: usize) -> Site {
     let mut site = small(nodes);

@@ -12,7 +12,7 @@ const ROWS: u64 = 400_000;
 /// Starts a node with this memory and further arguments.
 fn add(cluster: &mut Cluster, name: &str, memory: &str, more: &[&str]) {
     let seeds: Vec<&str> = cluster.nodes.iter().map(|node| node.address.as_str()).collect();
-    let more = [&["--memory", memory, "--profile", "fast"], more].concat();
+    let more = [&["--memory", memory, "--profile", "fast", "--history=off"], more].concat();
     let host = Host::start(name, &cluster.data_dir(name), &seeds, &more);
     cluster.nodes.push(host);
 }

@@ -213,7 +213,7 @@ fn rows_that_other_flags_give_are_not_counted_as_stored() {
 
 #[test]
 fn interrupted_feed_does_not_bring_back_what_retention_has_dropped() {
-    let mut site = journaled(1, "");
+    let mut site = crate::journal::in_memory(1, "");
     site.nodes[0].config = "[retention]\nticks_per_symbol = 100\n".into();
     let made = file(&site, 30_000);
     interrupt(&mut site, &made, &[], 30_000);

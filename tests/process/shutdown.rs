@@ -27,7 +27,9 @@ fn whole_cluster_stops_at_once() {
 
 #[test]
 fn nodes_that_stop_together_lose_nothing() {
-    let mut cluster = Cluster::of(&["a", "b", "c", "d", "e"], &["--profile", "fast"]);
+    // A history that fits the memory is handed over.
+    let mut cluster =
+        Cluster::of(&["a", "b", "c", "d", "e"], &["--profile", "fast", "--history=on"]);
     let made = data::make(cluster.path(), 100_000);
     cluster.feed(&made.file, &[]).code(0);
     for names in [&["d", "e"][..], &["b", "c"]] {

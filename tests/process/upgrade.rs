@@ -15,7 +15,7 @@ use zepto_client::{Client, ClientError, ClientOptions, ProducerOptions};
 use zepto_core::version::Version;
 use zepto_core::{Kind, Tick, slot};
 use zepto_store::query::{KindSet, TimeRange};
-use zepto_tests::harness::host::arguments;
+use zepto_tests::harness::host::plain_arguments;
 use zepto_tests::harness::{
     Cluster, Feeder, Host, LONG, Process, SOON, Site, binary, data, eventually, system,
 };
@@ -62,7 +62,7 @@ fn start(program: &Path, directory: &Path, name: &str, others: &[Host]) -> Host 
     let seeds: Vec<&str> = others.iter().map(|node| node.address.as_str()).collect();
     let mut command = Command::new(program);
     let more = ["--profile", "fast", "--partition-bits", "4"];
-    command.args(arguments(name, &directory.join(name), &seeds, &more));
+    command.args(plain_arguments(name, &directory.join(name), &seeds, &more));
     Host::serving(name, Process::spawn(command))
 }
 
@@ -175,7 +175,7 @@ fn upgrade_from(release: Release) {
     node.stop(LONG).code(0);
     let seeds: Vec<&str> = nodes.iter().map(|node| node.address.as_str()).collect();
     let mut command = Command::new(&old);
-    command.args(arguments(&name, &directory.join(&name), &seeds, &[]));
+    command.args(plain_arguments(&name, &directory.join(&name), &seeds, &[]));
     let refused = Process::spawn(command).wait(SOON);
     assert!(!refused.status.success(), "{refused:?}");
     assert_eq!(nodes[0].ticks(), given);
@@ -336,7 +336,7 @@ fn lanes_over_tcp_work_with_earlier_release() {
     for (name, program) in [("a", &old), ("b", &binary::path())] {
         let seeds: Vec<&str> = nodes.iter().map(|node| node.address.as_str()).collect();
         let mut command = Command::new(program);
-        command.args(arguments(name, &directory.join(name), &seeds, &["--copies", "2"]));
+        command.args(plain_arguments(name, &directory.join(name), &seeds, &["--copies", "2"]));
         nodes.push(Host::serving(name, Process::spawn(system::apart(&command))));
     }
     zepto_tests::harness::cluster::wait_balanced(&nodes[1], 2);

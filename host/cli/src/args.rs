@@ -23,8 +23,7 @@ use zepto_node::plugins::preset::{self, Place};
     // It has no list of flags: those of a node would fill three screens.
     help_template = "\
 {about}
-Usage: zepto-host [FLAGS]    run a node; `zepto-host run --help` has the flags
-       zepto-host COMMAND [--help]
+Usage: zepto-host [COMMAND] [FLAGS]; `zepto-host run --help` has those of a node
 {subcommands}
 Examples: zepto-host demo; zepto-host query vwap ES --at 10.0.0.1:9000
 --at and --to default to $ZEPTO_AT, then to 127.0.0.1:9000.

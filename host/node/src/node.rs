@@ -369,7 +369,7 @@ impl Node {
                 // It has no ticks, whatever waits for it in the log, and must not get any.
                 drain(joined);
             } else {
-                if leaver.ends_drain {
+                if tasks.failure().receiver().borrow().is_none() {
                     history.announce_restart().await;
                 }
                 abandoned = leaver.hand_over(within.min(patience), interrupt.clone()).await;

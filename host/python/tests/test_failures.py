@@ -52,7 +52,7 @@ def test_write_survives_the_death_of_a_node(cluster):
 
 @pytest.mark.filterwarnings("ignore:the frame continues")
 def test_full_node_refuses_rows_and_the_same_call_completes_them(cluster):
-    db, table = cluster.start(config='memory = "8MiB"'), generate(400_000)
+    db, table = cluster.start(config='memory = "8MiB"\nhistory.enabled = false'), generate(400_000)
     with pytest.raises(WriteError, match="memory") as error:
         db.write(table, once=True)
     written = error.value.written

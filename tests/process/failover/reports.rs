@@ -97,7 +97,8 @@ fn reports_agree_while_a_node_is_silent() {
 
 #[test]
 fn reports_agree_when_memory_is_full() {
-    let cluster = Cluster::of(&["a"], &[ADMIN, ["--memory", "4MiB"]].concat());
+    let cluster =
+        Cluster::of(&["a"], &[ADMIN, ["--memory", "4MiB"], ["--history", "off"]].concat());
     let made = data::make(cluster.path(), 500_000);
     let fed = cluster.feed(&made.file, &[]).code(1).reports(&["overloaded"]);
     assert!(!fed.stderr.contains("gap"), "{}", fed.stderr);

@@ -154,8 +154,9 @@ fn removed_data_directory_ends_node() {
 
 #[test]
 fn node_without_directory_hands_over_its_ticks() {
-    let mut cluster =
-        Cluster::start(&[["--profile", "fast"], ["--copies", "1"], ALL_PARTITIONS].concat());
+    let mut cluster = Cluster::start(
+        &[["--profile", "fast"], ["--copies", "1"], ALL_PARTITIONS, ["--history", "on"]].concat(),
+    );
     let made = data::make(cluster.path(), 100_000);
     cluster.feed(&made.file, &[]).code(0);
     remove_in_use(&cluster.data_dir("b"));

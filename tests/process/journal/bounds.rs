@@ -79,7 +79,7 @@ fn journal_is_read_with_another_number_of_shards() {
 fn too_little_memory_for_the_journal_loses_nothing() {
     // A start may exceed the memory by 64 MiB, which these rows do not fit either.
     const MANY: u64 = 2_000_000;
-    let mut site = journaled(1, "");
+    let mut site = super::in_memory(1, "");
     feed(&site, 100_000);
     restart_with(&mut site, "--memory", "1MiB");
     assert_rows(&mut site, 100_000);

@@ -1,8 +1,8 @@
-//! `journal verify` repairs what memory has, and names what no copy has.
+//! Without history, `journal verify` repairs what memory has, and names what no copy has.
 
 use super::damage::{flip_bit, wait_last_checkpoint};
 use super::{
-    SHORT_LOG, assert_no_loss, assert_rows, crash, feed, file, journal, journaled, kill_all,
+    SHORT_LOG, assert_no_loss, assert_rows, crash, feed, file, in_memory, journal, kill_all,
     wait_checkpoint,
 };
 use rustix::process::Signal;
@@ -14,7 +14,7 @@ const VERIFY: [&str; 2] = ["journal", "verify"];
 
 /// A single node whose files do not change any more.
 fn at_rest() -> Site {
-    let mut site = journaled(1, SHORT_LOG);
+    let mut site = in_memory(1, SHORT_LOG);
     feed(&site, ROWS);
     wait_checkpoint(&mut site, 0);
     site.nodes[0].config.clear();
@@ -89,7 +89,7 @@ fn rot(site: &mut Site) {
 
 #[test]
 fn after_a_stop_a_wrong_bit_costs_only_a_chunk() {
-    let mut site = journaled(1, "");
+    let mut site = in_memory(1, "");
     feed(&site, ROWS);
     rot(&mut site);
     crash(&mut site);
@@ -100,7 +100,7 @@ fn after_a_stop_a_wrong_bit_costs_only_a_chunk() {
 
 #[test]
 fn lost_rows_return_although_an_earlier_deletion_selects_them() {
-    let mut site = journaled(1, "");
+    let mut site = in_memory(1, "");
     let wrong = site.path().join("wrong.csv");
     data::write_made(&wrong, 1..ROWS);
     site.feed(&wrong).wait(LONG).code(0);
@@ -115,7 +115,7 @@ fn lost_rows_return_although_an_earlier_deletion_selects_them() {
 fn old_ticks_that_are_sent_again_push_out_no_newer_ones() {
     const MANY: u64 = 15 * ROWS;
     for limit in ["ticks_per_symbol = 1000", "bytes = \"4MiB\""] {
-        let mut site = journaled(1, &format!("[retention]\n{limit}\n"));
+        let mut site = in_memory(1, &format!("[retention]\n{limit}\n"));
         feed(&site, ROWS);
         rot(&mut site);
         feed(&site, MANY);
@@ -147,7 +147,7 @@ fn trades_of_one(site: &Site, rows: impl Iterator<Item = (u64, u64)>) -> std::pa
 
 #[test]
 fn late_tick_does_not_let_old_ticks_push_out_newer_ones() {
-    let site = journaled(1, "[retention]\nticks_per_symbol = 1000\n");
+    let site = in_memory(1, "[retention]\nticks_per_symbol = 1000\n");
     let file =
         trades_of_one(&site, (0..20_000).map(|row| (if row == 19_900 { 0 } else { row }, row)));
     site.feed(&file).wait(LONG).code(0);

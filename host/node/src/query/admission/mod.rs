@@ -14,6 +14,7 @@ use super::owner::{Checked, Owner};
 use crate::context::Joined;
 use crate::log::Log;
 use crate::shards::ShardPort;
+use core::time::Duration;
 use queue::Queue;
 use scans::{Scans, sending_bytes, sending_part};
 use std::sync::Arc;
@@ -33,6 +34,8 @@ use zepto_store::reading::{Step, Wanted};
 
 /// The key of shared answers, which are all about the partitions of all owners.
 const WHOLE_CLUSTER: u64 = 0;
+/// Pause before ticks are read again that were damaged on the disk.
+const MENDED_AFTER: Duration = Duration::from_millis(50);
 
 /// The queries of this node.
 pub struct Queries {
@@ -125,6 +128,30 @@ impl Queries {
 
     /// The encoded page of a scan.
     pub async fn page(&self, step: Step, deadline: Instant) -> Result<Vec<u8>, HandlerError> {
+        let step = Arc::new(step);
+        self.once_mended(deadline, || self.read_page(Arc::clone(&step), deadline)).await
+    }
+
+    /// Repeats a read that has met damage, while another copy may mend that in time.
+    async fn once_mended<T, F: Future<Output = Result<T, HandlerError>>>(
+        &self,
+        deadline: Instant,
+        read: impl Fn() -> F,
+    ) -> Result<T, HandlerError> {
+        let mut latest = None;
+        loop {
+            match read().await {
+                Err(HandlerError::Refused(Refusal::Offline, _))
+                    if self.owner.state.view().placement().copies > 1
+                        && Instant::now() + MENDED_AFTER
+                            < *latest.get_or_insert(halfway(deadline)) => {}
+                result => return result,
+            }
+            tokio::time::sleep(MENDED_AFTER).await;
+        }
+    }
+
+    async fn read_page(&self, step: Arc<Step>, deadline: Instant) -> Result<Vec<u8>, HandlerError> {
         let (owner, is_short) = (Arc::clone(&self.owner), step.question.wanted == Wanted::Last);
         let page = move || owner.page(&step, deadline);
         if is_short {
@@ -136,6 +163,14 @@ impl Queries {
 
     /// Answers this node's part of a query.
     pub async fn answer_part(
+        &self,
+        part: SubQuery,
+        deadline: Instant,
+    ) -> Result<PartialResult, HandlerError> {
+        self.once_mended(deadline, || self.read_part(part.clone(), deadline)).await
+    }
+
+    async fn read_part(
         &self,
         part: SubQuery,
         deadline: Instant,
