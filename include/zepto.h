@@ -38,7 +38,7 @@
 #define ZEPTO_ABI_MAJOR 1
 
 // Minor version of the interface: adds functions and fields.
-#define ZEPTO_ABI_MINOR 12
+#define ZEPTO_ABI_MINOR 13
 
 // Success.
 #define ZEPTO_OK 0
@@ -262,6 +262,12 @@
 
 // A hook of a member fails to upload snapshots. Since 1.11.
 #define ZEPTO_PROBLEM_FAILED_UPLOAD 15
+
+// The cluster has used over half of the names that symbols can have. Since 1.13.
+#define ZEPTO_PROBLEM_MANY_SYMBOLS 16
+
+// Old ticks are not deleted until an operator has checked the clocks. Since 1.13.
+#define ZEPTO_PROBLEM_PAUSED_RETENTION 17
 
 // Select all symbols of the table, instead of names or a prefix. Since 1.8.
 #define ZEPTO_SELECT_ALL_SYMBOLS 1

@@ -173,5 +173,8 @@ fn journal_with_history_keeps_its_bytes_and_its_ticks() {
     assert_golden(&disk, &folder);
     assert_eq!(files(&folder)["1-0.manifest"][8], 3, "earlier programs refuse this format");
     let mut next = Node::next(&disk, 2);
-    assert_eq!((next.holdings(), next.journal.findings().cold_holes.len()), (node.holdings(), 1));
+    assert_eq!(
+        (next.holding(first), next.journal.findings().cold_holes.len()),
+        (node.holding(first), 1)
+    );
 }

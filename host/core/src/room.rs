@@ -127,7 +127,7 @@ mod tests {
         };
         let members = (1..).map(NodeId).zip(limits).map(memory).collect();
         let partitions = (0..64).map(|partition| (PartitionId(partition), MIB)).collect();
-        (placement, Sizes { members, partitions })
+        (placement, Sizes { are_on_disk: false, members, partitions })
     }
 
     #[test]
