@@ -279,7 +279,8 @@ fn damage_to_the_only_copy_fails_queries_until_it_is_discarded() {
     assert!((1..=1_024).contains(&lost), "{found}");
     assert_eq!(site.status(0).expect("a status")["problem"]["kind"], "damaged_journal");
     site.run(0, &["history", "discard"]).code(0);
-    site.run(0, &["export", "--timeout=1s"]).code(1).reports(&["history discard"]);
+    assert_eq!(site.run(0, &["delete", "--all-symbols", "--json"]).code(0).json()["ticks"], ROWS);
+    site.run(0, &["export"]).code(1).reports(&["history discard"]);
     site.run(0, &["history", "discard", "--yes"]).code(0);
     assert_eq!(ticks(&site, "0") as u64, ROWS - lost);
     assert_eq!(site.status(0).expect("a status")["problem"]["kind"], "lost_ticks");

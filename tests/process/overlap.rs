@@ -293,3 +293,26 @@ fn restores_take_turns_and_warn_of_replaced_ticks() {
     load(&site, "1,S1,trade,7", REPLACE);
     site.run(0, &["snapshot", "restore", path]).code(0).reports(&["1 row that a deletion"]);
 }
+
+/// The owner has stored rows that its replica never confirmed, and nobody sends them again.
+#[test]
+fn skip_finds_the_rows_of_a_feed_that_died_with_a_replica() {
+    let mut site = journaled(2, "");
+    let rows = file(&site, 20_000);
+    let mut feed = site.feed(Path::new("-"));
+    let (mut pipe, bytes) = (feed.take_stdin(), std::fs::read(&rows).unwrap());
+    let (first, last) = bytes.split_at(bytes.len() - 8_000);
+    let stored = |site: &Site| site.status(0)?["store"]["rows"].as_u64();
+    let before = first.iter().filter(|byte| **byte == b'\n').count() as u64 - 1;
+    pipe.write_all(first).unwrap();
+    site.until("the first rows", |site| site.summary(0).filter(|it| it["total_ticks"] == before));
+    site.signal(1, Signal::STOP);
+    pipe.write_all(last).unwrap();
+    site.until("unconfirmed rows", |site| stored(site).filter(|rows| *rows > before));
+    drop(feed);
+    site.end([1], Signal::KILL);
+    site.start([1]);
+    site.wait_calm();
+    site.feed_with(&rows, &["--overlap", "skip"]).wait(LONG).code(0);
+    assert_rows(&mut site, 20_000);
+}

@@ -1,7 +1,7 @@
 //! Where the feed of a file starts: behind the rows that an earlier feed of the same bytes stored.
 
 use crate::overlap::OverlapError;
-use crate::overlap::record::Mark;
+use crate::overlap::record::{Mark, is_record};
 use core::time::Duration;
 use zepto_client::{Client, ClientError, FeedPosition};
 use zepto_core::limits::FEED_POSITIONS_MAX;
@@ -104,8 +104,12 @@ async fn find_among(
     }
     let found = file.furthest(options, &kept.iter().map(as_read).collect::<Vec<_>>())?;
     let place = |kept: &FeedPosition| found.iter().find(|at| at.position == as_read(kept));
-    let from =
-        kept.iter().filter(|kept| place(kept).is_some()).max_by_key(|kept| kept.rows).copied();
+    // Unlike its copy, a position has the id by which owners know the later rows.
+    let from = kept
+        .iter()
+        .filter(|kept| place(kept).is_some())
+        .max_by_key(|kept| (kept.rows, !is_record(kept)))
+        .copied();
     let is_inside_line = from.as_ref().and_then(place).is_some_and(|at| at.is_inside_line);
     let first_row = first_row.unwrap_or_default();
     let may_be_forgotten = kept.is_empty() && !again && all.len() >= FEED_POSITIONS_MAX;

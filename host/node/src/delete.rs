@@ -22,6 +22,7 @@ use zepto_core::topology::deletions::{Deletion, Selector};
 use zepto_core::topology::{Member, Refused};
 use zepto_core::version::Version;
 use zepto_core::{NodeId, PartitionId, Refusal};
+use zepto_protocol::AskError;
 use zepto_protocol::ask_living;
 use zepto_protocol::message::{
     CutRequest, DeleteRequest, Deleted, KnownDeletions, PartitionCut, Request, Response,
@@ -202,7 +203,7 @@ async fn collect_cuts(
         let request = Request::Cut(CutRequest { index, selector, partitions });
         let ask = async |owner: &Member| {
             let answer = ask_living(peers, &owner.address, &request, left(until)).await;
-            answer.map_err(|error| format!("node {}: {error}", owner.name))
+            answer.map_err(|error| (format!("node {}: {error}", owner.name), error))
         };
         let owners = owners.iter().filter_map(|owner| placement.member(*owner));
         for answer in join_all(owners.map(ask)).await {
@@ -211,7 +212,12 @@ async fn collect_cuts(
                     cuts.extend(told.iter().map(|cut| (cut.partition, *cut)))
                 }
                 Ok(_) => {}
-                Err(error) => why = Some(error),
+                Err((why, AskError::Refused { reason: Refusal::Offline, .. }))
+                    if begun.elapsed() >= HINDERED_MAX =>
+                {
+                    return Err(refused(Refusal::Offline, &format!("no ticks are deleted: {why}")));
+                }
+                Err((text, _)) => why = Some(text),
             }
         }
         missing = missing.iter().filter(|partition| !cuts.contains_key(partition)).collect();

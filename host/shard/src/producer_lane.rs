@@ -29,8 +29,8 @@ pub(super) struct ProducerLane<X: Transport> {
     bound: Vec<Option<Bound>>,
     settling: Settling,
     recheck: Option<Recheck>,
-    /// Partitions whose copies changed while ticks waited for them that nobody may send again:
-    /// those of the level `memory`, or with a token. The lane itself has to make them readable.
+    /// Partitions whose copies changed while ticks waited for them. Nobody may send these again, so
+    /// the lane itself makes them readable: otherwise a comparison would miss and repeat them.
     hidden: BTreeSet<PartitionId>,
     token: Option<Epoch>,
     /// Once the token is no longer valid: what the lane had bound.
@@ -386,7 +386,7 @@ impl<X: Transport> ProducerLane<X> {
         let uncommitted = &earlier | uncommitted;
         self.settling.forget(|partition| {
             let is_void = !ledger.owns(partition) || uncommitted.contains(&partition);
-            if is_void && (self.terms.memory_only || self.token.is_some()) {
+            if is_void {
                 self.hidden.insert(partition);
             }
             is_void

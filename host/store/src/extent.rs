@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use zepto_abi::PartitionId;
 use zepto_core::fetch::SeriesKey;
 
-/// The ticks of one partition below a sequence. Damaged ones are left out.
+/// The ticks of one partition below a sequence.
 pub struct Extent {
     series: SeriesList,
     end: u64,
@@ -38,7 +38,8 @@ fn intact(walk: &mut Walk<'_>, node: &Node<'_>) -> Result<Vec<ColdRows>, ReadErr
 #[expect(clippy::missing_errors_doc, reason = "all reads fail in the ways of `ReadError`")]
 impl Extent {
     /// Counts the ticks between two series and two times, all included, by groups of consecutive
-    /// series. No group of the result is empty.
+    /// series. No group of the result is empty. A damaged chunk counts for its first series, if
+    /// all of it is meant.
     pub fn count<G: Ord>(
         &self,
         series @ (low, high): (SeriesKey, SeriesKey),
@@ -74,17 +75,14 @@ impl Extent {
         let mut walk = view.walk(times, AS_STORED);
         while let Some(node) = walk.pop() {
             let (bounds, (first, last)) = (node.bounds(), node.bounds().series);
-            if group(first) == group(last)
-                && low <= first
-                && last <= high
-                && is_inside(bounds.times)
-                && view.is_whole(&node)
-            {
+            let has_all = low <= first && last <= high && is_inside(bounds.times);
+            if has_all && group(first) == group(last) && view.is_whole(&node) {
                 add(first, bounds.ticks);
-            } else {
-                intact(&mut walk, &node)?
-                    .iter()
-                    .for_each(|it| add(it.key, inside(it.rows().times)));
+                continue;
+            }
+            match walk.open(&node) {
+                Err(ReadError::Damaged(_)) if has_all => add(first, bounds.ticks),
+                opened => opened?.iter().for_each(|it| add(it.key, inside(it.rows().times))),
             }
         }
         Ok(counts)

@@ -140,11 +140,17 @@ impl OfflineJournal {
         if self.salvage.cluster().is_none() {
             report.damage.push("the file `journal` is lost, so whole shards may be missing".into());
         }
+        let mut ticks = 0;
         for shard in shards {
             let source = Source { generation, shard, loose: None };
             let Replayed { reader, parts, .. } = self.replay(source, &mut report)?;
-            self.blocks((&reader, &parts), table, &mut report, &mut take)?;
+            self.blocks((&reader, &parts), table, &mut report, |block| {
+                ticks += block.len() as u64;
+                take(block)
+            })?;
         }
+        // Indexes count damaged ticks, too.
+        report.tables.entry(table).and_modify(|counted| *counted = ticks);
         Ok(report)
     }
 

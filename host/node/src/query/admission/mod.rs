@@ -129,7 +129,13 @@ impl Queries {
     /// The encoded page of a scan.
     pub async fn page(&self, step: Step, deadline: Instant) -> Result<Vec<u8>, HandlerError> {
         let step = Arc::new(step);
-        self.once_mended(deadline, || self.read_page(Arc::clone(&step), deadline)).await
+        match self.once_mended(deadline, || self.read_page(Arc::clone(&step), deadline)).await {
+            // A scan would take the node for silent, and wait for another owner.
+            Err(HandlerError::Refused(Refusal::Offline, why)) => {
+                Err((Refusal::LimitReached, why).into())
+            }
+            page => page,
+        }
     }
 
     /// Repeats a read that has met damage, while another copy may mend that in time.
