@@ -45,6 +45,12 @@ fn filled_ticks(site: &Site) -> u64 {
     site.running().into_iter().map(|node| of(node).expect("a number")).sum()
 }
 
+/// A row that takes about nine bytes in a checkpoint.
+fn noise(row: u64) -> (String, data::Trade) {
+    let [price, size] = [row, !row].map(|it| zepto_core::hash::mix(it) >> 33);
+    (format!("S{}", row % 200), (data::START_NS + row, price, size))
+}
+
 fn now_ns() -> u64 {
     jiff::Timestamp::now().as_nanosecond() as u64
 }
@@ -124,6 +130,22 @@ fn retention_is_replaced_only_by_an_explicit_age() {
 }
 
 #[test]
+fn copies_agree_once_history_has_replaced_retention() {
+    let mut site = found(2, "bytes = \"64KiB\"\n", &["--memory=64MiB"]);
+    site.nodes[1].config = SMALL.into();
+    restart(&mut site, 1);
+    let made = data::make(site.path(), ROWS / 3);
+    site.feed(&made.file).wait(LONG).code(0);
+    site.run(0, &["history", "on", "--keep", "forever"]).code(0);
+    site.feed_with(&made.file, &["--overlap=skip"]).wait(LONG).code(0);
+    site.wait_calm();
+    assert_summary(&mut site, &made.expected);
+    for node in site.all() {
+        assert_eq!(site.status(node).expect("a status")["store"]["rows"], ROWS / 3);
+    }
+}
+
+#[test]
 fn keep_counts_first_and_old_ticks_never_return() {
     let mut site = found(3, "", &[]);
     let now = now_ns() - DAY_NS / 2;
@@ -167,11 +189,7 @@ fn ticks_go_by_themselves_when_they_are_too_old() {
 fn full_history_refuses_ticks_by_name_and_drops_none() {
     let mut site = found(1, "[history]\nmax_bytes = \"1MiB\"\n", &[]);
     let file = site.path().join("noise.csv");
-    data::write(
-        &file,
-        (0..2 * ROWS)
-            .map(|it| ("S".into(), (data::START_NS + it, zepto_core::hash::mix(it) >> 32, 1))),
-    );
+    data::write(&file, (0..ROWS).map(noise));
     let taken = site.feed(&file).wait(LONG).code(1).reports(&["max_bytes"]).acknowledged();
     assert_eq!(ticks(&site, "0") as u64, taken);
     site.run(0, &["history", "keep", "1d", "--yes"]).code(0);
@@ -180,14 +198,29 @@ fn full_history_refuses_ticks_by_name_and_drops_none() {
 }
 
 #[test]
+fn full_node_gives_its_history_away_and_frees_its_disk() {
+    let mut site = found(2, "", &["--copies=1"]);
+    let file = site.path().join("noise.csv");
+    data::write(&file, (0..ROWS).map(noise));
+    site.feed(&file).wait(LONG).code(0);
+    site.nodes[0].config += "[history]\nmax_bytes = \"1MiB\"\n";
+    assert!(site.end([0], Signal::TERM));
+    site.start([0]);
+    site.until("a has left", |site| {
+        site.status(0).filter(|it| {
+            it["members"][0]["state"] == "LEAVING"
+                && it["members"][0]["copies"] == 0
+                && it["journal"]["state"] == "on"
+        })
+    });
+    assert_eq!(ticks(&site, "0") as u64, ROWS);
+}
+
+#[test]
 fn drain_counts_disks_and_not_memory() {
     let mut site = found(2, "[history]\nmax_bytes = \"2MiB\"\n", &["--copies=1"]);
-    let (file, noise) = (site.path().join("noise.csv"), |it| zepto_core::hash::mix(it) >> 33);
-    data::write(
-        &file,
-        (0..ROWS)
-            .map(|it| (format!("S{}", it % 200), (data::START_NS + it, noise(it), noise(!it)))),
-    );
+    let file = site.path().join("noise.csv");
+    data::write(&file, (0..ROWS).map(noise));
     site.feed(&file).wait(LONG).code(0);
     site.run(0, &["drain", "b"]).code(1).reports(&["disk", "a would need"]);
     site.nodes[0].config = SMALL.into();

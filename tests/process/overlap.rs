@@ -298,6 +298,7 @@ fn restores_take_turns_and_warn_of_replaced_ticks() {
 #[test]
 fn skip_finds_the_rows_of_a_feed_that_died_with_a_replica() {
     let mut site = journaled(2, "");
+    site.run(0, &["rebalance", "pause"]).code(0);
     let rows = file(&site, 20_000);
     let mut feed = site.feed(Path::new("-"));
     let (mut pipe, bytes) = (feed.take_stdin(), std::fs::read(&rows).unwrap());

@@ -188,6 +188,7 @@ fn of_journals() -> Vec<(Command, &'static str)> {
     vec![
         (Command::Journal(Box::new(with_history)), "14 19 06 ac02 0c 02"),
         (HistoryStep::On.into(), "14 19 05 00"),
+        (HistoryStep::OnAfterRetention.into(), "14 19 05 06"),
         (
             HistoryStep::Discard(node, [partition].into_iter().collect()).into(),
             "14 19 05 01 07 01 0303",

@@ -46,6 +46,11 @@ impl Changes {
         later.0.into_iter().for_each(|(partition, change)| self.add(partition, change));
     }
 
+    /// Whether a copy was closed, or has begun again.
+    pub fn has_closed(&self) -> bool {
+        self.0.values().any(|change| change.from == 0)
+    }
+
     pub fn has_deletions(&self) -> bool {
         self.0.values().any(|change| !change.masks.is_empty())
     }

@@ -415,8 +415,14 @@ impl Recorder {
             && !self.evictor.is_busy()
             && (self.wants_checkpoint
                 || log.is_checkpoint_owed.load(Relaxed)
+                || self.can_free_disk()
                 || log.inventory.has_lost()
                 || log.bytes() >= interval)
+    }
+
+    /// Whether a full disk still has the history of copies that have left.
+    fn can_free_disk(&self) -> bool {
+        self.refuses && self.copies.history_bits.is_some() && self.copies.changes.has_closed()
     }
 
     fn image(&mut self, store: &Store, producers: &Producers) -> Image {

@@ -137,7 +137,8 @@ fn command_of(
             let report = DiskReport::of(dir.clone(), DiskState::Forked, 0);
             Command::Recovery(Box::new(RecoveryStep::Disk(id, incarnation, report)))
         }
-        Operation::HistoryOn => HistoryStep::On.into(),
+        Operation::HistoryOn { after_retention: true } => HistoryStep::OnAfterRetention.into(),
+        Operation::HistoryOn { after_retention: false } => HistoryStep::On.into(),
         Operation::JournalOn => Command::Journal(Box::new(JournalStep::On)),
         Operation::Recover { partitions } => {
             check_none_starts(placement)?;

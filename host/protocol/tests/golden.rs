@@ -639,7 +639,7 @@ fn of_history() -> (Vec<Request>, Vec<Response>) {
         asked
             .map(Request::History)
             .into_iter()
-            .chain([Request::Operate(Operation::HistoryOn)])
+            .chain([Request::Operate(Operation::HistoryOn { after_retention: true })])
             .collect(),
         answers.map(Response::History).into(),
     )

@@ -60,7 +60,9 @@ impl World {
             return;
         }
         if !self.log.placement().journals.has_history {
-            return self.propose(HistoryStep::On.into());
+            let step =
+                if self.has_retention() { HistoryStep::OnAfterRetention } else { HistoryStep::On };
+            return self.propose(step.into());
         }
         let (shard, bytes) = (
             self.rng.below(self.plan.shards.into()) as u16,

@@ -64,7 +64,10 @@ impl Client {
     /// program.
     pub async fn switch_history_on(&self) -> Result<u64, ClientError> {
         self.allow_time_for(Version::HISTORY).await?;
-        self.operate(Operation::HistoryOn, self.timeout).await
+        let all = self.histories(false).await?;
+        let after_retention =
+            all.iter().any(|one| one.history.as_ref().map_or(true, |it| it.has_retention));
+        self.operate(Operation::HistoryOn { after_retention }, self.timeout).await
     }
 
     /// Waits until all members that are not dead have begun their history. Give it a timeout.

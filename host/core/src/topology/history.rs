@@ -1,10 +1,13 @@
 //! What the log knows about history: how long it is kept, and which members are restarting.
 
 use super::deletions::Deletion;
+use super::{AssignmentChange, ChangeKind};
 use super::{Event, Member, Placement, Refused};
+use crate::limits::CHANGES_MAX;
 use crate::limits::TABLES_MAX;
 use crate::partitions::Partitions;
 use crate::time::DAY_NS;
+use crate::version::Version;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -50,6 +53,9 @@ pub enum HistoryStep {
     Restart(NodeId, Incarnation),
     /// It has stayed away for too long.
     Overdue(NodeId, Incarnation),
+    /// The same as [`Self::On`] after retention, which has left other ticks in each copy. All are
+    /// filled again from their owners.
+    OnAfterRetention,
 }
 
 impl Keep {
@@ -119,6 +125,14 @@ impl Placement {
                 return invalid("history needs the journal; run `zepto-host journal on` first");
             }
             HistoryStep::On => Arc::make_mut(&mut self.journals).has_history = true,
+            HistoryStep::OnAfterRetention if self.journals.has_history => {}
+            HistoryStep::OnAfterRetention => {
+                if !self.members.iter().all(Member::takes_part) {
+                    return invalid("a node is missing; start or remove it, and try again");
+                }
+                Arc::make_mut(&mut self.journals).has_history = true;
+                return Ok(self.drop_replicas(epoch));
+            }
             _ if !self.journals.has_history => {
                 return invalid("history is off; run `zepto-host history on` first");
             }
@@ -151,6 +165,31 @@ impl Placement {
             }
         }
         Ok(Vec::new())
+    }
+
+    /// Does what their owners would, if they found that all replicas differ.
+    fn drop_replicas(&mut self, epoch: Epoch) -> Vec<Event> {
+        let (before, mut events) = (self.clone(), Vec::new());
+        for owner in &before.members {
+            for place in 0..self.copies.into() {
+                let changes = Vec::from_iter(before.owned_by(owner.id).filter_map(|partition| {
+                    let old = before.assignment(partition)?;
+                    let what = ChangeKind::Drop(old.replicas().chain(old.filling()).nth(place)?);
+                    Some(AssignmentChange {
+                        partition,
+                        epoch: self.assignment(partition)?.epoch,
+                        what,
+                    })
+                }));
+                for some in changes.chunks(CHANGES_MAX) {
+                    let changed =
+                        self.change(epoch, owner.id, owner.incarnation, some, Version::HISTORY);
+                    debug_assert!(changed.is_ok(), "a running owner can drop any replica");
+                    events.extend(changed.into_iter().flatten());
+                }
+            }
+        }
+        events
     }
 
     fn still_keeps(&self, seen: &Keep) -> bool {

@@ -81,7 +81,8 @@ impl History {
         }
         self.sweep(&next, is_dry, until).await.map_err(|error| match error {
             HandlerError::Refused(_, why) if !is_dry => HandlerError::Unknown(format!(
-                "the age is set, but old ticks stay until the next sweep ({why})"
+                "the age is set, but old ticks stay until you repeat this, or until the next \
+                 sweep ({why})"
             )),
             error => error,
         })

@@ -120,7 +120,10 @@ pub enum Operation {
         dir: String,
     },
     /// Makes the cluster keep history.
-    HistoryOn,
+    HistoryOn {
+        /// Whether a node has had `[retention]`, so that the replicas must be filled again.
+        after_retention: bool,
+    },
 }
 
 impl Operation {
@@ -142,7 +145,7 @@ impl Operation {
             Self::CreateSnapshot { .. } | Self::CancelSnapshot { .. } => Version::SNAPSHOTS,
             Self::Copies { .. } => Version::COPIES,
             Self::JournalOn => Version::JOURNAL,
-            Self::HistoryOn => Version::HISTORY,
+            Self::HistoryOn { .. } => Version::HISTORY,
             Self::ClearLosses { .. } | Self::NoteRestore | Self::NoteFork { .. } => Version::DISKS,
         }
     }

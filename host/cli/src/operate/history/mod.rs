@@ -175,8 +175,11 @@ async fn discard(ChangeArgs { yes, timeout, cluster }: &ChangeArgs) -> Result<()
     }
     text += match (text.is_empty(), yes) {
         (true, _) => "no ticks are known to be lost; `zepto-host journal verify` looks for damage",
-        (_, false) => "no node has them; add --yes to give them up",
-        (_, true) => "they are given up; load these times with `zepto-host feed --overlap skip`",
+        (_, false) => "no copy has them; add --yes to give them up",
+        (_, true) => {
+            "they are given up; `zepto-host journal restore` brings back any that a node has set \
+             aside, and `zepto-host feed --overlap skip` loads the others"
+        }
     };
     cluster.print(&json!({"nodes": nodes, "discarded": yes}), &text)
 }

@@ -80,7 +80,7 @@ fn notes(history: &HistoryStatus) -> Vec<String> {
         (!history.has_begun, "it evicts no ticks before its next checkpoint"),
         (
             history.has_begun && history.free_bytes == 0,
-            "its disk is full; see `zepto-host journal status`",
+            "its disk is full or nearly so; see `zepto-host journal status`",
         ),
         (history.has_retention, ONLY_EVICTS),
     ];
