@@ -7,7 +7,7 @@
 use super::Snapshots;
 use super::pace::Pace;
 use crate::log::wait;
-use crate::shards::{ShardPort, confirm, port_of};
+use crate::shards::{ShardPort, confirmed_ends, port_of};
 use core::time::Duration;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -359,11 +359,9 @@ impl Snapshots {
             return none;
         }
         let (view, shards, node) = (state.view(), self.shards.clone(), self.node);
-        let ends = cut::ends(&view, node, reader_of(&shards));
+        let all = (0..view.placement().assignments.len() as u32).map(PartitionId).collect();
         // Without the confirmation, the leader asks again.
-        if confirm(&shards, &view, &cut::to_confirm(&ends)).await.is_err() {
-            return none;
-        }
+        let Ok(ends) = confirmed_ends(&shards, (&view, node), &all).await else { return none };
         let told = tokio::task::spawn_blocking(move || {
             let held = cut::hold(&ends.iter().copied().collect(), reader_of(&shards));
             let is_long = held.values().any(HeldPartition::may_have_long_numbers);
