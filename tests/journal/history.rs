@@ -7,7 +7,7 @@ use zepto_core::{Epoch, PartitionId, Tick};
 use zepto_journal::Grain;
 use zepto_store::query::{KindSet, TimeRange};
 use zepto_store::reading::{self, ColumnSet, Count, End, Part, Question, Step, Wanted};
-use zepto_store::{Mask, ReadError, RowFilter, StoreReader};
+use zepto_store::{Gathered, HeldPartition, Mask, ReadError, RowFilter, StoreReader};
 use zepto_tests::sim::rng::Rng;
 
 pub const P: PartitionId = PartitionId(0);
@@ -88,6 +88,23 @@ fn scan(
     }
 }
 
+/// What a snapshot learns of all series, with short days.
+fn by_day(held: &HeldPartition, times: TimeRange) -> Result<Vec<String>, ReadError> {
+    let mut all = vec![held.lacks_a_price()?.to_string()];
+    for step in held.tallies(300) {
+        let Some((key, tally)) = step?.filter(|it| it.1.summary.ticks > 0) else { continue };
+        assert_eq!(tally.summary, held.series(key).ticks().summary(TimeRange::ALL)?);
+        let days = tally.days.iter().map(|(day, sum)| (day, sum.ticks, sum.digest));
+        all.push(format!("{key:?} {:?}", Vec::from_iter(days)));
+    }
+    for step in held.gather(times.from_ns..=times.last_ns().expect("some times"), true) {
+        let Some((key, Gathered::Few(ticks))) = step? else { continue };
+        assert_eq!(ticks.len() as u64, held.series(key).ticks().summary(times)?.ticks);
+        all.push(format!("{:?}", Vec::from_iter(ticks.iter().map(|tick| tick.sequence))));
+    }
+    Ok(all)
+}
+
 /// The answers to one question of each kind.
 fn answers(
     reader: &StoreReader,
@@ -117,6 +134,7 @@ fn answers(
     ];
     let held = reader.hold(P, end).expect("open");
     all.push(held.may_have_long_numbers().to_string());
+    all.extend(by_day(&reader.hold(P, end - from_ns % end.min(50)).expect("open"), times)?);
     for ticks in held.into_series()?.iter().map(|series| series.ticks()) {
         all.push(format!(
             "{:?}",

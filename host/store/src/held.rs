@@ -4,6 +4,13 @@
 //! segments, and those stay in memory until the reader lets go of them. Staged ticks are copied.
 //! With history, the reader holds the files of saved ticks instead of their memory.
 
+mod gather;
+mod sweep;
+mod tally;
+
+pub use gather::Gathered;
+pub use tally::{DayDigest, Tally};
+
 use core::ops::ControlFlow::{Break, Continue};
 use std::sync::Arc;
 
@@ -25,9 +32,8 @@ use crate::{ReadError, range, scan};
 pub struct HeldPartition {
     /// The series in memory, in order.
     hot: Vec<HeldSeries>,
-    /// The cold ticks of all series.
-    cold: Option<ColdView>,
-    end: u64,
+    /// The saved ticks of all series. Some of them are in `hot`, too.
+    saved: Option<ColdView>,
 }
 
 /// The ticks of one series below a sequence.
@@ -84,13 +90,32 @@ impl HeldPartition {
             HeldSeries(view.keep())
         }));
         hot.sort_unstable_by_key(HeldSeries::key);
-        let cold = list.cold.map(|cold| ColdView {
+        let saved = list.cold.map(|cold| ColdView {
             series: ALL_SERIES,
-            sequences: 1..end.min(cold.border),
+            sequences: 1..end.min(cold.saved.end),
             cold,
             patience: patience.clone(),
         });
-        Self { hot, cold, end }
+        Self { hot, saved }
+    }
+
+    /// The cold ticks of some series.
+    fn cold(&self, series: (SeriesKey, SeriesKey)) -> Option<ColdView> {
+        let saved = self.saved.as_ref()?;
+        ColdView::of(&saved.cold, series, saved.sequences.clone(), &saved.patience)
+    }
+
+    fn hot(&self, key: SeriesKey) -> Option<&HeldSeries> {
+        self.hot.binary_search_by_key(&key, HeldSeries::key).ok().map(|place| &self.hot[place])
+    }
+
+    /// Lets go of the ticks that it holds in memory. Later reads lack them.
+    pub fn release_memory(&mut self) {
+        for series in &mut self.hot {
+            let mut view = ReadView::empty(series.key());
+            view.cold = series.0.cold().cloned();
+            series.0 = view.keep();
+        }
     }
 
     /// All series.
@@ -99,38 +124,50 @@ impl HeldPartition {
     /// Those that are not in memory cannot be listed.
     pub fn into_series(self) -> Result<Vec<HeldSeries>, ReadError> {
         let mut keys = Default::default();
-        self.cold.iter().try_for_each(|cold| cold.add_keys(&mut keys, usize::MAX))?;
+        self.cold(ALL_SERIES).iter().try_for_each(|cold| cold.add_keys(&mut keys, usize::MAX))?;
         keys.extend(self.hot.iter().map(HeldSeries::key));
         Ok(keys.into_iter().map(|key| self.series(key)).collect())
     }
 
     /// See [`HeldTicks::has_long_numbers`]. Also true if that cannot be read.
     pub fn may_have_long_numbers(&self) -> bool {
-        let mut all = ReadView::empty((0, 0));
-        all.cold = self
-            .cold
-            .clone()
-            .map(|it| ColdView { sequences: 1..self.end.min(it.cold.saved.end), ..it });
-        let hot = self.hot.iter().map(|series| {
-            let mut view = series.0.view();
-            view.cold = None;
-            view
-        });
-        hot.chain([all]).any(|view| HeldTicks(view).has_long_numbers() != Ok(false))
+        self.hot_and_saved().any(|ticks| ticks.has_long_numbers() != Ok(false))
+    }
+
+    /// Whether a tick has no price.
+    ///
+    /// # Errors
+    /// Cold ticks cannot be read.
+    pub fn lacks_a_price(&self) -> Result<bool, ReadError> {
+        let mut all = self.hot_and_saved().map(|ticks| ticks.lacks_a_price());
+        all.find(|lacks| *lacks != Ok(false)).unwrap_or(Ok(false))
+    }
+
+    /// What each series has in memory, and then all saved ticks as if they were one series.
+    fn hot_and_saved(&self) -> impl Iterator<Item = HeldTicks> {
+        let mut saved = ReadView::empty((0, 0));
+        saved.cold = self.saved.clone();
+        self.hot.iter().map(HeldSeries::in_memory).chain([saved]).map(HeldTicks)
     }
 
     /// One series, which may have no ticks.
     pub fn series(&self, key: SeriesKey) -> HeldSeries {
-        if let Ok(place) = self.hot.binary_search_by_key(&key, HeldSeries::key) {
-            return self.hot[place].clone();
+        if let Some(series) = self.hot(key) {
+            return series.clone();
         }
         let mut view = ReadView::empty(key);
-        view.cold = self.cold.clone().map(|cold| ColdView { series: (key, key), ..cold });
+        view.cold = self.cold((key, key));
         HeldSeries(view.keep())
     }
 }
 
 impl HeldSeries {
+    fn in_memory(&self) -> ReadView {
+        let mut view = self.0.view();
+        view.cold = None;
+        view
+    }
+
     fn key(&self) -> SeriesKey {
         (self.0.table, self.0.symbol)
     }

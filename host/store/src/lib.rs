@@ -80,7 +80,7 @@ pub use counters::StoreCounters;
 pub use delete::{Removed, RowFilter};
 pub use error::{ReadError, StoreError};
 pub use extent::Extent;
-pub use held::{Columns, HeldPartition, HeldSeries, HeldTicks, Run};
+pub use held::{Columns, DayDigest, Gathered, HeldPartition, HeldSeries, HeldTicks, Run, Tally};
 pub use image::{ColdImage, Left, PartitionImage, SequencedColumns, SeriesImage, SeriesRows};
 pub use lifecycle::ClosedPartition;
 pub use load::{Load, SAVED_TICK_BYTES};

@@ -195,7 +195,7 @@ fn read_aggregate(rows: Rows<'_>, kinds: &KindSet) -> Aggregate {
     }
 }
 
-fn run_summary(rows: Rows<'_>) -> Summary {
+pub(crate) fn run_summary(rows: Rows<'_>) -> Summary {
     let count = |wanted: u8| count_where(rows.kinds, |kind| kind == wanted) as u64;
     let (first, last) = match rows.times {
         [first, .., last] if rows.ordered => (Some(*first), Some(*last)),
@@ -211,7 +211,7 @@ fn run_summary(rows: Rows<'_>) -> Summary {
     }
 }
 
-fn tick_summary(tick: &Tick) -> Summary {
+pub(crate) fn tick_summary(tick: &Tick) -> Summary {
     let mut trades = Aggregate::default();
     if tick.kind == Kind::TRADE {
         trades.add(edge_of(tick), tick.size);

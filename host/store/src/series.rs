@@ -255,6 +255,11 @@ pub(crate) struct KeptView {
 }
 
 impl KeptView {
+    /// What it has on disk.
+    pub(crate) fn cold(&self) -> Option<&ColdView> {
+        self.cold.as_deref()
+    }
+
     /// The rows in columns that have some sequences.
     pub(crate) fn segments_in(&self, sequences: &Range<u64>) -> impl Iterator<Item = Rows<'_>> {
         let (from, below) = (sequences.start, sequences.end.min(self.below));
