@@ -36,6 +36,7 @@ mod retention;
 mod secret;
 mod shutdown;
 mod snapshot_files;
+mod snapshot_history;
 mod snapshots;
 mod start_log;
 mod startup;

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use zepto_control::raft::PeerRole;
 use zepto_control::{Command, ControlLog, Outcome, Reason};
+use zepto_core::controllers::stall;
 use zepto_core::hash::partition_of;
 use zepto_core::limits::SNAPSHOT_LABEL_MAX;
 use zepto_core::recovery::RecoveryStep;
@@ -200,7 +201,8 @@ fn begin_snapshot(
         name += "-again";
     }
     let (directory, asked_by) = (directory.to_owned(), asked_by.to_owned());
-    let deadline_ms = now_ms.saturating_add(within_ms);
+    let has_history = log.state().view().placement().journals.has_history;
+    let deadline_ms = stall::deadline_ms(now_ms, within_ms, has_history);
     let begin = SnapshotStep::Begin { name, directory, asked_by, at_ms: now_ms, deadline_ms };
     Ok(Command::Snapshot(Box::new(begin)))
 }

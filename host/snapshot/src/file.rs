@@ -81,17 +81,26 @@ impl ParquetFile {
         let summed = writer.into_inner().map_err(SnapshotError::parquet(&path))?;
         summed.file.sync_all().map_err(SnapshotError::file(&path))?;
         let checksum = format!("{:016x}", summed.sum.digest());
-        Ok(FileEntry { path: name, bytes: summed.bytes, checksum, rows, has_nulls: false })
+        Ok(FileEntry { path: name, bytes: summed.bytes, checksum, rows, ..FileEntry::default() })
     }
 }
 
 /// Opens a file of a snapshot, if it has the size and the checksum of its entry. The file is then
 /// in the cache of the system, as far as it fits, so its reader does not wait for the disk again.
 pub(crate) fn open_checked(directory: &Path, entry: &FileEntry) -> Result<File, SnapshotError> {
+    open_checked_in_steps(directory, entry, &mut || Ok(()))
+}
+
+/// The same, with a call of `step` after each read. Its error stops the work.
+pub(crate) fn open_checked_in_steps(
+    directory: &Path,
+    entry: &FileEntry,
+    step: &mut dyn FnMut() -> Result<(), SnapshotError>,
+) -> Result<File, SnapshotError> {
     let path = directory.join(&entry.path);
     let missing = || SnapshotError::damaged(&path, "the file is missing");
     let mut file = found(&path, File::open(&path))?.ok_or_else(missing)?;
-    let (bytes, checksum) = measure(&mut file).map_err(SnapshotError::file(&path))?;
+    let (bytes, checksum) = measure(&mut file, &path, step)?;
     if (bytes, &checksum) != (entry.bytes, &entry.checksum) {
         let why = format!(
             "it was changed since the snapshot was made: {bytes} bytes with checksum {checksum}, \
@@ -104,15 +113,20 @@ pub(crate) fn open_checked(directory: &Path, entry: &FileEntry) -> Result<File, 
 }
 
 /// The size and the checksum of a file.
-fn measure(file: &mut File) -> io::Result<(u64, String)> {
+fn measure(
+    file: &mut File,
+    path: &Path,
+    step: &mut dyn FnMut() -> Result<(), SnapshotError>,
+) -> Result<(u64, String), SnapshotError> {
     let (mut bytes, mut sum) = (0, Xxh3::new());
     let mut buffer = vec![0; CHUNK_BYTES];
     loop {
-        let read = file.read(&mut buffer)?;
+        let read = file.read(&mut buffer).map_err(SnapshotError::file(path))?;
         if read == 0 {
             return Ok((bytes, format!("{:016x}", sum.digest())));
         }
         bytes += read as u64;
         sum.update(&buffer[..read]);
+        step()?;
     }
 }

@@ -7,7 +7,8 @@
 //!   symbols/a-0.parquet                        exact totals of every symbol
 //! ```
 //!
-//! * [`write`] writes what one node contributes, a *part*.
+//! * [`write`] writes what one node contributes, a *part*. [`history`] does so for a node with
+//!   history, and reuses the files of days that have not changed.
 //! * [`manifest`] describes all parts, and [`choice`] chooses those that a reader needs.
 //! * [`read`] reads ticks, and [`verify`] compares files, ticks and totals.
 //! * [`directory`] has the names, and makes a snapshot visible or removes it.
@@ -24,6 +25,7 @@ pub mod directory;
 mod disk;
 mod error;
 mod file;
+pub mod history;
 pub mod manifest;
 pub mod read;
 pub mod runs;

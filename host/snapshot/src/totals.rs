@@ -4,6 +4,7 @@ use crate::SnapshotError;
 use crate::file::{ParquetFile, open_checked};
 use crate::manifest::{FileEntry, Source};
 use crate::schema::{self, GROUP_ROWS, SUM_BYTES};
+use crate::write::Target;
 use parquet::column::reader::get_typed_column_reader;
 use parquet::data_type::{
     ByteArray, ByteArrayType, FixedLenByteArray, FixedLenByteArrayType, Int32Type, Int64Type,
@@ -78,20 +79,23 @@ pub fn of(sources: &[Source]) -> core::result::Result<Vec<Total>, SnapshotError>
     Ok(all)
 }
 
-/// Writes totals, which should be sorted.
-pub(crate) fn write(
-    directory: &Path,
-    name: String,
-    totals: &[Total],
-) -> core::result::Result<FileEntry, SnapshotError> {
-    let schema = schema::totals().map_err(SnapshotError::parquet(directory))?;
-    let mut file = ParquetFile::create(directory, name, schema)?;
-    let path = file.path().to_owned();
+/// Creates the file for the totals of a writer.
+pub(crate) fn create(target: Target<'_>) -> core::result::Result<ParquetFile, SnapshotError> {
+    let schema = schema::totals().map_err(SnapshotError::parquet(target.directory))?;
+    ParquetFile::create(target.directory, format!("symbols/{}.parquet", target.prefix), schema)
+}
+
+/// Sorts totals, and appends them to that file.
+pub(crate) fn append(
+    file: &mut ParquetFile,
+    mut totals: Vec<Total>,
+) -> core::result::Result<(), SnapshotError> {
+    totals.sort_unstable_by(|a, b| (&a.symbol, a.table).cmp(&(&b.symbol, b.table)));
     for group in totals.chunks(GROUP_ROWS) {
-        write_group(&mut file, group).map_err(SnapshotError::parquet(&path))?;
+        write_group(file, group).map_err(SnapshotError::parquet(file.path()))?;
     }
-    file.rows = totals.len() as u64;
-    file.finish()
+    file.rows += totals.len() as u64;
+    Ok(())
 }
 
 fn sum(value: i128) -> FixedLenByteArray {

@@ -18,7 +18,7 @@ use zepto_store::query::{Summary, TimeRange};
 use zepto_store::{HeldSeries, Run};
 
 /// Nanoseconds of a day.
-const DAY_NS: u64 = 86_400_000_000_000;
+pub(crate) const DAY_NS: u64 = 86_400_000_000_000;
 /// Size at which another file begins.
 const FILE_BYTES_MAX: u64 = 2 << 30;
 
@@ -52,10 +52,24 @@ pub struct Written {
     pub files: Vec<FileEntry>,
     /// Ticks of each partition that has any.
     pub ticks: BTreeMap<PartitionId, u64>,
+    /// Why files of an earlier snapshot were written again, although their days have not changed.
+    pub not_reused: Vec<String>,
 }
 
-/// How much was written so far: ticks, and bytes of files.
-pub type Progress = (u64, u64);
+/// How far a writer is.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Progress {
+    /// Ticks in its files.
+    pub ticks: u64,
+    /// Bytes that it has written.
+    pub bytes: u64,
+    /// Bytes of the files that it has reused.
+    pub reused_bytes: u64,
+    /// With history: the ticks that it has counted, which it does first.
+    pub counted: u64,
+    /// With history: those for which it still has to write files.
+    pub unwritten: u64,
+}
 
 /// Writes all ticks of some series, and syncs them. `step` is called after each row group; its
 /// error stops the work. `give_way` is called far more often, and may let other threads run. The
@@ -86,37 +100,25 @@ pub fn write(
             due.entry(first_ns / DAY_NS).or_default().push(index);
         }
     }
-    let mut writer = Writer { target, step, give_way, files: Vec::new(), ticks: 0, bytes: 0 };
+    let mut writer = Writer::new(target, step, give_way);
     while let Some((day, mut indexes)) = due.pop_first() {
         indexes.sort_unstable();
-        let mut file = None;
-        let mut batch = Batch::default();
+
         for index in indexes {
-            let next = series[index].write_day(day, &mut batch, &mut file, &mut writer)?;
+            let next = series[index].write_day(day, &mut writer)?;
             if let Some(next_ns) = next {
                 due.entry(next_ns / DAY_NS).or_default().push(index);
             }
         }
-        writer.flush(day, &mut batch, &mut file)?;
-        writer.finish(file)?;
+        writer.end_day(day)?;
     }
     let totals: Vec<Total> = series.iter().filter_map(Series::total).collect();
-    let mut written = Written::default();
     for total in &totals {
-        *written.ticks.entry(PartitionId(total.partition)).or_default() += total.ticks;
+        *writer.written.ticks.entry(PartitionId(total.partition)).or_default() += total.ticks;
     }
-    if totals.is_empty() {
-        // Other programs cannot read a folder without files.
-        let empty = writer.create(0)?;
-        writer.finish(Some(empty))?;
-    }
-    let name = format!("symbols/{}.parquet", target.prefix);
-    writer.files.push(totals::write(target.directory, name, &totals)?);
-    written.files = writer.files;
-    for name in ["ticks", "symbols"] {
-        sync_directory(&target.directory.join(name))?;
-    }
-    Ok(written)
+    let mut file = totals::create(target)?;
+    totals::append(&mut file, totals)?;
+    writer.end(file)
 }
 
 /// A series, and what was written of it.
@@ -140,17 +142,15 @@ impl Series {
     fn write_day(
         &mut self,
         day: u64,
-        batch: &mut Batch,
-        file: &mut Option<ParquetFile>,
+
         writer: &mut Writer<'_>,
     ) -> Result<Option<u64>, SnapshotError> {
         let Some(held) = &self.held else { return Ok(None) };
-        let end_ns = (day + 1).checked_mul(DAY_NS);
-        let range = TimeRange { from_ns: day * DAY_NS, to_ns: end_ns.unwrap_or(TimeRange::NO_END) };
+        let (range, end_ns) = (range_of(day), (day + 1).checked_mul(DAY_NS));
         let ticks = held.ticks();
         // The totals come from the code that answers queries.
         self.summary.merge(&ticks.summary(range)?);
-        ticks.read(range, |run| writer.take(day, (&self.symbol, self.table), &run, batch, file))?;
+        ticks.read(range, |run| writer.take(day, (&self.symbol, self.table), &run))?;
         let next = end_ns.map_or(Ok(None), |end_ns| ticks.next_time(end_ns))?;
         if next.is_none() {
             self.held = None;
@@ -165,14 +165,27 @@ impl Series {
     }
 }
 
-struct Writer<'a> {
-    target: Target<'a>,
+/// The files of a part. It takes the ticks of one day at a time.
+pub(crate) struct Writer<'a> {
+    pub target: Target<'a>,
     step: &'a mut dyn FnMut(Progress) -> Result<(), String>,
-    give_way: &'a dyn Fn(),
-    files: Vec<FileEntry>,
-    ticks: u64,
-    /// Bytes of complete files.
-    bytes: u64,
+    pub give_way: &'a dyn Fn(),
+    pub written: Written,
+    /// Without the bytes of the open file.
+    pub progress: Progress,
+    batch: Batch,
+    file: Option<ParquetFile>,
+}
+
+/// The times of a day since 1970.
+pub(crate) fn range_of(day: u64) -> TimeRange {
+    let to_ns = (day + 1).checked_mul(DAY_NS).unwrap_or(TimeRange::NO_END);
+    TimeRange { from_ns: day * DAY_NS, to_ns }
+}
+
+/// The directory of its files, below that of the snapshot.
+pub(crate) fn directory_of(day: u64) -> String {
+    format!("ticks/date={}", date_of(day))
 }
 
 /// The date of a day since 1970.
@@ -194,24 +207,58 @@ pub(crate) fn started_ms(path: &str) -> Option<u64> {
     path.rsplit('/').next()?.split('-').nth(1)?.parse().ok()
 }
 
-impl Writer<'_> {
+impl<'a> Writer<'a> {
+    pub fn new(
+        target: Target<'a>,
+        step: &'a mut dyn FnMut(Progress) -> Result<(), String>,
+        give_way: &'a dyn Fn(),
+    ) -> Self {
+        let (written, progress, batch, file) = Default::default();
+        Self { target, step, give_way, written, progress, batch, file }
+    }
+
+    /// Tells the caller how far it is, who may stop it.
+    pub fn report(&mut self) -> Result<(), SnapshotError> {
+        let bytes = self.progress.bytes + self.file.as_ref().map_or(0, ParquetFile::bytes);
+        (self.step)(Progress { bytes, ..self.progress }).map_err(SnapshotError::Stopped)
+    }
+
+    /// Completes the files of a day.
+    pub fn end_day(&mut self, day: u64) -> Result<(), SnapshotError> {
+        self.flush(day)?;
+        self.finish()
+    }
+
+    /// Completes the part, which has this file of totals.
+    pub fn end(mut self, totals: ParquetFile) -> Result<Written, SnapshotError> {
+        if self.written.files.is_empty() {
+            // Other programs cannot read a folder without files.
+            self.file = Some(self.create(0)?);
+            self.finish()?;
+        }
+        self.written.files.push(totals.finish()?);
+        for name in ["ticks", "symbols"] {
+            sync_directory(&self.target.directory.join(name))?;
+        }
+        Ok(self.written)
+    }
+
     /// Creates the next file, for the ticks of a day.
     fn create(&self, day: u64) -> Result<ParquetFile, SnapshotError> {
         let Target { directory, prefix, numbers } = self.target;
         let schema = schema::ticks(numbers).map_err(SnapshotError::parquet(directory))?;
-        let name = format!("ticks/date={}/{prefix}-{}.parquet", date_of(day), self.files.len());
+        let name = format!("{}/{prefix}-{}.parquet", directory_of(day), self.written.files.len());
         let mut file = ParquetFile::create(directory, name, schema)?;
         file.writer.append_key_value_metadata(schema::hint());
         Ok(file)
     }
 
-    fn take(
+    /// Takes the next ticks of a series.
+    pub fn take(
         &mut self,
         day: u64,
         (symbol, table): (&ByteArray, u16),
         run: &Run<'_>,
-        batch: &mut Batch,
-        file: &mut Option<ParquetFile>,
     ) -> Result<(), SnapshotError> {
         let rows = match run {
             Run::Columns(columns) => columns.prices.len(),
@@ -219,46 +266,37 @@ impl Writer<'_> {
         };
         let mut taken = 0;
         while taken < rows {
-            taken += batch.take(symbol, table, run, taken);
+            taken += self.batch.take(symbol, table, run, taken);
             (self.give_way)();
-            if batch.len() == GROUP_ROWS {
-                self.flush(day, batch, file)?;
+            if self.batch.len() == GROUP_ROWS {
+                self.flush(day)?;
             }
         }
         Ok(())
     }
 
     /// Writes a batch to the file of a day, which is created with the first one.
-    fn flush(
-        &mut self,
-        day: u64,
-        batch: &mut Batch,
-        file: &mut Option<ParquetFile>,
-    ) -> Result<(), SnapshotError> {
-        if batch.len() == 0 {
+    fn flush(&mut self, day: u64) -> Result<(), SnapshotError> {
+        if self.batch.len() == 0 {
             return Ok(());
         }
-        let open = match file {
-            Some(open) => open,
-            None => file.insert(self.create(day)?),
-        };
-        self.ticks += batch.len() as u64;
-        open.rows += batch.len() as u64;
-        batch.flush(open, self.target.numbers, self.give_way)?;
-        let bytes = open.bytes();
-        (self.step)((self.ticks, self.bytes + bytes)).map_err(SnapshotError::Stopped)?;
-        if bytes >= FILE_BYTES_MAX {
-            self.finish(file.take())?;
-        }
-        Ok(())
+        let open = self.file.take().map_or_else(|| self.create(day), Ok)?;
+        let (open, rows) = (self.file.insert(open), self.batch.len() as u64);
+        self.progress.ticks += rows;
+        self.progress.unwritten = self.progress.unwritten.saturating_sub(rows);
+        open.rows += rows;
+        self.batch.flush(open, self.target.numbers, self.give_way)?;
+        let is_full = open.bytes() >= FILE_BYTES_MAX;
+        self.report()?;
+        if is_full { self.finish() } else { Ok(()) }
     }
 
-    fn finish(&mut self, file: Option<ParquetFile>) -> Result<(), SnapshotError> {
-        if let Some(file) = file {
+    fn finish(&mut self) -> Result<(), SnapshotError> {
+        if let Some(file) = self.file.take() {
             let directory = file.path().parent().map(Path::to_owned);
             let entry = FileEntry { has_nulls: self.target.numbers.has_nulls, ..file.finish()? };
-            self.bytes += entry.bytes;
-            self.files.push(entry);
+            self.progress.bytes += entry.bytes;
+            self.written.files.push(entry);
             directory.as_deref().map_or(Ok(()), sync_directory)?;
         }
         Ok(())

@@ -13,6 +13,7 @@ pub mod membership;
 pub mod part;
 pub mod replication;
 pub mod snapshot;
+pub mod stall;
 pub mod stop;
 pub mod strategy;
 pub mod upgrade;

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use zepto_control::{Command, ControlLog, Outcome};
 use zepto_core::controllers::snapshot::{Answer, Effect, cut_of, next};
+use zepto_core::controllers::stall::{USUAL_MS, Watch, deadline_ms};
 use zepto_core::lock::Lock;
 use zepto_core::topology::snapshots::{Snapshot, SnapshotStep, Snapshots as Known, Stage};
 use zepto_core::topology::{Member, Placement};
@@ -33,8 +34,6 @@ const AGAIN_AFTER_MS: u64 = 60_000;
 const VETO_MS_MIN: u64 = 10_000;
 /// Time after the start of a node in which other nodes may be starting, too.
 const SETTLED_MS: u64 = 30_000;
-/// Time for a snapshot that the cluster makes by itself.
-const DEADLINE: Duration = Duration::from_secs(3600);
 
 /// Runs until the node ends.
 pub(super) async fn run(snapshots: Arc<Snapshots>) {
@@ -43,6 +42,7 @@ pub(super) async fn run(snapshots: Arc<Snapshots>) {
         let now_ms = snapshots.env.wall_ms();
         snapshots.notes.change(|kept| kept.scheduled_since_ms = Some(now_ms)).await;
     }
+    let mut watch = Watch::default();
     loop {
         let index = state.index();
         let mut pause = CHECK_EVERY;
@@ -50,7 +50,7 @@ pub(super) async fn run(snapshots: Arc<Snapshots>) {
             && let Some(known) = state.snapshots()
         {
             match known.running() {
-                Some(snapshot) => pause = advance(&snapshots, snapshot).await,
+                Some(snapshot) => pause = advance(&snapshots, snapshot, &mut watch).await,
                 None => begin_if_due(&snapshots, &known).await,
             }
         }
@@ -72,7 +72,7 @@ async fn begin_if_due(snapshots: &Snapshots, known: &Known) {
         directory: String::new(),
         asked_by: String::new(),
         at_ms: now_ms,
-        deadline_ms: now_ms + DEADLINE.as_millis() as u64,
+        deadline_ms: deadline_ms(now_ms, USUAL_MS, snapshots.has_history()),
     };
     propose_step(snapshots, begin).await;
 }
@@ -128,7 +128,7 @@ async fn propose_step(snapshots: &Snapshots, step: SnapshotStep) {
 }
 
 /// Does what is next for a running snapshot. Returns the pause before the next check.
-async fn advance(snapshots: &Snapshots, snapshot: &Snapshot) -> Duration {
+async fn advance(snapshots: &Snapshots, snapshot: &Snapshot, watch: &mut Watch) -> Duration {
     let view = snapshots.log.state().view();
     let placement = view.placement();
     let id = snapshot.id.0;
@@ -146,7 +146,10 @@ async fn advance(snapshots: &Snapshots, snapshot: &Snapshot) -> Duration {
         })
         .collect();
     let now_ms = snapshots.env.wall_ms();
-    let effects = next(placement, snapshot, &answers, now_ms);
+    let effects = match watch.check(snapshot, &answers, now_ms) {
+        Some(abort) => vec![abort],
+        None => next(placement, snapshot, &answers, now_ms),
+    };
     if effects.is_empty() {
         // Each check walks all partitions, so a long snapshot gets fewer checks.
         let age = Duration::from_millis(now_ms.saturating_sub(snapshot.begun_ms));

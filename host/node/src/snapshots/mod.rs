@@ -3,6 +3,7 @@
 //! * [`leader`]: leads a snapshot to its end, and begins those that are due.
 //! * [`part`]: what this node writes.
 //! * [`allowed`]: where it may write.
+//! * [`room`]: whether the disk has room.
 //! * [`pace`]: how fast it writes.
 //! * [`follow`]: makes snapshots visible or removes them, as the log has decided.
 //! * [`folder`]: what is in this node's folder, and what should be.
@@ -27,6 +28,7 @@ mod losses;
 mod pace;
 mod part;
 mod report;
+mod room;
 mod tidy;
 mod veto;
 
@@ -188,6 +190,10 @@ impl Snapshots {
     fn saves(&self) -> bool {
         self.is_configured
             || self.notes.kept.locked().receipts.saved.iter().any(|one| one.is_stop())
+    }
+
+    fn has_history(&self) -> bool {
+        self.log.state().view().placement().journals.has_history
     }
 
     /// The snapshots that the log knows; none in a cluster of a version without them.

@@ -8,6 +8,7 @@
 use crate::shards::ShardPort;
 use core::cell::Cell;
 use core::time::Duration;
+use zepto_core::controllers::stall::{NO_DEADLINE, USUAL_MS};
 use zepto_core::env::Env;
 
 /// Longest sleep between two checks whether the writer has to stop.
@@ -37,8 +38,9 @@ pub(crate) enum Pace {
 }
 
 impl Pace {
-    /// Gives way to other threads for half of the time until the deadline.
+    /// Gives way to other threads for half of the time until the deadline, or else of an hour.
     pub fn background(bytes_per_s: Option<u64>, now_ms: u64, deadline_ms: u64) -> Self {
+        let deadline_ms = if deadline_ms == NO_DEADLINE { now_ms + USUAL_MS } else { deadline_ms };
         Self::Background { bytes_per_s, hurry_ms: now_ms.midpoint(deadline_ms) }
     }
 

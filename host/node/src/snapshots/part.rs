@@ -6,11 +6,12 @@
 
 use super::Snapshots;
 use super::pace::Pace;
+use super::room::{self, FREE_SPACE};
 use crate::log::wait;
 use crate::shards::{ShardPort, confirmed_ends, port_of};
 use core::time::Duration;
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::sync_channel;
 use std::sync::{Arc, Mutex};
@@ -27,6 +28,7 @@ use zepto_core::view::shard_of;
 use zepto_protocol::message::SnapshotAnswer;
 use zepto_rpc::HandlerError;
 use zepto_shard::{ShardCommand, cut};
+use zepto_snapshot::history::{self, Earlier, History};
 use zepto_snapshot::manifest::{FileEntry, Manifest, Part, digest_of};
 use zepto_snapshot::schema::Numbers;
 use zepto_snapshot::write::{Progress, Source, Target, write};
@@ -45,11 +47,6 @@ pub(super) const SHARD_WITHIN: Duration = Duration::from_secs(5);
 const GRACE_MS: u64 = 2_000;
 /// While less than this part of the memory is free, retention gets it back from the snapshot.
 const ROOM: u64 = 16;
-/// Bytes of a disk that a snapshot leaves free. The control log may be on the same disk, and a node
-/// that cannot write its log ends.
-const DISK_ROOM: u64 = 64 << 20;
-/// What to do about a disk that is full.
-const FREE_SPACE: &str = "free space, or delete old snapshots with `zepto-host snapshot delete`";
 
 /// The part that this node has in the running snapshot.
 #[derive(Default)]
@@ -92,14 +89,17 @@ struct Done {
     part: PartReport,
     files: Vec<FileEntry>,
     ticks: BTreeMap<PartitionId, u64>,
-    /// Ticks and bytes of earlier writes.
-    before: Progress,
+    /// Ticks, bytes and ticks to write when the running write began.
+    before: (u64, u64, u64),
     writes: u32,
 }
 
 impl Done {
     fn progress(&mut self, now: Progress) {
-        (self.part.ticks, self.part.bytes) = (self.before.0 + now.0, self.before.1 + now.1);
+        let (ticks, bytes, of) = self.before;
+        self.part.ticks = ticks + now.ticks;
+        self.part.bytes = bytes + now.bytes + now.reused_bytes;
+        self.part.of = of + now.counted;
     }
 }
 
@@ -111,7 +111,7 @@ impl Work {
         deadline_ms: u64,
     ) -> Arc<Self> {
         let part = PartReport { files: digest_of(&[]), ..PartReport::new(folder) };
-        let (files, ticks, before) = (Vec::new(), BTreeMap::new(), (0, 0));
+        let (files, ticks, before) = (Vec::new(), BTreeMap::new(), (0, 0, 0));
         let done = Done { part, files, ticks, before, writes: 0 };
         let (is_stopped, done, thread) =
             (AtomicBool::new(false), Mutex::new(done), Mutex::default());
@@ -174,7 +174,9 @@ impl Work {
     pub fn begin(self: &Arc<Self>, partitions: Partitions, of: u64, job: WriteJob) {
         let number = {
             let mut done = self.done.locked();
-            done.part.begin(&partitions, of);
+            // With history, the writer counts them, and the leader sees that as progress.
+            done.part.begin(&partitions, if job.has_history { 0 } else { of });
+            done.before = (done.part.ticks, done.part.bytes, done.part.of);
             done.writes += 1;
             done.writes
         };
@@ -183,8 +185,11 @@ impl Work {
         let spawned = thread.spawn(move || {
             let written = work.write(number, job);
             let mut done = work.done.locked();
-            done.before = (done.part.ticks, done.part.bytes);
             let digest = written.map_err(|error| explain(&error)).map(|written| {
+                if let Some(first) = written.not_reused.first() {
+                    let days = written.not_reused.len();
+                    tracing::warn!(days, first, "files of an earlier snapshot could not be reused");
+                }
                 done.files.extend(written.files);
                 done.ticks.extend(written.ticks);
                 digest_of(&done.files)
@@ -206,11 +211,11 @@ impl Work {
         number: u32,
         job: WriteJob,
     ) -> Result<zepto_snapshot::write::Written, SnapshotError> {
-        let WriteJob { held, state, numbers, node, incarnation, pace, shards, env } = job;
+        let WriteJob { held, state, numbers, node, incarnation, pace, shards, env, .. } = job;
         let directory = directory::partial(&self.base, &self.name);
         let prefix = format!("{node}-{incarnation}-{number}");
         let target = Target { directory: &directory, prefix: &prefix, numbers };
-        let begun = env.now();
+        let (mut begun, mut paced_bytes, mut before) = (env.now(), 0, Progress::default());
         let expired = |shards: &[ShardPort]| -> u64 {
             let counters = shards.iter().map(|port| port.reader().counters());
             counters.map(|c| c.expired_by_age + c.expired_by_bytes + c.expired_by_count).sum()
@@ -218,6 +223,11 @@ impl Work {
         let expired_before = expired(&shards);
         let mut step = |progress: Progress| {
             self.done.locked().progress(progress);
+            // The time for counting and checking does not allow faster writing afterwards.
+            if (progress.counted, progress.reused_bytes) != (before.counted, before.reused_bytes) {
+                (begun, paced_bytes) = (env.now(), before.bytes);
+            }
+            before = progress;
             loop {
                 if self.is_stopped.load(Ordering::Acquire) {
                     return Err("the snapshot was given up".into());
@@ -229,24 +239,27 @@ impl Work {
                     let (room, used) = (port.reader().room(), port.reader().counters().bytes);
                     room < (room + used) / ROOM
                 };
-                if !matches!(pace, Pace::Full) && is_nearly_full(&directory) {
-                    return Err(format!(
-                        "{}: its disk has less than {} MiB left; {FREE_SPACE}",
-                        self.base.display(),
-                        DISK_ROOM >> 20
-                    ));
+                if !matches!(pace, Pace::Full) {
+                    room::check(&self.base, progress.unwritten)?;
                 }
                 if shards.iter().any(is_short) && expired(&shards) > expired_before {
                     return Err("retention needs the memory that the snapshot holds; raise \
                                 --memory, or lower [retention]"
                         .into());
                 }
-                if !pace.nap(progress.1, env.now().since(begun)) {
+                if !pace.nap(progress.bytes - paced_bytes, env.now().since(begun)) {
                     return Ok(());
                 }
             }
         };
-        write(target, sources(&state, held)?, &mut step, &pace.give_way(&*env, &shards))
+        let give_way = pace.give_way(&*env, &shards);
+        if !job.has_history {
+            return write(target, sources(&state, held)?, &mut step, &give_way);
+        }
+        let name_of =
+            &|id| state.with_topology(|all| all.symbols.name(id).unwrap_or_default().to_owned());
+        let earlier = Earlier::find(&self.base, job.cluster)?;
+        history::write(target, History { held, name_of, earlier }, &mut step, &give_way)
     }
 }
 
@@ -258,6 +271,8 @@ pub(crate) struct WriteJob {
     held: Held,
     state: Arc<State>,
     numbers: Numbers,
+    has_history: bool,
+    cluster: u128,
     /// This node and its incarnation, for the names of files.
     node: u32,
     incarnation: u64,
@@ -273,6 +288,8 @@ impl WriteJob {
             held,
             state: Arc::clone(snapshots.log.state()),
             numbers: Numbers { is_long, has_nulls },
+            has_history: snapshots.has_history(),
+            cluster: snapshots.cluster,
             node: snapshots.node.0,
             incarnation: snapshots.incarnation.0,
             pace,
@@ -280,12 +297,6 @@ impl WriteJob {
             env: Arc::clone(&snapshots.env),
         }
     }
-}
-
-/// Whether a disk has less room than a snapshot leaves free.
-fn is_nearly_full(directory: &Path) -> bool {
-    let room = rustix::fs::statvfs(directory);
-    room.is_ok_and(|disk| disk.f_bavail.saturating_mul(disk.f_frsize) < DISK_ROOM)
 }
 
 /// An error, with what to do about a disk that is full.

@@ -1,6 +1,7 @@
 //! `snapshot create`: begins a snapshot, and waits for its end.
 
 use core::time::Duration;
+use zepto_core::controllers::stall::USUAL_MS;
 
 use indicatif::ProgressBar;
 use serde_json::json;
@@ -15,7 +16,8 @@ use zepto_console::signal::Signals;
 pub(super) async fn create(args: CreateArgs) -> Result<(), Failure> {
     let CreateArgs { label, dir, timeout, cluster } = args;
     let directory = dir.map_or_else(String::new, |dir| dir.display().to_string());
-    let within_ms = u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX);
+    let within_ms =
+        timeout.map_or(USUAL_MS, |timeout| u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX));
     let begin = Operation::CreateSnapshot { label, directory, asked_by: operator(), within_ms };
     let mut signals = Signals::listen()?;
     let id = signals.unless_interrupted(cluster.operate("snapshot create", begin)).await??;

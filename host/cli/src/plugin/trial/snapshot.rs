@@ -32,8 +32,7 @@ impl Snapshot {
             path: "ticks/made-up.txt".into(),
             bytes: content.len() as u64,
             checksum: format!("{:016x}", xxh3_64(content)),
-            rows: 0,
-            has_nulls: false,
+            ..FileEntry::default()
         };
         let directory = base.join(&name);
         fs::create_dir_all(directory.join("ticks"))?;
