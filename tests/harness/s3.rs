@@ -84,6 +84,7 @@ impl S3 {
 
     /// The keys below a prefix.
     pub fn keys(&self, prefix: &str) -> Vec<String> {
+        let prefix = prefix.replace('/', "%2F");
         let list = self.curl(&format!("?list-type=2&prefix={prefix}"), &[]).expect("a list");
         let keys = list.split("<Key>").skip(1).filter_map(|rest| rest.split_once("</Key>"));
         keys.map(|(key, _)| key.to_owned()).collect()
@@ -95,6 +96,13 @@ impl S3 {
             let file = to.join(&key).display().to_string();
             let path = format!("/{}", key.replace('=', "%3D"));
             self.curl(&path, &["--create-dirs", "-o", &file]).expect("an object");
+        }
+    }
+
+    /// Deletes the objects below a prefix.
+    pub fn delete(&self, prefix: &str) {
+        for key in self.keys(prefix) {
+            self.curl(&format!("/{}", key.replace('=', "%3D")), &["-X", "DELETE"]).expect("a key");
         }
     }
 

@@ -2,11 +2,12 @@
 
 use crate::answer::Answer;
 use crate::config::Config;
+use crate::earlier::{Earlier, is_reusable};
 use crate::multiparts::Multiparts;
 use crate::pause::Pause;
 use crate::transfer::{Next, Transfer};
 use std::collections::{BTreeMap, VecDeque};
-use zepto_sdk::{Error, Host, SnapFiles, SnapKept, Status, Token};
+use zepto_sdk::{Error, Host, Level, SnapFiles, SnapKept, Status, Token};
 
 /// Requests at a time.
 const PARALLEL: usize = 4;
@@ -34,6 +35,10 @@ pub struct Job {
     pub directory: String,
     /// Where it goes.
     pub url: String,
+    /// Whether later snapshots may have some of its files.
+    pub has_reusable: bool,
+    /// Whether the log has a failed copy.
+    has_warned: bool,
     stage: Stage,
     manifest: Transfer,
     /// Transfers without a request in flight, those that have begun first.
@@ -43,7 +48,12 @@ pub struct Job {
 }
 
 impl Job {
-    pub fn new(config: &Config, kept: &SnapKept<'_>, files: &SnapFiles<'_>) -> Self {
+    pub fn new(
+        config: &Config,
+        earlier: &Earlier,
+        kept: &SnapKept<'_>,
+        files: &SnapFiles<'_>,
+    ) -> Self {
         let (directory, prefix) = (files.directory, config.url.trim_end_matches('/'));
         let url = format!("{prefix}/{}/{}/", escaped(kept.name), escaped(kept.folder));
         let transfer = |path: &str, bytes| {
@@ -51,7 +61,12 @@ impl Job {
             Transfer::new(from, to, bytes, config.part_bytes())
         };
         let manifest = transfer(files.manifest, kept.manifest_bytes);
-        let all = files.files.iter().map(|file| transfer(file.path, file.bytes));
+        let all = files.files.iter().map(|file| {
+            let folders = earlier.0.iter().filter(|_| is_reusable(file));
+            let sources = folders.map(|folder| [folder.as_str(), &escaped(file.path)].concat());
+            transfer(file.path, file.bytes).or_copy_of(sources.collect())
+        });
+        let has_reusable = files.files.iter().any(is_reusable);
         let end = (files.files.len() < files.count as usize).then(|| {
             let limit = "raise the plugin's limits, such as --limit s3:msg=32MiB,mem=256MiB";
             let why = format!("{} files do not fit into a message: {limit}", files.count);
@@ -59,7 +74,17 @@ impl Job {
         });
         let ready = [manifest.clone()].into_iter().chain(all).collect();
         let (directory, running) = (directory.to_owned(), BTreeMap::new());
-        Self { directory, url, stage: Stage::Asking, manifest, ready, running, end }
+        Self {
+            directory,
+            url,
+            has_reusable,
+            has_warned: false,
+            stage: Stage::Asking,
+            manifest,
+            ready,
+            running,
+            end,
+        }
     }
 
     /// Takes the answer to a request.
@@ -72,10 +97,23 @@ impl Job {
         pause: &mut Pause,
     ) {
         let Some(mut transfer) = self.running.remove(&token) else { return };
-        let sent = transfer.bytes_of_request(open);
+        let (sent, copied) = (transfer.bytes_of_request(open), transfer.bytes_of_copy());
         let next = transfer.hear(answer, open, host.moment().wall_ns);
         if answer.is_success() {
             host.count("bytes_uploaded", sent as i64);
+        }
+        if let Some(bytes) = copied {
+            match next {
+                Next::Done => host.count("bytes_copied", bytes as i64),
+                Next::Step if !core::mem::replace(&mut self.has_warned, true) => {
+                    let text = format!(
+                        "files that the bucket does not copy are sent again: {}",
+                        answer.why()
+                    );
+                    host.log(Level::Warn, &text);
+                }
+                _ => {}
+            }
         }
         // Pauses grow while the server is in trouble, even if it answers what the bucket has.
         let (has_failed, now) = (matches!(next, Next::Retry | Next::Failed(_)), host.moment());

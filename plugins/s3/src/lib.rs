@@ -1,11 +1,13 @@
 //! A snapshot hook that uploads every snapshot to an S3 bucket; see README.md.
 //!
 //! The host reads the files and signs the requests. The bucket itself tells what is uploaded, so a
-//! new instance goes on where the last one ended. The only stored state is [`Multiparts`].
+//! new instance goes on where the last one ended. The only stored state is [`Multiparts`] and
+//! [`Earlier`].
 #![deny(unsafe_code)]
 
 mod answer;
 mod config;
+mod earlier;
 mod job;
 mod multiparts;
 mod pause;
@@ -14,6 +16,7 @@ mod xml;
 
 use answer::Answer;
 use config::Config;
+use earlier::Earlier;
 use job::{End, Job};
 use multiparts::Multiparts;
 use pause::Pause;
@@ -47,6 +50,7 @@ pub struct Uploader {
     /// By directory, until the host has heard that it is uploaded.
     attempts: BTreeMap<String, Attempt>,
     multiparts: Multiparts,
+    earlier: Earlier,
 }
 
 fn note_time(host: &Host) {
@@ -62,6 +66,12 @@ impl Uploader {
             return if left_ns > 0 { host.set_timer(GO_ON, left_ns, 0) } else { Ok(()) };
         };
         let (directory, url) = (job.directory.clone(), job.url.clone());
+        if job.has_reusable
+            && !matches!(end, End::Failed(_))
+            && let Err(error) = self.earlier.add(host, &url)
+        {
+            host.log(Level::Warn, &format!("after a restart, all days may be sent again: {error}"));
+        }
         self.job = None;
         let before = self.attempts.remove(&directory);
         match end {
@@ -107,6 +117,7 @@ impl Plugin for Uploader {
             job: None,
             attempts: BTreeMap::new(),
             multiparts: Multiparts::default(),
+            earlier: Earlier::default(),
         })
     }
 
@@ -114,8 +125,9 @@ impl Plugin for Uploader {
         // A stop has ended its requests.
         self.job = None;
         self.multiparts = Multiparts::read(host)?;
+        self.earlier = Earlier::read(host, &self.config.url)?;
         // Alerts need the metrics before the first upload.
-        for name in ["snapshots_uploaded", "bytes_uploaded", "uploads_failed"] {
+        for name in ["snapshots_uploaded", "bytes_uploaded", "bytes_copied", "uploads_failed"] {
             host.count(name, 0);
         }
         note_time(host);
@@ -149,7 +161,7 @@ impl Plugin for Uploader {
             _ => {}
         }
         if self.job.is_none() {
-            self.job = Some(Job::new(&self.config, kept, files));
+            self.job = Some(Job::new(&self.config, &self.earlier, kept, files));
             // The host shows the error of a handler, but takes that of a reply as an answer.
             host.set_timer(GO_ON, 1, 0)?;
         }

@@ -2,6 +2,7 @@
 //! file, because a node that shares the folder may have been faster.
 
 use crate::answer::Answer;
+use crate::earlier::copy_source;
 use crate::multiparts::{Multipart, Multiparts};
 use crate::{pause, xml};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
@@ -11,7 +12,7 @@ use zepto_sdk::{Error, FileRange, Host, Request, Status, Token};
 const FAILURES_MAX: u32 = 3;
 /// The most parts that S3 joins.
 const PARTS_MAX: u64 = 10_000;
-/// Time for a request, besides that for its body; and for the one that joins the parts.
+/// Time for a request, besides that for its body; and for the one that joins parts or copies.
 const WITHIN_MS: u64 = 30_000;
 const JOIN_WITHIN_MS: u64 = 600_000;
 /// The slowest upload that is not given up, in bytes per millisecond.
@@ -42,6 +43,10 @@ pub enum Next {
 enum Step {
     /// Does the bucket have the file?
     Check,
+    /// Does it have the last of the sources?
+    Find,
+    /// Have the server copy that.
+    Copy,
     /// Send all of it.
     Whole,
     /// Begin an upload in parts.
@@ -61,6 +66,8 @@ pub struct Transfer {
     url: String,
     bytes: u64,
     part_bytes: u64,
+    /// The URLs of objects that have the same bytes if they exist, the likeliest last.
+    sources: Vec<String>,
     step: Step,
     failures: u32,
 }
@@ -68,7 +75,26 @@ pub struct Transfer {
 impl Transfer {
     pub fn new(path: String, url: String, bytes: u64, part_bytes: u64) -> Self {
         let part_bytes = part_bytes.max(bytes.div_ceil(PARTS_MAX));
-        Self { path, url, bytes, part_bytes, step: Step::Check, failures: 0 }
+        Self { path, url, bytes, part_bytes, sources: Vec::new(), step: Step::Check, failures: 0 }
+    }
+
+    /// The same, unless the server can copy one of these objects.
+    pub fn or_copy_of(self, sources: Vec<String>) -> Self {
+        Self { sources, ..self }
+    }
+
+    /// The size of the file, if the next request copies it.
+    pub fn bytes_of_copy(&self) -> Option<u64> {
+        (self.step == Step::Copy).then_some(self.bytes)
+    }
+
+    /// The next step for a file of which the bucket has nothing.
+    fn first_step(&self) -> Step {
+        match self.sources.last() {
+            Some(_) => Step::Find,
+            None if self.bytes <= self.part_bytes => Step::Whole,
+            None => Step::Begin,
+        }
     }
 
     /// The bytes of the file that the next request sends.
@@ -93,8 +119,8 @@ impl Transfer {
         let (id, tags) = multipart.map_or(("", &[][..]), |one| (&one.id, &one.tags));
         let (id, number) = (escaped(id), tags.len() + 1);
         match self.step {
-            Step::Check => ("HEAD", String::new(), String::new()),
-            Step::Whole => ("PUT", String::new(), String::new()),
+            Step::Check | Step::Find => ("HEAD", String::new(), String::new()),
+            Step::Whole | Step::Copy => ("PUT", String::new(), String::new()),
             Step::Begin => ("POST", "?uploads=".into(), String::new()),
             Step::Part => ("PUT", format!("?partNumber={number}&uploadId={id}"), String::new()),
             Step::Join => ("POST", format!("?uploadId={id}"), xml::completion(tags)),
@@ -111,18 +137,22 @@ impl Transfer {
     ) -> Result<Token, Error> {
         let (method, query, body) = self.request(open);
         let within_ms = match self.step {
-            Step::Join => JOIN_WITHIN_MS,
+            Step::Join | Step::Copy => JOIN_WITHIN_MS,
             Step::Whole | Step::Part => {
                 WITHIN_MS + self.bytes_of_request(open) / SLOWEST + self.bytes / SLOWEST_DISK
             }
             _ => WITHIN_MS,
         };
         // S3 refuses them in other requests.
-        let creates = matches!(self.step, Step::Whole | Step::Begin);
+        let creates = matches!(self.step, Step::Whole | Step::Begin | Step::Copy);
+        let source_in = |step| self.sources.last().filter(|_| self.step == step);
+        let copied = source_in(Step::Copy).map(|url| copy_source(url));
+        let mut headers = if creates { storing.to_vec() } else { Vec::new() };
+        headers.extend(copied.as_deref().map(|source| ("x-amz-copy-source", source)));
         let request = Request {
             method,
-            url: &format!("{}{query}", self.url),
-            headers: if creates { storing.to_vec() } else { Vec::new() },
+            url: &format!("{}{query}", source_in(Step::Find).unwrap_or(&self.url)),
+            headers,
             body: body.as_bytes(),
             timeout_ms: within_ms.try_into().unwrap_or(u32::MAX),
             max_body: 64 << 10,
@@ -153,11 +183,23 @@ impl Transfer {
             // body, so the next request has to show what else may be wrong.
             (Step::Check, multipart) if (200..500).contains(&code) && !answer.may_pass() => {
                 match multipart {
-                    None if self.bytes <= self.part_bytes => Step::Whole,
-                    None => Step::Begin,
+                    None => self.first_step(),
                     Some(one) if one.sent_bytes() < self.bytes => Step::Part,
                     Some(_) => Step::Join,
                 }
+            }
+            (Step::Find, _) if is_stored && size == Some(self.bytes) => Step::Copy,
+            (Step::Find, _) if !answer.may_pass() || self.failures > 0 => {
+                self.sources.pop();
+                self.first_step()
+            }
+            (Step::Copy, _) if is_success && answer.element("CopyObjectResult").is_some() => {
+                return Next::Done;
+            }
+            // The server cannot copy, or the source is in an archive.
+            (Step::Copy, _) if !answer.may_pass() || self.failures > 0 => {
+                self.sources.clear();
+                Step::Check
             }
             (Step::Whole, _) if is_stored => return Next::Done,
             (Step::Begin, _) if is_success && let Some(id) = answer.element("UploadId") => {

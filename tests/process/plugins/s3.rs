@@ -5,6 +5,7 @@ mod mock;
 mod troubles;
 
 use super::{WASM, built};
+use crate::snapshot_history::{HISTORY, feed_days};
 use rustix::process::Signal;
 use serde_json::json;
 use std::fs;
@@ -21,6 +22,8 @@ struct Desk<'a> {
     s3: &'a S3,
     prefix: &'a str,
     home: PathBuf,
+    /// Further arguments of its nodes.
+    more: &'a [&'a str],
 }
 
 impl<'a> Desk<'a> {
@@ -28,7 +31,7 @@ impl<'a> Desk<'a> {
         let home = top.join(prefix);
         fs::create_dir(&home).expect("a directory");
         fs::copy(&s3.credentials, home.join("credentials")).expect("a file");
-        Self { s3, prefix, home }
+        Self { s3, prefix, home, more: &[] }
     }
 
     /// Starts a node that keeps its snapshots in `folder`.
@@ -48,7 +51,8 @@ impl<'a> Desk<'a> {
             ["--plugin", "s3.wasm"],
             ["--plugin-config", &own],
         ];
-        let node = Host::start(name, &self.home.join(name), seeds, more.as_flattened());
+        let more = [more.as_flattened(), self.more].concat();
+        let node = Host::start(name, &self.home.join(name), seeds, &more);
         node.wait_ready();
         node
     }
@@ -119,6 +123,33 @@ fn every_snapshot_reaches_the_bucket() {
     of_a_cluster_and_of_its_stop(&Desk::new(&s3, top.path(), "shared"), ["all", "all"]);
     in_parts_across_two_crashes(&Desk::new(&s3, top.path(), "large"));
     before_it_is_deleted(&Desk::new(&s3, top.path(), "refused"));
+    let more = &[&HISTORY[..], &["--admin", "127.0.0.1:0"]].concat();
+    without_sending_a_day_twice(&Desk { more, ..Desk::new(&s3, top.path(), "days") });
+}
+
+fn without_sending_a_day_twice(desk: &Desk<'_>) {
+    let metric = |node: &Host, name: &str| {
+        node.metric(&format!("zepto_plugin_metric{{plugin=\"s3\",name=\"{name}\"}}")) as u64
+    };
+    // Returns its prefix in the bucket, and the bytes that the server has copied.
+    let upload = |day| {
+        let node = desk.start("a", "one", &[], "1");
+        feed_days(&node, &[day], 1_000, 10);
+        let done = node.run(&["snapshot", "create", "--json"]).code(0).json();
+        let name = done["name"].as_str().expect("a name");
+        eventually("it is uploaded", LONG, || {
+            (metric(&node, "snapshots_uploaded") == 1).then_some(())
+        });
+        node.run(&["snapshot", "delete", name]).code(0);
+        (format!("{}/{name}/", desk.prefix), metric(&node, "bytes_copied"))
+    };
+    let (first, second) = (upload(1), upload(2));
+    assert!(first.1 == 0 && second.1 > 0, "{first:?} {second:?}");
+    desk.s3.delete(&first.0);
+    assert_eq!(desk.verified()[0].1, 2_000);
+    desk.s3.delete(&second.0);
+    assert_eq!(upload(3).1, 0);
+    assert_eq!(desk.verified()[1].1, 3_000);
 }
 
 fn of_a_cluster_and_of_its_stop(desk: &Desk<'_>, folders: [&str; 2]) {

@@ -191,3 +191,37 @@ fn long_pause_is_reported_at_once() {
     });
     assert_eq!(retries, [true, false]);
 }
+
+#[test]
+fn file_is_sent_only_if_the_server_does_not_copy_it() {
+    let plain = |code, body: &str| (code, vec![], body.to_owned());
+    let answers = [
+        (200, "<CopyObjectResult/>", 0),
+        (200, "<Error><Code>InternalError</Code></Error>", 25),
+        (403, "", 25),
+        (500, "", 25),
+        (501, "", 25),
+    ];
+    for (code, body, sent) in answers {
+        let (mut open, mut server) = (Multiparts::default(), Server::default());
+        let mut transfer = new(25).or_copy_of(["25", "24", "gone"].map(String::from).into());
+        let end = (0..30).find_map(|_| {
+            let reply = match (&transfer.step, transfer.sources.last().map(String::as_str)) {
+                (Step::Find, Some("gone")) => plain(404, ""),
+                (Step::Find, Some(size)) => (
+                    200,
+                    vec![("etag", "1".into()), ("content-length", size.into())],
+                    String::new(),
+                ),
+                (Step::Copy, source) => {
+                    assert_eq!(source, Some("25"));
+                    plain(code, body)
+                }
+                _ => server.answer(&transfer, &open),
+            };
+            Some(hear(&mut transfer, &mut open, Status::Ok, &reply))
+                .filter(|next| !matches!(next, Next::Step | Next::Retry))
+        });
+        assert_eq!((end, server.received_bytes), (Some(Next::Done), sent), "{code} {body}");
+    }
+}
