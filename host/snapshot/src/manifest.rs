@@ -101,8 +101,8 @@ pub struct FileEntry {
     /// Whether its prices may be null.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub has_nulls: bool,
-    /// With history: stands for the ticks of its day, of which it may have only some. A later snapshot
-    /// that finds the same digest reuses the file.
+    /// With history: stands for the ticks of its day, of which it may have only some. A later
+    /// snapshot that finds the same digest reuses the file.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub day_digest: Option<String>,
 }

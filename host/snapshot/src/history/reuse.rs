@@ -1,5 +1,5 @@
-//! Takes the files of a day from an earlier snapshot. They become hard links, so each snapshot stays
-//! whole when others are deleted.
+//! Takes the files of a day from an earlier snapshot. They become hard links, so each snapshot
+//! stays whole when others are deleted.
 
 use super::count::Day;
 use crate::disk::sync_directory;

@@ -88,7 +88,7 @@ pub struct CreateArgs {
     /// Directory on every node, instead of the configured one
     #[arg(long, value_name = "DIR")]
     pub dir: Option<PathBuf>,
-    /// Time after which the snapshot is given up; without it 1h, or with history 1h without progress
+    /// Time after which the snapshot is given up; else 1h, with history 1h without progress
     #[arg(long, value_name = "LENGTH", value_parser = parse_wait)]
     pub timeout: Option<Duration>,
     /// The cluster
