@@ -124,7 +124,8 @@ impl Inventory {
         let (samples, mut missing) = (self.samples.locked().all.clone(), Vec::new());
         let (mut files, check) = (self.files(), self.checks.fetch_add(1, Relaxed));
         let turns = if has_history { files.len() / CHECKED_MAX + 1 } else { 1 };
-        files.retain(|kind, _| !matches!(kind, Kind::Rows(number, _) if *number as usize % turns != check % turns));
+        let waits = |number: u64| number as usize % turns != check % turns;
+        files.retain(|kind, _| !matches!(kind, Kind::Rows(number, _) if waits(*number)));
         for (kind, stamp) in files {
             let (name, Some(stamp)) = (stream.name(kind), stamp) else { continue };
             let is_there = match disk.find(&name, stamp)? {

@@ -140,8 +140,8 @@ impl Store {
     }
 
     /// Lets a store with history exceed its limit instead of refusing ticks, unless it has stalled.
-    /// Call it before each round, and begin no batch of new ticks while it [awaits](Self::awaits_room)
-    /// room.
+    /// Call it before each round, and begin no batch of new ticks while it
+    /// [awaits](Self::awaits_room) room.
     pub fn watch_room(&mut self, now: Nanos, is_evicting: bool) {
         let (Some(History { stalled, .. }), budget) = (&mut self.history, &self.shared.budget)
         else {

@@ -45,7 +45,7 @@ impl Problem {
         let (kind, what) = match disk.state {
             DiskState::Sound => return None,
             DiskState::Forked => return Some(Self::of_fork(node, &disk.dir)),
-            DiskState::Full => (ProblemKind::FullDisk, "is full; free space in"),
+            DiskState::Full => (ProblemKind::FullDisk, "is full, or at `max_bytes`; free space in"),
             DiskState::Failed => (ProblemKind::FailedJournal, "has failed; repair that of"),
         };
         let text = format!(

@@ -52,14 +52,10 @@ impl History {
                     propose_note(&self.joined.log, HistoryStep::Overdue(node, incarnation).into())
                         .await
                 }
-                _ => drop(
-                    wait::for_change(
-                        state,
-                        index,
-                        first.map_or(Duration::MAX, |it| it.0).min(Duration::from_mins(1)),
-                    )
-                    .await,
-                ),
+                _ => {
+                    let left = first.map_or(Duration::MAX, |it| it.0);
+                    wait::for_change(state, index, left.min(Duration::from_mins(1))).await;
+                }
             }
         }
     }

@@ -40,7 +40,7 @@ impl History {
         status
     }
 
-    /// The growth comes from event times, so restarts, moves and loads of old days do not change it.
+    /// The growth comes from event times, so restarts and loads of old days do not change it.
     pub(super) async fn status_with_times(&self) -> Result<HistoryStatus, HandlerError> {
         let mut status = self.status();
         let (oldest, newest) = self

@@ -43,7 +43,7 @@ pub struct HistoryArgs {
 pub enum HistoryCommand {
     /// Make all nodes keep history, for good
     On {
-        /// As `history keep`. It is needed if a node has [retention], which then drops no more ticks
+        /// As `history keep`. It is needed if a node has [retention], which then drops no ticks
         #[arg(long, value_name = "AGE|forever")]
         keep: Option<Age>,
         /// How to do it
@@ -62,7 +62,8 @@ pub enum HistoryCommand {
         #[arg(value_name = "AGE|forever")]
         age: Age,
         /// Only this table [default: all that have no age of their own]
-        #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(..i64::from(TABLES_MAX)))]
+        #[arg(long, value_name = "N")]
+        #[arg(value_parser = clap::value_parser!(u16).range(..i64::from(TABLES_MAX)))]
         table: Option<u16>,
         /// How to do it
         #[command(flatten)]
