@@ -1,8 +1,7 @@
 //! A node in its own process.
 
-use super::binary;
 use super::process::{Ended, Process, run, zepto_host};
-use super::{LONG, SOON, eventually};
+use super::{LONG, SOON, binary, eventually};
 use core::time::Duration;
 use rustix::process::Signal;
 use serde_json::Value;

@@ -30,7 +30,8 @@ DAYS, ROUNDS = 20, 3
 
 def questions(store: Store, second: list[str]) -> dict[str, Callable[[], Any]]:
     """Each has a number for an answer, on which all stores must agree."""
-    assert (between := store.between)
+    between = store.between
+    assert between
     return {
         "vwap": store.vwap,
         "minute bars": lambda: len(store.bars()),
@@ -127,7 +128,7 @@ def symbols(days: pa.Table) -> None:
     ticks = days.slice(0, len(names)).set_column(0, "symbol", names)
     with tempfile.TemporaryDirectory() as folder, running(folder) as (node, db):
         seconds, _ = timed(lambda: db.write(ticks), 1)
-        assert db.ticks().count() == len(names)
+        assert db.ticks(columns="time").to_arrow().num_rows == len(names)
         print(f"{len(names):,} symbols in {seconds:.0f} s, {peak(node)}")
 
 

@@ -1,14 +1,14 @@
 //! The commands of `zepto-host` besides running a node.
 
-use crate::operate::HistoryArgs;
 use clap::Subcommand;
 use core::pin::Pin;
 
 use crate::export::{self, ExportArgs};
 use crate::feed::{self, FeedArgs};
 use crate::operate::{
-    self, CopiesArgs, DeleteArgs, DrainArgs, JournalArgs, LossesArgs, MemberArgs, PinArgs,
-    ProducersArgs, RebalanceArgs, RecoverArgs, SnapshotArgs, UnpinArgs, WeightArgs, ZoneArgs,
+    self, CopiesArgs, DeleteArgs, DrainArgs, HistoryArgs, JournalArgs, LossesArgs, MemberArgs,
+    PinArgs, ProducersArgs, RebalanceArgs, RecoverArgs, SnapshotArgs, UnpinArgs, WeightArgs,
+    ZoneArgs,
 };
 use crate::plugin::{self, PluginArgs};
 use crate::query::{self, QueryArgs};

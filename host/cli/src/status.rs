@@ -1,6 +1,5 @@
 //! `zepto-host status`: shows the state of a node, and the cluster as the node sees it.
 
-use crate::operate::history_line;
 use core::time::Duration;
 
 use clap::Args;
@@ -11,9 +10,8 @@ use zepto_core::limits::WEIGHT_DEFAULT;
 use zepto_core::version::Version;
 
 use crate::cluster::{ANSWER_WITHIN, ClusterArgs};
-use crate::loads;
-use crate::operate::{journal_lines, time};
-use crate::plugin;
+use crate::operate::{history_line, journal_lines, time};
+use crate::{loads, plugin};
 use zepto_console::failure::Failure;
 use zepto_console::format::{self, show_state};
 use zepto_console::table::{Table, or_dash};

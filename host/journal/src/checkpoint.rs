@@ -6,8 +6,7 @@
 use crate::changes::Changes;
 use crate::cold::{ColdCopy, ColdFiles, News, Patch};
 use crate::compat::{self, Filling};
-use crate::copies::before_holes;
-use crate::copies::{CopyState, Holes};
+use crate::copies::{CopyState, Holes, before_holes};
 use crate::draft::{AllSeries, Draft};
 use crate::error::{JournalError, Result};
 use crate::manifest::{Manifest, Retained, SavedCopy, SavedProducer, Ticks};

@@ -6,8 +6,7 @@
 use crate::aside::Surplus;
 use crate::checkpoint::Image;
 use crate::cold::{Evictor, Patch};
-use crate::copies::before_holes;
-use crate::copies::{Copies, CopyState};
+use crate::copies::{Copies, CopyState, before_holes};
 use crate::manifest::SavedProducer;
 use crate::names::Format;
 use crate::record::{ROW, Record};

@@ -2,8 +2,7 @@
 //! damaged file counts as lost, and the next checkpoint replaces it.
 
 use crate::block::Blocks;
-use crate::copies::Holes;
-use crate::copies::listed;
+use crate::copies::{Holes, listed};
 use crate::error::Result;
 use crate::manifest::Manifest;
 use crate::names::{Kind, ROOT, Stream};

@@ -22,11 +22,10 @@ use zepto_core::topology::deletions::{Deletion, Selector};
 use zepto_core::topology::{Member, Refused};
 use zepto_core::version::Version;
 use zepto_core::{NodeId, PartitionId, Refusal};
-use zepto_protocol::AskError;
-use zepto_protocol::ask_living;
 use zepto_protocol::message::{
     CutRequest, DeleteRequest, Deleted, KnownDeletions, PartitionCut, Request, Response,
 };
+use zepto_protocol::{AskError, ask_living};
 use zepto_rpc::{HandlerError, Peers};
 
 use zepto_store::{Extent, ReadError};

@@ -19,16 +19,16 @@ use zepto_core::version::Version;
 use zepto_core::{Epoch, Incarnation, NodeId, PartitionId, ProducerId};
 use zepto_protocol::message::{
     Access, Answer, AnswerBody, CutRequest, DeleteRequest, Deleted, DeployAnswer, DeployNode,
-    DeployReport, DeployRequest, Emptied, FoundingState, Gaps, JobReport, JobsReport, JoinRequest,
-    JournalCounters, JournalState, JournalStatus, KnownDeletions, LaneOffer, LanePurpose,
-    LaneRequest, ListedPlugin, ModulePart, MoveReport, NamedMove, NamedPlan, NodeLoad, Operation,
-    Outlook, PartialResult, PartitionCut, PartitionLoad, PluginList, PluginRequest, PluginStatus,
-    Query, QueryKind, ReadAnswer, ReadRequest, RecoveryReport, Request, Response, RestoreReport,
+    DeployReport, DeployRequest, Emptied, FoundingState, Gaps, HistoryAnswer, HistoryRequest,
+    HistoryStatus, JobReport, JobsReport, JoinRequest, JournalCounters, JournalState,
+    JournalStatus, Keep, KnownDeletions, LaneOffer, LanePurpose, LaneRequest, ListedPlugin,
+    ModulePart, MoveReport, NamedMove, NamedPlan, NodeLoad, OldTicks, Operation, Outlook,
+    PartialResult, PartitionCut, PartitionLoad, PluginList, PluginRequest, PluginStatus, Query,
+    QueryKind, ReadAnswer, ReadRequest, RecoveryReport, Request, Response, RestoreReport,
     Retention, SecondCluster, SenderReport, SeriesQuery, SnapshotAnswer, SnapshotList,
     SnapshotReport, SnapshotRequest, StoredSnapshot, SubQuery, SubscribeRequest, SymbolLoad,
     Waiting, decode, encode,
 };
-use zepto_protocol::message::{HistoryAnswer, HistoryRequest, HistoryStatus, Keep, OldTicks};
 use zepto_store::query::{KindSet, Position, Summary, TimeRange};
 use zepto_store::reading::{
     Block, BlockSeries, ColumnSet, Count, Cursor, End, Page, Part, Question, Step, StepError,

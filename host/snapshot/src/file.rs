@@ -1,9 +1,8 @@
 //! One Parquet file that is written once, synced, and known by its size and checksum.
 
-use crate::SnapshotError;
 use crate::disk::found;
 use crate::manifest::FileEntry;
-use crate::schema;
+use crate::{SnapshotError, schema};
 use parquet::file::writer::SerializedFileWriter;
 use parquet::schema::types::Type;
 use std::fs::{self, File};

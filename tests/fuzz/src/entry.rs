@@ -10,6 +10,7 @@ use zepto_core::recovery::disks::{DiskReport, DiskState};
 use zepto_core::recovery::holes::{HoledCopy, Mended};
 use zepto_core::topology::deletions::{Deletion, Selector};
 use zepto_core::topology::deploys::{Answer, DeployChange, DeployStep, Module};
+use zepto_core::topology::history::{HistoryStep, Keep};
 use zepto_core::topology::journals::{Condition, JournalStep, Life, Offer, OfferedCopy};
 use zepto_core::topology::returns::{FeedNumbers, Outcome, ReturnStep, Source};
 use zepto_core::topology::writers::{Scope, WriterStep};
@@ -120,6 +121,13 @@ fn journal_steps() -> Vec<Command> {
     let changes = vec![AssignmentChange { partition, epoch, what: ChangeKind::Release }];
     vec![
         Command::Journal(Box::new(JournalStep::Create { cluster: 1, bits: 4, copies: 2 })),
+        Command::Journal(Box::new(JournalStep::CreateWithHistory {
+            cluster: 1,
+            bits: 4,
+            copies: 2,
+        })),
+        HistoryStep::OnAfterRetention.into(),
+        HistoryStep::Keep(Keep::default(), Keep::default().with(Some(1), Some(2))).into(),
         Command::Journal(Box::new(JournalStep::On)),
         Command::Recovery(Box::new(RecoveryStep::NewLog(node, incarnation))),
         Command::Recovery(Box::new(RecoveryStep::Disk(

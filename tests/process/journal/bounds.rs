@@ -1,7 +1,9 @@
 //! A journal does not outgrow the ticks in memory, and fits a node whose settings have changed.
 
-use super::{SHORT_LOG, assert_no_loss, assert_rows, crash, feed, journal, journaled, kill_all};
-use super::{assert_summary, file, wait_checkpoint};
+use super::{
+    SHORT_LOG, assert_no_loss, assert_rows, assert_summary, crash, feed, file, journal, journaled,
+    kill_all, wait_checkpoint,
+};
 use zepto_tests::harness::{LONG, Site, data};
 
 /// Rows of the busy symbols. Their log would take 6 MB.

@@ -2,10 +2,9 @@
 
 use super::{Problem, ProblemKind, Uploads};
 use crate::ask::{TRY_PAUSES, answer, if_supported};
-use crate::message::HistoryStatus;
 use crate::message::{
-    Emptied, Gaps, JournalStatus, MemberStatus, Request, Response, RestoreReport, Retention,
-    SecondCluster, Status,
+    Emptied, Gaps, HistoryStatus, JournalStatus, MemberStatus, Request, Response, RestoreReport,
+    Retention, SecondCluster, Status,
 };
 use crate::placement::ANSWER_WITHIN;
 use crate::{Client, ClientError};

@@ -4,7 +4,7 @@ use super::Copier;
 use arc_swap::ArcSwap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::sync::mpsc::SyncSender;
+use std::sync::mpsc::{SyncSender, TrySendError};
 use tokio::sync::watch;
 use zepto_core::PartitionId;
 use zepto_core::copying::CopyProgress;
@@ -101,12 +101,12 @@ impl ShardPort {
             tracing::error!(%error, "cannot watch the socket of a lane; the lane is closed");
             return false;
         }
-        let is_sent = self.commands.try_send(command).is_ok();
-        if !is_sent {
+        let sent = self.commands.try_send(command);
+        if matches!(sent, Err(TrySendError::Full(_))) {
             tracing::error!("the command queue of a shard is full");
         }
         self.wake();
-        is_sent
+        sent.is_ok()
     }
 
     /// Makes the shard do a round.

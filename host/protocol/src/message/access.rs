@@ -2,8 +2,7 @@
 //!
 //! No `match` here has a default arm, so a new request must be given its group.
 
-use super::HistoryRequest;
-use super::{DeployRequest, LanePurpose, PluginRequest, Request, SnapshotRequest};
+use super::{DeployRequest, HistoryRequest, LanePurpose, PluginRequest, Request, SnapshotRequest};
 
 /// The group of callers that a request is meant for. Nodes do not enforce it: every caller that has
 /// the cluster secret may send every request.

@@ -2,10 +2,9 @@
 
 use super::Emptied;
 use serde::{Deserialize, Serialize};
-use zepto_core::PartitionId;
-use zepto_core::counters;
 use zepto_core::partitions::Partitions;
 use zepto_core::topology::deletions::Selector;
+use zepto_core::{PartitionId, counters};
 use zepto_store::query::TimeRange;
 
 /// Which ticks to delete.
