@@ -2,7 +2,7 @@
 //! so their files never change. A program that writes other bytes needs a new format, and another
 //! such folder, which `ZEPTO_GOLDEN=write` fills.
 
-use crate::history::{evicting, trades};
+use crate::history::{evicting, reader, trades};
 use crate::node::{Change, Node, Options, flip, partitions};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -10,8 +10,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use zepto_core::time::Nanos;
 use zepto_core::topology::journals::{Condition, Life};
-use zepto_core::{Epoch, Incarnation, PartitionId};
+use zepto_core::{Epoch, Incarnation, PartitionId, Tick};
 use zepto_journal::{CopyState, Disk, Folder, Format, Record};
+use zepto_store::ReadError;
+use zepto_store::query::TimeRange;
 use zepto_tests::sim::journals::disk::{Mishap, SimDisk};
 use zepto_tests::sim::rng::Rng;
 
@@ -173,8 +175,14 @@ fn journal_with_history_keeps_its_bytes_and_its_ticks() {
     assert_golden(&disk, &folder);
     assert_eq!(files(&folder)["1-0.manifest"][8], 3, "earlier programs refuse this format");
     let mut next = Node::next(&disk, 2);
-    assert_eq!(
-        (next.holding(first), next.journal.findings().cold_holes.len()),
-        (node.holding(first), 1)
-    );
+    let store = reader(&mut next);
+    let rows = |tick: &Tick| {
+        let times = TimeRange { from_ns: tick.event_time_ns, to_ns: tick.event_time_ns + 1 };
+        match store.range(0, tick.symbol, times, None, 9) {
+            Err(ReadError::Damaged(_)) => 0,
+            page => page.unwrap().ticks.len() as u64,
+        }
+    };
+    let holes = next.journal.findings().cold_holes;
+    assert_eq!((holes.len(), late.iter().map(rows).sum()), (1, 50 - evicting().grain.chunk as u64));
 }
