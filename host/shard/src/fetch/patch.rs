@@ -45,7 +45,7 @@ struct Patching {
     sent: Vec<Tick>,
     /// The request without an answer, and when it counts as lost.
     asked: Option<((NodeId, Fetch), Nanos)>,
-    /// Whether a source has not answered, or has had all of a page.
+    /// Whether a source has not answered, or has had all of the start of a hole.
     has_hope: bool,
     /// The rounds in a row before this one that had no hope, and have changed nothing.
     in_vain: u8,
@@ -187,7 +187,8 @@ impl Patching {
         let fits = deleted >= deletions.forgotten
             && journal.copy(partition).is_some_and(|copy| copy.base_epoch == self.base_epoch);
         if fits && !patch.sequences.is_empty() && (patch.is_whole || !patch.ticks.is_empty()) {
-            self.has_hope |= patch.is_whole;
+            // A hole shrinks only from its start.
+            self.has_hope |= patch.is_whole && patch.sequences.contains(&patch.hole.sequences.0);
             self.checkpoint = journal.patch(partition, patch);
         }
     }
