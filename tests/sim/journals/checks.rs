@@ -39,6 +39,7 @@ impl World {
     /// If nothing has happened that could cost ticks: the schedule has found a defect.
     pub(super) fn note_losses(&mut self, command: &Command, applied: &Applied) {
         let Applied::Changed(events) = applied else { return };
+        self.note_switches(command);
         let (levels, index) = (&mut self.journals.levels, self.log.index());
         self.log.assignments().for_each(|(id, assignment)| levels.placed(id, &assignment, index));
         let reports = |event: &Event| {

@@ -7,6 +7,7 @@ use crate::sim::oracle::{Content, Oracle, Verdict, ensure};
 use crate::sim::plan::{Fault, MS, Plan};
 use crate::sim::rng::Rng;
 use crate::sim::world::World;
+use zepto_core::topology::{ChangeKind, Command};
 
 impl Plan {
     /// Draws a schedule of the focus `journals`, with rot and more deletions.
@@ -76,6 +77,18 @@ impl World {
             }
             if !plan.has_only_rot && self.rng.chance(200_000) {
                 site.disk.flip_bit_in(".blocks");
+            }
+        }
+    }
+
+    /// A switch that was on its way when the nodes ended may drop a copy. Nothing proves that its
+    /// unsettled ticks are the new owner's, so it is enough to set them aside.
+    pub(super) fn note_switches(&mut self, command: &Command) {
+        let Command::Change { node, changes, .. } = command else { return };
+        for change in changes.iter().filter(|it| matches!(it.what, ChangeKind::Switch(_))) {
+            if !self.log.placement().assignment(change.partition).is_some_and(|it| it.holds(*node))
+            {
+                self.journals.rotten.retain(|copy| *copy != (*node, change.partition));
             }
         }
     }
