@@ -35,6 +35,13 @@ fn packaged_configuration_keeps_two_stops() {
     }
 }
 
+/// A cluster with history and the default memory. Nodes whose ticks exceed that write no stops.
+fn roomy(nodes: usize) -> Site {
+    let mut site = small(nodes);
+    site.nodes[0].more.push("--history=on".into());
+    found(site, "")
+}
+
 /// Feeds the rows of a day, and stops all nodes.
 #[track_caller]
 fn end_day(site: &mut Site, day: u64) {
@@ -57,7 +64,7 @@ fn wait_stops(site: &mut Site, most: usize) {
 
 #[test]
 fn stops_of_three_nodes_rotate() {
-    let mut site = found(small(3), "");
+    let mut site = roomy(3);
     for day in 1..=4 {
         end_day(&mut site, day);
         morning(&mut site);
@@ -68,7 +75,7 @@ fn stops_of_three_nodes_rotate() {
 
 #[test]
 fn stops_stay_while_the_newest_is_damaged() {
-    let mut site = found(small(1), "");
+    let mut site = roomy(1);
     end_day(&mut site, 1);
     morning(&mut site);
     end_day(&mut site, 2);
@@ -84,7 +91,7 @@ fn stops_stay_while_the_newest_is_damaged() {
 /// A node whose data directory of the first day was put back after three more days, and the last
 /// stop of those days.
 fn put_back() -> (Site, String) {
-    let mut site = found(small(1), "");
+    let mut site = roomy(1);
     end_day(&mut site, 1);
     let (data, copy) = (site.path().join("a"), site.path().join("copy"));
     let [from, to] = [&data, &copy].map(|path| path.to_str().expect("a path"));

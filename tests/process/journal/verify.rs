@@ -92,9 +92,13 @@ fn after_a_stop_a_wrong_bit_costs_only_a_chunk() {
     let mut site = in_memory(1, "");
     feed(&site, ROWS);
     rot(&mut site);
-    crash(&mut site);
-    site.wait_calm();
-    site.run(0, &VERIFY).reports(&["zepto-host losses"]);
+    // Until a checkpoint has forgotten the chunk, each start finds it again.
+    let sound = (0..10).find_map(|_| {
+        crash(&mut site);
+        site.wait_calm();
+        Some(site.run(0, &VERIFY)).filter(|it| !it.stdout.contains("lacks up to"))
+    });
+    sound.unwrap().code(0).reports(&["zepto-host losses"]);
     assert!((1..=1024).contains(&feed(&site, ROWS)));
 }
 
