@@ -90,6 +90,8 @@ fn reports_agree_while_a_node_is_silent() {
     let leads = |node: &&Host| node.status()["leader"] == true;
     let (leaders, others): (Vec<&Host>, Vec<&Host>) = cluster.nodes.iter().partition(leads);
     others[0].process.signal(Signal::STOP);
+    // Until then, each report waits for its answer, and seven seconds later it is dead.
+    leaders[0].process.wait_for("SUSPECT", SOON);
     assert_trouble(leaders[0], &[&format!("node {} is silent", others[0].name)], true);
     others[0].process.signal(Signal::CONT);
     assert_trouble(leaders[0], &[], true);

@@ -133,7 +133,7 @@ async fn advance(snapshots: &Snapshots, snapshot: &Snapshot, watch: &mut Watch) 
     let placement = view.placement();
     let id = snapshot.id.0;
     let request = SnapshotRequest::Part { id };
-    let answers = snapshots.ask_all(placement, &request, ANSWER_WITHIN).await;
+    let answers = snapshots.ask_all(&placement.members, &request, ANSWER_WITHIN).await;
     let answers: BTreeMap<_, _> = answers
         .into_iter()
         .map(|(member, answer)| {
@@ -218,7 +218,7 @@ async fn carry_out(
 async fn cut(snapshots: &Snapshots, placement: &Placement, snapshot: &Snapshot) {
     let request = SnapshotRequest::Ends { id: snapshot.id.0 };
     let (mut all, mut is_long) = (Vec::new(), false);
-    for (_, answer) in snapshots.ask_all(placement, &request, WORK_WITHIN).await {
+    for (_, answer) in snapshots.ask_all(&placement.members, &request, WORK_WITHIN).await {
         let Ok(SnapshotAnswer::Ends { ends: told, is_long: long }) = answer else { continue };
         is_long |= long;
         all.extend(told);
@@ -237,7 +237,7 @@ async fn gather(
 ) -> Option<Manifest> {
     let request = SnapshotRequest::Files { id: snapshot.id.0 };
     let mut all = BTreeMap::new();
-    for (member, answer) in snapshots.ask_all(placement, &request, ANSWER_WITHIN).await {
+    for (member, answer) in snapshots.ask_all(&placement.members, &request, ANSWER_WITHIN).await {
         match answer {
             Ok(SnapshotAnswer::Files { part, ticks }) => {
                 let part: Part = serde_json::from_slice(&part).ok()?;

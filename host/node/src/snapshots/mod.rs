@@ -61,9 +61,9 @@ use zepto_core::env::Env;
 use zepto_core::lock::Lock;
 use zepto_core::partitions::Partitions;
 use zepto_core::recovery::restore::Return;
+use zepto_core::topology::Member;
 use zepto_core::topology::jobs::JobId;
 use zepto_core::topology::snapshots::{Snapshot, Snapshots as Known};
-use zepto_core::topology::{Member, Placement};
 use zepto_core::{Incarnation, NodeId, Refusal};
 use zepto_protocol::ask;
 use zepto_protocol::message::{Request, Response, SnapshotAnswer, SnapshotList, SnapshotRequest};
@@ -295,14 +295,14 @@ impl Snapshots {
         })
     }
 
-    /// Sends a request about snapshots to all members that take part, this node included.
+    /// Sends a request about snapshots to those of some members that take part.
     async fn ask_all<'a>(
         &self,
-        placement: &'a Placement,
+        members: impl IntoIterator<Item = &'a Member>,
         request: &SnapshotRequest,
         within: Duration,
     ) -> Vec<(&'a Member, Result<SnapshotAnswer, String>)> {
-        let members = placement.members.iter().filter(|member| member.takes_part());
+        let members = members.into_iter().filter(|member| member.takes_part());
         let asked = members
             .map(|member| async move { (member, self.ask(member, request.clone(), within).await) });
         join_all(asked).await

@@ -49,9 +49,10 @@ impl Snapshots {
         let (view, known) = (self.log.state().view(), self.known());
         let mut reports: BTreeMap<String, SnapshotReport> =
             known.iter().map(|snapshot| (snapshot.name.clone(), describe(snapshot))).collect();
-        let placement = view.placement();
+        // Operators need the list most when a node is silent.
+        let heard = || view.placement().members.iter().filter(|it| !self.opinions.suspects(it));
         let stored = SnapshotRequest::Stored;
-        let answers = self.ask_all(placement, &stored, ANSWER_WITHIN);
+        let answers = self.ask_all(heard(), &stored, ANSWER_WITHIN);
         for (node, answer) in answers.await {
             let Ok(SnapshotAnswer::Stored(stored)) = answer else { continue };
             for StoredSnapshot { name, cut_ms, ticks, bytes, path, is_stop } in stored {
@@ -70,7 +71,7 @@ impl Snapshots {
             && let Some(report) = reports.get_mut(&running.name)
         {
             let part = SnapshotRequest::Part { id: running.id.0 };
-            let answers = self.ask_all(placement, &part, ANSWER_WITHIN);
+            let answers = self.ask_all(heard(), &part, ANSWER_WITHIN);
             for (_, answer) in answers.await {
                 let Ok(SnapshotAnswer::Part(Some(part))) = answer else { continue };
                 report.ticks += part.ticks;
