@@ -162,7 +162,12 @@ impl<X: Transport> ProducerLane<X> {
         if slot::is_control(slot) {
             return self.execute(slot, ledger, now);
         }
-        let taken = match ledger.find(slot) {
+        let found = match ledger.find(slot) {
+            // The tick may be stored all the same, and its series evicted.
+            Err(Refusal::Overloaded) => Ok((None, ledger.partition_of(slot))),
+            found => found.map(|(series, partition)| (Some(series), partition)),
+        };
+        let taken = match found {
             Ok((series, partition)) => {
                 let has_replicas = ledger.role(partition) == PartitionRole::Owner;
                 let index = slot::producer_of(slot).0 as usize;

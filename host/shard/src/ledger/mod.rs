@@ -171,7 +171,9 @@ impl Ledger {
         let partition = self.partition_of(slot);
         match self.role(partition) {
             PartitionRole::SoleOwner | PartitionRole::Owner => {
-                self.store.check_room().map_err(|error| refusal(&error))?;
+                if self.store.is_full() {
+                    return Err(Refusal::Overloaded);
+                }
             }
             PartitionRole::Replica | PartitionRole::Filling => {}
             _ => return Err(Refusal::NotOwner),
@@ -207,12 +209,13 @@ impl Ledger {
         if self.is_open(partition, bound) { Ok(bound) } else { Err(Refusal::NotReady) }
     }
 
-    /// Checks a tick of an owned partition, and appends it if it is new.
+    /// Checks a tick of an owned partition, and appends it if it is new. Only then does it need its
+    /// series.
     #[inline]
     pub fn take(
         &mut self,
         slot: &Slot,
-        series: SeriesIndex,
+        series: Option<SeriesIndex>,
         partition: PartitionId,
         producer: Option<Bound>,
     ) -> Result<Taken, Refusal> {
@@ -224,7 +227,7 @@ impl Ledger {
             Verdict::Duplicate => return Ok(Taken::Duplicate(partition)),
             Verdict::Refused(reason) => return Err(reason),
         }
-        let appended = self.store.append(series, &slot::tick_of(slot));
+        let appended = self.store.append(series.ok_or(Refusal::Overloaded)?, &slot::tick_of(slot));
         let sequence = appended.map_err(|error| refusal(&error))?;
         sequences.accept(partition, last + 1);
         if let Some(journal) = &mut self.journal {
@@ -448,7 +451,12 @@ mod tests {
         let index = ledger.producers.bind(ProducerId(7), Nanos(0)).unwrap();
         let take = |ledger: &mut Ledger, number| {
             let (series, partition) = ledger.find(&row(symbol, number)).unwrap();
-            ledger.take(&row(symbol, number), series, partition, Some(Bound { index, lane: 0 }))
+            ledger.take(
+                &row(symbol, number),
+                Some(series),
+                partition,
+                Some(Bound { index, lane: 0 }),
+            )
         };
         let unknown = Err(Refusal::UnknownProducer);
         assert_eq!(take(&mut ledger, 11), unknown);
