@@ -32,6 +32,9 @@ pub(super) struct IncomingCopy {
     pub expired: BTreeMap<(u16, u32), u64>,
     /// If the ticks below `unsettled` are fetched: how far that is.
     pub pages: Option<Pages>,
+    /// The copy still has its own ticks from this sequence on. They go only when the owner's are here,
+    /// for the owner's disk may be lost before.
+    pub tail: Option<u64>,
 }
 
 /// The pages of a fill.
@@ -64,6 +67,7 @@ impl IncomingCopy {
             accepted,
             expired,
             pages: None,
+            tail: None,
         }
     }
 

@@ -68,7 +68,11 @@ impl World {
 
     fn content_at(&self, node: NodeId, partition: PartitionId) -> Option<Content> {
         let process = self.machines[node.0 as usize - 1].process.as_ref()?;
-        Content::read(reader_of(process)(partition), partition, self.plan.bits)
+        // A promoted copy shows its last ticks only once it has the view.
+        let (reader, epoch) =
+            (reader_of(process)(partition), self.log.placement().assignment(partition)?.epoch);
+        Content::read(reader, partition, self.plan.bits)
+            .filter(|_| reader.epoch(partition) == Some(epoch))
     }
 
     /// Checks all copies of a cluster that is at rest.

@@ -27,15 +27,17 @@ impl Ledger {
         self.is_latest(partition, lane)?;
         let (fetched, deleted) =
             (self.partitions[partition].fetched.min(unsettled), self.deleted(partition));
-        if let Some(index) = fetches
+        let tail = if let Some(index) = fetches
             && fetched >= from.max(2)
             && deleted >= self.deletions.forgotten
         {
             let index =
                 if Defect::FillRevivesDeleted.planted() { index } else { index.min(deleted) };
-            self.continue_from(partition, fetched, index)?;
+            self.continue_after(partition, index);
+            Some(fetched)
         } else if from > 1 {
             self.begin_catching_up(partition, from)?;
+            Some(from)
         } else {
             self.close(partition);
             let epoch = self.epoch(partition);
@@ -43,11 +45,11 @@ impl Ledger {
             self.partitions[partition].deleted = fetches.unwrap_or(epoch.0);
             self.record_open(partition);
             self.record(Record::Fill { partition, from: 1 });
-        }
+            None
+        };
         self.note_owner(partition, lane);
-        let mut fill = IncomingCopy::new(lane.number, next, 0, unsettled);
-        self.partitions[partition].fetched =
-            fetches.and(self.store.next_sequence(partition)).unwrap_or(0);
+        let mut fill = IncomingCopy { tail, ..IncomingCopy::new(lane.number, next, 0, unsettled) };
+        self.partitions[partition].fetched = fetches.map_or(0, |_| tail.unwrap_or(1));
         if fetches.is_some() {
             fill.pages = Some(Pages { is_offered: from > 1, ..Pages::default() });
             self.partitions.set_kept(partition, true);
@@ -178,6 +180,7 @@ impl Ledger {
             };
         }
         let is_new = fill.kept == 0;
+        self.cut_tail(partition)?;
         self.backfill(&row, is_new)
     }
 
@@ -210,6 +213,7 @@ impl Ledger {
             return Err(Refusal::Malformed);
         }
         if fill.kept == 0 && below <= fill.unsettled {
+            self.cut_tail(partition)?;
             self.drop_expired(ticks);
         } else if below > fill.kept {
             fill.expired.insert((table, symbol), below);
@@ -240,6 +244,7 @@ impl Ledger {
             return Err(Refusal::OutOfOrder);
         }
         self.check_pages(partition)?;
+        self.cut_tail(partition)?;
         let Some(mut fill) = self.partitions.end_fill(partition) else {
             return Err(Refusal::StaleEpoch);
         };

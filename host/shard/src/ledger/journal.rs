@@ -212,8 +212,11 @@ impl Ledger {
                 || Defect::FillMixesHistories.planted()
         });
         let copy = copy.ok_or(Refusal::OutOfOrder)?;
-        self.set_aside(partition);
-        self.continue_from(partition, from, copy.deleted.min(epoch.0))?;
+        if aside.is_some() || copy.base_epoch != base_epoch {
+            self.set_aside(partition);
+            self.cut_back(partition, from)?;
+        }
+        self.continue_after(partition, copy.deleted.min(epoch.0));
         if copy.base_epoch != base_epoch {
             // Earlier deletions may name sequences that the partition has used again.
             if !self.delete_up_to(partition, base_epoch.0) {
@@ -233,20 +236,22 @@ impl Ledger {
         }
     }
 
-    /// Cuts a copy back for a fill, at whose end it carries out the deletions after an index.
-    pub(super) fn continue_from(
-        &mut self,
-        partition: PartitionId,
-        from: u64,
-        index: u64,
-    ) -> Result<(), Refusal> {
-        self.cut_back(partition, from)?;
+    /// Keeps a copy for a fill, at whose end it carries out the deletions after an index.
+    pub(super) fn continue_after(&mut self, partition: PartitionId, index: u64) {
         self.partitions.set_kept(partition, true);
         self.partitions[partition].deleted = index;
         self.record(Record::Deleted { partition, index });
         self.partitions[partition].received_watermark = None;
         self.partitions[partition].lap_start = LapStart::default();
         self.set_epoch(partition, self.epoch(partition));
+    }
+
+    /// Cuts off the [tail](crate::incoming::IncomingCopy::tail) of a copy, before a fill changes it.
+    pub(super) fn cut_tail(&mut self, partition: PartitionId) -> Result<(), Refusal> {
+        if let Some(from) = self.partitions.fill(partition).and_then(|fill| fill.tail) {
+            self.cut_back(partition, from)?;
+            self.partitions.fill_mut(partition).into_iter().for_each(|fill| fill.tail = None);
+        }
         Ok(())
     }
 
@@ -263,6 +268,7 @@ impl Ledger {
         let end = end.min(self.store.next_sequence(partition).unwrap_or(1));
         let known = self.journal.as_ref().and_then(|journal| journal.copy(partition));
         let is_news = known.is_some_and(|copy| !copy.is_filling && copy.settled < end)
+            && !self.partitions[partition].is_kept()
             && !self.is_unreleased(partition);
         if is_news {
             self.record(Record::Settled { partition, end });

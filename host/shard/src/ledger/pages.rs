@@ -72,8 +72,8 @@ impl Ledger {
 
     /// The request for the next page of a fill on this node.
     pub fn next_page(&self, node: NodeId, partition: PartitionId) -> Option<(NodeId, Fetch)> {
-        let &Pages { attempt, stored, failure, .. } =
-            self.partitions.fill(partition)?.pages.as_ref()?;
+        let fill = self.partitions.fill(partition)?;
+        let &Pages { attempt, stored, failure, .. } = fill.pages.as_ref()?;
         let owner = self.partitions[partition].origin?;
         let purpose = Purpose::Fill {
             attempt: (owner.incarnation, attempt?),
@@ -81,7 +81,10 @@ impl Ledger {
             stored,
             has_failed: failure.is_some(),
         };
-        Some((owner.node, Fetch { partition, from: self.store.next_sequence(partition)?, purpose }))
+        Some((
+            owner.node,
+            Fetch { partition, from: fill.tail.or(self.store.next_sequence(partition))?, purpose },
+        ))
     }
 
     /// Stores up to so many further ticks of that page. Returns whether the page is over.
@@ -103,6 +106,7 @@ impl Ledger {
         Fetched { ticks, page }: &Fetched,
         part: Range<usize>,
     ) -> Result<(), Refusal> {
+        self.cut_tail(partition)?;
         if let Some(retained) = page.retained.as_ref().filter(|_| part.start == 0) {
             self.follow_retention(partition, retained)?;
         }
