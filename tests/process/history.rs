@@ -268,6 +268,14 @@ fn damage(site: &Site, node: usize) {
     disk.flip_bit(&disk.files(".ticks").into_iter().max().expect("a file").1, |_| 30);
 }
 
+fn damaged_node() -> (Site, Value) {
+    let mut site = found(1, "", &[]);
+    let expected = fill(&site);
+    restart(&mut site, 0);
+    damage(&site, 0);
+    (site, expected)
+}
+
 #[test]
 fn query_waits_until_its_damaged_chunk_is_mended() {
     let mut site = found(2, "", &[]);
@@ -303,20 +311,32 @@ fn copies_mend_each_other_before_one_is_dropped() {
 
 #[test]
 fn damage_to_the_only_copy_fails_queries_until_it_is_discarded() {
-    let mut site = found(1, "", &[]);
-    let expected = fill(&site);
-    restart(&mut site, 0);
-    damage(&site, 0);
+    let (mut site, expected) = damaged_node();
     let found = site.run(0, &["history", "verify", "--json"]).code(1).json();
     let lost = found["nodes"][0]["journal"]["missing_ticks"].as_u64().expect("a number");
     assert!((1..=1_024).contains(&lost), "{found}");
     assert_eq!(site.status(0).expect("a status")["problem"]["kind"], "damaged_journal");
     site.run(0, &["history", "discard"]).code(0);
     assert_eq!(site.run(0, &["delete", "--all-symbols", "--json"]).code(0).json()["ticks"], ROWS);
-    site.run(0, &["export"]).code(1).reports(&["history discard"]);
+    let at = format!("--at={}", site.nodes[0].address);
+    let watch = site.spawn(&["watch", "*", "--from=0", &format!("--limit={}", ROWS - lost), &at]);
+    site.run(0, &["export"]).code(1).reports(&["Z are damaged", "history discard"]);
+    watch.wait_for("cannot read the next ticks", LONG);
     site.run(0, &["history", "discard", "--yes"]).code(0);
+    watch.wait(LONG).code(0);
     assert_eq!(ticks(&site, "0") as u64, ROWS - lost);
     assert_eq!(site.status(0).expect("a status")["problem"]["kind"], "lost_ticks");
     site.feed_with(&data::make(site.path(), ROWS).file, &["--overlap=skip"]).wait(LONG).code(0);
+    assert_summary(&mut site, &expected);
+}
+
+#[test]
+fn replacement_over_damage_doubles_no_tick() {
+    let (mut site, expected) = damaged_node();
+    let file = site.path().join("corrected.csv");
+    data::write_made(&file, (1..ROWS).chain([0]));
+    let feed = site.feed_with(&file, &["--overlap=replace"]);
+    feed.wait(LONG).code(0).reports(&["not all replaced ticks are counted", "history discard"]);
+    site.run(0, &["history", "discard", "--yes"]).code(0);
     assert_summary(&mut site, &expected);
 }

@@ -112,6 +112,9 @@ pub enum Note {
     Began(Epoch),
     /// All ticks below this sequence were sent, which is at least [`Place::past_end`].
     Passed(u64),
+    /// The next ticks cannot be read from the disk. The shard keeps trying, and ends the wait with a
+    /// tick or another note. An older subscriber opens a new lane, and so reports an interruption, too.
+    Unreadable,
 }
 
 impl Note {
@@ -122,6 +125,7 @@ impl Note {
             Self::Dropped { symbol: None, sequence } => (2, sequence, 0),
             Self::Began(life) => (3, life.0, 0),
             Self::Passed(next) => (4, next, 0),
+            Self::Unreadable => (5, 0, 0),
         };
         let (kind, user) = (Kind::CONTROL, [partition.0.into(), 0]);
         slot::slot_of(&Tick { sequence, symbol, kind, flags, user, ..Tick::default() })
@@ -134,6 +138,7 @@ impl Note {
             1 | 2 => Self::Dropped { symbol: (flags == 1).then_some(symbol), sequence },
             3 => Self::Began(Epoch(sequence)),
             4 => Self::Passed(sequence),
+            5 => Self::Unreadable,
             _ => return None,
         };
         Some((PartitionId(user[0].try_into().ok()?), note))

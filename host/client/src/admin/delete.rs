@@ -7,6 +7,7 @@ use crate::scan::{self, ColumnSet, Cut, Selection};
 use crate::{Client, ClientError};
 use core::ops::RangeBounds;
 use std::collections::BTreeSet;
+use zepto_core::Refusal;
 use zepto_core::Tick;
 use zepto_core::limits::DELETED_SYMBOLS_MAX;
 use zepto_core::symbols::for_cluster;
@@ -79,6 +80,21 @@ impl From<&str> for Symbols {
     }
 }
 
+/// A deletion that a scan has prepared.
+#[derive(Debug, Default)]
+pub struct Found {
+    deletion: Option<Deletion>,
+    deleted: Deleted,
+    /// Why it may take more ticks than were counted.
+    pub unread: Option<ClientError>,
+}
+
+impl Found {
+    fn counted(mut self) -> Result<Self, ClientError> {
+        self.unread.take().map_or(Ok(self), Err)
+    }
+}
+
 impl Client {
     /// Counts what [`Client::delete`] would delete now.
     ///
@@ -133,7 +149,7 @@ impl Client {
         symbols: Symbols,
         range: impl RangeBounds<u64>,
     ) -> Result<Deleted, ClientError> {
-        self.delete_scanned(Some(cut), symbols, range, false).await
+        self.delete_found(self.find_to_delete(Some(cut), symbols, range).await?.counted()?).await
     }
 
     /// Checks that the cluster knows [`Client::delete_at`], and deletions of kinds or one tick.
@@ -159,7 +175,8 @@ impl Client {
             .request((range.start_bound().cloned(), range.end_bound().cloned()), is_dry)?;
         self.check_unit(&request).await?;
         if symbols.kinds != KindSet::ALL || symbols.sequence.is_some() {
-            return self.delete_scanned(None, symbols, range, is_dry).await;
+            let found = self.find_to_delete(None, symbols, range).await?.counted()?;
+            return if is_dry { Ok(found.deleted) } else { self.delete_found(found).await };
         }
         self.allow_time_for(Version::JOURNAL).await?;
         answer!(self.ask(Request::Delete(request)).await?, Response::Deleted(deleted) => deleted)
@@ -187,19 +204,19 @@ impl Client {
         Err(impossible(format!("no ticks are deleted: the time {bound} {why}")))
     }
 
-    /// Finds and counts the ticks with a scan, and deletes them below its cut or an earlier one.
-    async fn delete_scanned(
+    /// Finds and counts ticks with a scan, below its cut or an earlier one.
+    #[doc(hidden)]
+    pub async fn find_to_delete(
         &self,
         cut: Option<&Cut>,
         symbols: Symbols,
         range: impl RangeBounds<u64>,
-        is_dry: bool,
-    ) -> Result<Deleted, ClientError> {
+    ) -> Result<Found, ClientError> {
         let Symbols { table, kinds, sequence, .. } = symbols;
         let DeleteRequest { all_symbols, symbols: names, range: times, .. } =
-            symbols.request(range, is_dry)?;
+            symbols.request(range, true)?;
         self.check_corrections().await?;
-        let Some(last_ns) = times.last_ns() else { return Ok(Deleted::default()) };
+        let Some(last_ns) = times.last_ns() else { return Ok(Found::default()) };
         let ids = BTreeSet::from_iter(self.known_ids(&names).await?);
         let ids = (!all_symbols).then(|| Vec::from_iter(ids));
         let mut selector = Selector { kinds, ..Selector::new(table, ids, times.from_ns..=last_ns) };
@@ -209,7 +226,16 @@ impl Client {
             self.uncounted_scan(None, Selection { table, symbols, times, kinds, columns }).await?;
         let (cut, view) = scan.part_of(cut)?;
         let (mut deleted, mut last_symbol) = (Deleted::default(), None);
-        while let Some(block) = scan.next_block().await? {
+        let unread = loop {
+            let block = match scan.next_block().await {
+                Ok(Some(block)) => block,
+                Ok(None) => break None,
+                // An owner cannot read its disk.
+                Err(error @ ClientError::Refused { reason: Refusal::LimitReached, .. }) => {
+                    break Some(error);
+                }
+                Err(error) => return Err(error),
+            };
             for (_, tick) in block.ticks() {
                 let symbol = for_cluster(tick.symbol);
                 if sequence == Some(tick.sequence) {
@@ -222,13 +248,23 @@ impl Client {
                     deleted.symbols += u64::from(last_symbol.replace(symbol) != Some(symbol));
                 }
             }
-        }
-        if is_dry || sequence.is_some() && selector.single.is_none() {
-            return Ok(deleted);
-        }
+        };
+        let exists = sequence.is_none() || selector.single.is_some();
         let ends = cut.ends.iter().filter(|end| end.sequence > 1);
         let ends = ends.map(|end| (end.partition, end.sequence)).collect();
-        let deletion = Deletion { selector, cut: ends, seen: cut.index, ticks: deleted.ticks };
+        // Subscribers hear of no deletion without ticks.
+        let ticks = deleted.ticks.max(unread.is_some().into());
+        let deletion = exists.then_some(Deletion { selector, cut: ends, seen: cut.index, ticks });
+        Ok(Found { deletion, deleted, unread })
+    }
+
+    /// Deletes these ticks, also those that were not counted.
+    #[doc(hidden)]
+    pub async fn delete_found(
+        &self,
+        Found { deletion, deleted, .. }: Found,
+    ) -> Result<Deleted, ClientError> {
+        let Some(deletion) = deletion else { return Ok(deleted) };
         let response = self.ask(Request::DeleteBelow(Box::new(deletion))).await?;
         answer!(response, Response::Deleted(_) => deleted)
     }

@@ -16,6 +16,9 @@ use zepto_store::subscription::{Interest, Note, Place, Terms};
 use zepto_transport::Transport;
 use zepto_transport::mailbox::LaneReceiver;
 
+const UNREADABLE: &str = "a node cannot read the next ticks from its disk; `zepto-host history \
+                          verify` names damage, and `zepto-host history discard` gives it up";
+
 /// Opens the lanes of a [`Receiver`].
 pub trait Lanes {
     /// What the lanes are made of.
@@ -82,6 +85,8 @@ struct Cursors {
     places: Vec<Option<Box<(Place, u64)>>>,
     /// Places that have not passed the end of their past.
     in_past: usize,
+    /// The partitions that wait for the disks of their owners, each with its cursor and its lane.
+    unreadable: BTreeMap<PartitionId, (u64, u64)>,
     events: VecDeque<Event>,
 }
 
@@ -97,7 +102,13 @@ impl<L: Lanes> Receiver<L> {
             all.resize(all.len().max(at + 1), None);
             all[at] = Some(Box::new((place, 0)));
         }
-        let cursors = Cursors { interest, places: all, in_past, events: events.collect() };
+        let cursors = Cursors {
+            interest,
+            places: all,
+            in_past,
+            unreadable: BTreeMap::new(),
+            events: events.collect(),
+        };
         let (routes, followed, offline, turn) = Default::default();
         Self {
             lanes,
@@ -185,8 +196,10 @@ impl<L: Lanes> Receiver<L> {
     }
 
     /// Why some partitions get no ticks.
-    pub fn failure(&self) -> Option<&String> {
-        self.offline.as_ref().or_else(|| self.routes.values().find_map(|it| it.failure.as_ref()))
+    pub fn failure(&self) -> Option<&str> {
+        let of_lane = || self.routes.values().find_map(|it| it.failure.as_deref());
+        let of_disk = (!self.cursors.unreadable.is_empty()).then_some(UNREADABLE);
+        self.offline.as_deref().or_else(of_lane).or(of_disk)
     }
 
     /// Shows the shards whether the receiver sleeps.
@@ -215,8 +228,12 @@ impl<L: Lanes> Receiver<L> {
     }
 
     fn change_of_state(&mut self) -> Option<Event> {
+        let Cursors { places, unreadable, .. } = &mut self.cursors;
+        unreadable.retain(|id, (next, lane)| {
+            served(places, *id, *lane).is_some_and(|it| it.next == *next)
+        });
         let event = match (self.is_interrupted, self.failure()) {
-            (false, Some(why)) => Event::Interrupted(why.clone()),
+            (false, Some(why)) => Event::Interrupted(why.into()),
             (true, None) if self.routes.values().all(|it| it.lane.is_some()) => Event::Resumed,
             _ => return None,
         };
@@ -367,7 +384,9 @@ impl Cursors {
     fn note(&mut self, lane: u64, partition: PartitionId, note: Note) {
         let Some(place) = served(&mut self.places, partition, lane) else { return };
         let past_end = place.past_end;
+        self.unreadable.remove(&partition);
         match note {
+            Note::Unreadable => drop(self.unreadable.insert(partition, (place.next, lane))),
             Note::Dropped { symbol, .. } => {
                 self.events.push_back(gap(GapReason::Dropped, place, symbol))
             }

@@ -242,7 +242,7 @@ impl Plan {
     ) -> Result<(), ClientError> {
         gate.close(cluster, names, self.replacement.as_mut())?;
         if let Some(replacement) = self.replacement.take_if(|_| is_last) {
-            gate.counts.replaced = replacement.finish(cluster)?;
+            replacement.finish(cluster, &mut gate.counts)?;
         }
         Ok(())
     }

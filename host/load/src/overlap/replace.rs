@@ -3,6 +3,7 @@
 //! The new ticks are synced by then, and the log refuses the deletion if a partition has lost ticks
 //! since the cut. To a repetition, all that an interrupted attempt has left is old.
 
+use super::Counts;
 use super::record;
 use core::time::Duration;
 use zepto_client::blocking::Blocking;
@@ -37,19 +38,24 @@ impl Replacement {
         self.positions.extend(position);
     }
 
-    /// Deletes the old ticks, and returns their number.
+    /// Deletes the old ticks, and counts them. Damage among them does not keep them beside the new
+    /// ones.
     ///
     /// # Errors
     /// Some of them may be left.
-    pub fn finish(self, cluster: Blocking<'_>) -> Result<u64, ClientError> {
+    pub fn finish(self, cluster: Blocking<'_>, counts: &mut Counts) -> Result<(), ClientError> {
         let client = cluster.client.within(DELETE_WITHIN);
-        let mut ticks = 0;
+
         for Selection { table, symbols, times, kinds, .. } in self.selections {
             if let Symbols::Named(names) = symbols {
                 let symbols = admin::Symbols::named(table, names).of_kinds(kinds);
-                ticks += cluster
-                    .wait(client.delete_at(&self.cut, symbols, times.from_ns..times.to_ns))?
-                    .ticks;
+                let finding =
+                    client.find_to_delete(Some(&self.cut), symbols, times.from_ns..times.to_ns);
+                let found = cluster.wait(finding)?;
+                if let Some(why) = &found.unread {
+                    counts.unchecked = Some(format!("not all replaced ticks are counted: {why}"));
+                }
+                counts.replaced += cluster.wait(client.delete_found(found))?.ticks;
             }
         }
         // These deletions have spared the inputs, so their positions begin after them.
@@ -61,6 +67,6 @@ impl Replacement {
             }
             record::keep(cluster, &position)?;
         }
-        Ok(ticks)
+        Ok(())
     }
 }

@@ -173,9 +173,9 @@ impl Import {
         // To a restore that continues, its own earlier ticks would look like an overlap.
         if restored.end.is_ok() && restored.account.refused.is_empty() && begin.from.is_none() {
             let closed = gate.close(cluster, &restored.names, replacement.as_mut());
-            match closed.and_then(|()| replacement.map_or(Ok(0), |old| old.finish(cluster))) {
-                Ok(replaced) => gate.counts.replaced = replaced,
-                Err(error) => restored.end = Err(RestoreError::Unfinished(error)),
+            let finish = |old: Replacement| old.finish(cluster, &mut gate.counts);
+            if let Err(error) = closed.and_then(|()| replacement.map_or(Ok(()), finish)) {
+                restored.end = Err(RestoreError::Unfinished(error));
             }
         }
         Ok((restored, gate.counts))

@@ -1,11 +1,14 @@
 //! Cold ticks for a subscriber. Another thread reads them, one *window* of one partition at a time.
 
 use crate::fetch::ColdRead;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::mpsc::{Receiver, TryRecvError};
 use zepto_core::{Epoch, PartitionId, Tick};
 use zepto_store::query::NewTicks;
 use zepto_store::subscription::ColdPast;
+
+/// Failed reads of which a subscriber hears nothing: another copy usually mends the damage.
+const QUIET_FAILURES_MAX: u32 = 2;
 
 /// What the ticks of a partition depend on: its base epoch, and the last deletion.
 pub(super) type Validity = (Epoch, u64);
@@ -29,6 +32,8 @@ pub(super) struct Windows {
     pub errand: Option<ColdRead>,
     /// The places that wait for their turn.
     waiting: VecDeque<u32>,
+    /// By place: the reads that have failed in a row.
+    failures: BTreeMap<u32, u32>,
 }
 
 impl Windows {
@@ -48,6 +53,10 @@ impl Windows {
         (self.errand, self.answer) = (Some(read), Some(receiver));
     }
 
+    pub fn keeps_failing(&self, at: u32) -> bool {
+        self.failures.get(&at).is_some_and(|failures| *failures > QUIET_FAILURES_MAX)
+    }
+
     pub fn is_reading(&self) -> bool {
         self.answer.is_some()
     }
@@ -57,9 +66,10 @@ impl Windows {
         let Some(window) = &mut self.current else { return self.waiting.pop_front() };
         match self.answer.as_ref()?.try_recv() {
             Err(TryRecvError::Empty) => return None,
-            Err(TryRecvError::Disconnected) => {}
+            Err(TryRecvError::Disconnected) => *self.failures.entry(window.at).or_default() += 1,
             Ok(NewTicks { ticks, next }) => {
-                (window.ticks, window.next) = (ticks.into(), Some(next))
+                (window.ticks, window.next) = (ticks.into(), Some(next));
+                self.failures.remove(&window.at);
             }
         }
         self.answer = None;

@@ -197,6 +197,12 @@ impl<X: Transport> SubscriberLane<X> {
         let (validity, mut work) = ((life, ends.ledger.deleted(partition)), 1);
         if let Some(mut window) = window.filter(|window| window.validity == validity) {
             let Window { ticks, next: Some(next), .. } = &mut window else {
+                if cold.keeps_failing(window.at)
+                    && sender.push(&Note::Unreadable.slot(partition)).is_ok()
+                {
+                    // A note ends the wait, also if no wanted tick follows.
+                    place.past_end.get_or_insert(end);
+                }
                 held.push(partition);
                 return (work, Turn::Live);
             };
