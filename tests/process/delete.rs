@@ -8,6 +8,7 @@ use crate::overlap::{exported, rows};
 use core::ops::Range;
 use rustix::process::Signal;
 use serde_json::{Value, json};
+use zepto_core::time::DAY_NS;
 use zepto_tests::harness::data::{self, START_NS, SYMBOLS};
 use zepto_tests::harness::{LONG, SOON, Site};
 
@@ -41,7 +42,6 @@ fn without_middle(rows: u64) -> Value {
 
 #[test]
 fn wrongly_loaded_day_is_deleted_and_loaded_again() {
-    const DAY_NS: u64 = 86_400_000_000_000;
     // 2025-03-04 at midnight.
     const WRONG_NS: u64 = 20_151 * DAY_NS;
     let mut site = journaled(1, "");

@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use zepto_core::time::DAY_NS;
 use zepto_snapshot::manifest::{Manifest, choose};
 use zepto_snapshot::read::{Selection, Ticks};
 use zepto_tests::harness::process::zepto_host;
 use zepto_tests::harness::{Cluster, Host, LONG, Process, SOON, data, eventually, run, system};
 
-const DAY_NS: u64 = 86_400_000_000_000;
 /// 2024-01-01, the day with the number 1.
 const JANUARY_NS: u64 = 19_723 * DAY_NS;
 pub const HISTORY: [&str; 4] = ["--journal", "on", "--history", "on"];

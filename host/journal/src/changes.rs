@@ -18,11 +18,15 @@ pub(crate) struct Change {
 const UNCHANGED: Change = Change { from: u64::MAX, masks: Vec::new(), masked_from: u64::MAX };
 
 #[derive(Debug, Default)]
-pub(crate) struct Changes(BTreeMap<PartitionId, Change>);
+pub(crate) struct Changes {
+    all: BTreeMap<PartitionId, Change>,
+    /// Whether a copy was closed, or has begun again.
+    pub has_closed: bool,
+}
 
 impl Changes {
     pub fn of(&self, partition: PartitionId) -> &Change {
-        self.0.get(&partition).unwrap_or(const { &UNCHANGED })
+        self.all.get(&partition).unwrap_or(const { &UNCHANGED })
     }
 
     /// See [`Change::from`].
@@ -36,22 +40,18 @@ impl Changes {
     }
 
     fn add(&mut self, partition: PartitionId, new: Change) {
-        let known = self.0.entry(partition).or_insert(UNCHANGED);
+        let known = self.all.entry(partition).or_insert(UNCHANGED);
+        self.has_closed |= new.from == 0;
         known.from = known.from.min(new.from);
         known.masked_from = known.masked_from.min(new.masked_from);
         known.masks.extend(new.masks);
     }
 
     pub fn extend(&mut self, later: Self) {
-        later.0.into_iter().for_each(|(partition, change)| self.add(partition, change));
-    }
-
-    /// Whether a copy was closed, or has begun again.
-    pub fn has_closed(&self) -> bool {
-        self.0.values().any(|change| change.from == 0)
+        later.all.into_iter().for_each(|(partition, change)| self.add(partition, change));
     }
 
     pub fn has_deletions(&self) -> bool {
-        self.0.values().any(|change| !change.masks.is_empty())
+        self.all.values().any(|change| !change.masks.is_empty())
     }
 }

@@ -421,7 +421,7 @@ impl Recorder {
 
     /// Whether a full disk still has the history of copies that have left.
     fn can_free_disk(&self) -> bool {
-        self.refuses && self.copies.history_bits.is_some() && self.copies.changes.has_closed()
+        self.refuses && self.copies.history_bits.is_some() && self.copies.changes.has_closed
     }
 
     fn image(&mut self, store: &Store, producers: &Producers) -> Image {

@@ -14,11 +14,10 @@ use parquet::data_type::ByteArray;
 use std::collections::BTreeMap;
 use std::path::Path;
 use zepto_core::PartitionId;
+use zepto_core::time::DAY_NS;
 use zepto_store::query::{Summary, TimeRange};
 use zepto_store::{HeldSeries, Run};
 
-/// Nanoseconds of a day.
-pub(crate) const DAY_NS: u64 = 86_400_000_000_000;
 /// Size at which another file begins.
 const FILE_BYTES_MAX: u64 = 2 << 30;
 

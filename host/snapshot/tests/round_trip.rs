@@ -6,6 +6,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use zepto_abi::{Epoch, Kind, PartitionId, Tick};
 use zepto_core::partitions::Partitions;
+use zepto_core::time::DAY_NS;
 use zepto_snapshot::manifest::{FORMAT, Manifest, Part, choose, format_of};
 use zepto_snapshot::read::{Selection, Ticks};
 use zepto_snapshot::schema::Numbers;
@@ -15,7 +16,6 @@ use zepto_snapshot::{SnapshotError, choice, directory, totals};
 use zepto_store::query::{NO_PRICE, TimeRange};
 use zepto_store::{Retention, Store, StoreConfig, StoreReader};
 
-const DAY_NS: u64 = 86_400_000_000_000;
 const START_NS: u64 = 1_723_075_200_000_000_000;
 
 fn store() -> (Store, StoreReader) {

@@ -2,13 +2,13 @@
 
 use core::str::FromStr;
 use core::time::Duration;
+use zepto_core::time::DAY_NS;
 
 use jiff::civil::{Date, DateTime, Time};
 use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Timestamp, ToSpan};
 
 const SECOND_NS: u64 = 1_000_000_000;
-const DAY_NS: u64 = 86_400 * SECOND_NS;
 
 /// Why there is no such calendar.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -6,12 +6,12 @@ use parquet::column::reader::{ColumnReader, ColumnReaderImpl, get_column_reader}
 use parquet::data_type::{DataType, Int96};
 use parquet::errors::{ParquetError, Result};
 use parquet::schema::types::ColumnDescPtr;
+use zepto_core::time::DAY_NS;
 
 use super::binary::Binary;
 use crate::table::column::{Column, Meaning, UNKNOWN, WIDER};
 
 const JULIAN_DAY_OF_1970: i128 = 2_440_588;
-const DAY_NS: i128 = 86_400_000_000_000;
 
 /// A column chunk that is being read.
 pub(super) struct Chunk {
@@ -65,7 +65,8 @@ fn big_endian(bytes: &[u8]) -> i128 {
 fn nanoseconds(time: Int96) -> i128 {
     let words = time.data();
     let clock_ns = i64::from(words[1].cast_signed()) << 32 | i64::from(words[0]);
-    (i128::from(words[2].cast_signed()) - JULIAN_DAY_OF_1970) * DAY_NS + i128::from(clock_ns)
+    (i128::from(words[2].cast_signed()) - JULIAN_DAY_OF_1970) * i128::from(DAY_NS)
+        + i128::from(clock_ns)
 }
 
 impl Chunk {

@@ -5,10 +5,11 @@ use crate::SnapshotError;
 use crate::file::ParquetFile;
 use crate::schema::Numbers;
 use crate::totals::{self, Total};
-use crate::write::{DAY_NS, Writer};
+use crate::write::Writer;
 use std::collections::BTreeMap;
 use xxhash_rust::xxh3::xxh3_64;
 use zepto_core::PartitionId;
+use zepto_core::time::DAY_NS;
 use zepto_store::DayDigest;
 
 /// Totals that are sorted and written at a time.

@@ -5,11 +5,12 @@ use super::count::Day;
 use super::{History, rest};
 use crate::SnapshotError;
 use crate::disk::sync_directory;
-use crate::write::{DAY_NS, Writer, directory_of, range_of};
+use crate::write::{Writer, directory_of, range_of};
 use parquet::data_type::ByteArray;
 use std::fs;
 use zepto_abi::Tick;
 use zepto_core::fetch::SeriesKey;
+use zepto_core::time::DAY_NS;
 use zepto_store::{Gathered, HeldPartition, Run};
 
 /// Bytes of the series that are sorted at a time.
