@@ -74,10 +74,15 @@ fn scan(
     let mut step = Step { question, index: 0, parts: vec![part.clone()], cursor: None, rows_max };
     let (mut ticks, mut summaries, mut count) = (Vec::new(), Vec::new(), Count::default());
     loop {
-        let page = match reading::read(&step, |_| Ok((reader, reader.epoch(P).expect("open"))))? {
+        let mut page = match reading::read(&step, |_| Ok((reader, reader.epoch(P).expect("open"))))?
+        {
             Ok(page) => page,
             Err(error) => return Ok(error.to_string()),
         };
+        if let Wanted::Chunks(columns) = question.wanted {
+            zepto_chunk::decode_page(&mut page, columns).expect("intact chunks");
+            assert!(page.block.has_columns(columns));
+        }
         ticks.extend(page.block.ticks().map(|(_, tick)| tick));
         summaries.extend(page.summaries);
         page.counts.into_values().for_each(|more| count.add(more));
@@ -148,7 +153,15 @@ fn answers(
         end: End { partition: P, life: Epoch(0), sequence: end - rng.below(end.min(200)) },
         symbols: named,
     };
-    for wanted in [Wanted::Ticks(ColumnSet::ALL), Wanted::Last, Wanted::Summaries, Wanted::Count] {
+    let some = ColumnSet(rng.below(256) as u8);
+    for wanted in [
+        Wanted::Ticks(ColumnSet::ALL),
+        Wanted::Chunks(ColumnSet::ALL),
+        Wanted::Chunks(some),
+        Wanted::Last,
+        Wanted::Summaries,
+        Wanted::Count,
+    ] {
         all.push(scan(
             reader,
             Question { table: Some(0), times, kinds, wanted },

@@ -22,6 +22,14 @@ pub(crate) const ZONE: &str = "UTC";
 
 /// Zeros for a column of a full block, which all batches share.
 static ZEROS: LazyLock<Buffer> = LazyLock::new(|| vec![0u64; 1 << 16].into());
+/// The keys of a full block with one symbol. Arrow would check them again for each batch.
+static ONE_SYMBOL: LazyLock<DictionaryArray<Int32Type>> = LazyLock::new(|| {
+    DictionaryArray::new(
+        Int32Array::new(ZEROS.clone().into(), None),
+        Arc::new(StringArray::from(vec![""])),
+    )
+});
+
 /// The name of every kind, by its number.
 static KINDS: LazyLock<StringArray> = LazyLock::new(|| {
     let name = |kind: usize| KIND_NAMES.get(kind).map_or(kind.to_string(), ToString::to_string);
@@ -96,16 +104,16 @@ fn nulls(rows: usize, has_value: impl FnMut(usize) -> bool) -> Option<NullBuffer
 }
 
 fn symbols(block: &mut Block, rows: usize) -> Result<ArrayRef, ArrowError> {
-    let mut keys = Vec::new();
-    if block.series.len() > 1 {
-        keys.reserve_exact(rows);
-        for (series, key) in block.series.iter().zip(0..) {
-            keys.resize(keys.len() + series.rows as usize, key);
-        }
+    let names =
+        Arc::new(StringArray::from_iter_values(block.series.iter().map(|series| &series.name)));
+    if block.series.len() == 1 && rows <= ONE_SYMBOL.len() {
+        return Ok(Arc::new(ONE_SYMBOL.slice(0, rows).with_values(names)));
     }
-    let keys = Int32Array::new(or_zeros(keys, rows), None);
-    let names = StringArray::from_iter_values(block.series.iter().map(|series| &series.name));
-    Ok(Arc::new(DictionaryArray::<Int32Type>::try_new(keys, Arc::new(names))?))
+    let mut keys = Vec::with_capacity(rows);
+    for (series, key) in block.series.iter().zip(0..) {
+        keys.resize(keys.len() + series.rows as usize, key);
+    }
+    Ok(Arc::new(DictionaryArray::<Int32Type>::try_new(keys.into(), names)?))
 }
 
 fn tables(block: &mut Block, rows: usize) -> Result<ArrayRef, ArrowError> {

@@ -65,8 +65,7 @@ impl Chunk {
     }
 
     fn decode_body(&mut self, body: &[u8]) -> Option<()> {
-        let (count, mut rest) = body.split_first_chunk()?;
-        let count = Some(u16::from_le_bytes(*count).into()).filter(|it| *it <= CHUNK_TICKS_MAX)?;
+        let (count, mut rest) = take_count(body)?;
         for column in &mut self.columns {
             column.resize(count, 0);
             self.codec.decode(&mut rest, column)?;
@@ -195,10 +194,16 @@ impl Chunk {
 }
 
 /// Takes a chunk from some bytes, and returns what follows its length.
-fn take_checked<'a>(bytes: &mut &'a [u8]) -> Option<&'a [u8]> {
+pub(crate) fn take_checked<'a>(bytes: &mut &'a [u8]) -> Option<&'a [u8]> {
     let (sum, rest) = bytes.split_first_chunk()?;
     let (checked, rest) =
         rest.split_at_checked(u32::from_le_bytes(*rest.first_chunk()?) as usize)?;
     *bytes = rest;
     checked.get(4..).filter(|_| xxh3_64(checked) == u64::from_le_bytes(*sum))
+}
+
+/// The number of ticks in such bytes, and their columns.
+pub(crate) fn take_count(body: &[u8]) -> Option<(usize, &[u8])> {
+    let (count, rest) = body.split_first_chunk()?;
+    Some((u16::from_le_bytes(*count).into(), rest)).filter(|(count, _)| *count <= CHUNK_TICKS_MAX)
 }

@@ -167,6 +167,16 @@ impl Codec {
     }
 }
 
+/// Takes a column of so many values from some bytes without decoding it. Returns whether it says
+/// that all are zero.
+pub(crate) fn skip(bytes: &mut &[u8], values: usize) -> Option<bool> {
+    let (Head { form, first, usual, .. }, after) = postcard::take_from_bytes(bytes).ok()?;
+    let (count, rest) = (usize::from(form >> FLAG_BITS), values.checked_sub(1)?);
+    *bytes = after.get(if (1..rest).contains(&count) { rest.div_ceil(8) } else { 0 }..)?;
+    (0..count.div_ceil(8)).try_for_each(|_| crate::packing::skip(bytes))?;
+    Some((count, first, usual) == (0, 0, 0))
+}
+
 /// What is compared with the usual number.
 #[inline(always)]
 fn term<const STEPS: bool>(before: u64, value: u64) -> u64 {

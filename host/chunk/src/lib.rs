@@ -12,6 +12,8 @@ mod column;
 mod encoder;
 mod outline;
 mod packing;
+mod page;
 
 pub use chunk::{Chunk, ChunkError};
 pub use encoder::Encoder;
+pub use page::decode_page;

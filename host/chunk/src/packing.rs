@@ -64,3 +64,8 @@ pub(crate) fn unpack(bytes: &mut &[u8]) -> Option<Group> {
     }
     Some(group)
 }
+
+/// Takes a group from some bytes without reading its numbers.
+pub(crate) fn skip(bytes: &mut &[u8]) -> Option<()> {
+    bytes.split_off(..=usize::from(*bytes.first()?)).map(drop)
+}

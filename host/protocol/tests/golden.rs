@@ -32,7 +32,7 @@ use zepto_protocol::message::{
 use zepto_store::query::{KindSet, Position, Summary, TimeRange};
 use zepto_store::reading::{
     Block, BlockSeries, ColumnSet, Count, Cursor, End, Page, Part, Question, Step, StepError,
-    Wanted,
+    StoredChunk, Wanted,
 };
 use zepto_store::subscription::{Interest, Place, Terms};
 
@@ -543,7 +543,14 @@ fn of_scans() -> (Vec<Request>, Vec<Response>) {
         StepError::WrongUnit("u".into()),
     ];
     let answers = errors.map(|error| ReadAnswer::Step(Err(error))).into_iter().chain([
-        ReadAnswer::Step(Ok(Box::new(Page { block, summaries, counts, done: 302, cursor }))),
+        ReadAnswer::Step(Ok(Box::new(Page {
+            block,
+            summaries,
+            counts,
+            done: 302,
+            cursor,
+            chunks: Vec::new(),
+        }))),
         ReadAnswer::Ends { index: 300, ends: vec![end] },
         ReadAnswer::Subscribe,
         ReadAnswer::Find(vec![Some(300), None]),
@@ -598,6 +605,7 @@ fn examples() -> Vec<(Vec<Request>, Vec<Response>)> {
             of_verification(),
             of_fetches(),
             of_history(),
+            of_chunks(),
         ])
         .collect()
 }
@@ -643,6 +651,14 @@ fn of_history() -> (Vec<Request>, Vec<Response>) {
             .collect(),
         answers.map(Response::History).into(),
     )
+}
+
+fn of_chunks() -> (Vec<Request>, Vec<Response>) {
+    let (times, wanted) = (TimeRange { from_ns: 1, to_ns: 2 }, Wanted::Chunks(ColumnSet::PRICE));
+    let question = Question { table: None, times, kinds: KindSet::TRADES, wanted };
+    let step = Step { question, index: 3, parts: Vec::new(), cursor: None, rows_max: 4 };
+    let answer = ReadAnswer::Chunks(Box::default(), vec![StoredChunk { after: 5, bytes: vec![6] }]);
+    (vec![Request::Read(ReadRequest::Step(step))], vec![Response::Read(answer)])
 }
 
 fn of_disks() -> (Vec<Request>, Vec<Response>) {

@@ -50,7 +50,8 @@ impl ColumnSet {
     }
 
     /// The columns that a block has for a scan of these.
-    pub(crate) fn sent(self) -> Self {
+    #[must_use]
+    pub fn sent(self) -> Self {
         if self.contains(Self::PRICE) { self | Self::SIZE | Self::FLAGS } else { self }
     }
 }
@@ -194,31 +195,52 @@ impl Block {
     }
 }
 
+/// Rows of a block that its columns still lack, as a file has them.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StoredChunk {
+    /// The rows of the columns that come before them.
+    pub after: u32,
+    /// A chunk of one series.
+    #[serde(with = "column")]
+    pub bytes: Vec<u8>,
+}
+
 /// Fills a block.
 pub(crate) struct BlockBuilder {
     block: Block,
     columns: ColumnSet,
+    /// Those in columns.
     rows: usize,
+    chunks: Vec<StoredChunk>,
+    chunk_rows: usize,
+    chunk_bytes: usize,
 }
 
 impl BlockBuilder {
     pub(crate) fn new(table: u16, columns: ColumnSet) -> Self {
         let spare = SPARES.locked().pop().unwrap_or_default();
-        Self { block: Block { table, ..spare }, columns: columns.sent(), rows: 0 }
+        Self {
+            block: Block { table, ..spare },
+            columns: columns.sent(),
+            rows: 0,
+            chunks: Vec::new(),
+            chunk_rows: 0,
+            chunk_bytes: 0,
+        }
     }
 
     pub(crate) fn len(&self) -> usize {
-        self.rows
+        self.rows + self.chunk_rows
     }
 
     /// Whether the columns are as large as they should be. A segment may take them beyond that.
     pub(crate) fn is_large(&self) -> bool {
-        self.rows * self.block.row_bytes() >= BYTES_MAX
+        self.rows * self.block.row_bytes() + self.chunk_bytes >= BYTES_MAX
     }
 
     /// Adds the rows that `picked` names, or all.
     pub(crate) fn add_rows(&mut self, symbol: u32, rows: Rows<'_>, picked: Option<&[u16]>) {
-        let (Self { block, columns: set, rows: before }, from) = (&mut *self, rows.columns());
+        let (Self { block, columns: set, rows: before, .. }, from) = (&mut *self, rows.columns());
         let adding = Adding { set: *set, before: *before, picked };
         let first = rows.base;
         let sequence = |offset| first + u64::from(offset);
@@ -253,8 +275,19 @@ impl BlockBuilder {
         self.count(tick.symbol, 1);
     }
 
+    pub(crate) fn add_chunk(&mut self, symbol: u32, rows: usize, bytes: Vec<u8>) {
+        self.chunk_rows += rows;
+        self.chunk_bytes += bytes.len();
+        self.chunks.push(StoredChunk { after: self.rows as u32, bytes });
+        self.add_to_series(symbol, rows);
+    }
+
     fn count(&mut self, symbol: u32, rows: usize) {
         self.rows += rows;
+        self.add_to_series(symbol, rows);
+    }
+
+    fn add_to_series(&mut self, symbol: u32, rows: usize) {
         match self.block.series.last_mut() {
             Some(last) if last.symbol == symbol => last.rows += rows as u32,
             _ if rows == 0 => {}
@@ -266,7 +299,7 @@ impl BlockBuilder {
     }
 
     /// The block, without the names of its symbols.
-    pub(crate) fn finish(mut self) -> Block {
+    pub(crate) fn finish(mut self) -> (Block, Vec<StoredChunk>) {
         let Block { flags, receive_times_ns, user: [first, second], .. } = &mut self.block;
         if !flags.is_empty() {
             flags.resize(self.rows, 0);
@@ -274,7 +307,7 @@ impl BlockBuilder {
         for column in [receive_times_ns, first, second].into_iter().filter(|it| !it.is_empty()) {
             column.resize(self.rows, 0);
         }
-        self.block
+        (self.block, self.chunks)
     }
 }
 

@@ -25,9 +25,9 @@ pub enum StoreError {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ReadError {
     /// The disk has lost these ticks. Retry: another copy may have them.
-    #[error("the ticks from {} to {} ns are damaged on the disk of this node; try again once it has \
+    #[error("the ticks from {} to {} are damaged on the disk of this node; try again once it has \
          fetched them from another copy, or leave out these times; if `zepto-host journal \
-        verify` finds no copy, `zepto-host history discard` gives them up", .0.times.0, .0.times.1)]
+        verify` finds no copy, `zepto-host history discard` gives them up", time(.0.times.0), time(.0.times.1))]
     Damaged(Bounds),
     /// The system has refused to read a file, which proves no damage.
     #[error("{0}; check the disk of this node")]
@@ -35,4 +35,8 @@ pub enum ReadError {
     /// The time of the reader is over.
     #[error("the ticks were not read from the disk in time; allow more time, or ask for fewer")]
     Stopped,
+}
+
+fn time(ns: u64) -> jiff::Timestamp {
+    jiff::Timestamp::from_nanosecond(ns.into()).unwrap_or(jiff::Timestamp::MAX)
 }

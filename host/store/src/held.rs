@@ -245,13 +245,14 @@ impl HeldTicks {
         mut give: impl FnMut(Run<'_>) -> Result<(), E>,
     ) -> Result<(), E> {
         let mut given = Ok(());
-        let read = merge::in_order(&self.0, (range, KindSet::ALL), None, |piece| {
-            given = give(match piece {
-                Piece::Rows(rows) => Run::Columns(rows.columns()),
-                Piece::Staged(tick) => Run::Ticks(core::slice::from_ref(tick)),
+        let read =
+            merge::in_order(&self.0, (range, KindSet::ALL), None, &mut |piece: Piece<'_>| {
+                given = give(match piece {
+                    Piece::Rows(rows) => Run::Columns(rows.columns()),
+                    Piece::Staged(tick) => Run::Ticks(core::slice::from_ref(tick)),
+                });
+                if given.is_ok() { Continue(()) } else { Break(()) }
             });
-            if given.is_ok() { Continue(()) } else { Break(()) }
-        });
         read.map_err(E::from).and(given)
     }
 }

@@ -5,6 +5,7 @@
 //! whose times overlap are merged, and a segment is sorted only when its turn comes. So a late tick
 //! costs the time of one segment.
 
+use crate::cold::{Bounds, Outline};
 use core::cmp::Reverse;
 use core::ops::ControlFlow::{Break, Continue};
 use core::ops::{ControlFlow, Range};
@@ -26,22 +27,44 @@ pub(crate) enum Piece<'a> {
     Staged(&'a Tick),
 }
 
-/// Gives the ticks of a range that follow a position, until `give` breaks. It may leave out those
-/// of other kinds.
+/// Takes ticks in order, until it breaks.
+pub(crate) trait Sink {
+    fn take(&mut self, piece: Piece<'_>) -> ControlFlow<()>;
+
+    /// Whether it would take these cold ticks without their being decoded.
+    fn wants_chunk(&self, _: &Outline) -> bool {
+        false
+    }
+
+    /// Takes the bytes of a chunk that it wants.
+    fn take_chunk(&mut self, _: &Bounds, _: Vec<u8>) -> ControlFlow<()> {
+        ControlFlow::Break(())
+    }
+}
+
+impl<F: FnMut(Piece<'_>) -> ControlFlow<()>> Sink for F {
+    fn take(&mut self, piece: Piece<'_>) -> ControlFlow<()> {
+        self(piece)
+    }
+}
+
+/// Gives a sink the ticks of a range that follow a position. It may leave out those of other kinds.
 pub(crate) fn in_order(
     view: &ReadView,
     (range, kinds): (TimeRange, KindSet),
     after: Option<Position>,
-    mut give: impl FnMut(Piece<'_>) -> ControlFlow<()>,
+    sink: &mut impl Sink,
 ) -> Result<ControlFlow<()>, ReadError> {
     let Some(last_ns) = range.last_ns() else { return Ok(Continue(())) };
     let start = Position { time_ns: range.from_ns, sequence: 0 };
     let window = Window { after: after.map_or(start, |after| after.max(start)), last_ns };
-    let Some(cold) = &view.cold else { return Ok(in_memory(view, window, give)) };
+    let Some(cold) = &view.cold else {
+        return Ok(in_memory(view, window, |piece| sink.take(piece)));
+    };
     let mut cold = InOrder::new(cold, window, kinds);
     let mut both = || {
-        in_memory(view, window, |piece| cold.give_with(piece, &mut give))?;
-        cold.give_until(None, &mut give)
+        in_memory(view, window, |piece| cold.give_with(piece, sink))?;
+        cold.give_until(None, sink)
     };
     both().break_value().map_or(Ok(Continue(())), |stop| stop.map(Break))
 }
@@ -87,7 +110,7 @@ pub(crate) struct Window {
 }
 
 impl Window {
-    fn has(self, position: Position) -> bool {
+    pub(crate) fn has(self, position: Position) -> bool {
         self.after < position && position.time_ns <= self.last_ns
     }
 

@@ -25,7 +25,7 @@ pub(crate) fn page(
 ) -> Result<RangePage, ReadError> {
     let (limit, mut ticks) = (limit.clamp(1, RANGE_ROWS_MAX), Vec::new());
     // One tick more, to know whether another page follows.
-    let read = merge::in_order(view, (range, KindSet::ALL), after, |piece| {
+    let read = merge::in_order(view, (range, KindSet::ALL), after, &mut |piece: Piece<'_>| {
         match piece {
             Piece::Staged(tick) => ticks.push(*tick),
             Piece::Rows(rows) => {

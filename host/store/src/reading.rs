@@ -3,7 +3,8 @@
 //! A step holds nothing once it has returned, and its request says all that the next one needs. So
 //! a slow reader takes no memory from producers, and any copy can continue a scan.
 
-use core::ops::ControlFlow::{Break, Continue};
+use crate::cold::{Bounds, Outline};
+use core::ops::ControlFlow::{self, Break, Continue};
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
@@ -13,9 +14,9 @@ use zepto_core::fetch::SeriesKey;
 use zepto_core::limits::{BLOCK_ROWS_MAX, SCAN_SYMBOLS_MAX};
 
 use crate::block::BlockBuilder;
-pub use crate::block::{Block, BlockSeries, ColumnSet};
+pub use crate::block::{Block, BlockSeries, ColumnSet, StoredChunk};
 use crate::cold::walk::Patience;
-use crate::merge::{self, Piece};
+use crate::merge::{self, Piece, Sink};
 use crate::partition::SeriesList;
 use crate::query::{KindSet, Position, Summary, TimeRange};
 use crate::rows::Rows;
@@ -38,6 +39,9 @@ pub enum Wanted {
     Summaries,
     /// Nothing but its share of the [`Count`] of its table.
     Count,
+    /// As [`Self::Ticks`], but those on the disk may come as [`Page::chunks`]. They are a sixth of the
+    /// bytes, and the reader decodes them instead of the node.
+    Chunks(ColumnSet),
 }
 
 /// What a scan reads.
@@ -121,6 +125,9 @@ impl Count {
 pub struct Page {
     /// To [`Wanted::Ticks`] and [`Wanted::Last`].
     pub block: Block,
+    /// To [`Wanted::Chunks`]. The series of the block count their rows.
+    #[serde(skip)]
+    pub chunks: Vec<StoredChunk>,
     /// To [`Wanted::Summaries`]: table, symbol, its name, and the summary.
     pub summaries: Vec<(u16, u32, String, Summary)>,
     /// To [`Wanted::Count`], by table.
@@ -209,7 +216,7 @@ fn read_parts<'a>(
             break;
         }
     }
-    page.block = reading.block.finish();
+    (page.block, page.chunks) = reading.block.finish();
     Ok(page)
 }
 
@@ -270,7 +277,11 @@ struct Reading {
 impl Reading {
     fn new(&Step { question, rows_max, .. }: &Step) -> Self {
         let rows_max = (rows_max as usize).clamp(1, BLOCK_ROWS_MAX);
-        let columns = if let Wanted::Ticks(set) = question.wanted { set } else { ColumnSet::ALL };
+        let columns = if let Wanted::Ticks(set) | Wanted::Chunks(set) = question.wanted {
+            set
+        } else {
+            ColumnSet::ALL
+        };
         let block = BlockBuilder::new(question.table.unwrap_or(0), columns);
         let (looks_left, series_left) =
             (rows_max * LOOKED_AT_PER_ROW, rows_max.min(SCAN_SYMBOLS_MAX));
@@ -348,7 +359,7 @@ impl Reading {
     ) -> Result<Option<(Position, u64)>, ReadError> {
         let Question { times, kinds, wanted, .. } = self.question;
         let counted = match wanted {
-            Wanted::Ticks(_) => return self.ticks(view, after),
+            Wanted::Ticks(_) | Wanted::Chunks(_) => return self.ticks(view, after),
             Wanted::Last => {
                 range::last(view, times, &kinds, false)?
                     .iter()
@@ -380,36 +391,79 @@ impl Reading {
         after: Option<Position>,
     ) -> Result<Option<(Position, u64)>, ReadError> {
         let Question { times, kinds, .. } = self.question;
-        let (mut last, mut picked) = (None, Vec::new());
-        let read = merge::in_order(view, (times, kinds), after, |piece| {
-            let (position, looks) = match piece {
-                Piece::Staged(tick) => {
-                    if kinds.contains(tick.kind) {
-                        self.block.add_tick(tick);
-                    }
-                    (Position::of(tick), 1)
+        let mut sink =
+            SeriesSink { page: self, symbol: view.symbol, last: None, picked: Vec::new() };
+        let read = merge::in_order(view, (times, kinds), after, &mut sink)?;
+        Ok(sink
+            .last
+            .filter(|_| read.is_break())
+            .map(|last| (last, first_unread(view, last, times))))
+    }
+}
+
+/// Puts the ticks of one series into a page.
+struct SeriesSink<'a> {
+    page: &'a mut Reading,
+    symbol: u32,
+    last: Option<Position>,
+    picked: Vec<u16>,
+}
+
+impl SeriesSink<'_> {
+    fn advance(&mut self, position: Position, looks: usize) -> ControlFlow<()> {
+        (self.last, self.page.looks_left) =
+            (Some(position), self.page.looks_left.saturating_sub(looks));
+        if self.page.takes_rows() { Continue(()) } else { Break(()) }
+    }
+
+    fn has_room(&self, chunk: &Bounds) -> bool {
+        chunk.ticks <= (self.page.rows_max - self.page.block.len()) as u64
+    }
+}
+
+impl Sink for SeriesSink<'_> {
+    fn take(&mut self, piece: Piece<'_>) -> ControlFlow<()> {
+        let Self { page, symbol, picked, .. } = self;
+        let kinds = page.question.kinds;
+        let (position, looks) = match piece {
+            Piece::Staged(tick) => {
+                if kinds.contains(tick.kind) {
+                    page.block.add_tick(tick);
                 }
-                Piece::Rows(rows) => {
-                    let room = self.rows_max - self.block.len();
-                    let picked = (kinds != KindSet::ALL).then(|| {
-                        let all = (0..).zip(rows.kinds).filter(|(_, kind)| kinds.contains(**kind));
-                        picked.clear();
-                        picked.extend(all.map(|(row, _)| row).take(room));
-                        picked.as_slice()
-                    });
-                    let taken = match picked {
-                        Some(picked) if picked.len() == room => usize::from(picked[room - 1]) + 1,
-                        Some(_) => rows.len(),
-                        None => rows.len().min(room),
-                    };
-                    self.block.add_rows(view.symbol, rows.slice(0, taken), picked);
-                    (rows.position(taken - 1), taken)
-                }
-            };
-            (last, self.looks_left) = (Some(position), self.looks_left.saturating_sub(looks));
-            if self.takes_rows() { Continue(()) } else { Break(()) }
-        })?;
-        Ok(last.filter(|_| read.is_break()).map(|last| (last, first_unread(view, last, times))))
+                (Position::of(tick), 1)
+            }
+            Piece::Rows(rows) => {
+                let room = page.rows_max - page.block.len();
+                let picked = (kinds != KindSet::ALL).then(|| {
+                    let all = (0..).zip(rows.kinds).filter(|(_, kind)| kinds.contains(**kind));
+                    picked.clear();
+                    picked.extend(all.map(|(row, _)| row).take(room));
+                    picked.as_slice()
+                });
+                let taken = match picked {
+                    Some(picked) if picked.len() == room => usize::from(picked[room - 1]) + 1,
+                    Some(_) => rows.len(),
+                    None => rows.len().min(room),
+                };
+                page.block.add_rows(*symbol, rows.slice(0, taken), picked);
+                (rows.position(taken - 1), taken)
+            }
+        };
+        self.advance(position, looks)
+    }
+
+    fn wants_chunk(&self, chunk: &Outline) -> bool {
+        let Question { wanted, kinds, .. } = self.page.question;
+        matches!(wanted, Wanted::Chunks(_))
+            && kinds.union(chunk.kinds) == kinds
+            && self.has_room(&chunk.bounds)
+    }
+
+    fn take_chunk(&mut self, chunk: &Bounds, bytes: Vec<u8>) -> ControlFlow<()> {
+        self.page.block.add_chunk(self.symbol, chunk.ticks as usize, bytes);
+        self.advance(chunk.positions().1, chunk.ticks as usize)?;
+        // Otherwise two pages would decode the next chunk.
+        if self.has_room(chunk) { Continue(()) } else { Break(()) }
     }
 }
 

@@ -19,7 +19,7 @@ impl World {
     pub(super) fn begin_scan(&mut self, program: &mut Program, taken: Taken) -> Stage {
         let selection = program.selection.clone();
         let (times, kinds, wanted) =
-            (selection.times, selection.kinds, Wanted::Ticks(ColumnSet::ALL));
+            (selection.times, selection.kinds, Wanted::Chunks(ColumnSet::ALL));
         let question = Question { table: Some(0), times, kinds, wanted };
         let symbols = selection.symbols.as_deref();
         let mut progress = Progress::new(question, &taken.cut, &program.view, symbols);
@@ -48,8 +48,8 @@ impl World {
         });
         match answer {
             None | Some(Err(StepError::Moved(_))) => {}
-            Some(Ok(page)) => {
-                let fits = it.progress.advance(&page);
+            Some(Ok(mut page)) => {
+                let fits = it.progress.advance(&mut page);
                 ensure(Oracle::Scans, fits, || format!("{page:?} does not answer {step:?}"))?;
                 page.block
                     .ticks()

@@ -133,7 +133,7 @@ impl Client {
         cut: Option<&Cut>,
         selection: Selection,
     ) -> Result<Scan, ClientError> {
-        let start = self.begin(cut, &selection, Wanted::Ticks(selection.columns)).await?;
+        let start = self.begin(cut, &selection, Wanted::Chunks(selection.columns)).await?;
         // Only the cut of a split may lack partitions.
         if cut.is_some_and(|cut| cut.ends.len() != start.owners.view.partitions()) {
             return Err(cut::foreign());

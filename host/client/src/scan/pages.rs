@@ -58,11 +58,20 @@ impl Pages {
         let (until, mut failures) = (Instant::now() + self.owners.client.timeout * TIMEOUTS, 0);
         while let Some(step) = self.progress.step(&self.owners.view) {
             let failed = match self.ask(step).await? {
-                Ok(page) if self.progress.advance(&page) => return Ok(Some(page)),
-                Ok(_) => return Err(mismatch()),
+                Ok(mut page) => {
+                    return self
+                        .progress
+                        .advance(&mut page)
+                        .then_some(Some(page))
+                        .ok_or_else(mismatch);
+                }
                 Err(failed) => failed,
             };
-            if self.owners.client.is_partial && failed.is_silent() {
+            if let (Wanted::Chunks(columns), ClientError::Unsupported(_)) =
+                (self.progress.question.wanted, &failed.error)
+            {
+                self.progress.question.wanted = Wanted::Ticks(columns);
+            } else if self.owners.client.is_partial && failed.is_silent() {
                 self.missing.push(failed.missing());
                 self.progress.skip_owner(&self.owners.view);
             } else if failed.may_pass() && Instant::now() < until {
@@ -84,6 +93,7 @@ impl Pages {
         };
         let mut page = match self.owners.ask(owner, ReadRequest::Step(step)).await {
             Ok(ReadAnswer::Step(Ok(page))) => *page,
+            Ok(ReadAnswer::Chunks(page, chunks)) => Page { chunks, ..*page },
             Ok(ReadAnswer::Step(Err(moved @ StepError::Moved(_)))) => {
                 return Ok(Err(Failed::moving(owner, moved.to_string())));
             }

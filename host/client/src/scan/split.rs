@@ -39,7 +39,7 @@ impl Client {
     /// As for [`Client::scan`], and the split must be one of this cluster.
     pub async fn scan_split(&self, split: Split) -> Result<Scan, ClientError> {
         let Split { cut, selection, counted } = split;
-        let start = self.begin(Some(&cut), &selection, Wanted::Ticks(selection.columns)).await?;
+        let start = self.begin(Some(&cut), &selection, Wanted::Chunks(selection.columns)).await?;
         Ok(Scan::new(selection, start, counted))
     }
 }

@@ -196,6 +196,11 @@ impl Slices for CopySlices {
         self.slices.iter().map(|it| it.1.bytes()).sum()
     }
 
+    fn stored(&self, slice: usize, chunk: &Entry) -> Option<Vec<u8>> {
+        let (file, slice) = &self.slices[slice];
+        file.read(slice, Part::at(chunk.address)).ok()?
+    }
+
     fn open(&self, slice: usize, entry: Option<&Entry>) -> Result<Opened, ReadError> {
         let (file, slice) = &self.slices[slice];
         let (part, bounds) = entry

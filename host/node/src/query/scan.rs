@@ -35,9 +35,15 @@ impl Owner {
         if let Ok(page) = &mut page {
             self.name(page);
         }
-        let response = Response::Read(ReadAnswer::Step(page.map(Box::new)));
+        let response = Response::Read(match page.map(Box::new) {
+            Ok(mut page) if !page.chunks.is_empty() => {
+                let chunks = core::mem::take(&mut page.chunks);
+                ReadAnswer::Chunks(page, chunks)
+            }
+            page => ReadAnswer::Step(page),
+        });
         let encoded = response.encode();
-        if let Response::Read(ReadAnswer::Step(Ok(page))) = response {
+        if let Response::Read(ReadAnswer::Step(Ok(page)) | ReadAnswer::Chunks(page, _)) = response {
             page.block.recycle();
         }
         Ok(encoded)

@@ -248,10 +248,8 @@ impl Request {
             Self::Outlook | Self::Plugins | Self::Deploy(_) => Version::PLUGINS,
             Self::DeleteBelow(_)
             | Self::DeletionsAfter { .. }
-            | Self::SubQuery(SubQuery::PartialSummary { .. })
-            | Self::Read(ReadRequest::PartialEnds(_))
-            | Self::ReadAt(_, ReadRequest::PartialEnds(_)) => Version::CORRECTIONS,
-            Self::Read(_) | Self::ReadAt(..) => Version::SCANS,
+            | Self::SubQuery(SubQuery::PartialSummary { .. }) => Version::CORRECTIONS,
+            Self::Read(request) | Self::ReadAt(_, request) => request.since(),
             Self::Commit => Version::NULL_PRICES,
             Self::SecondCluster
             | Self::NoteSecondCluster(_)

@@ -3,8 +3,9 @@
 use super::encoding::bounded_names;
 use serde::{Deserialize, Serialize};
 use zepto_core::partitions::Partitions;
+use zepto_core::version::Version;
 use zepto_core::{Incarnation, NodeId};
-use zepto_store::reading::{End, Page, Step, StepError};
+use zepto_store::reading::{End, Page, Step, StepError, StoredChunk, Wanted};
 use zepto_store::subscription::Terms;
 
 /// A request of a reader. It changes nothing in the cluster.
@@ -32,6 +33,18 @@ pub enum ReadRequest {
     },
     /// As [`Self::Ends`], for a partial answer: the log may confirm the owner for a silent replica.
     PartialEnds(Partitions),
+}
+
+impl ReadRequest {
+    pub(super) const fn since(&self) -> Version {
+        match self {
+            Self::Step(step) if matches!(step.question.wanted, Wanted::Chunks(_)) => {
+                Version::HISTORY
+            }
+            Self::PartialEnds(_) => Version::CORRECTIONS,
+            _ => Version::SCANS,
+        }
+    }
 }
 
 /// The answer to a [`ReadRequest`] of the same name.
@@ -62,6 +75,8 @@ pub enum ReadAnswer {
         /// The ids below this one exist.
         issued: u32,
     },
+    /// To [`ReadRequest::Step`]: a page, and its [`Page::chunks`].
+    Chunks(Box<Page>, Vec<StoredChunk>),
 }
 
 /// A request for a lane from a shard to a subscriber.

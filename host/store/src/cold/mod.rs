@@ -37,6 +37,9 @@ pub trait Slices: Debug + Send + Sync {
     /// # Errors
     /// The bytes are damaged, or cannot be read.
     fn open(&self, slice: usize, entry: Option<&Entry>) -> Result<Opened, ReadError>;
+
+    /// The bytes of a chunk, if they can be read and are intact.
+    fn stored(&self, slice: usize, chunk: &Entry) -> Option<Vec<u8>>;
 }
 
 /// An entry in the index of a slice.

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use super::ColdRows;
 use super::walk::{BY_TIME, ColdView, Node, Walk};
 use crate::ReadError;
-use crate::merge::{Piece, Window, give_due};
+use crate::merge::{Piece, Sink, Window, give_due};
 use crate::query::{KindSet, Position};
 
 /// Chunks with overlapping times that stay decoded. Further ones are decoded for each turn.
@@ -39,20 +39,20 @@ impl<'a> InOrder<'a> {
     pub(crate) fn give_with(
         &mut self,
         piece: Piece<'_>,
-        give: &mut impl FnMut(Piece<'_>) -> ControlFlow<()>,
+        sink: &mut impl Sink,
     ) -> ControlFlow<Stop> {
         let mut rows = match piece {
             Piece::Rows(rows) => rows,
             Piece::Staged(tick) => {
-                self.give_until(Some(Position::of(tick)), give)?;
-                return give(piece).map_break(Ok);
+                self.give_until(Some(Position::of(tick)), sink)?;
+                return sink.take(piece).map_break(Ok);
             }
         };
         while rows.len() > 0 {
-            self.give_until(Some(rows.position(0)), give)?;
+            self.give_until(Some(rows.position(0)), sink)?;
             let next = self.next();
             let due = rows.count_while(|position| next.is_none_or(|next| position < next));
-            give(Piece::Rows(rows.slice(0, due))).map_break(Ok)?;
+            sink.take(Piece::Rows(rows.slice(0, due))).map_break(Ok)?;
             rows = rows.slice(due, rows.len());
         }
         ControlFlow::Continue(())
@@ -62,18 +62,32 @@ impl<'a> InOrder<'a> {
     pub(crate) fn give_until(
         &mut self,
         end: Option<Position>,
-        give: &mut impl FnMut(Piece<'_>) -> ControlFlow<()>,
+        sink: &mut impl Sink,
     ) -> ControlFlow<Stop> {
         while let Some(next) = self.next().filter(|next| end.is_none_or(|end| *next <= end)) {
-            let (node, (rows, mut stretches)) = match self.take(next) {
-                Ok(Some(taken)) => taken,
-                Ok(None) => continue,
-                Err(error) => return ControlFlow::Break(Err(error)),
+            let Some((node, open)) =
+                self.begun.remove(&next).or_else(|| Some((self.walk.pop()?, None)))
+            else {
+                break;
             };
             let limit = self.next().into_iter().chain(end).min();
+            if open.is_none()
+                && let Some(bytes) = self.whole_chunk(&node, limit, sink)
+            {
+                self.window.after = node.bounds().positions().1;
+                sink.take_chunk(node.bounds(), bytes).map_break(Ok)?;
+                continue;
+            }
+            self.open -= usize::from(open.is_some());
+            let (rows, mut stretches) = match open.map(Ok).or_else(|| self.open(&node).transpose())
+            {
+                Some(Ok(open)) => open,
+                Some(Err(error)) => return ControlFlow::Break(Err(error)),
+                None => continue,
+            };
             let left = give_due(rows.rows(), &mut stretches, limit, |rows| {
                 self.window.after = rows.position(rows.len() - 1);
-                give(Piece::Rows(rows))
+                sink.take(Piece::Rows(rows))
             });
             if let Some(position) = left.map_break(Ok)? {
                 let open = (self.open < OPEN_MAX).then_some((rows, stretches));
@@ -86,28 +100,31 @@ impl<'a> InOrder<'a> {
 
     /// A position that no cold tick which is left is before.
     fn next(&self) -> Option<Position> {
-        let closed =
-            self.walk.peek().map(|it| Position { time_ns: it.times.0, sequence: it.sequences.0 });
+        let closed = self.walk.peek().map(|it| it.positions().0);
         closed.into_iter().chain(self.begun.keys().next().copied()).min()
     }
 
-    /// Takes the node with that position. `None` unless it is a chunk with wanted rows.
-    fn take(&mut self, next: Position) -> Result<Option<(Node<'a>, Open)>, ReadError> {
-        let node = match self.begun.remove(&next).or_else(|| Some((self.walk.pop()?, None))) {
-            Some((node, Some(open))) => {
-                self.open -= 1;
-                return Ok(Some((node, open)));
-            }
-            Some((node, None)) => node,
-            None => return Ok(None),
-        };
-        let last = Position { time_ns: node.bounds().times.1, sequence: node.bounds().sequences.1 };
-        if last <= self.window.after || !node.may_have(&self.kinds) {
+    /// The bytes of a chunk that a sink wants, if all its ticks are due and no other is among them.
+    fn whole_chunk(
+        &self,
+        node: &Node<'_>,
+        limit: Option<Position>,
+        sink: &impl Sink,
+    ) -> Option<Vec<u8>> {
+        let (first, last) = node.bounds().positions();
+        let is_due =
+            self.window.has(first) && self.window.has(last) && limit.is_none_or(|it| last < it);
+        (is_due && sink.wants_chunk(&node.entry()?.outline)).then(|| self.walk.stored(node))?
+    }
+
+    /// `None` unless the node is a chunk with wanted rows.
+    fn open(&mut self, node: &Node<'_>) -> Result<Option<Open>, ReadError> {
+        if node.bounds().positions().1 <= self.window.after || !node.may_have(&self.kinds) {
             return Ok(None);
         }
-        Ok(self.walk.open(&node)?.pop().map(|rows| {
+        Ok(self.walk.open(node)?.pop().map(|rows| {
             let stretches = self.window.stretches(rows.rows());
-            (node, (rows, stretches))
+            (rows, stretches)
         }))
     }
 }

@@ -1,6 +1,7 @@
 //! What is known of some ticks without decoding them. Files have these fields in postcard, so they
 //! never change.
 
+use crate::query::Position;
 use core::ops::Range;
 
 use serde::{Deserialize, Serialize};
@@ -52,6 +53,12 @@ impl Bounds {
         let (first, end) =
             (self.sequences.0.max(sequences.start), self.range().end.min(sequences.end));
         (first < end).then(|| Self { sequences: (first, end - 1), ..self })
+    }
+
+    /// Two positions between which all its ticks are, both included.
+    pub(crate) fn positions(&self) -> (Position, Position) {
+        let at = |time_ns, sequence| Position { time_ns, sequence };
+        (at(self.times.0, self.sequences.0), at(self.times.1, self.sequences.1))
     }
 
     /// Adds other ticks.

@@ -29,6 +29,16 @@ pub(crate) enum Patience {
     While(Arc<dyn Fn() -> bool + Send + Sync>),
 }
 
+impl Patience {
+    fn goes_on(&self) -> bool {
+        match self {
+            Self::Endless => true,
+            Self::None => false,
+            Self::While(goes_on) => goes_on(),
+        }
+    }
+}
+
 impl fmt::Debug for Patience {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Patience")
@@ -206,15 +216,22 @@ impl<'a> Walk<'a> {
         summary.as_ref().filter(|_| is_inside && self.view.is_whole(node))
     }
 
+    /// The bytes of a chunk that has only ticks of the view. Only [`Self::open`] tells of failures.
+    pub(crate) fn stored(&self, node: &Node<'_>) -> Option<Vec<u8>> {
+        let (view, Node::Entry(slice, ..)) = (self.view, node) else { return None };
+        let is_own = node.bounds().series == view.series && view.is_whole(node);
+        let entry = node.entry().filter(|it| it.is_chunk && is_own && view.patience.goes_on())?;
+        view.cold.saved.slices.stored(*slice, entry)
+    }
+
     /// Returns the rows that a chunk has of the view, at all times. The entries of a page join the
     /// walk instead.
     pub(crate) fn open(&mut self, node: &Node<'_>) -> Result<Vec<ColdRows>, ReadError> {
         let view = self.view;
-        let slice = match (node, &view.patience) {
-            (Node::Hole(hole), _) => return Err(ReadError::Damaged(**hole)),
-            (_, Patience::None) => return Err(ReadError::Stopped),
-            (_, Patience::While(goes_on)) if !goes_on() => return Err(ReadError::Stopped),
-            (Node::Slice(slice, _) | Node::Entry(slice, ..), _) => *slice,
+        let slice = match node {
+            Node::Hole(hole) => return Err(ReadError::Damaged(**hole)),
+            _ if !view.patience.goes_on() => return Err(ReadError::Stopped),
+            Node::Slice(slice, _) | Node::Entry(slice, ..) => *slice,
         };
         let chunk = match view.cold.saved.slices.open(slice, node.entry())? {
             Opened::Chunk(chunk) => chunk,
