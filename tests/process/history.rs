@@ -271,7 +271,12 @@ fn damage(site: &Site, node: usize) {
 fn damaged_node() -> (Site, Value) {
     let mut site = found(1, "", &[]);
     let expected = fill(&site);
-    restart(&mut site, 0);
+    // A start reads the ticks of the last second, and would mend them from memory.
+    let is_evicted = (0..20).any(|_| {
+        restart(&mut site, 0);
+        history(&site)["memory_ticks"] == 0
+    });
+    assert!(is_evicted, "{}", history(&site));
     damage(&site, 0);
     (site, expected)
 }

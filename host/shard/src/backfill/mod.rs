@@ -7,6 +7,7 @@
 //! given up if its replica has no room, or if new ticks arrive faster than the earlier ones are
 //! sent.
 
+mod compat;
 mod send;
 
 use super::fetch::{PageSize, Supply};
@@ -140,8 +141,10 @@ enum Stage {
     Unsettled(PartitionCopy, Box<Stage>),
     /// The copy fetches the earlier ticks.
     Fetching(Supply),
-    /// Sends the earlier ticks. There are none unless the cluster has an earlier version.
+    /// See [`compat`].
     Earlier(PartitionCopy),
+    /// Only the record that ends it is left.
+    Ending,
     /// Everything was sent, below this slot.
     Sent(u64),
     /// The replica has everything.
@@ -247,7 +250,9 @@ impl Backfill {
         let job = self.jobs.get(&partition);
         let sent = job.is_none_or(|job| match job.stage {
             Stage::Unsettled(..) => false,
-            Stage::Fetching(_) | Stage::Earlier(_) | Stage::Sent(_) => !job.counts_when_complete,
+            Stage::Fetching(_) | Stage::Earlier(_) | Stage::Ending | Stage::Sent(_) => {
+                !job.counts_when_complete
+            }
             Stage::Complete => true,
         });
         sent && !self.queued.contains(partition)
@@ -319,12 +324,14 @@ impl Backfill {
             to,
             stage: match job.stage {
                 Stage::Unsettled(..) => CopyStage::DualWrite,
-                Stage::Fetching(_) | Stage::Earlier(_) | Stage::Sent(_) => CopyStage::Copying,
+                Stage::Fetching(_) | Stage::Earlier(_) | Stage::Ending | Stage::Sent(_) => {
+                    CopyStage::Copying
+                }
                 Stage::Complete => CopyStage::Complete,
             },
             ticks: match &job.stage {
                 Stage::Fetching(supply) => supply.reached - 1,
-                Stage::Unsettled(..) | Stage::Earlier(_) => job.rows,
+                Stage::Unsettled(..) | Stage::Earlier(_) | Stage::Ending => job.rows,
                 Stage::Sent(_) | Stage::Complete => job.of,
             },
             of: job.supply().map_or(job.of, |supply| supply.frontier - 1),

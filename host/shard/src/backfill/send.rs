@@ -112,7 +112,7 @@ impl<T: Transport> ReplicaLane<T> {
         let next = next.or_else(|| if has_room { fills.iter().find(due) } else { None });
         let Some((&partition, &Queued { need, .. })) = next else { return false };
         let epoch = ledger.epoch(partition);
-        let copy = |range| ledger.store.copy_partition(partition, range);
+
         let Some(next) = ledger.store.next_sequence(partition) else {
             // The partition is not open, so there is nothing to copy.
             self.backfill.queued.remove(partition);
@@ -141,8 +141,18 @@ impl<T: Transport> ReplicaLane<T> {
         let (commit_watermark, unsettled) = (commit_watermark.max(from), unsettled.max(from));
         let fetches =
             has_pages && !need.keeps() && unsettled > 1 && from < unsettled.max(kept_from);
-        let earlier = if need.keeps() || fetches { 0..0 } else { from..unsettled };
-        let (Some(recent), Some(earlier)) = (copy(unsettled..next), copy(earlier)) else {
+        let (begun, keep) = (self.head(), need.keeps());
+        let earlier = if fetches {
+            let attempt = u64::from(self.number) << 48 ^ begun;
+            Some(Stage::Fetching(Supply::new(attempt, ledger.life(partition), unsettled)))
+        } else if keep || has_pages {
+            Some(Stage::Ending)
+        } else {
+            super::compat::earlier_rows(ledger, partition, from..unsettled)
+        };
+        let (Some(recent), Some(earlier)) =
+            (ledger.store.copy_partition(partition, unsettled..next), earlier)
+        else {
             self.backfill.queued.remove(partition);
             return true;
         };
@@ -150,16 +160,7 @@ impl<T: Transport> ReplicaLane<T> {
             return false;
         }
         self.backfill.queued.remove(partition);
-        let begun = self.head();
-        let keep = need.keeps();
-        let earlier = match fetches {
-            true => Stage::Fetching(Supply::new(
-                u64::from(self.number) << 48 ^ begun,
-                ledger.life(partition),
-                unsettled,
-            )),
-            false => Stage::Earlier(earlier),
-        };
+
         let fetches = fetches.then(|| ledger.deleted(partition));
         self.push(
             &Control::BeginFill { partition, epoch, next, unsettled, keep, from, fetches }.slot(),
@@ -211,16 +212,19 @@ impl<T: Transport> ReplicaLane<T> {
             return false;
         }
         let unsettled = |job: &Job| matches!(job.stage, Stage::Unsettled(..));
-        let earlier = |job: &Job| matches!(job.stage, Stage::Earlier(_));
+
         let may_go =
             |partition: &PartitionId| allowance.ticks > 0 || !(allowance.is_optional)(*partition);
-        let jobs = &mut self.backfill.jobs;
+        let ending = |job: &Job| matches!(job.stage, Stage::Ending);
+        let jobs = &self.backfill.jobs;
         let next = jobs
             .iter()
             .find(|(_, job)| unsettled(job) && job.need.keeps())
             .or_else(|| jobs.iter().find(|(partition, job)| unsettled(job) && may_go(partition)))
-            .or_else(|| jobs.iter().find(|(partition, job)| earlier(job) && may_go(partition)));
-        let Some(partition) = next.map(|(partition, _)| *partition) else { return false };
+            .or_else(|| jobs.iter().find(|(partition, job)| ending(job) && may_go(partition)))
+            .map(|(partition, _)| *partition)
+            .or_else(|| self.backfill.with_earlier_rows().find(may_go));
+        let Some(partition) = next else { return false };
         let is_optional = (allowance.is_optional)(partition);
         let (epoch, next) =
             (ledger.epoch(partition), ledger.store.next_sequence(partition).unwrap_or(1));
@@ -239,6 +243,7 @@ impl<T: Transport> ReplicaLane<T> {
         let Some(job) = self.backfill.jobs.get_mut(&partition) else { return false };
         let (waits, expired) = match &mut job.stage {
             Stage::Unsettled(copy, _) => (true, copy.read(max, give)),
+            Stage::Ending => (false, None),
             Stage::Earlier(copy) => (false, copy.read(max, give)),
             Stage::Fetching(_) | Stage::Sent(_) | Stage::Complete => return false,
         };
@@ -300,6 +305,7 @@ impl<T: Transport> ReplicaLane<T> {
                 copy.is_done() && job.producers.is_empty() && job.need.keeps()
             }
             Stage::Earlier(copy) => copy.is_done(),
+            Stage::Ending => true,
             Stage::Fetching(supply) => supply.is_over,
             Stage::Sent(_) | Stage::Complete => false,
         };
