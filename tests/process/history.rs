@@ -1,11 +1,12 @@
 //! Nodes that keep more ticks than their memory holds.
 
 use crate::journal::{assert_summary, crash};
+use core::time::Duration;
 use rustix::process::Signal;
 use serde_json::Value;
 use zepto_core::time::DAY_NS;
 use zepto_tests::harness::site::Site;
-use zepto_tests::harness::{LONG, data};
+use zepto_tests::harness::{LONG, data, pause};
 
 /// Several times what the memory of these nodes holds.
 const ROWS: u64 = 300_000;
@@ -271,8 +272,10 @@ fn damage(site: &Site, node: usize) {
 fn damaged_node() -> (Site, Value) {
     let mut site = found(1, "", &[]);
     let expected = fill(&site);
-    // A start reads the ticks of the last second, and would mend them from memory.
+    // A start reads the last ticks, and would mend them from memory. A deletion saves them.
     let is_evicted = (0..20).any(|_| {
+        pause(Duration::from_secs(1));
+        site.run(0, &["delete", "--all-symbols", "--to=2000-01-01", "--yes"]).code(0);
         restart(&mut site, 0);
         history(&site)["memory_ticks"] == 0
     });
@@ -328,7 +331,7 @@ fn damage_to_the_only_copy_fails_queries_until_it_is_discarded() {
     site.run(0, &["export"]).code(1).reports(&["Z are damaged", "history discard"]);
     watch.wait_for("cannot read the next ticks", LONG);
     site.run(0, &["history", "discard", "--yes"]).code(0);
-    watch.wait(LONG).code(0);
+    watch.wait(LONG).code(0).reports(&["or they were damaged"]);
     assert_eq!(ticks(&site, "0") as u64, ROWS - lost);
     assert_eq!(site.status(0).expect("a status")["problem"]["kind"], "lost_ticks");
     site.feed_with(&data::make(site.path(), ROWS).file, &["--overlap=skip"]).wait(LONG).code(0);

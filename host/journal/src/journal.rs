@@ -278,7 +278,10 @@ impl Journal {
 
     /// Whether lost files are not replaced yet. No further tick counts as synced meanwhile.
     pub fn is_rewriting(&self) -> bool {
-        self.shared.logs.iter().any(|log| log.inventory.has_lost())
+        let has_met_damage =
+            |log: &Log| log.cold.get().is_some_and(|it| !it.damaged.locked().is_empty());
+        self.shared.logs.iter().any(has_met_damage)
+            || self.shared.logs.iter().any(|log| log.inventory.has_lost())
     }
 
     /// Keeps the names of the symbols with ids below `count`, for a [`Salvage`](crate::Salvage).

@@ -25,9 +25,8 @@ pub enum StoreError {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ReadError {
     /// The disk has lost these ticks. Retry: another copy may have them.
-    #[error("the ticks from {} to {} are damaged on the disk of this node; try again once it has \
-         fetched them from another copy, or leave out these times; if `zepto-host journal \
-        verify` finds no copy, `zepto-host history discard` gives them up", time(.0.times.0), time(.0.times.1))]
+    #[error("the ticks from {} to {} are damaged; try again, or leave out these times; \
+             `zepto-host history discard` gives them up if no copy has them", time(.0.times.0), time(.0.times.1))]
     Damaged(Bounds),
     /// The system has refused to read a file, which proves no damage.
     #[error("{0}; check the disk of this node")]

@@ -4,6 +4,7 @@
 //! A subscriber's cursor in a partition is a sequence, so ticks go out in order of sequence, across
 //! the symbols of the partition.
 
+use crate::cold::Bounds;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -79,6 +80,17 @@ impl Interest {
     }
 
     #[inline]
+    /// Whether a place may still want some of these ticks.
+    #[must_use]
+    pub fn may_want(&self, place: &Place, ticks: &Bounds) -> bool {
+        let (key, (low, high)) = (|symbol: &u32| (self.table, *symbol), ticks.series);
+        let named = place.symbols.get(place.symbols.partition_point(|it| key(it) < low));
+        named.into_iter().chain(&self.symbols_from).any(|it| key(it) <= high)
+            && low.0 <= self.table
+            && ticks.times.1 >= self.from_ns
+            && ticks.sequences.1 >= place.next
+    }
+
     fn has_series(&self, place: &Place, table: u16, symbol: u32) -> bool {
         table == self.table
             && (self.symbols_from.is_some_and(|from| symbol >= from)
@@ -169,15 +181,8 @@ impl ColdPast {
     /// They are damaged, or cannot be read.
     pub fn read(&self, limit: usize) -> Result<NewTicks, ReadError> {
         let Self { view, interest, place } = self;
-        let key = |symbol: u32| (interest.table, symbol);
         let may_have = |node: &Node<'_>| {
-            let (low, high) = node.bounds().series;
-            let named = place.symbols.get(place.symbols.partition_point(|it| key(*it) < low));
-            let has_series =
-                named.into_iter().chain(&interest.symbols_from).any(|it| key(*it) <= high);
-            has_series
-                && node.bounds().times.1 >= interest.from_ns
-                && node.may_have(&interest.kinds)
+            interest.may_want(place, node.bounds()) && node.may_have(&interest.kinds)
         };
         view.first_ticks(limit, may_have, |tick| interest.wants(place, tick))
     }

@@ -25,6 +25,9 @@ impl History {
         });
         let lost = loop {
             catch_up(&joined.log, left(until)).await?;
+            // Damage that a query has just met becomes a hole with the next checkpoint.
+            let is_searching =
+                self.journal.get().is_some_and(|it| it.is_rewriting() && !it.lacks_room());
             let (view, all) = (joined.log.state().view(), holes());
             if let Some(Member { name, .. }) =
                 view.placement().members.iter().find(|it| !it.takes_part() && !all.is_empty())
@@ -34,13 +37,13 @@ impl History {
                     &format!("node {name} may have the damaged ticks; start it, or remove it"),
                 ));
             }
-            if unmended(joined, &all).await {
+            if !is_searching && unmended(joined, &all).await {
                 break all;
             }
             if left(until) <= AGAIN_AFTER {
                 return Err(refused(
                     Refusal::NotReady,
-                    "it still asks other nodes for its damaged ticks; try again",
+                    "it still looks for copies of its damaged ticks; try again",
                 ));
             }
             sleep(AGAIN_AFTER).await;

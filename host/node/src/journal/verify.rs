@@ -25,7 +25,7 @@ const CHECKPOINT_EVERY_S: u64 = 600;
 /// Groups of missing ticks in an answer, and symbols of each.
 const GROUPS_MAX: usize = 100;
 const SYMBOLS_MAX: usize = 16;
-const UNMENDED: &str = "damaged times can neither be read nor loaded again until another copy has \
+const UNMENDED: &str = "damaged times cannot be read until another copy has \
     mended them; if none has them, first run `zepto-host history discard`";
 
 type Holes = Vec<(PartitionId, Bounds)>;

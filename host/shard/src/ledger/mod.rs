@@ -19,7 +19,7 @@ use super::recent::Recent;
 use super::role::PartitionRole;
 use super::terms::LaneEnd;
 use partitions::Partitions;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use zepto_core::counters::ShardCounters;
 use zepto_core::dedupe::{Producers, Sequences, Verdict, judge};
@@ -30,6 +30,7 @@ use zepto_core::topology::deletions::Deletions;
 use zepto_core::view::View;
 use zepto_core::{Epoch, PartitionId, Refusal};
 use zepto_journal::Recorder;
+use zepto_store::cold::Bounds;
 use zepto_store::{SeriesIndex, Store, StoreError};
 
 /// A producer that a lane has bound.
@@ -67,6 +68,8 @@ pub(super) struct Ledger {
     pub unfetched: Vec<PartitionId>,
     /// The partitions whose fills wait until some cold ticks were read.
     pub unchecked: BTreeSet<PartitionId>,
+    /// By partition and base epoch: the damaged ticks that an operator has given up since the start.
+    pub discarded: BTreeMap<(PartitionId, Epoch), Bounds>,
     partitions: Partitions,
     /// The partitions that have a commit watermark.
     uncommitted: BTreeSet<PartitionId>,
@@ -106,6 +109,7 @@ impl Ledger {
             has_new_demand: false,
             unfetched: Vec::new(),
             unchecked: BTreeSet::new(),
+            discarded: BTreeMap::new(),
             partitions: Partitions::default(),
             uncommitted: BTreeSet::new(),
             replicated: false,

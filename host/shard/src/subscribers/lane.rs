@@ -192,6 +192,14 @@ impl<X: Transport> SubscriberLane<X> {
             }
             return (1, Turn::Behind);
         }
+        if let Some(hole) = ends.ledger.discarded.get(&(partition, life))
+            && interest.may_want(place, hole)
+        {
+            let note = Note::Dropped { symbol: None, sequence: hole.sequences.1 }.slot(partition);
+            if !send_notes(sender, &[note], noted.entry(at).or_default()) {
+                return (1, Turn::Behind);
+            }
+        }
         // All copies had the ticks of a cut.
         let end = end.max(place.past_end.unwrap_or(0).min(watermark));
         let (validity, mut work) = ((life, ends.ledger.deleted(partition)), 1);
