@@ -30,7 +30,9 @@ pub fn decode_page(page: &mut Page, columns: ColumnSet) -> Result<(), ChunkError
         && chunks.iter().all(|it| it.start + it.count <= rows);
     let mut decoder =
         Decoder { chunks, rows, wanted: columns.sent(), codec: Box::default(), values: [0; _] };
-    fits.then(|| decoder.fill(&mut page.block)).flatten().ok_or(ChunkError::Malformed)
+    let is_right =
+        fits && decoder.fill(&mut page.block).is_some() && page.block.has_columns(columns);
+    is_right.then_some(()).ok_or(ChunkError::Malformed)
 }
 
 /// The columns of a chunk that are left.

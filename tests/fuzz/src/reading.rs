@@ -62,8 +62,8 @@ pub fn run(input: &[u8]) {
     if let Some(terms) = decode::<Terms>(&input).ok().filter(|terms| terms.are_valid(2)) {
         terms.places.iter().for_each(|place| read_past(&terms.interest, place));
     }
-    if let Ok(mut page) = decode::<Page>(&input)
-        && progress(Wanted::Ticks(ColumnSet::ALL)).0.advance(&mut page)
+    if let Ok(page) = decode::<Page>(&input)
+        && progress(Wanted::Ticks(ColumnSet::ALL)).0.advance(&page)
     {
         assert_eq!(page.block.ticks().count(), page.block.sequences.len());
     }
@@ -106,8 +106,8 @@ pub(crate) fn steps() -> Vec<(Step, Page)> {
         progress.rows_max = 2;
         for _ in 0..2 {
             let Some(step) = progress.step(&view) else { break };
-            let mut page = read(&step).expect("a page");
-            assert!(progress.advance(&mut page));
+            let page = read(&step).expect("a page");
+            assert!(progress.advance(&page));
             steps.push((step, page));
         }
     }

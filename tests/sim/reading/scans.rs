@@ -49,7 +49,8 @@ impl World {
         match answer {
             None | Some(Err(StepError::Moved(_))) => {}
             Some(Ok(mut page)) => {
-                let fits = it.progress.advance(&mut page);
+                let fits = it.progress.advance(&page)
+                    && zepto_chunk::decode_page(&mut page, ColumnSet::ALL).is_ok();
                 ensure(Oracle::Scans, fits, || format!("{page:?} does not answer {step:?}"))?;
                 page.block
                     .ticks()

@@ -40,8 +40,9 @@ use core::ops::RangeBounds;
 use pages::Pages;
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
+use zepto_chunk::decode_page;
 use zepto_core::Tick;
-use zepto_store::reading::{Question, Wanted};
+use zepto_store::reading::{Page, Question, Wanted};
 
 /// Which ticks a scan reads, and which of their columns.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -86,10 +87,10 @@ pub struct Scan {
     returned: u64,
 }
 
-/// The task that reads ahead. It sends `None` after the last block.
+/// The task that reads ahead. It sends `None` after the last page.
 #[derive(Debug)]
 struct Reading {
-    blocks: mpsc::Receiver<Result<Option<Block>, ClientError>>,
+    pages: mpsc::Receiver<Result<Option<Page>, ClientError>>,
     _task: Task,
 }
 
@@ -194,7 +195,13 @@ impl Scan {
         }
         let reading = self.reading.get_or_insert_with(|| read_ahead(self.start.clone()));
         let failed = || Err(ClientError::Failed("the scan has failed; read again".into()));
-        let block = reading.blocks.recv().await.unwrap_or_else(failed);
+        let page = reading.pages.recv().await.unwrap_or_else(failed);
+        // Here, so that the owner reads the next page meanwhile.
+        let decode = |mut page| match decode_page(&mut page, self.selection.columns) {
+            Ok(()) => Ok(page.block),
+            Err(error) => Err(ClientError::Protocol(error.to_string())),
+        };
+        let block = page.and_then(|page| page.map(decode).transpose());
         let block = block.inspect_err(|error| self.failure = Some(error.clone()))?;
         self.is_over = block.is_none();
         self.returned += block.as_ref().map_or(0, Block::len) as u64;
@@ -224,16 +231,16 @@ impl Scan {
 }
 
 fn read_ahead(mut pages: Pages) -> Reading {
-    let (sender, blocks) = mpsc::channel(1);
+    let (sender, receiver) = mpsc::channel(1);
     let task = pages.runtime().spawn(async move {
         loop {
-            let block = pages.next().await.map(|page| page.map(|page| page.block));
-            let is_last = !matches!(block, Ok(Some(_)));
-            let is_empty = matches!(&block, Ok(Some(block)) if block.is_empty());
-            if !is_empty && sender.send(block).await.is_err() || is_last {
+            let page = pages.next().await;
+            let is_last = !matches!(page, Ok(Some(_)));
+            let is_empty = matches!(&page, Ok(Some(page)) if page.block.is_empty());
+            if !is_empty && sender.send(page).await.is_err() || is_last {
                 return;
             }
         }
     });
-    Reading { blocks, _task: Task(task) }
+    Reading { pages: receiver, _task: Task(task) }
 }

@@ -58,13 +58,8 @@ impl Pages {
         let (until, mut failures) = (Instant::now() + self.owners.client.timeout * TIMEOUTS, 0);
         while let Some(step) = self.progress.step(&self.owners.view) {
             let failed = match self.ask(step).await? {
-                Ok(mut page) => {
-                    return self
-                        .progress
-                        .advance(&mut page)
-                        .then_some(Some(page))
-                        .ok_or_else(mismatch);
-                }
+                Ok(page) if self.progress.advance(&page) => return Ok(Some(page)),
+                Ok(_) => return Err(mismatch()),
                 Err(failed) => failed,
             };
             if let (Wanted::Chunks(columns), ClientError::Unsupported(_)) =

@@ -2,7 +2,6 @@
 
 use super::Cut;
 use std::collections::{BTreeMap, VecDeque};
-use zepto_chunk::decode_page;
 use zepto_core::PartitionId;
 use zepto_core::limits::{BLOCK_ROWS_MAX, SCAN_SYMBOLS_MAX};
 use zepto_core::view::View;
@@ -77,16 +76,16 @@ impl Progress {
         Some(Step { question, index, parts, cursor, rows_max })
     }
 
-    /// Takes the page that answers the last step, and decodes its chunks. Returns false if it does not
-    /// fit: then the scan has not advanced.
+    /// Takes the page that answers the last step. Returns false if it does not fit: then nothing
+    /// has changed.
     #[must_use]
-    pub fn advance(&mut self, page: &mut Page) -> bool {
+    pub fn advance(&mut self, page: &Page) -> bool {
         let place = |cursor: Option<Cursor>| cursor.map(|it| (it.series, it.within.map(|it| it.0)));
         let done = page.done as usize;
         let has_columns = match self.question.wanted {
-            Wanted::Ticks(columns) | Wanted::Chunks(columns) => {
-                decode_page(page, columns).is_ok() && page.block.has_columns(columns)
-            }
+            Wanted::Ticks(columns) => page.block.has_columns(columns),
+            // Decoding checks the others.
+            Wanted::Chunks(columns) => !page.chunks.is_empty() || page.block.has_columns(columns),
             Wanted::Last => page.block.has_columns(super::ColumnSet::ALL),
             Wanted::Summaries | Wanted::Count => page.block.is_empty(),
         };
