@@ -276,7 +276,8 @@ impl Journal {
         all.fold(Findings::default(), Findings::merge)
     }
 
-    /// Whether lost files are not replaced yet. No further tick counts as synced meanwhile.
+    /// Whether lost files are not replaced yet, or a reader has just found one damaged. No further
+    /// tick counts as synced while one is lost.
     pub fn is_rewriting(&self) -> bool {
         let has_met_damage =
             |log: &Log| log.cold.get().is_some_and(|it| !it.damaged.locked().is_empty());

@@ -32,8 +32,8 @@ pub(super) struct IncomingCopy {
     pub expired: BTreeMap<(u16, u32), u64>,
     /// If the ticks below `unsettled` are fetched: how far that is.
     pub pages: Option<Pages>,
-    /// The copy still has its own ticks from this sequence on. They go only when the owner's are here,
-    /// for the owner's disk may be lost before.
+    /// The copy still has its own ticks from this sequence on. They go only when the owner's are
+    /// here, for the owner's disk may be lost before.
     pub tail: Option<u64>,
 }
 

@@ -39,8 +39,8 @@ pub enum Wanted {
     Summaries,
     /// Nothing but its share of the [`Count`] of its table.
     Count,
-    /// As [`Self::Ticks`], but those on the disk may come as [`Page::chunks`]. They are a sixth of the
-    /// bytes, and the reader decodes them instead of the node.
+    /// As [`Self::Ticks`], but those on the disk may come as [`Page::chunks`]. They are a sixth of
+    /// the bytes, and the reader decodes them instead of the node.
     Chunks(ColumnSet),
 }
 

@@ -4,13 +4,13 @@
 //! A subscriber's cursor in a partition is a sequence, so ticks go out in order of sequence, across
 //! the symbols of the partition.
 
-use crate::cold::Bounds;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use zepto_abi::{Epoch, Kind, PartitionId, Tick};
 use zepto_core::slot::{self, Slot};
 
+use crate::cold::Bounds;
 use crate::cold::walk::{ColdView, Node, Patience};
 use crate::query::{KindSet, NewTicks};
 use crate::reading::End;
@@ -79,7 +79,6 @@ impl Interest {
             && self.has_series(place, tick.table, tick.symbol)
     }
 
-    #[inline]
     /// Whether a place may still want some of these ticks.
     #[must_use]
     pub fn may_want(&self, place: &Place, ticks: &Bounds) -> bool {
@@ -91,6 +90,7 @@ impl Interest {
             && ticks.sequences.1 >= place.next
     }
 
+    #[inline]
     fn has_series(&self, place: &Place, table: u16, symbol: u32) -> bool {
         table == self.table
             && (self.symbols_from.is_some_and(|from| symbol >= from)
@@ -124,8 +124,9 @@ pub enum Note {
     Began(Epoch),
     /// All ticks below this sequence were sent, which is at least [`Place::past_end`].
     Passed(u64),
-    /// The next ticks cannot be read from the disk. The shard keeps trying, and ends the wait with a
-    /// tick or another note. An older subscriber opens a new lane, and so reports an interruption, too.
+    /// The next ticks cannot be read from the disk. The shard keeps trying, and ends the wait with
+    /// a tick or another note. An older subscriber opens a new lane, and so reports an
+    /// interruption, too.
     Unreadable,
 }
 

@@ -7,13 +7,12 @@ use crate::scan::{self, ColumnSet, Cut, Selection};
 use crate::{Client, ClientError};
 use core::ops::RangeBounds;
 use std::collections::BTreeSet;
-use zepto_core::Refusal;
-use zepto_core::Tick;
 use zepto_core::limits::DELETED_SYMBOLS_MAX;
 use zepto_core::symbols::for_cluster;
 use zepto_core::time_unit::{is_nanoseconds, nanoseconds};
 use zepto_core::topology::deletions::{Deletion, Selector};
 use zepto_core::version::Version;
+use zepto_core::{Refusal, Tick};
 
 /// Some or all symbols of one table. A name converts to that symbol of table 0.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -55,8 +55,8 @@ impl Gap {
 /// Why a subscriber does not get some ticks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum GapReason {
-    /// Retention has dropped them, or an operator has given them up as damaged. They may have been of
-    /// other kinds or times than the subscriber wants.
+    /// Retention has dropped them, or an operator has given them up as damaged. They may have been
+    /// of other kinds or times than the subscriber wants.
     Dropped,
     /// The partition has begun again, because its copies were lost or stopped together. What it has
     /// now is delivered from its first tick on, so ticks that it has got back come a second time.

@@ -3,8 +3,7 @@
 //! The new ticks are synced by then, and the log refuses the deletion if a partition has lost ticks
 //! since the cut. To a repetition, all that an interrupted attempt has left is old.
 
-use super::Counts;
-use super::record;
+use super::{Counts, record};
 use core::time::Duration;
 use zepto_client::blocking::Blocking;
 use zepto_client::scan::{Cut, Selection, Symbols};
@@ -45,7 +44,6 @@ impl Replacement {
     /// Some of them may be left.
     pub fn finish(self, cluster: Blocking<'_>, counts: &mut Counts) -> Result<(), ClientError> {
         let client = cluster.client.within(DELETE_WITHIN);
-
         for Selection { table, symbols, times, kinds, .. } in self.selections {
             if let Symbols::Named(names) = symbols {
                 let symbols = admin::Symbols::named(table, names).of_kinds(kinds);

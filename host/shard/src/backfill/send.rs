@@ -112,7 +112,6 @@ impl<T: Transport> ReplicaLane<T> {
         let next = next.or_else(|| if has_room { fills.iter().find(due) } else { None });
         let Some((&partition, &Queued { need, .. })) = next else { return false };
         let epoch = ledger.epoch(partition);
-
         let Some(next) = ledger.store.next_sequence(partition) else {
             // The partition is not open, so there is nothing to copy.
             self.backfill.queued.remove(partition);
@@ -160,7 +159,6 @@ impl<T: Transport> ReplicaLane<T> {
             return false;
         }
         self.backfill.queued.remove(partition);
-
         let fetches = fetches.then(|| ledger.deleted(partition));
         self.push(
             &Control::BeginFill { partition, epoch, next, unsettled, keep, from, fetches }.slot(),
@@ -212,7 +210,6 @@ impl<T: Transport> ReplicaLane<T> {
             return false;
         }
         let unsettled = |job: &Job| matches!(job.stage, Stage::Unsettled(..));
-
         let may_go =
             |partition: &PartitionId| allowance.ticks > 0 || !(allowance.is_optional)(*partition);
         let ending = |job: &Job| matches!(job.stage, Stage::Ending);

@@ -204,6 +204,7 @@ impl Ledger {
         ticks: Expired,
     ) -> Result<(), Refusal> {
         self.is_filled_by(partition, lane)?;
+        self.cut_tail(partition)?;
         let Expired { table, symbol, below } = ticks;
         let series = self.store.backfill_series(table, symbol).map_err(|error| refusal(&error))?;
         let Some(fill) = self.partitions.fill_mut(partition) else {
@@ -213,7 +214,6 @@ impl Ledger {
             return Err(Refusal::Malformed);
         }
         if fill.kept == 0 && below <= fill.unsettled {
-            self.cut_tail(partition)?;
             self.drop_expired(ticks);
         } else if below > fill.kept {
             fill.expired.insert((table, symbol), below);

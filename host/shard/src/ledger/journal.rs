@@ -246,7 +246,8 @@ impl Ledger {
         self.set_epoch(partition, self.epoch(partition));
     }
 
-    /// Cuts off the [tail](crate::incoming::IncomingCopy::tail) of a copy, before a fill changes it.
+    /// Cuts off the [tail](crate::incoming::IncomingCopy::tail) of a copy, before a fill changes
+    /// it.
     pub(super) fn cut_tail(&mut self, partition: PartitionId) -> Result<(), Refusal> {
         if let Some(from) = self.partitions.fill(partition).and_then(|fill| fill.tail) {
             self.cut_back(partition, from)?;

@@ -68,7 +68,8 @@ pub(super) struct Ledger {
     pub unfetched: Vec<PartitionId>,
     /// The partitions whose fills wait until some cold ticks were read.
     pub unchecked: BTreeSet<PartitionId>,
-    /// By partition and base epoch: the damaged ticks that an operator has given up since the start.
+    /// By partition and base epoch: the damaged ticks that an operator has given up since the
+    /// start.
     pub discarded: BTreeMap<(PartitionId, Epoch), Bounds>,
     partitions: Partitions,
     /// The partitions that have a commit watermark.
