@@ -86,6 +86,13 @@ impl Version {
         self >= Self::CHUNKS
     }
 
+    /// Whether the log notes that a partition goes on after a stop, also if the new copy is not
+    /// complete, or the node is back before it was declared dead.
+    #[must_use]
+    pub fn notes_ticks_after_stops(self) -> bool {
+        self >= Self::HISTORY
+    }
+
     /// Whether the cluster can keep history.
     #[must_use]
     pub fn can_keep_history(self) -> bool {

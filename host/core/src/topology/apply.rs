@@ -59,6 +59,9 @@ impl Topology {
                 self.placement.record_losses(&events);
                 if !command.leaves_placement() {
                     self.placement.tidy_offers(self.version);
+                    if self.version.notes_ticks_after_stops() {
+                        self.placement.note_counted_fills(Epoch(index));
+                    }
                 }
                 Applied::Changed(events)
             }
@@ -100,7 +103,7 @@ impl Topology {
         }
         match command {
             Command::Bootstrap { .. } | Command::CreateCluster { .. } => Err(Refused::Bootstrapped),
-            Command::Join { .. } => placement.join(epoch, command),
+            Command::Join { .. } => placement.join(epoch, command, self.version),
             Command::Activate { node, incarnation } => {
                 placement.activate(epoch, *node, *incarnation, self.balancing)
             }
@@ -234,7 +237,7 @@ impl Placement {
         Ok(vec![Event::Bootstrapped { cluster }])
     }
 
-    fn join(&mut self, epoch: Epoch, command: &Command) -> Result {
+    fn join(&mut self, epoch: Epoch, command: &Command, version: Version) -> Result {
         let Command::Join { name, incarnation, address, shards, weight, zone } = command else {
             return Err(invalid("not a join"));
         };
@@ -254,6 +257,7 @@ impl Placement {
             weight: *weight,
             zone: zone.clone(),
         };
+        let has_left = self.member(id).is_some_and(|old| !old.is_active());
         let mut events = Vec::new();
         match known {
             Some(position) => {
@@ -276,7 +280,13 @@ impl Placement {
         events.push(Event::Joining(id, *incarnation));
         if known.is_some() && !Defect::EmptyReplicaInSync.planted() {
             let mut tally = Tally::default();
+            let spared = if has_left && version.notes_ticks_after_stops() {
+                self.spared_by(id)
+            } else {
+                Vec::new()
+            };
             self.drop_member(epoch, id, &mut tally);
+            self.note_spared(epoch, &spared);
             events.extend(self.resume_without(epoch, id, &mut tally));
             // The member is there, and has its partitions again in a moment.
             tally.offline.clear();

@@ -332,6 +332,23 @@ impl Placement {
         }
     }
 
+    /// Notes the partitions that an entry lets take ticks with a copy that is still being filled. A
+    /// node that has stopped before stays a holder: its file may be the best one, though not whole.
+    pub(super) fn note_counted_fills(&mut self, epoch: Epoch) {
+        let copies = usize::from(self.copies);
+        for partition in 0..self.returns.histories.len() {
+            if let Some(one) = self.assignments.get(partition).filter(|one| one.epoch == epoch)
+                && (one.in_sync().count() + 1..=one.count()).contains(&copies)
+                && let Some(owner) = one.owner().and_then(|owner| self.member(owner))
+                && owner.is_active()
+            {
+                let by = Some((owner.id, owner.incarnation));
+                let served = &mut Arc::make_mut(&mut self.returns).histories[partition].served;
+                (served.index, served.by) = (epoch.0, by);
+            }
+        }
+    }
+
     /// The partitions that have enough copies to take ticks without a node.
     pub(super) fn spared_by(&self, node: NodeId) -> Vec<usize> {
         let is_spared =
