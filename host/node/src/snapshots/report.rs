@@ -5,7 +5,9 @@ use super::part::blocking;
 use core::time::Duration;
 use std::collections::BTreeMap;
 use std::path::Path;
+use tokio::time::{Instant, sleep};
 use zepto_control::ControlLog;
+use zepto_core::controllers::part::PartStage as WorkStage;
 use zepto_core::topology::restores::{RestoreEnd, RestorePart};
 use zepto_core::topology::returns::{Part, PartStage};
 use zepto_core::topology::snapshots::{Snapshot, Stage};
@@ -15,6 +17,8 @@ use zepto_protocol::message::{
 use zepto_snapshot::directory;
 use zepto_snapshot::manifest::Manifest;
 
+/// Time for a node to make a sealed snapshot visible.
+const PUBLISHED_WITHIN: Duration = Duration::from_secs(1);
 /// Time for a node to look into its folder.
 const ANSWER_WITHIN: Duration = Duration::from_secs(3);
 
@@ -30,6 +34,14 @@ async fn listed(base: &Path) -> Vec<Manifest> {
 impl Snapshots {
     /// The complete snapshots in this node's folders.
     pub(super) async fn stored(&self) -> Vec<StoredSnapshot> {
+        // The asking node may know already that this part is complete.
+        let until = Instant::now() + PUBLISHED_WITHIN;
+        while let Some(work) = self.parts.any()
+            && matches!(work.report().stage, WorkStage::Sealed(_))
+            && Instant::now() < until
+        {
+            sleep(PUBLISHED_WITHIN / 100).await;
+        }
         let mut stored = Vec::new();
         for base in self.accepted_bases() {
             stored.extend(listed(&base).await.into_iter().map(|manifest| StoredSnapshot {
