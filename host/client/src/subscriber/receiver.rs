@@ -6,6 +6,7 @@
 
 use super::{Event, Gap, GapReason};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::LazyLock;
 use zepto_core::defect::Defect;
 use zepto_core::slot::{self, Slot};
 use zepto_core::symbols::{for_cluster, for_programs};
@@ -16,8 +17,11 @@ use zepto_store::subscription::{Interest, Note, Place, Terms};
 use zepto_transport::Transport;
 use zepto_transport::mailbox::LaneReceiver;
 
-const UNREADABLE: &str = "a node cannot read the next ticks from its disk; `zepto-host history \
-                          verify` names damage, and `zepto-host history discard` gives it up";
+static UNREADABLE: LazyLock<String> = LazyLock::new(|| {
+    "a node cannot read the next ticks from its disk; `zepto-host history verify` names damage, \
+     and `zepto-host history discard` gives it up"
+        .into()
+});
 
 /// Opens the lanes of a [`Receiver`].
 pub trait Lanes {
@@ -196,10 +200,10 @@ impl<L: Lanes> Receiver<L> {
     }
 
     /// Why some partitions get no ticks.
-    pub fn failure(&self) -> Option<&str> {
-        let of_lane = || self.routes.values().find_map(|it| it.failure.as_deref());
-        let of_disk = (!self.cursors.unreadable.is_empty()).then_some(UNREADABLE);
-        self.offline.as_deref().or_else(of_lane).or(of_disk)
+    pub fn failure(&self) -> Option<&String> {
+        let of_lane = || self.routes.values().find_map(|it| it.failure.as_ref());
+        let of_disk = (!self.cursors.unreadable.is_empty()).then(|| &*UNREADABLE);
+        self.offline.as_ref().or_else(of_lane).or(of_disk)
     }
 
     /// Shows the shards whether the receiver sleeps.
@@ -233,7 +237,7 @@ impl<L: Lanes> Receiver<L> {
             served(places, *id, *lane).is_some_and(|it| it.next == *next)
         });
         let event = match (self.is_interrupted, self.failure()) {
-            (false, Some(why)) => Event::Interrupted(why.into()),
+            (false, Some(why)) => Event::Interrupted(why.clone()),
             (true, None) if self.routes.values().all(|it| it.lane.is_some()) => Event::Resumed,
             _ => return None,
         };

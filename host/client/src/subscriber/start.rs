@@ -212,7 +212,7 @@ impl Subscriber {
             // Sockets of open lanes may be ready, and nothing reads them yet.
             let answered = Arc::clone(&self.receiver.lanes().answered);
             if timeout_at(until, answered.notified()).await.is_err() {
-                let why = self.receiver.failure().unwrap_or("no owner has answered");
+                let why = self.receiver.failure().map_or("no owner has answered", String::as_str);
                 return Err(ClientError::NotReady(why.into()));
             }
         }
