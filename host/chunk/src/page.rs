@@ -59,6 +59,9 @@ impl Decoder<'_> {
         // The block knows the series.
         self.skip()?;
         self.column(ColumnSet::SEQUENCE, &mut block.sequences, word)?;
+        if !self.wanted.contains(ColumnSet::TIME) {
+            self.pad(&mut block.event_times_ns);
+        }
         self.decode(&mut block.event_times_ns, word)?;
         for chunk in &mut self.chunks {
             let times = &block.event_times_ns[chunk.start..][..chunk.count];
@@ -90,9 +93,20 @@ impl Decoder<'_> {
         convert: impl Fn(u64) -> T,
     ) -> Option<()> {
         let is_zero = |it: &Unread<'_>| skip(&mut { it.rest }, it.count) == Some(true);
-        match column.is_empty() && self.chunks.iter().all(is_zero) {
-            true => self.skip(),
-            false => self.column(which, column, convert),
+        if !self.wanted.contains(which) || column.is_empty() && self.chunks.iter().all(is_zero) {
+            return self.skip();
+        }
+        self.pad(column);
+        self.column(which, column, convert)
+    }
+
+    /// Gives an empty column zeros for the rows that are in no chunk.
+    fn pad<T: Copy + Default>(&self, column: &mut Vec<T>) {
+        if column.is_empty() {
+            column.resize(
+                self.rows - self.chunks.iter().map(|it| it.count).sum::<usize>(),
+                T::default(),
+            );
         }
     }
 
@@ -110,7 +124,7 @@ impl Decoder<'_> {
         Some(())
     }
 
-    /// Puts the next column of each chunk between the values of the block, or between zeros.
+    /// Puts the next column of each chunk between the values of the block.
     fn decode<T: Copy + Default>(
         &mut self,
         column: &mut Vec<T>,
@@ -119,10 +133,7 @@ impl Decoder<'_> {
         let given = core::mem::replace(column, Vec::with_capacity(self.rows));
         let mut left = &given[..];
         let mut fill = |column: &mut Vec<T>, rows: usize| {
-            if !given.is_empty() {
-                column.extend_from_slice(left.split_off(..rows - column.len())?);
-            }
-            column.resize(rows, T::default());
+            column.extend_from_slice(left.split_off(..rows - column.len())?);
             Some(())
         };
         for chunk in &mut self.chunks {

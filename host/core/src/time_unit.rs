@@ -8,6 +8,7 @@
 //! So a tick that comes from a program, and a query about it, are wrong only if their times
 //! contradict each other: see [`unit_beside`] and [`contradiction`].
 
+use crate::time::DAY_NS;
 use std::fmt;
 
 /// 1973-03-03T09:46:40Z. A smaller number is not in nanoseconds.
@@ -76,7 +77,6 @@ pub const fn is_nanoseconds(number: u64) -> bool {
 
 /// The unit of a time that is not in nanoseconds, but less than a day from another time that is.
 pub fn unit_beside(number: u64, time_ns: u64) -> Option<TimeUnit> {
-    const DAY_NS: u64 = 86_400_000_000_000;
     let unit = longer_unit(number)?;
     let is_near = number.saturating_mul(unit.nanoseconds()).abs_diff(time_ns) < DAY_NS;
     is_near.then_some(unit)

@@ -35,6 +35,7 @@ use tokio::net::TcpListener;
 use tokio::sync::{oneshot, watch};
 use zepto_control::ControlLog;
 use zepto_control::datadir::DataDir;
+use zepto_core::controllers::stop::is_unannounced;
 use zepto_core::env::Env;
 use zepto_core::lock::Lock;
 use zepto_core::topology::MemberState;
@@ -392,6 +393,11 @@ impl Node {
                 if !(is_journaled && history.exceeds_memory()) {
                     save(snapshots, abandoned, interrupt.clone()).await;
                 }
+            } else if snapshots.is_configured
+                && is_unannounced(joined.log.state().view().placement(), joined.node)
+                && let Err(why) = snapshots.save(&[], false, interrupt.clone()).await
+            {
+                tracing::warn!(why, "the replicas of this node are not on disk");
             }
             // The server must still run, to receive the log's decision.
             left = leaver.end().await;

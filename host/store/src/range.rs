@@ -113,8 +113,7 @@ impl Last<'_> {
         let (Some(cold), Some(from_ns)) = (&self.view.cold, from_ns) else { return Ok(()) };
         let mut walk = cold.walk((from_ns, self.times.1), LATEST_FIRST);
         while let Some(node) = walk.pop()
-            && let (time_ns, sequence) = (node.bounds().times.1, node.bounds().sequences.1)
-            && self.is_later(Position { time_ns, sequence })
+            && self.is_later(node.bounds().positions().1)
         {
             if node.may_have(self.kinds)
                 && let Some(rows) = walk.open(&node)?.pop()

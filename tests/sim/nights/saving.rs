@@ -147,6 +147,11 @@ impl World {
         let (machine, shards) = (&self.machines[node], self.plan.shards);
         let view = machine.view.load_full();
         let (wanted, is_last): (Partitions, bool) = match left {
+            Departure::Free | Departure::Holds(_)
+                if stop::is_unannounced(view.placement(), machine.id) =>
+            {
+                (stop::held(view.placement(), machine.id), false)
+            }
             Departure::Free => return Stage::Leave,
             Departure::Holds(partitions) => (partitions.into_iter().collect(), false),
             Departure::Last(_) => (stop::held(view.placement(), machine.id), true),

@@ -82,3 +82,11 @@ pub fn plan(
         unsaved: (!partitions.is_empty()).then_some(Unsaved { index, writer, partitions }),
     }
 }
+
+/// Whether a node without a journal stops although the log has not heard of it. The log may promote
+/// its copies later, and then only its own file shows that they took no further tick.
+pub fn is_unannounced(placement: &Placement, node: NodeId) -> bool {
+    !placement.journals.is_on()
+        && placement.member(node).is_some_and(|member| member.is_active())
+        && !held(placement, node).is_empty()
+}

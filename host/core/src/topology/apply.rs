@@ -280,13 +280,8 @@ impl Placement {
         events.push(Event::Joining(id, *incarnation));
         if known.is_some() && !Defect::EmptyReplicaInSync.planted() {
             let mut tally = Tally::default();
-            let spared = if has_left && version.notes_ticks_after_stops() {
-                self.spared_by(id)
-            } else {
-                Vec::new()
-            };
-            self.drop_member(epoch, id, &mut tally);
-            self.note_spared(epoch, &spared);
+            let is_expected = has_left && version.notes_ticks_after_stops();
+            self.drop_ended(epoch, id, is_expected, &mut tally);
             events.extend(self.resume_without(epoch, id, &mut tally));
             // The member is there, and has its partitions again in a moment.
             tally.offline.clear();
@@ -357,13 +352,18 @@ impl Placement {
         self.set_state(node, incarnation, &from, MemberState::Dead)?;
         self.make_eligible(&ended);
         let mut tally = Tally::default();
-        let spared = if is_expected { self.spared_by(node) } else { Vec::new() };
-        self.drop_member(epoch, node, &mut tally);
-        self.note_spared(epoch, &spared);
+        self.drop_ended(epoch, node, is_expected, &mut tally);
         let resumed = self.resume_without(epoch, node, &mut tally);
         tally.is_expected = is_expected;
         let dead = core::iter::once(Event::Dead(node, incarnation));
         Ok(dead.chain(resumed).chain(tally.events()).collect())
+    }
+
+    /// Drops the copies of a member that has ended. If that was expected, it may have saved them.
+    fn drop_ended(&mut self, epoch: Epoch, node: NodeId, is_expected: bool, tally: &mut Tally) {
+        let spared = if is_expected { self.spared_by(node) } else { Vec::new() };
+        self.drop_member(epoch, node, tally);
+        self.note_spared(epoch, &spared);
     }
 
     fn pin(&mut self, partition: PartitionId, node: NodeId) -> Result {

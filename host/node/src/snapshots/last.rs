@@ -57,7 +57,8 @@ impl fmt::Display for Saved {
 
 impl Snapshots {
     /// Writes the ticks of the partitions that no other node has taken over; if no other node stays
-    /// (`is_last`), all that this node has. The shards must take no new ones. `interrupt` ends it.
+    /// (`is_last`), or the stop is unannounced, all that this node has.
+    /// The shards must take no new ones. `interrupt` ends it.
     ///
     /// # Errors
     /// Why the ticks are not on disk.
@@ -68,7 +69,8 @@ impl Snapshots {
         interrupt: impl Future<Output = ()>,
     ) -> Result<Saved, String> {
         let (state, notes) = (self.log.state(), &self.notes);
-        let wanted: Partitions = match is_last {
+        let is_unannounced = stop::is_unannounced(state.view().placement(), self.node);
+        let wanted: Partitions = match is_last || is_unannounced {
             true => stop::held(state.view().placement(), self.node),
             false => abandoned.iter().copied().collect(),
         };
