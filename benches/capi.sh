@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Measures the cost of a tick in C++ with libzepto and in Rust, both to the same node, and in C++ to
-# a node in the same process. Prints medians; see docs/performance.md.
+# a node in the same process. Prints medians; see benches/README.md.
 #   benches/capi.sh [RUNS]
 set -euo pipefail
 cd "$(dirname "$0")/.."

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Measures the acknowledged ticks per second of one node, alone and with a plugin that never returns.
 # The node stops the plugin after 50 ms, and restarts it after a second or at once. Prints medians;
-# see docs/performance.md.
+# see benches/README.md.
 #   benches/misbehaving.sh ZEPTO_HOST TICKS_FILE [ROUNDS]
 set -euo pipefail
 

@@ -1,5 +1,5 @@
 //! Benches the operations of the tick path, each beside the limit of the machine in the same run.
-//! Compare the ratios, not the times; see docs/performance.md.
+//! Compare the ratios, not the times; see benches/README.md.
 
 use arc_swap::{ArcSwap, Cache};
 use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_main};

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Compares lanes between two processes over UCX with shared memory and with ucx_perftest. Prints
-# medians. Needs ucx_perftest (Debian: ucx-utils); see docs/performance.md.
+# medians. Needs ucx_perftest (Debian: ucx-utils); see benches/README.md.
 #   benches/ucx.sh [ROUNDS]
 set -euo pipefail
 cd "$(dirname "$0")/.."

@@ -38,7 +38,7 @@
 #define ZEPTO_ABI_MAJOR 1
 
 // Minor version of the interface: adds functions and fields.
-#define ZEPTO_ABI_MINOR 13
+#define ZEPTO_ABI_MINOR 14
 
 // Success.
 #define ZEPTO_OK 0
@@ -1282,6 +1282,18 @@ zepto_status zepto_last(const struct zepto_client *client,
                         const struct zepto_query *query,
                         struct zepto_tick *out,
                         struct zepto_error **error);
+
+// Like `zepto_last`, but does not wait for replicas. An owner that was paused or cut off may not
+// know that it was replaced, and then answers with an old tick. Since 1.14. [any thread]
+// [not callback-safe]
+//
+// Requirements:
+// Same as `zepto_aggregate_get`.
+ZEPTO_API
+zepto_status zepto_last_unconfirmed(const struct zepto_client *client,
+                                    const struct zepto_query *query,
+                                    struct zepto_tick *out,
+                                    struct zepto_error **error);
 
 // Returns the bars of a series, one for each `interval_ns`. If one page cannot hold them all,
 // `zepto_bars_next_ns` returns where the next page begins. [any thread] [not callback-safe]

@@ -865,17 +865,10 @@ class client {
   }
   // Whether ticks of the series were lost or are still returning; of all series without a symbol.
   zepto_gaps gaps(const query &question) const { return get<zepto_gaps>(zepto_gaps_get, question); }
-  std::optional<tick> last(const query &question) const {
-    const zepto_query q = question.raw();
-    tick t{};
-    zepto_error *why = nullptr;
-    const zepto_status code = zepto_last(handle_.get(), &q, &t, &why);
-    if (code == ZEPTO_E_NOT_FOUND) {
-      zepto_error_free(why);
-      return std::nullopt;
-    }
-    detail::check(code, why);
-    return t;
+  std::optional<tick> last(const query &question) const { return last_by(zepto_last, question); }
+  // Does not wait for replicas, so an owner that was replaced may answer with an old tick.
+  std::optional<tick> last_unconfirmed(const query &question) const {
+    return last_by(zepto_last_unconfirmed, question);
   }
   // Returns all bars of a range, fetched page by page.
   std::vector<zepto_aggregate> ohlcv(query question, nanoseconds interval) const {
@@ -994,6 +987,18 @@ class client {
     for (size_t i = 0; i < all.size(); i++)
       all[i].name = detail::view(zepto_names_at(handle, i, &all[i].id));
     return all;
+  }
+  std::optional<tick> last_by(decltype(&zepto_last) ask, const query &question) const {
+    const zepto_query q = question.raw();
+    tick t{};
+    zepto_error *why = nullptr;
+    const zepto_status code = ask(handle_.get(), &q, &t, &why);
+    if (code == ZEPTO_E_NOT_FOUND) {
+      zepto_error_free(why);
+      return std::nullopt;
+    }
+    detail::check(code, why);
+    return t;
   }
   template <class Fetch>
   static std::vector<zepto_aggregate> all_bars(query &question, Fetch fetch) {

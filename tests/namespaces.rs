@@ -119,6 +119,28 @@ impl Net {
         }
     }
 
+    /// Connects the machines through a router instead, so that a round trip takes a millisecond.
+    fn add_delay(&self) -> Process {
+        let directory = tempfile::tempdir().expect("a directory");
+        let (program, hub) =
+            (directory.path().join("delay").display().to_string(), self.namespace("hub"));
+        assert!(system::works(
+            "cc",
+            &["-O2", "-o", &program, concat!(env!("CARGO_MANIFEST_DIR"), "/harness/delay.c")]
+        ));
+        let mut command = Command::new("ip");
+        command.args(["netns", "exec", &hub, &program]);
+        let router = Process::spawn(command);
+        router.wait_for("ready", SOON);
+        for (number, space) in NODES.map(|name| self.namespace(name)).iter().enumerate() {
+            ip(&format!("-n {space} link del eth0"));
+            ip(&format!("-n {hub} link set delay{number} netns {space}"));
+            ip(&format!("-n {space} addr add {}/24 dev delay{number}", address(number)));
+            ip(&format!("-n {space} link set delay{number} mtu 9000 up"));
+        }
+        router
+    }
+
     /// Disconnects a node ("down") or connects it again ("up").
     fn set_link(&self, name: &str, state: &str) {
         ip(&format!("-n {} link set port-{name} {state}", self.namespace("hub")));
@@ -500,4 +522,25 @@ fn system_resolver_finds_one_cluster() {
     });
     let world = World { nodes: nodes.collect(), directory, net };
     world.wait_active();
+}
+
+#[test]
+fn distant_machines_fail_over_and_have_every_tick() {
+    if !Path::new("/dev/net/tun").exists() {
+        return skipped("a delay between namespaces: there is no /dev/net/tun");
+    }
+    let Some(net) = Net::new(false) else { return };
+    let _router = net.add_delay();
+    let mut world = World::of(net);
+    let made = data::make(world.directory.path(), 2_000_000);
+    world.feed(&made.file).code(0);
+    eventually("every partition has two copies", LONG, || {
+        let status = world.run_at("a", &["status"]).code(0).json();
+        (status["short_of_copies"] == 0 && status["log"]["voters"] == 3).then_some(())
+    });
+    world.nodes.remove(0).kill();
+    world.wait_exact("b", &made.expected, LONG);
+    world.nodes.push(world.net.node("a", &world.directory, Some(world.at("b"))));
+    world.wait_active();
+    NODES.iter().for_each(|name| world.wait_exact(name, &made.expected, LONG));
 }

@@ -3,7 +3,7 @@
 #   tests/run.sh quick          format, lints, unit tests, some seeds, a process test for each main promise
 #   tests/run.sh                every promise, C and Python, released programs and their data
 #   tests/run.sh long [NAME...] what takes longer; all parts, or those named:
-#       seeds operator defects loom valgrind toolchains servers fuzz sanitizers ucx rdma power wheel peers
+#       seeds operator clusters defects loom valgrind toolchains servers fuzz sanitizers ucx rdma power wheel peers
 # Each step prints its processor time, and the last line counts the passed and failed tests. The exit
 # code is 0 only if every step passed.
 #
@@ -31,8 +31,9 @@ promises=(killed_node_loses_no_row killed_feed_continues_after_moves stopped_nod
 valgrind_tests=(valgrind_finds_no_error_in_feed)
 toolchain_tests=(go_runs rust_for_wasi_runs new_plugins_in_rust_work)
 server_tests=(every_snapshot_reaches_the_bucket alerts_follow_the_uploads)
+cluster_tests=(thirty_nodes_are_killed distant_machines_fail_over)
 skips=()
-for name in "${valgrind_tests[@]}" "${toolchain_tests[@]}" "${server_tests[@]}"; do skips+=(--skip "$name"); done
+for name in "${valgrind_tests[@]}" "${toolchain_tests[@]}" "${server_tests[@]}" "${cluster_tests[@]}"; do skips+=(--skip "$name"); done
 # It needs the modules of `compare_plugins`.
 plugin_test=committed_modules_match_their_sources
 
@@ -148,6 +149,8 @@ long_loom() {
         --target-dir "$target/loom" "${options[@]}" --lib loom_
 }
 
+long_clusters() { step clusters tests --test process --test namespaces -- "${cluster_tests[@]}"; }
+
 long_valgrind() { step valgrind tests --test process -- "${valgrind_tests[@]}"; }
 
 long_toolchains() {
@@ -216,7 +219,7 @@ case ${1:-} in
 quick) [ $# -eq 1 ] || usage; command=(run_quick) ;;
 long)
     shift
-    [ $# -gt 0 ] || set -- seeds operator defects loom valgrind toolchains servers fuzz sanitizers ucx rdma power wheel peers
+    [ $# -gt 0 ] || set -- seeds operator clusters defects loom valgrind toolchains servers fuzz sanitizers ucx rdma power wheel peers
     for part in "$@"; do declare -F "long_$part" >/dev/null || usage; done
     command=(run_long "$@")
     ;;

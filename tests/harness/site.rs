@@ -109,10 +109,11 @@ impl Site {
     /// Nodes a, b and so on, none of which runs yet.
     pub fn new(nodes: usize, shares_folder: bool) -> Self {
         let (directory, ip) = (tempfile::tempdir().expect("a directory"), own_address());
-        let node = |(place, name): (usize, char)| {
+        let node = |(place, letter): (usize, char)| {
+            let name = letter.to_string().repeat(1 + place / 26);
             let folder = if shares_folder { "snap".into() } else { format!("snap-{name}") };
             Node {
-                name: name.into(),
+                name,
                 address: format!("{ip}:{}", FIRST_PORT + place),
                 folder: directory.path().join(folder),
                 more: Vec::new(),
@@ -122,7 +123,7 @@ impl Site {
                 logged: String::new(),
             }
         };
-        let nodes = ('a'..).take(nodes).enumerate().map(node).collect();
+        let nodes = ('a'..='z').cycle().take(nodes).enumerate().map(node).collect();
         let program = binary::path();
         Self {
             nodes,

@@ -298,9 +298,9 @@ impl Shard {
                     store.append(series, &tick).expect("room");
                     let number = numbers.last(partition) + 1;
                     numbers.accept(partition, number);
-                    let sequence = slot::producer_word(0, number as u32);
+                    let sequence = slot::producer_word(index, number as u32);
                     let slot = slot::slot_of(&Tick { sequence, ..tick });
-                    recorder.tick(&slot, index, ProducerId(producer));
+                    recorder.ticks(&[slot], index, ProducerId(producer));
                 });
             }
             Change::Settle => Record::Settled { partition, end },

@@ -19,6 +19,8 @@ mod guide;
 mod history;
 mod journal;
 mod kubernetes;
+mod lanes;
+mod last;
 mod memory;
 mod mending;
 mod nights;

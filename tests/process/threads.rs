@@ -12,7 +12,7 @@ const WAKEUPS_MAX: u64 = 300;
 const SECONDS: u64 = 3;
 
 /// A line of `status` of each thread of a process, by the thread's name and id.
-fn threads(process: u32, field: &str) -> BTreeMap<(String, String), String> {
+pub fn threads(process: u32, field: &str) -> BTreeMap<(String, String), String> {
     let tasks = fs::read_dir(format!("/proc/{process}/task")).expect("a process");
     let read = |task: fs::DirEntry| {
         // The thread may have ended.

@@ -48,6 +48,7 @@ impl World {
                     || self.plan.journals.is_some_and(|it| it.history_ns.is_some()))
             {
                 send(machine, shard, ShardCommand::FillWithPages);
+                send(machine, shard, ShardCommand::SyncApart);
             }
         }
         if let Some(process) = &mut machine.process {

@@ -1,6 +1,6 @@
 """What a journal costs: processor time and bytes of three nodes, beside the bytes of ClickHouse.
 
-docs/performance.md has the method.
+benches/README.md has the method.
 """
 
 import argparse

@@ -1,6 +1,6 @@
 """The Python package beside other stores: writes a frame, reads a symbol, asks for vwap and bars.
 
-Each store has a process of its own, and they take turns. docs/performance.md has the method.
+Each store has a process of its own, and they take turns. benches/README.md has the method.
 """
 
 import argparse

@@ -1,6 +1,6 @@
 """History beyond memory: queries of ticks on disk beside DuckDB and ClickHouse, and its limits.
 
-docs/performance.md has the method.
+benches/README.md has the method.
 """
 
 import argparse

@@ -1,6 +1,6 @@
 //! Compares zepto with other products and with the limits of the machine, in one run.
 //!
-//! Run `cargo run --release -- all` in this folder; see docs/performance.md. Each operation is
+//! Run `cargo run --release -- all` in this folder; see benches/README.md. Each operation is
 //! measured alternately with its limit and with its peers. Compare the ratios, not the times. The
 //! machine needs two cores and should run nothing else.
 #![forbid(unsafe_code)]

@@ -80,7 +80,7 @@ fn append(stream: &[u32], is_reused: bool) -> f64 {
     let ns = thread::scope(|scope| {
         let preparing = scope.spawn(|| {
             pin(FAR);
-            preparer.run(&stop);
+            preparer.run(&stop, false);
         });
         let ns = time(stream.len(), || append_all(&mut store, stream));
         stop.store(true, Ordering::Release);

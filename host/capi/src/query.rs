@@ -2,6 +2,8 @@
 
 use crate::client::{self, Shared, zepto_client};
 use crate::error::{Failure, zepto_error};
+use crate::handle::not_in_callback;
+use crate::polled;
 use crate::sized::{self, extensible};
 use crate::status::*;
 use crate::text::zepto_str;
@@ -221,11 +223,42 @@ pub unsafe extern "C" fn zepto_last(
     out: *mut zepto_tick,
     error: *mut *mut zepto_error,
 ) -> zepto_status {
-    let body = |shared: &Arc<Shared>, ParsedQuery { client, series, range, .. }| {
+    // SAFETY: guaranteed by the caller.
+    unsafe { last(client, query, out, error, Client::clone) }
+}
+
+/// Like `zepto_last`, but does not wait for replicas. An owner that was paused or cut off may not
+/// know that it was replaced, and then answers with an old tick. Since 1.14. [any thread]
+/// [not callback-safe]
+///
+/// # Safety
+/// Same as `zepto_aggregate_get`.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn zepto_last_unconfirmed(
+    client: *const zepto_client,
+    query: *const zepto_query,
+    out: *mut zepto_tick,
+    error: *mut *mut zepto_error,
+) -> zepto_status {
+    // SAFETY: guaranteed by the caller.
+    unsafe { last(client, query, out, error, Client::unconfirmed) }
+}
+
+/// # Safety
+/// Same as `zepto_aggregate_get`.
+unsafe fn last(
+    client: *const zepto_client,
+    query: *const zepto_query,
+    out: *mut zepto_tick,
+    error: *mut *mut zepto_error,
+    with_options: fn(&Client) -> Client,
+) -> zepto_status {
+    let body = |_: &Arc<Shared>, ParsedQuery { client, series, range, .. }| {
         if out.is_null() {
             return Err(Failure::null("out"));
         }
-        let last = shared.block_on(client.last(series, range))??;
+        not_in_callback()?;
+        let last = polled::meanwhile(|| with_options(&client).blocking_last(series, range))?;
         let last =
             last.ok_or_else(|| Failure::new(ZEPTO_E_NOT_FOUND, "the series has no such tick"))?;
         // SAFETY: guaranteed by the caller.

@@ -101,6 +101,9 @@ pub struct RunArgs {
     /// Memory for ticks, such as 512MiB [default: 1GiB]
     #[arg(long, value_name = "SIZE")]
     memory: Option<Size>,
+    /// Touch all of --memory at the start, so that ticks take no page fault
+    #[arg(long)]
+    prefault: bool,
     /// Directory for the identity of the node, the control log and the journal [default:
     /// zepto-data/<node-id>]
     #[arg(long, value_name = "DIR")]
@@ -199,6 +202,7 @@ impl RunArgs {
         set(&mut config.cluster.partition_bits, self.partition_bits);
         set(&mut config.cluster.copies, self.copies.map(Some));
         config.ucx_clients |= self.ucx_clients;
+        config.prefault |= self.prefault;
         config.insecure_bind |= self.insecure_bind;
         if config.node_id.is_empty() {
             config.node_id = rustix::system::uname().nodename().to_string_lossy().into_owned();

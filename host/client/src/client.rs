@@ -5,7 +5,7 @@ use crate::connect::Connector;
 use crate::follow::Followed;
 use crate::message::{Request, Response};
 use crate::producer::Producer;
-use crate::query::SymbolIds;
+use crate::query::{DirectConnections, SymbolIds};
 use crate::real::{Real, random};
 use crate::seeds::Seeds;
 use crate::ticks::{ProducerOptions, TickProducer};
@@ -65,6 +65,7 @@ pub struct Client {
     pub(crate) given: Option<Arc<[String]>>,
     pub(crate) timeout: Duration,
     pub(crate) is_partial: bool,
+    pub(crate) is_unconfirmed: bool,
     /// Whether a request that may be repeated also waits for nodes that start.
     pub(crate) is_patient: bool,
     /// Set if producers and subscribers use UCX.
@@ -83,6 +84,7 @@ pub(crate) struct Inner {
     pub answered: Mutex<String>,
     pub symbols: AtomicU32,
     pub ids: SymbolIds,
+    pub direct: DirectConnections,
     /// Whether a node of another cluster has answered.
     pub has_met_stranger: AtomicBool,
     pub index: watch::Sender<u64>,
@@ -127,6 +129,7 @@ impl Client {
             answered: Mutex::default(),
             symbols: AtomicU32::new(0),
             ids: SymbolIds::default(),
+            direct: DirectConnections::default(),
             has_met_stranger: AtomicBool::new(false),
             index: watch::Sender::new(0),
         });
@@ -135,6 +138,7 @@ impl Client {
             given,
             timeout: TIMEOUT_DEFAULT,
             is_partial: false,
+            is_unconfirmed: false,
             is_patient: false,
             ucx: None,
         }
@@ -163,6 +167,14 @@ impl Client {
     #[must_use]
     pub fn partial(&self) -> Self {
         Self { is_partial: true, ..self.clone() }
+    }
+
+    /// The same client, whose queries for the [last tick](Client::last) of one symbol do not wait
+    /// for replicas. An owner that was paused or cut off may not know that it was replaced, and
+    /// then answers with an old tick.
+    #[must_use]
+    pub fn unconfirmed(&self) -> Self {
+        Self { is_unconfirmed: true, ..self.clone() }
     }
 
     /// The current view.

@@ -11,10 +11,9 @@ use core::time::Duration;
 use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
+use std::sync::mpsc::{Receiver, Sender, channel};
 use tokio::sync::oneshot;
 use zepto_core::Incarnation;
-use zepto_core::limits::{MEMBERS_MAX, SHARDS_MAX};
 use zepto_core::topology::writers::WriterStep;
 use zepto_core::view::{Destination, View};
 use zepto_protocol::lane::ucx::{Dialer, NodeAddress};
@@ -36,7 +35,7 @@ pub struct Connector {
     pending: BTreeSet<Destination>,
     /// Destinations whose last lane could not be opened.
     failed: BTreeSet<Destination>,
-    answers: (SyncSender<Answer>, Receiver<Answer>),
+    answers: (Sender<Answer>, Receiver<Answer>),
     /// What the producer sleeps on, and the task that wakes it for new views.
     poller: Option<(Arc<Poller>, Task)>,
     dialer: Option<Arc<Dialer>>,
@@ -57,8 +56,8 @@ fn take_answer<T>(question: &mut Question<T>) -> Option<T> {
 
 impl Connector {
     pub(crate) fn new(client: Client, lane_slots: u32, durability: Durability) -> Self {
-        // Each destination has at most one pending answer.
-        let answers = sync_channel(MEMBERS_MAX * SHARDS_MAX as usize);
+        // Each destination has at most one pending answer, which bounds the channel.
+        let answers = channel();
         let (pending, failed, poller, dialer, symbols, position) = Default::default();
         Self {
             client,
@@ -154,7 +153,7 @@ impl Lanes for Connector {
                 }
             };
             // If the producer is gone, the lane closes with the message.
-            drop(answer.try_send(opened));
+            drop(answer.send(opened));
             poller.wake();
         };
         self.client.inner.runtime.spawn(task);

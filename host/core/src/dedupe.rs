@@ -117,13 +117,18 @@ impl Sequences {
     /// Remembers an accepted sequence.
     #[inline]
     pub fn accept(&mut self, partition: PartitionId, sequence: u64) {
+        *self.last_mut(partition) = sequence;
+    }
+
+    /// The last accepted sequence, to be raised.
+    #[inline(always)]
+    pub fn last_mut(&mut self, partition: PartitionId) -> &mut u64 {
         let partition = if Defect::DedupeAcrossPartitions.planted() { 0 } else { partition.0 };
         let page = partition as usize / PAGE;
-        if let Some(Some(page)) = self.pages.get_mut(page) {
-            page[partition as usize % PAGE] = sequence;
-        } else {
-            self.grow(page)[partition as usize % PAGE] = sequence;
+        if self.pages.len() <= page {
+            self.grow(page);
         }
+        &mut self.pages[page].get_or_insert_with(|| Box::new([0; PAGE]))[partition as usize % PAGE]
     }
 
     /// Forgets a partition that moved away or lost its data.
@@ -134,12 +139,9 @@ impl Sequences {
     }
 
     #[cold]
-    fn grow(&mut self, page: usize) -> &mut [u64; PAGE] {
+    fn grow(&mut self, page: usize) {
         debug_assert!(page < (1 << PARTITION_BITS_MAX) / PAGE);
-        if self.pages.len() <= page {
-            self.pages.resize_with(page + 1, || None);
-        }
-        self.pages[page].get_or_insert_with(|| Box::new([0; PAGE]))
+        self.pages.resize_with(page + 1, || None);
     }
 }
 

@@ -190,6 +190,8 @@ pub const REQUESTS_PER_CONNECTION_MAX: usize = 256;
 pub const REQUEST_BYTES_MAX: usize = 256 << 20;
 /// Bytes that wait to be written on one connection.
 pub const CONNECTION_QUEUE_BYTES_MAX: usize = 128 << 20;
+/// Connections of a node for direct queries. Further clients send requests.
+pub const DIRECT_CONNECTIONS_MAX: usize = 256;
 /// Lanes of one RPC connection.
 pub const LANES_PER_CONNECTION_MAX: usize = 32;
 /// Time for the HELLO after a connection is made.

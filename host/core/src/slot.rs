@@ -48,6 +48,7 @@ const SYNC: u8 = 10;
 const TOKEN: u8 = 11;
 const FETCH: u8 = 12;
 const IS_SYNCED: u8 = 13;
+const SYNC_APART: u8 = 14;
 
 /// A control record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -156,6 +157,10 @@ pub enum Control {
     /// The replica acknowledges this record once all earlier ones are on its disk. Only with
     /// journals.
     Sync,
+    /// The replica acknowledges this record like a tick, so that later ones do not wait for the
+    /// disk. It raises the lane's `synced` above it once all earlier ones are there. Only since
+    /// [`LEAN`](crate::version::Version::LEAN).
+    SyncApart,
     /// The ticks of this lane count only while the view has this
     /// [token](crate::topology::writers). It comes before the first producer.
     Token(Epoch),
@@ -280,6 +285,7 @@ pub fn control_of(slot: &Slot) -> Result<Control, UnknownControl> {
         }),
         ROOM => Ok(Control::Room { bytes: slot[0], refused: slot[1] as u32 }),
         SYNC => Ok(Control::Sync),
+        SYNC_APART => Ok(Control::SyncApart),
         IS_SYNCED => Ok(Control::IsSynced { again: slot[0] == 1 }),
         FETCH => Ok(Control::Fetch {
             partition: PartitionId(slot[0] as u32),
@@ -321,6 +327,7 @@ impl Control {
             }
             Self::Room { bytes, refused } => (ROOM, [bytes, refused as u64, 0, 0, 0]),
             Self::Sync => (SYNC, [0; 5]),
+            Self::SyncApart => (SYNC_APART, [0; 5]),
             Self::IsSynced { again } => (IS_SYNCED, [again as u64, 0, 0, 0, 0]),
             Self::Fetch { partition, below, attempt } => {
                 (FETCH, [partition.0 as u64, below, attempt, 0, 0])
@@ -340,6 +347,7 @@ impl Control {
             Self::BindProducer { .. }
             | Self::Room { .. }
             | Self::Sync
+            | Self::SyncApart
             | Self::IsSynced { .. }
             | Self::Token(_) => None,
             Self::BindPartition { partition, .. }
@@ -478,6 +486,7 @@ mod tests {
                 fetches: Some(4),
             },
             Control::Fetch { partition: PartitionId(9), below: 6, attempt: 2 },
+            Control::SyncApart,
             Control::Sync,
             Control::Token(Epoch(7)),
             Control::IsSynced { again: true },

@@ -55,8 +55,11 @@ impl Version {
     pub const CHUNKS: Self = Self(18);
     /// Since this version, a cluster can keep history.
     pub const HISTORY: Self = Self(19);
+    /// Since this version, rings may be sparse, replicas report syncs apart from writes, and the
+    /// last tick can be asked for directly and without a confirmation.
+    pub const LEAN: Self = Self(20);
     /// The newest version that this program knows.
-    pub const NEWEST: Self = Self::HISTORY;
+    pub const NEWEST: Self = Self::LEAN;
 
     /// The version after this one.
     #[must_use]

@@ -111,13 +111,14 @@ impl Recorder {
         &self.shared.logs[self.shard]
     }
 
-    /// Records a tick that was appended. `index` is the shard's index of its producer.
+    /// Records ticks of one producer that were appended. They have the shard's index of it.
     #[inline]
-    pub fn tick(&mut self, tick: &Slot, index: u32, producer: ProducerId) {
-        self.introduce(index, producer);
-        let mut tick = *tick;
-        tick[0] = slot::producer_word(index, slot::producer_of(&tick).1);
-        self.records.push(tick);
+    pub fn ticks(&mut self, ticks: &[Slot], index: u32, producer: ProducerId) {
+        debug_assert!(ticks.iter().all(|tick| slot::producer_of(tick).0 == index));
+        if !ticks.is_empty() {
+            self.introduce(index, producer);
+            self.records.extend_from_slice(ticks);
+        }
     }
 
     /// Records a tick that fills a copy. Its first word is its sequence.

@@ -17,7 +17,7 @@ use crate::membership::start::{Entered, activate_first, enter};
 use crate::membership::{self, gone};
 use crate::observe::Observer;
 use crate::observe::admin::Admin;
-use crate::query::Queries;
+use crate::query::{DirectQueries, Queries};
 use crate::replication::Replication;
 use crate::service::{Parts, Service};
 use crate::shards::{self, Round, ShardStart};
@@ -272,11 +272,14 @@ fn assemble(
         History::start(config, (&service.local, &joined), Arc::clone(&observer.journal), tasks);
     observer.history.get_or_init(|| Arc::clone(&history));
     observer.start(&joined, &snapshots, &balancer, tasks);
+    let direct =
+        DirectQueries::start(&joined, Arc::clone(&local.env), config.idle.policy(), tasks)?;
     let queries = Queries::new(&joined, local.peers.clone());
     let parts = service.parts.get_or_init(|| Parts {
         joined,
         lanes,
         queries,
+        direct,
         balancer,
         snapshots,
         history,

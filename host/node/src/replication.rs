@@ -153,6 +153,7 @@ impl Replication {
         let mut controller = Controller::new(self.me, DROP_AGAIN_AFTER, at_once);
         let (mut comparisons, mut comparing) = (Comparisons::default(), JoinSet::new());
         let (mut limit, mut asks_for_room, mut has_pages) = (0, false, false);
+        let mut syncs_apart = false;
         loop {
             let (index, requests) = (state.index(), needs.newest());
             if !asks_for_room && state.version().keeps_returns() {
@@ -160,6 +161,9 @@ impl Replication {
             }
             if !has_pages && state.version().has_chunks() {
                 has_pages = self.shards.iter().all(|port| port.send(ShardCommand::FillWithPages));
+            }
+            if !syncs_apart && state.version().has_lean_lanes() {
+                syncs_apart = self.shards.iter().all(|port| port.send(ShardCommand::SyncApart));
             }
             self.set_limit(&mut limit);
             while let Some(compared) = comparing.try_join_next() {

@@ -14,7 +14,7 @@ use crate::observe::Observer;
 use crate::operate::{decide_alone, operate};
 use crate::placement::{self, PlacementAnswers};
 use crate::plugins::deploy::Deployer;
-use crate::query::Queries;
+use crate::query::{DirectQueries, Queries};
 use crate::refusal::refused;
 use crate::shards::retention;
 use crate::snapshots::Snapshots;
@@ -29,8 +29,8 @@ use zepto_control::ControlLog;
 use zepto_core::limits::CHANGES_MAX;
 use zepto_core::version::Version;
 use zepto_core::{NodeId, Refusal};
-use zepto_protocol::lane::subscriber_nonce;
 use zepto_protocol::lane::ucx::Wanted;
+use zepto_protocol::lane::{DIRECT_QUERIES, subscriber_nonce};
 use zepto_protocol::message::{self, MessageError, PluginList, Request, Response};
 use zepto_rpc::{
     Handler, HandlerError, Hello, HelloRefusal, Identity, LaneSink, OfferedLane, PeerInfo, Welcome,
@@ -41,6 +41,7 @@ pub(crate) struct Parts {
     pub joined: Joined,
     pub lanes: IncomingLanes,
     pub queries: Arc<Queries>,
+    pub direct: DirectQueries,
     pub balancer: Arc<Balancer>,
     pub snapshots: Arc<Snapshots>,
     pub history: Arc<History>,
@@ -292,6 +293,7 @@ impl Handler for Service {
 
     fn take_lane(&self, lane: OfferedLane) {
         let lanes = match self.parts() {
+            Ok(parts) if lane.request() == DIRECT_QUERIES => return parts.direct.take(lane),
             Ok(parts) => &parts.lanes,
             Err((reason, text)) => return lane.refuse(reason, &text),
         };

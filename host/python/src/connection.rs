@@ -189,9 +189,19 @@ impl Connection {
     }
 
     /// The tick, and its event time, which the batch may not hold.
-    fn last(&self, py: Python<'_>, filter: Filter) -> PyResult<Option<(Batch, u64)>> {
+    fn last(
+        &self,
+        py: Python<'_>,
+        filter: Filter,
+        is_confirmed: bool,
+    ) -> PyResult<Option<(Batch, u64)>> {
         let series = filter.series()?;
-        let last = self.ask(py, |client| client.last(series.clone(), filter.times()))?;
+        let client =
+            if is_confirmed { self.client()?.clone() } else { self.client()?.unconfirmed() };
+        let last = match py.detach(|| client.try_last(series.clone(), filter.times())) {
+            Some(last) => last,
+            None => self.ask(py, |_| client.last(series.clone(), filter.times()))?,
+        };
         let Some(tick) = last else { return Ok(None) };
         let made = answers::ticks(&[tick], |_| series.symbol.clone(), ColumnSet::ALL);
         Ok(Some((batch(made)?, tick.event_time_ns)))

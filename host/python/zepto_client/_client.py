@@ -235,15 +235,19 @@ class Client:
         kinds: Kinds = "trade",
         timezone: Zone = "UTC",
         table: int = 0,
+        confirmed: bool = True,
     ) -> Tick | None:
         """The last tick of a symbol, if it has one.
+
+        With `confirmed=False` it does not wait for replicas. An owner that was paused or cut
+        off may not know that it was replaced, and then answers with an old tick.
 
         >>> db.last("ES", end="2024-07-01 13:31").price
         Decimal('5500.250000000')
         """
         selected = filter_of(symbol, start, end, kinds, timezone, table)
         with self._session.reading(selected) as connection:
-            found = connection.last(selected)
+            found = connection.last(selected, confirmed)
         if found is None:
             return None
         (row,) = found[0].select(["symbol", "kind", "price", "size", "sequence"]).to_pylist()

@@ -45,7 +45,7 @@ pub use drain::DrainReport;
 pub use handler::{Handler, HandlerError, PeerInfo};
 pub use hello::{Hello, HelloRefusal, HelloReply, Identity, Role, Welcome};
 pub use lane::{
-    IncomingLane, LaneEnd, LaneFailure, LaneSink, OfferedLane, OutgoingLane, RefusedRange,
+    IncomingLane, LaneEnd, LaneFailure, LaneSink, Notes, OfferedLane, OutgoingLane, RefusedRange,
     SideChannel,
 };
 pub use pool::Peers;

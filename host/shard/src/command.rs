@@ -13,6 +13,7 @@ use zepto_core::controllers::stop::Last;
 use zepto_core::copying::ContentsOf;
 use zepto_core::fetch::{Fetch, NoPage};
 use zepto_core::limits::LANES_PER_SHARD_MAX;
+use zepto_core::slot::Control;
 use zepto_core::{Epoch, NodeId, PartitionId, ProducerId};
 use zepto_journal::Recorder;
 use zepto_store::cold::Bounds;
@@ -55,6 +56,10 @@ pub enum ShardCommand<T: Transport> {
     AskForRoom,
     /// Lets new copies fetch their earlier ticks from now on. Follows [`Self::Errands`].
     FillWithPages,
+    /// All members can report syncs apart from writes.
+    SyncApart,
+    /// Quiet lanes of producers may rest.
+    RestLanes,
     /// Refuses ticks from now on: the node is stopping.
     Drain,
     /// Begins a journal, which was switched on while the shard ran.
@@ -119,13 +124,13 @@ impl<T: Transport> Shard<T> {
         match command {
             // A lane beyond the limit is dropped, and its sender notices that the receiver is gone.
             ShardCommand::ProducerLane(..) | ShardCommand::OwnerLane(..)
-                if self.producer_lanes.len() + self.owner_lanes.len() >= LANES_PER_SHARD_MAX =>
+                if self.producer_lanes.count() + self.owner_lanes.len() >= LANES_PER_SHARD_MAX =>
             {
                 self.ledger.counters.refused_lanes += 1;
             }
             ShardCommand::ProducerLane(receiver, terms) => {
                 let number = self.next_number();
-                self.producer_lanes.push(ProducerLane::new(number, receiver, terms));
+                self.producer_lanes.awake.push(ProducerLane::new(number, receiver, terms));
             }
             ShardCommand::OwnerLane(receiver, OwnerLaneTerms { node, incarnation }) => {
                 let from = LaneOrigin { number: self.next_number(), node, incarnation };
@@ -171,6 +176,8 @@ impl<T: Transport> Shard<T> {
             ShardCommand::Limit(bytes_per_s) => self.replica_lanes.pace.set(bytes_per_s),
             ShardCommand::AskForRoom => self.replica_lanes.begin_asking(),
             ShardCommand::FillWithPages => self.replica_lanes.pages = Some(self.fetcher.size),
+            ShardCommand::SyncApart => self.replica_lanes.sync = Control::SyncApart,
+            ShardCommand::RestLanes => self.producer_lanes.may_rest = true,
             ShardCommand::Thaw(partitions) => self.ledger.thaw(&partitions),
             ShardCommand::Drain => self.ledger.drain(),
             ShardCommand::Journal(recorder) => self.ledger.begin_journal(*recorder),

@@ -5,7 +5,7 @@
 //! wants. No other thread writes to its partitions, so nothing here takes a lock.
 //!
 //! * [`ledger`], [`role`], [`incoming`]: what is stored, and what this shard is to each partition.
-//! * [`producer_lane`]: a lane from a producer.
+//! * [`producer_lanes`], [`producer_lane`]: the lanes from producers. [`run`] reads slots ahead.
 //! * [`replica_lanes`], [`replica_lane`], [`backfill`]: the lanes to replicas, and how a new
 //!   replica gets the earlier ticks.
 //! * [`fetch`]: gets ticks from other copies, as chunks.
@@ -42,12 +42,14 @@ mod ledger;
 mod owner_lane;
 mod pace;
 mod producer_lane;
+mod producer_lanes;
 mod recent;
 mod replica_lane;
 mod replica_lanes;
 mod role;
 mod room;
 mod route;
+mod run;
 mod saved;
 mod subscribers;
 mod syncs;
@@ -66,8 +68,10 @@ use fetch::Fetcher;
 use ledger::Ledger;
 use owner_lane::OwnerLane;
 use producer_lane::ProducerLane;
+use producer_lanes::ProducerLanes;
 use replica_lane::ReplicaLane;
 use replica_lanes::ReplicaLanes;
+use run::RunBuffer;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::mpsc::Receiver as Commands;
@@ -132,8 +136,9 @@ pub struct ShardRequests {
 pub struct Shard<T: Transport> {
     identity: Identity,
     view: Cache<Arc<ArcSwap<View>>, Arc<View>>,
+    run: Box<RunBuffer>,
     ledger: Ledger,
-    producer_lanes: Vec<ProducerLane<T>>,
+    producer_lanes: ProducerLanes<T>,
     replica_lanes: ReplicaLanes<T>,
     owner_lanes: Vec<OwnerLane<T>>,
     /// Lanes to this shard so far. A lane keeps its number, so the numbers give their order.
@@ -171,7 +176,8 @@ impl<T: Transport> Shard<T> {
             identity,
             view: Cache::new(view),
             ledger: Ledger::new(store),
-            producer_lanes: Vec::new(),
+            run: RunBuffer::new(),
+            producer_lanes: ProducerLanes::new(),
             replica_lanes: ReplicaLanes::new(identity),
             owner_lanes: Vec::new(),
             lanes_seen: 0,
@@ -208,7 +214,12 @@ impl<T: Transport> Shard<T> {
             true => self.owner_lanes.iter_mut().for_each(OwnerLane::ignore),
             false => work += self.drain_owner_lanes(now),
         }
-        work += self.drain_producer_lanes(now);
+        work += self.producer_lanes.drain(
+            &mut self.run,
+            &mut self.ledger,
+            &mut self.replica_lanes,
+            now,
+        );
         self.ledger.hand_over();
         let filled = self.replica_lanes.fill(&mut self.ledger, now);
         work += usize::from(self.replica_lanes.poll(&mut self.ledger, now));
@@ -223,7 +234,7 @@ impl<T: Transport> Shard<T> {
         work += self.fetcher.advance(&mut self.ledger, now);
         work += self.fetcher.tend_cold(&mut self.ledger, now);
         work += usize::from(self.ledger.delete_next());
-        let lanes = &self.producer_lanes;
+        let lanes = &self.producer_lanes.awake;
         work +=
             self.syncs.advance(&mut self.ledger, || lanes.iter().any(ProducerLane::hides_ticks));
         self.keep_journal(now);
@@ -245,6 +256,7 @@ impl<T: Transport> Shard<T> {
                 self.ledger.keep_senders(view.placement(), now);
             }
             self.release_producers(now);
+            self.producer_lanes.rest_quiet();
             self.ledger.settle_copies();
             work += usize::from(self.ledger.expire(wall_ns) > 0);
         }
@@ -257,7 +269,7 @@ impl<T: Transport> Shard<T> {
             self.released = now;
             let mut active = [false; PRODUCERS_PER_SHARD_MAX];
             self.producer_lanes
-                .iter()
+                .all()
                 .flat_map(ProducerLane::bound)
                 .for_each(|at| active[at as usize] = true);
             self.replica_lanes.lanes.iter_mut().for_each(|lane| lane.keep_producers(&active));
@@ -288,7 +300,7 @@ impl<T: Transport> Shard<T> {
 
     /// Shows the other ends of all lanes whether the shard sleeps.
     pub fn set_parked(&mut self, parked: bool) {
-        self.producer_lanes.iter_mut().for_each(|lane| lane.set_parked(parked));
+        self.producer_lanes.awake.iter_mut().for_each(|lane| lane.set_parked(parked));
         self.owner_lanes.iter_mut().for_each(|lane| lane.set_parked(parked));
         self.replica_lanes.lanes.iter_mut().for_each(|lane| lane.set_parked(parked));
         self.subscribers.set_parked(parked);
@@ -301,7 +313,7 @@ impl<T: Transport> Shard<T> {
 
     /// Whether work may arrive that nobody wakes the shard for, as from an earlier release.
     pub fn needs_polling(&self) -> bool {
-        self.producer_lanes.iter().any(ProducerLane::needs_polling)
+        self.producer_lanes.awake.iter().any(ProducerLane::needs_polling)
             || self.owner_lanes.iter().any(OwnerLane::needs_polling)
             || self.replica_lanes.lanes.iter().any(ReplicaLane::needs_polling)
     }
@@ -353,11 +365,11 @@ impl<T: Transport> Shard<T> {
     /// What the shard did so far.
     pub fn counters(&self) -> ShardCounters {
         let mut counters = ShardCounters {
-            lanes: self.producer_lanes.len() as u64,
+            lanes: self.producer_lanes.count() as u64,
             view_index: self.view_index(),
             ..self.ledger.counters
         };
-        for (published, taken, settled) in self.producer_lanes.iter().map(ProducerLane::progress) {
+        for (published, taken, settled) in self.producer_lanes.all().map(ProducerLane::progress) {
             counters.slots_taken += taken;
             counters.slots_settled += settled;
             counters.slots_open += published - settled;
@@ -405,7 +417,7 @@ impl<T: Transport> Shard<T> {
         self.replica_lanes.install(&view, &self.ledger);
         self.recheck();
         self.owner_lanes.iter_mut().for_each(|lane| lane.install(&view));
-        self.producer_lanes.iter_mut().for_each(|lane| lane.install(&view));
+        self.producer_lanes.install(&view);
         self.subscribers.install(&mut self.ledger);
         self.fetcher.install(self.identity, view.placement(), &mut self.ledger);
         self.ledger.view = Some(view);
@@ -432,7 +444,8 @@ impl<T: Transport> Shard<T> {
             work += dropped.len();
         }
         let (ledger, replica_lanes) = (&mut self.ledger, &self.replica_lanes);
-        let settled = self.producer_lanes.iter_mut().map(|lane| lane.settle(ledger, replica_lanes));
+        let settled =
+            self.producer_lanes.awake.iter_mut().map(|lane| lane.settle(ledger, replica_lanes));
         work + settled.sum::<usize>()
     }
 
@@ -443,13 +456,13 @@ impl<T: Transport> Shard<T> {
         self.replica_lanes.queue_watermarks(&uncommitted);
         self.replica_lanes.send_watermarks(&self.ledger);
         let ledger = &self.ledger;
-        self.producer_lanes.iter_mut().for_each(|lane| lane.recheck(ledger, &uncommitted));
+        self.producer_lanes.awake.iter_mut().for_each(|lane| lane.recheck(ledger, &uncommitted));
     }
 
     /// Takes ticks from the owners whose replica this shard is; drops lanes that ended.
     fn drain_owner_lanes(&mut self, now: Nanos) -> usize {
         let (ledger, mut work) = (&mut self.ledger, 0);
-        self.owner_lanes.retain_mut(|lane| match lane.drain(ledger, now) {
+        self.owner_lanes.retain_mut(|lane| match lane.drain(&mut self.run, ledger, now) {
             Ok(done) => {
                 work += done;
                 true
@@ -457,26 +470,6 @@ impl<T: Transport> Shard<T> {
             Err(end) => {
                 ledger.close_lane(&end, lane.bound(), now);
                 ledger.forget_owner_lane(lane.number());
-                work += 1;
-                false
-            }
-        });
-        work
-    }
-
-    /// Takes a batch of ticks from each producer; drops lanes that ended.
-    fn drain_producer_lanes(&mut self, now: Nanos) -> usize {
-        let (ledger, replica_lanes, mut work) = (&mut self.ledger, &mut self.replica_lanes, 0);
-        self.producer_lanes.retain_mut(|lane| match lane.drain(ledger, replica_lanes, now) {
-            Ok(done) => {
-                work += done;
-                true
-            }
-            Err(end) => {
-                ledger.close_lane(&end, lane.bound(), now);
-                let (_, taken, settled) = lane.progress();
-                ledger.counters.slots_taken += taken;
-                ledger.counters.slots_settled += settled;
                 work += 1;
                 false
             }

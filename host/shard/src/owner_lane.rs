@@ -3,12 +3,13 @@
 //! The replica derives the sequences of a partition from the order in the lane. The fence checks
 //! the epoch at every bind and again with every tick, so a new view takes effect at once. One
 //! cumulative position acknowledges everything below it; refused slots are listed before it passes
-//! them. With a journal, it waits until the slots are written, and behind a sync record until they
-//! are synced.
+//! them. With a journal, it waits until the slots are written, and a second position says how far
+//! they are synced. For an owner of an earlier release, the first one waits for the sync.
 
-use super::ledger::Ledger;
+use super::ledger::{Appended, Binding, Ledger};
 use super::replica_lane::NO_PRODUCER;
 use super::role::PartitionRole;
+use super::run::{Run, RunBuffer};
 use super::terms::{LaneEnd, LaneOrigin};
 use core::time::Duration;
 use std::collections::VecDeque;
@@ -23,19 +24,10 @@ use zepto_journal::Recorder;
 use zepto_transport::Transport;
 use zepto_transport::mailbox::LaneReceiver;
 
-/// How many slots ahead the memory for a tick is fetched into the cache.
-const LOOK_AHEAD: u64 = 16;
 /// Time for an owner to open its lane. An owner that cannot open it may be unable to report that.
 const OPEN_WITHIN: Duration = Duration::from_millis(2 * LANE_OPEN_TIMEOUT_MS);
 /// No producer has this index.
 const UNBOUND: u32 = u32::MAX;
-
-/// How a lane has bound a partition.
-#[derive(Clone, Copy)]
-struct Bound {
-    epoch: Epoch,
-    next: u64,
-}
 
 /// Rows that a record has announced.
 struct AnnouncedRows {
@@ -59,6 +51,7 @@ struct Unwritten {
 /// What the records of the current batch ask for.
 #[derive(Default)]
 struct Asked {
+    sync_apart: bool,
     sync: bool,
     /// The owner may be waiting to answer a reader.
     confirmation: bool,
@@ -72,7 +65,7 @@ pub(super) struct OwnerLane<X: Transport> {
     /// This incarnation of the owner has ended in the log. Some transports never notice.
     is_owner_gone: bool,
     /// By partition: how it is bound, or why it is not.
-    partitions: Vec<Result<Bound, Refusal>>,
+    partitions: Vec<Result<Binding, Refusal>>,
     /// By the lane's index of a producer: the shard's index, or [`UNBOUND`].
     producers: Vec<u32>,
     rows: Option<AnnouncedRows>,
@@ -84,6 +77,8 @@ pub(super) struct OwnerLane<X: Transport> {
     syncing: Option<u64>,
     asked: Asked,
     unwritten: VecDeque<Unwritten>,
+    /// Syncs to report apart: the index after their slots, and their blocks.
+    unsynced: VecDeque<(u64, u64)>,
 }
 
 enum Step {
@@ -111,6 +106,7 @@ impl<X: Transport> OwnerLane<X> {
             syncing: None,
             asked: Asked::default(),
             unwritten: VecDeque::new(),
+            unsynced: VecDeque::new(),
         }
     }
 
@@ -152,9 +148,14 @@ impl<X: Transport> OwnerLane<X> {
     }
 
     /// Takes at most one batch, and acknowledges it.
-    pub fn drain(&mut self, ledger: &mut Ledger, now: Nanos) -> Result<usize, LaneEnd> {
+    pub fn drain(
+        &mut self,
+        buffer: &mut RunBuffer,
+        ledger: &mut Ledger,
+        now: Nanos,
+    ) -> Result<usize, LaneEnd> {
         self.allow_overdraft(ledger);
-        let taken = self.take_batch(ledger, now);
+        let taken = self.take_batch(buffer, ledger, now);
         ledger.store.set_overdraft(false);
         taken
     }
@@ -163,7 +164,12 @@ impl<X: Transport> OwnerLane<X> {
         ledger.store.set_overdraft(self.asks_for_room && !Defect::FullReplicaRefuses.planted());
     }
 
-    fn take_batch(&mut self, ledger: &mut Ledger, now: Nanos) -> Result<usize, LaneEnd> {
+    fn take_batch(
+        &mut self,
+        buffer: &mut RunBuffer,
+        ledger: &mut Ledger,
+        now: Nanos,
+    ) -> Result<usize, LaneEnd> {
         let mut available = self.lane.poll().map_err(LaneEnd::Corrupt)?;
         if available == 0 {
             if self.is_overdue(now) {
@@ -188,42 +194,69 @@ impl<X: Transport> OwnerLane<X> {
         let end = (first + available.min(LANE_BATCH as u64)).min(lap_ends);
         let mut at = first;
         while at < end {
-            if at + LOOK_AHEAD < end {
-                ledger.prefetch(&self.lane.slot(at + LOOK_AHEAD));
+            let run = buffer.read(&self.lane, at..end, &ledger.store);
+            let run_end = at + run.len() as u64;
+            at += self.take_run(at, run, ledger, now)? as u64;
+            if at < run_end {
+                break;
             }
-            let slot = self.lane.slot(at);
-            let step = if self.rows.is_some() {
-                self.take_row(&slot, ledger)
-            } else if slot::is_control(&slot) {
-                self.execute(&slot, ledger, now)?
-            } else {
-                self.append(&slot, ledger)
-            };
-            match step {
-                Step::Done => {}
-                Step::Wait => break,
-                Step::Answer(reason) => {
-                    if self.lane.refuse(at, 1, reason.code()).is_err() {
-                        break;
-                    }
-                }
-                Step::Refuse(reason) => {
-                    if self.lane.refuse(at, 1, reason.code()).is_err() {
-                        // The record is executed again later, from the start.
-                        self.rows = None;
-                        break;
-                    }
-                    ledger.counters.refused += 1;
-                    ledger.counters.refused_by.add(reason.code(), 1);
-                }
-            }
-            at += 1;
         }
         if at > first {
             self.lane.consume(at - first);
             self.finish_batch(at, ledger);
         }
         Ok((at - first) as usize)
+    }
+
+    /// Takes the slots of a run from the index `first` on, until one has to wait. Returns their
+    /// number.
+    fn take_run(
+        &mut self,
+        first: u64,
+        mut run: Run<'_>,
+        ledger: &mut Ledger,
+        now: Nanos,
+    ) -> Result<usize, LaneEnd> {
+        let (len, mut done) = (run.len(), 0);
+        while done < len {
+            let step = if self.rows.is_some() {
+                self.take_row(&run.slots[done], ledger)
+            } else if slot::is_control(&run.slots[done]) {
+                self.execute(&run.slots[done], ledger, now)?
+            } else {
+                let (count, stored) = self
+                    .append(run.part(done..len), ledger)
+                    .unwrap_or_else(|reason| (0, Err(reason)));
+                assert!(count > 0 || stored.is_err(), "a tick is appended or refused");
+                done += count;
+                let Err(reason) = stored else { continue };
+                self.refuse(ledger.partition_of(&run.slots[done]), reason, ledger)
+            };
+            if !self.answer(first + done as u64, step, ledger) {
+                break;
+            }
+            done += 1;
+        }
+        Ok(done)
+    }
+
+    /// Tells the owner what has become of a slot; false if the slot has to wait.
+    fn answer(&mut self, at: u64, step: Step, ledger: &mut Ledger) -> bool {
+        match step {
+            Step::Done => true,
+            Step::Wait => false,
+            Step::Answer(reason) => self.lane.refuse(at, 1, reason.code()).is_ok(),
+            Step::Refuse(reason) => {
+                if self.lane.refuse(at, 1, reason.code()).is_err() {
+                    // The record is executed again later, from the start.
+                    self.rows = None;
+                    return false;
+                }
+                ledger.counters.refused += 1;
+                ledger.counters.refused_by.add(reason.code(), 1);
+                true
+            }
+        }
     }
 
     /// Acknowledges the slots below `end`, or notes what they wait for.
@@ -233,6 +266,11 @@ impl<X: Transport> OwnerLane<X> {
             self.lane.settle(end);
             return self.lane.publish();
         };
+        if asked.sync_apart {
+            let block = journal.want_sync();
+            self.unsynced.pop_back_if(|last| last.1 == block);
+            self.unsynced.push_back((end, block));
+        }
         let (block, is_synced) =
             if asked.sync { (journal.want_sync(), true) } else { (journal.last(), false) };
         // So the queue grows only with the blocks.
@@ -254,10 +292,14 @@ impl<X: Transport> OwnerLane<X> {
             first.block <= if first.is_synced { journal.synced() } else { journal.written() }
         };
         let done = core::iter::from_fn(|| self.unwritten.pop_front_if(is_done)).last();
-        let Some(Unwritten { end, .. }) = done else { return false };
-        self.lane.settle(end);
-        self.lane.publish();
-        true
+        done.iter().for_each(|done| self.lane.settle(done.end));
+        let is_synced = |first: &mut (u64, u64)| first.1 <= journal.synced();
+        match core::iter::from_fn(|| self.unsynced.pop_front_if(is_synced)).last() {
+            Some((end, _)) => self.lane.publish_synced(end),
+            None if done.is_some() => self.lane.publish(),
+            None => {}
+        }
+        done.is_some()
     }
 
     fn is_overdue(&mut self, now: Nanos) -> bool {
@@ -388,7 +430,11 @@ impl<X: Transport> OwnerLane<X> {
                 if is_synced { Step::Done } else { Step::Answer(Refusal::NotReady) }
             }
             // The journal was just switched on, and this node has not begun its own.
-            Control::Sync if ledger.journal.is_none() => Step::Wait,
+            Control::Sync | Control::SyncApart if ledger.journal.is_none() => Step::Wait,
+            Control::SyncApart => {
+                self.asked.sync_apart = true;
+                Step::Done
+            }
             Control::Sync => {
                 self.asked.sync = true;
                 Step::Done
@@ -444,11 +490,11 @@ impl<X: Transport> OwnerLane<X> {
             return self.refuse(partition, reason, ledger);
         }
         ledger.note_owner(partition, &self.from);
-        self.note_bound(partition, Bound { epoch, next });
+        self.note_bound(partition, Binding { epoch, next });
         Step::Done
     }
 
-    fn note_bound(&mut self, partition: PartitionId, bound: Bound) {
+    fn note_bound(&mut self, partition: PartitionId, bound: Binding) {
         let place = partition.0 as usize;
         if self.partitions.len() <= place {
             // The ledger knows the partition, so its number is within bounds.
@@ -482,7 +528,7 @@ impl<X: Transport> OwnerLane<X> {
         match begun {
             Ok(()) => {
                 ledger.note_lap(partition, self.from.number, self.lap, unsettled);
-                self.note_bound(partition, Bound { epoch, next });
+                self.note_bound(partition, Binding { epoch, next });
                 Step::Done
             }
             Err(reason) => self.refuse(partition, reason, ledger),
@@ -490,38 +536,29 @@ impl<X: Transport> OwnerLane<X> {
     }
 
     /// How a partition is bound, if the fence still accepts it.
-    fn binding_of(&self, partition: PartitionId, ledger: &Ledger) -> Result<Bound, Refusal> {
+    fn binding_of(&self, partition: PartitionId, ledger: &Ledger) -> Result<Binding, Refusal> {
         let bound = self.partitions.get(partition.0 as usize).copied();
         let bound = bound.unwrap_or(Err(Refusal::StaleEpoch))?;
-        // The view may have changed since the bind.
-        if !Defect::LateRowsTaken.planted() {
-            fence::check(ledger.epoch(partition), bound.epoch)?;
-        }
-        Ok(bound)
+        bound.check(ledger.epoch(partition)).map(|()| bound)
     }
 
-    fn append(&mut self, slot: &Slot, ledger: &mut Ledger) -> Step {
+    /// Checks the first tick of a run, and appends it with those after it that need no decision.
+    fn append(&mut self, mut run: Run<'_>, ledger: &mut Ledger) -> Result<Appended, Refusal> {
+        let (slot, lane) = (&run.slots[0], self.from.number);
         let partition = ledger.partition_of(slot);
-        let bound = match self.binding_of(partition, ledger) {
-            Ok(bound) => bound,
-            Err(reason) => return self.refuse(partition, reason, ledger),
-        };
-        if ledger.next_of(partition, self.from.number) != Some(bound.next) {
-            return self.refuse(partition, Refusal::OutOfOrder, ledger);
+        let bound = self.binding_of(partition, ledger)?;
+        if ledger.next_of(partition, lane) != Some(bound.next) {
+            return Err(Refusal::OutOfOrder);
         }
-        let (index, low) = slot::producer_of(slot);
-        let Some(producer) = self.producer(index) else {
-            return self.refuse(partition, Refusal::UnknownProducer, ledger);
-        };
-        match ledger.append_replica(slot, partition, producer, low) {
-            Ok(()) => {
-                ledger.note_lap(partition, self.from.number, self.lap, bound.next);
-                let next = bound.next + 1;
-                self.partitions[partition.0 as usize] = Ok(Bound { next, ..bound });
-                Step::Done
-            }
-            Err(reason) => self.refuse(partition, reason, ledger),
+        let producer = self.producer(slot::producer_of(slot).0).ok_or(Refusal::UnknownProducer)?;
+        if ledger.is_incoming(partition) {
+            ledger.hold(slot, partition, producer)?;
+            ledger.note_lap(partition, lane, self.lap, bound.next);
+            self.note_bound(partition, Binding { next: bound.next + 1, ..bound });
+            return Ok((1, Ok(())));
         }
+        (run.places[0].series, run.places[0].partition) = (Some(ledger.find(slot)?.0), partition);
+        Ok(ledger.append_replicated(&mut run, producer, &mut self.partitions, (lane, self.lap)))
     }
 
     /// Takes one of the announced rows. If a row is invalid, the next record of the partition is

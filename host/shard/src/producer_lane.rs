@@ -1,10 +1,12 @@
 //! A lane from a producer: takes batches, checks every tick, and settles what is safe.
 
-use super::ledger::{Bound, Ledger, Taken};
+use super::ledger::{Bound, Ledger};
 use super::replica_lanes::ReplicaLanes;
 use super::role::PartitionRole;
+use super::run::{Run, RunBuffer};
 use super::terms::{LaneEnd, ProducerLaneTerms};
 use std::collections::BTreeSet;
+use std::task::Waker;
 use zepto_core::limits::{FIRST_SEQUENCE_MAX, LANE_BATCH, PRODUCERS_PER_LANE_MAX};
 use zepto_core::settle::Settling;
 use zepto_core::slot::{self, Control, Slot};
@@ -14,15 +16,15 @@ use zepto_core::{Epoch, PartitionId, ProducerId, Refusal};
 use zepto_transport::Transport;
 use zepto_transport::mailbox::LaneReceiver;
 
-/// How many slots ahead the memory for a tick is fetched into the cache.
-const LOOK_AHEAD: u64 = 16;
 /// A batch waits for the journal as for two more lanes, whose positions are numbers of blocks.
 const WRITTEN: u32 = u32::MAX;
 const SYNCED: u32 = u32::MAX - 1;
 
 pub(super) struct ProducerLane<X: Transport> {
     /// Higher than that of every lane that was opened earlier.
-    number: u32,
+    pub number: u32,
+    /// The slots that were taken when the lane was last asked to rest.
+    taken_before: u64,
     lane: LaneReceiver<X>,
     terms: ProducerLaneTerms,
     /// By the lane's index of a producer.
@@ -57,6 +59,7 @@ impl<X: Transport> ProducerLane<X> {
         let (bound, settling) = (Vec::new(), Settling::default());
         Self {
             number,
+            taken_before: 0,
             lane,
             terms,
             bound,
@@ -84,6 +87,13 @@ impl<X: Transport> ProducerLane<X> {
         self.lane.set_parked(parked);
     }
 
+    /// Lets the lane rest if it waits for nothing, and has had no slot since the last call.
+    pub fn rest_if_quiet(&mut self, rouse: impl FnOnce(u32) -> Waker) -> bool {
+        let before = core::mem::replace(&mut self.taken_before, self.lane.consumed());
+        let is_done = self.settling.is_empty() && self.hidden.is_empty() && self.recheck.is_none();
+        before == self.taken_before && is_done && self.lane.rest(|| rouse(self.number))
+    }
+
     /// Whether the lane may have work that nobody wakes the shard for.
     pub fn needs_polling(&self) -> bool {
         self.lane.needs_polling() || self.recheck.is_some()
@@ -103,6 +113,7 @@ impl<X: Transport> ProducerLane<X> {
     /// Takes at most one batch.
     pub fn drain<T: Transport>(
         &mut self,
+        buffer: &mut RunBuffer,
         ledger: &mut Ledger,
         replica_lanes: &mut ReplicaLanes<T>,
         now: Nanos,
@@ -134,13 +145,13 @@ impl<X: Transport> ProducerLane<X> {
         let end = first + available.min(LANE_BATCH as u64);
         let mut at = first;
         while at < end {
-            if at + LOOK_AHEAD < end {
-                ledger.prefetch(&self.lane.slot(at + LOOK_AHEAD));
-            }
-            let slot = self.lane.slot(at);
-            match self.step(at, &slot, ledger, replica_lanes, now)? {
-                Step::Done => at += 1,
-                Step::Wait => break,
+            // A slot that waits is read again in every round.
+            let ahead = if replica_lanes.has_room_for_all(1) { end } else { at + 1 };
+            let run = buffer.read(&self.lane, at..ahead, &ledger.store);
+            let run_end = at + run.len() as u64;
+            at += self.take_run(at, run, ledger, replica_lanes, now)? as u64;
+            if at < run_end {
+                break;
             }
         }
         if at > first {
@@ -150,63 +161,88 @@ impl<X: Transport> ProducerLane<X> {
         Ok((at - first) as usize)
     }
 
-    #[inline]
-    fn step<T: Transport>(
+    /// Takes the slots of a run from the index `first` on, until one has to wait. Returns their
+    /// number.
+    fn take_run<T: Transport>(
         &mut self,
-        at: u64,
-        slot: &Slot,
+        first: u64,
+        mut run: Run<'_>,
         ledger: &mut Ledger,
         replica_lanes: &mut ReplicaLanes<T>,
         now: Nanos,
-    ) -> Result<Step, LaneEnd> {
-        if slot::is_control(slot) {
-            return self.execute(slot, ledger, now);
+    ) -> Result<usize, LaneEnd> {
+        let (len, mut done) = (run.len(), 0);
+        let has_room = !ledger.disk_refuses() && replica_lanes.has_room_for_all(len);
+        while done < len {
+            let mut refused = None;
+            if has_room && let Some(bound) = self.producer_of(&run.slots[done]) {
+                let admits =
+                    |partition, is_open| is_open && replica_lanes.route(partition).is_plain();
+                let (count, stored) = ledger.append_owned(&mut run.part(done..len), bound, admits);
+                replica_lanes.send(&run.part(done..done + count), bound.index, ledger);
+                done += count;
+                if count > 0 && stored.is_ok() {
+                    continue;
+                }
+                refused = stored.err();
+            }
+            let at = first + done as u64;
+            let decided = match refused {
+                Some(reason) => Err(reason),
+                None if slot::is_control(&run.slots[done]) => {
+                    Ok(self.execute(&run.slots[done], ledger, now)?)
+                }
+                None => self.decide(at, run.part(done..done + 1), ledger, replica_lanes),
+            };
+            match decided.unwrap_or_else(|reason| self.refuse(at, reason, ledger)) {
+                Step::Done => done += 1,
+                Step::Wait => break,
+            }
         }
-        let found = match ledger.find(slot) {
+        Ok(done)
+    }
+
+    fn producer_of(&self, tick: &Slot) -> Option<Bound> {
+        *self.bound.get(slot::producer_of(tick).0 as usize)?
+    }
+
+    /// Decides about a run of one tick, and appends it if it is new.
+    fn decide<T: Transport>(
+        &mut self,
+        at: u64,
+        mut tick: Run<'_>,
+        ledger: &mut Ledger,
+        replica_lanes: &mut ReplicaLanes<T>,
+    ) -> Result<Step, Refusal> {
+        let (slot, place) = (&tick.slots[0], &mut tick.places[0]);
+        (place.series, place.partition) = match ledger.find(slot) {
             // The tick may be stored all the same, and its series evicted.
-            Err(Refusal::Overloaded) => Ok((None, ledger.partition_of(slot))),
-            found => found.map(|(series, partition)| (Some(series), partition)),
+            Err(Refusal::Overloaded) => (None, ledger.partition_of(slot)),
+            found => found.map(|(series, partition)| (Some(series), partition))?,
         };
-        let taken = match found {
-            Ok((series, partition)) => {
-                let has_replicas = ledger.role(partition) == PartitionRole::Owner;
-                let index = slot::producer_of(slot).0 as usize;
-                let producer = self.bound.get(index).copied().flatten();
-                let lacks_room = ledger.is_full()
-                    || has_replicas && replica_lanes.lacks_room(partition, self.terms.memory_only);
-                if lacks_room && ledger.needs_room(slot, partition, producer) {
-                    return Ok(self.refuse_for_memory(at, partition, ledger, replica_lanes));
-                }
-                let admitted = match has_replicas {
-                    true => replica_lanes.admits(partition, self.terms.memory_only),
-                    false => Ok(()),
-                };
-                if has_replicas
-                    && admitted.is_ok()
-                    && !replica_lanes.has_room(partition, self.terms.is_synced)
-                {
-                    return Ok(Step::Wait);
-                }
-                admitted.and_then(|()| ledger.take(slot, series, partition, producer))
+        let (partition, producer) = (place.partition, self.producer_of(slot));
+        let has_replicas = ledger.role(partition) == PartitionRole::Owner;
+        let lacks_room = ledger.is_full()
+            || has_replicas && replica_lanes.lacks_room(partition, self.terms.memory_only);
+        if lacks_room && ledger.needs_room(slot, partition, producer) {
+            return Ok(self.refuse_for_memory(at, partition, ledger, replica_lanes));
+        }
+        if has_replicas {
+            replica_lanes.admits(partition, self.terms.memory_only)?;
+            if !replica_lanes.has_room(partition, self.terms.is_synced) {
+                return Ok(Step::Wait);
             }
-            Err(reason) => Err(reason),
+        }
+        let Some(bound) = ledger.check(slot, partition, producer)? else {
+            ledger.counters.duplicates += 1;
+            confirm_stored(partition, ledger, replica_lanes);
+            return Ok(Step::Done);
         };
-        Ok(match taken {
-            Ok(Taken::Stored) => Step::Done,
-            Ok(Taken::ToReplicate(partition, sequence)) => {
-                // Only ticks of bound producers are stored.
-                if let Some(Some(bound)) = self.bound.get(slot::producer_of(slot).0 as usize) {
-                    replica_lanes.send(partition, sequence, slot, bound.index, ledger);
-                }
-                Step::Done
-            }
-            Ok(Taken::Duplicate(partition)) => {
-                ledger.counters.duplicates += 1;
-                confirm_stored(partition, ledger, replica_lanes);
-                Step::Done
-            }
-            Err(reason) => self.refuse(at, reason, ledger),
-        })
+        if let (0, stored) = ledger.append_owned(&mut tick, bound, |_, _| true) {
+            return stored.and(Err(Refusal::Overloaded));
+        }
+        replica_lanes.send(&tick, bound.index, ledger);
+        Ok(Step::Done)
     }
 
     /// Adds a batch without slots for the hidden partitions that could take a tick now. Returns

@@ -3,6 +3,7 @@
 //! This queue only saves time. It may lose any tick, for a subscriber that misses one gets it from
 //! the store.
 
+use crate::run::{Place, Run};
 use std::collections::VecDeque;
 use zepto_core::PartitionId;
 use zepto_core::limits::LANE_SLOTS;
@@ -39,11 +40,15 @@ impl Recent {
         }
     }
 
-    /// Notes a tick that was appended with this sequence.
-    #[inline(always)]
-    pub fn push(&mut self, partition: PartitionId, sequence: u64, slot: &Slot) {
-        if self.watches.get(partition.0 as usize).is_some_and(|watch| *watch != Watch::Nobody) {
-            self.push_watched(partition, sequence, *slot);
+    /// Notes ticks that were appended.
+    pub fn push(&mut self, run: &Run<'_>) {
+        if self.watches.is_empty() {
+            return;
+        }
+        for (slot, &Place { partition, sequence, .. }) in run.slots.iter().zip(&*run.places) {
+            if self.watches.get(partition.0 as usize).is_some_and(|watch| *watch != Watch::Nobody) {
+                self.push_watched(partition, sequence, *slot);
+            }
         }
     }
 

@@ -133,6 +133,11 @@ impl<T: Transport> ReplicaLane<T> {
         self.room() > SLOTS_PER_TICK
     }
 
+    /// Both, for several ticks.
+    pub fn has_room_for(&self, ticks: u64) -> bool {
+        self.room() > ticks * SLOTS_PER_TICK && self.unsent_watermarks.is_empty()
+    }
+
     /// Whether there is room for one record.
     pub fn has_slot(&self) -> bool {
         self.room() > 0 && self.unsent_watermarks.is_empty()
@@ -179,6 +184,11 @@ impl<T: Transport> ReplicaLane<T> {
     /// The position up to which the replica has taken or refused the slots.
     pub fn consumed(&self) -> u64 {
         self.consumed
+    }
+
+    /// The position up to which it has synced the acknowledged slots, as far as it was asked to.
+    pub fn synced(&self) -> u64 {
+        self.sender.synced().min(self.acknowledged)
     }
 
     /// Index of the next slot.
@@ -240,12 +250,16 @@ impl<T: Transport> ReplicaLane<T> {
     }
 
     /// Introduces a producer under the shard's index, unless the lane knows it.
-    #[inline]
+    #[inline(always)]
     pub fn introduce(&mut self, index: u32, producer: ProducerId) {
-        let place = index as usize;
-        if self.producers.get(place) == Some(&producer) {
-            return;
+        if self.producers.get(index as usize) != Some(&producer) {
+            self.bind_producer(index, producer);
         }
+    }
+
+    #[cold]
+    fn bind_producer(&mut self, index: u32, producer: ProducerId) {
+        let place = index as usize;
         if self.producers.len() <= place {
             self.producers.resize(place + 1, NO_PRODUCER);
         }
@@ -295,17 +309,21 @@ impl<T: Transport> ReplicaLane<T> {
 
     /// Publishes the slots of the batch, if it waits for this lane; returns the position that must
     /// be acknowledged.
-    pub fn finish_batch(&mut self, is_synced: bool) -> Option<u64> {
+    pub fn finish_batch(&mut self, sync: Option<&Control>) -> Option<u64> {
         if !core::mem::take(&mut self.in_batch) {
             return None;
         }
         let before = self.sender.tail();
-        if is_synced {
-            self.push(&Control::Sync.slot());
-        }
+        sync.iter().for_each(|sync| self.push(&sync.slot()));
+        // No sync is reported for a question behind that record.
+        let synced = (sync == Some(&Control::SyncApart)).then(|| self.head());
         self.ask_behind_ticks();
         self.publish();
-        Some(if Defect::AckByEarlierBatch.planted() { before } else { self.sender.head() })
+        Some(if Defect::AckByEarlierBatch.planted() {
+            before
+        } else {
+            synced.unwrap_or(self.head())
+        })
     }
 
     pub fn publish(&mut self) {

@@ -21,13 +21,14 @@ use super::ledger::Ledger;
 use super::pace::Pace;
 use super::replica_lane::{Refused, ReplicaLane};
 use super::route::{Route, Targets, is_filling};
+use crate::run::{Place, Run};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use zepto_core::balance::is_optional;
 use zepto_core::copying::{CopyProgress, CopyStage};
 use zepto_core::defect::Defect;
 use zepto_core::fetch::{Fetch, NoPage};
-use zepto_core::slot::{self, Slot};
+use zepto_core::slot::Control;
 use zepto_core::time::Nanos;
 use zepto_core::topology::jobs::Obstacle;
 use zepto_core::topology::{AssignmentChange, ChangeKind};
@@ -35,6 +36,9 @@ use zepto_core::view::{Destination, View};
 use zepto_core::{Epoch, Incarnation, NodeId, PartitionId, Refusal};
 use zepto_transport::Transport;
 use zepto_transport::mailbox::Opened;
+
+/// With this bit, the number of a lane stands for the slots that its replica has synced.
+const SYNCED: u32 = 1 << 31;
 
 pub(super) struct ReplicaLanes<T: Transport> {
     pub(super) lanes: Vec<ReplicaLane<T>>,
@@ -58,6 +62,8 @@ pub(super) struct ReplicaLanes<T: Transport> {
     pub(super) asks_for_room: bool,
     /// See [`Allowance::pages`].
     pub(super) pages: Option<PageSize>,
+    /// The record that asks a replica for a sync.
+    pub(super) sync: Control,
     next_number: u32,
     /// Declared number of copies.
     copies: usize,
@@ -79,6 +85,7 @@ impl<T: Transport> ReplicaLanes<T> {
             uncommitted: BTreeSet::new(),
             asks_for_room: false,
             pages: None,
+            sync: Control::Sync,
             next_number: 0,
             copies: 1,
             changed: false,
@@ -352,35 +359,37 @@ impl<T: Transport> ReplicaLanes<T> {
         lanes.all(|lane| {
             let lane = &self.lanes[usize::from(*lane)];
             lane.has_room()
-                && lane.backfill.has_room()
+                && lane.backfill.has_room_for(1)
                 && !lane.memory.is_unknown()
                 && (!is_synced || lane.has_room_to_sync())
         })
     }
 
-    /// Writes an appended tick to the lanes of all copies. The caller has checked the room.
-    #[inline]
-    pub fn send(
-        &mut self,
-        partition: PartitionId,
-        sequence: u64,
-        tick: &Slot,
-        producer: u32,
-        ledger: &mut Ledger,
-    ) {
-        let route = *self.route(partition);
-        let id = ledger.producers.get_mut(producer).map(|sequences| sequences.producer());
-        let epoch = ledger.epoch(partition);
-        let mut tick = *tick;
-        tick[0] = slot::producer_word(producer, slot::producer_of(&tick).1);
-        for lane in route.lanes() {
-            let lane = &mut self.lanes[usize::from(*lane)];
-            lane.bind(partition, epoch, sequence, ledger);
-            if let Some(id) = id {
+    /// Whether every lane has room for so many ticks, of whichever partitions.
+    pub fn has_room_for_all(&self, ticks: usize) -> bool {
+        self.lanes.iter().all(|lane| {
+            lane.has_room_for(ticks as u64)
+                && lane.backfill.has_room_for(ticks)
+                && !lane.memory.is_unknown()
+        })
+    }
+
+    /// Writes appended ticks of one producer to the lanes of all copies. The caller has checked the
+    /// room.
+    #[inline(never)]
+    pub fn send(&mut self, run: &Run<'_>, producer: u32, ledger: &mut Ledger) {
+        let Some(id) = ledger.producers.get_mut(producer).map(|sequences| sequences.producer())
+        else {
+            return;
+        };
+        for (tick, &Place { partition, sequence, .. }) in run.slots.iter().zip(&*run.places) {
+            for lane in self.routes[partition.0 as usize].lanes() {
+                let lane = &mut self.lanes[usize::from(*lane)];
+                lane.bind(partition, ledger.epoch(partition), sequence, ledger);
                 lane.introduce(producer, id);
+                lane.send(tick);
+                lane.backfill.note_tick(partition);
             }
-            lane.send(&tick);
-            lane.backfill.note_tick(partition);
         }
     }
 
@@ -425,8 +434,10 @@ impl<T: Transport> ReplicaLanes<T> {
     /// Publishes the slots of a batch, lane by lane; yields the (lane, position) pairs that it
     /// waits for.
     pub fn finish_batch(&mut self, is_synced: bool) -> impl Iterator<Item = (u32, u64)> + '_ {
+        let sync = is_synced.then_some(&self.sync);
+        let bit = if sync == Some(&Control::SyncApart) { SYNCED } else { 0 };
         let lanes = self.lanes.iter_mut();
-        lanes.filter_map(move |lane| Some((lane.number, lane.finish_batch(is_synced)?)))
+        lanes.filter_map(move |lane| Some((lane.number | bit, lane.finish_batch(sync)?)))
     }
 
     /// Whether all replicas of a partition that are in sync, or may be by now, have a lane and have
@@ -617,8 +628,11 @@ impl<T: Transport> ReplicaLanes<T> {
 
     /// The position that a replica has acknowledged; a lane that is gone has nothing to confirm.
     pub fn acknowledged(&self, number: u32) -> u64 {
-        let lane = self.lanes.iter().find(|lane| lane.number == number);
-        lane.map_or(u64::MAX, ReplicaLane::acknowledged)
+        let lane = self.lanes.iter().find(|lane| lane.number == number & !SYNCED);
+        lane.map_or(
+            u64::MAX,
+            if number & SYNCED == 0 { ReplicaLane::acknowledged } else { ReplicaLane::synced },
+        )
     }
 
     /// The same for slots that the replica has taken, whatever its disk does.

@@ -43,6 +43,12 @@ impl Route {
         &self.lanes[..usize::from(self.len)]
     }
 
+    /// Whether it takes the ticks of any producer, if its lanes have room.
+    #[inline]
+    pub fn is_plain(&self) -> bool {
+        self.has_enough_copies && !self.has_full_replica && !self.waits_for_room
+    }
+
     /// The lanes to in-sync replicas.
     pub fn in_sync_lanes(&self) -> &[u16] {
         &self.lanes[..usize::from(self.in_sync)]

@@ -7,7 +7,7 @@
 use zepto_core::room::ceiling;
 
 use crate::lifecycle::SLOT_BYTES;
-use crate::series::SERIES_BYTES;
+use crate::series::{SERIES_BYTES, WIDE_BYTES};
 use crate::{Store, StoreError};
 
 /// Time after the last copied row from which new ticks repay the credit. A node that is restarted
@@ -37,7 +37,9 @@ impl Store {
     /// The bytes that count for retention: segments and series, but not what only readers hold.
     #[inline]
     pub(crate) fn held(&self) -> u64 {
-        self.expiry.bytes + (self.cursors.len() - self.free.len()) as u64 * OVERHEAD_BYTES
+        self.expiry.bytes
+            + (self.cursors.len() - self.free.len()) as u64 * OVERHEAD_BYTES
+            + (self.wide * WIDE_BYTES) as u64
     }
 
     /// The most bytes that can be held with room left for new ticks.

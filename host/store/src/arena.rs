@@ -55,6 +55,14 @@ impl Block {
         BLOCK_BYTES_MIN << order_of(bytes)
     }
 
+    /// The block that had this start and size.
+    ///
+    /// # Safety
+    /// It must have been dropped without being returned, and not been made again since.
+    pub(crate) unsafe fn at(start: NonNull<u8>, bytes: usize) -> Self {
+        Self { start, order: order_of(bytes) as u8 }
+    }
+
     pub(crate) fn start(&self) -> NonNull<u8> {
         self.start
     }
@@ -170,11 +178,47 @@ impl Arena {
         }
         let Some(region) = free.new_region() else { return false };
         drop(free);
+        self.touch(region);
+        true
+    }
+
+    /// Writes to each page of a region that was never used, and adds it to the free blocks.
+    fn touch(&self, region: usize) {
         for page in (region..region + REGION_BYTES).step_by(PAGE_BYTES) {
             // SAFETY: the region is mapped, and no other thread has it before it is a free block.
             unsafe { ptr::with_exposed_provenance_mut::<u8>(page).write_volatile(0) };
         }
         self.free.locked().blocks[ORDERS - 1].insert(region);
+    }
+
+    /// An arena with so many bytes ready. `None` if the system refuses them.
+    pub(crate) fn prefaulted(bytes: u64) -> Option<Self> {
+        let arena = Self::default();
+        for _ in 0..bytes / REGION_BYTES as u64 {
+            let region = arena.free.locked().new_region()?;
+            arena.touch(region);
+        }
+        Some(arena)
+    }
+
+    /// Takes over the ready regions of another arena.
+    pub(crate) fn adopt(&self, other: &Self) {
+        let (mut free, ready) = (self.free.locked(), &mut other.free.locked().blocks[ORDERS - 1]);
+        free.regions += ready.len();
+        free.blocks[ORDERS - 1].append(ready);
+    }
+
+    /// Returns a ready region to the system, if the free blocks exceed `room` bytes by that much.
+    pub(crate) fn release_region(&self, room: u64) -> bool {
+        let mut free = self.free.locked();
+        if (free.bytes() as u64).saturating_sub(room) < REGION_BYTES as u64 {
+            return false;
+        }
+        let Some(region) = free.blocks[ORDERS - 1].pop_last() else { return false };
+        free.regions -= 1;
+        drop(free);
+        // SAFETY: the region was free, and is in no list any more.
+        unsafe { unmap(region..region + REGION_BYTES) };
         true
     }
 

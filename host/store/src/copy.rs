@@ -4,6 +4,7 @@
 //! Rows are copied series by series, as they are stored. Every row keeps the sequence that its
 //! partition gave it, so readers see no difference between appended and copied rows.
 
+use crate::series::WIDE_BYTES;
 use core::ops::Range;
 use std::sync::Arc;
 
@@ -133,18 +134,15 @@ impl Store {
 
     fn add_row(&mut self, tick: &Tick) -> Result<(), StoreError> {
         let index = self.create_series(tick.table, tick.symbol)?.0 as usize;
-        if self.cursors[index].staged as usize == STAGED_ROWS {
-            self.make_room(index)?;
-        }
+        self.ensure_free_slot(index)?;
         let cursor = &mut self.cursors[index];
-        let Some(series) = &cursor.series else { return Err(StoreError::NotOpen) };
+        let Some(series) = cursor.series() else { return Err(StoreError::NotOpen) };
         if tick.sequence < series.end(cursor.staged) || tick.sequence > FIRST_SEQUENCE_MAX {
             return Err(StoreError::OutOfBounds);
         }
-        series.staging.put(cursor.staged as usize, &pack(tick, tick.sequence));
-        cursor.staged += 1;
+        cursor.put(|| pack(tick, tick.sequence));
         self.appended += 1;
-        if cursor.staged as usize == STAGED_ROWS {
+        if cursor.is_full() {
             self.move_soon(index as u32);
         }
         Ok(())
@@ -193,6 +191,9 @@ impl Store {
             let index = self.backfill_series(table, symbol)?.0 as usize;
             // Staged rows may have to move into columns too.
             let staged = self.cursors[index].staged as usize;
+            if staged + rows > 1 && !self.cursors[index].is_wide() {
+                bytes += WIDE_BYTES;
+            }
             if staged + rows > STAGED_ROWS {
                 bytes += self.tails[index].bytes_for(staged + rows, self.segment_limit());
             }

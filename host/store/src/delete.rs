@@ -4,6 +4,7 @@
 //! shares all segments that lose nothing. Only those at the edges are copied, and a reader of the
 //! old series finishes with the old rows.
 
+use crate::cursor::Cursor;
 use core::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 
@@ -16,7 +17,7 @@ use crate::query::KindSet;
 use crate::row::pack;
 use crate::segment::{Segment, SegmentWriter};
 use crate::series::Series;
-use crate::staging::Staging;
+use crate::staging::StagedRows;
 use crate::store::Next;
 use crate::tail::Tail;
 use crate::{Mask, Store, StoreError};
@@ -221,7 +222,7 @@ impl Store {
 
         let keeps_writer = segments.last().is_some_and(|(segment, left)| *left == segment.len());
         segments.retain(|(_, left)| *left > 0);
-        let series = Series::create(&self.shared.budget, (old.table, old.symbol), old.index, 1)?;
+        let series = old.successor(staged.iter().copied())?;
         let limit = if is_cut { doomed.sequences.start } else { u64::MAX };
         series.note_expired(old.expired_below().min(limit));
         let mut tail = Tail::default();
@@ -235,9 +236,7 @@ impl Store {
             series.push_segment(segment);
             tail.writer = copy.filter(|_| is_last);
         }
-        for (slot, tick) in staged.iter().enumerate() {
-            series.staging.put(slot, &pack(tick, tick.sequence));
-        }
+
         let removed = self.tails[index].rows - tail.rows + gone.len() as u64;
         let staged = staged.len() as u32;
         Ok(Some(Replacement { series, tail, keeps_writer, staged, removed, from }))
@@ -264,11 +263,11 @@ impl Store {
         let rows_max = ticks.len().next_power_of_two().max(SEGMENT_ROWS_MIN);
         let mut writer =
             SegmentWriter::create(&self.shared.budget, number, rows_max, ticks[0].sequence)?;
-        let staging = Staging::new(1);
+        let mut staging = StagedRows::default();
         for chunk in ticks.chunks(STAGED_ROWS) {
             let from = STAGED_ROWS - chunk.len();
             for (slot, tick) in (from..).zip(chunk) {
-                staging.put(slot, &pack(tick, tick.sequence));
+                staging[slot] = pack(tick, tick.sequence);
             }
             let pushed = writer.push(&staging, from)?;
             debug_assert_eq!(pushed.count, chunk.len(), "the rows fit one segment");
@@ -290,6 +289,6 @@ impl Store {
         self.expiry.adopt(index, &mut tail);
         self.tails[index] = tail;
         let cursor = &mut self.cursors[index];
-        (cursor.series, cursor.staged) = (Some(series), staged);
+        *cursor = Cursor::new(Some(series), cursor.partition, staged);
     }
 }

@@ -9,7 +9,6 @@ use zepto_core::defect::Defect;
 
 use crate::cold::Cold;
 use crate::delete::Replacement;
-use crate::row::pack;
 use crate::segment::SegmentWriter;
 use crate::series::Series;
 use crate::tail::Tail;
@@ -68,18 +67,16 @@ impl Store {
     /// A series with the rows of another one from a sequence on.
     fn above(&self, old: &Series, border: u64) -> Result<Replacement, StoreError> {
         let (before, view) = (&self.tails[old.index as usize], old.view(u64::MAX));
-        let series = Series::create(&self.shared.budget, (old.table, old.symbol), old.index, 1)?;
+        let (gone, staged) =
+            view.staged().split_at(view.staged().partition_point(|it| it.sequence < border));
+        let series = old.successor(staged)?;
         series.note_expired(if Defect::EvictedIsExpired.planted() {
             border
         } else {
             old.expired_below()
         });
-        let (gone, staged) =
-            view.staged().split_at(view.staged().partition_point(|it| it.sequence < border));
+
         series.staging.moved(gone.last().map_or(old.staging.end(), |last| last.sequence + 1));
-        for (slot, tick) in staged.iter().enumerate() {
-            series.staging.put(slot, &pack(tick, tick.sequence));
-        }
 
         let (mut tail, mut keeps_writer) = (Tail::default(), false);
         if let Some(all) = old.directory()

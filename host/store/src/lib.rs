@@ -14,7 +14,7 @@
 //! A store with history evicts ticks that are saved, and its readers find them in [`cold`].
 //!
 //! Architecture invariant: the crate knows no node, no network and no clock. Only `segment`,
-//! `arena`, `allocator` and `vectors` contain `unsafe` code.
+//! `staging`, `cursor`, `arena`, `allocator` and `vectors` contain `unsafe` code.
 #![deny(unsafe_code)]
 
 mod age;
@@ -30,6 +30,8 @@ pub mod cold;
 mod config;
 mod copy;
 mod counters;
+#[expect(unsafe_code, reason = "it points to the staged rows of its series")]
+mod cursor;
 mod delete;
 mod directory;
 mod error;
@@ -65,6 +67,7 @@ mod series;
 mod shared;
 mod since;
 mod splice;
+#[expect(unsafe_code, reason = "its slots are a block of the arena")]
 mod staging;
 mod store;
 pub mod subscription;
@@ -85,7 +88,7 @@ pub use image::{ColdImage, Left, PartitionImage, SequencedColumns, SeriesImage, 
 pub use lifecycle::ClosedPartition;
 pub use load::{Load, SAVED_TICK_BYTES};
 pub use mask::Mask;
-pub use prepare::Preparer;
+pub use prepare::{Prefaulted, Preparer};
 pub use reader::StoreReader;
 pub use store::{SeriesIndex, Store, open};
 pub use vectors::with_new_instructions;

@@ -1,15 +1,16 @@
 //! Opens and closes partitions when the placement changes, creates series for new symbols, and
 //! removes empty ones.
 
+use crate::cursor::Cursor;
 use std::sync::Arc;
 
 use zepto_abi::{Epoch, PartitionId};
 use zepto_core::hash::partition_of;
-use zepto_core::limits::{FIRST_SEQUENCE_MAX, STAGED_ROWS, SYMBOLS_MAX, TABLES_MAX};
+use zepto_core::limits::{FIRST_SEQUENCE_MAX, SYMBOLS_MAX, TABLES_MAX};
 
 use crate::partition::Partition;
 use crate::series::Series;
-use crate::store::{Cursor, Local, Next, SeriesIndex};
+use crate::store::{Local, Next, SeriesIndex};
 use crate::tail::Tail;
 use crate::{Store, StoreError};
 
@@ -70,6 +71,7 @@ impl Store {
         if self.next[id.0 as usize].is_touched() {
             self.touched.retain(|touched| *touched != id.0);
         }
+        self.next[id.0 as usize] = Next::default();
         let all_series = partition.all_series();
         let mut closed = Vec::with_capacity(all_series.len());
         let mut rows = 0;
@@ -92,10 +94,9 @@ impl Store {
         let index = series.index as usize;
         let mut tail = self.tails[index].clear();
         self.expiry.forget(index, &mut tail);
-        // The slots count as full, so that an append with a stale index leaves the hot path and is
-        // refused.
         let cursor = &mut self.cursors[index];
-        *cursor = Cursor { series: None, staged: STAGED_ROWS as u32, ..*cursor };
+        self.wide -= usize::from(cursor.is_wide());
+        *cursor = Cursor::new(None, cursor.partition, 0);
         self.tables[usize::from(series.table)].remove(series.symbol, &self.shared.budget);
         self.free.push(series.index);
         tail
@@ -180,9 +181,9 @@ impl Store {
     }
 
     /// The sequence that a partition's next tick will get; `None` if it is not open.
+    #[inline]
     pub fn next_sequence(&self, id: PartitionId) -> Option<u64> {
-        self.open_partition_at(id)?;
-        Some(self.next[id.0 as usize].sequence())
+        Some(self.next.get(id.0 as usize)?.sequence()).filter(|next| *next > 0)
     }
 
     /// The first sequence of a partition that readers do not see yet; `None` if it is not open.
@@ -220,7 +221,7 @@ impl Store {
         let series = Series::create(budget, (table, symbol), index, next_sequence)?;
         partition.insert(series.clone(), local.series as usize)?;
         local.series += 1;
-        let cursor = Cursor { series: Some(series), partition: id.0, staged: 0 };
+        let cursor = Cursor::new(Some(series), id.0, 0);
         if self.free.pop().is_some() {
             self.cursors[index as usize] = cursor;
         } else {
@@ -239,7 +240,7 @@ impl Store {
         if !self.free.is_empty() || len < self.cursors.capacity() {
             return Ok(());
         }
-        let more = len.max(SLOTS_MIN);
+        let more = (len / 8).max(SLOTS_MIN);
         self.shared.budget.take(more * SLOT_BYTES)?;
         self.cursors.reserve_exact(more);
         self.tails.reserve_exact(more);

@@ -2,7 +2,7 @@
 
 use crate::lifecycle::SLOT_BYTES;
 use crate::partition::Partition;
-use crate::series::SERIES_BYTES;
+
 use crate::since;
 
 /// About the bytes in a checkpoint of a tick that is in none yet.
@@ -28,7 +28,7 @@ pub(crate) fn load(partition: &Partition, watermark: u64, from: u64, symbols: us
     for series in list.iter() {
         let view = series.view(watermark);
         load.ticks += view.staged().len() as u64;
-        load.bytes += (SERIES_BYTES + SLOT_BYTES) as u64;
+        load.bytes += (series.bytes() + SLOT_BYTES) as u64;
         for rows in view.segments(0, u64::MAX) {
             load.ticks += rows.len() as u64;
             load.bytes += rows.segment().map_or(0, |segment| segment.bytes() as u64);

@@ -152,7 +152,7 @@ impl Store {
     /// The true place of a series; `None` if it has no rows.
     fn place_of(&self, index: usize) -> Option<Place> {
         let cursor = &self.cursors[index];
-        let series = cursor.series.as_ref()?;
+        let series = cursor.series()?;
         let right_ns = self.expiry.now_ns.saturating_add(WRONG_AFTER_NS);
         let judge = |time_ns: u64| (time_ns <= right_ns, time_ns);
         let newest = |segment: &Segment| match segment.time_bounds() {

@@ -19,7 +19,7 @@ impl Store {
         let mut left = usize::MAX;
         let mut rows = self.drop_full(index, &mut left, |it| it.end_sequence() <= ticks.below).rows;
         let cursor = &self.cursors[index];
-        if cursor.series.as_ref().is_some_and(|it| it.end(cursor.staged) <= ticks.below) {
+        if cursor.series().is_some_and(|it| it.end(cursor.staged) <= ticks.below) {
             rows += self.drop_rest(index);
         }
         self.shared.counters.closed.add(rows);

@@ -201,7 +201,7 @@ impl Store {
         let mut dropped = Dropped::default();
         let cursor = &self.cursors[index];
         let tail = &mut self.tails[index];
-        let (Some(series), Some(writer)) = (&cursor.series, &tail.writer) else { return dropped };
+        let (Some(series), Some(writer)) = (cursor.series(), &tail.writer) else { return dropped };
         let Some(directory) = series.directory() else { return dropped };
         let watermark = self.shared.watermark(PartitionId(cursor.partition));
         let filling = writer.segment().number;
@@ -237,7 +237,7 @@ impl Store {
     /// staged rows are left.
     pub(crate) fn drop_rest(&mut self, index: usize) -> u64 {
         let (cursor, tail) = (&self.cursors[index], &self.tails[index]);
-        let Some(series) = &cursor.series else { return 0 };
+        let Some(series) = cursor.series() else { return 0 };
         if tail.writer.as_ref().is_some_and(|writer| tail.rows != writer.segment().len() as u64) {
             return 0;
         }
@@ -256,7 +256,7 @@ impl Store {
     pub(crate) fn drop_all(&mut self, index: usize) -> u64 {
         let rows = self.tails[index].rows + u64::from(self.unmoved(index));
         let cursor = &mut self.cursors[index];
-        let Some(series) = cursor.series.as_ref().filter(|_| rows > 0) else { return 0 };
+        let Some(series) = cursor.series().filter(|_| rows > 0) else { return 0 };
         let end = series.end(cursor.staged);
         series.note_expired(end);
         series.drop_all(end);
@@ -271,7 +271,7 @@ impl Store {
     /// Notes that a series has no rows below a sequence any more.
     pub(crate) fn note_dropped(&mut self, index: usize, below: u64) {
         let cursor = &self.cursors[index];
-        cursor.series.iter().for_each(|series| series.note_expired(below));
+        cursor.series().iter().for_each(|series| series.note_expired(below));
         let local = &mut self.partitions[cursor.partition as usize];
         local.kept_from = local.kept_from.max(below);
     }

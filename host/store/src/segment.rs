@@ -26,9 +26,9 @@ use crate::StoreError;
 use crate::arena::Block;
 use crate::budget::Budget;
 use crate::query::Summary;
-use crate::row::{KIND_FLAGS, PRICE, RECEIVE_TIME, SEQUENCE, SIZE, TIME, USER, is_long};
+use crate::row::{KIND_FLAGS, LONG_BITS, PRICE, RECEIVE_TIME, SEQUENCE, SIZE, TIME, USER, is_long};
 use crate::rows::{Origin, Rows};
-use crate::staging::Staging;
+use crate::staging::{Row, StagedRows};
 
 /// A column of the shared block. The number is the size of the earlier columns per row.
 struct Column<T>(usize, PhantomData<T>);
@@ -192,7 +192,7 @@ impl SegmentWriter {
     /// Adds as many of the staged rows `from..` as fit, in order, and returns a summary of them. On
     /// `Full` (no memory for a new column) it adds none.
     #[inline(always)]
-    pub(crate) fn push(&mut self, staging: &Staging, from: usize) -> Result<Pushed, StoreError> {
+    pub(crate) fn push(&mut self, staging: &StagedRows, from: usize) -> Result<Pushed, StoreError> {
         let count = self.fitting(staging, from);
         match count {
             0 => Ok(Pushed::default()),
@@ -204,10 +204,10 @@ impl SegmentWriter {
 
     /// Number of the rows that fit and have a sequence within the range of an offset.
     #[inline(always)]
-    fn fitting(&self, staging: &Staging, from: usize) -> usize {
+    fn fitting(&self, staging: &StagedRows, from: usize) -> usize {
         let room = (self.rows_max - self.len) as usize;
         let mut count = room.min(STAGED_ROWS - from);
-        let far = |row| staging.word(row, SEQUENCE) - self.first_sequence > u64::from(u32::MAX);
+        let far = |row: usize| staging[row][SEQUENCE] - self.first_sequence > u64::from(u32::MAX);
         while count > 0 && far(from + count - 1) {
             count -= 1;
         }
@@ -218,7 +218,7 @@ impl SegmentWriter {
     #[inline(always)]
     fn push_rows<const ALL: bool>(
         &mut self,
-        staging: &Staging,
+        staging: &StagedRows,
         rows: Range<usize>,
     ) -> Result<Pushed, StoreError> {
         let pushed = Pushed::of(staging, rows.clone());
@@ -226,11 +226,11 @@ impl SegmentWriter {
             self.ensure_columns(staging, rows.clone())?;
         }
         let first_sequence = self.first_sequence;
-        let word = |word: usize| move |row| staging.word(row, word);
-        let price = |row| staging.word(row, PRICE) as i64;
-        let offset = |row| (staging.word(row, SEQUENCE) - first_sequence) as u32;
-        let kind = |row| staging.word(row, KIND_FLAGS) as u8;
-        let flags = |row| (staging.word(row, KIND_FLAGS) >> 8) as u8;
+        let word = |word: usize| move |row: usize| staging[row][word];
+        let price = |row: usize| staging[row][PRICE] as i64;
+        let offset = |row: usize| (staging[row][SEQUENCE] - first_sequence) as u32;
+        let kind = |row: usize| staging[row][KIND_FLAGS] as u8;
+        let flags = |row: usize| (staging[row][KIND_FLAGS] >> 8) as u8;
         write::<_, ALL>(self.spare(&TIMES), rows.clone(), word(TIME));
         write::<_, ALL>(self.spare(&PRICES), rows.clone(), price);
         write::<_, ALL>(self.spare(&SIZES), rows.clone(), word(SIZE));
@@ -255,17 +255,21 @@ impl SegmentWriter {
 
     /// Allocates the missing columns for which these rows have a value that is not zero.
     #[inline(never)]
-    fn ensure_columns(&mut self, staging: &Staging, rows: Range<usize>) -> Result<(), StoreError> {
+    fn ensure_columns(
+        &mut self,
+        staging: &StagedRows,
+        rows: Range<usize>,
+    ) -> Result<(), StoreError> {
         for (column, word) in OPTIONAL_WORDS.into_iter().enumerate() {
             let mut rows = rows.clone();
-            if self.words[column].is_null() && rows.any(|row| staging.word(row, word) != 0) {
+            if self.words[column].is_null() && rows.any(|row: usize| staging[row][word] != 0) {
                 let (start, bytes) = self.add_column::<u64>(&self.segment.words[column])?;
                 self.words[column] = start;
                 self.bytes += bytes;
             }
         }
         let mut rows = rows;
-        if self.flags.is_null() && rows.any(|row| staging.word(row, KIND_FLAGS) >> 8 != 0) {
+        if self.flags.is_null() && rows.any(|row: usize| staging[row][KIND_FLAGS] >> 8 != 0) {
             let (start, bytes) = self.add_column::<u8>(&self.segment.flags)?;
             self.flags = start;
             self.bytes += bytes;
@@ -360,31 +364,27 @@ pub(crate) struct Pushed {
 
 impl Pushed {
     #[inline(always)]
-    fn of(staging: &Staging, rows: Range<usize>) -> Self {
-        let first = staging.word(rows.start, TIME);
-        let (mut min, mut max, mut previous) = (first, first, first);
-        let (mut disordered, mut bits, mut trade_without_size) = (false, 0, false);
-        let mut long_number = false;
-        for row in rows.clone() {
-            let time_ns = staging.word(row, TIME);
-            disordered |= time_ns < previous;
-            previous = time_ns;
-            min = min.min(time_ns);
-            max = max.max(time_ns);
-            bits |= staging.word(row, RECEIVE_TIME) | staging.word(row, KIND_FLAGS) >> 8;
-            bits |= staging.word(row, USER[0]) | staging.word(row, USER[1]);
-            let is_trade = staging.word(row, KIND_FLAGS) as u8 == Kind::TRADE;
-            trade_without_size |= is_trade & (staging.word(row, SIZE) == 0);
-            long_number |= is_long(staging.word(row, PRICE) as i64, staging.word(row, SIZE));
-        }
+    fn of(staging: &StagedRows, rows: Range<usize>) -> Self {
+        let rows = &staging[rows];
+        let bits =
+            rows.iter().fold([0; 8], |bits, row| core::array::from_fn(|at| bits[at] | row[at]));
+        let ordered = rows.is_sorted_by_key(|row| row[TIME]);
+        let ends = (rows[0][TIME], rows[rows.len() - 1][TIME]);
+        let widen = |(min, max): (u64, u64), row: &Row| (min.min(row[TIME]), max.max(row[TIME]));
+        let (min_time_ns, max_time_ns) = if ordered { ends } else { rows.iter().fold(ends, widen) };
+        let may_be_long = (bits[PRICE] | bits[SIZE]) >> (LONG_BITS - 1) != 0;
         Self {
             count: rows.len(),
-            min_time_ns: min,
-            max_time_ns: max,
-            ordered: !disordered,
-            optional: bits != 0,
-            trade_without_size,
-            long_number,
+            min_time_ns,
+            max_time_ns,
+            ordered,
+            optional: bits[RECEIVE_TIME] | bits[KIND_FLAGS] >> 8 | bits[USER[0]] | bits[USER[1]]
+                != 0,
+            trade_without_size: rows
+                .iter()
+                .any(|row| row[SIZE] == 0 && row[KIND_FLAGS] as u8 == Kind::TRADE),
+            long_number: may_be_long
+                && rows.iter().any(|row| is_long(row[PRICE] as i64, row[SIZE])),
         }
     }
 }

@@ -19,11 +19,11 @@ use crate::budget::Budget;
 use crate::cold::walk::ColdView;
 use crate::directory::Directory;
 use crate::pause::pause;
-use crate::row::{SEQUENCE, unpack};
+use crate::row::{SEQUENCE, pack, unpack};
 use crate::rows::Rows;
 use crate::segment::Segment;
 use crate::since::first_from;
-use crate::staging::Staging;
+use crate::staging::{Slots, Staging};
 
 #[derive(Debug)]
 pub(crate) struct Series {
@@ -44,8 +44,11 @@ pub(crate) struct Series {
     budget: Arc<Budget>,
 }
 
-/// Charged for a series: itself with the counts of `Arc`, and its first directory.
-pub(crate) const SERIES_BYTES: usize = size_of::<Series>() + 64 + 160;
+/// Charged for a series: itself with the counts of `Arc` and the header of the allocator.
+pub(crate) const SERIES_BYTES: usize = (size_of::<Series>() + 16 + 8).next_multiple_of(16);
+const FIRST_DIRECTORY_BYTES: usize = 160;
+/// Charged with its second row.
+pub(crate) const WIDE_BYTES: usize = size_of::<Slots>() + FIRST_DIRECTORY_BYTES;
 
 impl Series {
     /// An empty series whose sequences begin at `first_sequence`.
@@ -67,6 +70,34 @@ impl Series {
             index,
             budget: budget.clone(),
         }))
+    }
+
+    /// A series to take the place of this one, with some of its staged rows and no others.
+    pub(crate) fn successor<'a>(
+        &self,
+        staged: impl IntoIterator<Item = &'a Tick>,
+    ) -> Result<Arc<Self>, StoreError> {
+        let next = Self::create(&self.budget, (self.table, self.symbol), self.index, 1)?;
+        if self.staging.wide().is_some() {
+            next.widen()?;
+        }
+        for (slot, tick) in staged.into_iter().enumerate() {
+            next.staging.slots()[slot].put(&pack(tick, tick.sequence));
+        }
+        Ok(next)
+    }
+
+    /// Gives it all slots for staged rows (writer only). On `Full` nothing has changed.
+    pub(crate) fn widen(&self) -> Result<(), StoreError> {
+        self.budget.take(FIRST_DIRECTORY_BYTES)?;
+        let block = self.budget.take_block(size_of::<Slots>());
+        self.staging.widen(block.inspect_err(|_| self.budget.give_back(FIRST_DIRECTORY_BYTES))?);
+        Ok(())
+    }
+
+    /// What is charged for it without its segments.
+    pub(crate) fn bytes(&self) -> usize {
+        SERIES_BYTES + self.staging.wide().map_or(0, |_| WIDE_BYTES)
     }
 
     /// Adds the newest segment, which already has rows (writer only).
@@ -155,6 +186,10 @@ impl Series {
 impl Drop for Series {
     fn drop(&mut self) {
         self.budget.give_back(SERIES_BYTES);
+        if let Some(block) = self.staging.take_block() {
+            self.budget.give_back_block(block);
+            self.budget.give_back(FIRST_DIRECTORY_BYTES);
+        }
     }
 }
 

@@ -9,7 +9,6 @@ use zepto_core::hash::partition_of;
 use zepto_core::limits::SEGMENT_ROWS_MAX;
 
 use crate::delete::Replacement;
-use crate::row::pack;
 use crate::segment::Segment;
 use crate::series::Series;
 use crate::tail::Tail;
@@ -44,7 +43,7 @@ impl Store {
         let mut replacements = BTreeMap::new();
         for ticks in ticks.chunk_by(|a, b| (a.table, a.symbol) == (b.table, b.symbol)) {
             let index = self.create_series(ticks[0].table, ticks[0].symbol)?.0;
-            let old = self.cursors[index as usize].series.clone().ok_or(StoreError::NotOpen)?;
+            let old = self.cursors[index as usize].series().cloned().ok_or(StoreError::NotOpen)?;
             replacements.insert(index, self.with(&old, ticks)?);
         }
         let next =
@@ -88,15 +87,13 @@ impl Store {
             tail.writer = Some(writer);
         }
         segments.extend(later);
-        let series = Series::create(&self.shared.budget, (old.table, old.symbol), old.index, 1)?;
+        let series = old.successor(staged)?;
         series.note_expired(old.expired_below());
         for (place, segment) in segments.iter().enumerate() {
             tail.note_segment(&series, segment, place + 1 == segments.len());
             series.push_segment(segment.clone());
         }
-        for (slot, tick) in staged.iter().enumerate() {
-            series.staging.put(slot, &pack(tick, tick.sequence));
-        }
+
         Ok(Replacement {
             series,
             tail,

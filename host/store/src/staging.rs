@@ -3,7 +3,8 @@
 //! Writing one row into nine columns touches nine cache lines; with ten thousand series, none of
 //! them is cached. So a row is first written here, into one line. After eight rows, the writer
 //! moves all eight into the columns and begins again at the first slot. Until then, readers read
-//! them here.
+//! them here. The first row of a series has a place of its own: the eight slots come from the arena
+//! only with the second.
 //!
 //! Why a reader neither misses a row nor sees one twice: every row has its partition sequence,
 //! which only grows within a series, and all rows below `end` are in the columns. The writer fills
@@ -17,74 +18,102 @@
 //! may see a half-written row, but the sequence of that row is below `end` or not below the
 //! watermark, so the reader skips it.
 
-#[cfg(all(loom, test))]
-use loom::sync::atomic::{AtomicU64, fence};
+use std::ptr::NonNull;
 use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
-#[cfg(not(all(loom, test)))]
-use std::sync::atomic::{AtomicU64, fence};
+use std::sync::atomic::{AtomicPtr, AtomicU64, fence};
 
 use zepto_core::limits::STAGED_ROWS;
 
+use crate::arena::Block;
 use crate::pause::pause;
-use crate::segment::prefetch;
 
 /// Words of a row; the first is its sequence.
-pub(crate) type Row<const WORDS: usize = 8> = [u64; WORDS];
+pub(crate) type Row = [u64; 8];
+/// The rows that are moved together.
+pub(crate) type StagedRows = [Row; STAGED_ROWS];
+pub(crate) type Slots = [Slot; STAGED_ROWS];
 
-#[derive(Debug)]
-#[repr(align(64))]
-struct Slot<const WORDS: usize>([AtomicU64; WORDS]);
+#[derive(Debug, Default)]
+#[repr(transparent)]
+pub(crate) struct Slot([AtomicU64; 8]);
 
-#[derive(Debug)]
-pub(crate) struct Staging<const ROWS: usize = STAGED_ROWS, const WORDS: usize = 8> {
-    slots: [Slot<WORDS>; ROWS],
-    end: AtomicU64,
-}
-
-/// What a reader found: rows below `end` are in the columns, later rows are here.
-#[derive(Debug)]
-pub(crate) struct Staged<const ROWS: usize = STAGED_ROWS, const WORDS: usize = 8> {
-    /// The reader must ignore column rows from this sequence on.
-    pub(crate) end: u64,
-    rows: [Row<WORDS>; ROWS],
-    len: usize,
-}
-
-impl<const ROWS: usize, const WORDS: usize> Staged<ROWS, WORDS> {
-    /// The rows in order of sequence.
-    pub(crate) fn rows(&self) -> &[Row<WORDS>] {
-        &self.rows[..self.len]
-    }
-}
-
-impl<const ROWS: usize, const WORDS: usize> Staging<ROWS, WORDS> {
-    /// An empty staging area for rows whose sequences begin at `end`, which is at least 1.
-    pub(crate) fn new(end: u64) -> Self {
-        debug_assert!(end > 0, "an empty slot has sequence zero");
-        let slots = std::array::from_fn(|_| Slot(std::array::from_fn(|_| AtomicU64::new(0))));
-        Self { slots, end: AtomicU64::new(end) }
-    }
-
-    /// Writes a row (writer only). Slots are used from 0 upwards. Readers see the row once a
-    /// watermark above it is published with release order.
+impl Slot {
+    /// Writes a row (writer only). Readers see it once a watermark above it is published with
+    /// release order.
     #[inline(always)]
-    pub(crate) fn put(&self, slot: usize, row: &Row<WORDS>) {
-        for (cell, word) in self.slots[slot % ROWS].0.iter().zip(row) {
+    pub(crate) fn put(&self, row: &Row) {
+        for (cell, word) in self.0.iter().zip(row) {
             cell.store(*word, Relaxed);
         }
     }
 
-    /// Reads the row in a slot.
-    #[inline(always)]
-    pub(crate) fn get(&self, slot: usize) -> Row<WORDS> {
-        let cells = &self.slots[slot % ROWS].0;
-        std::array::from_fn(|word| cells[word].load(Relaxed))
+    fn get(&self) -> Row {
+        self.0.each_ref().map(|cell| cell.load(Relaxed))
+    }
+}
+
+#[derive(Debug)]
+pub(crate) struct Staging {
+    end: AtomicU64,
+    /// A block of the arena, or null. Set once.
+    slots: AtomicPtr<Slots>,
+    /// The only slot until then.
+    first: Slot,
+}
+
+/// What a reader found: rows below `end` are in the columns, later rows are here.
+#[derive(Debug)]
+pub(crate) struct Staged {
+    /// The reader must ignore column rows from this sequence on.
+    pub(crate) end: u64,
+    rows: StagedRows,
+    len: usize,
+}
+
+impl Staged {
+    /// The rows in order of sequence.
+    pub(crate) fn rows(&self) -> &[Row] {
+        &self.rows[..self.len]
+    }
+}
+
+impl Staging {
+    /// An empty staging area for rows whose sequences begin at `end`, which is at least 1.
+    pub(crate) fn new(end: u64) -> Self {
+        debug_assert!(end > 0, "an empty slot has sequence zero");
+        Self { end: AtomicU64::new(end), slots: AtomicPtr::default(), first: Slot::default() }
+    }
+
+    /// Continues in the slots of a block, which [`Self::take_block`] returns (writer only).
+    pub(crate) fn widen(&self, block: Block) {
+        assert!(block.bytes() == size_of::<Slots>() && self.wide().is_none());
+        let (start, slots) = (block.start().cast::<Slots>(), Slots::default());
+        slots[0].put(&self.first.get());
+        // SAFETY: the block has this size and begins on a cache line. No other thread has it yet.
+        unsafe { start.write(slots) };
+        self.slots.store(start.as_ptr(), Release);
+    }
+
+    pub(crate) fn take_block(&mut self) -> Option<Block> {
+        let start = NonNull::new(core::mem::take(&mut self.slots).into_inner())?;
+        // SAFETY: `widen` has taken a block of this size, and nothing points to it any more.
+        Some(unsafe { Block::at(start.cast(), size_of::<Slots>()) })
+    }
+
+    /// The slots, unless there is only one.
+    pub(crate) fn wide(&self) -> Option<&Slots> {
+        // SAFETY: `widen` has written them before the pointer. They stay while `self` is borrowed.
+        unsafe { self.slots.load(Acquire).as_ref() }
+    }
+
+    /// They are used from 0 upwards.
+    pub(crate) fn slots(&self) -> &[Slot] {
+        self.wide().map_or(core::slice::from_ref(&self.first), |slots| slots)
     }
 
     /// Reads one word of the row in a slot.
-    #[inline(always)]
     pub(crate) fn word(&self, slot: usize, word: usize) -> u64 {
-        self.slots[slot % ROWS].0[word].load(Relaxed)
+        self.slots()[slot].0[word].load(Relaxed)
     }
 
     /// No row below this sequence is staged (writer only).
@@ -101,17 +130,16 @@ impl<const ROWS: usize, const WORDS: usize> Staging<ROWS, WORDS> {
     }
 
     /// Reads the rows below `watermark`, which the caller has loaded with acquire order.
-    pub(crate) fn read(&self, watermark: u64) -> Staged<ROWS, WORDS> {
-        let mut staged = Staged { end: watermark, rows: [[0; WORDS]; ROWS], len: 0 };
-        for _ in 0..=ROWS {
+    pub(crate) fn read(&self, watermark: u64) -> Staged {
+        let mut staged = Staged { end: watermark, rows: StagedRows::default(), len: 0 };
+        for _ in 0..=STAGED_ROWS {
             let end = self.end.load(Acquire);
             staged.len = 0;
             if end >= watermark {
                 return staged;
             }
             pause();
-            for slot in 0..ROWS {
-                let row = self.get(slot);
+            for row in self.slots().iter().map(Slot::get) {
                 if end <= row[0] && row[0] < watermark {
                     staged.rows[staged.len] = row;
                     staged.len += 1;
@@ -129,18 +157,5 @@ impl<const ROWS: usize, const WORDS: usize> Staging<ROWS, WORDS> {
         self.end.load(Acquire);
         staged.len = 0;
         staged
-    }
-
-    /// Prefetches a slot.
-    #[inline(always)]
-    pub(crate) fn prefetch(&self, slot: usize) {
-        prefetch(&raw const self.slots[slot % ROWS]);
-    }
-
-    /// Prefetches what the writer needs to move the rows.
-    #[inline(always)]
-    pub(crate) fn prefetch_all(&self) {
-        (0..ROWS).for_each(|slot| self.prefetch(slot));
-        prefetch(&raw const self.end);
     }
 }

@@ -6,6 +6,7 @@
 //! into columns a little later, when the target lines are in the cache. If another append to the
 //! series comes earlier, it first moves them, so that a refusal changes nothing.
 
+use crate::cursor::Cursor;
 use std::sync::Arc;
 
 use zepto_abi::{PartitionId, Tick};
@@ -19,7 +20,6 @@ use crate::partition::Partition;
 use crate::retention::Expiry;
 use crate::row::pack;
 use crate::segment::{most_bytes, prefetch};
-use crate::series::Series;
 use crate::shared::Shared;
 use crate::tail::Tail;
 use crate::{StoreConfig, StoreError, StoreReader};
@@ -40,6 +40,8 @@ pub struct Store {
     pub(crate) cursors: Vec<Cursor>,
     /// By series: what moving rows into columns needs.
     pub(crate) tails: Vec<Tail>,
+    /// Number of series with all their slots.
+    pub(crate) wide: usize,
     /// Series indexes that can be reused.
     pub(crate) free: Vec<u32>,
     /// By partition.
@@ -58,17 +60,8 @@ pub struct Store {
     pub(crate) history: Option<History>,
 }
 
-#[derive(Debug)]
-pub(crate) struct Cursor {
-    /// `None` once the series is removed; then its slots count as full.
-    pub(crate) series: Option<Arc<Series>>,
-    pub(crate) partition: u32,
-    /// Staged rows.
-    pub(crate) staged: u32,
-}
-
 /// The next sequence of a partition, and whether the partition is in `touched`. Both are in one
-/// word, so that those of 4,096 partitions fit the L1 cache.
+/// word, so that those of 4,096 partitions fit the L1 cache. Zero while it is not open.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Next(u64);
 
@@ -149,6 +142,7 @@ pub fn open(config: StoreConfig) -> Result<(Store, StoreReader), StoreError> {
         cursors: Vec::new(),
         tails: Vec::new(),
         free: Vec::new(),
+        wide: 0,
         next: vec![Next::default(); count],
         partitions: std::iter::repeat_with(Local::default).take(count).collect(),
         touched: Vec::with_capacity(count),
@@ -181,11 +175,13 @@ impl Store {
     /// it about sixteen ticks ahead, if the next ticks are known.
     #[inline(always)]
     pub fn prefetch(&self, series: SeriesIndex) {
-        if let Some(Cursor { series: Some(series), staged, .. }) =
-            self.cursors.get(series.0 as usize)
-        {
-            series.staging.prefetch(*staged as usize);
-        }
+        self.cursors[series.0 as usize].prefetch();
+    }
+
+    /// Prefetches what [`prefetch`](Self::prefetch) reads.
+    #[inline(always)]
+    pub fn prefetch_cursor(&self, series: SeriesIndex) {
+        prefetch(self.cursors.as_ptr().wrapping_add(series.0 as usize));
     }
 
     /// Appends a tick to a series and returns the sequence that its partition gave it. Ignores the
@@ -200,18 +196,27 @@ impl Store {
     /// If the index is from another store.
     #[inline(always)]
     pub fn append(&mut self, series: SeriesIndex, tick: &Tick) -> Result<u64, StoreError> {
+        self.append_with(series, || *tick)
+    }
+
+    /// The same for a tick that is read only when it is stored, which saves a copy.
+    ///
+    /// # Errors
+    /// As for [`append`](Self::append).
+    #[inline(always)]
+    pub fn append_with(
+        &mut self,
+        series: SeriesIndex,
+        tick: impl FnOnce() -> Tick,
+    ) -> Result<u64, StoreError> {
         let index = series.0 as usize;
-        if self.cursors[index].staged as usize == STAGED_ROWS {
-            self.make_room(index)?;
-        }
+        self.ensure_free_slot(index)?;
         let cursor = &mut self.cursors[index];
-        let Some(series) = &cursor.series else { return Err(StoreError::NotOpen) };
         let next = &mut self.next[cursor.partition as usize];
         let taken = *next;
         *next = taken.after();
-        series.staging.put(cursor.staged as usize, &pack(tick, taken.sequence()));
-        cursor.staged += 1;
-        let full = cursor.staged as usize == STAGED_ROWS;
+        cursor.put(|| pack(&tick(), taken.sequence()));
+        let full = cursor.is_full();
         self.appended += 1;
         if !taken.is_touched() {
             self.touched.push(cursor.partition);
@@ -263,21 +268,30 @@ impl Store {
         prefetch(&raw const self.tails[index as usize]);
         if let Some(tail) = self.tails.get(before as usize) {
             tail.prefetch();
-            self.cursors[before as usize].series.iter().for_each(|it| it.staging.prefetch_all());
+            self.cursors[before as usize].prefetch_all();
         }
-        let full = |cursor: &Cursor| cursor.staged as usize == STAGED_ROWS;
-        if self.cursors.get(ready as usize).is_some_and(full) {
+        if self.cursors.get(ready as usize).is_some_and(Cursor::is_full) {
             // If this fails, the next append returns the error.
             self.move_staged(ready as usize).ok();
         }
     }
 
-    /// Moves the staged rows of a series with full slots, because another row comes.
+    /// Makes sure that a series can stage another row.
+    #[inline(always)]
+    pub(crate) fn ensure_free_slot(&mut self, index: usize) -> Result<(), StoreError> {
+        let cursor = &self.cursors[index];
+        if cursor.is_wide() && !cursor.is_full() { Ok(()) } else { self.make_room(index) }
+    }
+
     #[cold]
-    #[inline(never)]
-    pub(crate) fn make_room(&mut self, index: usize) -> Result<(), StoreError> {
-        let moved = self.move_staged(index);
-        self.count_refusal(moved)
+    fn make_room(&mut self, index: usize) -> Result<(), StoreError> {
+        let cursor = &mut self.cursors[index];
+        let made = match cursor.staged {
+            0 => cursor.series().map(drop).ok_or(StoreError::NotOpen),
+            1 => cursor.widen().map(|()| self.wide += 1),
+            _ => self.move_staged(index),
+        };
+        self.count_refusal(made)
     }
 
     /// Moves the staged rows of a series with full slots into columns. On an error, the rows that
@@ -299,11 +313,13 @@ impl Store {
     fn try_move_staged(&mut self, index: usize) -> Result<(), StoreError> {
         let count = self.cursors.len() - self.free.len();
         let cursor = &mut self.cursors[index];
-        let Some(series) = &cursor.series else { return Err(StoreError::NotOpen) };
+        let (Some(series), Some(rows)) = (cursor.series(), cursor.rows()) else {
+            return Err(StoreError::NotOpen);
+        };
         let tail = &mut self.tails[index];
         while (tail.moved as usize) < STAGED_ROWS {
             let from = tail.moved as usize;
-            let mut pushed = tail.push(&series.staging, from)?;
+            let mut pushed = tail.push(rows, from)?;
             if pushed.count == 0 {
                 let budget = &self.shared.budget;
                 let mut limit = self.expiry.segment_limit(count);
@@ -311,14 +327,14 @@ impl Store {
                     limit = SEGMENT_ROWS_MIN;
                 }
                 let (has_full, begun) =
-                    tail.begin_segment(series, budget, self.segments, from, limit)?;
+                    tail.begin_segment(series, budget, self.segments, (rows, from), limit)?;
                 if has_full {
                     self.expiry.note_growth(index, tail, begun.max_time_ns);
                 }
                 self.segments += 1;
                 pushed = begun;
             }
-            tail.note_moved(series, &pushed);
+            tail.note_moved(series, rows, &pushed);
         }
         tail.moved = 0;
         cursor.staged = 0;

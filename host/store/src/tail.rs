@@ -11,7 +11,7 @@ use crate::pause::pause;
 use crate::row::SEQUENCE;
 use crate::segment::{Pushed, Segment, SegmentWriter, most_bytes};
 use crate::series::Series;
-use crate::staging::Staging;
+use crate::staging::StagedRows;
 
 #[derive(Debug, Default)]
 pub(crate) struct Tail {
@@ -35,7 +35,7 @@ pub(crate) struct Tail {
 impl Tail {
     /// Adds as many of the staged rows `from..` as fit, perhaps none. On `Full` it adds none.
     #[inline(always)]
-    pub(crate) fn push(&mut self, staging: &Staging, from: usize) -> Result<Pushed, StoreError> {
+    pub(crate) fn push(&mut self, staging: &StagedRows, from: usize) -> Result<Pushed, StoreError> {
         match &mut self.writer {
             Some(writer) => writer.push(staging, from),
             None => Ok(Pushed::default()),
@@ -50,13 +50,13 @@ impl Tail {
         series: &Series,
         budget: &Arc<Budget>,
         number: u64,
-        from: usize,
+        (staging, from): (&StagedRows, usize),
         limit: usize,
     ) -> Result<(bool, Pushed), StoreError> {
-        let first_sequence = series.staging.word(from, SEQUENCE);
+        let first_sequence = staging[from][SEQUENCE];
         let rows_max = segment_rows(self.rows, limit);
         let mut writer = SegmentWriter::create(budget, number, rows_max, first_sequence)?;
-        let pushed = writer.push(&series.staging, from)?;
+        let pushed = writer.push(staging, from)?;
         series.push_segment(writer.segment().clone());
         let full = self.writer.replace(writer);
         self.full_bytes += full.as_ref().map_or(0, |full| full.bytes() as u64);
@@ -65,7 +65,7 @@ impl Tail {
 
     /// Notes that the next staged rows are in columns now.
     #[inline(always)]
-    pub(crate) fn note_moved(&mut self, series: &Series, pushed: &Pushed) {
+    pub(crate) fn note_moved(&mut self, series: &Series, staging: &StagedRows, pushed: &Pushed) {
         if !pushed.ordered || pushed.min_time_ns < self.latest_ns {
             series.set_disordered();
         }
@@ -73,7 +73,7 @@ impl Tail {
         self.rows += pushed.count as u64;
         self.moved += pushed.count as u32;
         pause();
-        series.staging.moved(series.staging.word(self.moved as usize - 1, SEQUENCE) + 1);
+        series.staging.moved(staging[self.moved as usize - 1][SEQUENCE] + 1);
     }
 
     /// Notes the next segment of a series that is made from segments.

@@ -55,7 +55,7 @@ fn preparer_takes_the_faults_within_the_limit() {
     let (mut history, (ticks, helped)) = thread::scope(|scope| {
         let helper = scope.spawn(move || {
             sender.send(this_thread()).expect("the test");
-            preparer.run(stop);
+            preparer.run(stop, false);
         });
         let id = started.recv().expect("the thread");
         let faults_once_parked = || loop {

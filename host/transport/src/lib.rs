@@ -52,7 +52,8 @@ pub use heap::{Heap, HeapAddress, HeapRegion, HeapRemote};
 pub use mailbox::{Cursors, Full, LaneError, LaneSpec, Offer, Receiver, RefusedRange, Sender};
 #[cfg(not(loom))]
 pub use shm::{
-    Accepted, ConnectError, ConnectRequest, Connected, Listener, ListenerCounts, Shm, connect_shm,
+    Accepted, ConnectError, ConnectRequest, Connected, Listener, ListenerCounts, Shm, SparseShm,
+    connect_shm, connect_sparse,
 };
 pub use transport::{Line, Region, Remote, Transport, TransportError};
 #[cfg(not(loom))]

@@ -92,6 +92,11 @@ pub trait Region {
         true
     }
 
+    /// Whether lines take memory only once they are written.
+    fn is_sparse(&self) -> bool {
+        false
+    }
+
     /// Publishes one word atomically. A peer that loads the value also sees everything that the
     /// last [`fence`](Region::fence) ordered before it.
     fn store(&mut self, line: usize, word: usize, value: u64);

@@ -59,6 +59,7 @@ fn series_queries() -> Vec<SeriesQuery> {
         SeriesQuery::Summary,
         SeriesQuery::Aggregate(kinds),
         SeriesQuery::Last(KindSet::ALL),
+        SeriesQuery::UnconfirmedLast(KindSet::ALL),
         SeriesQuery::Bars { interval_ns: 60, kinds, limit: 10 },
         SeriesQuery::Range { after: Some(Position { time_ns: 5, sequence: 6 }), limit: 100 },
         SeriesQuery::Since { life: Some(Epoch(3)), from: u64::MAX, limit: 1 },

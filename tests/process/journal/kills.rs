@@ -175,3 +175,35 @@ fn drain_lasts_over_a_crash_and_ends_with_a_stop() {
     site.start([2]);
     site.wait_calm();
 }
+
+#[test]
+fn thirty_nodes_are_killed_and_have_every_tick() {
+    const ROWS: u64 = 1_000_000;
+    let mut site = Site::new(30, false);
+    site.nodes.iter_mut().for_each(|node| node.config = "[idle]\nyield_us = 0\n".into());
+    let wait_calm = |site: &Site| {
+        eventually("thirty nodes are calm", 3 * LONG, || {
+            pause(Duration::from_secs(1));
+            site.status(0).filter(|status| site.is_calm(status))
+        })
+    };
+    site.found();
+    wait_calm(&site);
+    // Enough symbols for every node.
+    let line = |row| format!("{},S{},trade,{row},1", 1_723_075_200_000_000_000 + row, row % 5_000);
+    let (rows, input) = (Vec::from_iter((1..=ROWS).map(line)), site.path().join("ticks.csv"));
+    std::fs::write(&input, format!("ts_ns,symbol,kind,price,size\n{}\n", rows.join("\n")))
+        .expect("a file");
+    assert_eq!(site.feed(&input).wait(LONG).code(0).acknowledged(), ROWS);
+    site.end(site.all(), Signal::KILL);
+    site.start(site.all());
+    wait_calm(&site);
+    let output = site.path().join("stored.csv");
+    site.run(0, &["export", "-o", &output.to_string_lossy()]).code(0);
+    let stored = std::fs::read_to_string(output).expect("a file");
+    let mut stored = Vec::from_iter(stored.lines().skip(1));
+    stored.sort_unstable();
+    assert_eq!(stored.len(), rows.len());
+    assert_eq!(stored.iter().zip(&rows).find(|(stored, fed)| !stored.starts_with(*fed)), None);
+    assert_no_loss(&mut site);
+}

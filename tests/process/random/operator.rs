@@ -105,6 +105,7 @@ impl<'a> Operator<'a> {
         for node in &mut self.site.nodes {
             node.more = more.split(' ').map(Into::into).collect();
         }
+        self.site.nodes[0].more.insert(0, "--prefault".into());
         self.site.found();
         self.settle();
         self.subscriber =

@@ -63,7 +63,9 @@ impl Choice {
         let mut systems: Vec<Box<dyn System>> = Vec::new();
         for &shape in shapes {
             for (program, number) in programs.iter().zip(1..) {
-                let mut setup = Setup::new(program.clone(), shape.copies, "fast", memory);
+                // With a journal, a node evicts ticks.
+                let memory = if shape.journal.is_some() { MEMORY_MIN } else { memory };
+                let mut setup = Setup::new(program.clone(), shape.copies, "default", memory);
                 (setup.config, setup.is_apart) = (self.config.clone(), shape.is_apart);
                 setup.flags.extend(shape.shards.map(|shards| format!("--shards={shards}")));
                 // A release that has no journal refuses the flag, so no row gets a wrong name.

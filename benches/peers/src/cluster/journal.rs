@@ -33,6 +33,9 @@ pub struct JournalArgs {
     /// Maximum seconds of sending in a measurement
     #[arg(long, value_name = "S", default_value = "2", value_parser = machine::seconds)]
     seconds: Duration,
+    /// Measure only the latency
+    #[arg(long)]
+    latency: bool,
     #[command(flatten)]
     paces: RatesArgs,
     #[command(flatten)]
@@ -46,7 +49,9 @@ pub fn run(settings: Settings, args: &JournalArgs) -> Result<()> {
     let cases: Vec<Case> = args.paces.rates.iter().map(pace).collect();
     let ticks = (2 * args.most.ticks).max(cases.iter().map(|case| case.ticks()).sum());
     let load = Load { ticks: args.most.ticks, within: args.seconds };
-    throughput::compare(settings, load, systems(&args.choice, ticks)?)?;
+    if !args.latency {
+        throughput::compare(settings, load, systems(&args.choice, ticks)?)?;
+    }
     let (syncing, others): (Vec<_>, Vec<_>) = systems(&args.choice, ticks)?
         .into_iter()
         .partition(|system| SYNCING.iter().any(|part| system.name().contains(part)));

@@ -64,8 +64,8 @@ pub struct LastArgs {
 pub enum Case {
     /// Acknowledgements at a fixed rate.
     Paced(Pace),
-    /// Queries for the last tick, for this long.
-    Last(Duration),
+    /// Queries for the last tick, for this long, and whether the replica confirms them.
+    Last(Duration, bool),
 }
 
 impl Case {
@@ -74,7 +74,8 @@ impl Case {
             Self::Paced(Pace { rate, idle, .. }) => {
                 format!("{rate} ticks/s, producer {idle:?}").to_lowercase()
             }
-            Self::Last(_) => "the last tick, one query at a time".into(),
+            Self::Last(_, true) => "the last tick, confirmed".into(),
+            Self::Last(_, false) => "the last tick, unconfirmed".into(),
         }
     }
 
@@ -82,14 +83,16 @@ impl Case {
     pub fn ticks(self) -> u64 {
         match self {
             Self::Paced(pace) => pace.ticks(),
-            Self::Last(_) => BEFORE_LAST.ticks,
+            Self::Last(..) => BEFORE_LAST.ticks,
         }
     }
 
     fn measure(self, running: &mut dyn Running) -> Result<Percentiles> {
         match self {
             Self::Paced(pace) => running.paced(pace),
-            Self::Last(lasts) => running.flat_out(1, BEFORE_LAST).and_then(|_| running.last(lasts)),
+            Self::Last(lasts, is_confirmed) => {
+                running.flat_out(1, BEFORE_LAST).and_then(|_| running.last(lasts, is_confirmed))
+            }
         }
     }
 }
@@ -105,7 +108,7 @@ pub fn acknowledgements(settings: Settings, args: &LatencyArgs) -> Result<()> {
 
 /// Compares the latency of the query for the last tick, and prints it.
 pub fn last(settings: Settings, args: &LastArgs) -> Result<()> {
-    run(settings, args, &[Case::Last(args.seconds)])
+    run(settings, args, &[false, true].map(|is_confirmed| Case::Last(args.seconds, is_confirmed)))
 }
 
 fn run(settings: Settings, args: &LastArgs, cases: &[Case]) -> Result<()> {

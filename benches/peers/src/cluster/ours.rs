@@ -13,7 +13,7 @@ use crate::server::wait_until;
 use rustix::event::PollFlags;
 use std::os::fd::OwnedFd;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use zepto_client::producer::IngestError;
 use zepto_client::real::Real;
 use zepto_client::{Durability, ProducerOptions, TickProducer};
@@ -127,21 +127,20 @@ impl Running for Started {
     }
 
     /// Asks in a task on the client's runtime, as an async program does.
-    fn last(&mut self, lasts: Duration) -> Result<Percentiles> {
-        let (client, runtime) = self.nodes.with_runtime()?;
-        let (client, names) = (client.clone(), self.names.clone());
-        let asking = runtime.spawn(async move {
-            let (until, mut latencies) = (Instant::now() + lasts, Vec::new());
-            for name in names.iter().cycle().take_while(|_| Instant::now() < until) {
-                let begun = Instant::now();
-                if client.last(name.as_str(), ..).await.doing("the last tick")?.is_none() {
-                    return fail(format!("{name} has no last tick"));
-                }
-                latencies.push(begun.elapsed().as_nanos() as u64);
+    fn last(&mut self, lasts: Duration, is_confirmed: bool) -> Result<Percentiles> {
+        let (client, _) = self.nodes.with_runtime()?;
+        let client = if is_confirmed { client.clone() } else { client.unconfirmed() };
+        // The first query about a symbol learns its id.
+        for name in &self.names {
+            client.blocking_last(name.as_str(), ..).doing("the last tick")?;
+        }
+        Percentiles::of_calls(lasts, |call| {
+            let name = self.names[call as usize % self.names.len()].as_str();
+            match client.blocking_last(name, ..).doing("the last tick")? {
+                Some(_) => Ok(()),
+                None => fail(format!("{name} has no last tick")),
             }
-            Ok(Percentiles::of(latencies))
-        });
-        runtime.block_on(asking).doing("the task that asks")?
+        })
     }
 }
 

@@ -130,7 +130,7 @@ impl Running for Started {
         Ok(latency)
     }
 
-    fn last(&mut self, lasts: Duration) -> Result<Percentiles> {
+    fn last(&mut self, lasts: Duration, _: bool) -> Result<Percentiles> {
         let mut link = Link::connect(self.ports[0])?;
         Percentiles::of_calls(lasts, |_| {
             link.out().extend_from_slice(LAST);

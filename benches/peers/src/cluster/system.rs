@@ -35,7 +35,7 @@ pub trait Running {
     fn paced(&mut self, pace: Pace) -> Result<Percentiles>;
 
     /// Measures the latency of queries for the last tick, one after another.
-    fn last(&mut self, _lasts: Duration) -> Result<Percentiles> {
+    fn last(&mut self, _lasts: Duration, _is_confirmed: bool) -> Result<Percentiles> {
         fail("it is not asked for the last tick")
     }
 }

@@ -472,6 +472,7 @@ static void test_ingest_and_queries(void) {
   GIVES(ZEPTO_OK, zepto_aggregate_get(client, &query, &all, &error));
   EXPECT(all.count == COUNT && all.has_vwap && all.open == 0 && all.close == (COUNT - 1) * 1000);
   EXPECT(all.vwap == (COUNT - 1) * 500 && all.size_low == COUNT * SECOND && all.size_high == 0);
+  GIVES(ZEPTO_OK, zepto_last_unconfirmed(client, &query, &last, &error));
   GIVES(ZEPTO_OK, zepto_last(client, &query, &last, &error));
   EXPECT(last.user[0] == COUNT - 1 && last.user[1] == ~(uint64_t)(COUNT - 1));
   do {

@@ -6,12 +6,14 @@
 
 mod bars;
 mod calendar;
+mod direct;
 mod gaps;
 mod pages;
 mod route;
 
 pub use bars::Bars;
 pub use calendar::{BarLength, Calendar, CalendarError};
+pub(crate) use direct::DirectConnections;
 pub use gaps::GapCheck;
 pub use pages::{TickPage, Ticks};
 pub(crate) use route::SymbolIds;
@@ -19,7 +21,7 @@ pub use zepto_store::query::{
     Aggregate, Bar, Edge, KIND_NAMES, KindSet, Position, Summary, price_of,
 };
 
-use crate::ask::impossible;
+use crate::ask::{if_supported, impossible};
 use crate::message::{Answer, AnswerBody, Missing, PartialResult, Query, QueryKind, SeriesQuery};
 use crate::{Client, ClientError};
 use core::ops::{Bound, RangeBounds};
@@ -87,10 +89,25 @@ impl Selection {
         slots.iter().map(slot::tick_of).filter(|tick| kinds.contains(tick.kind)).collect()
     }
 
+    fn last(&self) -> SeriesQuery {
+        match self.client.is_unconfirmed {
+            true => SeriesQuery::UnconfirmedLast(self.priced()),
+            false => SeriesQuery::Last(self.priced()),
+        }
+    }
+
+    fn question(&self, of: SeriesQuery) -> QueryKind {
+        QueryKind::Series {
+            table: self.series.table,
+            symbol: self.series.symbol.clone(),
+            range: self.range,
+            of,
+        }
+    }
+
     pub(crate) async fn ask(&self, of: SeriesQuery) -> Result<PartialResult, ClientError> {
-        let Self { client, series: Series { table, symbol, .. }, range } = self;
-        check_table(*table)?;
-        let ask = QueryKind::Series { table: *table, symbol: symbol.clone(), range: *range, of };
+        check_table(self.series.table)?;
+        let (client, ask) = (&self.client, self.question(of));
         let answer =
             client.query(Query { ask, partial: client.is_partial }, client.timeout).await?;
         match answer.body {
@@ -176,7 +193,11 @@ impl Client {
         range: impl RangeBounds<u64>,
     ) -> Result<Option<Tick>, ClientError> {
         let of = Selection::new(self, series.into(), range);
-        let PartialResult::Last(last) = of.ask(SeriesQuery::Last(of.priced())).await? else {
+        let part = match if_supported(of.ask(of.last()).await)? {
+            Some(part) => part,
+            None => of.ask(SeriesQuery::Last(of.priced())).await?,
+        };
+        let PartialResult::Last(last) = part else {
             return Err(mismatch());
         };
         Ok(last.as_ref().map(slot::tick_of))
@@ -207,9 +228,7 @@ impl Client {
     pub async fn query(&self, query: Query, deadline: Duration) -> Result<Answer, ClientError> {
         let mut answer = self.within(deadline).send_query(query).await?;
         if let AnswerBody::Series(Some(part)) = &mut answer.body {
-            for tick in part.ticks_mut() {
-                *tick = slot::with_symbol(tick, symbols::for_programs(slot::series_of(tick).1));
-            }
+            for_programs(part);
         }
         Ok(answer)
     }
@@ -222,5 +241,12 @@ impl Client {
         deadline: Duration,
     ) -> Result<Answer, ClientError> {
         self.at(address).query(query, deadline).await
+    }
+}
+
+/// Gives the ticks of an answer the symbol ids that programs know.
+fn for_programs(part: &mut PartialResult) {
+    for tick in part.ticks_mut() {
+        *tick = slot::with_symbol(tick, symbols::for_programs(slot::series_of(tick).1));
     }
 }

@@ -22,7 +22,7 @@ const IDS_MAX: usize = 1 << 18;
 pub(crate) struct SymbolIds(Mutex<BTreeMap<u64, u32>>);
 
 impl SymbolIds {
-    fn get(&self, name: &str) -> Option<u32> {
+    pub(super) fn get(&self, name: &str) -> Option<u32> {
         self.0.locked().get(&digest(name.as_bytes())).copied()
     }
 

@@ -98,6 +98,18 @@ impl Version {
     pub fn can_keep_history(self) -> bool {
         self >= Self::HISTORY
     }
+
+    /// Whether a node takes sparse rings, and reports syncs apart from writes.
+    #[must_use]
+    pub fn has_lean_lanes(self) -> bool {
+        self >= Self::LEAN
+    }
+
+    /// Whether a node tells the last tick directly, and without a confirmation.
+    #[must_use]
+    pub fn has_direct_last(self) -> bool {
+        self >= Self::LEAN
+    }
 }
 
 impl Offer {

@@ -33,6 +33,8 @@ pub struct Question {
 pub enum Outcome {
     /// Both members have the same ticks.
     Equal,
+    /// The same, and the partition has never had a tick.
+    Empty,
     /// They have different ticks.
     Different,
     /// The next owner does not have all of so many newest ticks: it is repeated with fewer.
@@ -45,6 +47,7 @@ impl Outcome {
     /// Compares the contents of the owner with the answer of the next owner.
     pub fn of(own: Contents, theirs: Option<Contents>) -> Self {
         match theirs {
+            Some(theirs) if theirs == own && own.to <= 1 => Self::Empty,
             Some(theirs) if theirs == own => Self::Equal,
             Some(_) => Self::Different,
             None => Self::TooMany(own.to - own.from),
@@ -70,7 +73,7 @@ impl Comparisons {
             placement.assignment(*partition).is_some_and(|a| a.epoch == epoch)
         };
         self.begun.retain(|partition, epoch| is_current(partition, *epoch));
-        self.equal.retain(|partition, epoch| is_current(partition, *epoch));
+        self.equal.retain(|partition, (epoch, _)| is_current(partition, *epoch));
         self.different.retain(|partition, (epoch, _)| is_current(partition, *epoch));
         self.newest.retain(|partition, (epoch, _)| is_current(partition, *epoch));
         if Defect::SwitchWithoutComparison.planted() {
@@ -116,8 +119,8 @@ impl Comparisons {
             return;
         }
         match outcome {
-            Outcome::Equal => {
-                self.equal.insert(partition, epoch);
+            Outcome::Equal | Outcome::Empty => {
+                self.equal.insert(partition, (epoch, outcome));
             }
             Outcome::Different => {
                 self.different.insert(partition, (epoch, next_owner));

@@ -8,6 +8,7 @@
 //! unless a proposal has failed: changes that come up during one proposal share the next.
 
 use super::Decision;
+use super::comparison::Outcome;
 use crate::balance::{self, Detours, Guide};
 use crate::defect::Defect;
 use crate::limits::PARTITION_BITS_DEFAULT;
@@ -28,7 +29,7 @@ pub fn switches_max(partitions: usize) -> usize {
 
 /// Partitions whose next owner has the same ticks as this node, and the epochs at which that was
 /// found.
-pub type Compared = BTreeMap<PartitionId, Epoch>;
+pub type Compared = BTreeMap<PartitionId, (Epoch, Outcome)>;
 
 /// What the controller looks at.
 #[derive(Clone, Copy, Debug)]
@@ -99,7 +100,7 @@ enum Stage {
 impl Replication {
     /// The controller of a node that has just started. It proposes to drop the same copy again only
     /// after `drop_again_after`, so that a copy that always fails does not fill the log. It freezes
-    /// at most `switches_max` partitions at a time.
+    /// at most `switches_max` partitions with ticks at a time.
     pub fn new(me: NodeId, drop_again_after: Duration, switches_max: usize) -> Self {
         Self {
             me,
@@ -212,9 +213,15 @@ impl Replication {
         if let Some(compared) = &self.compared
             && !Defect::SwitchWithoutComparison.planted()
         {
-            switches.retain(|change| compared.get(&change.partition) == Some(&change.epoch));
+            switches.retain(|change| {
+                compared.get(&change.partition).is_some_and(|it| it.0 == change.epoch)
+            });
         }
-        switches.truncate(self.switches_max);
+        // No producer waits for a partition that has never had a tick.
+        let outcome = |partition| Some(self.compared.as_ref()?.get(&partition)?.1);
+        let mut places = 0..self.switches_max;
+        switches
+            .retain(|it| outcome(it.partition) == Some(Outcome::Empty) || places.next().is_some());
         if switches.is_empty() {
             return None;
         }

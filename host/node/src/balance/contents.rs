@@ -95,7 +95,9 @@ async fn compare_once(
     let compared = partitions.iter().zip(epochs).zip(outcomes);
     let compared: Vec<Compared> =
         compared.map(|((of, epoch), outcome)| (of.partition, epoch, next_owner, outcome)).collect();
-    if compared.iter().any(|(.., outcome)| !matches!(outcome, Outcome::Equal | Outcome::Different))
+    if compared
+        .iter()
+        .any(|(.., outcome)| matches!(outcome, Outcome::TooMany(_) | Outcome::Unknown))
     {
         tokio::time::sleep(AGAIN_AFTER).await;
     }

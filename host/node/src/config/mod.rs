@@ -52,6 +52,8 @@ pub struct Config {
     pub ucx_clients: bool,
     /// Memory for ticks.
     pub memory: Size,
+    /// Whether the node touches all of it at its start.
+    pub prefault: bool,
     /// Directory for the node's identity, its incarnation and its control log.
     pub data_dir: PathBuf,
     /// File with the cluster secret: one key, or two during a rotation. Without it there is neither
@@ -184,6 +186,7 @@ impl Default for Config {
             ucx_library: UCX_LIBRARY.into(),
             ucx_clients: false,
             memory: Size(1 << 30),
+            prefault: false,
             data_dir: PathBuf::new(),
             secret_file: None,
             shards: None,

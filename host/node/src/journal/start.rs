@@ -10,9 +10,10 @@ use crate::config::Config;
 use crate::context::{Joined, Local};
 use crate::log::Log;
 use crate::observe::condition::Condition;
-use crate::shards::{ShardStart, open_stores};
+use crate::shards::{ShardStart, open_stores, prefault};
 use crate::start_error::StartError;
 use crate::tasks::NodeFailure;
+use core::mem::take;
 use core::time::Duration;
 use futures_util::future::try_join_all;
 use std::sync::Arc;
@@ -25,7 +26,7 @@ use zepto_core::limits::{INTERN_BATCH_MAX, PROPOSE_MS};
 use zepto_core::recovery::RecoveryStep;
 use zepto_core::topology::journals::{JournalStep, Offer};
 use zepto_journal::{Found, Journal, Parts, Recovered, Setup};
-use zepto_store::{Store, StoreReader};
+use zepto_store::{Prefaulted, Store, StoreReader};
 
 /// Time between two reports of the progress of a replay, and between two log lines about it.
 const REPORT_EVERY: Duration = Duration::from_millis(200);
@@ -43,6 +44,8 @@ pub(crate) struct Starting {
     /// Whether the control log beside the journal is gone. The ticks may then follow decisions that
     /// the cluster has given up, as after a survivor has decided alone.
     has_new_log: bool,
+    /// Until the stores are opened.
+    memory: Vec<Prefaulted>,
 }
 
 /// The workers of a journal whose shards have not started yet.
@@ -78,12 +81,24 @@ impl NodeJournal {
     ) -> Result<Starting, StartError> {
         let this = Arc::clone(self);
         let found = Arc::new(apart(failure, move || this.place.find(&this.name)).await?);
-        let mut starting = Starting { found: Arc::clone(&found), opened: Vec::new(), has_new_log };
+        let mut starting = Starting {
+            found: Arc::clone(&found),
+            opened: Vec::new(),
+            has_new_log,
+            memory: Vec::new(),
+        };
         known.map_or(Ok(()), |cluster| starting.check_cluster(self, cluster))?;
+        if config.prefault {
+            condition.wait_for("its memory to be prefaulted");
+            let config = config.clone();
+            starting.memory = apart(failure, move || Ok(prefault(&config))).await??;
+            condition.wait_for("");
+        }
         let Some((cluster, bits)) = found.cluster() else { return Ok(starting) };
 
         let (begun, wall_ns) = (Instant::now(), local.env.wall_ns());
-        let replays = (0..).zip(open_stores(config, bits)?).map(|(shard, mut store)| {
+        let stores = open_stores(config, bits, take(&mut starting.memory))?;
+        let replays = (0..).zip(stores).map(|(shard, mut store)| {
             let (this, found) = (Arc::clone(self), Arc::clone(&found));
             if log.state().view().placement().journals.has_history {
                 // The manifest may be from before, and retention must not run in the replay.
@@ -165,7 +180,7 @@ impl NodeJournal {
         let (cluster, bits) = (view.placement().cluster, view.placement().bits);
         starting.check_cluster(self, cluster)?;
         if starting.opened.is_empty() {
-            let stores = open_stores(config, bits)?.into_iter();
+            let stores = open_stores(config, bits, take(&mut starting.memory))?.into_iter();
             if !view.placement().journals.is_on() {
                 let shards = stores.map(|store| ShardStart { store, journal: None });
                 return Ok((shards.collect(), Unstarted(Vec::new())));

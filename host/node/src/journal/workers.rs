@@ -38,7 +38,7 @@ impl Workers {
         for (shard, (team, port)) in teams.into_iter().zip(shards).enumerate() {
             let (mut writer, mut syncer, mut checkpointer) = team;
             let (poller, of) = (Arc::clone(port.poller()), (journal, shard, failure));
-            journal.on_wake(shard, Worker::Shard, move || poller.wake());
+            journal.on_wake(shard, Worker::Shard, move || poller.ask_for_round());
             self.spawn(of, ("write", Worker::Writer), move || writer.step())?;
             let clock = Arc::clone(env);
             self.spawn(of, ("sync", Worker::Syncer), move || syncer.step(clock.now()))?;
@@ -62,7 +62,11 @@ impl Workers {
                 tracing::debug!(%error, "the thread for checkpoints keeps its priority");
             }
             while !stop.load(Ordering::Acquire) {
-                step().map_or_else(thread::park, thread::park_timeout);
+                match step() {
+                    Some(Duration::ZERO) => {}
+                    Some(time) => thread::park_timeout(time),
+                    None => thread::park(),
+                }
             }
         })?;
         let thread = spawned.thread().clone();

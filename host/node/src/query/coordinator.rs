@@ -11,7 +11,7 @@ use zepto_core::topology::Member;
 use zepto_core::view::{OFFLINE, View};
 use zepto_core::{NodeId, PartitionId, Refusal};
 use zepto_protocol::message::{
-    Answer, AnswerBody, Missing, PartialResult, Query, QueryKind, SubQuery,
+    Answer, AnswerBody, Missing, PartialResult, Query, QueryKind, SeriesQuery, SubQuery,
 };
 use zepto_protocol::{AskError, ask_part};
 use zepto_rpc::{HandlerError, Peers};
@@ -67,6 +67,14 @@ impl<L: ControlLog> Coordinator<L> {
             QueryKind::Summary => self.summary(query.partial, until, local).await,
             QueryKind::Series { table, symbol, range, of } => {
                 let (table, id) = (*table, symbol_id(&self.log, symbol, until).await?);
+                let of = match *of {
+                    SeriesQuery::UnconfirmedLast(kinds)
+                        if !self.log.state().version().has_direct_last() =>
+                    {
+                        SeriesQuery::Last(kinds)
+                    }
+                    ref of => of.clone(),
+                };
                 let target = |view: &View| {
                     let partition = view.route(table, id).partition;
                     let epoch = view.epoch(partition);

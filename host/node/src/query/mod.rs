@@ -7,9 +7,12 @@
 
 mod admission;
 mod coordinator;
+mod direct;
 mod gather;
 mod owner;
 mod partial;
 mod scan;
 
 pub(crate) use admission::Queries;
+
+pub(crate) use direct::DirectQueries;

@@ -1,11 +1,13 @@
 //! The owner's part of a query: answers from the stores of its shards, if the coordinator knows the
 //! same epochs.
 
+use crate::context::Joined;
 use crate::refusal::unread;
-use crate::shards::{ShardPort, by_shard, confirm, port_of};
+use crate::shards::{ShardPort, ask_shards, by_shard, confirm, is_replicated, port_of};
 use core::num::NonZeroU64;
 use std::sync::Arc;
 use tokio::time::Instant;
+use zepto_control::ControlLog;
 use zepto_control::State;
 use zepto_core::limits::{BARS_MAX, RANGE_ROWS_MAX};
 use zepto_core::slot;
@@ -37,7 +39,7 @@ pub enum Checked {
     Long(Scan),
 }
 
-/// A read of one series that has not begun. The replicas have confirmed its owner.
+/// A read of one series that has not begun.
 pub struct Scan {
     reader: StoreReader,
     partition: PartitionId,
@@ -64,7 +66,12 @@ impl Scan {
     /// # Errors
     /// As for [`Self::run`].
     pub fn run_at_once(&self) -> Option<Result<PartialResult, (Refusal, String)>> {
-        let Self { series: (table, symbol), range, of: SeriesQuery::Last(kinds), .. } = *self
+        let Self {
+            series: (table, symbol),
+            range,
+            of: SeriesQuery::Last(kinds) | SeriesQuery::UnconfirmedLast(kinds),
+            ..
+        } = *self
         else {
             return None;
         };
@@ -90,7 +97,9 @@ impl Scan {
 
     fn is_long(&self) -> bool {
         let rows = match self.of {
-            SeriesQuery::Last(_) | SeriesQuery::Since { .. } => return false,
+            SeriesQuery::Last(_) | SeriesQuery::UnconfirmedLast(_) | SeriesQuery::Since { .. } => {
+                return false;
+            }
             SeriesQuery::Range { limit, .. } if limit as usize <= SHORT_PAGE_ROWS => return false,
             SeriesQuery::Range { .. } => SHORT_PAGE_ROWS,
             SeriesQuery::Summary | SeriesQuery::Aggregate(_) | SeriesQuery::Bars { .. } => {
@@ -102,6 +111,14 @@ impl Scan {
 }
 
 impl Owner {
+    pub(crate) fn of(joined: &Joined) -> Self {
+        Self {
+            me: joined.node,
+            state: Arc::clone(joined.log.state()),
+            shards: joined.shards.clone(),
+        }
+    }
+
     /// Checks a part about one series, and returns the read that answers it.
     ///
     /// # Errors
@@ -114,6 +131,21 @@ impl Owner {
         range: TimeRange,
         of: SeriesQuery,
     ) -> Result<Scan, (Refusal, String)> {
+        let (scan, asks) = self.check(series, epoch, range, of)?;
+        if asks {
+            ask_shards(&self.shards, by_shard([scan.partition], self.shards.len())).await?;
+        }
+        Ok(scan)
+    }
+
+    /// The same without the replicas. It also returns whether they have to confirm the read.
+    pub(super) fn check(
+        &self,
+        series: (u16, u32),
+        epoch: Epoch,
+        range: TimeRange,
+        of: SeriesQuery,
+    ) -> Result<(Scan, bool), (Refusal, String)> {
         let partition = self.state.view().route(series.0, series.1).partition;
         let reader = port_of(&self.shards, partition).reader().clone();
         let held = reader.epoch(partition);
@@ -123,8 +155,9 @@ impl Owner {
         // At least as new as the view that the shard has installed.
         let view = self.state.view();
         let base_epoch = base_epoch(&view, partition, held)?;
-        confirm(&self.shards, &view, &[partition]).await?;
-        Ok(Scan { reader, partition, held, base_epoch, series, range, of })
+        let asks =
+            is_replicated(&view, partition) && !matches!(of, SeriesQuery::UnconfirmedLast(_));
+        Ok((Scan { reader, partition, held, base_epoch, series, range, of }, asks))
     }
 
     /// Checks a part about all series that this node owns, and returns the view in which it does.
@@ -177,7 +210,7 @@ fn read(
         SeriesQuery::Aggregate(kinds) => {
             PartialResult::Aggregate(reader.aggregate(table, symbol, range, kinds).map_err(unread)?)
         }
-        SeriesQuery::Last(kinds) => {
+        SeriesQuery::Last(kinds) | SeriesQuery::UnconfirmedLast(kinds) => {
             let last = reader.last(table, symbol, range, kinds).map_err(unread)?;
             PartialResult::Last(last.as_ref().map(slot::slot_of))
         }

@@ -45,7 +45,8 @@ pub async fn confirmed_ends(
     Ok(ends)
 }
 
-fn is_replicated(view: &View, partition: PartitionId) -> bool {
+/// Whether a partition has another copy, also one that is being filled.
+pub fn is_replicated(view: &View, partition: PartitionId) -> bool {
     let assignment = view.placement().assignment(partition);
     assignment.is_some_and(|a| a.replicas().chain(a.filling()).next().is_some())
 }
@@ -65,7 +66,11 @@ pub async fn confirm(
     ask_shards(shards, by_shard(replicated, shards.len())).await
 }
 
-async fn ask_shards(
+/// As [`confirm`], for all these partitions.
+///
+/// # Errors
+/// The same.
+pub async fn ask_shards(
     shards: &[ShardPort],
     by_shard: Vec<Vec<PartitionId>>,
 ) -> Result<(), (Refusal, String)> {

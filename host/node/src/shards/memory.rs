@@ -1,9 +1,11 @@
 //! The thread that prepares the memory of a shard.
 
+use crate::config::Config;
 use crate::cores::CoreSet;
 use crate::start_error::StartError;
 use crate::tasks::Tasks;
-use zepto_store::Preparer;
+use std::{io, thread};
+use zepto_store::{Prefaulted, Preparer};
 
 /// How much nicer than the shard the thread is, so that it gives way on a shared core.
 const NICER: i32 = 5;
@@ -14,7 +16,7 @@ const NICER: i32 = 5;
 /// pinned shard, and if no core is left there, the shard takes its own faults.
 pub(super) fn start(
     shard: u16,
-    preparer: Preparer,
+    (preparer, is_prefaulted): (Preparer, bool),
     pinned: Option<(usize, CoreSet)>,
     tasks: &mut Tasks,
 ) -> Result<(), StartError> {
@@ -34,8 +36,26 @@ pub(super) fn start(
             tracing::debug!(%error, "the memory thread keeps its priority");
         }
         match near.as_ref().map_or(Ok(()), CoreSet::enter) {
-            Ok(()) => preparer.run(stop),
+            Ok(()) => preparer.run(stop, is_prefaulted),
             Err(error) => tracing::warn!(%error, shard, "the shard prepares its own memory"),
         }
     })
+}
+
+/// Touches the memory of all shards, each on its core if it has one. Takes seconds.
+pub(crate) fn prefault(config: &Config) -> Result<Vec<Prefaulted>, StartError> {
+    let (shards, memory) = (config.shard_count(), config.memory);
+    let refused = || io::Error::other(format!("the system refuses {memory}; lower --memory"));
+    let touch = |shard: usize| {
+        if let Some(core) = config.cores.as_ref().and_then(|cores| cores.numbers().get(shard)) {
+            CoreSet::only(*core).enter()?;
+        }
+        Prefaulted::new(memory.0 / u64::from(shards)).ok_or_else(refused)
+    };
+    let touched: io::Result<_> = thread::scope(|scope| {
+        let spawn = |shard| thread::Builder::new().spawn_scoped(scope, move || touch(shard));
+        let threads = Vec::from_iter((0..shards.into()).map(spawn));
+        threads.into_iter().map(|thread| thread?.join().map_err(|_| refused())?).collect()
+    });
+    touched.map_err(|error| StartError::system("the prefaulted memory", error))
 }

@@ -6,7 +6,8 @@ mod memory;
 mod port;
 mod runner;
 
-pub use confirm::{confirm, confirmed_ends};
+pub use confirm::{ask_shards, confirm, confirmed_ends, is_replicated};
+pub(crate) use memory::prefault;
 pub use port::{ShardPort, by_shard, port_of};
 
 use crate::config::{Config, CoreList, IdleConfig};
@@ -25,8 +26,8 @@ use zepto_core::dedupe::Producers;
 use zepto_core::view::View;
 use zepto_core::{Incarnation, NodeId};
 use zepto_journal::Recorder;
-use zepto_shard::Identity;
-use zepto_store::{Retention, Store, StoreConfig, StoreReader};
+use zepto_shard::{Identity, ShardCommand};
+use zepto_store::{Prefaulted, Retention, Store, StoreConfig, StoreReader};
 
 /// The limits of retention for all shards together.
 pub(crate) fn retention(shards: &[ShardPort]) -> Retention {
@@ -72,7 +73,7 @@ pub(crate) fn start(
     for ((shard, transport), start) in (0..).zip(transports).zip(starts) {
         let identity = Identity { node, incarnation, shard };
         let core = cores.get(usize::from(shard)).copied();
-        memory::start(shard, start.store.0.preparer(), core.zip(others), tasks)?;
+        memory::start(shard, (start.store.0.preparer(), config.prefault), core.zip(others), tasks)?;
         let copier = Copier::start(shard, tasks)?;
         let (mut runner, port) =
             Runner::new((identity, copier), start, views, transport, &idle, env, &stop)
@@ -81,6 +82,10 @@ pub(crate) fn start(
             rounds.push(Box::new(move || runner.round()));
         } else {
             threads.push(spawn(shard, runner, core, tasks.failure()).map_err(failed)?);
+        }
+        // Producers reach a shard that only spins without any system call.
+        if !config.polled && core.is_none() {
+            port.send(ShardCommand::RestLanes);
         }
         ports.push(port);
     }
@@ -113,6 +118,7 @@ fn spawn(
 pub(crate) fn open_stores(
     config: &Config,
     bits: u8,
+    memory: Vec<Prefaulted>,
 ) -> Result<Vec<(Store, StoreReader)>, StartError> {
     let shards = u64::from(config.shard_count());
     let retention = &config.retention;
@@ -126,14 +132,17 @@ pub(crate) fn open_stores(
         },
     };
     let failed = |error| StartError::system("the shards", io::Error::other(error));
-    (0..shards).map(|_| zepto_store::open(store).map_err(failed)).collect()
+    let mut stores: Vec<_> =
+        (0..shards).map(|_| zepto_store::open(store).map_err(failed)).collect::<Result<_, _>>()?;
+    stores.iter_mut().zip(memory).for_each(|((store, _), memory)| store.adopt(memory));
+    Ok(stores)
 }
 
 impl ShardThreads {
     /// Stops the threads and waits for them.
     pub fn stop(self) {
         self.stop.store(true, Ordering::Release);
-        self.ports.iter().for_each(ShardPort::wake);
+        self.ports.iter().for_each(|port| port.poller.wake());
         for thread in self.threads {
             if thread.join().is_err() {
                 tracing::error!("a shard panicked");

@@ -111,7 +111,7 @@ impl ShardPort {
 
     /// Makes the shard do a round.
     pub fn wake(&self) {
-        self.poller.wake();
+        self.poller.ask_for_round();
     }
 }
 

@@ -57,10 +57,11 @@ impl Runner {
             agent.recover(recorder, producers);
         }
         let (announce, requests) = watch::channel(Arc::default());
-        let poller = Poller::new().map_err(io::Error::other)?;
+        let poller = Poller::edge_triggered().map_err(io::Error::other)?;
         if let AnyTransport::Ucx(ucx) = transport {
             poller.drive(ucx.clone())?;
         }
+        poller.set_awake(true);
         let port = ShardPort {
             commands: sender,
             copier,
@@ -156,6 +157,7 @@ impl waiting::Agent for Runner {
     }
 
     fn set_parked(&mut self, is_parked: bool) {
+        self.port.poller.set_awake(!is_parked);
         self.agent.set_parked(is_parked);
     }
 

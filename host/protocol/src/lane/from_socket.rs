@@ -4,6 +4,7 @@
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::Waker;
 use tokio::sync::Notify;
 use zepto_core::Refusal;
 use zepto_rpc::{IncomingLane, LaneEnd, LaneFailure, LaneSink, OfferedLane, RefusedRange};
@@ -88,6 +89,10 @@ impl FromSocket {
 }
 
 impl Link for FromSocket {
+    fn rest(&mut self, rouse: Waker) -> bool {
+        self.lane.rest(rouse)
+    }
+
     fn published(&mut self, _: bool) {
         self.run(false);
     }
@@ -173,6 +178,10 @@ impl LaneSink for RingSink {
         self.0.release(cursors.settled);
         self.0.wake();
         Ok(is_new.then_some((cursors.consumed, cursors.settled)))
+    }
+
+    fn synced(&self) -> u64 {
+        self.0.synced()
     }
 
     fn closed(&mut self, end: &LaneEnd) {

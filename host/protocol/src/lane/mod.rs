@@ -20,12 +20,19 @@ pub use watch::watch_peer;
 
 use crate::real::random_128;
 use zepto_core::limits::RPC_LANE_SLOTS;
-use zepto_transport::{LaneError, LaneSpec, Receiver, Sender, Shm, mailbox};
+use zepto_transport::{LaneError, LaneSpec, Receiver, Sender, Shm, SparseShm, mailbox};
+
+/// What opens a connection for direct queries. The client sends one
+/// [`QueryKind`](crate::message::QueryKind) at a time as a note. The answer is an optional
+/// [`PartialResult`](crate::message::PartialResult); without one, the client sends a request.
+pub const DIRECT_QUERIES: &[u8] = b"direct";
 
 /// The ring at one end of a lane over TCP.
 fn ring(slots: u32) -> Result<(Sender<Shm>, Receiver<Shm>), LaneError> {
     if slots as usize > RPC_LANE_SLOTS {
         return Err(LaneError::Slots { slots });
     }
-    mailbox::lane(&Shm, &Shm, LaneSpec { nonce: random_128(), slots })
+    let (sender, receiver) =
+        mailbox::lane(&SparseShm, &SparseShm, LaneSpec { nonce: random_128(), slots })?;
+    Ok((sender.into_transport(), receiver.into_transport()))
 }

@@ -7,10 +7,11 @@ use crate::host;
 use crate::message::{self, LaneRequest, Request, Response};
 use core::time::Duration;
 use zepto_core::limits::{LANE_OPEN_TIMEOUT_MS, RPC_LANE_SLOTS};
+use zepto_core::version::Version;
 use zepto_core::view::Destination;
 use zepto_rpc::Peers;
 use zepto_transport::mailbox::{LaneSender, LaneSpec, Opened};
-use zepto_transport::{Shm, Transport};
+use zepto_transport::{Shm, Transport, connect_shm, connect_sparse};
 
 /// Time for one lane to open.
 pub(super) const OPEN_WITHIN: Duration = Duration::from_millis(LANE_OPEN_TIMEOUT_MS);
@@ -29,7 +30,7 @@ pub async fn open_lane(
     let connection = peers.get(address, OPEN_WITHIN).await;
     let connection = connection.map_err(|error| AskError::Unreachable(error.to_string()))?;
     if host::is_same(host, &connection.peer().identity.host) {
-        match open_shared(peers, address, &request).await {
+        match open_shared(peers, address, &request, connection.version()).await {
             Err(AskError::Unknown(text)) => {
                 tracing::warn!(address, text, "cannot open a lane in shared memory; trying RPC");
             }
@@ -66,6 +67,7 @@ async fn open_shared(
     peers: &Peers,
     address: &str,
     request: &LaneRequest,
+    program: Version,
 ) -> Result<Option<Opened<Shm>>, AskError> {
     let open = Request::OpenLane(request.clone());
     let (socket, nonce) = match ask(peers, address, &open, OPEN_WITHIN).await? {
@@ -77,7 +79,8 @@ async fn open_shared(
     }
     let spec = LaneSpec { nonce, slots: request.slots };
     let connected = tokio::task::spawn_blocking(move || {
-        zepto_transport::connect_shm(&socket, spec, &[], OPEN_WITHIN)
+        let connect = if program.has_lean_lanes() { connect_sparse } else { connect_shm };
+        connect(&socket, spec, &[], OPEN_WITHIN)
     });
     let connected = connected.await.map_err(|error| AskError::Unknown(error.to_string()))?;
     let connected = connected.map_err(|error| AskError::Unknown(error.to_string()))?;

@@ -66,7 +66,7 @@ fn forward(sending: &mut Sending, ring: &mut Receiver<Shm>) {
         ring.consume(sending.consumed() - ring.consumed());
         ring.settle(sending.settled());
     }
-    ring.publish();
+    ring.publish_synced(sending.synced());
 }
 
 impl Link for ToSocket {

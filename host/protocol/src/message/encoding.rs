@@ -61,8 +61,12 @@ impl Response {
             Self::Read(ReadAnswer::Step(Ok(page))) => {
                 encode_into(Vec::with_capacity(page.block.bytes() + 128), self)
             }
-            Self::Read(ReadAnswer::Chunks(_, chunks)) => encode_into(
-                Vec::with_capacity(chunks.iter().map(|it| it.bytes.len() + 16).sum()),
+            Self::Read(ReadAnswer::Chunks(page, chunks)) => encode_into(
+                Vec::with_capacity(
+                    chunks.iter().map(|it| it.bytes.len() + 16).sum::<usize>()
+                        + page.block.bytes()
+                        + 128,
+                ),
                 self,
             ),
             _ => encode(self),

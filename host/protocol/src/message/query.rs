@@ -69,6 +69,8 @@ pub enum SeriesQuery {
         /// Most ticks to return.
         limit: u32,
     },
+    /// As [`Self::Last`], but the owner does not ask its replicas whether it still is the owner.
+    UnconfirmedLast(KindSet),
 }
 
 impl SeriesQuery {
@@ -81,6 +83,7 @@ impl SeriesQuery {
             | Self::Bars { .. }
             | Self::Range { .. }
             | Self::Since { .. } => Version::FIRST,
+            Self::UnconfirmedLast(_) => Version::LEAN,
         }
     }
 }

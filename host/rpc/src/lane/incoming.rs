@@ -1,5 +1,6 @@
 //! The receiver's end of a lane that has a connection of its own.
 
+use super::notes::Notes;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::sync::Arc;
 use std::time::Duration;
@@ -68,8 +69,16 @@ impl OfferedLane {
     /// # Errors
     /// The connection has failed.
     pub fn into_side_channel(self) -> Result<SideChannel, LaneEnd> {
-        let mut channel = SideChannel::new(self.socket)?;
-        channel.send_frame(Kind::LaneOpened, &[0; 8]).map(|()| channel)
+        SideChannel::new(self.into_notes()?)
+    }
+
+    /// Accepts a connection for notes.
+    ///
+    /// # Errors
+    /// The connection has failed.
+    pub fn into_notes(self) -> Result<Notes, LaneEnd> {
+        let mut notes = Notes::new(self.socket);
+        notes.send_frame(Kind::LaneOpened, &[0; 8]).map(|()| notes)
     }
 
     /// Accepts the lane. The peer learns of it with the first [`IncomingLane::answer`]. `None` if
@@ -133,6 +142,9 @@ impl IncomingLane {
             receiving.credit(|indices, refusals| {
                 socket.queue(Kind::LaneCredit, |out| encode_credit(indices, refusals, out));
             })?;
+            if let Some(synced) = receiving.synced() {
+                socket.queue(Kind::LaneCredit, |out| out.extend(synced));
+            }
             socket.flush()?;
         }
         Ok(())

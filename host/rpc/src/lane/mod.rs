@@ -14,6 +14,8 @@
 //! before or with the settled index that passes its slots. A slot stays with its sender until it is
 //! settled; nothing is stored here.
 //!
+//! A credit frame of eight bytes says how far the slots are synced.
+//!
 //! ```text
 //!   OutgoingLane ==LaneData==> IncomingLane --push--> LaneSink
 //!                <=LaneCredit=              <-poll_credit-
@@ -27,6 +29,7 @@ use crate::frame::{Kind, decode_reason, encode_reason};
 pub(crate) mod compat;
 mod connect;
 mod incoming;
+mod notes;
 mod outgoing;
 mod receiving;
 mod sending;
@@ -34,6 +37,7 @@ mod side;
 mod socket;
 
 pub use incoming::{IncomingLane, OfferedLane};
+pub use notes::Notes;
 pub use outgoing::{FRAME_SLOTS, OutgoingLane};
 pub use receiving::Receiving;
 pub use sending::Sending;
@@ -93,6 +97,11 @@ pub trait LaneSink: Send + 'static {
         &mut self,
         refusals: &mut Vec<RefusedRange>,
     ) -> Result<Option<(u64, u64)>, LaneFailure>;
+
+    /// The settled slots below this are on the disk. Zero unless the sender has asked for that.
+    fn synced(&self) -> u64 {
+        0
+    }
 
     /// The lane ended. Called at most once, after all other calls.
     fn closed(&mut self, end: &LaneEnd);

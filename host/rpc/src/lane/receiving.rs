@@ -15,6 +15,7 @@ pub struct Receiving {
     received: u64,
     /// Consumed and settled, as last sent to the peer.
     reported: (u64, u64),
+    synced: u64,
     refusals: Vec<RefusedRange>,
 }
 
@@ -30,7 +31,14 @@ impl Receiving {
             sink.closed(&LaneEnd::Failed(text.clone()));
             return Err(text);
         }
-        Ok(Receiving { sink, window, received: 0, reported: (0, 0), refusals: Vec::new() })
+        Ok(Receiving {
+            sink,
+            window,
+            received: 0,
+            reported: (0, 0),
+            synced: 0,
+            refusals: Vec::new(),
+        })
     }
 
     /// The payload of the LaneOpened frame.
@@ -98,6 +106,12 @@ impl Receiving {
         }
         self.reported = now;
         Ok(())
+    }
+
+    /// The payload of a further LaneCredit frame, if more slots are synced.
+    pub(crate) fn synced(&mut self) -> Option<[u8; 8]> {
+        let synced = self.sink.synced();
+        (core::mem::replace(&mut self.synced, synced) != synced).then(|| synced.to_le_bytes())
     }
 }
 

@@ -17,6 +17,7 @@ pub struct Sending {
     sent: u64,
     consumed: u64,
     settled: u64,
+    synced: u64,
     /// Refusals that have arrived. The owner removes them before it acts on the indices.
     pub refusals: VecDeque<RefusedRange>,
 }
@@ -31,7 +32,14 @@ impl Sending {
         if !(1..=LANE_SLOTS_MAX as u64).contains(&window) {
             return Err(LaneEnd::Protocol(format!("invalid lane window of {window} slots")));
         }
-        Ok(Sending { window, sent: 0, consumed: 0, settled: 0, refusals: VecDeque::new() })
+        Ok(Sending {
+            window,
+            sent: 0,
+            consumed: 0,
+            settled: 0,
+            synced: 0,
+            refusals: VecDeque::new(),
+        })
     }
 
     /// How many slots may be unsettled at the same time.
@@ -54,6 +62,12 @@ impl Sending {
         self.settled
     }
 
+    /// The receiver has the slots below this on its disk.
+    #[must_use]
+    pub fn synced(&self) -> u64 {
+        self.synced
+    }
+
     /// The next slots below `published` that fit into the window. They count as sent.
     pub fn take(&mut self, published: u64, slots_max: u64) -> Range<u64> {
         let first = self.sent;
@@ -67,6 +81,12 @@ impl Sending {
     /// The credit is invalid, and the indices stay as they were.
     pub fn credit(&mut self, payload: &[u8]) -> Result<(), LaneEnd> {
         let invalid = |text: String| Err(LaneEnd::Protocol(text));
+        if let Ok(synced) = payload.try_into().map(u64::from_le_bytes)
+            && (self.synced + 1..=self.settled).contains(&synced)
+        {
+            self.synced = synced;
+            return Ok(());
+        }
         let ([consumed, settled, ..], _) = payload.as_chunks::<8>() else {
             return invalid("malformed credit".to_owned());
         };

@@ -359,8 +359,8 @@ impl Backfill {
 
     /// Whether one more new tick may wait at the replica.
     #[inline]
-    pub fn has_room(&self) -> bool {
-        self.waiting < FILL_WAITING_MAX - FILL_BATCH
+    pub fn has_room_for(&self, ticks: usize) -> bool {
+        self.waiting + ticks <= FILL_WAITING_MAX - FILL_BATCH
     }
 
     /// Notes that a new tick was sent to a copy.

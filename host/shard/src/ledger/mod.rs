@@ -1,10 +1,12 @@
 //! The ticks that are stored here, and the role of this shard for every partition.
 //!
-//! This file takes ticks. `copy` fills and repairs copies of other nodes' partitions, `change`
+//! This file decides about ticks, and `append` stores them.
+//! `copy` fills and repairs copies of other nodes' partitions, `change`
 //! follows the view, and `returns` the return of ticks from snapshots. `journal` has the copies
 //! that a start has brought back, and `deletions` removes ticks. Every change of the store is
 //! recorded. `pages` stores what new copies fetch. `partitions` has one record for each partition.
 
+mod append;
 mod change;
 mod copy;
 mod deletions;
@@ -13,6 +15,8 @@ mod pages;
 mod partitions;
 mod retention;
 mod returns;
+
+pub(super) use append::{Appended, Binding};
 
 use super::incoming::Laps;
 use super::recent::Recent;
@@ -40,17 +44,6 @@ pub(super) struct Bound {
     pub index: u32,
     /// The lane that bound it. It does not count once the producer has opened a newer one.
     pub lane: u32,
-}
-
-/// How a tick was taken.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Taken {
-    /// Appended; there are no replicas.
-    Stored,
-    /// Appended with this sequence of the partition. The replicas need the tick.
-    ToReplicate(PartitionId, u64),
-    /// Stored already, in this partition.
-    Duplicate(PartitionId),
 }
 
 pub(super) struct Ledger {
@@ -153,21 +146,11 @@ impl Ledger {
 
     /// The series and the partition of a tick. An existing series knows its partition, so only a
     /// new one needs the hash.
-    #[inline]
     pub fn find(&mut self, slot: &Slot) -> Result<(SeriesIndex, PartitionId), Refusal> {
         let (table, symbol) = slot::series_of(slot);
         match self.store.series(table, symbol) {
             Some(series) => Ok((series, self.store.partition_of(series))),
             None => self.create(slot),
-        }
-    }
-
-    /// Fetches into the cache the memory to which the tick will be appended.
-    #[inline]
-    pub fn prefetch(&self, slot: &Slot) {
-        let (table, symbol) = slot::series_of(slot);
-        if let Some(series) = self.store.series(table, symbol) {
-            self.store.prefetch(series);
         }
     }
 
@@ -214,37 +197,20 @@ impl Ledger {
         if self.is_open(partition, bound) { Ok(bound) } else { Err(Refusal::NotReady) }
     }
 
-    /// Checks a tick of an owned partition, and appends it if it is new. Only then does it need its
-    /// series.
-    #[inline]
-    pub fn take(
+    /// Checks a tick of an owned partition. Returns its producer, unless it is stored already.
+    pub fn check(
         &mut self,
         slot: &Slot,
-        series: Option<SeriesIndex>,
         partition: PartitionId,
         producer: Option<Bound>,
-    ) -> Result<Taken, Refusal> {
-        let (role, bound) = (self.role(partition), self.admit(partition, producer)?);
+    ) -> Result<Option<Bound>, Refusal> {
+        let bound = self.admit(partition, producer)?;
         let sequences = current(&mut self.producers, bound).ok_or(Refusal::UnknownProducer)?;
-        let last = sequences.last(partition);
-        match judge(last, slot::producer_of(slot).1) {
-            Verdict::New => {}
-            Verdict::Duplicate => return Ok(Taken::Duplicate(partition)),
-            Verdict::Refused(reason) => return Err(reason),
+        match judge(sequences.last(partition), slot::producer_of(slot).1) {
+            Verdict::New => Ok(Some(bound)),
+            Verdict::Duplicate => Ok(None),
+            Verdict::Refused(reason) => Err(reason),
         }
-        let appended = self.store.append(series.ok_or(Refusal::Overloaded)?, &slot::tick_of(slot));
-        let sequence = appended.map_err(|error| refusal(&error))?;
-        sequences.accept(partition, last + 1);
-        if let Some(journal) = &mut self.journal {
-            journal.tick(slot, bound.index, sequences.producer());
-        }
-        self.recent.push(partition, sequence, slot);
-        self.counters.appended += 1;
-        Ok(if role == PartitionRole::SoleOwner {
-            Taken::Stored
-        } else {
-            Taken::ToReplicate(partition, sequence)
-        })
     }
 
     /// The producer of a feed continues after a sequence that another owner may have acknowledged.
@@ -268,38 +234,23 @@ impl Ledger {
         }
     }
 
-    /// Appends a tick as replica, and adopts the decisions of the owner. While the copy is being
-    /// filled, the tick waits for the earlier ones.
-    pub fn append_replica(
+    /// Lets a tick of a copy that is being filled wait for the earlier ones.
+    pub fn hold(
         &mut self,
         slot: &Slot,
         partition: PartitionId,
         producer: u32,
-        sequence_low: u32,
     ) -> Result<(), Refusal> {
-        if self.is_incoming(partition) {
-            let sequence = self.partitions.fill(partition).map_or(0, |fill| fill.next);
-            let mut row = *slot;
-            row[0] = sequence;
-            if !self.partitions.hold(partition, row) {
-                return Err(Refusal::LimitReached);
-            }
-            if let Some(fill) = self.partitions.fill_mut(partition) {
-                fill.next += 1;
-                let last = fill.accepted.entry(producer).or_default();
-                *last += u64::from(sequence_low.wrapping_sub(*last as u32));
-            }
-            self.counters.replicated += 1;
-            return Ok(());
+        let mut row = *slot;
+        row[0] = self.partitions.fill(partition).map_or(0, |fill| fill.next);
+        if !self.partitions.hold(partition, row) {
+            return Err(Refusal::LimitReached);
         }
-        let (series, _) = self.find(slot)?;
-        let sequences = self.producers.get_mut(producer).ok_or(Refusal::UnknownProducer)?;
-        self.store.append(series, &slot::tick_of(slot)).map_err(|error| refusal(&error))?;
-        if let Some(journal) = &mut self.journal {
-            journal.tick(slot, producer, sequences.producer());
+        if let Some(fill) = self.partitions.fill_mut(partition) {
+            fill.next += 1;
+            let last = fill.accepted.entry(producer).or_default();
+            *last += u64::from(slot::producer_of(slot).1.wrapping_sub(*last as u32));
         }
-        let last = sequences.last(partition);
-        sequences.accept(partition, last + u64::from(sequence_low.wrapping_sub(last as u32)));
         self.counters.replicated += 1;
         Ok(())
     }
@@ -423,6 +374,7 @@ fn refusal(error: &StoreError) -> Refusal {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::run::{Place, Run};
     use zepto_core::{Kind, ProducerId, Tick};
     use zepto_store::{Retention, StoreConfig};
 
@@ -456,12 +408,11 @@ mod tests {
         let index = ledger.producers.bind(ProducerId(7), Nanos(0)).unwrap();
         let take = |ledger: &mut Ledger, number| {
             let (series, partition) = ledger.find(&row(symbol, number)).unwrap();
-            ledger.take(
-                &row(symbol, number),
-                Some(series),
-                partition,
-                Some(Bound { index, lane: 0 }),
-            )
+            let slots = &mut [row(symbol, number)];
+            let new = ledger.check(&slots[0], partition, Some(Bound { index, lane: 0 }))?;
+            let places = &mut [Place { series: Some(series), partition, sequence: 0 }];
+            Ok(new
+                .map(|bound| ledger.append_owned(&mut Run { slots, places }, bound, |_, _| true).0))
         };
         let unknown = Err(Refusal::UnknownProducer);
         assert_eq!(take(&mut ledger, 11), unknown);
@@ -475,8 +426,8 @@ mod tests {
         assert_eq!(take(&mut ledger, 11), unknown, "they are not here");
         ledger.continue_producer(P, bound(0), 10, Epoch(3));
         assert_eq!(take(&mut ledger, 12), Err(Refusal::OutOfOrder));
-        assert_eq!(take(&mut ledger, 11), Ok(Taken::Stored));
+        assert_eq!(take(&mut ledger, 11), Ok(Some(1)));
         ledger.continue_producer(P, bound(0), 5, Epoch(3));
-        assert_eq!(take(&mut ledger, 11), Ok(Taken::Duplicate(P)), "the owner knows better");
+        assert_eq!(take(&mut ledger, 11), Ok(None), "the owner knows better");
     }
 }

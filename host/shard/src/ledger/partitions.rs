@@ -77,6 +77,10 @@ impl Partition {
         matches!(self.copy, CopyState::Current)
     }
 
+    pub fn is_incoming(&self) -> bool {
+        matches!(self.copy, CopyState::CatchingUp(_) | CopyState::Incoming(_))
+    }
+
     pub fn is_kept(&self) -> bool {
         matches!(self.copy, CopyState::Kept | CopyState::CatchingUp(_))
     }

@@ -4,6 +4,7 @@ use super::link::Supervision;
 use super::{LaneError, Link, Receiver, Supervisor};
 use crate::transport::Transport;
 use core::ops::{Deref, DerefMut};
+use std::task::Waker;
 
 /// A receiver that wakes its sender.
 pub struct LaneReceiver<T: Transport> {
@@ -72,6 +73,26 @@ impl<T: Transport> LaneReceiver<T> {
         if self.receiver.publish_answers() {
             self.link.published(self.receiver.wakeup_due());
         }
+    }
+
+    /// As [`Receiver::publish_synced`], and tells the sender.
+    pub fn publish_synced(&mut self, upto: u64) {
+        self.receiver.publish_synced(upto);
+        self.link.published(self.receiver.wakeup_due());
+    }
+
+    /// Lets the lane rest if it can, and has no slot. Then it needs no call until `rouse` is
+    /// called, and `set_parked` with `false` after that.
+    pub fn rest(&mut self, rouse: impl FnOnce() -> Waker) -> bool {
+        if !self.receiver.may_rest() {
+            return false;
+        }
+        self.receiver.set_resting();
+        let rests = matches!(self.poll(), Ok(0)) && !self.is_left() && self.link.rest(rouse());
+        if !rests {
+            self.receiver.set_parked(false);
+        }
+        rests
     }
 
     /// Whether slots may arrive without a wakeup.

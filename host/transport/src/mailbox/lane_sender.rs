@@ -76,7 +76,8 @@ impl<T: Transport> LaneSender<T> {
     pub fn push_and_tell(&mut self, slot: &Line) -> Result<u64, Full> {
         let index = self.sender.push(slot)?;
         if self.sender.tail() > index {
-            self.link.published_part(self.sender.publish());
+            let is_due = self.sender.publish();
+            self.tell(is_due, Link::published_part);
         }
         Ok(index)
     }
@@ -84,7 +85,17 @@ impl<T: Transport> LaneSender<T> {
     /// Publishes the slots that were pushed, and wakes the receiver if it sleeps.
     #[inline]
     pub fn publish(&mut self) {
-        self.link.published(self.sender.publish());
+        let is_due = self.sender.publish();
+        self.tell(is_due, Link::published);
+    }
+
+    #[inline]
+    fn tell(&mut self, is_due: bool, published: impl Fn(&mut (dyn Link + 'static), bool)) {
+        if is_due && self.sender.is_resting() {
+            self.link.signal()
+        } else {
+            published(&mut *self.link, is_due)
+        }
     }
 
     /// As [`Sender::poll`], after the link has taken in what has arrived.
@@ -107,7 +118,7 @@ impl<T: Transport> LaneSender<T> {
     #[inline]
     pub fn wake(&mut self) {
         if self.sender.wakeup_due() || self.has_read_refusals {
-            self.link.published(true);
+            self.tell(true, Link::published);
         }
     }
 

@@ -28,18 +28,21 @@ pub(crate) const HEADER_SLOTS: usize = 2;
 pub(crate) const HEADER_REFUSALS: usize = 3;
 pub(crate) const HEADER_NONCE: usize = 4;
 pub(crate) const HEADER_WAKES: usize = 6;
+pub(crate) const HEADER_PAGED: usize = 7;
 pub(crate) const CURSORS: usize = 2;
 
 // The sender's region.
 pub(crate) const TAIL: usize = 0;
 pub(crate) const REFUSAL_HEAD: usize = 1;
 pub(crate) const SENDER_PARKED: usize = 1;
+pub(crate) const PAGE_TABLE: usize = 3;
 pub(crate) const SLOTS: usize = 4;
 
 // The receiver's region.
 pub(crate) const CONSUMED: usize = 0;
 pub(crate) const SETTLED: usize = 1;
 pub(crate) const REFUSAL_TAIL: usize = 2;
+pub(crate) const SYNCED: usize = 3;
 pub(crate) const RECEIVER_PARKED: usize = 4;
 pub(crate) const REFUSAL_LINES: usize = 6;
 const REFUSALS_PER_LINE: u64 = 4;

@@ -5,6 +5,7 @@ use crate::waiting::Poller;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::Waker;
 
 /// One end of that connection. The thread that owns the lane calls it; no method may block.
 pub trait Link: Send {
@@ -14,6 +15,17 @@ pub trait Link: Send {
     /// As [`Link::published`], in the middle of a batch: more follows.
     fn published_part(&mut self, is_asleep: bool) {
         self.published(is_asleep);
+    }
+
+    /// Wakes a receiver whose lane rests.
+    fn signal(&mut self) {
+        self.published(true);
+    }
+
+    /// Has the poller of this end call `rouse` once, when the other end signals or leaves. False if
+    /// it cannot.
+    fn rest(&mut self, _rouse: Waker) -> bool {
+        false
     }
 
     /// Takes in what has arrived from the other end.

@@ -35,10 +35,12 @@
 //! | 0 | 3 | capacity of the refusals, a power of two |
 //! | 0 | 4, 5 | nonce of the lane, low and high half |
 //! | 0 | 6 | 1 if this end wakes the other for all that it publishes; 0 in earlier releases |
+//! | 0 | 7 | 1 if the ring is sparse and has a table of pages; never to an earlier release |
 //! | 1 | 0 | `parked`: odd while the sender sleeps, and never the same odd number twice |
 //! | 2 | 0 | `tail` |
 //! | 2 | 1 | number of refusals that the sender has read |
-//! | 4.. | 0-7 | slots; slot `n` is in line `4 + n % capacity` |
+//! | 3 | 0-7 | the table of pages |
+//! | 4.. | 0-7 | slots; without a table, slot `n` is in line `4 + n % capacity` |
 //!
 //! The receiver's region, the *credit*:
 //!
@@ -48,7 +50,8 @@
 //! | 2 | 0 | `consumed` |
 //! | 2 | 1 | `settled` |
 //! | 2 | 2 | number of refusals made |
-//! | 4 | 0 | `parked` of the receiver |
+//! | 2 | 3 | `synced`: the slots below it are on the disk of a replica that was asked to sync |
+//! | 4 | 0 | `parked` of the receiver; with its highest bit, the lane rests |
 //! | 6.. | 2k, 2k+1 | refusals, four to a line: first index; count u32, reason u16, zero u16 |
 //!
 //! Lines that are written often are two lines apart, because processors fetch lines in pairs.
@@ -74,6 +77,9 @@
 //! [`LaneSender`] and [`LaneReceiver`] do that through their [`Link`]. An end whose peer does not
 //! wake it, as with an earlier release, looks again after a while.
 //!
+//! A lane with a sparse ring may *rest*: it stays parked while its thread works on other lanes.
+//! Its sender then [signals](Link::signal), which tells the thread which lane has work.
+//!
 //! # Failures
 //!
 //! * *The receiver dies*: the lane does not notice. `settled` no longer moves, and the lane fills
@@ -93,6 +99,7 @@ pub(crate) mod layout;
 mod link;
 #[cfg(all(test, loom))]
 mod loom_tests;
+mod pages;
 mod parking;
 mod receiver;
 mod sender;

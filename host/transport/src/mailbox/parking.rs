@@ -6,6 +6,9 @@
 use crate::sync::{Ordering, fence};
 use crate::transport::{Region, Remote};
 
+/// The bit of a lane that rests.
+const RESTING: u64 = 1 << 63;
+
 /// How often this end has parked, and for which sleep of the other end a wakeup was last due.
 #[derive(Default)]
 pub(super) struct Parking {
@@ -25,6 +28,19 @@ impl Parking {
         if is_parked {
             fence(Ordering::SeqCst);
         }
+    }
+
+    /// The same for a lane that is about to rest.
+    pub fn rest(&mut self, region: &mut impl Region, line: usize) {
+        self.parks += 1;
+        region.fence();
+        region.store(line, 0, RESTING | self.parks << 1 | 1);
+        fence(Ordering::SeqCst);
+    }
+
+    /// Whether the last wakeup was due to a lane that rests.
+    pub fn is_peer_resting(&self) -> bool {
+        self.woken & RESTING != 0
     }
 
     /// Whether the other end sleeps, and has had no wakeup since it parked. After a publication,

@@ -3,17 +3,19 @@
 //! Invariant: nothing that the sender writes is trusted. Cursors are checked when they are loaded,
 //! which only [`Receiver::load`] does; slots are copied out before they are read.
 
-use super::layout::{self, CURSORS, RECEIVER_PARKED, REFUSALS, SENDER_PARKED, SLOTS};
+use super::layout::{self, CURSORS, RECEIVER_PARKED, REFUSALS, SENDER_PARKED};
+use super::pages::Pages;
 use super::parking::Parking;
 use super::{Full, LaneError, LaneSpec, RefusedRange, refusal_to_words};
 use crate::sync::{Ordering, fence};
 use crate::transport::{Line, Region, Remote, Transport};
+use core::ops::Range;
 
 /// The receiving end of a lane. One thread at a time; may move between threads.
 pub struct Receiver<T: Transport> {
     slots: T::Remote,
     region: T::Region,
-    mask: u64,
+    pages: Pages,
     /// The sender's `tail`, as last loaded.
     tail: u64,
     consumed: u64,
@@ -56,7 +58,7 @@ impl<T: Transport> Receiver<T> {
         let receiver = Self {
             slots,
             region,
-            mask: u64::from(spec.slots) - 1,
+            pages: Pages::new(spec.slots, false),
             tail: 0,
             consumed: 0,
             settled: 0,
@@ -85,7 +87,7 @@ impl<T: Transport> Receiver<T> {
         Receiver {
             slots: self.slots.into(),
             region: self.region.into(),
-            mask: self.mask,
+            pages: self.pages,
             tail: self.tail,
             consumed: self.consumed,
             settled: self.settled,
@@ -131,7 +133,32 @@ impl<T: Transport> Receiver<T> {
             (self.settled..self.tail).contains(&index),
             "slot {index} is outside settled..tail"
         );
-        self.slots.get(self.line(index))
+        self.slots.get(self.pages.line(index))
+    }
+
+    /// The same for the first slots of a range: at least one, unless it is empty.
+    #[inline(always)]
+    pub fn slots(&self, Range { start, end }: Range<u64>) -> impl Iterator<Item = Line> {
+        debug_assert!(self.settled <= start && end <= self.tail);
+        let (first, count) = (self.pages.line(start), end.min(self.pages.run_end(start)) - start);
+        (first..first + count as usize).map(|line| self.slots.get(line))
+    }
+
+    /// Shows the sender at once that the slots below `upto` are on the disk.
+    pub fn publish_synced(&mut self, upto: u64) {
+        self.publish();
+        self.region.fence();
+        self.region.store(CURSORS, layout::SYNCED, upto);
+    }
+
+    /// Whether the sender signals for a lane that rests.
+    pub fn may_rest(&self) -> bool {
+        self.pages.has_table()
+    }
+
+    /// As [`set_parked`](Receiver::set_parked), for a lane that is about to rest.
+    pub fn set_resting(&mut self) {
+        self.parking.rest(&mut self.region, RECEIVER_PARKED);
     }
 
     /// Consumes the next `count` slots. The sender sees this after [`publish`](Receiver::publish).
@@ -247,6 +274,9 @@ impl<T: Transport> Receiver<T> {
         self.region.advance();
         if !self.is_open {
             self.is_open = layout::check_header(&self.slots, layout::MAGIC_SLOTS, &self.spec)?;
+            let has_table =
+                self.is_open && self.slots.load(layout::HEADER, layout::HEADER_PAGED) == 1;
+            self.pages = Pages::new(self.spec.slots, has_table);
         }
         Ok(self.is_open)
     }
@@ -272,7 +302,7 @@ impl<T: Transport> Receiver<T> {
     /// Capacity in slots.
     #[inline]
     pub fn capacity(&self) -> u64 {
-        self.mask + 1
+        self.spec.slots.into()
     }
 
     /// Nonce and capacity of the lane.
@@ -310,12 +340,8 @@ impl<T: Transport> Receiver<T> {
             return Err(LaneError::RefusalCursor { found, seen });
         }
         self.tail = tail;
+        self.pages.follow(tail, &self.slots);
         self.refusals_read = refusals_read;
         Ok(())
-    }
-
-    #[inline]
-    fn line(&self, index: u64) -> usize {
-        SLOTS + (index & self.mask) as usize
     }
 }

@@ -3,9 +3,10 @@
 //! Invariant: a push accesses only memory that this side writes. Only [`Sender::poll`] reads the
 //! peer's memory, and [`Sender::publish`] reads one word of it that seldom changes.
 
+use super::pages::{PAGES, Pages};
 use zepto_core::limits::PUBLISH_EVERY;
 
-use super::layout::{self, CURSORS, RECEIVER_PARKED, REFUSALS, SENDER_PARKED, SLOTS};
+use super::layout::{self, CURSORS, RECEIVER_PARKED, REFUSALS, SENDER_PARKED};
 use super::parking::Parking;
 use super::{Cursors, Full, LaneError, LaneSpec, RefusedRange, refusal_from_words};
 use crate::sync::{Ordering, fence};
@@ -15,7 +16,7 @@ use crate::transport::{Line, Region, Remote, Transport};
 pub struct Sender<T: Transport> {
     region: T::Region,
     credit: T::Remote,
-    mask: u64,
+    pages: Pages,
     /// Next slot to write.
     head: u64,
     /// First slot that may not be written yet: released + capacity.
@@ -36,6 +37,7 @@ pub struct Sender<T: Transport> {
 /// A sender whose receiver has not answered yet.
 pub struct Offer<T: Transport> {
     region: T::Region,
+    pages: Pages,
     spec: LaneSpec,
 }
 
@@ -45,12 +47,12 @@ impl<T: Transport> Offer<T> {
     /// # Errors
     /// [`LaneError::Transport`]: the receiver's region cannot be opened. The lane is gone.
     pub fn complete(self, transport: &T, credit: T::Address) -> Result<Sender<T>, LaneError> {
-        let Self { region, spec } = self;
+        let Self { region, pages, spec } = self;
         let slots = u64::from(spec.slots);
         Ok(Sender {
             region,
             credit: transport.connect(credit, layout::CREDIT_LINES)?,
-            mask: slots - 1,
+            pages,
             head: 0,
             limit: slots,
             tail: 0,
@@ -74,8 +76,14 @@ impl<T: Transport> Sender<T> {
     pub fn offer(transport: &T, spec: LaneSpec) -> Result<(Offer<T>, T::Address), LaneError> {
         spec.check()?;
         let (mut region, address) = transport.register(layout::slot_lines(&spec))?;
+        let mut pages =
+            Pages::new(spec.slots, region.is_sparse() && u64::from(spec.slots) >= PAGES);
+        if pages.has_table() {
+            region.store(layout::HEADER, layout::HEADER_PAGED, 1);
+        }
+        pages.assign(0, PUBLISH_EVERY, &mut region);
         layout::write_header(&mut region, layout::MAGIC_SLOTS, &spec);
-        Ok((Offer { region, spec }, address))
+        Ok((Offer { region, pages, spec }, address))
     }
 
     /// The memory that this end writes, and the memory that it reads.
@@ -92,7 +100,7 @@ impl<T: Transport> Sender<T> {
         Sender {
             region: self.region.into(),
             credit: self.credit.into(),
-            mask: self.mask,
+            pages: self.pages,
             head: self.head,
             limit: self.limit,
             tail: self.tail,
@@ -184,6 +192,16 @@ impl<T: Transport> Sender<T> {
     /// Whether slots wait for an answer of a receiver that does not wake this sender.
     pub fn needs_polling(&self) -> bool {
         self.seen.settled != self.tail && !layout::peer_wakes(&self.credit)
+    }
+
+    /// Whether the last wakeup that was due is for a lane that rests.
+    pub fn is_resting(&self) -> bool {
+        self.parking.is_peer_resting()
+    }
+
+    /// The receiver has the slots below this on its disk. They were settled at the last poll.
+    pub fn synced(&self) -> u64 {
+        self.credit.load(CURSORS, layout::SYNCED).min(self.seen.settled)
     }
 
     /// Reads the receiver's progress, which stays at zero until the receiver's region has arrived.
@@ -305,7 +323,7 @@ impl<T: Transport> Sender<T> {
     /// Capacity in slots.
     #[inline]
     pub fn capacity(&self) -> u64 {
-        self.mask + 1
+        self.spec.slots.into()
     }
 
     /// Nonce and capacity of the lane.
@@ -317,17 +335,14 @@ impl<T: Transport> Sender<T> {
     /// Not inlined, so that a push stays small: only one push in many publishes.
     #[inline(never)]
     fn publish_tail(&mut self) {
-        let (first, last) = (self.line(self.tail), self.line(self.head - 1));
-        // At most one lap is unpublished, so the range wraps exactly if the last line is lower.
-        if first <= last {
-            self.region.put(first..last + 1);
-        } else {
-            self.region.put(first..SLOTS + self.mask as usize + 1);
-            self.region.put(SLOTS..last + 1);
+        while self.tail < self.head {
+            let (first, end) = (self.line(self.tail), self.pages.run_end(self.tail).min(self.head));
+            self.region.put(first..first + (end - self.tail) as usize);
+            self.tail = end;
         }
         self.region.fence();
         self.region.store(CURSORS, layout::TAIL, self.head);
-        self.tail = self.head;
+        self.pages.assign(self.released(), self.head + PUBLISH_EVERY, &mut self.region);
     }
 
     fn ack_refusals(&mut self) {
@@ -340,6 +355,6 @@ impl<T: Transport> Sender<T> {
 
     #[inline(always)]
     fn line(&self, index: u64) -> usize {
-        SLOTS + (index & self.mask) as usize
+        self.pages.line(index)
     }
 }

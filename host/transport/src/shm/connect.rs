@@ -10,6 +10,8 @@
 //! after an error, each side has closed all descriptors that it received. Every call may block up
 //! to the given timeout, so never call it on the path of a tick.
 
+use super::{ShmRegion, ShmRemote, SparseShm};
+use crate::Transport;
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::time::{Duration, Instant};
@@ -22,7 +24,7 @@ use zepto_core::limits::SHM_HANDSHAKE_BYTES_MAX;
 
 use super::Shm;
 use super::message::{self, AnswerMessage, RequestMessage};
-use crate::mailbox::{LaneError, LaneSpec, Offer, Sender};
+use crate::mailbox::{LaneError, LaneSpec, Sender};
 use crate::transport::TransportError;
 use crate::waiting::Wakeup;
 
@@ -137,9 +139,32 @@ pub fn connect_shm(
     request: &[u8],
     timeout: Duration,
 ) -> Result<Connected, ConnectError> {
+    connect_over(&Shm, name, spec, request, timeout)
+}
+
+/// The same with a ring of [`SparseShm`].
+///
+/// # Errors
+/// As for [`connect_shm`].
+pub fn connect_sparse(
+    name: &str,
+    spec: LaneSpec,
+    request: &[u8],
+    timeout: Duration,
+) -> Result<Connected, ConnectError> {
+    connect_over(&SparseShm, name, spec, request, timeout)
+}
+
+fn connect_over(
+    transport: &impl Transport<Region = ShmRegion, Remote = ShmRemote, Address = OwnedFd>,
+    name: &str,
+    spec: LaneSpec,
+    request: &[u8],
+    timeout: Duration,
+) -> Result<Connected, ConnectError> {
     check_length(request)?;
     let deadline = now() + timeout;
-    let (offer, slots) = Sender::offer(&Shm, spec)?;
+    let (offer, slots) = Sender::offer(transport, spec)?;
     let socket = connect(name, timeout)?;
     check_user(socket.as_fd())?;
     let request = RequestMessage { spec, request: request.to_vec() }.encode();
@@ -155,11 +180,12 @@ pub fn connect_shm(
         }
     }
     let (bytes, descriptors) = message::receive(socket.as_fd())?;
-    finish(offer, AnswerMessage::decode(&bytes)?, descriptors, socket)
+    let complete = |credit| offer.complete(transport, credit).map(Sender::into_transport);
+    finish(complete, AnswerMessage::decode(&bytes)?, descriptors, socket)
 }
 
 fn finish(
-    offer: Offer<Shm>,
+    complete: impl FnOnce(OwnedFd) -> Result<Sender<Shm>, LaneError>,
     answer: AnswerMessage,
     descriptors: Vec<OwnedFd>,
     peer: OwnedFd,
@@ -171,7 +197,7 @@ fn finish(
     }
     let [credit, wakeup] = message::exactly(descriptors)?;
     let wakeup = Wakeup::from_fd(wakeup)?;
-    let mut sender = offer.complete(&Shm, credit)?;
+    let mut sender = complete(credit)?;
     if !sender.open()? {
         return Err(ConnectError::Malformed { what: "the credit has no header" });
     }

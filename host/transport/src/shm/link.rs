@@ -2,7 +2,7 @@
 //!
 //! A sender wakes its receiver by the receiver's wakeup. A receiver wakes its sender by a message
 //! of one byte, and only if that sender has parked, which those of earlier releases never do. The
-//! kernel closes the socket when either process ends.
+//! kernel closes the socket when either process ends. A signal is such a byte from the sender.
 
 use crate::mailbox::{LaneReceiver, LaneSender, Link};
 use crate::waiting::{Carries, Poller, Wakeup, Watched};
@@ -11,6 +11,7 @@ use rustix::net::{RecvFlags, SendFlags};
 use std::io;
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
+use std::task::Waker;
 
 use super::{Accepted, Connected, Shm};
 
@@ -34,11 +35,18 @@ impl Link for ShmLink {
         }
         // It fails if earlier signals are unread, or if the other end is gone, which `receive`
         // notices. Neither needs another signal.
-        let flags = SendFlags::DONTWAIT | SendFlags::NOSIGNAL;
         match &self.wakeup {
             Some(wakeup) => drop(wakeup.wake()),
-            None => drop(rustix::net::send(&*self.socket, &[0], flags).ok()),
+            None => self.signal(),
         }
+    }
+
+    fn signal(&mut self) {
+        rustix::net::send(&*self.socket, &[0], SendFlags::DONTWAIT | SendFlags::NOSIGNAL).ok();
+    }
+
+    fn rest(&mut self, rouse: Waker) -> bool {
+        self.socket.rest(rouse)
     }
 
     fn receive(&mut self) {

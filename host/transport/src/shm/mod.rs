@@ -16,7 +16,7 @@ use core::ops::Range;
 use std::os::fd::OwnedFd;
 
 pub(crate) use connect::now;
-pub use connect::{ConnectError, Connected, REFUSED_UNUSABLE, connect_shm};
+pub use connect::{ConnectError, Connected, REFUSED_UNUSABLE, connect_shm, connect_sparse};
 pub use listener::{Accepted, ConnectRequest, Listener, ListenerCounts};
 
 use crate::lines::SharedLine;
@@ -27,8 +27,13 @@ use segment::Segment;
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Shm;
 
+/// The same with regions that take memory as they are written. Earlier releases refuse them.
+#[derive(Clone, Copy, Debug)]
+pub struct SparseShm;
+
 /// A segment that this process writes. `Send`, one writer. It stays valid after the peer is gone.
 pub struct ShmRegion {
+    is_sparse: bool,
     segment: Segment,
 }
 
@@ -38,6 +43,11 @@ pub struct ShmRemote {
 }
 
 impl ShmRegion {
+    fn create(lines: usize, is_sparse: bool) -> Result<(Self, OwnedFd), TransportError> {
+        let (segment, fd) = Segment::create(lines, is_sparse)?;
+        Ok((Self { is_sparse, segment }, fd))
+    }
+
     pub(crate) fn memory(&self) -> &[SharedLine] {
         self.segment.lines()
     }
@@ -55,8 +65,7 @@ impl Transport for Shm {
     type Address = OwnedFd;
 
     fn register(&self, lines: usize) -> Result<(ShmRegion, OwnedFd), TransportError> {
-        let (segment, fd) = Segment::create(lines)?;
-        Ok((ShmRegion { segment }, fd))
+        ShmRegion::create(lines, false)
     }
 
     fn connect(&self, address: OwnedFd, lines: usize) -> Result<ShmRemote, TransportError> {
@@ -69,7 +78,29 @@ impl Transport for Shm {
     }
 }
 
+impl Transport for SparseShm {
+    type Region = ShmRegion;
+    type Remote = ShmRemote;
+    type Address = OwnedFd;
+
+    fn register(&self, lines: usize) -> Result<(ShmRegion, OwnedFd), TransportError> {
+        ShmRegion::create(lines, segment::may_be_sparse())
+    }
+
+    fn connect(&self, address: OwnedFd, lines: usize) -> Result<ShmRemote, TransportError> {
+        Shm.connect(address, lines)
+    }
+
+    fn progress(&self) -> usize {
+        0
+    }
+}
+
 impl Region for ShmRegion {
+    fn is_sparse(&self) -> bool {
+        self.is_sparse
+    }
+
     #[inline(always)]
     fn lines(&self) -> usize {
         self.segment.lines().len()
@@ -196,5 +227,6 @@ mod tests {
         assert!(matches!(Shm.register(0), Err(TransportError::TooLarge { .. })));
     }
 
+    crate::conformance!(sparse, || crate::conformance::Pair::new(SparseShm, SparseShm, || ()));
     crate::conformance!(shm, || crate::conformance::Pair::new(Shm, Shm, || ()));
 }

@@ -16,8 +16,11 @@ use rustix::time::{Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags};
 use std::collections::BTreeMap;
 use std::io;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
+use std::sync::atomic::Ordering::SeqCst;
+use std::sync::atomic::fence;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, OnceLock};
+use std::task::Waker;
 use zepto_core::lock::Lock;
 use zepto_core::time::Nanos;
 
@@ -44,8 +47,14 @@ pub struct Poller {
     wakeup: Wakeup,
     /// By key: whether the socket was reported since its owner last asked.
     reported: Mutex<BTreeMap<u64, Arc<AtomicBool>>>,
-    /// Number of sockets that carry data.
+    /// The sockets whose owners do not ask.
+    resting: Mutex<BTreeMap<u64, Waker>>,
+    /// Set if the wakeup is edge-triggered: whether a look has met it since the last wait.
+    edge: Option<AtomicBool>,
+    /// Number of sockets that carry data, and of those that rest.
     with_data: AtomicUsize,
+    /// See [`Poller::set_awake`].
+    is_awake: AtomicBool,
     /// When the last look was made.
     checked: AtomicU64,
     alarm: Mutex<Option<OwnedFd>>,
@@ -58,12 +67,37 @@ impl Poller {
     /// # Errors
     /// [`TransportError::Os`] when the process has no descriptor left.
     pub fn new() -> Result<Arc<Self>, TransportError> {
+        Self::with(None)
+    }
+
+    /// The same for a thread that sleeps only in [`Poller::wait`], never in an event loop of its
+    /// own. Its wakeup need not be read, which saves a system call.
+    ///
+    /// # Errors
+    /// As for [`Poller::new`].
+    pub fn edge_triggered() -> Result<Arc<Self>, TransportError> {
+        Self::with(Some(AtomicBool::new(false)))
+    }
+
+    fn with(edge: Option<AtomicBool>) -> Result<Arc<Self>, TransportError> {
+        let flags = if edge.is_some() { EventFlags::IN | EventFlags::ET } else { EventFlags::IN };
         let epoll = epoll::create(CreateFlags::CLOEXEC).map_err(TransportError::os("epoll"))?;
         let wakeup = Wakeup::new()?;
-        epoll::add(&epoll, &wakeup, EventData::new_u64(OWN), EventFlags::IN)
+        epoll::add(&epoll, &wakeup, EventData::new_u64(OWN), flags)
             .map_err(TransportError::os("epoll_ctl"))?;
-        let (reported, with_data, checked, alarm, ucx) = Default::default();
-        Ok(Arc::new(Self { epoll, wakeup, reported, with_data, checked, alarm, ucx }))
+        let (is_awake, resting, reported, with_data, checked, alarm, ucx) = Default::default();
+        Ok(Arc::new(Self {
+            epoll,
+            wakeup,
+            resting,
+            edge,
+            is_awake,
+            reported,
+            with_data,
+            checked,
+            alarm,
+            ucx,
+        }))
     }
 
     /// Drives this worker from now on, and wakes for its events.
@@ -101,6 +135,20 @@ impl Poller {
         self.wakeup.wake().ok();
     }
 
+    /// Says whether the thread will do a whole round before it sleeps. After `false`, it must.
+    pub fn set_awake(&self, is_awake: bool) {
+        self.is_awake.store(is_awake, Relaxed);
+        fence(SeqCst);
+    }
+
+    /// Makes sure that a round sees what was handed over before this call.
+    pub fn ask_for_round(&self) {
+        fence(SeqCst);
+        if !self.is_awake.load(Relaxed) {
+            self.wake();
+        }
+    }
+
     /// Notes which sockets are ready, if a round at this time needs to know. Never waits, and
     /// leaves the wakeup as it is.
     ///
@@ -112,7 +160,9 @@ impl Poller {
         let is_due = now.since(Nanos(self.checked.load(Relaxed))) >= SIGNALS_EVERY;
         if is_due || self.with_data.load(Relaxed) > 0 {
             self.checked.store(now.0, Relaxed);
-            self.look(Duration::ZERO)?;
+            if let ((_, true), Some(edge)) = (self.look(Duration::ZERO)?, &self.edge) {
+                edge.store(true, Relaxed);
+            }
         }
         Ok(())
     }
@@ -131,6 +181,9 @@ impl Poller {
     }
 
     fn sleep(&self, timeout: Duration) -> io::Result<bool> {
+        if self.edge.as_ref().is_some_and(|edge| edge.swap(false, Relaxed)) {
+            return Ok(true);
+        }
         // The timeout of epoll is in whole milliseconds.
         let whole = Duration::from_millis(timeout.as_millis().min(i32::MAX as u128) as u64);
         if whole.is_zero() && !timeout.is_zero() {
@@ -141,7 +194,7 @@ impl Poller {
             };
         }
         let (events, is_woken) = self.look(whole)?;
-        if is_woken {
+        if is_woken && self.edge.is_none() {
             self.wakeup.clear()?;
         }
         Ok(events > 0)
@@ -182,9 +235,16 @@ impl Poller {
                 is_woken = true;
             } else if let Some(reported) = self.reported.locked().get(&key) {
                 reported.store(true, Relaxed);
+                self.end_rest(key).into_iter().for_each(Waker::wake);
             }
         }
         Ok((events.len(), is_woken))
+    }
+
+    fn end_rest(&self, key: u64) -> Option<Waker> {
+        let rouse = self.resting.locked().remove(&key)?;
+        self.with_data.fetch_sub(1, Relaxed);
+        Some(rouse)
     }
 }
 
@@ -237,6 +297,7 @@ impl<S: AsFd> Watched<S> {
         // It cannot fail: the socket is open, and was added.
         epoll::delete(&poller.epoll, &self.socket).ok();
         poller.reported.locked().remove(&self.key());
+        poller.end_rest(self.key());
         poller.with_data.fetch_sub(usize::from(self.carries == Carries::Data), Relaxed);
     }
 
@@ -244,6 +305,14 @@ impl<S: AsFd> Watched<S> {
     #[inline]
     pub fn take_ready(&mut self) -> bool {
         self.poller.is_none() || self.reported.load(Relaxed) && self.reported.swap(false, Relaxed)
+    }
+
+    /// Has the poller call `rouse` once, when the socket is ready; false if it has no poller.
+    pub fn rest(&mut self, rouse: Waker) -> bool {
+        let Some(poller) = &self.poller else { return false };
+        let earlier = poller.resting.locked().insert(self.key(), rouse);
+        poller.with_data.fetch_add(earlier.is_none().into(), Relaxed);
+        true
     }
 
     /// Sets whether the socket is also ready when it has room for more bytes.

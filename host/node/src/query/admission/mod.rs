@@ -22,7 +22,6 @@ use summaries::Summaries;
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, timeout_at};
-use zepto_control::ControlLog;
 use zepto_core::Refusal;
 use zepto_core::limits::QUERIES_MAX;
 use zepto_core::partitions::Partitions;
@@ -61,7 +60,7 @@ impl Queries {
     /// No query runs yet.
     pub(crate) fn new(joined: &Joined, peers: Peers) -> Arc<Self> {
         let Joined { node: me, log, shards, .. } = joined.clone();
-        let owner = Arc::new(Owner { me, state: Arc::clone(log.state()), shards: shards.clone() });
+        let owner = Arc::new(Owner::of(joined));
         let coordinator = Coordinator { log, me, peers };
         let is_behind = move || shards.iter().any(ShardPort::is_behind);
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
@@ -100,8 +99,9 @@ impl Queries {
 
     /// Runs a query. Queries beyond the limit wait in a queue.
     async fn run(&self, query: Query, deadline: Instant) -> Result<Vec<u8>, HandlerError> {
+        use SeriesQuery::{Last, Since, UnconfirmedLast};
         let queue = match &query.ask {
-            QueryKind::Series { of: SeriesQuery::Last(_) | SeriesQuery::Since { .. }, .. } => {
+            QueryKind::Series { of: Last(_) | UnconfirmedLast(_) | Since { .. }, .. } => {
                 &self.newest
             }
             _ => &self.others,

@@ -1,0 +1,137 @@
+//! Producers cost a node what they send, and do not hold each other up.
+
+use crate::journal::{found, journaled, small};
+use crate::threads::threads;
+use core::time::Duration;
+use tokio::runtime::Runtime;
+use zepto_client::{Client, ClientOptions, Durability, Kind, ProducerOptions, Tick, TickProducer};
+use zepto_core::version::Version;
+use zepto_tests::harness::faults::Fault;
+use zepto_tests::harness::{Host, SOON, eventually, pause, skipped, system};
+
+pub fn connect(options: ClientOptions) -> (Runtime, Client) {
+    let runtime = Runtime::new().expect("a runtime");
+    let client = runtime.block_on(Client::connect(options, SOON)).expect("a client");
+    (runtime, client)
+}
+
+pub fn wait_newest(runtime: &Runtime, client: &Client) {
+    for member in &client.view().placement().members {
+        eventually("the newest cluster version", SOON, || {
+            runtime
+                .block_on(client.at(&member.address).cluster_version())
+                .ok()
+                .filter(|it| *it == Version::NEWEST)
+        });
+    }
+}
+
+fn trade(symbol: u32, event_time_ns: u64) -> Tick {
+    Tick { event_time_ns, symbol, kind: Kind::TRADE, price: 1, size: 1, ..Tick::default() }
+}
+
+/// Sends trades, and waits until all of this producer are acknowledged.
+#[track_caller]
+pub fn send(producer: &mut TickProducer, symbol: u32, times: impl IntoIterator<Item = u64>) {
+    times.into_iter().for_each(|time| producer.ingest(&trade(symbol, time)).expect("room"));
+    while !producer.account().is_final() {
+        assert!(producer.wait(SOON) > 0, "{:?}", producer.account());
+    }
+    assert_eq!(producer.account().settled, producer.account().accepted);
+}
+
+fn resident_kib(node: &Host, field: &str) -> u64 {
+    let (_, value) = threads(node.process.id(), field).pop_first().expect("a thread");
+    value.trim_end_matches(" kB").parse().expect("a number")
+}
+
+#[test]
+fn quiet_producers_take_little_memory_and_are_heard_again() {
+    const PRODUCERS: u64 = 40;
+    if std::fs::read("/proc/sys/vm/overcommit_memory").is_ok_and(|it| it == b"2\n") {
+        return skipped("sparse rings: the system does not overcommit");
+    }
+    for shared_memory in [true, false] {
+        let directory = tempfile::tempdir().expect("a directory");
+        let node = Host::start("a", directory.path(), &[], &[]);
+        let (_runtime, client) =
+            connect(ClientOptions { shared_memory, ..ClientOptions::new([&node.address]) });
+        let mut all =
+            Vec::from_iter((0..PRODUCERS).map(|_| client.producer(ProducerOptions::default())));
+        let symbols = Vec::from_iter(
+            all.iter_mut().map(|it| it.symbols(&["ES".into()], SOON).expect("an id")[0]),
+        );
+        for round in 0..30 {
+            // Some lanes are just beginning to rest.
+            pause(Duration::from_millis(round));
+            all.iter_mut().for_each(|producer| send(producer, symbols[0], 1..=200));
+        }
+        assert_eq!(node.ticks(), PRODUCERS * 6_000);
+        let each = resident_kib(&node, "RssShmem") / PRODUCERS;
+        assert!(each <= 200, "{each} KiB");
+        pause(Duration::from_millis(300));
+        drop(all);
+        eventually("the lanes have ended", SOON, || {
+            (resident_kib(&node, "RssShmem") < 100).then_some(())
+        });
+    }
+}
+
+#[test]
+fn synced_producer_delays_no_other() {
+    let site = journaled(2, "");
+
+    let (runtime, client) = connect(ClientOptions::new([&site.nodes[0].address]));
+    wait_newest(&runtime, &client);
+    let [mut synced, mut other] = [Durability::Synced, Durability::Replicated].map(|level| {
+        runtime
+            .block_on(client.producer_for(level, ProducerOptions::default()))
+            .expect("a producer")
+    });
+    let [symbol, _] =
+        [&mut synced, &mut other].map(|it| it.symbols(&["ES".into()], SOON).expect("an id")[0]);
+    send(&mut synced, symbol, [1]);
+    // One of them is the replica.
+    for node in &site.nodes {
+        node.disk().faults.set(Fault::JournalSyncMillis, i64::MAX);
+        synced.ingest(&trade(symbol, 2)).expect("room");
+        assert_eq!(synced.wait(Duration::from_millis(100)), 0);
+        send(&mut other, symbol, 3..100);
+        assert_eq!(synced.wait(Duration::from_millis(100)), 0, "a disk lacks the tick");
+        node.disk().faults.set(Fault::JournalSyncMillis, 0);
+        send(&mut synced, symbol, []);
+    }
+}
+
+#[test]
+fn syncs_are_reported_over_tcp() {
+    if !system::can_run_apart() {
+        return;
+    }
+    let mut site = small(2);
+    site.is_apart = true;
+    let site = found(site, "");
+    let file = crate::journal::file(&site, 50_000);
+    assert_eq!(
+        site.feed_with(&file, &["--durability", "synced"]).wait(SOON).code(0).acknowledged(),
+        50_000
+    );
+}
+
+#[test]
+fn prefaulted_node_has_its_memory_before_the_ticks() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let node = Host::start(
+        "a",
+        directory.path(),
+        &[],
+        &["--prefault", "--memory", "256MiB", "--journal", "off"],
+    );
+    let before = resident_kib(&node, "RssAnon");
+    let (_runtime, client) = connect(ClientOptions::new([&node.address]));
+    let mut producer = client.producer(ProducerOptions::default());
+    let symbol = producer.symbols(&["ES".into()], SOON).expect("an id")[0];
+    (0..1_000).for_each(|_| send(&mut producer, symbol, 1..=2_000));
+    let after = resident_kib(&node, "RssAnon");
+    assert!(before > 240 << 10 && after < before + (16 << 10), "{before} and {after} KiB");
+}
