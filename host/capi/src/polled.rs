@@ -10,7 +10,7 @@ use ::zepto_node::Round;
 use core::cell::RefCell;
 use core::sync::atomic::{AtomicUsize, Ordering};
 use core::time::Duration;
-use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
+use std::sync::mpsc::{RecvTimeoutError, SyncSender, TryRecvError, sync_channel};
 use std::sync::{Arc, Mutex, Weak};
 use tokio::runtime::Handle;
 
@@ -45,12 +45,13 @@ impl Polled {
         let taken = |_| Failure::new(ZEPTO_E_BAD_STATE, "another thread is polling the node");
         let _turn = self.turn.try_lock().map_err(taken)?;
         self.claim();
-        self.work()
+        self.work(|| true)
     }
 
-    fn work(&self) -> Result<usize, Failure> {
+    fn work(&self, is_wanted: impl FnOnce() -> bool) -> Result<usize, Failure> {
         let broken = |_| Failure::new(ZEPTO_E_PANIC, "an earlier poll panicked");
-        Ok(self.rounds.lock().map_err(broken)?.iter_mut().map(|round| round()).sum())
+        let mut rounds = self.rounds.lock().map_err(broken)?;
+        Ok(if is_wanted() { rounds.iter_mut().map(|round| round()).sum() } else { 0 })
     }
 
     fn claim(self: &Arc<Self>) {
@@ -75,7 +76,7 @@ impl Polled {
             let mut pause = IDLE_PAUSE;
             while ended.recv_timeout(pause) == Err(RecvTimeoutError::Timeout)
                 && self.belongs_to(thread)
-                && let Ok(work) = self.work()
+                && let Ok(work) = self.work(|| ended.try_recv() == Err(TryRecvError::Empty))
             {
                 pause = if work == 0 { IDLE_PAUSE } else { Duration::ZERO };
             }
@@ -91,11 +92,17 @@ fn with_nodes<R: Default>(body: impl FnOnce(usize, &mut Vec<Weak<Polled>>) -> R)
 
 /// Runs a call that may wait. The nodes that this thread polls are polled meanwhile.
 pub(crate) fn meanwhile<R>(wait: impl FnOnce() -> R) -> R {
-    let _waiting: Vec<_> = with_nodes(|thread, nodes| {
+    let waiting: Vec<_> = with_nodes(|thread, nodes| {
         let own = nodes.iter().filter_map(Weak::upgrade).filter(|node| node.belongs_to(thread));
-        own.map(|node| node.poll_for(thread)).collect()
+        own.map(|node| (Arc::clone(&node).poll_for(thread), node)).collect()
     });
-    wait()
+    let result = wait();
+    for (polling, node) in waiting {
+        drop(polling);
+        // No round of the library may outlast the call.
+        drop(node.rounds.lock());
+    }
+    result
 }
 
 /// The same for a wait of a producer. A short one belongs to a loop that polls by itself.
