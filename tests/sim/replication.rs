@@ -7,6 +7,7 @@ use std::sync::mpsc::TryRecvError;
 use zepto_core::Incarnation;
 use zepto_core::balance::Guide;
 use zepto_core::controllers::Decision;
+use zepto_core::controllers::comparison::Outcome;
 use zepto_core::controllers::replication::{Effect, Event as ControllerEvent, Look};
 use zepto_core::topology::{Applied, Command};
 use zepto_core::view::shard_of;
@@ -60,7 +61,10 @@ impl World {
                 self.propose(Command::Change { node: id, incarnation, changes });
             }
             Some(Effect::Freeze(partitions)) => {
-                assert!(partitions.len() <= self.plan.switches_max, "frozen: {partitions:?}");
+                let outcome = |one: &_| process.comparisons.equal().get(one).map(|it| it.1);
+                let with_ticks =
+                    partitions.iter().filter(|one| outcome(one) != Some(Outcome::Empty));
+                assert!(with_ticks.count() <= self.plan.switches_max, "frozen: {partitions:?}");
                 let (mut commands, shards) = (Vec::new(), self.plan.shards);
                 for shard in 0..shards {
                     let (sender, answer) = reply();

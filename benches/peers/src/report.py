@@ -72,7 +72,7 @@ def table(head: list[str], rows: Iterable[list[str]]) -> str:
 def throughput(rounds: int) -> str:
     """Acknowledged ticks a second."""
     ours, redis = list(NAMES)[:2]
-    rows = measure(rounds, f"cluster --copies=2 --ticks={TICKS} --seconds=60", [ours])
+    rows = measure(rounds, f"cluster --copies=2 --ticks={TICKS} --seconds=30", [ours])
     rows += measure(rounds, "cluster --seconds=2", [redis])
     rates = [[row[it]["median"] / 1e6 for it in ("one_producer", "many_producers")] for row in rows]
     lines = [

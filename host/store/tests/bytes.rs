@@ -137,8 +137,8 @@ fn changing_symbols_never_fill_the_store() {
     for ticks in [1, 20] {
         let mut node = Node::new(12 * MIB, 16 * MIB);
         let of = |day: u64| symbols(P, day as usize * 1_000..(day as usize + 1) * 1_000);
-        (0..40).for_each(|day| node.feed(&of(day), day * 100..day * 100 + ticks));
-        assert_eq!([20, 37].map(|day| node.count(&of(day), 0..NOW)), [0, 1_000 * ticks]);
+        (0..80).for_each(|day| node.feed(&of(day), day * 100..day * 100 + ticks));
+        assert_eq!([20, 77].map(|day| node.count(&of(day), 0..NOW)), [0, 1_000 * ticks]);
         let mut copy = Node::new(12 * MIB, 16 * MIB);
         copy.fill(P, &node).unwrap();
         assert_eq!(copy.store.kept_from(P), node.store.kept_from(P));
@@ -210,4 +210,12 @@ proptest! {
         assert_eq!(replay.store.rows(), node.store.rows());
         assert_eq!(replay.store.kept_from(P), node.store.kept_from(P));
     }
+}
+
+#[test]
+fn series_with_one_tick_is_small() {
+    let mut node = Node::new(200 * MIB, 256 * MIB);
+    node.feed(&symbols(P, 0..90_000), 0..1);
+    let each = node.reader.counters().bytes / 90_000;
+    assert!(each <= 400, "{each} bytes");
 }
