@@ -203,6 +203,9 @@ fn thirty_nodes_are_killed_and_have_every_tick() {
     let stored = std::fs::read_to_string(output).expect("a file");
     let mut stored = Vec::from_iter(stored.lines().skip(1));
     stored.sort_unstable();
+    let exported = |row| format!("S{},2024-08-08T00:00:00.{row:09}Z,trade,{row},1,", row % 5_000);
+    let mut rows = Vec::from_iter((1..=ROWS).map(exported));
+    rows.sort_unstable();
     assert_eq!(stored.len(), rows.len());
     assert_eq!(stored.iter().zip(&rows).find(|(stored, fed)| !stored.starts_with(*fed)), None);
     assert_no_loss(&mut site);
