@@ -60,8 +60,8 @@ impl Ledger {
     }
 
     /// A lane begins to repair an in-sync copy, which may lack unsettled ticks. The ticks here must
-    /// be the first ones of the owner. That is certain if they came from this owner; otherwise,
-    /// both must have the same length.
+    /// be the first ones of the owner. That is certain if they came from this owner, or are just
+    /// the settled ones; otherwise, both must have the same length.
     pub fn begin_repair(
         &mut self,
         partition: PartitionId,
@@ -79,7 +79,7 @@ impl Ledger {
         let mine = self.store.next_sequence(partition).ok_or(Refusal::OutOfOrder)?;
         let same = self.owner_of(partition) == Some((lane.node, lane.incarnation));
         let fits = same && (unsettled..=next).contains(&mine);
-        if !fits && mine != next {
+        if !fits && mine != next && mine != unsettled {
             return Err(Refusal::OutOfOrder);
         }
         self.note_owner(partition, lane);
@@ -336,6 +336,23 @@ mod tests {
         (1..4).for_each(|sequence| ledger.take_row(&row(symbol, sequence), P, 2).unwrap());
         ledger.end_fill(P, 2, 3).unwrap();
         assert_eq!(ledger.store.next_sequence(P), Some(4));
+    }
+
+    /// The first repair after a switch is refused if the replica already has a later view.
+    #[test]
+    fn former_owner_keeps_its_copy_although_the_next_one_has_taken_ticks() {
+        let (mut ledger, symbol) = with_role(PartitionRole::Replica);
+        ledger.begin_fill(P, &lane(1), (0, 3, 3), None).unwrap();
+        (1..3).for_each(|sequence| ledger.take_row(&row(symbol, sequence), P, 1).unwrap());
+        ledger.end_fill(P, 1, 2).unwrap();
+        let next = LaneOrigin { node: NodeId(2), ..lane(2) };
+        let differs = Err(Refusal::OutOfOrder);
+        assert_eq!(ledger.begin_repair(P, &next, 5, 2), differs, "its last tick may be another");
+        assert_eq!(ledger.begin_repair(P, &next, 5, 4), differs, "it lacks a settled tick");
+        ledger.begin_repair(P, &next, 5, 3).unwrap();
+        (3..5).for_each(|sequence| ledger.take_row(&row(symbol, sequence), P, 2).unwrap());
+        ledger.end_fill(P, 2, 2).unwrap();
+        assert_eq!(ledger.store.next_sequence(P), Some(5));
     }
 
     #[test]
