@@ -40,12 +40,14 @@ impl Draft<'_> {
         if self.shared.is_stopping.load(Relaxed) { Err(JournalError::Stopped) } else { Ok(()) }
     }
 
-    /// Writes the next file. It leaves a part of the reserve to the logs and the control log.
+    /// Writes the next file. It leaves a part of the reserve to the logs and the control log: a
+    /// smaller one after a deletion, which frees no room before its checkpoint.
     pub fn write(&mut self, format: Format, bytes: &[u8], rows: u64) -> Result<SavedFile> {
         let Self { shared, log, next_file: number, .. } = *self;
         let (kind, length) = (Kind::Rows(number, format), bytes.len() as u64);
         let name = log.stream.name(kind);
-        if shared.free()? < length + shared.reserve / 4 {
+        let left = shared.reserve / if self.changes.has_deletions() { 128 } else { 4 };
+        if shared.free()? < length + left {
             return Err(JournalError::disk("write", &name)(io::ErrorKind::StorageFull.into()));
         }
         log.inventory.add(kind, shared.disk.write(&name, bytes)?);

@@ -208,3 +208,25 @@ fn node_whose_disk_has_no_room_at_all_is_replaced() {
     feed(&site, 20_000);
     assert_rows(&mut site, 20_000);
 }
+
+#[test]
+fn deletion_names_a_disk_without_any_room_and_frees_one_with_little() {
+    let Some((cluster, other)) = with_small_disk(&["a"]) else { return };
+    let (b, file) = (cluster.get("b"), cluster.path().join("ticks.csv"));
+    data::write_made(&file, 0..300_000);
+    cluster.feed(&file, &[]).code(0);
+    let delete = |rows: u64| {
+        let to = format!("--to={}", data::START_NS + rows);
+        let words = ["delete", "--all-symbols", &to, "--yes", "--at", &b.address];
+        Process::spawn(zepto_host(words)).wait(LONG)
+    };
+    fs::write(&other, vec![1; 160 << 20]).expect_err("a full disk");
+    // Whole pages of the log are needed: each partition gets records.
+    delete(100_000).code(1).reports(&["node b", "no room at all"]);
+    let other = fs::File::options().write(true).open(other).expect("a file");
+    other.set_len(other.metadata().expect("a length").len() - (8 << 20)).expect("8 MiB");
+    delete(200_000).code(0);
+    let log_bytes = || b.status()["journal"]["counters"]["log_bytes"].as_u64().expect("a number");
+    eventually("a checkpoint", SOON, || (log_bytes() < 1 << 20).then_some(()));
+    assert_eq!(b.summary(), data::made_summary(200_000..300_000));
+}

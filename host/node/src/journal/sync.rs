@@ -10,6 +10,7 @@ use tokio::time::{Instant, sleep, timeout};
 use zepto_control::ControlLog;
 use zepto_core::topology::{Member, Placement};
 use zepto_core::{Incarnation, NodeId, Refusal};
+use zepto_journal::Journal;
 use zepto_protocol::message::Request;
 use zepto_protocol::{AskError, ask_living};
 use zepto_rpc::{HandlerError, Peers};
@@ -17,6 +18,8 @@ use zepto_shard::ShardCommand;
 
 /// Pause before members are asked again.
 pub(crate) const AGAIN_AFTER: Duration = Duration::from_millis(50);
+/// Time for a disk without any room. A node whose copies others can take ends sooner.
+const STUCK_MAX: Duration = Duration::from_secs(8);
 
 /// The time in which an answer still reaches the caller before its deadline.
 pub(crate) fn left(until: Instant) -> Duration {
@@ -43,9 +46,25 @@ pub(crate) async fn node(
     let known = state.wait_for(index, left(until)).await;
     known.map_err(|error| refused(Refusal::NotReady, &error.to_string()))?;
     let view = state.view();
-    match shards(&joined.shards, view.index(), left(until)).await {
-        true => Ok(view.placement().journals.is_on()),
-        false => Err(refused(Refusal::NotReady, "its disk has not taken the ticks yet")),
+    tokio::select! {
+        is_synced = shards(&joined.shards, view.index(), left(until)) => match is_synced {
+            true => Ok(view.placement().journals.is_on()),
+            false => Err(refused(Refusal::NotReady, "its disk has not taken the ticks yet")),
+        },
+        () = stays_stuck(journal) => Err(refused(Refusal::LimitReached, &format!(
+            "the disk of its journal in {} has no room at all; free some MiB there",
+            journal.place.dir.display()
+        ))),
+    }
+}
+
+/// Ends once the journal cannot write, and the node has not ended for that.
+async fn stays_stuck(journal: &NodeJournal) {
+    loop {
+        sleep(STUCK_MAX).await;
+        if journal.get().is_some_and(Journal::is_stuck) {
+            return;
+        }
     }
 }
 
