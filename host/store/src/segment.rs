@@ -222,8 +222,8 @@ impl SegmentWriter {
         rows: Range<usize>,
     ) -> Result<Pushed, StoreError> {
         let pushed = Pushed::of(staging, rows.clone());
-        if pushed.optional {
-            self.ensure_columns(staging, rows.clone())?;
+        if pushed.optional & !self.optional() != 0 {
+            self.add_columns(pushed.optional & !self.optional())?;
         }
         let first_sequence = self.first_sequence;
         let word = |word: usize| move |row: usize| staging[row][word];
@@ -253,23 +253,21 @@ impl SegmentWriter {
         Ok(pushed)
     }
 
-    /// Allocates the missing columns for which these rows have a value that is not zero.
-    #[inline(never)]
-    fn ensure_columns(
-        &mut self,
-        staging: &StagedRows,
-        rows: Range<usize>,
-    ) -> Result<(), StoreError> {
-        for (column, word) in OPTIONAL_WORDS.into_iter().enumerate() {
-            let mut rows = rows.clone();
-            if self.words[column].is_null() && rows.any(|row: usize| staging[row][word] != 0) {
-                let (start, bytes) = self.add_column::<u64>(&self.segment.words[column])?;
-                self.words[column] = start;
-                self.bytes += bytes;
-            }
+    /// The optional columns that exist, as in [`Pushed::optional`].
+    #[inline(always)]
+    fn optional(&self) -> u8 {
+        column_bits(self.words.map(|start| !start.is_null()), !self.flags.is_null())
+    }
+
+    /// Allocates some optional columns.
+    #[cold]
+    fn add_columns(&mut self, missing: u8) -> Result<(), StoreError> {
+        for column in (0..OPTIONAL_WORDS.len()).filter(|column| missing >> column & 1 != 0) {
+            let (start, bytes) = self.add_column::<u64>(&self.segment.words[column])?;
+            self.words[column] = start;
+            self.bytes += bytes;
         }
-        let mut rows = rows;
-        if self.flags.is_null() && rows.any(|row: usize| staging[row][KIND_FLAGS] >> 8 != 0) {
+        if missing >> OPTIONAL_WORDS.len() != 0 {
             let (start, bytes) = self.add_column::<u8>(&self.segment.flags)?;
             self.flags = start;
             self.bytes += bytes;
@@ -354,12 +352,18 @@ pub(crate) struct Pushed {
     pub(crate) max_time_ns: u64,
     /// The rows were in order of time.
     pub(crate) ordered: bool,
-    /// Some row has a value for an optional column.
-    optional: bool,
+    /// The optional columns for which some row has a value: see [`column_bits`].
+    optional: u8,
     /// Some trade has size 0.
     trade_without_size: bool,
     /// Some price or size [`is_long`].
     long_number: bool,
+}
+
+/// A bit for each of [`OPTIONAL_WORDS`], and the next one for the flags.
+#[inline(always)]
+fn column_bits(words: [bool; 3], flags: bool) -> u8 {
+    words.into_iter().rfold(flags.into(), |bits, word| bits << 1 | u8::from(word))
 }
 
 impl Pushed {
@@ -378,8 +382,10 @@ impl Pushed {
             min_time_ns,
             max_time_ns,
             ordered,
-            optional: bits[RECEIVE_TIME] | bits[KIND_FLAGS] >> 8 | bits[USER[0]] | bits[USER[1]]
-                != 0,
+            optional: column_bits(
+                OPTIONAL_WORDS.map(|word| bits[word] != 0),
+                bits[KIND_FLAGS] >> 8 != 0,
+            ),
             trade_without_size: rows
                 .iter()
                 .any(|row| row[SIZE] == 0 && row[KIND_FLAGS] as u8 == Kind::TRADE),
