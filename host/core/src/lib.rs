@@ -40,6 +40,7 @@ pub mod kinds;
 pub mod limits;
 pub mod lock;
 pub mod member_settings;
+mod paged;
 pub mod partitions;
 pub mod progress;
 pub mod recovery;

@@ -354,7 +354,7 @@ impl Placement {
         if changes.is_empty() || changes.len() > CHANGES_MAX {
             return Err(Refused::Invalid(format!("an entry has 1 to {CHANGES_MAX} changes")));
         }
-        let candidates = self.candidates();
+        let mut candidates = None;
         let (mut shares, mut tally, mut fit) = (self.shares(), Tally::default(), false);
         for change in changes {
             let Some(old) = self.assignment(change.partition).copied() else { continue };
@@ -378,6 +378,7 @@ impl Placement {
             let partition = change.partition.0 as usize;
             if let ChangeKind::Drop(copy) = change.what {
                 self.withdraw(copy, change.partition);
+                let candidates = candidates.get_or_insert_with(|| self.candidates());
                 let from = (&candidates.0[..], &candidates.1);
                 self.replenish(partition, &mut new, from, &mut shares, &mut tally);
             }

@@ -18,6 +18,7 @@ use super::{Assignment, FeedPosition, Member, Placement};
 use crate::defect::Defect;
 use crate::hash::digest;
 use crate::limits::IN_SYNC_MAX;
+use crate::paged::Paged;
 use crate::partitions::Partitions;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -28,7 +29,7 @@ use zepto_abi::{Epoch, Incarnation, NodeId, PartitionId, ProducerId};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Returns {
     /// By partition.
-    pub(crate) histories: Vec<History>,
+    pub(crate) histories: Paged<History>,
     /// Index of the last entry that changed what is awaited or sent.
     pub changed: u64,
     /// When the first part was assigned: milliseconds since 1970, UTC.
@@ -210,7 +211,7 @@ impl Part {
 
 impl Returns {
     pub(crate) fn new(histories: Vec<History>, changed: u64) -> Self {
-        Self { histories, changed, ..Self::default() }
+        Self { histories: histories.into(), changed, ..Self::default() }
     }
 
     /// The history of a partition.
@@ -225,7 +226,7 @@ impl Returns {
 
     /// All partitions that wait for ticks.
     pub fn awaited(&self) -> impl Iterator<Item = (PartitionId, &Awaited)> {
-        let all = (0..).map(PartitionId).zip(&self.histories);
+        let all = (0..).map(PartitionId).zip(self.histories.iter());
         all.filter_map(|(partition, history)| Some((partition, history.awaited.as_ref()?)))
     }
 
