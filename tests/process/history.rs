@@ -334,6 +334,14 @@ fn damage_to_the_only_copy_fails_queries_until_it_is_discarded() {
     watch.wait(LONG).code(0).reports(&["or they were damaged"]);
     assert_eq!(ticks(&site, "0") as u64, ROWS - lost);
     assert_eq!(site.status(0).expect("a status")["problem"]["kind"], "lost_ticks");
+    restart(&mut site, 0);
+    let past = |site: &Site| {
+        let limit = format!("--limit={}", ROWS - lost);
+        site.run(0, &["watch", "*", "--from=0", &limit]).code(0).stderr
+    };
+    assert!(past(&site).contains("or they were damaged"), "a start has forgotten the gap");
+    site.run(0, &["losses", "--clear"]).code(0);
+    assert!(!past(&site).contains("or they were damaged"));
     site.feed_with(&data::make(site.path(), ROWS).file, &["--overlap=skip"]).wait(LONG).code(0);
     assert_summary(&mut site, &expected);
 }
@@ -343,8 +351,12 @@ fn replacement_over_damage_doubles_no_tick() {
     let (mut site, expected) = damaged_node();
     let file = site.path().join("corrected.csv");
     data::write_made(&file, (1..ROWS).chain([0]));
-    let feed = site.feed_with(&file, &["--overlap=replace"]);
+    let (at, replace) = (format!("--at={}", site.nodes[0].address), ["--overlap=replace"]);
+    let watch = site.spawn(&["watch", "*", &at]);
+    watch.wait_for("watching", LONG);
+    let feed = site.feed_with(&file, &replace);
     feed.wait(LONG).code(0).reports(&["not all replaced ticks are counted", "history discard"]);
+    watch.wait_for("deleted an unknown number of ticks", LONG);
     site.run(0, &["history", "discard", "--yes"]).code(0);
     assert_summary(&mut site, &expected);
 }

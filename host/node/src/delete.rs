@@ -18,7 +18,7 @@ use std::sync::Arc;
 use tokio::time::{Instant, sleep};
 use zepto_control::{Command, ControlLog, Outcome, Reason};
 use zepto_core::partitions::Partitions;
-use zepto_core::topology::deletions::{Deletion, Selector};
+use zepto_core::topology::deletions::{Deletion, Selector, in_words};
 use zepto_core::topology::{Member, Refused};
 use zepto_core::version::Version;
 use zepto_core::{NodeId, PartitionId, Refusal};
@@ -116,7 +116,7 @@ async fn decide(
     entry: Entry<'_>,
     until: Instant,
 ) -> Result<Result<(), PartitionId>, HandlerError> {
-    let ticks = deletion.ticks;
+    let ticks = in_words(deletion.ticks);
     sync::members((joined, peers), deletion.seen, until).await?;
     let index = match joined.log.propose(entry(deletion), left(until)).await {
         Outcome::Refused { why: Reason::Topology(Refused::Changed { partition, .. }), .. } => {
@@ -128,8 +128,8 @@ async fn decide(
         Ok(()) => Ok(Ok(())),
         Err(HandlerError::Refused(_, why) | HandlerError::Unknown(why)) => {
             Err(HandlerError::Unknown(format!(
-                "the deletion of {ticks} ticks is decided, and not every node has confirmed it \
-                 ({why}); each one carries it out as soon as it can"
+                "the deletion of {ticks} is decided, and not every node has confirmed it ({why}); \
+                 each one carries it out as soon as it can"
             )))
         }
     }

@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use zepto_core::limits::DELETED_SYMBOLS_MAX;
 use zepto_core::symbols::for_cluster;
 use zepto_core::time_unit::{is_nanoseconds, nanoseconds};
-use zepto_core::topology::deletions::{Deletion, Selector};
+use zepto_core::topology::deletions::{Deletion, Selector, UNCOUNTED};
 use zepto_core::version::Version;
 use zepto_core::{Refusal, Tick};
 
@@ -251,8 +251,7 @@ impl Client {
         let exists = sequence.is_none() || selector.single.is_some();
         let ends = cut.ends.iter().filter(|end| end.sequence > 1);
         let ends = ends.map(|end| (end.partition, end.sequence)).collect();
-        // Subscribers hear of no deletion without ticks.
-        let ticks = deleted.ticks.max(unread.is_some().into());
+        let ticks = if unread.is_some() { UNCOUNTED } else { deleted.ticks };
         let deletion = exists.then_some(Deletion { selector, cut: ends, seen: cut.index, ticks });
         Ok(Found { deletion, deleted, unread })
     }

@@ -16,7 +16,7 @@ use tokio::sync::mpsc;
 use tokio::time::sleep;
 use zepto_core::hash::partition_of;
 use zepto_core::symbols::{for_cluster, for_programs};
-use zepto_core::topology::deletions::Deletion as Entry;
+use zepto_core::topology::deletions::{Deletion as Entry, in_words};
 use zepto_core::{Tick, text};
 use zepto_store::query::KIND_NAMES;
 use zepto_transport::waiting::Poller;
@@ -74,7 +74,7 @@ impl Deletion {
     }
 
     fn write(&self, f: &mut fmt::Formatter<'_>, show: impl Fn(u64) -> String) -> fmt::Result {
-        write!(f, "deleted {} of ", text::counted(self.entry.ticks, "tick"))?;
+        write!(f, "deleted {} of ", in_words(self.entry.ticks))?;
         match self.names.len() {
             0 => f.write_str("all symbols")?,
             1..=NAMES_SHOWN => f.write_str(&self.names.join(", "))?,

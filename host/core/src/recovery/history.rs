@@ -5,10 +5,10 @@
 //! ticks that they share with the leader, and catch up from there.
 
 use super::losses::Loss;
-
 use crate::partitions::Partitions;
 use crate::topology::journals::OfferedCopy;
-use crate::topology::{Placement, Refused};
+use crate::topology::{Assignment, Placement, Refused};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use zepto_abi::{Epoch, NodeId, PartitionId};
 
@@ -30,6 +30,18 @@ impl Placement {
         let loss = Loss::shortened(epoch.0, &[node], partitions.clone(), self);
         Arc::make_mut(&mut self.recovery).losses.add(loss);
         Ok(())
+    }
+
+    /// The partitions with a loss on record after which they have kept their base epochs, as after
+    /// a discard. Their sequences go on, so readers see no sign of it.
+    pub fn with_unseen_losses(&self) -> BTreeSet<PartitionId> {
+        let losses = self.recovery.losses.iter().filter(|_| self.journals.has_history);
+        let unseen = losses.flat_map(|loss| {
+            // Merged losses have no index.
+            let is_later = |it: &Assignment| loss.index == 0 || it.base_epoch.0 < loss.index;
+            loss.partitions.iter().filter(move |id| self.assignment(*id).is_some_and(is_later))
+        });
+        unseen.collect()
     }
 
     /// The sequence below which a partition still has the ticks that were settled under a base

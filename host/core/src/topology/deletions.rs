@@ -24,8 +24,19 @@ pub struct Deletion {
     pub cut: Vec<(PartitionId, u64)>,
     /// The index of the log before the owners told these sequences.
     pub seen: u64,
-    /// The ticks that the owners have counted.
+    /// The ticks that the owners have counted, or [`UNCOUNTED`].
     pub ticks: u64,
+}
+
+/// In place of a number of ticks that damage has kept from being counted.
+pub const UNCOUNTED: u64 = u64::MAX;
+
+/// The number of deleted ticks in words.
+pub fn in_words(ticks: u64) -> String {
+    match ticks {
+        UNCOUNTED => "an unknown number of ticks".into(),
+        _ => crate::text::counted(ticks, "tick"),
+    }
 }
 
 impl Deletion {

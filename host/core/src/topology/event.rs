@@ -270,7 +270,7 @@ impl Event {
             ),
             Self::LossesCleared => "the record of losses is cleared".to_owned(),
             Self::Deploy(plugin, module, stage) => stage.describe(plugin, *module),
-            Self::Deleted(ticks) => format!("{ticks} ticks are deleted"),
+            Self::Deleted(ticks) => format!("deleted {}", super::deletions::in_words(*ticks)),
             Self::Interned { first, count } => format!("new symbols: {count}, from id {first} on"),
         }
     }

@@ -147,6 +147,7 @@ impl Ledger {
             self.change(partition, next, epoch);
         }
         self.find_deletions(placement);
+        self.follow_discards(placement);
         let replicated = [PartitionRole::Owner, PartitionRole::Frozen, PartitionRole::Fenced];
         self.replicated = self.partitions.ids().any(|one| replicated.contains(&self.role(one)));
         self.follow_return(placement);

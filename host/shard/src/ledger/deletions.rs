@@ -10,6 +10,7 @@ use zepto_core::hash::partition_of;
 use zepto_core::topology::Placement;
 use zepto_core::topology::deletions::{Deletion, Selector};
 use zepto_journal::Record;
+use zepto_store::cold::Bounds;
 use zepto_store::{Mask, Removed, RowFilter, StoreError};
 
 impl Ledger {
@@ -19,6 +20,28 @@ impl Ledger {
         for partition in self.partitions.ids().filter(|_| last > 0) {
             if self.partitions[partition].deleted < last && self.is_complete(partition) {
                 self.undeleted.insert(partition);
+            }
+        }
+    }
+
+    /// Follows the record of losses, after the roles have changed. It does not say which ticks were
+    /// discarded before a start or by another owner, so these may be any that are here.
+    pub(super) fn follow_discards(&mut self, placement: &Placement) {
+        let on_record = placement.with_unseen_losses();
+        self.discarded.retain(|(partition, _), _| on_record.contains(partition));
+        for partition in on_record {
+            // The discard of a hole is still to come, and tells its bounds.
+            let has_holes = self.store.cold(partition).is_some_and(|it| !it.saved.holes.is_empty());
+            let end = self.store.next_sequence(partition).filter(|end| *end > 1 && !has_holes);
+            if let Some(end) = end.filter(|_| self.owns(partition)) {
+                let key = (partition, self.life(partition));
+                self.discarded.entry(key).or_insert(Bounds {
+                    ticks: 0,
+                    digest: 0,
+                    series: ((0, 0), (u16::MAX, u32::MAX)),
+                    sequences: (1, end - 1),
+                    times: (0, u64::MAX),
+                });
             }
         }
     }
