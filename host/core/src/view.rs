@@ -117,6 +117,20 @@ impl View {
         self.placement.member(self.placement.assignment(partition)?.owner()?)
     }
 
+    /// By partition: whether this view may say something else about its copies than an earlier one.
+    pub fn changes_since(&self, earlier: Option<&Self>) -> Vec<bool> {
+        let new = &self.placement;
+        let has_same_rules = |old: &&Placement| {
+            (old.bits, old.copies, &old.members, &old.journals, &old.recovery)
+                == (new.bits, new.copies, &new.members, &new.journals, &new.recovery)
+        };
+        let old = earlier.map(Self::placement).filter(has_same_rules);
+        let both = old.into_iter().flat_map(|old| old.assignments.iter().zip(&new.assignments));
+        let mut changes = Vec::from_iter(both.map(|(old, new)| old != new));
+        changes.resize(self.partitions(), true);
+        changes
+    }
+
     /// A digest of the partitions that a node owns and of their epochs. If two nodes have the same
     /// digest, they agree on all of them.
     pub fn ownership(&self, node: NodeId) -> u64 {
@@ -197,6 +211,20 @@ mod tests {
         let view = View::compile(Topology::empty().placement);
         assert_eq!(view.route(0, 0).destination, OFFLINE);
         assert_eq!(view.route(9, u32::MAX).destination, OFFLINE);
+    }
+
+    #[test]
+    fn only_a_change_of_members_concerns_all_partitions() {
+        let mut placement = topology(1).placement;
+        let before = View::compile(placement.clone());
+        let count = |placement: &Placement, earlier| {
+            let changes = View::compile(placement.clone()).changes_since(earlier);
+            changes.into_iter().filter(|is_changed| *is_changed).count()
+        };
+        placement.assignments[17].epoch = Epoch(9);
+        assert_eq!((count(&placement, Some(&before)), count(&placement, None)), (1, 256));
+        placement.members[0].incarnation = Incarnation(2);
+        assert_eq!(count(&placement, Some(&before)), 256);
     }
 
     #[test]

@@ -413,8 +413,9 @@ impl<T: Transport> Shard<T> {
             return 0;
         }
         let view = Arc::clone(view);
-        self.ledger.install(self.identity, &view);
-        self.replica_lanes.install(&view, &self.ledger);
+        let changes = view.changes_since(self.ledger.view.as_deref());
+        self.ledger.install(self.identity, &view, &changes);
+        self.replica_lanes.install(&view, changes, &self.ledger);
         self.recheck();
         self.owner_lanes.iter_mut().for_each(|lane| lane.install(&view));
         self.producer_lanes.install(&view);

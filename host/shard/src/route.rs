@@ -2,13 +2,14 @@
 
 use super::Identity;
 use zepto_core::limits::{COPIES_MAX, IN_SYNC_MAX};
+use zepto_core::topology::{Assignment, Placement};
 use zepto_core::view::{Destination, View, shard_of};
 use zepto_core::{Incarnation, NodeId, PartitionId};
 
 const ROUTE_LANES: usize = IN_SYNC_MAX + COPIES_MAX;
 
 /// The lanes that carry the ticks of a partition.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Route {
     /// Indices of lanes: to in-sync replicas first, then to copies that may be in sync by now, then
     /// to other copies that are being filled.
@@ -91,32 +92,45 @@ pub(super) fn is_filling(
     (mine && (filling || assignment.holds(node))).then_some(filling)
 }
 
+/// A shard with a copy, and the incarnation of its node.
+pub(super) type Target = (Destination, Incarnation);
+
 /// The shards with the other copies of an owned partition.
-pub(super) struct Targets {
-    pub in_sync: Vec<(Destination, Incarnation)>,
-    pub filling: Vec<(Destination, Incarnation)>,
+pub(super) struct Targets<'a> {
+    placement: &'a Placement,
+    partition: PartitionId,
+    assignment: &'a Assignment,
 }
 
-impl Targets {
+impl<'a> Targets<'a> {
     /// `None` if this shard does not own the partition.
-    pub fn of(view: &View, me: Identity, partition: PartitionId) -> Option<Self> {
+    pub fn of(view: &'a View, me: Identity, partition: PartitionId) -> Option<Self> {
         let placement = view.placement();
         let assignment = placement.assignment(partition)?;
         if assignment.owner() != Some(me.node) || placement.is_mending(partition) {
             return None;
         }
         let member = placement.member(me.node)?;
-        if member.incarnation != me.incarnation || shard_of(partition, member.shards) != me.shard {
-            return None;
-        }
-        let target = |node| {
-            let member = placement.member(node)?;
-            let shard = shard_of(partition, member.shards);
-            Some((Destination { node: member.id, shard }, member.incarnation))
-        };
-        Some(Self {
-            in_sync: assignment.replicas().filter_map(target).collect(),
-            filling: assignment.filling().filter_map(target).collect(),
-        })
+        let is_mine =
+            member.incarnation == me.incarnation && shard_of(partition, member.shards) == me.shard;
+        is_mine.then_some(Self { placement, partition, assignment })
+    }
+
+    pub fn in_sync(&self) -> impl Iterator<Item = Target> {
+        self.assignment.replicas().filter_map(|node| self.target(node))
+    }
+
+    pub fn filling(&self) -> impl Iterator<Item = Target> {
+        self.assignment.filling().filter_map(|node| self.target(node))
+    }
+
+    pub fn all(&self) -> impl Iterator<Item = Target> {
+        self.in_sync().chain(self.filling())
+    }
+
+    fn target(&self, node: NodeId) -> Option<Target> {
+        let member = self.placement.member(node)?;
+        let shard = shard_of(self.partition, member.shards);
+        Some((Destination { node, shard }, member.incarnation))
     }
 }

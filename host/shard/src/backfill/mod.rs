@@ -240,6 +240,12 @@ impl Backfill {
             || job.is_some_and(|job| !matches!(job.stage, Stage::Complete))
     }
 
+    /// The copies whose repair is queued or was started.
+    pub fn repairs(&self) -> impl Iterator<Item = PartitionId> + '_ {
+        let begun = self.jobs.iter().filter(|(_, job)| job.need.keeps()).map(|(id, _)| id);
+        self.queued.repairs.keys().chain(begun).copied()
+    }
+
     /// Index of the slot that began the current backfill or repair of a copy.
     pub fn started_at(&self, partition: PartitionId) -> Option<u64> {
         Some(self.jobs.get(&partition)?.begun)

@@ -106,7 +106,8 @@ impl Ledger {
     }
 
     /// Follows a view: opens, closes and promotes partitions until all roles are those of the view.
-    pub fn install(&mut self, me: Identity, view: &View) {
+    /// No tick is taken meanwhile, so it passes over steady partitions without `changes`.
+    pub fn install(&mut self, me: Identity, view: &View, changes: &[bool]) {
         if self.partitions.count() != view.partitions() {
             self.partitions = Partitions::new(view.partitions());
             for partition in self.partitions.ids() {
@@ -118,7 +119,11 @@ impl Ledger {
         self.producers.pin(placement.tokens.values().copied());
         self.follow_journals(me, placement);
         self.follow_failures(placement);
-        for partition in self.partitions.ids() {
+        for (partition, is_changed) in self.partitions.ids().zip(changes) {
+            if !is_changed && self.partitions[partition].is_steady() {
+                debug_assert_eq!(self.role(partition), PartitionRole::of(view, me, partition));
+                continue;
+            }
             let (next, epoch) = (PartitionRole::of(view, me, partition), view.epoch(partition));
             let base_epoch = placement.assignment(partition).map_or(Epoch(0), |one| one.base_epoch);
             let before = core::mem::replace(&mut self.partitions[partition].base_epoch, base_epoch);

@@ -61,8 +61,7 @@ pub(super) struct Ledger {
     pub unfetched: Vec<PartitionId>,
     /// The partitions whose fills wait until some cold ticks were read.
     pub unchecked: BTreeSet<PartitionId>,
-    /// By partition and base epoch: the damaged ticks that an operator has given up since the
-    /// start.
+    /// By partition and base epoch: bounds of the damaged ticks that an operator has given up.
     pub discarded: BTreeMap<(PartitionId, Epoch), Bounds>,
     partitions: Partitions,
     /// The partitions that have a commit watermark.
@@ -263,7 +262,7 @@ impl Ledger {
 
     /// Whether ticks of a copy are still arriving or waiting.
     pub fn is_incoming(&self, partition: PartitionId) -> bool {
-        self.partitions.fill(partition).is_some()
+        self.partitions.get(partition).is_some_and(|one| one.is_incoming())
     }
 
     /// Whether a copy is here, gets no earlier ticks, and is not just kept from the journal.

@@ -77,6 +77,12 @@ impl Partition {
         matches!(self.copy, CopyState::Current)
     }
 
+    /// Whether only another assignment gives the shard something to do about it.
+    pub fn is_steady(&self) -> bool {
+        use PartitionRole::{Outside, Owner, Replica, SoleOwner};
+        matches!(self.role, Outside | SoleOwner | Owner | Replica) && self.is_current()
+    }
+
     pub fn is_incoming(&self) -> bool {
         matches!(self.copy, CopyState::CatchingUp(_) | CopyState::Incoming(_))
     }

@@ -14,6 +14,8 @@
 //! * *a replica is full*: new ticks of its partitions are refused, and its copies stay in sync (see
 //!   [`super::room`]).
 
+mod routes;
+
 use super::Identity;
 use super::backfill::{Allowance, Need};
 use super::fetch::{Draft, PageSize};
@@ -92,77 +94,6 @@ impl<T: Transport> ReplicaLanes<T> {
         }
     }
 
-    /// Follows a new view. Lanes to shards without replicas are dropped: they have nothing more to
-    /// confirm, and ticks that only they could confirm are uncommitted.
-    pub fn install(&mut self, view: &Arc<View>, ledger: &Ledger) {
-        let old = self.view.replace(Arc::clone(view));
-        let mut repairs = Vec::new();
-        self.copies = usize::from(view.placement().copies);
-        self.wanted.clear();
-        for partition in (0..view.partitions() as u32).map(PartitionId) {
-            let Some(targets) = Targets::of(view, self.me, partition) else { continue };
-            for (to, _) in &targets.in_sync {
-                // A replica that did not get every tick before it became in sync may lack some. So
-                // may a replica that is still being sent the ticks it missed.
-                if !self.is_on_route(partition, *to) {
-                    self.uncommitted.insert(partition);
-                    repairs.push((partition, *to));
-                } else if self.is_unfinished(partition, *to) {
-                    self.uncommitted.insert(partition);
-                }
-            }
-            let copies = targets.in_sync.len() + 1;
-            let changed =
-                old.as_ref().is_none_or(|old| old.epoch(partition) != view.epoch(partition));
-            if changed && (copies < self.copies || ledger.is_unreleased(partition)) {
-                self.uncommitted.insert(partition);
-            }
-            for (to, incarnation) in targets.in_sync.into_iter().chain(targets.filling) {
-                self.wanted.insert(to, incarnation);
-            }
-        }
-        let wanted = &self.wanted;
-        self.lanes.retain(|lane| wanted.get(&lane.to) == Some(&lane.incarnation));
-        let me = self.me.node;
-        let owned = |(partition, node): &(PartitionId, NodeId), epoch: &mut Epoch| {
-            let assignment = view.placement().assignment(*partition);
-            // If the log still wants the copy after its decision, the copy is filled again.
-            let decided = |a: &&zepto_core::topology::Assignment| {
-                a.owner() == Some(me) && !(a.is_filling(*node) && a.epoch > *epoch)
-            };
-            assignment.filter(decided).is_some_and(|a| a.holds(*node) || a.is_filling(*node))
-        };
-        self.diverged.retain(owned);
-        self.reported.retain(|(partition, _), epoch| view.epoch(*partition) == *epoch);
-        self.given_up.retain(|(partition, _), (epoch, _)| view.epoch(*partition) == *epoch);
-        for lane in &mut self.lanes {
-            let node = lane.to.node;
-            lane.backfill.install(|partition| is_filling(view, me, partition, node));
-            lane.memory.install(|partition| is_filling(view, me, partition, node) == Some(true));
-        }
-        for (partition, to) in repairs {
-            for lane in self.lanes.iter_mut().filter(|lane| lane.to == to) {
-                if !lane.backfill.has_job(partition) {
-                    lane.backfill.queue(partition, Need::Repair, Epoch(0));
-                }
-            }
-        }
-        self.rebuild(ledger);
-    }
-
-    /// Whether the ticks of a partition are sent to this shard.
-    fn is_on_route(&self, partition: PartitionId, to: Destination) -> bool {
-        let lanes = self.route(partition).lanes().iter();
-        lanes.map(|lane| &self.lanes[usize::from(*lane)]).any(|lane| lane.to == to)
-    }
-
-    /// Whether the copy on this shard has not confirmed a backfill or repair yet.
-    fn is_unfinished(&self, partition: PartitionId, to: Destination) -> bool {
-        let is_unfinished =
-            |lane: &ReplicaLane<T>| lane.to == to && lane.backfill.is_unfinished(partition);
-        self.lanes.iter().any(is_unfinished)
-    }
-
     /// Takes over a new lane, if it is still wanted.
     pub fn attach(&mut self, opened: Opened<T>, ledger: &Ledger) {
         if self.wanted.get(&opened.to) != Some(&opened.incarnation) {
@@ -180,9 +111,7 @@ impl<T: Transport> ReplicaLanes<T> {
         if let Some(view) = &self.view {
             for partition in (0..view.partitions() as u32).map(PartitionId) {
                 let targets = Targets::of(view, self.me, partition);
-                if targets
-                    .is_some_and(|targets| targets.in_sync.iter().any(|(to, _)| *to == lane.to))
-                {
+                if targets.is_some_and(|it| it.in_sync().any(|(to, _)| to == lane.to)) {
                     lane.backfill.queue(partition, Need::Repair, Epoch(0));
                 }
             }
@@ -247,89 +176,6 @@ impl<T: Transport> ReplicaLanes<T> {
     /// Whether [`Self::missing`] and [`Self::changes`] may have changed since the last call.
     pub fn take_changed(&mut self) -> bool {
         core::mem::take(&mut self.changed)
-    }
-
-    /// Computes all routes again.
-    pub(super) fn rebuild(&mut self, ledger: &Ledger) {
-        let count = self.view.as_ref().map_or(0, |view| view.partitions());
-        self.routes.clear();
-        self.routes.resize(count, Route::NONE);
-        self.lanes.iter_mut().for_each(|lane| lane.reserve_for(count));
-        for partition in (0..count as u32).map(PartitionId) {
-            self.refresh(partition, ledger);
-        }
-        self.changed = true;
-    }
-
-    fn refresh(&mut self, partition: PartitionId, ledger: &Ledger) {
-        let route = self.compute_route(partition, ledger);
-        if let Some(slot) = self.routes.get_mut(partition.0 as usize) {
-            *slot = route;
-        }
-    }
-
-    fn compute_route(&mut self, partition: PartitionId, ledger: &Ledger) -> Route {
-        let mut route = Route::NONE;
-        let Some(view) = self.view.clone() else { return route };
-        let Some(targets) = Targets::of(&view, self.me, partition) else { return route };
-        let mut copies = 1;
-        let mut with_room = 1 + targets.in_sync.len() + targets.filling.len();
-        for (to, _) in targets.in_sync {
-            let place = self.lanes.iter().position(|lane| lane.to == to);
-            route.has_full_replica |= place.is_some_and(|place| self.lanes[place].memory.is_full());
-            let diverged = self.diverged.contains_key(&(partition, to.node));
-            match place.filter(|place| !diverged && self.lanes[*place].backfill.counts(partition)) {
-                Some(place) => {
-                    route.add(place);
-                    copies += 1;
-                }
-                None => route.is_complete = false,
-            }
-        }
-        route.end_in_sync();
-        let epoch = view.epoch(partition);
-        // A copy reported as complete may be in sync by now, so no tick may settle without it.
-        let binds = |this: &Self, node| {
-            this.is_reported(partition, node, epoch) && !Defect::SaidFullHoldsNothingUp.planted()
-        };
-        let mut filling = targets.filling;
-        filling.sort_by_key(|(to, _)| !binds(self, to.node));
-        for (to, _) in filling {
-            let binds = binds(self, to.node);
-            let diverged = self.diverged.contains_key(&(partition, to.node));
-            let place = self.lanes.iter().position(|lane| lane.to == to);
-            let Some(place) = place.filter(|_| !diverged) else {
-                route.is_complete &= !binds;
-                continue;
-            };
-            let need = self.need_of_filling(partition, to.node, epoch);
-            let ReplicaLane { backfill, memory, .. } = &mut self.lanes[place];
-            route.has_full_replica |= binds && memory.is_full();
-            if memory.lacks_for(partition) {
-                with_room -= 1;
-                route.waits_for_room = with_room < self.copies;
-            }
-            if memory.is_awaited_by(partition) {
-                continue;
-            }
-            if !backfill.has_job(partition) && !ledger.is_unreleased(partition) {
-                backfill.queue(partition, need, Epoch(0));
-            }
-            if backfill.started_at(partition).is_some() {
-                copies += usize::from(backfill.counts(partition));
-                route.add(place);
-            }
-            if binds {
-                route.end_binding();
-            }
-            route.is_complete &= !binds || backfill.counts(partition);
-        }
-        route.has_enough_copies = route.is_complete && copies >= self.copies;
-        debug_assert!(
-            ledger.epoch(partition) == view.epoch(partition),
-            "the ledger has the same view"
-        );
-        route
     }
 
     #[inline]
@@ -545,11 +391,15 @@ impl<T: Transport> ReplicaLanes<T> {
             }
         }
         if !refused.is_empty() || !closed.is_empty() {
+            let partitions = BTreeSet::from_iter(refused.iter().map(|(_, it)| it.partition));
             for (lane, refused) in refused {
                 self.handle_refusal(lane, refused, ledger, now);
             }
-            closed.into_iter().for_each(|lane| self.remove_lane(lane, ledger));
-            self.rebuild(ledger);
+            closed.iter().for_each(|lane| self.remove_lane(*lane, ledger));
+            match closed.is_empty() {
+                true => self.rebuild_some(partitions.into_iter(), ledger),
+                false => self.rebuild(ledger),
+            }
             has_news = true;
         }
         counts.into_iter().for_each(|partition| self.refresh(partition, ledger));
@@ -620,7 +470,7 @@ impl<T: Transport> ReplicaLanes<T> {
         }
         for partition in (0..view.partitions() as u32).map(PartitionId) {
             let Some(targets) = Targets::of(&view, self.me, partition) else { continue };
-            if targets.in_sync.iter().chain(&targets.filling).any(|(to, _)| *to == lane.to) {
+            if targets.all().any(|(to, _)| to == lane.to) {
                 self.uncommitted.insert(partition);
             }
         }
