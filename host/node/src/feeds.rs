@@ -3,12 +3,13 @@
 use crate::context::Joined;
 use crate::journal::sync;
 use crate::log::Log;
-use crate::refusal::{catch_up, committed};
+use crate::refusal::{catch_up, committed, refused};
 use core::time::Duration;
 use tokio::time::Instant;
 use zepto_control::{Command, ControlLog};
-use zepto_core::topology::FeedPosition;
+use zepto_core::Refusal;
 use zepto_core::topology::writers::{Numbers, Scope, WriterStep};
+use zepto_core::topology::{FeedPosition, Topology};
 use zepto_core::version::Version;
 use zepto_protocol::message::Response;
 use zepto_rpc::{HandlerError, Peers};
@@ -28,8 +29,12 @@ pub(crate) async fn keep(
     position: FeedPosition,
     until: Instant,
 ) -> Result<Response, HandlerError> {
-    if position.rows > 0 {
-        sync::cluster((joined, peers), until).await?;
+    if position.rows > 0
+        && sync::cluster((joined, peers), until).await?
+        && joined.log.state().with_topology(|topology| is_overtaken(topology, &position))
+    {
+        let why = "partitions have lost ticks since the feed began, so its earlier position stays";
+        return Err(refused(Refusal::Malformed, why));
     }
     let (log, within) = (&joined.log, until.saturating_duration_since(Instant::now()));
     // This node may learn of an upgrade later than the client.
@@ -40,6 +45,14 @@ pub(crate) async fn keep(
     }
     committed(log.propose(Command::KeepFeedPosition { position }, within).await)?;
     Ok(Response::FeedPositionKept)
+}
+
+/// Whether the sync came after a loss of power that has spared the rows of the kept position. The
+/// next feed continues exactly from that one. From this one, it would have to guess which of the
+/// absent rows were deleted.
+fn is_overtaken(Topology { placement, feeds, .. }: &Topology, position: &FeedPosition) -> bool {
+    !position.is_whole(placement)
+        && feeds.iter().any(|kept| kept.feed == position.feed && kept.is_whole(placement))
 }
 
 /// All writers that were admitted before the call.

@@ -126,6 +126,26 @@ fn power_cut_is_reported_and_the_feed_repairs_it() {
     assert_rows(&mut site, WRITTEN);
 }
 
+/// Rows after a position are not taken for deleted, so the feed must not keep one after the cut.
+#[test]
+fn feed_that_outlives_a_power_cut_is_repeated_despite_an_earlier_deletion() {
+    let mut site = journaled(3, "");
+    let from = format!("--from={}", data::START_NS + SYNCED);
+    site.run(0, &["delete", "--all-symbols", &from, "--yes"]).code(0);
+    set_all(&site, Fault::JournalSyncMillis, ENDLESS);
+    let waiting = site.feed(&file(&site, WRITTEN));
+    site.until("all ticks", |site| site.summary(0).filter(|it| it["total_ticks"] == WRITTEN));
+    cut_power(&mut site);
+    site.start(site.all());
+    waiting.wait(LONG).code(1).reports(&["run the same command again"]);
+    // Some rows have survived, and none of the deleted times.
+    let first = site.path().join("first.csv");
+    data::write_made(&first, 0..SYNCED);
+    site.feed_with(&first, &["--overlap=skip"]).wait(LONG).code(0);
+    assert_eq!(feed(&site, WRITTEN), WRITTEN - SYNCED);
+    assert_rows(&mut site, WRITTEN);
+}
+
 #[test]
 fn recover_goes_on_from_the_journals_that_are_there() {
     let (mut site, waiting) = with_unsynced_ticks();
