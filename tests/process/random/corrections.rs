@@ -136,6 +136,7 @@ fn feed(o: &mut Operator, overlap: &str) -> Vec<Print> {
         o.dawdle(120);
         o.note("kill the feed");
         drop(attempt);
+        o.has_killed_client = true;
         if o.one_in(2) {
             crash(o);
         }

@@ -36,6 +36,8 @@ pub struct Operator<'a> {
     pub may_report_loss: bool,
     /// Whether the current operation is one in which nodes may log errors.
     pub may_log_errors: bool,
+    /// Whether a client was killed. UCX logs an error if it was just connecting.
+    pub has_killed_client: bool,
     /// The names of the files in which a start may find damage.
     pub rotten: Vec<String>,
     subscriber: Option<Subscriber>,
@@ -82,6 +84,7 @@ impl<'a> Operator<'a> {
             snapshot: None,
             may_report_loss: false,
             may_log_errors: false,
+            has_killed_client: false,
             rotten: Vec::new(),
             subscriber: None,
             checked: vec![0; nodes],
@@ -338,7 +341,10 @@ impl<'a> Operator<'a> {
                     let is_refused_deploy = line.contains("which is not granted");
                     // A start does not read the dead slices of a file, and a later scrub does.
                     let is_rotten = self.rotten.iter().any(|file| line.contains(file));
-                    self.may_log_errors || is_refused_deploy || is_rotten || !system::is_error(line)
+                    let is_cut_off = self.has_killed_client
+                        && line.contains("connection establishment for socket");
+                    let has_cause = is_refused_deploy || is_rotten || is_cut_off;
+                    self.may_log_errors || has_cause || !system::is_error(line)
                 };
                 assert!(is_allowed, "{} has logged without a cause: {line}", node.name);
             }
