@@ -243,7 +243,7 @@ fn assemble(
     let (me, views) = ((node, local.incarnation), log.state().views());
     let (shards, rounds) = shards::start((config, others), me, (views, starts), local, tasks)?;
     for poller in shards.iter().map(|port| Arc::clone(port.poller())) {
-        log.state().on_view(move || poller.wake());
+        log.state().on_view(move || poller.ask_for_round());
     }
     let (store_limit_bytes, opinions) = (config.memory.0, Default::default());
     let joined = Joined { node, cluster, log, shards, store_limit_bytes, opinions };

@@ -27,11 +27,12 @@ use zepto_core::controllers::replication::{
 use zepto_core::env::Env;
 use zepto_core::limits::LANE_SLOTS;
 use zepto_core::topology::AssignmentChange;
+use zepto_core::version::Version;
 use zepto_core::view::Destination;
 use zepto_core::{Incarnation, NodeId, PartitionId};
 use zepto_protocol::message::{LanePurpose, LaneRequest};
 use zepto_rpc::Peers;
-use zepto_shard::{ShardCommand, ShardRequests};
+use zepto_shard::{AgentCommand, ShardCommand, ShardRequests};
 
 /// Time for the log to decide a proposal.
 const PROPOSE_WITHIN: Duration = Duration::from_secs(2);
@@ -41,6 +42,15 @@ const CHECK_EVERY: Duration = Duration::from_secs(1);
 const DROP_AGAIN_AFTER: Duration = Duration::from_secs(1);
 /// Pause before the same lane is opened again.
 const OPEN_AGAIN_AFTER: Duration = Duration::from_millis(200);
+
+/// Whether a cluster version has something, and the command that lets a shard use it.
+type Feature = (fn(Version) -> bool, fn() -> AgentCommand);
+
+const FEATURES: [Feature; 3] = [
+    (Version::keeps_returns, || ShardCommand::AskForRoom),
+    (Version::has_chunks, || ShardCommand::FillWithPages),
+    (Version::has_lean_lanes, || ShardCommand::SyncApart),
+];
 
 /// The replication task.
 pub struct Replication {
@@ -152,19 +162,12 @@ impl Replication {
         let at_once = switches_max(state.view().partitions());
         let mut controller = Controller::new(self.me, DROP_AGAIN_AFTER, at_once);
         let (mut comparisons, mut comparing) = (Comparisons::default(), JoinSet::new());
-        let (mut limit, mut asks_for_room, mut has_pages) = (0, false, false);
-        let mut syncs_apart = false;
+        let (mut limit, mut untold) = (0, FEATURES.to_vec());
         loop {
             let (index, requests) = (state.index(), needs.newest());
-            if !asks_for_room && state.version().keeps_returns() {
-                asks_for_room = self.shards.iter().all(|port| port.send(ShardCommand::AskForRoom));
-            }
-            if !has_pages && state.version().has_chunks() {
-                has_pages = self.shards.iter().all(|port| port.send(ShardCommand::FillWithPages));
-            }
-            if !syncs_apart && state.version().has_lean_lanes() {
-                syncs_apart = self.shards.iter().all(|port| port.send(ShardCommand::SyncApart));
-            }
+            untold.retain(|(is_known, command)| {
+                !(is_known(state.version()) && self.shards.iter().all(|port| port.send(command())))
+            });
             self.set_limit(&mut limit);
             while let Some(compared) = comparing.try_join_next() {
                 note(&mut comparisons, compared);
