@@ -93,8 +93,8 @@ pub fn warnings(name: &str, counts: &Counts, overlap: Overlap) -> Vec<String> {
         (
             counts.missing,
             format!(
-                "of an earlier feed could not be found, and stayed out: retention or a deletion \
-                 took them, or other flags gave other rows then; {} adds them",
+                "of an earlier feed could not be found, and stayed out: retention, a deletion \
+                 or damage took them, or other flags gave other rows then; {} adds them",
                 Flag::With("overlap", "skip")
             ),
         ),

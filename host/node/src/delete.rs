@@ -9,7 +9,7 @@
 use crate::context::Joined;
 use crate::journal::sync::{self, AGAIN_AFTER, left};
 use crate::log::Log;
-use crate::refusal::{catch_up, committed, refused, unread};
+use crate::refusal::{catch_up, committed, of_member, refused, unread};
 use crate::shards::{confirmed_ends, port_of};
 use core::time::Duration;
 use futures_util::future::join_all;
@@ -202,7 +202,7 @@ async fn collect_cuts(
         let request = Request::Cut(CutRequest { index, selector, partitions });
         let ask = async |owner: &Member| {
             let answer = ask_living(peers, &owner.address, &request, left(until)).await;
-            answer.map_err(|error| (format!("node {}: {error}", owner.name), error))
+            answer.map_err(|error| (of_member(&owner.name, &error), error))
         };
         let owners = owners.iter().filter_map(|owner| placement.member(*owner));
         for answer in join_all(owners.map(ask)).await {

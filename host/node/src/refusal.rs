@@ -3,6 +3,7 @@
 use core::time::Duration;
 use zepto_control::{ControlLog, Outcome, Reason};
 use zepto_core::Refusal;
+use zepto_protocol::AskError;
 use zepto_rpc::HandlerError;
 use zepto_store::ReadError;
 
@@ -38,4 +39,12 @@ fn refusal_of(why: &Reason) -> Refusal {
 /// The refusal for cold ticks that were not read.
 pub(crate) fn unread(error: ReadError) -> (Refusal, String) {
     (Refusal::Offline, error.to_string())
+}
+
+/// The error of a member for the text of another refusal, which adds a reason of its own.
+pub(crate) fn of_member(name: &str, error: &AskError) -> String {
+    match error {
+        AskError::Refused { text, .. } => format!("node {name}: {text}"),
+        _ => format!("node {name}: {error}"),
+    }
 }

@@ -5,7 +5,7 @@ use super::History;
 use crate::delete;
 use crate::journal::sync::left;
 use crate::log::propose_fixed;
-use crate::refusal::{catch_up, committed, refused};
+use crate::refusal::{catch_up, committed, of_member, refused};
 use core::time::Duration;
 use futures_util::future::join_all;
 use std::collections::BTreeSet;
@@ -156,7 +156,7 @@ impl History {
         {
             Ok(Response::History(answer)) => Ok(answer),
             Ok(_) => Err(refused(Refusal::NotReady, &format!("node {name} has no history"))),
-            Err(error) => Err(refused(Refusal::NotReady, &format!("node {name}: {error}"))),
+            Err(error) => Err(refused(Refusal::NotReady, &of_member(name, &error))),
         };
         join_all(view.placement().members.iter().filter(|it| it.takes_part()).map(ask))
             .await

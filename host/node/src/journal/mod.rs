@@ -120,9 +120,11 @@ impl NodeJournal {
     pub fn failure(&self) -> Option<String> {
         let failure = self.journal.get().and_then(Journal::failure);
         let why = failure.or(self.unbegun.get().map(String::as_str))?;
+        let is_full = self.journal.get().is_some_and(Journal::is_full);
         Some(format!(
-            "the journal in {} has failed: {why}; repair its disk, then start the node again",
-            self.place.dir.display()
+            "the journal in {} has failed: {why}; {} its disk, then start the node again",
+            self.place.dir.display(),
+            if is_full { "free space on" } else { "repair" }
         ))
     }
 

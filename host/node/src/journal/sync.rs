@@ -2,7 +2,7 @@
 
 use super::NodeJournal;
 use crate::context::Joined;
-use crate::refusal::{catch_up, refused};
+use crate::refusal::{catch_up, of_member, refused};
 use crate::shards::ShardPort;
 use core::time::Duration;
 use futures_util::future::{join_all, try_join_all};
@@ -85,9 +85,9 @@ pub(crate) async fn members(
         let failed = join_all(running.map(ask)).await.into_iter().flatten().next();
         let why = match failed {
             Some((name, error @ AskError::Refused { .. })) if !error.is_transient() => {
-                return Err(refused(Refusal::LimitReached, &format!("node {name}: {error}")));
+                return Err(refused(Refusal::LimitReached, &of_member(&name, &error)));
             }
-            Some((name, error)) => format!("node {name}: {error}"),
+            Some((name, error)) => of_member(&name, &error),
             None => {
                 // A member may have come that has ticks by now, or another incarnation has
                 // answered.

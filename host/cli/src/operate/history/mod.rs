@@ -145,14 +145,12 @@ async fn switch_on(
         let old = cluster.explain(what, patient.keep_history(None, age.0).await)?;
         sentence += &format!(" {age}; deleted {}", keep::describe(&old));
     }
-    let Ok(waited) = tokio::time::timeout(*timeout, client.wait_for_histories()).await else {
-        return failed(
-            "history is on, but not every node has begun it; see `zepto-host history status`"
-                .into(),
-        );
+    let why = match tokio::time::timeout(*timeout, client.wait_for_histories()).await {
+        Ok(Ok(())) => return cluster.print_result(index, json!({"state": "on"}), &sentence),
+        Ok(Err(error)) => error.to_string(),
+        Err(_) => "see `zepto-host history status`".into(),
     };
-    cluster.explain(what, waited)?;
-    cluster.print_result(index, json!({"state": "on"}), &sentence)
+    failed(format!("history is on, but not every node has begun it: {why}"))
 }
 
 async fn discard(ChangeArgs { yes, timeout, cluster }: &ChangeArgs) -> Result<(), Failure> {
@@ -167,7 +165,8 @@ async fn discard(ChangeArgs { yes, timeout, cluster }: &ChangeArgs) -> Result<()
         if ticks > 0 {
             text +=
                 &format!("node {} lacks up to {}\n", member.name, format::counted(ticks, "tick"));
-            text.extend(missing.iter().map(|one| format!("  {}\n", super::verify::which(one))));
+            let lines = missing.iter().map(super::verify::which);
+            text.extend(lines.map(|which| format!("  up to {which}\n")));
         }
         nodes.push(json!({"name": member.name, "missing_ticks": ticks, "missing": missing}));
     }
