@@ -86,8 +86,15 @@ def peak(node: Node) -> str:
 
 
 def write_s(ticks: pa.Table, *flags: str) -> float:
-    with tempfile.TemporaryDirectory() as folder, running(folder, *flags) as (_, db):
-        return timed(lambda: db.write(ticks), 1)[0]
+    """Seconds until the ticks are in checkpoints. A node with memory to spare puts these off."""
+    with tempfile.TemporaryDirectory() as folder, running(folder, *flags) as (node, db):
+        begun = time.perf_counter()
+        db.write(ticks)
+        # A deletion ends with a checkpoint.
+        host("delete", "--all-symbols", "--to", "2000-01-01", "--yes", "--at", node.address)
+        while node.counts()["zepto_journal_log_bytes"] > 1 << 20:
+            time.sleep(0.02)
+        return time.perf_counter() - begun
 
 
 def ingestion(days: pa.Table) -> None:
