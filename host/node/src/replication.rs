@@ -162,10 +162,10 @@ impl Replication {
         let at_once = switches_max(state.view().partitions());
         let mut controller = Controller::new(self.me, DROP_AGAIN_AFTER, at_once);
         let (mut comparisons, mut comparing) = (Comparisons::default(), JoinSet::new());
-        let (mut limit, mut untold) = (0, FEATURES.to_vec());
+        let (mut limit, mut pending) = (0, FEATURES.to_vec());
         loop {
             let (index, requests) = (state.index(), needs.newest());
-            untold.retain(|(is_known, command)| {
+            pending.retain(|(is_known, command)| {
                 !(is_known(state.version()) && self.shards.iter().all(|port| port.send(command())))
             });
             self.set_limit(&mut limit);
