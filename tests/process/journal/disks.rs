@@ -221,8 +221,9 @@ fn deletion_names_a_disk_without_any_room_and_frees_one_with_little() {
         Process::spawn(zepto_host(words)).wait(LONG)
     };
     fs::write(&other, vec![1; 160 << 20]).expect_err("a full disk");
-    // Whole pages of the log are needed: each partition gets records.
-    delete(100_000).code(1).reports(&["node b", "no room at all"]);
+    // Deletions succeed while their records fit into the pages that the log has already.
+    let refused = (100_000..101_000).map(delete).find(|ended| !ended.status.success());
+    refused.expect("a refusal").code(1).reports(&["node b", "no room at all"]);
     let other = fs::File::options().write(true).open(other).expect("a file");
     other.set_len(other.metadata().expect("a length").len() - (8 << 20)).expect("8 MiB");
     delete(200_000).code(0);
