@@ -269,6 +269,13 @@ fn damage(site: &Site, node: usize) {
     disk.flip_bit(&disk.files(".ticks").into_iter().max().expect("a file").1, |_| 30);
 }
 
+/// Overwrites all checkpoints of a node with zeros.
+fn wipe(site: &Site, node: usize) {
+    for (bytes, file) in site.nodes[node].disk().files(".ticks") {
+        std::fs::write(file, vec![0; bytes as usize]).expect("a file");
+    }
+}
+
 fn damaged_node() -> (Site, Value) {
     let mut site = found(1, "", &[]);
     let expected = fill(&site);
@@ -294,11 +301,7 @@ fn query_waits_until_its_damaged_chunk_is_mended() {
         site.run(0, &["query", "range", "S1", "--limit=10000", "--json"]).code(0).stdout
     };
     let right = ask(&site);
-    site.nodes[0]
-        .disk()
-        .files(".ticks")
-        .iter()
-        .for_each(|(bytes, file)| std::fs::write(file, vec![0; *bytes as usize]).expect("a file"));
+    wipe(&site, 0);
     assert!(ask(&site) == right);
 }
 
@@ -344,6 +347,29 @@ fn damage_to_the_only_copy_fails_queries_until_it_is_discarded() {
     assert!(!past(&site).contains("or they were damaged"));
     site.feed_with(&data::make(site.path(), ROWS).file, &["--overlap=skip"]).wait(LONG).code(0);
     assert_summary(&mut site, &expected);
+}
+
+#[test]
+fn waiting_subscriber_hears_of_each_discard_once_whichever_copy_is_first() {
+    let mut site = found(2, "", &[]);
+    fill(&site);
+    (0..2).for_each(|node| restart(&mut site, node));
+    (0..2).for_each(|node| wipe(&site, node));
+    site.run(0, &["history", "verify"]).code(1);
+    let at = format!("--at={}", site.nodes[0].address);
+    let watch = site.spawn(&["watch", "*", "--from=0", &at]);
+    watch.wait_for("cannot read the next ticks", LONG);
+    site.run(0, &["history", "discard", "--yes"]).code(0);
+    watch.wait_for("all stored ticks are shown", LONG);
+    let losses = site.run(0, &["losses", "--json"]).code(0).json();
+    let losses = losses["losses"].as_array().expect("losses").iter();
+    let lost = losses.filter_map(|it| it["partitions"].as_u64()).max();
+    watch.signal(Signal::INT);
+    // A line stands for one gap, or begins with their number.
+    let count = |line: &str| line.split(' ').nth(2).and_then(|it| it.parse().ok()).unwrap_or(1);
+    let told = watch.wait(LONG).stderr;
+    let gaps = told.lines().filter(|line| line.contains("or they were damaged")).map(count);
+    assert_eq!(Some(gaps.sum::<u64>()), lost, "{told}");
 }
 
 #[test]

@@ -8,7 +8,7 @@ use super::losses::Loss;
 use crate::partitions::Partitions;
 use crate::topology::journals::OfferedCopy;
 use crate::topology::{Assignment, Placement, Refused};
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use zepto_abi::{Epoch, NodeId, PartitionId};
 
@@ -33,13 +33,16 @@ impl Placement {
     }
 
     /// The partitions with a loss on record after which they have kept their base epochs, as after
-    /// a discard. Their sequences go on, so readers see no sign of it.
-    pub fn with_unseen_losses(&self) -> BTreeSet<PartitionId> {
+    /// a discard. Their sequences go on, so readers see no sign of it. Each comes with the index
+    /// of its last such loss.
+    pub fn with_unseen_losses(&self) -> BTreeMap<PartitionId, u64> {
         let losses = self.recovery.losses.iter().filter(|_| self.journals.has_history);
         let unseen = losses.flat_map(|loss| {
             // Merged losses have no index.
             let is_later = |it: &Assignment| loss.index == 0 || it.base_epoch.0 < loss.index;
-            loss.partitions.iter().filter(move |id| self.assignment(*id).is_some_and(is_later))
+            let ids = loss.partitions.iter();
+            ids.filter(move |id| self.assignment(*id).is_some_and(is_later))
+                .map(|id| (id, loss.index))
         });
         unseen.collect()
     }

@@ -1,7 +1,7 @@
 //! Gives up the damaged ticks that no copy has, so that their times can be read again.
 
 use super::History;
-use crate::journal::sync::{AGAIN_AFTER, left};
+use crate::journal::sync::{self, AGAIN_AFTER, left};
 use crate::journal::verify::{missing, unmended};
 use crate::refusal::{catch_up, refused};
 use tokio::time::{Instant, sleep};
@@ -14,7 +14,7 @@ use zepto_rpc::HandlerError;
 use zepto_shard::ShardCommand;
 
 impl History {
-    /// The log records the loss before the journal forgets it.
+    /// All shards know of the loss before the journal forgets it: owners tell their subscribers.
     pub(super) async fn discard(
         &self,
         is_dry: bool,
@@ -49,11 +49,9 @@ impl History {
             sleep(AGAIN_AFTER).await;
         };
         if !is_dry && !lost.is_empty() {
-            self.propose(
-                HistoryStep::Discard(joined.node, lost.iter().map(|it| it.0).collect()),
-                until,
-            )
-            .await?;
+            let step = HistoryStep::Discard(joined.node, lost.iter().map(|it| it.0).collect());
+            let index = self.propose(step, until).await?;
+            sync::members((joined, &self.local.peers), index, until).await?;
             for port in &joined.shards {
                 port.send(ShardCommand::Discard(lost.clone()));
             }

@@ -329,8 +329,6 @@ impl<T: Transport> Shard<T> {
                         is_whole: true,
                     },
                 );
-                let known = self.ledger.discarded.entry((*partition, self.ledger.life(*partition)));
-                known.and_modify(|known| known.merge(hole)).or_insert(*hole);
             }
         }
     }

@@ -25,23 +25,22 @@ impl Ledger {
     }
 
     /// Follows the record of losses, after the roles have changed. It does not say which ticks were
-    /// discarded before a start or by another owner, so these may be any that are here.
+    /// discarded, so these may be any that are here. Holes do not tell either: a copy that
+    /// discards first closes those of the others.
     pub(super) fn follow_discards(&mut self, placement: &Placement) {
         let on_record = placement.with_unseen_losses();
-        self.discarded.retain(|(partition, _), _| on_record.contains(partition));
-        for partition in on_record {
-            // The discard of a hole is still to come, and tells its bounds.
-            let has_holes = self.store.cold(partition).is_some_and(|it| !it.saved.holes.is_empty());
-            let end = self.store.next_sequence(partition).filter(|end| *end > 1 && !has_holes);
+        self.discarded.retain(|(partition, _), (loss, _)| on_record.get(partition) == Some(loss));
+        for (partition, loss) in on_record {
+            let end = self.store.next_sequence(partition).filter(|end| *end > 1);
             if let Some(end) = end.filter(|_| self.owns(partition)) {
-                let key = (partition, self.life(partition));
-                self.discarded.entry(key).or_insert(Bounds {
+                let all = Bounds {
                     ticks: 0,
                     digest: 0,
                     series: ((0, 0), (u16::MAX, u32::MAX)),
                     sequences: (1, end - 1),
                     times: (0, u64::MAX),
-                });
+                };
+                self.discarded.entry((partition, self.life(partition))).or_insert((loss, all));
             }
         }
     }

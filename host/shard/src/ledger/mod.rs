@@ -61,8 +61,9 @@ pub(super) struct Ledger {
     pub unfetched: Vec<PartitionId>,
     /// The partitions whose fills wait until some cold ticks were read.
     pub unchecked: BTreeSet<PartitionId>,
-    /// By partition and base epoch: bounds of the damaged ticks that an operator has given up.
-    pub discarded: BTreeMap<(PartitionId, Epoch), Bounds>,
+    /// By partition and base epoch: the index of the last loss on record, and bounds of the
+    /// damaged ticks that an operator has given up.
+    pub discarded: BTreeMap<(PartitionId, Epoch), (u64, Bounds)>,
     partitions: Partitions,
     /// The partitions that have a commit watermark.
     uncommitted: BTreeSet<PartitionId>,

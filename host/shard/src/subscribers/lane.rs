@@ -30,6 +30,8 @@ enum Turn {
     Behind,
     /// The store has no more for it now.
     Live,
+    /// Its next ticks cannot be read now.
+    Unreadable,
     /// It has asked for cold ticks.
     Asked,
 }
@@ -158,9 +160,11 @@ impl<X: Transport> SubscriberLane<X> {
             work += done;
             match turn {
                 Turn::Asked => {}
-                Turn::Live => {
+                Turn::Live | Turn::Unreadable => {
                     self.is_behind[at as usize] = false;
-                    self.noted.remove(&(at as usize));
+                    if matches!(turn, Turn::Live) {
+                        self.noted.remove(&(at as usize));
+                    }
                     recent.watch(self.terms.places[at as usize].partition, true);
                 }
                 Turn::Behind => self.behind.push_back(at),
@@ -192,7 +196,7 @@ impl<X: Transport> SubscriberLane<X> {
             }
             return (1, Turn::Behind);
         }
-        if let Some(hole) = ends.ledger.discarded.get(&(partition, life))
+        if let Some((_, hole)) = ends.ledger.discarded.get(&(partition, life))
             && interest.may_want(place, hole)
         {
             let note = Note::Dropped { symbol: None, sequence: hole.sequences.1 }.slot(partition);
@@ -212,7 +216,7 @@ impl<X: Transport> SubscriberLane<X> {
                     place.past_end.get_or_insert(end);
                 }
                 held.push(partition);
-                return (work, Turn::Live);
+                return (work, Turn::Unreadable);
             };
             while work < PAST_ROWS
                 && ticks.pop_front_if(|it| sender.push(&slot::slot_of(it)).is_ok()).is_some()
