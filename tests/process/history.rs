@@ -350,6 +350,18 @@ fn damage_to_the_only_copy_fails_queries_until_it_is_discarded() {
 }
 
 #[test]
+fn status_counts_no_tick_in_memory_as_damaged() {
+    let mut site = found(1, "", &[]);
+    fill(&site);
+    // A start reads the end of a slice into memory.
+    restart(&mut site, 0);
+    wipe(&site, 0);
+    let found = site.run(0, &["history", "verify", "--json"]).code(1).json();
+    let missing = &found["nodes"][0]["journal"]["missing_ticks"];
+    assert_eq!(&history(&site)["damaged_ticks"], missing);
+}
+
+#[test]
 fn waiting_subscriber_hears_of_each_discard_once_whichever_copy_is_first() {
     let mut site = found(2, "", &[]);
     fill(&site);

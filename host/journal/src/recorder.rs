@@ -226,7 +226,7 @@ impl Recorder {
     pub fn holed(&self, producers: &Producers) -> impl Iterator<Item = HoledCopy> {
         self.copies().filter_map(|(partition, &CopyState { settled, .. })| {
             let ticks =
-                self.holes(partition).iter().map(|hole| hole.ticks).fold(0, u64::saturating_add);
+                self.holes(partition).iter().map(Bounds::ticks_max).fold(0, u64::saturating_add);
             let lacks_numbers = settled > 1 && producers.known_in(partition).next().is_none();
             (ticks > 0 || lacks_numbers).then_some(HoledCopy { partition, ticks, settled })
         })

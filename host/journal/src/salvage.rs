@@ -15,6 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use zepto_core::{PartitionId, text};
 use zepto_store::Store;
+use zepto_store::cold::Bounds;
 
 /// A journal that is only read.
 pub struct Salvage {
@@ -96,7 +97,7 @@ impl Salvage {
         }
         let Reading { replay: Replay { copies, .. }, mut damage, .. } = reading;
         let missing =
-            copies.holes.values().flatten().map(|hole| hole.ticks).reduce(u64::saturating_add);
+            copies.holes.values().flatten().map(Bounds::ticks_max).reduce(u64::saturating_add);
         if let Some(missing) = missing {
             damage.extend(recovered.damage);
             damage.push(format!("damaged chunks had {}", text::counted(missing, "tick")));

@@ -27,7 +27,7 @@ impl History {
             has_retention: self.has_retention,
             disk_bytes: space.map_or(0, |space| space.used),
             free_bytes: space.map_or(0, |space| space.spare),
-            damaged_ticks: holes.iter().map(|(_, hole)| hole.ticks.max(1)).sum(),
+            damaged_ticks: holes.iter().map(|(_, hole)| hole.ticks_max().max(1)).sum(),
             verified_s: self.journal.verified_s(),
             ..HistoryStatus::default()
         };

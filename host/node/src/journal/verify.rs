@@ -140,9 +140,8 @@ pub(crate) fn missing(
 ) -> (u64, Vec<MissingTicks>) {
     let mut groups = BTreeMap::<_, Bounds>::new();
     for (is_lost, holes) in all {
-        for (partition, mut hole) in holes {
-            // It counts a whole slice, of which the last ticks may have been in memory.
-            hole.ticks = hole.ticks.min(hole.range().end - hole.range().start);
+        for (partition, hole) in holes {
+            let hole = Bounds { ticks: hole.ticks_max(), ..hole };
             let group = groups.entry((partition, is_lost, hole.series));
             group.and_modify(|group| group.merge(&hole)).or_insert(hole);
         }

@@ -55,6 +55,11 @@ impl Bounds {
         (first < end).then(|| Self { sequences: (first, end - 1), ..self })
     }
 
+    /// The most ticks that it can have, also if it is a part from [`Self::within`].
+    pub fn ticks_max(&self) -> u64 {
+        self.ticks.min(self.range().end.saturating_sub(self.sequences.0))
+    }
+
     /// Two positions between which all its ticks are, both included.
     pub(crate) fn positions(&self) -> (Position, Position) {
         let at = |time_ns, sequence| Position { time_ns, sequence };
