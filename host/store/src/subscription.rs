@@ -80,8 +80,7 @@ impl Interest {
     }
 
     /// Whether a place may still want some of these ticks.
-    #[must_use]
-    pub fn may_want(&self, place: &Place, ticks: &Bounds) -> bool {
+    fn may_want(&self, place: &Place, ticks: &Bounds) -> bool {
         let (key, (low, high)) = (|symbol: &u32| (self.table, *symbol), ticks.series);
         let named = place.symbols.get(place.symbols.partition_point(|it| key(it) < low));
         named.into_iter().chain(&self.symbols_from).any(|it| key(it) <= high)

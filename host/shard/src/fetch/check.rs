@@ -22,7 +22,7 @@ const READ_TICKS_MAX: u64 = 1 << 17;
 pub(super) struct Checks {
     all: BTreeMap<PartitionId, Check>,
     /// Each with the end of its sequences. The result is their holes.
-    reads: BTreeMap<PartitionId, (u64, Receiver<Vec<Bounds>>)>,
+    reads: BTreeMap<PartitionId, (u64, Receiver<Option<Vec<Bounds>>>)>,
 }
 
 struct Check {
@@ -79,8 +79,10 @@ impl Checks {
         self.reads.retain(|partition, (end, result)| {
             let Some(check) = self.all.get_mut(partition) else { return false };
             match result.try_recv() {
-                Err(TryRecvError::Empty) => return true,
-                Ok(holes) if holes.iter().all(|hole| patcher.is_unmended(*partition, hole)) => {
+                Ok(None) | Err(TryRecvError::Empty) => return true,
+                Ok(Some(holes))
+                    if holes.iter().all(|hole| patcher.is_unmended(*partition, hole)) =>
+                {
                     check.next = *end
                 }
                 _ => check.due = now.after(AGAIN_AFTER),

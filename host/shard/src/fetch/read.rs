@@ -4,7 +4,7 @@ use std::sync::mpsc::{Receiver, sync_channel};
 use zepto_core::PartitionId;
 use zepto_store::ReadError;
 
-/// One such read. If it is dropped without a result, the shard asks again.
+/// One such read. If it has no result, the shard asks again once it is dropped.
 pub struct ColdRead {
     /// The partition of the ticks.
     pub partition: PartitionId,
@@ -12,17 +12,21 @@ pub struct ColdRead {
 }
 
 impl ColdRead {
-    /// Also returns where the result arrives.
+    /// Also returns where the result arrives, or `None` if the read fails.
     pub(crate) fn new<T: Send + 'static>(
         partition: PartitionId,
         read: impl Fn() -> Result<T, ReadError> + Send + 'static,
-    ) -> (Self, Receiver<T>) {
+    ) -> (Self, Receiver<Option<T>>) {
         let (sender, result) = sync_channel(1);
         let job = move || {
-            if sender.try_send(read()?).is_err() {
+            let (ticks, end) = match read() {
+                Ok(ticks) => (Some(ticks), Ok(())),
+                Err(error) => (None, Err(error)),
+            };
+            if sender.try_send(ticks).is_err() {
                 tracing::debug!("nobody waits for cold ticks any more");
             }
-            Ok(())
+            end
         };
         (Self { partition, job: Box::new(job) }, result)
     }

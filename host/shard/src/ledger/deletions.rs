@@ -10,7 +10,6 @@ use zepto_core::hash::partition_of;
 use zepto_core::topology::Placement;
 use zepto_core::topology::deletions::{Deletion, Selector};
 use zepto_journal::Record;
-use zepto_store::cold::Bounds;
 use zepto_store::{Mask, Removed, RowFilter, StoreError};
 
 impl Ledger {
@@ -33,14 +32,7 @@ impl Ledger {
         for (partition, loss) in on_record {
             let end = self.store.next_sequence(partition).filter(|end| *end > 1);
             if let Some(end) = end.filter(|_| self.owns(partition)) {
-                let all = Bounds {
-                    ticks: 0,
-                    digest: 0,
-                    series: ((0, 0), (u16::MAX, u32::MAX)),
-                    sequences: (1, end - 1),
-                    times: (0, u64::MAX),
-                };
-                self.discarded.entry((partition, self.life(partition))).or_insert((loss, all));
+                self.discarded.entry((partition, self.life(partition))).or_insert((loss, end - 1));
             }
         }
     }

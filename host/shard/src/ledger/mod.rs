@@ -34,7 +34,6 @@ use zepto_core::topology::deletions::Deletions;
 use zepto_core::view::View;
 use zepto_core::{Epoch, PartitionId, Refusal};
 use zepto_journal::Recorder;
-use zepto_store::cold::Bounds;
 use zepto_store::{SeriesIndex, Store, StoreError};
 
 /// A producer that a lane has bound.
@@ -61,9 +60,9 @@ pub(super) struct Ledger {
     pub unfetched: Vec<PartitionId>,
     /// The partitions whose fills wait until some cold ticks were read.
     pub unchecked: BTreeSet<PartitionId>,
-    /// By partition and base epoch: the index of the last loss on record, and bounds of the
-    /// damaged ticks that an operator has given up.
-    pub discarded: BTreeMap<(PartitionId, Epoch), (u64, Bounds)>,
+    /// By partition and base epoch: the index of the last loss on record, and the last
+    /// sequence that an operator may have given up then.
+    pub discarded: BTreeMap<(PartitionId, Epoch), (u64, u64)>,
     partitions: Partitions,
     /// The partitions that have a commit watermark.
     uncommitted: BTreeSet<PartitionId>,

@@ -4,11 +4,12 @@ use crate::fetch::ColdRead;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::mpsc::{Receiver, TryRecvError};
 use zepto_core::{Epoch, PartitionId, Tick};
+use zepto_store::ReadError;
 use zepto_store::query::NewTicks;
-use zepto_store::subscription::ColdPast;
 
-/// Failed reads of which a subscriber hears nothing: another copy usually mends the damage.
-const QUIET_FAILURES_MAX: u32 = 2;
+/// Pauses after a failed read of which a subscriber hears nothing: another copy usually mends the
+/// damage.
+const QUIET_PAUSES: u64 = 2;
 
 /// What the ticks of a partition depend on: its base epoch, and the last deletion.
 pub(super) type Validity = (Epoch, u64);
@@ -27,13 +28,19 @@ pub(super) struct Window {
 pub(super) struct Windows {
     pub current: Option<Window>,
     /// Set while that is being read.
-    answer: Option<Receiver<NewTicks>>,
+    answer: Option<Receiver<Option<NewTicks>>>,
     /// The read, until the node has it.
     pub errand: Option<ColdRead>,
     /// The places that wait for their turn.
     waiting: VecDeque<u32>,
-    /// By place: the reads that have failed in a row.
-    failures: BTreeMap<u32, u32>,
+    /// Those of them whose last read has failed. They also wait for the end of the pause.
+    retries: VecDeque<u32>,
+    /// The answer of the last failed read, until the node drops that read after a pause.
+    pause: Option<Receiver<Option<NewTicks>>>,
+    /// The pauses that have ended.
+    pauses: u64,
+    /// By place whose last read has failed: their number at its first failure.
+    failures: BTreeMap<u32, u64>,
 }
 
 impl Windows {
@@ -42,37 +49,83 @@ impl Windows {
         &mut self,
         (at, partition): (u32, PartitionId),
         validity: Validity,
-        past: ColdPast,
-        ticks_max: usize,
+        read: impl Fn() -> Result<NewTicks, ReadError> + Send + 'static,
     ) {
+        if self.failures.contains_key(&at) && self.is_busy() {
+            return self.retries.push_back(at);
+        }
         if self.current.is_some() {
             return self.waiting.push_back(at);
         }
-        let (read, receiver) = ColdRead::new(partition, move || past.read(ticks_max));
+        let (read, receiver) = ColdRead::new(partition, read);
         self.current = Some(Window { at, validity, ticks: VecDeque::new(), next: None });
         (self.errand, self.answer) = (Some(read), Some(receiver));
     }
 
+    fn is_busy(&self) -> bool {
+        self.current.is_some() || self.pause.is_some()
+    }
+
     pub fn keeps_failing(&self, at: u32) -> bool {
-        self.failures.get(&at).is_some_and(|failures| *failures > QUIET_FAILURES_MAX)
+        self.failures.get(&at).is_some_and(|first| self.pauses >= first + QUIET_PAUSES)
     }
 
     pub fn is_reading(&self) -> bool {
-        self.answer.is_some()
+        self.answer.is_some() || self.pause.is_some()
     }
 
     /// A place that has asked, and can go on now.
     pub fn next_place(&mut self) -> Option<u32> {
+        let has_ended = |it: &mut Receiver<_>| !matches!(it.try_recv(), Err(TryRecvError::Empty));
+        self.pauses += u64::from(self.pause.take_if(has_ended).is_some());
+        if !self.is_busy() && !self.retries.is_empty() {
+            return self.retries.pop_front();
+        }
         let Some(window) = &mut self.current else { return self.waiting.pop_front() };
         match self.answer.as_ref()?.try_recv() {
             Err(TryRecvError::Empty) => return None,
-            Err(TryRecvError::Disconnected) => *self.failures.entry(window.at).or_default() += 1,
-            Ok(NewTicks { ticks, next }) => {
+            Ok(None) | Err(TryRecvError::Disconnected) => {
+                self.failures.entry(window.at).or_insert(self.pauses);
+                self.pause = self.answer.take();
+            }
+            Ok(Some(NewTicks { ticks, next })) => {
                 (window.ticks, window.next) = (ticks.into(), Some(next));
                 self.failures.remove(&window.at);
             }
         }
         self.answer = None;
         Some(window.at)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Asks for a place. If its read begins, it runs, and the lane takes the window.
+    fn read(windows: &mut Windows, at: u32, is_sound: bool) -> Option<ColdRead> {
+        windows.ask((at, PartitionId(0)), (Epoch(1), 0), move || match is_sound {
+            true => Ok(NewTicks { ticks: Vec::new(), next: 2 }),
+            false => Err(ReadError::Unreadable("a bad sector".into())),
+        });
+        let read = windows.errand.take()?;
+        assert_eq!((read.run().is_ok(), windows.next_place()), (is_sound, Some(at)));
+        assert_eq!(windows.current.take().unwrap().next.is_some(), is_sound);
+        Some(read)
+    }
+
+    #[test]
+    fn unreadable_partitions_take_turns_and_delay_no_sound_one() {
+        let mut windows = Windows::default();
+        let mut pause = [0, 1].map(|at| read(&mut windows, at, false).unwrap()).into_iter().last();
+        assert!([0, 1].iter().all(|at| read(&mut windows, *at, false).is_none()));
+        for (at, is_told) in [(0, false), (1, true), (0, true)] {
+            assert!(read(&mut windows, 2, true).is_some() && windows.next_place().is_none());
+            drop(pause);
+            assert_eq!(windows.next_place(), Some(at));
+            pause = read(&mut windows, at, false);
+            assert_eq!(windows.keeps_failing(at), is_told);
+            assert!(read(&mut windows, at, false).is_none());
+        }
     }
 }

@@ -196,10 +196,10 @@ impl<X: Transport> SubscriberLane<X> {
             }
             return (1, Turn::Behind);
         }
-        if let Some((_, hole)) = ends.ledger.discarded.get(&(partition, life))
-            && interest.may_want(place, hole)
+        if let Some(&(_, sequence)) = ends.ledger.discarded.get(&(partition, life))
+            && place.next <= sequence
         {
-            let note = Note::Dropped { symbol: None, sequence: hole.sequences.1 }.slot(partition);
+            let note = Note::Dropped { symbol: None, sequence }.slot(partition);
             if !send_notes(sender, &[note], noted.entry(at).or_default()) {
                 return (1, Turn::Behind);
             }
@@ -234,7 +234,8 @@ impl<X: Transport> SubscriberLane<X> {
                 return (past.work, Turn::Behind);
             }
             if let Some(read) = ends.ledger.store.cold_past((interest, place), end) {
-                cold.ask((at as u32, partition), validity, read, sender.capacity() as usize / 2);
+                let ticks_max = sender.capacity() as usize / 2;
+                cold.ask((at as u32, partition), validity, move || read.read(ticks_max));
                 return (past.work, Turn::Asked);
             }
             let left_over = ticks.iter().find(|slot| sender.push(slot).is_err());
