@@ -93,6 +93,8 @@ def write_s(ticks: pa.Table, *flags: str) -> float:
         # A deletion ends with a checkpoint.
         host("delete", "--all-symbols", "--to", "2000-01-01", "--yes", "--at", node.address)
         while node.counts()["zepto_journal_log_bytes"] > 1 << 20:
+            if time.perf_counter() > begun + 300:
+                raise TimeoutError("the node has not emptied its logs within five minutes")
             time.sleep(0.02)
         return time.perf_counter() - begun
 
