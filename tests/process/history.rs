@@ -2,9 +2,11 @@
 
 use crate::journal::{assert_summary, crash};
 use core::time::Duration;
+use rustix::io::Errno;
 use rustix::process::Signal;
 use serde_json::Value;
 use zepto_core::time::DAY_NS;
+use zepto_tests::harness::faults::Fault;
 use zepto_tests::harness::site::Site;
 use zepto_tests::harness::{LONG, data, pause};
 
@@ -347,6 +349,19 @@ fn damage_to_the_only_copy_fails_queries_until_it_is_discarded() {
     assert!(!past(&site).contains("or they were damaged"));
     site.feed_with(&data::make(site.path(), ROWS).file, &["--overlap=skip"]).wait(LONG).code(0);
     assert_summary(&mut site, &expected);
+}
+
+#[test]
+fn discard_names_a_disk_without_room_and_can_be_repeated() {
+    let (site, _) = damaged_node();
+    let found = site.run(0, &["history", "verify", "--json"]).code(1).json();
+    let lost = found["nodes"][0]["journal"]["missing_ticks"].as_u64().expect("a number");
+    let (faults, discard) = (&site.nodes[0].disk().faults, ["history", "discard", "--yes"]);
+    faults.set(Fault::JournalWriteError, Errno::NOSPC.raw_os_error().into());
+    site.run(0, &[&discard[..], &["--timeout=30s"]].concat()).code(1).reports(&["no room"]);
+    faults.clear();
+    site.run(0, &discard).code(0);
+    assert_eq!(ticks(&site, "0") as u64, ROWS - lost);
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Gives up the damaged ticks that no copy has, so that their times can be read again.
 
 use super::History;
-use crate::journal::sync::{self, AGAIN_AFTER, left};
+use crate::journal::sync::{self, AGAIN_AFTER, STUCK_MAX, left};
 use crate::journal::verify::{missing, unmended};
 use crate::refusal::{catch_up, refused};
 use tokio::time::{Instant, sleep};
@@ -9,6 +9,7 @@ use zepto_control::ControlLog;
 use zepto_core::Refusal;
 use zepto_core::topology::Member;
 use zepto_core::topology::history::HistoryStep;
+use zepto_journal::Journal;
 use zepto_protocol::message::HistoryAnswer;
 use zepto_rpc::HandlerError;
 use zepto_shard::ShardCommand;
@@ -55,7 +56,14 @@ impl History {
             for port in &joined.shards {
                 port.send(ShardCommand::Discard(lost.clone()));
             }
+            let sent = Instant::now();
             while holes().iter().any(|hole| lost.contains(hole)) {
+                if sent.elapsed() > STUCK_MAX && self.journal.get().is_some_and(Journal::lacks_room)
+                {
+                    let why = "the loss is on record, but its disk has no room for the checkpoint \
+                        that gives the ticks up; free some MiB there, and try again";
+                    return Err(refused(Refusal::LimitReached, why));
+                }
                 if left(until) <= AGAIN_AFTER {
                     return Err(HandlerError::Unknown(
                         "its journal has not written a checkpoint yet; try again".into(),

@@ -19,7 +19,7 @@ use zepto_shard::ShardCommand;
 /// Pause before members are asked again.
 pub(crate) const AGAIN_AFTER: Duration = Duration::from_millis(50);
 /// Time for a disk without any room. A node whose copies others can take ends sooner.
-const STUCK_MAX: Duration = Duration::from_secs(8);
+pub(crate) const STUCK_MAX: Duration = Duration::from_secs(8);
 
 /// The time in which an answer still reaches the caller before its deadline.
 pub(crate) fn left(until: Instant) -> Duration {
