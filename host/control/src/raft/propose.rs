@@ -189,6 +189,9 @@ impl Raft {
                     Ok(None) => self.barrier_as_leader(end).await,
                     Ok(Some(leader)) => self.barrier_via_leader(&leader, end).await,
                     Err(Attempt::Done(Reason::Stopped)) => return Err(BarrierError::Stopped),
+                    Err(Attempt::Done(Reason::Failed(why))) => {
+                        return Err(BarrierError::Failed(why));
+                    }
                     Err(Attempt::Done(reason)) => {
                         return Err(BarrierError::Failed(reason.to_string()));
                     }

@@ -3,7 +3,7 @@
 use super::world::{World, simulate};
 use crate::raft::Compaction;
 use crate::testing::{LONG, bootstrap, intern};
-use crate::{ControlLog, Outcome, Reason};
+use crate::{BarrierError, ControlLog, Outcome, Reason};
 use core::time::Duration;
 use tokio::time::timeout;
 
@@ -24,7 +24,8 @@ fn full_disk_ends_only_that_voter() {
             let Reason::Failed(why) = timeout(soon, raft.ended()).await.unwrap() else {
                 panic!("it ended for another reason");
             };
-            assert!(why.contains("disk") && raft.disk_failure() == Some(why));
+            assert!(why.contains("disk") && raft.disk_failure().as_ref() == Some(&why));
+            assert_eq!(raft.read_barrier(LONG).await, Err(BarrierError::Failed(why)));
             let refused = timeout(soon, raft.propose(intern("y"), LONG)).await.unwrap();
             assert!(matches!(refused, Outcome::Refused { why: Reason::Failed(_), .. }));
             drop(raft);
