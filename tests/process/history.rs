@@ -323,6 +323,29 @@ fn copies_mend_each_other_before_one_is_dropped() {
 }
 
 #[test]
+fn copy_without_room_to_catch_up_keeps_its_history() {
+    let mut site = found(2, "", &[]);
+    let file = site.path().join("noise.csv");
+    data::write(&file, (0..ROWS).map(noise));
+    site.feed(&file).wait(LONG).code(0);
+    (0..2).for_each(|node| restart(&mut site, node));
+    // Journals record once a second which ticks are settled.
+    pause(Duration::from_secs(2));
+    feed_at(&site, "1", [now_ns()].into_iter());
+    site.end([1], Signal::KILL);
+    site.nodes[1].config += "[history]\nmax_bytes = \"1MiB\"\n";
+    site.start([1]);
+    site.until("its fills", |site| {
+        site.status(1)?["shards"][0]["fills_begun"].as_u64().filter(|fills| *fills >= 64)
+    });
+    pause(Duration::from_secs(1));
+    site.end([1], Signal::KILL);
+    let b = site.path().join("b");
+    let left = site.spawn(&["journal", "export", b.to_str().expect("a path"), "--table=0"]);
+    assert_eq!(left.wait(LONG).code(0).stdout.lines().count() as u64 - 1, ROWS);
+}
+
+#[test]
 fn damage_to_the_only_copy_fails_queries_until_it_is_discarded() {
     let (mut site, expected) = damaged_node();
     let found = site.run(0, &["history", "verify", "--json"]).code(1).json();
@@ -354,12 +377,18 @@ fn damage_to_the_only_copy_fails_queries_until_it_is_discarded() {
 #[test]
 fn discard_names_a_disk_without_room_and_can_be_repeated() {
     let (site, _) = damaged_node();
-    let found = site.run(0, &["history", "verify", "--json"]).code(1).json();
-    let lost = found["nodes"][0]["journal"]["missing_ticks"].as_u64().expect("a number");
-    let (faults, discard) = (&site.nodes[0].disk().faults, ["history", "discard", "--yes"]);
-    faults.set(Fault::JournalWriteError, Errno::NOSPC.raw_os_error().into());
-    site.run(0, &[&discard[..], &["--timeout=30s"]].concat()).code(1).reports(&["no room"]);
-    faults.clear();
+    let (faults, mut lost) = (&site.nodes[0].disk().faults, 0);
+    let discard = ["history", "discard", "--yes", "--timeout=30s"];
+    let verify = || site.run(0, &["history", "verify", "--json"]).code(1).json();
+    // First it has no room to note the damage, and then none to give the ticks up.
+    for _ in 0..2 {
+        faults.set(Fault::JournalWriteError, Errno::NOSPC.raw_os_error().into());
+        verify();
+        site.run(0, &discard).code(1).reports(&["no room"]);
+        faults.clear();
+        let missing = |_| verify()["nodes"][0]["journal"]["missing_ticks"].as_u64();
+        lost = (0..600).filter_map(missing).find(|it| *it > 0).expect("the damage");
+    }
     site.run(0, &discard).code(0);
     assert_eq!(ticks(&site, "0") as u64, ROWS - lost);
 }

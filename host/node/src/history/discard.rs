@@ -24,11 +24,11 @@ impl History {
         let (joined, holes) = (&self.joined, || {
             self.journal.get().map(|it| it.findings().cold_holes).unwrap_or_default()
         });
+        let begun = Instant::now();
         let lost = loop {
             catch_up(&joined.log, left(until)).await?;
             // Damage that a query has just met becomes a hole with the next checkpoint.
-            let is_searching =
-                self.journal.get().is_some_and(|it| it.is_rewriting() && !it.lacks_room());
+            let is_searching = self.journal.get().is_some_and(Journal::is_rewriting);
             let (view, all) = (joined.log.state().view(), holes());
             if let Some(Member { name, .. }) =
                 view.placement().members.iter().find(|it| !it.takes_part() && !all.is_empty())
@@ -40,6 +40,9 @@ impl History {
             }
             if !is_searching && unmended(joined, &all).await {
                 break all;
+            }
+            if is_searching {
+                self.check_room(begun, "shows which ticks are damaged")?;
             }
             if left(until) <= AGAIN_AFTER {
                 return Err(refused(
@@ -58,12 +61,7 @@ impl History {
             }
             let sent = Instant::now();
             while holes().iter().any(|hole| lost.contains(hole)) {
-                if sent.elapsed() > STUCK_MAX && self.journal.get().is_some_and(Journal::lacks_room)
-                {
-                    let why = "the loss is on record, but its disk has no room for the checkpoint \
-                        that gives the ticks up; free some MiB there, and try again";
-                    return Err(refused(Refusal::LimitReached, why));
-                }
+                self.check_room(sent, "gives the ticks up, whose loss is on record")?;
                 if left(until) <= AGAIN_AFTER {
                     return Err(HandlerError::Unknown(
                         "its journal has not written a checkpoint yet; try again".into(),
@@ -74,5 +72,17 @@ impl History {
         }
         let (ticks, first) = missing(joined, [(true, lost)]);
         Ok(HistoryAnswer::Discard(ticks, first))
+    }
+
+    /// Fails if a checkpoint that is awaited since some time still finds no room.
+    fn check_room(&self, since: Instant, purpose: &str) -> Result<(), HandlerError> {
+        if since.elapsed() > STUCK_MAX && self.journal.get().is_some_and(Journal::lacks_room) {
+            let why = format!(
+                "its disk has no room for the checkpoint that {purpose}; free some MiB there, and \
+                 try again"
+            );
+            return Err(refused(Refusal::LimitReached, &why));
+        }
+        Ok(())
     }
 }

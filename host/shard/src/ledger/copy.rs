@@ -261,8 +261,7 @@ impl Ledger {
         fill.waiting.sort_by_key(|row| row[0]);
         for row in &fill.waiting {
             if let Err(reason) = self.backfill(row, fill.kept == 0) {
-                // Some ticks are stored already, so the copy is neither the old nor a complete one.
-                self.close(partition);
+                self.undo_waiting(partition, &fill);
                 return Err(reason);
             }
         }
@@ -284,6 +283,18 @@ impl Ledger {
         self.partitions.set_kept(partition, false);
         self.apply_deletions(partition);
         Ok(())
+    }
+
+    /// Some waiting ticks are stored already, so the copy is neither the old nor a complete one. It
+    /// is dropped, unless it has come from the journal: nobody has read the owner's earlier ticks.
+    fn undo_waiting(&mut self, partition: PartitionId, fill: &IncomingCopy) {
+        let is_offered = self.partitions[partition].is_kept()
+            && fill.pages.as_ref().is_none_or(|pages| pages.is_offered)
+            && fill.expired.is_empty();
+        let end = self.store.next_sequence(partition).filter(|_| is_offered);
+        if end.is_none_or(|end| self.cut_back(partition, end).is_err()) {
+            self.close(partition);
+        }
     }
 
     /// A lane from an owner is gone. A copy that it was repairing stays as it was before; an

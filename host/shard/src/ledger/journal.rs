@@ -256,7 +256,7 @@ impl Ledger {
         Ok(())
     }
 
-    fn cut_back(&mut self, partition: PartitionId, from: u64) -> Result<(), Refusal> {
+    pub(super) fn cut_back(&mut self, partition: PartitionId, from: u64) -> Result<(), Refusal> {
         self.store.truncate(partition, from).map_err(|_| Refusal::OutOfOrder)?;
         self.producers.forget(partition);
         self.record(Record::Fill { partition, from });
