@@ -161,7 +161,7 @@ pub fn stalled_feed(site: &Site, node: usize, bytes: i64, (rows, more): (u64, &[
 }
 
 #[track_caller]
-fn wait_stalled(site: &Site, node: usize) {
+pub fn wait_stalled(site: &Site, node: usize) {
     let faults = &site.nodes[node].disk().faults;
     eventually("the journal stands still", SOON, || {
         (faults.get(Fault::JournalStallsAfter) == STALLED).then_some(())

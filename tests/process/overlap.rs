@@ -163,8 +163,7 @@ fn interrupted_replace_keeps_the_old_ticks_and_can_be_repeated() {
 fn restore_skips_replaces_and_appends() {
     let site = found(small(1), "");
     load(&site, MONTH, &[]);
-    let made = site.run(0, &["snapshot", "create", "--json"]).code(0).json();
-    let command = ["snapshot", "restore", made["stored"][0][1].as_str().expect("a path"), "--json"];
+    let command = ["snapshot", "restore", &snapshot(&site), "--json"];
     let restore = |more: &[&str]| counts(&site.run(0, &[&command, more].concat()).code(0).json());
     site.run(0, &command).code(1).reports(&["--overlap skip"]);
     assert_eq!(restore(&["--overlap", "append"]), "acked 6, overlapping 6");
@@ -279,12 +278,44 @@ fn file_is_known_after_the_restore_of_a_snapshot_that_lacks_some_of_its_rows() {
     assert_rows(&mut other, 1_000);
 }
 
+fn snapshot(site: &Site) -> String {
+    let made = site.run(0, &["snapshot", "create", "--json"]).code(0).json();
+    made["stored"][0][1].as_str().expect("a path").to_owned()
+}
+
+#[test]
+fn snapshot_does_not_bring_along_the_restores_of_its_cluster() {
+    let [first, second, third] = [(); 3].map(|()| found(small(1), ""));
+    load(&first, MONTH, &[]);
+    let old = snapshot(&first);
+    second.run(0, &["snapshot", "restore", &old]).code(0);
+    second.run(0, &["delete", "A", &format!("--to={}", START_NS + 3), "--yes"]).code(0);
+    third.run(0, &["snapshot", "restore", &snapshot(&second)]).code(0);
+    third.run(0, &["snapshot", "restore", &old]).code(1).reports(&["would be stored twice"]);
+    third.run(0, &[&["snapshot", "restore", &old], SKIP].concat()).code(0);
+    assert_eq!(exported(&third), MONTH);
+}
+
+#[test]
+fn interrupted_restore_leaves_out_what_was_loaded_since() {
+    let (first, mut site) = (journaled(1, ""), journaled(1, ""));
+    feed(&first, 200_000);
+    let (path, at) = (snapshot(&first), site.nodes[0].address.clone());
+    site.nodes[0].disk().faults.set(Fault::JournalStallsAfter, 100_000);
+    let restore = site.spawn(&["snapshot", "restore", &path, "--at", &at]);
+    crate::journal::wait_stalled(&site, 0);
+    drop(restore);
+    site.nodes[0].disk().faults.clear();
+    send(&site, &file(&site, 300_000), SKIP);
+    site.run(0, &["snapshot", "restore", &path]).code(0);
+    assert_rows(&mut site, 300_000);
+}
+
 #[test]
 fn restores_take_turns_and_warn_of_replaced_ticks() {
     let mut site = found(small(1), "");
     feed(&site, 50_000);
-    let made = site.run(0, &["snapshot", "create", "--json"]).code(0).json();
-    let (path, at) = (made["stored"][0][1].as_str().expect("a path"), &site.nodes[0].address);
+    let (path, at) = (&snapshot(&site), &site.nodes[0].address);
     site.run(0, &["delete", "--all-symbols", "--yes"]).code(0);
     let all = [(); 3].map(|()| site.spawn(&["snapshot", "restore", path, "--again", "--at", at]));
     let ended = all.map(|one| one.wait(LONG));

@@ -32,6 +32,11 @@ impl Attempt {
         Self { ids: ids.collect(), sources: id(manifest.name.clone() + &parts.collect::<String>()) }
     }
 
+    /// Whether [`Self::keep`] has made a position.
+    pub(super) fn is_one(position: &FeedPosition) -> bool {
+        position.feed.0 == position.first_row
+    }
+
     /// Whether the cluster may still have ticks of an attempt with other sources.
     pub(super) async fn follows_another(
         &self,

@@ -42,7 +42,7 @@ pub struct Begin {
     pub from: Option<FeedPosition>,
     /// Symbols of which the cluster has ticks from the same time, which may be the same ticks.
     pub twice: Vec<String>,
-    /// What happens to such ticks. It is `Skip` if those of an earlier restore may be gone.
+    /// What happens to such ticks. It is `Skip` if the position of an earlier restore may mislead.
     pub overlap: Overlap,
     /// The mark of an earlier comparison or replacement.
     recorded: Option<FeedPosition>,
@@ -102,7 +102,7 @@ impl Import {
         let kept = client.feed_positions(ANSWER_WITHIN).await?;
         let is_mine =
             |kept: &FeedPosition| kept.first_row == self.restore.id && record::is_record(kept);
-        let recorded = kept.into_iter().find(is_mine);
+        let recorded = kept.iter().copied().find(is_mine);
         let add = overlap.is_some();
         let mut overlap = overlap.unwrap_or_default();
         if overlap != Overlap::Replace
@@ -112,9 +112,10 @@ impl Import {
         }
         let from = self.restore.earlier(client, ANSWER_WITHIN).await?.filter(|_| !again);
         let mut repeats = None;
+        let is_overtaken = !add && from.is_some_and(|from| self.is_overtaken(&from, &kept));
         if overlap == Overlap::Append
             && !again
-            && (recorded.is_some() || may_lack(client, from).await?)
+            && (recorded.is_some() || must_compare(client, from, is_overtaken).await?)
         {
             overlap = Overlap::Skip;
             repeats = from.or(recorded).map(|earlier| earlier.since);
@@ -129,6 +130,13 @@ impl Import {
             return Err(ImportError::OtherCopies);
         }
         Ok(Begin { from, twice, overlap, recorded, repeats })
+    }
+
+    /// Whether a restore may be unfinished, and another input was loaded after it, which may have
+    /// some of its further ticks.
+    fn is_overtaken(&self, from: &FeedPosition, kept: &[FeedPosition]) -> bool {
+        let mut later = kept.iter().skip_while(|it| it.feed != from.feed).skip(1);
+        from.rows < self.totals.iter().map(|total| total.ticks).sum() && !later.all(Attempt::is_one)
     }
 
     /// Sends the ticks, after [`Import::check`] and [`Import::announce`]. The turn is from before
@@ -209,12 +217,19 @@ impl Import {
     }
 }
 
-/// Whether ticks of an earlier restore may be lost or deleted, and the nodes can show which.
-async fn may_lack(client: &Client, from: Option<FeedPosition>) -> Result<bool, ClientError> {
+/// Whether the position of an earlier restore may not tell which ticks are there, and the nodes can
+/// show that.
+async fn must_compare(
+    client: &Client,
+    from: Option<FeedPosition>,
+    is_overtaken: bool,
+) -> Result<bool, ClientError> {
     let Some(from) = from else { return Ok(false) };
     match client.deletions().await {
         Err(ClientError::Unsupported(_)) => Ok(false),
-        known => Ok(!known?.list.is_empty() || !from.is_whole(client.view().placement())),
+        known => {
+            Ok(!known?.list.is_empty() || is_overtaken || !from.is_whole(client.view().placement()))
+        }
     }
 }
 

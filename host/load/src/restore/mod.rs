@@ -9,6 +9,7 @@ mod import;
 
 pub use import::{Begin, Import, ImportError};
 
+use self::attempt::Attempt;
 use crate::deleted::Deleted;
 use crate::overlap::{Gate, Names, OverlapError};
 use core::time::Duration;
@@ -102,7 +103,10 @@ impl Restore {
             manifest.index,
             parts.collect::<Vec<_>>().join(";")
         );
-        let feeds = if selection.is_all() { manifest.feeds.clone() } else { Vec::new() };
+        // A restore believes its position, and those of another cluster say nothing about this one.
+        let is_of_file = |it: &&FeedPosition| it.checksum != it.first_row && !Attempt::is_one(it);
+        let feeds = manifest.feeds.iter().filter(|_| selection.is_all());
+        let feeds = feeds.filter(is_of_file).copied().collect();
         Self { sources, selection, deleted: Vec::new(), id: mix(digest(text.as_bytes())), feeds }
     }
 
