@@ -56,13 +56,13 @@ def with_sql(write: Callable[[], object], ask: Callable[[str], pa.Table], bar: l
 
 
 @contextmanager
-def zepto(journal: str, ticks: pa.Table, folder: Path) -> Iterator[Store]:
+def zepto(journal: str, ticks: pa.Table, folder: Path, program: str = "") -> Iterator[Store]:
     import zepto_client
 
     flags = (
         f"run --listen 127.0.0.1:0 --memory 4GiB --journal {journal} --announce --exit-with-stdin"
     )
-    command, pipe = [os.environ["ZEPTO_HOST"], *flags.split()], subprocess.PIPE
+    command, pipe = [program or os.environ["ZEPTO_HOST"], *flags.split()], subprocess.PIPE
     with (
         open(folder / "log", "w") as log,
         subprocess.Popen(command, cwd=folder, stdin=pipe, stdout=pipe, stderr=log) as node,

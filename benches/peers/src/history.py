@@ -22,14 +22,16 @@ import pyarrow.compute as pc
 import pyarrow.csv
 import zepto_client
 from disk import Node, host, start
-from frames import STORES, Store, repeated, timed
+from frames import STORES, Store, repeated, timed, zepto
 
 DAY_NS = 86_400 * 10**9
 DAYS, ROUNDS = 20, 3
 
 
-def questions(store: Store, second: list[str]) -> dict[str, Callable[[], Any]]:
+def questions(store: Store, days: pa.Table) -> dict[str, Callable[[], Any]]:
     """Each has a number for an answer, on which all stores must agree."""
+    middle = days["time"][len(days) // 40 * 21].as_py()
+    second = [f"{middle + timedelta(seconds=it):%Y-%m-%d %H:%M:%S}" for it in (0, 1)]
     between = store.between
     assert between
     return {
@@ -48,8 +50,6 @@ def drop_cache(folder: str) -> None:
 
 
 def queries(days: pa.Table) -> None:
-    middle = days["time"][len(days) // 40 * 21].as_py()
-    second = [f"{middle + timedelta(seconds=it):%Y-%m-%d %H:%M:%S}" for it in (0, 1)]
     right: dict[str, float] = {}
     for name in ["zepto, journal", "DuckDB, file", "ClickHouse"]:
         with tempfile.TemporaryDirectory() as folder:
@@ -58,17 +58,36 @@ def queries(days: pa.Table) -> None:
                 store.tidy()
                 # A node evicts only what it has recorded as settled, which it does every second.
                 time.sleep(3)
-            for question in questions(store, second):
+            for question in questions(store, days):
                 rounds = []
                 for _ in range(ROUNDS):
                     with STORES[name](days, Path(folder)) as store:
                         drop_cache(folder)
-                        ask = questions(store, second)[question]
+                        ask = questions(store, days)[question]
                         (cold_s, answer), (warm_s, _) = timed(ask, 1), timed(ask, 5)
                         assert math.isclose(answer, right.setdefault(question, answer)), name
                         rounds.append((warm_s * 1e3, cold_s * 1e3))
                 warm, cold = map(statistics.median, zip(*rounds))
                 print(f"{name}: {question} ({answer:.0f}): {warm:.1f} ms, cold {cold:.1f} ms")
+
+
+def in_memory(days: pa.Table) -> None:
+    """The same questions before any eviction, in turn with the node in ZEPTO_EARLIER."""
+    programs = [os.environ[it] for it in ["ZEPTO_HOST", "ZEPTO_EARLIER"] if it in os.environ]
+    with ExitStack() as stack:
+        asks = []
+        for program in programs:
+            folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
+            store = stack.enter_context(zepto("on", days, folder, program))
+            store.write()
+            asks.append(questions(store, days))
+        # The last checkpoints would take a core.
+        time.sleep(30)
+        for question in asks[0]:
+            rounds = [[timed(ask[question], 5) for ask in asks] for _ in range(3 * ROUNDS)]
+            assert len({answer for one in rounds for _, answer in one}) == 1, question
+            medians = (statistics.median(it[0] for it in node) * 1e3 for node in zip(*rounds))
+            print(f"in memory: {question}:", ", earlier ".join(f"{it:.2f} ms" for it in medians))
 
 
 @contextmanager
@@ -142,7 +161,7 @@ def symbols(days: pa.Table) -> None:
 
 
 def main() -> None:
-    parts = {it.__name__: it for it in [queries, ingestion, billion, symbols]}
+    parts = {it.__name__: it for it in [queries, in_memory, ingestion, billion, symbols]}
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("file", type=Path, help="CSV with ts_ns, symbol, kind, price and size")
     parser.add_argument("--only", nargs="+", choices=parts, default=parts)
