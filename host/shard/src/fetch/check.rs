@@ -2,11 +2,11 @@
 //! disk, they may be damaged there. So it reads them first, and mends its holes from that copy.
 
 use super::patch::Patcher;
-use super::{AGAIN_AFTER, ColdRead, Errand, Errands, TRANSFERS_MAX};
+use super::{AGAIN_AFTER, ColdAnswer, ColdRead, Errand, Errands, TRANSFERS_MAX};
 use crate::ledger::Ledger;
 use core::ops::Range;
 use std::collections::BTreeMap;
-use std::sync::mpsc::{Receiver, TryRecvError};
+use std::sync::mpsc::TryRecvError;
 use zepto_core::PartitionId;
 use zepto_core::defect::Defect;
 use zepto_core::time::Nanos;
@@ -22,7 +22,7 @@ const READ_TICKS_MAX: u64 = 1 << 17;
 pub(super) struct Checks {
     all: BTreeMap<PartitionId, Check>,
     /// Each with the end of its sequences. The result is their holes.
-    reads: BTreeMap<PartitionId, (u64, Receiver<Option<Vec<Bounds>>>)>,
+    reads: BTreeMap<PartitionId, (u64, ColdAnswer<Vec<Bounds>>)>,
 }
 
 struct Check {

@@ -16,6 +16,7 @@ mod read;
 mod supply;
 
 pub use page::{Draft, DraftError, Fetched, PageSize};
+pub(crate) use read::ColdAnswer;
 pub use read::ColdRead;
 pub(crate) use supply::Supply;
 

@@ -4,6 +4,9 @@ use std::sync::mpsc::{Receiver, sync_channel};
 use zepto_core::PartitionId;
 use zepto_store::ReadError;
 
+/// Where the result of a read arrives, or `None` if it fails.
+pub(crate) type ColdAnswer<T> = Receiver<Option<T>>;
+
 /// One such read. If it has no result, the shard asks again once it is dropped.
 pub struct ColdRead {
     /// The partition of the ticks.
@@ -12,11 +15,10 @@ pub struct ColdRead {
 }
 
 impl ColdRead {
-    /// Also returns where the result arrives, or `None` if the read fails.
     pub(crate) fn new<T: Send + 'static>(
         partition: PartitionId,
         read: impl Fn() -> Result<T, ReadError> + Send + 'static,
-    ) -> (Self, Receiver<Option<T>>) {
+    ) -> (Self, ColdAnswer<T>) {
         let (sender, result) = sync_channel(1);
         let job = move || {
             let (ticks, end) = match read() {

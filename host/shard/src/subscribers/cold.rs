@@ -1,8 +1,8 @@
 //! Cold ticks for a subscriber. Another thread reads them, one *window* of one partition at a time.
 
-use crate::fetch::ColdRead;
+use crate::fetch::{ColdAnswer, ColdRead};
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::mpsc::{Receiver, TryRecvError};
+use std::sync::mpsc::TryRecvError;
 use zepto_core::{Epoch, PartitionId, Tick};
 use zepto_store::ReadError;
 use zepto_store::query::NewTicks;
@@ -28,7 +28,7 @@ pub(super) struct Window {
 pub(super) struct Windows {
     pub current: Option<Window>,
     /// Set while that is being read.
-    answer: Option<Receiver<Option<NewTicks>>>,
+    answer: Option<ColdAnswer<NewTicks>>,
     /// The read, until the node has it.
     pub errand: Option<ColdRead>,
     /// The places that wait for their turn.
@@ -36,7 +36,7 @@ pub(super) struct Windows {
     /// Those of them whose last read has failed. They also wait for the end of the pause.
     retries: VecDeque<u32>,
     /// The answer of the last failed read, until the node drops that read after a pause.
-    pause: Option<Receiver<Option<NewTicks>>>,
+    pause: Option<ColdAnswer<NewTicks>>,
     /// The pauses that have ended.
     pauses: u64,
     /// By place whose last read has failed: their number at its first failure.
@@ -76,7 +76,7 @@ impl Windows {
 
     /// A place that has asked, and can go on now.
     pub fn next_place(&mut self) -> Option<u32> {
-        let has_ended = |it: &mut Receiver<_>| !matches!(it.try_recv(), Err(TryRecvError::Empty));
+        let has_ended = |it: &mut ColdAnswer<_>| !matches!(it.try_recv(), Err(TryRecvError::Empty));
         self.pauses += u64::from(self.pause.take_if(has_ended).is_some());
         if !self.is_busy() && !self.retries.is_empty() {
             return self.retries.pop_front();
