@@ -140,15 +140,18 @@ def start_s(folder: str) -> float:
 def billion(days: pa.Table) -> None:
     day = days.slice(0, len(days) // DAYS)
     tenth, once = math.ceil(10**8 / len(day)), list[int]()
-    with tempfile.TemporaryDirectory() as folder:
-        for part in [range(tenth), range(tenth, 10 * tenth)]:
+    with tempfile.TemporaryDirectory() as small, tempfile.TemporaryDirectory() as large:
+        for folder, part in [(small, range(tenth)), (large, range(10 * tenth))]:
             with running(folder, "--memory=256MiB") as (node, db):
                 for later in part:
                     db.write(day.set_column(1, "time", pc.add(day["time"], timedelta(later))))
                     once = once or sums(node)
                 assert sums(node) == [it * part.stop for it in once]
                 print(f"{part.stop * len(day):,} ticks: exact sums, {peak(node)}")
-            print(f"start: {statistics.median(start_s(folder) for _ in range(9)) * 1e3:.0f} ms")
+        rounds = [(start_s(small), start_s(large)) for _ in range(25)]
+        for name, starts in zip(["a tenth", "all"], zip(*rounds)):
+            quartiles = (f"{it * 1e3:.0f}" for it in statistics.quantiles(starts))
+            print(f"start with {name}, quartiles in ms:", ", ".join(quartiles))
 
 
 def symbols(days: pa.Table) -> None:
