@@ -5,7 +5,8 @@ use zepto_tests::harness::{Cluster, Host, LONG, SOON, data, run};
 
 #[test]
 fn only_copies_are_handed_over() {
-    let mut cluster = Cluster::one_copy_fast();
+    // A history that fits the memory.
+    let mut cluster = Cluster::start(&["--profile", "fast", "--copies", "1", "--history=on"]);
     let made = data::make(cluster.path(), 100_000);
     cluster.feed(&made.file, &[]).code(0);
     cluster.take("b").stop(LONG).code(0).reports(&["handing over"]);

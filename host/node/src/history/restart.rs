@@ -16,7 +16,7 @@ impl History {
     /// Whether the node has more ticks than its memory keeps. Fewer are copied within seconds.
     pub fn exceeds_memory(&self) -> bool {
         let status = self.status();
-        status.disk_ticks > 0
+        status.has_begun
             && status.memory_ticks + status.disk_ticks > self.hot_bytes / HOT_TICK_BYTES
     }
 
