@@ -7,7 +7,8 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use zepto_tests::harness::data::{self, HEADER, START_NS};
 use zepto_tests::harness::faults::Fault;
-use zepto_tests::harness::{LONG, Site};
+use zepto_tests::harness::process::zepto_host;
+use zepto_tests::harness::{LONG, Process, Site};
 
 const SKIP: &[&str] = &["--overlap", "skip"];
 const REPLACE: &[&str] = &["--overlap", "replace"];
@@ -296,9 +297,9 @@ fn snapshot_does_not_bring_along_the_restores_of_its_cluster() {
     assert_eq!(exported(&third), MONTH);
 }
 
-#[test]
-fn interrupted_restore_leaves_out_what_was_loaded_since() {
-    let (first, mut site) = (journaled(1, ""), journaled(1, ""));
+/// A node whose restore of a snapshot with 200,000 ticks was killed, and the snapshot.
+fn half_restored() -> ([Site; 2], String) {
+    let (first, site) = (journaled(1, ""), journaled(1, ""));
     feed(&first, 200_000);
     let (path, at) = (snapshot(&first), site.nodes[0].address.clone());
     site.nodes[0].disk().faults.set(Fault::JournalStallsAfter, 100_000);
@@ -306,8 +307,30 @@ fn interrupted_restore_leaves_out_what_was_loaded_since() {
     crate::journal::wait_stalled(&site, 0);
     drop(restore);
     site.nodes[0].disk().faults.clear();
-    send(&site, &file(&site, 300_000), SKIP);
+    ([site, first], path)
+}
+
+#[test]
+fn interrupted_restore_leaves_out_what_was_loaded_since() {
+    let ([mut site, _first], path) = half_restored();
+    // A pipe leaves no position, like any plain producer.
+    let rows = std::fs::read(file(&site, 300_000)).expect("a file");
+    let mut pipe = site.feed_with(Path::new("-"), SKIP);
+    pipe.take_stdin().write_all(&rows).expect("a pipe");
+    pipe.wait(LONG).code(0);
     site.run(0, &["snapshot", "restore", &path]).code(0);
+    assert_rows(&mut site, 300_000);
+}
+
+#[test]
+fn interrupted_restore_goes_on_beside_later_ticks_without_temporary_files() {
+    let ([mut site, _first], path) = half_restored();
+    let later = site.path().join("later.csv");
+    data::write_made(&later, 200_000..300_000);
+    send(&site, &later, &[]);
+    let mut restore = zepto_host(["snapshot", "restore", &path, "--at", &site.nodes[0].address]);
+    restore.env("TMPDIR", site.path().join("missing"));
+    Process::spawn(restore).wait(LONG).code(0);
     assert_rows(&mut site, 300_000);
 }
 

@@ -33,7 +33,7 @@ fn digest(words: &[u64]) -> u64 {
 }
 
 /// A digest of what [`Equality::Market`] compares.
-pub(super) fn market_digest(tick: &Tick) -> u64 {
+pub(crate) fn market_digest(tick: &Tick) -> u64 {
     let series = u64::from(tick.symbol) << 32 | u64::from(tick.table) << 8 | u64::from(tick.kind);
     digest(&[series, tick.event_time_ns, tick.price.cast_unsigned(), tick.size])
 }

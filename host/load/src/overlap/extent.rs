@@ -1,6 +1,7 @@
 //! The symbols, kinds and times of some ticks.
 
 use super::{OverlapError, grown};
+use core::ops::RangeInclusive;
 use std::collections::BTreeMap;
 use zepto_client::blocking::Blocking;
 use zepto_client::scan::{KindSet, Selection, TimeRange};
@@ -28,6 +29,18 @@ impl Extent {
         if !kinds.contains(tick.kind) {
             *kinds = kinds.union(KindSet::of(tick.kind));
         }
+    }
+
+    /// Adds some kinds and times of the series with a table and a name.
+    pub fn add_series(
+        &mut self,
+        (table, name): (u16, usize),
+        kinds: KindSet,
+        times: &RangeInclusive<u64>,
+    ) {
+        self.include(table, *times.start());
+        self.include(table, *times.end());
+        *grown(&mut self.0[usize::from(table)].kinds, name) = Some(kinds);
     }
 
     /// Widens the range of a table to a time.

@@ -8,7 +8,7 @@
 
 pub(crate) mod checksums;
 pub(crate) mod compare;
-mod extent;
+pub(crate) mod extent;
 pub(crate) mod gate;
 pub(crate) mod record;
 mod replace;

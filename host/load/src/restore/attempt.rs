@@ -9,6 +9,7 @@ use core::time::Duration;
 use zepto_client::{Client, ClientError, FeedPosition};
 use zepto_core::ProducerId;
 use zepto_core::hash::{digest, mix};
+use zepto_core::view::View;
 use zepto_snapshot::choice::Choice;
 use zepto_snapshot::read::Selection;
 
@@ -38,17 +39,12 @@ impl Attempt {
     }
 
     /// Whether the cluster may still have ticks of an attempt with other sources.
-    pub(super) async fn follows_another(
-        &self,
-        client: &Client,
-        within: Duration,
-    ) -> Result<bool, ClientError> {
-        let (kept, view) = (client.feed_positions(within).await?, client.view());
-        Ok(kept.iter().any(|kept| {
+    pub(super) fn follows_another(&self, kept: &[FeedPosition], view: &View) -> bool {
+        kept.iter().any(|kept| {
             self.ids.contains(&kept.feed.0)
                 && kept.checksum != self.sources
                 && view.placement().assignments.iter().any(|now| now.base_epoch <= kept.since)
-        }))
+        })
     }
 
     /// Has the cluster keep this attempt in place of the last one. Call it before the first tick.

@@ -5,7 +5,7 @@ use super::attempt::Attempt;
 use super::{Restore, RestoreError, Restored};
 use crate::deleted::Deleted;
 use crate::overlap::record::{self, Mark};
-use crate::overlap::{Counts, Gate, Overlap, Replacement};
+use crate::overlap::{Counts, Gate, Overlap, OverlapError, Replacement};
 use crate::survey::deletions;
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -48,6 +48,8 @@ pub struct Begin {
     recorded: Option<FeedPosition>,
     /// When an earlier restore began, if this one compares without being asked to.
     repeats: Option<Epoch>,
+    /// Whether it goes on at the position, whatever else the cluster has.
+    trusts: bool,
 }
 
 /// Why an import cannot begin.
@@ -67,15 +69,26 @@ pub enum ImportError {
     /// A replacement with the same ticks was interrupted.
     #[error("{}", crate::start::StartError::Replacing)]
     Replacing,
+    /// A file cannot be read.
+    #[error(transparent)]
+    Snapshot(#[from] SnapshotError),
+    /// The stored ticks cannot be read.
+    #[error(transparent)]
+    Overlap(#[from] OverlapError),
 }
 
 impl Import {
     /// Reads the totals of the chosen files.
     pub fn new(choice: Choice, selection: Selection) -> Result<Self, SnapshotError> {
         let mut totals = totals::of(&choice.sources)?;
-        totals.retain(|total| is_selected(total, &selection));
         let attempt = Attempt::new(&choice, &selection);
         let restore = Restore::new(&choice.manifest, choice.sources.clone(), selection);
+        let Selection { table, symbols, .. } = &restore.selection;
+        totals.retain(|total| {
+            table.is_none_or(|table| table == total.table)
+                && (symbols.is_empty() || symbols.contains(&total.symbol))
+                && !restore.selected_times(total).is_empty()
+        });
         Ok(Self { choice, restore, totals, attempt })
     }
 
@@ -104,55 +117,63 @@ impl Import {
             |kept: &FeedPosition| kept.first_row == self.restore.id && record::is_record(kept);
         let recorded = kept.iter().copied().find(is_mine);
         let add = overlap.is_some();
-        let mut overlap = overlap.unwrap_or_default();
+        let overlap = overlap.unwrap_or_default();
         if overlap != Overlap::Replace
             && recorded.as_ref().and_then(Mark::of) == Some(Mark::Replacing)
         {
             return Err(ImportError::Replacing);
         }
-        let from = self.restore.earlier(client, ANSWER_WITHIN).await?.filter(|_| !again);
-        let mut repeats = None;
-        let is_overtaken = !add && from.is_some_and(|from| self.is_overtaken(&from, &kept));
-        if overlap == Overlap::Append
-            && !again
-            && (recorded.is_some() || must_compare(client, from, is_overtaken).await?)
-        {
-            overlap = Overlap::Skip;
-            repeats = from.or(recorded).map(|earlier| earlier.since);
+        let from = self.restore.earlier(&kept).filter(|_| !again);
+        let mut begin =
+            Begin { from, twice: Vec::new(), overlap, recorded, repeats: None, trusts: true };
+        // Nodes that cannot tell their deletions cannot show their ticks either.
+        let mut misleads = recorded.is_some();
+        if let Some(from) = from {
+            match client.deletions().await {
+                Err(ClientError::Unsupported(_)) => {}
+                known => {
+                    misleads |=
+                        !known?.list.is_empty() || !from.is_whole(client.view().placement());
+                    begin.trusts = add;
+                }
+            }
         }
         if overlap != Overlap::Append {
-            return Ok(Begin { from: None, twice: Vec::new(), overlap, recorded, repeats });
+            return Ok(Begin { from: None, ..begin });
         }
-        let is_other = self.attempt.follows_another(client, ANSWER_WITHIN).await?;
+        if misleads && !again {
+            begin.compare();
+            return Ok(begin);
+        }
+        let is_other = self.attempt.follows_another(&kept, &client.view());
         let is_safe = !is_other && (from.is_some() || add);
-        let twice = if is_safe { Vec::new() } else { self.stored(client).await? };
-        if is_other && !twice.is_empty() {
+        begin.twice = if is_safe { Vec::new() } else { self.stored(client).await? };
+        if is_other && !begin.twice.is_empty() {
             return Err(ImportError::OtherCopies);
         }
-        Ok(Begin { from, twice, overlap, recorded, repeats })
-    }
-
-    /// Whether a restore may be unfinished, and another input was loaded after it, which may have
-    /// some of its further ticks.
-    fn is_overtaken(&self, from: &FeedPosition, kept: &[FeedPosition]) -> bool {
-        let mut later = kept.iter().skip_while(|it| it.feed != from.feed).skip(1);
-        from.rows < self.totals.iter().map(|total| total.ticks).sum() && !later.all(Attempt::is_one)
+        Ok(begin)
     }
 
     /// Sends the ticks, after [`Import::check`] and [`Import::announce`]. The turn is from before
-    /// the check, so that its result still holds.
+    /// the check, so that its result still holds. It compares if the stored ticks do not fit the position.
     ///
     /// # Errors
     /// No tick was sent.
     pub fn run(
         &self,
         cluster: Blocking<'_>,
-        begin: &Begin,
+        begin: &mut Begin,
         turn: Option<&Turn>,
-    ) -> Result<(Restored, Counts), ClientError> {
+    ) -> Result<(Restored, Counts), ImportError> {
         let mut replacement =
             (begin.overlap == Overlap::Replace).then(|| Replacement::begin(cluster)).transpose()?;
         let mut gate = Gate::open(cluster);
+        if let (Some(from), Some(view), false) = (begin.from, &gate.view, begin.trusts) {
+            match self.stored_after(cluster, view, from.rows)? {
+                Some(found) => gate.found = found,
+                None => begin.compare(),
+            }
+        }
         let mut from = None;
         // After a comparison or a replacement, every later restore of these ticks compares.
         let position =
@@ -200,44 +221,25 @@ impl Import {
 
     /// Symbols of which the cluster has ticks from the same time.
     async fn stored(&self, client: &Client) -> Result<Vec<String>, ClientError> {
-        let (rows, selection) =
-            (client.within(SUMMARY_WITHIN).summaries().await?.rows, &self.restore.selection);
+        let rows = client.within(SUMMARY_WITHIN).summaries().await?.rows;
         let known: BTreeMap<(u16, String), Summary> =
             rows.into_iter().map(|(table, name, summary)| ((table, name), summary)).collect();
-        let last = selection.range.last_ns().unwrap_or_default();
         let is_stored = |total: &&Total| {
             let summary = known.get(&(total.table, total.symbol.clone()));
             let times = summary.and_then(|summary| summary.first_time_ns.zip(summary.last_time_ns));
+            let own = self.restore.selected_times(total);
             times.is_some_and(|(first_ns, last_ns)| {
-                first_ns <= total.last_ns.min(last)
-                    && total.first_ns.max(selection.range.from_ns) <= last_ns
+                first_ns <= *own.end() && *own.start() <= last_ns
             })
         };
         Ok(self.totals.iter().filter(is_stored).map(|total| total.symbol.clone()).collect())
     }
 }
 
-/// Whether the position of an earlier restore may not tell which ticks are there, and the nodes can
-/// show that.
-async fn must_compare(
-    client: &Client,
-    from: Option<FeedPosition>,
-    is_overtaken: bool,
-) -> Result<bool, ClientError> {
-    let Some(from) = from else { return Ok(false) };
-    match client.deletions().await {
-        Err(ClientError::Unsupported(_)) => Ok(false),
-        known => {
-            Ok(!known?.list.is_empty() || is_overtaken || !from.is_whole(client.view().placement()))
-        }
+impl Begin {
+    /// Compares with the stored ticks instead of going on at a position.
+    fn compare(&mut self) {
+        self.overlap = Overlap::Skip;
+        self.repeats = self.from.take().or(self.recorded).map(|earlier| earlier.since);
     }
-}
-
-fn is_selected(total: &Total, selection: &Selection) -> bool {
-    let Selection { table, symbols, range } = selection;
-    let last = range.last_ns().unwrap_or_default();
-    table.is_none_or(|table| table == total.table)
-        && (symbols.is_empty() || symbols.contains(&total.symbol))
-        && total.first_ns <= last
-        && range.from_ns <= total.last_ns
 }

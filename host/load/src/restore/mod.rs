@@ -6,12 +6,14 @@
 
 mod attempt;
 mod import;
+mod resume;
 
 pub use import::{Begin, Import, ImportError};
 
 use self::attempt::Attempt;
 use crate::deleted::Deleted;
 use crate::overlap::{Gate, Names, OverlapError};
+use core::ops::RangeInclusive;
 use core::time::Duration;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use zepto_client::blocking::Blocking;
@@ -25,6 +27,7 @@ use zepto_core::{ProducerId, Tick};
 use zepto_snapshot::SnapshotError;
 use zepto_snapshot::manifest::{Manifest, Source};
 use zepto_snapshot::read::{Selection, Ticks};
+use zepto_snapshot::totals::Total;
 
 /// Time for the control log to issue the ids of a batch of names.
 const INTERN_WITHIN: Duration = Duration::from_secs(15);
@@ -103,7 +106,7 @@ impl Restore {
             manifest.index,
             parts.collect::<Vec<_>>().join(";")
         );
-        // A restore believes its position, and those of another cluster say nothing about this one.
+        // The restores of another cluster say nothing about this one.
         let is_of_file = |it: &&FeedPosition| it.checksum != it.first_row && !Attempt::is_one(it);
         let feeds = manifest.feeds.iter().filter(|_| selection.is_all());
         let feeds = feeds.filter(is_of_file).copied().collect();
@@ -139,19 +142,16 @@ impl Restore {
         Ok(())
     }
 
-    /// Where the restore begins: behind the ticks that an earlier one has stored. `None` if there
-    /// was none.
-    ///
-    /// # Errors
-    /// No member answers, or the cluster runs an older program.
-    pub async fn earlier(
-        &self,
-        client: &Client,
-        within: Duration,
-    ) -> Result<Option<FeedPosition>, ClientError> {
-        let kept = client.feed_positions(within).await?;
-        let is_same = |kept: &FeedPosition| kept.first_row == self.id && kept.checksum == self.id;
-        Ok(kept.into_iter().rev().find(is_same))
+    /// Where the restore begins, given the positions that the cluster keeps: behind the ticks that
+    /// an earlier one has stored. `None` if there was none.
+    pub fn earlier(&self, kept: &[FeedPosition]) -> Option<FeedPosition> {
+        kept.iter().rfind(|it| it.first_row == self.id && it.checksum == self.id).copied()
+    }
+
+    /// The times of a series that are restored; empty if there are none.
+    fn selected_times(&self, total: &Total) -> RangeInclusive<u64> {
+        let range = &self.selection.range;
+        total.first_ns.max(range.from_ns)..=total.last_ns.min(range.last_ns().unwrap_or_default())
     }
 
     /// Sends the ticks, and waits until each is acknowledged or refused; with a journal, also until

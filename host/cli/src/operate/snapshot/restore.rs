@@ -122,15 +122,15 @@ async fn restore_in_turn(
     mut signals: Signals,
 ) -> Result<(), Failure> {
     let doing = args.cluster.doing("snapshot restore");
-    let begin = import.check(&client, asked, args.again).await.map_err(|error| match error {
+    let failure = |error| match error {
         ImportError::Cluster(error) => Failure::of_client(&doing, &error),
-        ImportError::OtherCopies | ImportError::Replacing => Failure::failed(&doing, error),
-    })?;
+        error => Failure::failed(&doing, error),
+    };
+    let mut begin = import.check(&client, asked, args.again).await.map_err(failure)?;
     if args.dry_run {
         return preview(&args, &import, &begin);
     }
-    let Begin { ref twice, overlap, .. } = begin;
-    if let Some(first) = twice.first() {
+    if let twice @ [first, ..] = &begin.twice[..] {
         let text = format!(
             "the cluster has ticks of {} from the same time, such as {first}; they may be the \
              same, and would be stored twice; add --overlap skip for those that are missing, \
@@ -145,14 +145,13 @@ async fn restore_in_turn(
     let bar = progress::bar(Some(ticks), progress::COUNT);
     let (inside, sender) = (Arc::clone(&import), client.clone());
     let send = move |gauges: &Gauges| {
-        let restored = inside.run(Blocking { client: &sender, gauges }, &begin, turn.as_deref());
-        (restored, gauges.is_stopped())
+        let cluster = Blocking { client: &sender, gauges };
+        (inside.run(cluster, &mut begin, turn.as_deref()), begin.overlap, gauges.is_stopped())
     };
-    let (restored, is_stopped) =
+    let (restored, overlap, is_stopped) =
         progress::while_sending((&bar, |_| String::new()), &mut signals, send).await?;
     let unless_stopped = |failure| if is_stopped { Failure::Interrupted } else { failure };
-    let (restored, counts) =
-        restored.map_err(|error| unless_stopped(Failure::of_client(&doing, &error)))?;
+    let (restored, counts) = restored.map_err(|error| unless_stopped(failure(error)))?;
     for warning in overlap::warnings("the snapshot", &counts, overlap) {
         eprintln!("zepto-host: {warning}");
     }

@@ -112,7 +112,10 @@ impl Attempt<'_> {
         let restore = restore.without(self.deleted_since(&checked.manifest).unwrap_or_default());
         let from = match producer {
             Some(_) => None,
-            None => restore.earlier(&client, CONNECT_WITHIN).await.map_err(|e| cluster(&e))?,
+            None => {
+                let kept = client.feed_positions(CONNECT_WITHIN).await;
+                restore.earlier(&kept.map_err(|e| cluster(&e))?)
+            }
         };
         let gauges = Arc::new(Gauges::default());
         *snapshots.sending.locked() = Some(Arc::clone(&gauges));
