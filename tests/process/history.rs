@@ -5,6 +5,9 @@ use core::time::Duration;
 use rustix::io::Errno;
 use rustix::process::Signal;
 use serde_json::Value;
+use std::collections::BTreeSet;
+use std::io::Write;
+use std::path::Path;
 use zepto_core::time::DAY_NS;
 use zepto_tests::harness::faults::Fault;
 use zepto_tests::harness::site::Site;
@@ -100,8 +103,7 @@ fn new_cluster_keeps_more_than_its_memory() {
         .wait(LONG)
         .code(0)
         .stdout;
-    let [offline, exported] =
-        [&offline, &exported].map(|it| std::collections::BTreeSet::from_iter(it.lines()));
+    let [offline, exported] = [&offline, &exported].map(|it| BTreeSet::from_iter(it.lines()));
     assert!(offline == exported);
 }
 
@@ -343,6 +345,78 @@ fn copy_without_room_to_catch_up_keeps_its_history() {
     let b = site.path().join("b");
     let left = site.spawn(&["journal", "export", b.to_str().expect("a path"), "--table=0"]);
     assert_eq!(left.wait(LONG).code(0).stdout.lines().count() as u64 - 1, ROWS);
+}
+
+#[test]
+fn replica_that_is_ahead_of_its_next_owner_keeps_its_history() {
+    let mut site = found(3, "", &["--copies=3"]);
+    fill(&site);
+    (0..3).for_each(|node| restart(&mut site, node));
+    wipe(&site, 1);
+    let mut feed = site.feed_with(Path::new("-"), &["--table=1"]);
+    let mut pipe = feed.take_stdin();
+    let rows =
+        String::from_iter((0..1_000).map(|it| format!("{},S{it},trade,1,1\n", data::START_NS)));
+    let copied = |site: &Site| site.status(0)?["shards"][0]["replicated"].as_u64();
+    write!(pipe, "{}{rows}", data::HEADER).expect("a pipe");
+    site.until("the first ticks", |site| (ticks(site, "1") == 1_000).then_some(()));
+    // Node b misses the last ticks of c, which loses its disk.
+    let life = |site: &Site| site.status(1)?["members"][2]["incarnation"].as_u64();
+    let (before, first) = (copied(&site), life(&site));
+    site.nodes[1].disk().faults.set(Fault::ShardsHang, 1);
+    pause(Duration::from_millis(300));
+    write!(pipe, "{rows}").expect("a pipe");
+    site.until("more ticks", |site| (copied(site) > before).then_some(()));
+    site.end([2], Signal::KILL);
+    std::fs::remove_dir_all(site.path().join("c/journal")).expect("a folder");
+    site.start([2]);
+    site.until("the failover", |site| life(site).filter(|it| Some(*it) > first));
+    site.nodes[1].disk().faults.clear();
+    drop(pipe);
+    feed.wait(LONG).code(0);
+    site.wait_calm();
+    assert_eq!([ticks(&site, "0") as u64, ticks(&site, "1") as u64], [ROWS, 2_000]);
+    assert!(site.nodes[1].log().contains("a copy differs"), "b has missed no tick");
+}
+
+#[test]
+fn copy_that_has_missed_too_many_deletions_gives_what_no_other_has() {
+    let mut site = found(3, "", &["--profile=fast"]);
+    fill(&site);
+    let (file, names) = (site.path().join("n.csv"), (0..4_000).map(|it| format!("N{it}")));
+    let names = Vec::from_iter(names);
+    data::write(&file, names.iter().map(|name| (name.clone(), (data::START_NS, 1, 1))));
+    site.feed_with(&file, &["--table=1"]).wait(LONG).code(0);
+    (0..3).for_each(|node| restart(&mut site, node));
+    site.end([2], Signal::KILL);
+    let [a, c] = ["a", "c"].map(|it| site.path().join(it).display().to_string());
+    let only_at_c = site.spawn(&["journal", "export", &c, "--table=0"]).wait(LONG).code(0).stdout;
+    site.until("new copies", |site| {
+        site.status(0)
+            .filter(|it| it["members"][2]["state"] == "DEAD" && it["short_of_copies"] == 0)
+    });
+    // So many names push the first deletions out of the log.
+    for time in data::START_NS..data::START_NS + 140 {
+        let from = format!("--from={time}");
+        let command = ["delete", "--table=1", &from, "--yes"].into_iter();
+        site.run(0, &Vec::from_iter(command.chain(names.iter().map(String::as_str)))).code(0);
+    }
+    assert!(site.end([1], Signal::TERM));
+    (0..2).for_each(|node| wipe(&site, node));
+    site.start([2]);
+    site.until("its fills", |site| {
+        site.status(2)?["shards"][0]["fills_begun"].as_u64().filter(|fills| *fills >= 64)
+    });
+    site.run(0, &["member", "remove", "b"]).code(0);
+    site.run(0, &["history", "verify"]).code(1);
+    site.run(0, &["history", "discard", "--yes"]).code(0);
+    site.run(0, &["journal", "restore", &a]).code(1).reports(&["is damaged"]);
+    let exported = site.run(0, &["export"]).code(0).stdout;
+    // A restored tick has a new sequence.
+    let [only_at_c, exported] = [&only_at_c, &exported].map(|all| {
+        BTreeSet::from_iter(all.lines().map(|it| Vec::from_iter(it.split(',').take(5))))
+    });
+    assert_eq!(only_at_c.difference(&exported).count(), 0);
 }
 
 #[test]

@@ -81,10 +81,10 @@ impl World {
         let outcome = own.zip(told).map_or(Outcome::Unknown, |(own, told)| Outcome::of(own, told));
         // As in a node, a comparison is repeated if one member may have been ahead with a deletion.
         let is_unsure = deletion != Some(self.log.placement().deletions.last());
-        let outcome =
-            if is_unsure && outcome == Outcome::Different { Outcome::Unknown } else { outcome };
+        let differs = matches!(outcome, Outcome::Different(_));
+        let outcome = if is_unsure && differs { Outcome::Unknown } else { outcome };
         // No memory is damaged here, so a difference is a defect.
-        assert_ne!(outcome, Outcome::Different, "{of:?}: {next_owner} has {told:?}, not {own:?}");
+        assert!(is_unsure || !differs, "{of:?}: {next_owner} has {told:?}, not {own:?}");
         let Some(process) = &mut self.machines[node].process else { return };
         process.comparisons.end(of.partition, epoch, next_owner, outcome);
     }

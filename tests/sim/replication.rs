@@ -37,12 +37,13 @@ impl World {
             changes.extend_from_slice(&handle.requests.changes);
         }
         self.compare(node);
-        let (jobs, balancing) = (self.log.jobs(), self.log.balancing());
+        let (jobs, balancing, version) =
+            (self.log.jobs(), self.log.balancing(), self.log.version());
         let Some(process) = &self.machines[node].process else { return };
         changes.extend(process.comparisons.changes());
         let compared = process.comparisons.equal().clone();
         let guide = Guide { balancing, jobs: jobs.as_deref(), now_ms: now / 1_000_000 };
-        let look = Look { found: &changes, guide, compared: &compared };
+        let look = Look { found: &changes, guide, compared: &compared, version };
         self.step_controller(node, ControllerEvent::Look(&look));
         let pause = self.rng.within(200_000, 2_000_000);
         let lull = self.lull();

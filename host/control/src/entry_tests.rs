@@ -217,8 +217,11 @@ fn of_disks() -> Vec<(Command, &'static str)> {
     let step = |step| Command::Recovery(Box::new(step));
     let disk =
         |state| step(RecoveryStep::Disk(node, incarnation, DiskReport::of("d".into(), state, 5)));
-    let what = ChangeKind::Yield(NodeId(2));
-    let changes = vec![AssignmentChange { partition: PartitionId(3), epoch: Epoch(9), what }];
+    let change = |what| {
+        let changes = vec![AssignmentChange { partition: PartitionId(3), epoch: Epoch(9), what }];
+        Command::Change { node, incarnation, changes }
+    };
+    let rewind = ChangeKind::Rewind { node: NodeId(2), settled: 4, end: 5 };
     vec![
         (step(RecoveryStep::NewLog(node, incarnation)), "10 1d 00 07 ac02"),
         (step(RecoveryStep::Restore), "10 1d 04"),
@@ -229,7 +232,8 @@ fn of_disks() -> Vec<(Command, &'static str)> {
             step(RecoveryStep::Describe { index: 3, at_ms: 4, ticks: Some(5) }),
             "10 1d 02 03 04 0105",
         ),
-        (Command::Change { node, incarnation, changes }, "10 05 07 ac02 01 03 09 08 02"),
+        (change(ChangeKind::Yield(NodeId(2))), "10 05 07 ac02 01 03 09 08 02"),
+        (change(rewind), "16 05 07 ac02 01 03 09 09 02 04 05"),
     ]
 }
 

@@ -170,6 +170,10 @@ pub enum Defect {
     PatchRevivesDeleted,
     /// A fill cuts off ticks that its owner has on a disk, and has not read.
     CutBeforeRead,
+    /// A copy that cannot be repaired or cannot catch up is dropped with its history.
+    RewoundCopyDropped,
+    /// So is one that has no room to catch up.
+    FullCopyDropped,
 }
 
 impl Defect {
@@ -257,6 +261,8 @@ impl Defect {
         Self::DeletionLostInCheckpoint,
         Self::PatchRevivesDeleted,
         Self::CutBeforeRead,
+        Self::RewoundCopyDropped,
+        Self::FullCopyDropped,
     ];
 
     /// Whether this defect is switched on in this thread.

@@ -58,8 +58,10 @@ impl Version {
     /// Since this version, rings may be sparse, replicas report syncs apart from writes, and the
     /// last tick can be asked for directly and without a confirmation.
     pub const LEAN: Self = Self(20);
+    /// Since this version, a copy that cannot be repaired keeps its history, and catches up.
+    pub const REWIND: Self = Self(21);
     /// The newest version that this program knows.
-    pub const NEWEST: Self = Self::LEAN;
+    pub const NEWEST: Self = Self::REWIND;
 
     /// The version after this one.
     #[must_use]

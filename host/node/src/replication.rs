@@ -112,10 +112,10 @@ fn note(comparisons: &mut Comparisons, compared: Result<Vec<Compared>, JoinError
     match compared {
         Ok(compared) => {
             for (partition, epoch, next_owner, outcome) in compared {
-                if outcome == comparison::Outcome::Different {
+                if let comparison::Outcome::Different(_) = outcome {
                     tracing::error!(
                         %partition, node = %next_owner,
-                        "the copy of the next owner differs; it is dropped and made again"
+                        "the copy of the next owner differs; it is made again"
                     );
                 }
                 comparisons.end(partition, epoch, next_owner, outcome);
@@ -266,7 +266,8 @@ impl Replication {
         let (state, now_ms) = (self.log.state(), self.env.wall_ms());
         let (balancing, jobs) = (state.balancing(), state.jobs());
         let guide = Guide { balancing, jobs: jobs.as_deref(), now_ms };
-        let look = Look { found: &found, guide, compared: comparisons.equal() };
+        let (compared, version) = (comparisons.equal(), state.version());
+        let look = Look { found: &found, guide, compared, version };
         let mut effect = step(Event::Look(&look));
         let mut freeze = None;
         while let Some(next) = effect {

@@ -35,6 +35,8 @@ pub(super) struct IncomingCopy {
     /// The copy still has its own ticks from this sequence on. They go only when the owner's are
     /// here, for the owner's disk may be lost before.
     pub tail: Option<u64>,
+    /// Whether it keeps offered ticks, which the owner has not read on its own disk.
+    pub is_offered: bool,
 }
 
 /// The pages of a fill.
@@ -48,8 +50,6 @@ pub(super) struct Pages {
     pub done: usize,
     /// Why a tick was not stored.
     pub failure: Option<Refusal>,
-    /// Whether the owner counts on ticks that the journal has offered.
-    pub is_offered: bool,
 }
 
 impl IncomingCopy {
@@ -68,6 +68,7 @@ impl IncomingCopy {
             expired,
             pages: None,
             tail: None,
+            is_offered: false,
         }
     }
 

@@ -38,7 +38,8 @@ impl Plan {
     pub(in crate::sim) fn draw_history(rng: &mut Rng) -> Self {
         let mut plan = Self::draw(*rng.pick(FOCUSES), rng);
         plan.add_journals(rng);
-        plan.version = Version::HISTORY;
+        plan.version =
+            if plan.step_ns.is_multiple_of(5) { Version::HISTORY } else { Version::NEWEST };
         let ticks: u64 = plan.producers.iter().map(|producer| producer.ticks).sum();
         if let Some(journals) = &mut plan.journals {
             journals.history_ns = Some(rng.below(plan.heal_ns) * u64::from(rng.chance(300_000)));

@@ -110,6 +110,12 @@ impl Version {
     pub fn has_direct_last(self) -> bool {
         self >= Self::LEAN
     }
+
+    /// Whether the log knows [`Rewind`](crate::topology::ChangeKind::Rewind).
+    #[must_use]
+    pub fn can_rewind(self) -> bool {
+        self >= Self::REWIND
+    }
 }
 
 impl Offer {

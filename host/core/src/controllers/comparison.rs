@@ -35,8 +35,8 @@ pub enum Outcome {
     Equal,
     /// The same, and the partition has never had a tick.
     Empty,
-    /// They have different ticks.
-    Different,
+    /// They have different ticks. Those of the owner end at this sequence.
+    Different(u64),
     /// The next owner does not have all of so many newest ticks: it is repeated with fewer.
     TooMany(u64),
     /// A member did not answer, or the owner could not tell: it is repeated.
@@ -49,7 +49,7 @@ impl Outcome {
         match theirs {
             Some(theirs) if theirs == own && own.to <= 1 => Self::Empty,
             Some(theirs) if theirs == own => Self::Equal,
-            Some(_) => Self::Different,
+            Some(_) => Self::Different(own.to),
             None => Self::TooMany(own.to - own.from),
         }
     }
@@ -61,7 +61,7 @@ pub struct Comparisons {
     /// Comparisons that have begun.
     begun: BTreeMap<PartitionId, Epoch>,
     equal: Compared,
-    different: BTreeMap<PartitionId, (Epoch, NodeId)>,
+    different: BTreeMap<PartitionId, (Epoch, ChangeKind)>,
     /// Most ticks for the next attempt.
     newest: BTreeMap<PartitionId, (Epoch, u64)>,
 }
@@ -122,8 +122,9 @@ impl Comparisons {
             Outcome::Equal | Outcome::Empty => {
                 self.equal.insert(partition, (epoch, outcome));
             }
-            Outcome::Different => {
-                self.different.insert(partition, (epoch, next_owner));
+            Outcome::Different(end) => {
+                let what = ChangeKind::Rewind { node: next_owner, settled: 1, end: end.max(1) };
+                self.different.insert(partition, (epoch, what));
             }
             Outcome::TooMany(ticks) if !Defect::ComparesExpired.planted() => {
                 self.newest.insert(partition, (epoch, ticks / 2));
@@ -140,12 +141,12 @@ impl Comparisons {
         &self.equal
     }
 
-    /// Changes that drop the copies that differ.
+    /// Changes that replace the copies that differ.
     pub fn changes(&self) -> impl Iterator<Item = AssignmentChange> + '_ {
-        self.different.iter().map(|(partition, (epoch, node))| AssignmentChange {
+        self.different.iter().map(|(partition, (epoch, what))| AssignmentChange {
             partition: *partition,
             epoch: *epoch,
-            what: ChangeKind::Drop(*node),
+            what: *what,
         })
     }
 }

@@ -14,6 +14,7 @@ use crate::defect::Defect;
 use crate::limits::PARTITION_BITS_DEFAULT;
 use crate::time::Nanos;
 use crate::topology::{AssignmentChange, ChangeKind, Placement};
+use crate::version::Version;
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 use zepto_abi::{Epoch, NodeId, PartitionId};
@@ -40,6 +41,8 @@ pub struct Look<'a> {
     pub guide: Guide<'a>,
     /// The copies that were compared. Clusters without jobs compare none.
     pub compared: &'a Compared,
+    /// The version of the cluster.
+    pub version: Version,
 }
 
 /// An event for the controller.
@@ -184,23 +187,33 @@ impl Replication {
             return Some(Effect::Propose(self.unresolved.iter().map(renew).collect()));
         }
         self.dropped.retain(|_, at| now.since(*at) < self.drop_again_after);
-        let is_new = |change: &&AssignmentChange| match change.what {
-            ChangeKind::Drop(node) => !self.dropped.contains_key(&(change.partition, node)),
-            _ => true,
+        let is_new = |change: &&AssignmentChange| {
+            let dropped = change.what.dropped();
+            dropped.is_none_or(|node| !self.dropped.contains_key(&(change.partition, node)))
+        };
+        // Without history, the owner has all ticks in its memory.
+        let may_rewind = placement.journals.has_history
+            && look.version.can_rewind()
+            && !Defect::RewoundCopyDropped.planted();
+        let as_supported = |change: &AssignmentChange| match change.what.dropped() {
+            Some(node) if !may_rewind => {
+                AssignmentChange { what: ChangeKind::Drop(node), ..*change }
+            }
+            _ => *change,
         };
         if look.guide.jobs.is_some() {
             self.detours.note(placement, self.me, look.found);
         }
         let redirect = |change| self.detours.redirect(placement, change);
         let found: Vec<_> =
-            look.found.iter().filter(is_new).copied().filter_map(redirect).collect();
+            look.found.iter().filter(is_new).map(as_supported).filter_map(redirect).collect();
         let changes = balance::proposals(placement, self.me, &found, &look.guide);
         let changes: Vec<_> = changes.into_iter().filter_map(redirect).collect();
         if changes.is_empty() {
             return self.switch_owners(placement);
         }
         for change in &changes {
-            if let ChangeKind::Drop(node) = change.what {
+            if let Some(node) = change.what.dropped() {
                 self.dropped.insert((change.partition, node), now);
             }
         }

@@ -1,4 +1,4 @@
-//! What becomes of a copy that a start has brought back from a journal.
+//! What becomes of a copy that a start has brought back from a journal, or that was rewound.
 
 use crate::defect::Defect;
 use crate::topology::journals::OfferedCopy;
@@ -61,6 +61,8 @@ pub fn fate(
         (true, true) => Fate::Leads,
         (true, false) => Fate::Dropped(aside(1)),
         (false, true) if is_offline || is_offered => Fate::Stays(lacking),
+        // It cannot catch up, but the owner has yet to read its own ticks.
+        (false, false) if is_offered && placement.journals.has_history => Fate::Stays(lacking),
         (false, _) => Fate::Dropped(lacking),
     }
 }

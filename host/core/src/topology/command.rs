@@ -243,6 +243,9 @@ impl Command {
             Self::Return(_) => Version::RETURNS,
             Self::Deploy(_) | Self::Strategy(_) => Version::PLUGINS,
             Self::Recovery(_) | Self::KeepDrain { .. } => Version::DISKS,
+            Self::Change { changes, .. } if changes.iter().any(AssignmentChange::rewinds) => {
+                Version::REWIND
+            }
             Self::Change { changes, .. } if changes.iter().any(AssignmentChange::yields) => {
                 Version::DISKS
             }
@@ -325,6 +328,10 @@ impl AssignmentChange {
         matches!(self.what, ChangeKind::GiveUp(..))
     }
 
+    fn rewinds(&self) -> bool {
+        matches!(self.what, ChangeKind::Rewind { .. })
+    }
+
     fn yields(&self) -> bool {
         matches!(self.what, ChangeKind::Yield(_))
     }
@@ -357,6 +364,26 @@ pub enum ChangeKind {
     Release,
     /// Gives the partition to a member whose journal has all its ticks, and more.
     Yield(NodeId),
+    /// Takes a copy out of sync, and fills it again. Unlike a dropped one, it is
+    /// [offered](super::journals::Offer) meanwhile: the owner's disk may be damaged unnoticed.
+    Rewind {
+        /// The member with the copy.
+        node: NodeId,
+        /// Below this sequence, the copy has the ticks of the owner. The fill begins there.
+        settled: u64,
+        /// The end of the owner's ticks.
+        end: u64,
+    },
+}
+
+impl ChangeKind {
+    /// The member whose copy does not count any more after this change.
+    pub fn dropped(self) -> Option<NodeId> {
+        match self {
+            Self::Drop(node) | Self::Rewind { node, .. } => Some(node),
+            _ => None,
+        }
+    }
 }
 
 /// Why an entry was refused. It has not changed the topology.

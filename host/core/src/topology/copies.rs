@@ -376,15 +376,20 @@ impl Placement {
                 continue;
             }
             let partition = change.partition.0 as usize;
-            if let ChangeKind::Drop(copy) = change.what {
-                self.withdraw(copy, change.partition);
+            if let Some(copy) = change.what.dropped() {
+                match change.what {
+                    ChangeKind::Rewind { settled, end, .. } => {
+                        self.offer_rewound(copy, change.partition, settled..end);
+                    }
+                    _ => self.withdraw(copy, change.partition),
+                }
                 let candidates = candidates.get_or_insert_with(|| self.candidates());
                 let from = (&candidates.0[..], &candidates.1);
                 self.replenish(partition, &mut new, from, &mut shares, &mut tally);
             }
             // A dropped copy may be wanted again at once. The new epoch tells the owner that this
             // was decided, and the owner starts another backfill.
-            let decides = matches!(change.what, ChangeKind::Renew | ChangeKind::Drop(_));
+            let decides = change.what == ChangeKind::Renew || change.what.dropped().is_some();
             if decides || (new.copies, new.filling) != (old.copies, old.filling) {
                 new.epoch = epoch;
             }
@@ -396,7 +401,7 @@ impl Placement {
                     self.note_served(epoch, partition, Some((node, incarnation)))
                 }
                 // The copy may have been saved, and the owner goes on without it.
-                ChangeKind::Drop(copy)
+                ChangeKind::Drop(copy) | ChangeKind::Rewind { node: copy, .. }
                     if old.holds(copy) && new.in_sync().count() >= usize::from(self.copies) =>
                 {
                     self.note_served(epoch, partition, Some((node, incarnation)));
@@ -464,6 +469,16 @@ impl Placement {
                 }
                 self.drop_copy(new, node, shares, tally);
                 true
+            }
+            ChangeKind::Rewind { node, settled, end } => {
+                let fits = self.journals.has_history
+                    && (1..=end).contains(&settled)
+                    && self.step(ChangeKind::Drop(node), new, version, shares, tally);
+                let is_needed = new.count() < usize::from(self.copies);
+                if fits && is_needed && self.member(node).is_some_and(Member::can_hold) {
+                    self.begin_fill(new, node, shares, tally);
+                }
+                fits
             }
             ChangeKind::Switch(node) => {
                 let Some(old) = new.owner().filter(|old| *old != node) else { return false };

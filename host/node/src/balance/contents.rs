@@ -53,7 +53,7 @@ pub(crate) async fn compare(
     question: Question,
 ) -> Vec<Compared> {
     let compared = compare_once(&shards, &peers, &address, question.clone()).await;
-    let differs = compared.iter().any(|(.., outcome)| *outcome == Outcome::Different);
+    let differs = compared.iter().any(|(.., outcome)| matches!(outcome, Outcome::Different(_)));
     if !differs || !log.state().version().can_delete() {
         return compared;
     }

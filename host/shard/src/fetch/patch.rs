@@ -133,7 +133,10 @@ impl Patching {
                 .as_ref()
                 .is_some_and(|it| it.placement().was_in_sync(partition, source.node));
             let settled = if was_in_sync { ledger.recorded_settled(partition) } else { 0 };
-            let sure = page.settled.max(settled).min(source.same_below);
+            // Nothing tells any more which ticks of a copy that was away for so long are deleted.
+            let forgotten = ledger.view.as_ref().map_or(0, |it| it.placement().deletions.forgotten);
+            let same_below = if page.deleted < forgotten { 1 } else { source.same_below };
+            let sure = page.settled.max(settled).min(same_below);
             if sure < hole.range().end {
                 let times = hole.times.0..=hole.times.1;
                 self.sent.extend(ticks.iter().filter(|tick| times.contains(&tick.event_time_ns)));

@@ -140,6 +140,7 @@ impl Ledger {
             {
                 self.partitions.set_kept(partition, true);
             }
+            self.follow_rewind((me.node, placement), partition);
             if self.partitions[partition].is_kept()
                 && self.follow_kept((me, placement), partition, (next, epoch))
             {

@@ -48,10 +48,11 @@ impl Ledger {
             None
         };
         self.note_owner(partition, lane);
-        let mut fill = IncomingCopy { tail, ..IncomingCopy::new(lane.number, next, 0, unsettled) };
+        let mut fill = IncomingCopy::new(lane.number, next, 0, unsettled);
+        (fill.tail, fill.is_offered) = (tail, from > 1);
         self.partitions[partition].fetched = fetches.map_or(0, |_| tail.unwrap_or(1));
         if fetches.is_some() {
-            fill.pages = Some(Pages { is_offered: from > 1, ..Pages::default() });
+            fill.pages = Some(Pages::default());
             self.partitions.set_kept(partition, true);
         }
         self.partitions.begin_fill(partition, fill);
@@ -261,7 +262,7 @@ impl Ledger {
         fill.waiting.sort_by_key(|row| row[0]);
         for row in &fill.waiting {
             if let Err(reason) = self.backfill(row, fill.kept == 0) {
-                self.undo_waiting(partition, &fill);
+                self.abandon(partition, fill.is_offered);
                 return Err(reason);
             }
         }
@@ -285,14 +286,11 @@ impl Ledger {
         Ok(())
     }
 
-    /// Some waiting ticks are stored already, so the copy is neither the old nor a complete one. It
-    /// is dropped, unless it has come from the journal: nobody has read the owner's earlier ticks.
-    fn undo_waiting(&mut self, partition: PartitionId, fill: &IncomingCopy) {
-        let is_offered = self.partitions[partition].is_kept()
-            && fill.pages.as_ref().is_none_or(|pages| pages.is_offered)
-            && fill.expired.is_empty();
-        let end = self.store.next_sequence(partition).filter(|_| is_offered);
-        if end.is_none_or(|end| self.cut_back(partition, end).is_err()) {
+    /// A fill has failed after it has stored some ticks. A new copy frees its memory. An offered
+    /// one may have the only sound history, and the next fill cuts these ticks off.
+    pub(super) fn abandon(&mut self, partition: PartitionId, is_offered: bool) {
+        self.partitions.end_fill(partition);
+        if !is_offered || Defect::FullCopyDropped.planted() {
             self.close(partition);
         }
     }

@@ -1,5 +1,5 @@
 //! The journal of the ledger: what it records, and what becomes of the copies that it had at the
-//! start.
+//! start, or that the log has rewound.
 //!
 //! Such a copy is *kept*: it is in the store, but has no role. It leads if the log chooses it, is
 //! cut back to its settled ticks if it is to catch up, and is dropped once the log has no use for
@@ -17,7 +17,7 @@ use zepto_core::recovery::fate::{Fate, fate};
 use zepto_core::time::Nanos;
 use zepto_core::topology::journals::OfferedCopy;
 use zepto_core::topology::{AssignmentChange, MemberState, Placement};
-use zepto_core::{Epoch, PartitionId, Refusal};
+use zepto_core::{Epoch, NodeId, PartitionId, Refusal};
 use zepto_journal::{CopyState, Record, Recorder};
 
 impl Ledger {
@@ -133,6 +133,26 @@ impl Ledger {
         self.installed_block = self.last_block();
     }
 
+    /// Keeps a copy that was in sync if the log has rewound it, which makes it an offered one.
+    pub(super) fn follow_rewind(
+        &mut self,
+        (me, placement): (NodeId, &Placement),
+        partition: PartitionId,
+    ) {
+        let was_in_sync =
+            !matches!(self.role(partition), PartitionRole::Outside | PartitionRole::Filling);
+        let is_in_sync = placement.assignment(partition).is_some_and(|it| it.holds(me));
+        if let Some(copy) = placement.journals.offered(me, partition)
+            && was_in_sync
+            && !is_in_sync
+        {
+            self.partitions.end_fill(partition);
+            self.set_commit_watermark(partition, None);
+            self.record_settled(partition, copy.settled);
+            self.partitions.set_kept(partition, true);
+        }
+    }
+
     /// Decides about a kept copy. Returns whether that has given it its next role; otherwise it is
     /// gone.
     pub(super) fn follow_kept(
@@ -208,7 +228,9 @@ impl Ledger {
                 && aside.is_none_or(|aside| earlier != base_epoch && aside.from >= from)
         };
         let copy = copy.filter(|copy| {
-            shares(copy.base_epoch) && (copy.settled >= from || Defect::UnsettledTailKept.planted())
+            shares(copy.base_epoch)
+                && (copy.settled >= from || Defect::UnsettledTailKept.planted())
+                && copy.deleted >= self.deletions.forgotten
                 || Defect::FillMixesHistories.planted()
         });
         let copy = copy.ok_or(Refusal::OutOfOrder)?;

@@ -151,10 +151,9 @@ impl Ledger {
         Ok(())
     }
 
-    /// Fails unless a fill that ends has all its pages. A copy without room frees its memory,
-    /// unless it has come from the journal.
+    /// Fails unless a fill that ends has all its pages.
     pub(super) fn check_pages(&mut self, partition: PartitionId) -> Result<(), Refusal> {
-        let Some(IncomingCopy { pages: Some(pages), unsettled, .. }) =
+        let Some(IncomingCopy { pages: Some(pages), unsettled, is_offered, .. }) =
             self.partitions.fill(partition)
         else {
             return Ok(());
@@ -167,10 +166,7 @@ impl Ledger {
         else {
             return Ok(());
         };
-        match pages.is_offered && can_delete {
-            true => drop(self.partitions.end_fill(partition)),
-            false => self.close(partition),
-        }
+        self.abandon(partition, *is_offered);
         Err(reason)
     }
 }

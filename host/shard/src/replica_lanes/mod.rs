@@ -51,7 +51,7 @@ pub(super) struct ReplicaLanes<T: Transport> {
     /// The shards with replicas, in sync or not.
     wanted: BTreeMap<Destination, Incarnation>,
     /// Copies that differ from the owner's, and the epoch at which this was found.
-    diverged: BTreeMap<(PartitionId, NodeId), Epoch>,
+    diverged: BTreeMap<(PartitionId, NodeId), (Epoch, ChangeKind)>,
     /// Optional copies that are given up, with the epoch at which this was decided.
     given_up: BTreeMap<(PartitionId, NodeId), (Epoch, Obstacle)>,
     /// How fast optional copies may be sent.
@@ -129,16 +129,16 @@ impl<T: Transport> ReplicaLanes<T> {
             .map(|(to, incarnation)| (*to, *incarnation))
     }
 
-    /// Changes for the log: admit complete copies, drop those that differ from the owner's, give up
+    /// Changes for the log: admit complete copies, rewind those that differ from the owner's, give up
     /// those without room.
     pub fn changes(&mut self, ledger: &Ledger) -> Vec<AssignmentChange> {
         let Some(view) = self.view.clone() else { return Vec::new() };
         let mut newly_reported = Vec::new();
         let change =
             |partition, what| AssignmentChange { partition, epoch: view.epoch(partition), what };
-        let diverged = self.diverged.keys();
-        let mut changes: Vec<AssignmentChange> =
-            diverged.map(|(partition, node)| change(*partition, ChangeKind::Drop(*node))).collect();
+        let diverged = self.diverged.iter();
+        let mut changes =
+            Vec::from_iter(diverged.map(|((partition, _), (_, what))| change(*partition, *what)));
         for ((partition, node), (_, obstacle)) in &self.given_up {
             changes.push(change(*partition, ChangeKind::GiveUp(*node, *obstacle)));
         }
@@ -441,10 +441,14 @@ impl<T: Transport> ReplicaLanes<T> {
             }
             Some(epoch) if epoch == held => {
                 tracing::warn!(
-                    %partition, %node, %reason,
-                    "a copy differs from the owner's; asking the log to drop it"
+                    %partition, %node, ?reason,
+                    "a copy differs from the owner's; asking the log to fill it again"
                 );
-                self.diverged.insert((partition, node), held);
+                // A copy that is in sync has the settled ticks.
+                let settled = if filling { 1 } else { ledger.unsettled(partition) };
+                let end = ledger.store.next_sequence(partition).unwrap_or(1);
+                let rewind = ChangeKind::Rewind { node, settled: settled.clamp(1, end), end };
+                self.diverged.insert((partition, node), (held, rewind));
             }
             _ => {
                 lane.backfill.retry(partition, need, reason, now);

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use zepto_core::defect::Defect;
 use zepto_core::topology::Assignment;
 use zepto_core::view::{Destination, View};
-use zepto_core::{Epoch, NodeId, PartitionId};
+use zepto_core::{Epoch, PartitionId};
 use zepto_transport::Transport;
 
 impl<T: Transport> ReplicaLanes<T> {
@@ -53,15 +53,14 @@ impl<T: Transport> ReplicaLanes<T> {
         let (wanted, lanes) = (&self.wanted, self.lanes.len());
         self.lanes.retain(|lane| wanted.get(&lane.to) == Some(&lane.incarnation));
         let me = self.me.node;
-        let owned = |(partition, node): &(PartitionId, NodeId), epoch: &mut Epoch| {
+        self.diverged.retain(|(partition, node), (epoch, _)| {
             let assignment = view.placement().assignment(*partition);
             // If the log still wants the copy after its decision, the copy is filled again.
             let decided = |a: &&Assignment| {
                 a.owner() == Some(me) && !(a.is_filling(*node) && a.epoch > *epoch)
             };
             assignment.filter(decided).is_some_and(|a| a.holds(*node) || a.is_filling(*node))
-        };
-        self.diverged.retain(owned);
+        });
         self.reported.retain(|(partition, _), epoch| view.epoch(*partition) == *epoch);
         self.given_up.retain(|(partition, _), (epoch, _)| view.epoch(*partition) == *epoch);
         for lane in &mut self.lanes {

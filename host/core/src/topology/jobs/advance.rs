@@ -297,7 +297,7 @@ impl Topology {
             begin(Purpose::Leave(node), held_by_leaving(&self.placement, node));
         }
         let drops = |change: &crate::topology::AssignmentChange| {
-            matches!(change.what, ChangeKind::Drop(_) | ChangeKind::Yield(_))
+            change.what.dropped().is_some() || matches!(change.what, ChangeKind::Yield(_))
         };
         let may_lack_copies = match command {
             Command::Change { changes, .. } => changes.iter().any(drops),
@@ -410,8 +410,7 @@ fn trigger_of(command: &Command) -> Option<Trigger> {
 fn obstacle_of(change: ChangeKind) -> Option<Obstacle> {
     match change {
         ChangeKind::GiveUp(_, obstacle) => Some(obstacle),
-        ChangeKind::Drop(_) => Some(Obstacle::Differs),
-        _ => None,
+        _ => change.dropped().map(|_| Obstacle::Differs),
     }
 }
 

@@ -4,7 +4,7 @@
 //! an *eligible* holder of its partitions until their owners *release* it, which they do before
 //! they take a tick or begin a fill without it. A node that starts makes an [`Offer`] of what its
 //! journal has. When a partition has no running copy, [`crate::recovery`] gives it to one of the
-//! eligible holders.
+//! eligible holders. A running member offers a copy that was [rewound](super::ChangeKind::Rewind).
 
 use super::history::{History, HistoryStep};
 use super::{Event, Member, MemberState, Placement, Refused, Topology};
@@ -13,6 +13,7 @@ use crate::limits::{IN_SYNC_MAX, LIVES_MAX};
 use crate::recovery::holes::{HoledCopy, Holes, Mended};
 use crate::recovery::unfinished::Unfinished;
 use crate::version::Version;
+use core::ops::Range;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -384,6 +385,26 @@ impl Placement {
                 holders.retain(|(holder, _)| *holder != node);
                 !holders.is_empty()
             });
+        }
+    }
+
+    /// A copy is [rewound](super::ChangeKind::Rewind). Call it before the assignment changes.
+    pub(super) fn offer_rewound(&mut self, node: NodeId, partition: PartitionId, cut: Range<u64>) {
+        let old = self.assignments[partition.0 as usize];
+        if old.holds(node) {
+            // An eligible holder may lack ticks that the offer calls settled.
+            self.release(partition);
+        } else if self.journals.offered(node, partition).is_none() {
+            // A fill has read all that this copy has.
+            return;
+        }
+        let copies = &mut Arc::make_mut(&mut self.journals).offers.entry(node).or_default().copies;
+        let (base_epoch, Range { start: settled, end }) = (old.base_epoch, cut);
+        let copy = OfferedCopy { partition, base_epoch, end, settled };
+        match copies.binary_search_by_key(&partition, |it| it.partition) {
+            Ok(place) if old.holds(node) => copies[place] = copy,
+            Ok(place) => copies[place].settled = copies[place].settled.min(settled),
+            Err(place) => copies.insert(place, copy),
         }
     }
 

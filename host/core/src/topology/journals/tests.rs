@@ -1,6 +1,7 @@
 //! Who gets a partition after its nodes were killed, lost power or lost their disks.
 
 mod holes;
+mod rewind;
 mod surplus;
 
 use super::*;
