@@ -74,6 +74,7 @@ schedule_tests! {
     copies_mend_each_other: Rot,
     interrupted_fills_go_on: Fills,
     guarantees_survive_eviction: History,
+    replicas_catch_up_with_their_next_owner: Rewinds,
 }
 
 fn schedule(text: &str) -> Schedule {

@@ -59,6 +59,8 @@ pub enum Focus {
     Fills,
     /// Nodes evict ticks in the schedules of other focuses.
     History,
+    /// Owners with history and three copies crash while one replica lags.
+    Rewinds,
 }
 
 impl Focus {
@@ -95,6 +97,7 @@ impl Focus {
         Self::Rot,
         Self::Fills,
         Self::History,
+        Self::Rewinds,
     ];
 
     /// The name on the command line.
@@ -127,6 +130,7 @@ impl Focus {
             Self::Rot => "rot",
             Self::Fills => "fills",
             Self::History => "history",
+            Self::Rewinds => "rewinds",
         }
     }
 

@@ -253,6 +253,9 @@ impl Plan {
         if focus == Focus::History {
             return Self::draw_history(rng);
         }
+        if focus == Focus::Rewinds {
+            return Self::draw_rewinds(rng);
+        }
         if focus == Focus::Subscribers {
             return Self::draw_reading(rng);
         }
@@ -588,7 +591,7 @@ impl Fault {
                 pin, pin, pin, weigh, stop, stop, refeed, storm, storm, pause, time_out, stall,
                 stall, partition, sever, reconnect,
             ],
-            Focus::Subscribers | Focus::History => {
+            Focus::Subscribers | Focus::History | Focus::Rewinds => {
                 unreachable!("it has the faults of other focuses")
             }
             Focus::Jobs => &[

@@ -170,10 +170,6 @@ pub enum Defect {
     PatchRevivesDeleted,
     /// A fill cuts off ticks that its owner has on a disk, and has not read.
     CutBeforeRead,
-    /// A copy that cannot be repaired or cannot catch up is dropped with its history.
-    RewoundCopyDropped,
-    /// So is one that has no room to catch up.
-    FullCopyDropped,
 }
 
 impl Defect {
@@ -261,8 +257,6 @@ impl Defect {
         Self::DeletionLostInCheckpoint,
         Self::PatchRevivesDeleted,
         Self::CutBeforeRead,
-        Self::RewoundCopyDropped,
-        Self::FullCopyDropped,
     ];
 
     /// Whether this defect is switched on in this thread.

@@ -3,12 +3,10 @@
 use crate::sim::focus::Focus;
 use crate::sim::lanes::send;
 use crate::sim::oracle::levels::Cause;
-use crate::sim::plan::Plan;
+use crate::sim::plan::{Fault, MS, Plan};
 use crate::sim::rng::Rng;
 use crate::sim::world::World;
-
 use zepto_core::topology::history::HistoryStep;
-
 use zepto_core::version::Version;
 use zepto_journal::Grain;
 use zepto_shard::ShardCommand;
@@ -48,6 +46,25 @@ impl Plan {
                 journals.grain = Grain { chunk: *rng.pick(&[4, 16]), span: *rng.pick(&[64, 512]) };
             }
         }
+        plan
+    }
+
+    /// Draws such a plan with three copies, whose replicas differ when their owner crashes.
+    pub(in crate::sim) fn draw_rewinds(rng: &mut Rng) -> Self {
+        let mut plan = Self::draw_history(rng);
+        while plan.copies != 3 || !plan.version.can_rewind() {
+            plan = Self::draw_history(rng);
+        }
+        let mut at = MS;
+        for _ in 0..3 {
+            at += rng.within(MS, plan.heal_ns / 4);
+            let from = 1 + rng.below(plan.nodes.into()) as u32;
+            let to = 1 + (from + rng.below(u64::from(plan.nodes) - 1) as u32) % plan.nodes;
+            let crash = Fault::CrashNode { node: from, down_ns: rng.log_within(MS, 20 * MS) };
+            plan.faults.push((at, Fault::Stall { from, to, for_ns: 20 * MS }));
+            plan.faults.push((at + rng.below(MS), crash));
+        }
+        plan.faults.sort_by_key(|(at, _)| *at);
         plan
     }
 }

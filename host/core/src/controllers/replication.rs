@@ -192,9 +192,7 @@ impl Replication {
             dropped.is_none_or(|node| !self.dropped.contains_key(&(change.partition, node)))
         };
         // Without history, the owner has all ticks in its memory.
-        let may_rewind = placement.journals.has_history
-            && look.version.can_rewind()
-            && !Defect::RewoundCopyDropped.planted();
+        let may_rewind = placement.journals.has_history && look.version.can_rewind();
         let as_supported = |change: &AssignmentChange| match change.what.dropped() {
             Some(node) if !may_rewind => {
                 AssignmentChange { what: ChangeKind::Drop(node), ..*change }

@@ -290,7 +290,7 @@ impl Ledger {
     /// one may have the only sound history, and the next fill cuts these ticks off.
     pub(super) fn abandon(&mut self, partition: PartitionId, is_offered: bool) {
         self.partitions.end_fill(partition);
-        if !is_offered || Defect::FullCopyDropped.planted() {
+        if !is_offered {
             self.close(partition);
         }
     }
