@@ -298,12 +298,16 @@ fn snapshot_does_not_bring_along_the_restores_of_its_cluster() {
 }
 
 /// A node whose restore of a snapshot with 200,000 ticks was killed, and the snapshot.
-fn half_restored() -> ([Site; 2], String) {
+fn half_restored(is_added: bool) -> ([Site; 2], String) {
     let (first, site) = (journaled(1, ""), journaled(1, ""));
     feed(&first, 200_000);
+    if is_added {
+        feed(&site, 200_000);
+    }
     let (path, at) = (snapshot(&first), site.nodes[0].address.clone());
     site.nodes[0].disk().faults.set(Fault::JournalStallsAfter, 100_000);
-    let restore = site.spawn(&["snapshot", "restore", &path, "--at", &at]);
+    let command = ["snapshot", "restore", &path, "--at", &at].into_iter();
+    let restore = site.spawn(&Vec::from_iter(command.chain(is_added.then_some("--add"))));
     crate::journal::wait_stalled(&site, 0);
     drop(restore);
     site.nodes[0].disk().faults.clear();
@@ -312,7 +316,7 @@ fn half_restored() -> ([Site; 2], String) {
 
 #[test]
 fn interrupted_restore_leaves_out_what_was_loaded_since() {
-    let ([mut site, _first], path) = half_restored();
+    let ([mut site, _first], path) = half_restored(false);
     // A pipe leaves no position, like any plain producer.
     let rows = std::fs::read(file(&site, 300_000)).expect("a file");
     let mut pipe = site.feed_with(Path::new("-"), SKIP);
@@ -324,7 +328,7 @@ fn interrupted_restore_leaves_out_what_was_loaded_since() {
 
 #[test]
 fn interrupted_restore_goes_on_beside_later_ticks_without_temporary_files() {
-    let ([mut site, _first], path) = half_restored();
+    let ([mut site, _first], path) = half_restored(false);
     let later = site.path().join("later.csv");
     data::write_made(&later, 200_000..300_000);
     send(&site, &later, &[]);
@@ -332,6 +336,16 @@ fn interrupted_restore_goes_on_beside_later_ticks_without_temporary_files() {
     restore.env("TMPDIR", site.path().join("missing"));
     Process::spawn(restore).wait(LONG).code(0);
     assert_rows(&mut site, 300_000);
+}
+
+#[test]
+fn interrupted_restore_adds_all_ticks_after_a_deletion() {
+    let ([site, _first], path) = half_restored(true);
+    site.run(0, &["delete", "--all-symbols", "--to=2000-01-01", "--yes"]).code(0);
+    let add = ["snapshot", "restore", &path, "--add"];
+    site.run(0, &add).code(0);
+    site.run(0, &add).code(0).reports(&["--again adds all"]);
+    assert_eq!(site.summary(0).expect("a summary")["total_ticks"], 400_000);
 }
 
 #[test]

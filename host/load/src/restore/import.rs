@@ -48,8 +48,17 @@ pub struct Begin {
     recorded: Option<FeedPosition>,
     /// When an earlier restore began, if this one compares without being asked to.
     repeats: Option<Epoch>,
-    /// Whether it goes on at the position, whatever else the cluster has.
-    trusts: bool,
+    doubt: Option<Doubt>,
+}
+
+/// What may keep a restore from going on at its position. Only the files can tell.
+#[derive(Clone, Copy, Debug)]
+enum Doubt {
+    /// Others may have stored some of its further ticks.
+    Overtaken,
+    /// It adds its ticks to equal ones, so it compares only if it was complete, to bring back
+    /// those that were deleted since.
+    Complete,
 }
 
 /// Why an import cannot begin.
@@ -125,16 +134,19 @@ impl Import {
         }
         let from = self.restore.earlier(&kept).filter(|_| !again);
         let mut begin =
-            Begin { from, twice: Vec::new(), overlap, recorded, repeats: None, trusts: true };
+            Begin { from, twice: Vec::new(), overlap, recorded, repeats: None, doubt: None };
         // Nodes that cannot tell their deletions cannot show their ticks either.
         let mut misleads = recorded.is_some();
         if let Some(from) = from {
             match client.deletions().await {
                 Err(ClientError::Unsupported(_)) => {}
                 known => {
-                    misleads |=
-                        !known?.list.is_empty() || !from.is_whole(client.view().placement());
-                    begin.trusts = add;
+                    let has_deleted = !known?.list.is_empty();
+                    misleads |= has_deleted && !add || !from.is_whole(client.view().placement());
+                    begin.doubt = match add {
+                        true => has_deleted.then_some(Doubt::Complete),
+                        false => Some(Doubt::Overtaken),
+                    };
                 }
             }
         }
@@ -168,10 +180,14 @@ impl Import {
         let mut replacement =
             (begin.overlap == Overlap::Replace).then(|| Replacement::begin(cluster)).transpose()?;
         let mut gate = Gate::open(cluster);
-        if let (Some(from), Some(view), false) = (begin.from, &gate.view, begin.trusts) {
-            match self.stored_after(cluster, view, from.rows)? {
-                Some(found) => gate.found = found,
-                None => begin.compare(),
+        if let (Some(from), Some(view), Some(doubt)) = (begin.from, &gate.view, begin.doubt) {
+            match doubt {
+                Doubt::Overtaken => match self.stored_after(cluster, view, from.rows)? {
+                    Some(found) => gate.found = found,
+                    None => begin.compare(),
+                },
+                Doubt::Complete if from.rows == self.count()?.0 => begin.compare(),
+                Doubt::Complete => {}
             }
         }
         let mut from = None;

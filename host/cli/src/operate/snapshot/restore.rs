@@ -152,6 +152,12 @@ async fn restore_in_turn(
         progress::while_sending((&bar, |_| String::new()), &mut signals, send).await?;
     let unless_stopped = |failure| if is_stopped { Failure::Interrupted } else { failure };
     let (restored, counts) = restored.map_err(|error| unless_stopped(failure(error)))?;
+    if (asked, overlap) == (Some(Overlap::Append), Overlap::Skip) {
+        eprintln!(
+            "zepto-host: these ticks were restored before, and some may be gone since, so only \
+             those that the cluster lacks were added; --again adds all"
+        );
+    }
     for warning in overlap::warnings("the snapshot", &counts, overlap) {
         eprintln!("zepto-host: {warning}");
     }
