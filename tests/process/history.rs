@@ -267,6 +267,32 @@ fn node_that_stays_away_is_replaced_after_the_wait() {
     assert_summary(&mut site, &expected);
 }
 
+#[test]
+fn pages_of_several_fills_do_not_block_a_small_memory() {
+    let mut site = found(2, "", &["--copies=1"]);
+    let file = site.path().join("few.csv");
+    // Four pages are more than the memory holds.
+    data::write(&file, (0..4 * ROWS).map(|row| (format!("S{}", row % 16), noise(row).1)));
+    site.feed(&file).wait(LONG).code(0);
+    let before = filled_ticks(&site);
+    site.run(0, &["copies", "2"]).code(0);
+    site.wait_calm();
+    assert_eq!(filled_ticks(&site) - before, 4 * ROWS, "a fill has failed, and began again");
+}
+
+#[test]
+fn keep_works_while_one_copy_is_damaged() {
+    let mut site = found(2, "", &[]);
+    // Each chunk has old and new ticks, so its index cannot count them.
+    let (file, now_ns) = (site.path().join("days.csv"), now_ns());
+    data::write(&file, (0..ROWS).map(|row| (noise(row).0, (now_ns - row % 3 * DAY_NS, 5, 1))));
+    site.feed(&file).wait(LONG).code(0);
+    restart(&mut site, 0);
+    wipe(&site, 0);
+    site.run(0, &["history", "keep", "36h", "--yes"]).code(0);
+    assert_eq!(ticks(&site, "0") as u64, ROWS / 3 * 2);
+}
+
 /// Damages the first chunk of the largest file of a node, all of whose ticks are cold.
 fn damage(site: &Site, node: usize) {
     let disk = site.nodes[node].disk();

@@ -13,6 +13,7 @@ use zepto_core::{NodeId, text};
 /// What helps if ticks do not fit.
 pub(super) const ADVICE: &str = "raise --memory, add a node, or set [retention]; or keep old \
     ticks on disk with `zepto-host history on`";
+const HISTORY_ADVICE: &str = "eviction has not freed enough; raise --memory, or add a node";
 const DISK_ADVICE: &str = "free disk space, add a node, or see `zepto-host history keep`";
 /// Time for owners to tell a replica about the ticks that they have refused for it.
 const TOLD_WITHIN: Duration = Duration::from_millis(100);
@@ -129,6 +130,8 @@ impl Client {
             names if names.is_empty() => "a node".to_owned(),
             names => names.join(" and "),
         };
-        format!("the memory of {names} is full; {ADVICE}")
+        let has_history = self.has_history().await.unwrap_or(false);
+        let advice = if has_history { HISTORY_ADVICE } else { ADVICE };
+        format!("the memory of {names} is full; {advice}")
     }
 }

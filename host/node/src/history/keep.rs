@@ -13,13 +13,14 @@ use std::sync::Arc;
 use tokio::time::{Instant, sleep};
 use zepto_control::ControlLog;
 use zepto_core::Refusal;
+use zepto_core::limits::TABLES_MAX;
 use zepto_core::selector::Selector;
 use zepto_core::topology::Member;
 use zepto_core::topology::history::{HistoryStep, Keep, agreed_time};
 use zepto_protocol::ask_living;
 use zepto_protocol::message::{HistoryAnswer, HistoryRequest, OldTicks, Request, Response};
 use zepto_rpc::HandlerError;
-use zepto_store::ColdImage;
+use zepto_store::{ColdImage, ReadError};
 
 /// Time between two looks at the wall clock, which may jump.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -122,7 +123,11 @@ impl History {
     /// Answers [`HistoryRequest::Tables`].
     pub(super) async fn tables(&self, last_ns: u64) -> Result<Vec<u16>> {
         let tables = self.fold(BTreeSet::new(), move |mut all, copy| {
-            all.extend(copy.count(ColdImage::ALL_SERIES, (0, last_ns), |(table, _)| table)?.keys());
+            match copy.count(ColdImage::ALL_SERIES, (0, last_ns), |(table, _)| table) {
+                // The damaged ticks may be of any table.
+                Err(ReadError::Damaged(_)) => all.extend(0..TABLES_MAX),
+                counted => all.extend(counted?.keys()),
+            }
             Ok(all)
         });
         Ok(tables.await?.into_iter().collect())

@@ -73,6 +73,9 @@ pub(crate) struct Fetcher {
     deferred: BTreeSet<PartitionId>,
     /// The block of the journal with the last stored ticks, and the steps in it.
     block: (u64, u32),
+    /// With history: the copy that has stored a part of its page. Only whole pages are settled and
+    /// can be evicted, so that page does not wait for memory, and all others wait for it.
+    storing: Option<PartitionId>,
     node: NodeId,
     transfers: BTreeMap<PartitionId, Transfer>,
     mends: BTreeMap<PartitionId, Mend>,
@@ -165,6 +168,7 @@ impl Fetcher {
         {
             self.transfers.entry(partition).or_insert(Transfer::Ready);
         }
+        self.storing.take_if(|it| !matches!(self.transfers.get(it), Some(Transfer::Answered(..))));
         let (mut transfers, mut work) = (core::mem::take(&mut self.transfers), 0);
         transfers.retain(|partition, transfer| {
             let stepped = self.step((*partition, transfer), (ledger, view.placement()), now);
@@ -225,10 +229,16 @@ impl Fetcher {
             } else {
                 self.block.1
             };
-            if (steps >= STEPS_PER_BLOCK || ledger.holds_up_new_ticks()) && !ledger.disk_refuses() {
+            let waits = match self.storing {
+                Some(storing) => storing != partition || ledger.waits_for_disk(),
+                None => ledger.holds_up_new_ticks(),
+            };
+            if (steps >= STEPS_PER_BLOCK || waits) && !ledger.disk_refuses() {
                 return Some(false);
             }
-            if ledger.store_page(partition, fetched, self.size.chunk.div_ceil(2)) {
+            let is_over = ledger.store_page(partition, fetched, self.size.chunk.div_ceil(2));
+            self.storing = (!is_over && ledger.store.has_history()).then_some(partition);
+            if is_over {
                 *transfer = Transfer::Ready;
             }
             self.block = (ledger.last_block(), steps + 1);

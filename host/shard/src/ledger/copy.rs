@@ -262,7 +262,7 @@ impl Ledger {
         fill.waiting.sort_by_key(|row| row[0]);
         for row in &fill.waiting {
             if let Err(reason) = self.backfill(row, fill.kept == 0) {
-                self.abandon(partition, fill.is_offered);
+                self.abandon(partition, &fill);
                 return Err(reason);
             }
         }
@@ -286,12 +286,20 @@ impl Ledger {
         Ok(())
     }
 
-    /// A fill has failed after it has stored some ticks. A new copy frees its memory. An offered
-    /// one may have the only sound history, and the next fill cuts these ticks off.
-    pub(super) fn abandon(&mut self, partition: PartitionId, is_offered: bool) {
-        self.partitions.end_fill(partition);
-        if !is_offered {
-            self.close(partition);
+    /// A fill has failed. A new copy frees its memory. An offered one may have the only sound
+    /// history, so it stays.
+    pub(super) fn abandon(&mut self, partition: PartitionId, fill: &IncomingCopy) {
+        if fill.is_offered { self.drop_loose_rows(partition, fill) } else { self.close(partition) }
+    }
+
+    /// Drops the rows that a failed fill has stored behind the end of a copy that stays. They would
+    /// never be evicted.
+    fn drop_loose_rows(&mut self, partition: PartitionId, fill: &IncomingCopy) {
+        let has_rows = fill.tail.is_none() && self.store.has_history();
+        if let Some(end) = self.store.next_sequence(partition).filter(|_| has_rows)
+            && let Err(reason) = self.cut_back(partition, end)
+        {
+            tracing::error!(%partition, %reason, "cannot cut off the rows of a fill");
         }
     }
 
@@ -309,9 +317,12 @@ impl Ledger {
         if self.partitions.fill(partition).is_none_or(|fill| fill.lane != lane) {
             return;
         }
-        let is_new = self.partitions.end_fill(partition).is_some_and(|fill| fill.kept == 0);
-        if is_new && !self.partitions[partition].is_kept() {
-            self.close(partition);
+        match self.partitions.end_fill(partition).filter(|fill| fill.kept == 0) {
+            Some(fill) if self.partitions[partition].is_kept() => {
+                self.drop_loose_rows(partition, &fill)
+            }
+            Some(_) => self.close(partition),
+            None => {}
         }
         self.apply_deletions(partition);
     }

@@ -153,7 +153,7 @@ impl Ledger {
 
     /// Fails unless a fill that ends has all its pages.
     pub(super) fn check_pages(&mut self, partition: PartitionId) -> Result<(), Refusal> {
-        let Some(IncomingCopy { pages: Some(pages), unsettled, is_offered, .. }) =
+        let Some(IncomingCopy { pages: Some(pages), unsettled, .. }) =
             self.partitions.fill(partition)
         else {
             return Ok(());
@@ -166,7 +166,9 @@ impl Ledger {
         else {
             return Ok(());
         };
-        self.abandon(partition, *is_offered);
+        if let Some(fill) = self.partitions.end_fill(partition) {
+            self.abandon(partition, &fill);
+        }
         Err(reason)
     }
 }
