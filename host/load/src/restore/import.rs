@@ -48,12 +48,12 @@ pub struct Begin {
     recorded: Option<FeedPosition>,
     /// When an earlier restore began, if this one compares without being asked to.
     repeats: Option<Epoch>,
-    doubt: Option<Doubt>,
+    risk: Option<Risk>,
 }
 
 /// What may keep a restore from going on at its position. Only the files can tell.
 #[derive(Clone, Copy, Debug)]
-enum Doubt {
+enum Risk {
     /// Others may have stored some of its further ticks.
     Overtaken,
     /// It adds its ticks to equal ones, so it compares only if it was complete, to bring back
@@ -134,18 +134,18 @@ impl Import {
         }
         let from = self.restore.earlier(&kept).filter(|_| !again);
         let mut begin =
-            Begin { from, twice: Vec::new(), overlap, recorded, repeats: None, doubt: None };
-        // Nodes that cannot tell their deletions cannot show their ticks either.
+            Begin { from, twice: Vec::new(), overlap, recorded, repeats: None, risk: None };
         let mut misleads = recorded.is_some();
         if let Some(from) = from {
             match client.deletions().await {
+                // Such nodes cannot show their ticks either.
                 Err(ClientError::Unsupported(_)) => {}
                 known => {
                     let has_deleted = !known?.list.is_empty();
                     misleads |= has_deleted && !add || !from.is_whole(client.view().placement());
-                    begin.doubt = match add {
-                        true => has_deleted.then_some(Doubt::Complete),
-                        false => Some(Doubt::Overtaken),
+                    begin.risk = match add {
+                        true => has_deleted.then_some(Risk::Complete),
+                        false => Some(Risk::Overtaken),
                     };
                 }
             }
@@ -167,7 +167,8 @@ impl Import {
     }
 
     /// Sends the ticks, after [`Import::check`] and [`Import::announce`]. The turn is from before
-    /// the check, so that its result still holds. It compares if the stored ticks do not fit the position.
+    /// the check, so that its result still holds. If the stored ticks do not fit its position, it
+    /// changes `begin` and compares.
     ///
     /// # Errors
     /// No tick was sent.
@@ -180,14 +181,14 @@ impl Import {
         let mut replacement =
             (begin.overlap == Overlap::Replace).then(|| Replacement::begin(cluster)).transpose()?;
         let mut gate = Gate::open(cluster);
-        if let (Some(from), Some(view), Some(doubt)) = (begin.from, &gate.view, begin.doubt) {
-            match doubt {
-                Doubt::Overtaken => match self.stored_after(cluster, view, from.rows)? {
+        if let (Some(from), Some(view), Some(risk)) = (begin.from, &gate.view, begin.risk) {
+            match risk {
+                Risk::Overtaken => match self.stored_after(cluster, view, from.rows)? {
                     Some(found) => gate.found = found,
                     None => begin.compare(),
                 },
-                Doubt::Complete if from.rows == self.count()?.0 => begin.compare(),
-                Doubt::Complete => {}
+                Risk::Complete if from.rows == self.count()?.0 => begin.compare(),
+                Risk::Complete => {}
             }
         }
         let mut from = None;

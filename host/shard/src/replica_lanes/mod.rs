@@ -129,8 +129,8 @@ impl<T: Transport> ReplicaLanes<T> {
             .map(|(to, incarnation)| (*to, *incarnation))
     }
 
-    /// Changes for the log: admit complete copies, rewind those that differ from the owner's, give up
-    /// those without room.
+    /// Changes for the log: admit complete copies, rewind those that differ from the owner's, give
+    /// up those without room.
     pub fn changes(&mut self, ledger: &Ledger) -> Vec<AssignmentChange> {
         let Some(view) = self.view.clone() else { return Vec::new() };
         let mut newly_reported = Vec::new();
