@@ -19,7 +19,8 @@ source tests/steps.sh
 export CARGO_INCREMENTAL=0 CARGO_TERM_COLOR=never CARGO_PROFILE_DEV_DEBUG=0
 # Otherwise PyO3 looks for a Python, and is compiled again whenever PATH changes.
 export PYO3_NO_PYTHON=1
-export ZEPTO_NEXT_WRAPPER=${RUSTC_WRAPPER:-} RUSTC_WRAPPER=$PWD/tests/rustc.sh
+[ "${RUSTC_WRAPPER:-}" = "$PWD/tests/rustc.sh" ] ||
+    export ZEPTO_NEXT_WRAPPER=${RUSTC_WRAPPER:-} RUSTC_WRAPPER=$PWD/tests/rustc.sh
 
 # One process test for each main promise of docs/guarantees.md.
 promises=(killed_node_loses_no_row killed_feed_continues_after_moves stopped_node_leaves_every_row_counted
