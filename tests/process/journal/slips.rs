@@ -36,7 +36,8 @@ fn removed_logs_are_written_again() {
 
 #[test]
 fn folder_that_is_removed_just_before_a_stop_is_written_again() {
-    let mut site = found(small(1), SHORT_LOG);
+    // Only the memory can give the ticks again, so the empty table keeps them there.
+    let mut site = found(small(1), &format!("{SHORT_LOG}[retention]\n"));
     feed(&site, ROWS);
     wait_checkpoint(&mut site, 0);
     fs::rename(site.path().join("a/journal"), site.path().join("away")).unwrap();
