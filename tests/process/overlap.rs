@@ -316,14 +316,18 @@ fn half_restored(is_added: bool) -> ([Site; 2], String) {
 
 #[test]
 fn interrupted_restore_leaves_out_what_was_loaded_since() {
-    let ([mut site, _first], path) = half_restored(false);
-    // A pipe leaves no position, like any plain producer.
-    let rows = std::fs::read(file(&site, 300_000)).expect("a file");
-    let mut pipe = site.feed_with(Path::new("-"), SKIP);
-    pipe.take_stdin().write_all(&rows).expect("a pipe");
-    pipe.wait(LONG).code(0);
-    site.run(0, &["snapshot", "restore", &path]).code(0);
-    assert_rows(&mut site, 300_000);
+    for is_piped in [false, true] {
+        let ([mut site, _first], path) = half_restored(false);
+        let rows = file(&site, 300_000);
+        // A pipe leaves no position, like any plain producer.
+        let mut feed = site.feed_with(if is_piped { Path::new("-") } else { &rows }, SKIP);
+        if is_piped {
+            feed.take_stdin().write_all(&std::fs::read(rows).expect("a file")).expect("a pipe");
+        }
+        feed.wait(LONG).code(0);
+        site.run(0, &["snapshot", "restore", &path]).code(0);
+        assert_rows(&mut site, 300_000);
+    }
 }
 
 #[test]

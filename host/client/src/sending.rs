@@ -116,6 +116,9 @@ pub enum SendError {
     /// The rows are acknowledged, but a power cut may still lose some.
     #[error("the rows may not be on the disks yet: {0}")]
     NotSynced(#[source] ClientError),
+    /// The rows are stored, but a later sender of the input would not know that.
+    #[error("all rows are stored, but the cluster has not noted that: {0}")]
+    NotKept(#[source] ClientError),
     /// Partitions began empty, or went on from a shorter journal, while rows were sent.
     #[error(
         "{} may have lost acknowledged rows meanwhile",
@@ -133,6 +136,10 @@ pub enum SendError {
 /// Names the node that is gone, if any owned the partition.
 fn gone(owner: Option<&str>) -> String {
     owner.map_or_else(String::new, |owner| format!(", because node {owner} is not running"))
+}
+
+fn none_lost(partitions: usize) -> Result<(), SendError> {
+    if partitions == 0 { Ok(()) } else { Err(SendError::Lost { partitions: partitions as u64 }) }
 }
 
 /// The time of the last acknowledgement.
@@ -157,6 +164,8 @@ pub struct Sending<'a> {
     kept: Option<Nanos>,
     /// Why it has not kept the first one.
     unknown: Option<String>,
+    /// The last position, if it has not kept that.
+    unkept: Option<FeedPosition>,
     /// The view before the first row.
     begun: Arc<View>,
     /// Whether the cluster is known to have a journal.
@@ -189,6 +198,7 @@ impl<'a> Sending<'a> {
             progress,
             kept: None,
             unknown: None,
+            unkept: None,
             has_journal: false,
             asking: Some(asking),
         }
@@ -236,6 +246,19 @@ impl<'a> Sending<'a> {
     /// Lets [`Self::finish`] also report the losses since an earlier view.
     pub fn rely_on(&mut self, view: Arc<View>) {
         self.begun = view;
+    }
+
+    /// Checks that the position has not lost rows between that view and the producer's. The
+    /// producer would send them again, although their partitions may have kept or got back some.
+    ///
+    /// # Errors
+    /// [`SendError::Lost`].
+    pub fn check_position(&self) -> Result<(), SendError> {
+        let Some(from) = self.from.filter(|it| it.is_whole(self.begun.placement())) else {
+            return Ok(());
+        };
+        let all = self.producer.view().placement().assignments.iter();
+        none_lost(all.filter(|it| it.base_epoch > from.since).count())
     }
 
     #[inline]
@@ -376,10 +399,7 @@ impl<'a> Sending<'a> {
         })?;
         let both = self.begun.placement().assignments.iter().zip(&now.placement().assignments);
         let lost = both.filter(|(was, is)| was.owner().is_some() && was.base_epoch < is.base_epoch);
-        match lost.count() as u64 {
-            0 => Ok(()),
-            partitions => Err(SendError::Lost { partitions }),
-        }
+        none_lost(lost.count())
     }
 
     fn sync(&mut self) -> Result<bool, SendError> {
@@ -456,7 +476,9 @@ impl<'a> Sending<'a> {
         self.kept = Some(self.producer.now());
         let client = self.producer.client().clone();
         let keep = async move { client.keep_feed_position(&position, KEEP_WITHIN).await };
-        match self.producer.wait_unless(keep, || self.gauges.is_abandoned()) {
+        let kept = self.producer.wait_unless(keep, || self.gauges.is_abandoned());
+        self.unkept = kept.is_err().then_some(position);
+        match kept {
             Ok(()) => {}
             Err(error) if position.rows == 0 => self.unknown = Some(error.to_string()),
             Err(error) => {
@@ -464,6 +486,20 @@ impl<'a> Sending<'a> {
                 tracing::warn!(%error, rows, "the position of the feed was not kept");
             }
         }
+    }
+
+    /// At the end of the input: repeats the last position until the cluster has kept it. Otherwise
+    /// a later sender would take rows that are deleted by then for such that were never sent.
+    ///
+    /// # Errors
+    /// [`SendError::NotKept`] or [`SendError::Stopped`].
+    pub fn insist_on_position(&mut self) -> Result<(), SendError> {
+        let Some(position) = self.unkept.take() else { return Ok(()) };
+        let kept = self.ask(|client| async move {
+            client.patient().keep_feed_position(&position, STALLED_AFTER.max(client.timeout)).await
+        });
+        let is_stopped = self.gauges.is_stopped();
+        kept.map_err(|why| if is_stopped { SendError::Stopped } else { SendError::NotKept(why) })
     }
 
     /// Checks that the cluster has kept the first position. Without it, a later sender of the same

@@ -132,14 +132,12 @@ pub fn pump(
     if target.from.is_none() && gate.record.is_none() {
         feed.forgo_positions();
     }
-    if target.from.is_some_and(|from| !from.is_whole(producer.view().placement())) {
-        // The rows that were found may have been lost since.
-        gate.found.clear();
-    }
     let started = producer.now();
     let rows = (target.first_row, target.skip_rows);
     let mut sending = Sending::new(producer, target.from, rows, gauges);
-    gate.view.iter().for_each(|view| sending.rely_on(view.clone()));
+    if let Err(error) = gate.begin(&mut sending) {
+        return Pumped::nothing(0, Err(error.into()));
+    }
     let mut pump = Pump { sending, target, rows: 0, ids: Vec::new(), tags: Vec::new() };
     let mut first = None;
     let mut fed = pump.feed(feed, gate, &mut first, &mut sent);
@@ -162,10 +160,11 @@ pub fn pump(
     if target.from.is_some() && rows > 0 {
         keep_position(&mut sending, feed);
     }
+    let end = fed.and_then(|()| Ok(settled.and_then(|()| sending.insist_on_position())?));
     let elapsed = sending.producer.now().since(first.unwrap_or(started));
     let account = sending.producer.account();
     let not_sent = sending.producer.never_sent();
-    Pumped { account, not_sent, ids, rows, elapsed, end: fed.and(settled.map_err(PumpError::from)) }
+    Pumped { account, not_sent, ids, rows, elapsed, end }
 }
 
 /// The row with a number as a [`Gate`] takes it. `tag` is that of its exchange.

@@ -2,8 +2,9 @@
 
 use super::{
     ENDLESS, SHORT_LOG, assert_no_loss, assert_rows, crash, cut_power, feed, file, first_rows,
-    found, interrupt, journal, journaled, kill_all, set_all, stalled_feed,
+    found, interrupt, journal, journaled, kill_all, one_copy, set_all, stalled_feed,
 };
+use rustix::io::Errno;
 use rustix::process::Signal;
 use zepto_client::{Client, ClientOptions, Kind, ProducerOptions, Tick};
 use zepto_tests::harness::disk::Unsynced;
@@ -144,6 +145,47 @@ fn feed_that_outlives_a_power_cut_is_repeated_despite_an_earlier_deletion() {
     site.feed_with(&first, &["--overlap=skip"]).wait(LONG).code(0);
     assert_eq!(feed(&site, WRITTEN), WRITTEN - SYNCED);
     assert_rows(&mut site, WRITTEN);
+}
+
+/// The feed has read its position before the cut, and begins to send after it.
+#[test]
+fn feed_that_waits_through_a_power_cut_doubles_no_row() {
+    let mut site = one_copy(3);
+    // After a comparison, the next feed has an id that no owner knows.
+    site.feed_with(&file(&site, SYNCED), &["--overlap=skip"]).wait(LONG).code(0);
+    site.end([2], Signal::KILL);
+    let waiting = site.feed_with(&file(&site, WRITTEN), &["--log=debug"]);
+    waiting.wait_for("asking again", LONG);
+    site.nodes[2].disk().cut_power(Unsynced::Lost);
+    site.start([2]);
+    let ended = waiting.wait(LONG);
+    assert_rows(&mut site, SYNCED);
+    ended.code(1).reports(&["run the same command again"]);
+    assert_eq!(feed(&site, WRITTEN), WRITTEN - SYNCED);
+    assert_rows(&mut site, WRITTEN);
+}
+
+/// Without the last position, a later feed takes deleted rows for such that were never sent.
+#[test]
+fn feed_succeeds_only_with_its_last_position() {
+    let mut site = journaled(1, "");
+    set_all(&site, Fault::JournalSyncMillis, ENDLESS);
+    let waiting = site.feed(&file(&site, SYNCED));
+    site.until("all ticks", |site| site.summary(0).filter(|it| it["total_ticks"] == SYNCED));
+    set_all(&site, Fault::WriteError, Errno::IO.raw_os_error().into());
+    set_all(&site, Fault::JournalSyncMillis, 0);
+    waiting.wait_for("position of the feed was not kept", LONG);
+    kill_all(&mut site);
+    site.start([0]);
+    let ended = waiting.wait(LONG);
+    site.wait_calm();
+    // It waits for a node that has ended, and not for one that refuses.
+    if !ended.status.success() {
+        ended.reports(&["has not noted", "run the same command again"]);
+        assert_eq!(feed(&site, SYNCED), 0);
+    }
+    site.run(0, &["delete", "S0", "--yes"]).code(0);
+    assert_eq!(feed(&site, WRITTEN), WRITTEN - SYNCED);
 }
 
 #[test]

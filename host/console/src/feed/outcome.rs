@@ -118,7 +118,9 @@ fn check(Outcome { pumped, feed, can_repeat, again, closed, .. }: &Outcome) -> R
             };
             Err(Failure::Failed(next))
         }
-        Err(PumpError::Send(error @ (SendError::NotSynced(_) | SendError::Lost { .. }))) => {
+        Err(PumpError::Send(
+            error @ (SendError::NotSynced(_) | SendError::NotKept(_) | SendError::Lost { .. }),
+        )) => {
             let advice = match can_repeat {
                 true if *again => {
                     format!("run the command without {} to complete this file", Flag::On("again"))

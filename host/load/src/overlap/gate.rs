@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use zepto_client::blocking::Blocking;
 use zepto_client::scan::{Cut, Selection};
-use zepto_client::sending::{STALLED_AFTER, Sending};
+use zepto_client::sending::{STALLED_AFTER, SendError, Sending};
 use zepto_client::{ClientError, FeedPosition};
 use zepto_core::Tick;
 use zepto_core::view::View;
@@ -86,6 +86,14 @@ impl<'a> Gate<'a> {
     /// Takes a new cut, after a wait for other commands.
     pub fn begin_now(&mut self, cluster: Blocking<'a>) {
         Self { view: self.view, cut: self.cut, counts: self.counts, .. } = Self::open(cluster);
+    }
+
+    /// Before the first row: checks that what was found out about stored rows still holds.
+    pub(crate) fn begin(&self, sending: &mut Sending<'_>) -> Result<(), SendError> {
+        let Some(view) = &self.view else { return Ok(()) };
+        sending.rely_on(view.clone());
+        let passes_rows = self.passed > sending.row() || self.found.iter().any(|rows| *rows > 0);
+        if passes_rows { sending.check_position() } else { Ok(()) }
     }
 
     #[inline]

@@ -9,11 +9,13 @@ use crate::overlap::{Counts, Gate, Overlap, OverlapError, Replacement};
 use crate::survey::deletions;
 use core::time::Duration;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use zepto_client::blocking::Blocking;
 use zepto_client::query::Summary;
 use zepto_client::turn::Turn;
 use zepto_client::{Client, ClientError, FeedPosition};
 use zepto_core::Epoch;
+use zepto_core::view::View;
 use zepto_snapshot::SnapshotError;
 use zepto_snapshot::choice::Choice;
 use zepto_snapshot::read::{Selection, Ticks};
@@ -49,6 +51,8 @@ pub struct Begin {
     /// When an earlier restore began, if this one compares without being asked to.
     repeats: Option<Epoch>,
     risk: Option<Risk>,
+    /// The view of the check.
+    view: Arc<View>,
 }
 
 /// What may keep a restore from going on at its position. Only the files can tell.
@@ -133,8 +137,11 @@ impl Import {
             return Err(ImportError::Replacing);
         }
         let from = self.restore.earlier(&kept).filter(|_| !again);
-        let mut begin =
-            Begin { from, twice: Vec::new(), overlap, recorded, repeats: None, risk: None };
+        let (twice, view) = (Vec::new(), client.view());
+        let mut begin = Begin { from, twice, overlap, recorded, repeats: None, risk: None, view };
+        if overlap != Overlap::Append {
+            return Ok(Begin { from: None, ..begin });
+        }
         let mut misleads = recorded.is_some();
         if let Some(from) = from {
             match client.deletions().await {
@@ -142,7 +149,7 @@ impl Import {
                 Err(ClientError::Unsupported(_)) => {}
                 known => {
                     let has_deleted = !known?.list.is_empty();
-                    misleads |= has_deleted && !add || !from.is_whole(client.view().placement());
+                    misleads |= has_deleted && !add || !from.is_whole(begin.view.placement());
                     begin.risk = match add {
                         true => has_deleted.then_some(Risk::Complete),
                         false => Some(Risk::Overtaken),
@@ -150,14 +157,11 @@ impl Import {
                 }
             }
         }
-        if overlap != Overlap::Append {
-            return Ok(Begin { from: None, ..begin });
-        }
         if misleads && !again {
             begin.compare();
             return Ok(begin);
         }
-        let is_other = self.attempt.follows_another(&kept, &client.view());
+        let is_other = self.attempt.follows_another(&kept, &begin.view);
         let is_safe = !is_other && (from.is_some() || add);
         begin.twice = if is_safe { Vec::new() } else { self.stored(client).await? };
         if is_other && !begin.twice.is_empty() {
@@ -181,9 +185,9 @@ impl Import {
         let mut replacement =
             (begin.overlap == Overlap::Replace).then(|| Replacement::begin(cluster)).transpose()?;
         let mut gate = Gate::open(cluster);
-        if let (Some(from), Some(view), Some(risk)) = (begin.from, &gate.view, begin.risk) {
+        if let (Some(from), Some(risk)) = (begin.from, begin.risk) {
             match risk {
-                Risk::Overtaken => match self.stored_after(cluster, view, from.rows)? {
+                Risk::Overtaken => match self.stored_after(cluster, &begin.view, from.rows)? {
                     Some(found) => gate.found = found,
                     None => begin.compare(),
                 },
@@ -200,6 +204,7 @@ impl Import {
                 let new = || self.restore.new_position(cluster.client);
                 gate.passed = from.insert(begin.from.unwrap_or_else(new)).rows;
                 gate.counts.stored_before = gate.passed;
+                gate.view = Some(Arc::clone(&begin.view));
             }
             Overlap::Skip => {
                 record::keep(cluster, &Mark::Comparing.on(position))?;

@@ -183,8 +183,10 @@ impl Restore {
         let options = ProducerOptions { feed, ..ProducerOptions::default() };
         let mut sending = Sending::new(client.producer(options), from, (0, 0), gauges);
         turn.iter().for_each(|turn| turn.bind(&mut sending.producer));
-        gate.view.iter().for_each(|view| sending.rely_on(view.clone()));
         let (mut names, mut ticks) = (Vec::new(), 0);
+        if let Err(error) = gate.begin(&mut sending) {
+            return Restored { account: Account::default(), ticks, end: Err(error.into()), names };
+        }
         let (full, batches) = sync_channel(BATCHES);
         let sent = std::thread::scope(|scope| {
             scope.spawn(move || self.read(&full));
@@ -199,6 +201,7 @@ impl Restore {
         };
         let end = sent.and(settled).and_then(|()| Ok(sending.finish()?));
         sending.keep_position(sending.row(), self.id);
+        let end = end.and_then(|()| Ok(sending.insist_on_position()?));
         Restored { account: sending.producer.account(), ticks, end, names }
     }
 
