@@ -69,7 +69,7 @@ impl Handler for Taker {
     }
 
     fn take_lane(&self, offered: OfferedLane) {
-        let mut receiver = accept_lane(offered, SLOTS).expect("a lane");
+        let mut receiver = accept_lane(offered, SLOTS, None).expect("a lane");
         assert_eq!(receiver.poll().expect("an open lane"), 0);
         assert!(self.0.send(receiver).is_ok());
     }

@@ -77,6 +77,44 @@ fn quiet_producers_take_little_memory_and_are_heard_again() {
     }
 }
 
+fn sockets(node: &Host) -> usize {
+    let all = std::fs::read_dir(format!("/proc/{}/fd", node.process.id())).expect("a process");
+    let targets = all.filter_map(|entry| std::fs::read_link(entry.ok()?.path()).ok());
+    targets.filter(|target| target.to_string_lossy().starts_with("socket:")).count()
+}
+
+#[test]
+fn producer_has_one_connection_to_a_node_with_many_shards() {
+    const PRODUCERS: usize = 12;
+    let directory = tempfile::tempdir().expect("a directory");
+    let node = Host::start("a", directory.path(), &[], &["--shards", "8"]);
+    let (runtime, client) =
+        connect(ClientOptions { shared_memory: false, ..ClientOptions::new([&node.address]) });
+    wait_newest(&runtime, &client);
+    let names = Vec::from_iter((0..100).map(|number| format!("S{number}")));
+    let symbols = runtime.block_on(client.intern(&names, SOON)).expect("ids");
+    let before = sockets(&node);
+    let mut all = Vec::from_iter((0..PRODUCERS).map(|number| {
+        let level = [Durability::Synced, Durability::Replicated][number % 2];
+        let opening = client.producer_for(level, ProducerOptions::default());
+        runtime.block_on(opening).expect("a producer")
+    }));
+    for round in 0..20 {
+        // Some lanes are just beginning to rest.
+        pause(Duration::from_millis(2 * round));
+        for producer in &mut all {
+            for (time, symbol) in (1..=1_000).zip(symbols.iter().cycle()) {
+                producer.ingest(&trade(*symbol, time)).expect("room");
+            }
+            send(producer, 0, []);
+        }
+    }
+    assert!(sockets(&node) <= before + PRODUCERS, "{} after {before}", sockets(&node));
+    assert_eq!(node.ticks(), PRODUCERS as u64 * 20_000);
+    drop(all);
+    eventually("the connections have ended", SOON, || (sockets(&node) <= before).then_some(()));
+}
+
 #[test]
 fn synced_producer_delays_no_other() {
     let site = journaled(2, "");

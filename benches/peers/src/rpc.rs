@@ -12,6 +12,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 use tarpc::server::Channel as _;
 use tokio::runtime::Runtime;
+use zepto_rpc::lane::FIRST_LANE;
 use zepto_rpc::{
     Config, Connection, Handler, HandlerError, Hello, HelloRefusal, Identity, LaneEnd, LaneFailure,
     LaneSink, OfferedLane, PeerInfo, Peers, RefusedRange, Server, Welcome, bind,
@@ -210,7 +211,7 @@ impl Handler for OurEcho {
             loop {
                 lane.answer()?;
                 wait_for_socket(&lane, lane.is_blocked());
-                lane.receive()?;
+                lane.receive(|_, _| Err(LaneEnd::Dropped))?;
             }
         });
     }
@@ -257,8 +258,8 @@ fn our_lane(port: u16) -> f64 {
         peers.open_lane(&format!("127.0.0.1:{port}"), &[], WITHIN).await.expect("a lane")
     });
     time(SLOTS, || {
-        while lane.sending().settled() < SLOTS as u64 {
-            lane.send(SLOTS as u64, |_| [1; BODY]).expect("an open lane");
+        while lane.sending(FIRST_LANE).expect("a lane").settled() < SLOTS as u64 {
+            lane.send(FIRST_LANE, SLOTS as u64, |_| [1; BODY]).expect("an open lane");
             wait_for_socket(&lane, lane.is_blocked());
             lane.receive().expect("an open lane");
         }

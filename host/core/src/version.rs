@@ -60,8 +60,10 @@ impl Version {
     pub const LEAN: Self = Self(20);
     /// Since this version, a copy that cannot be repaired keeps its history, and catches up.
     pub const REWIND: Self = Self(21);
+    /// Since this version, the lanes of a producer to a node share one connection.
+    pub const LARGE: Self = Self(22);
     /// The newest version that this program knows.
-    pub const NEWEST: Self = Self::REWIND;
+    pub const NEWEST: Self = Self::LARGE;
 
     /// The version after this one.
     #[must_use]

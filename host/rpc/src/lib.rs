@@ -45,8 +45,8 @@ pub use drain::DrainReport;
 pub use handler::{Handler, HandlerError, PeerInfo};
 pub use hello::{Hello, HelloRefusal, HelloReply, Identity, Role, Welcome};
 pub use lane::{
-    IncomingLane, LaneEnd, LaneFailure, LaneSink, Notes, OfferedLane, OutgoingLane, RefusedRange,
-    SideChannel,
+    LaneEnd, LaneFailure, LaneSink, Notes, OfferedLane, ReceivingConnection, RefusedRange,
+    SendingConnection, SideChannel,
 };
 pub use pool::Peers;
 pub use resolve::try_addresses;

@@ -24,7 +24,7 @@ use crate::config::Config;
 use crate::connect::ConnectError;
 use crate::counters::{PeerCounters, PeerTally};
 use crate::hello::Hello;
-use crate::lane::{IncomingLane, LaneSink, OutgoingLane, SideChannel};
+use crate::lane::{LaneSink, ReceivingConnection, SendingConnection, SideChannel};
 
 /// Connections to many peers, by address. Cheap to clone.
 #[derive(Clone)]
@@ -149,10 +149,10 @@ impl Peers {
         address: &str,
         open: &[u8],
         deadline: Duration,
-    ) -> Result<OutgoingLane, CallError> {
+    ) -> Result<SendingConnection, CallError> {
         let Pool { hello, config, .. } = &*self.pool;
         let traffic = Arc::clone(&self.pool.peer(address)?.tally.traffic);
-        OutgoingLane::open(address, hello(), (config, traffic), open, deadline).await
+        SendingConnection::open(address, hello(), (config, traffic), open, deadline).await
     }
 
     /// Like [`Self::open_lane`], for a lane whose slots go another way.
@@ -180,10 +180,10 @@ impl Peers {
         open: &[u8],
         sink: Box<dyn LaneSink>,
         deadline: Duration,
-    ) -> Result<IncomingLane, CallError> {
+    ) -> Result<ReceivingConnection, CallError> {
         let Pool { hello, config, .. } = &*self.pool;
         let traffic = Arc::clone(&self.pool.peer(address)?.tally.traffic);
-        IncomingLane::open(address, hello(), (config, traffic), (open, sink), deadline).await
+        ReceivingConnection::open(address, hello(), (config, traffic), (open, sink), deadline).await
     }
 
     /// The counters of every peer.

@@ -116,6 +116,12 @@ impl Version {
     pub fn can_rewind(self) -> bool {
         self >= Self::REWIND
     }
+
+    /// Whether a node takes further lanes on the connection of a first one.
+    #[must_use]
+    pub fn lets_lanes_join(self) -> bool {
+        self >= Self::LARGE
+    }
 }
 
 impl Offer {

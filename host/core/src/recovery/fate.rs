@@ -46,7 +46,7 @@ pub fn fate(
         .is_some_and(|it| !placement.member(it.copies[0]).is_some_and(Member::takes_part));
     let is_offered = placement.journals.offered(node, partition).is_some()
         && !assignment.is_some_and(|it| it.holds(node));
-    let can_delete = deleted >= placement.deletions.forgotten;
+    let can_delete = placement.deletions.has_all_after(deleted);
     // Copies that lack the same deletions get the same index, and so share a file.
     let next = placement.deletions.after(deleted).next();
     let is_known = can_delete && !placement.may_be_forked(partition, node);

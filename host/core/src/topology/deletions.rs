@@ -96,6 +96,11 @@ impl Deletions {
         self.list.range(self.list.partition_point(|(at, _)| *at <= index)..)
     }
 
+    /// Whether none of the deletions after an index is forgotten.
+    pub fn has_all_after(&self, index: u64) -> bool {
+        index >= self.forgotten
+    }
+
     /// Index of the last deletion, or zero.
     pub fn last(&self) -> u64 {
         self.list.back().map_or(0, |(index, _)| *index)

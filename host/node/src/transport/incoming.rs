@@ -17,7 +17,7 @@ use zepto_core::{Incarnation, NodeId, Refusal};
 use zepto_protocol::lane::ucx::{
     Failure, LaneList, Listed, Role, Wanted, open_receiver, open_sender,
 };
-use zepto_protocol::lane::{accept_lane, accept_shared_lane, accept_subscriber_lane};
+use zepto_protocol::lane::{TakeLane, accept_lane, accept_shared_lane, accept_subscriber_lane};
 use zepto_protocol::message::{LaneOffer, LanePurpose, LaneRequest, Response, SubscribeRequest};
 use zepto_rpc::{HandlerError, LaneSink, OfferedLane};
 use zepto_shard::ShardCommand;
@@ -30,7 +30,7 @@ pub(crate) struct IncomingLanes {
     node: NodeId,
     incarnation: Incarnation,
     log: Log,
-    shards: Vec<ShardPort>,
+    shards: Arc<[ShardPort]>,
     expected: Arc<ExpectedLanes>,
     subscribers: ExpectedSubscribers,
     list: LaneList,
@@ -53,7 +53,7 @@ impl IncomingLanes {
         // Only a node with UCX shows its lanes.
         let has_ucx = shards.iter().any(|port| port.poller().ucx().is_some());
         let list = if has_ucx { local.lanes.clone() } else { LaneList::default() };
-        let has_ucx_clients = local.has_ucx_clients;
+        let (shards, has_ucx_clients) = (shards.into(), local.has_ucx_clients);
         Ok(Self { node, incarnation, log, shards, expected, subscribers, list, has_ucx_clients })
     }
 
@@ -82,7 +82,7 @@ impl IncomingLanes {
         match self.port(request) {
             Ok(port) => {
                 // If the shard does not take the lane, the peer sees its connection close.
-                if let Some(receiver) = accept_lane(offered, request.slots) {
+                if let Some(receiver) = accept_lane(offered, request.slots, self.further(request)) {
                     let receiver = receiver.supervised_by(self.over_tcp(self.role(request)));
                     port.send(lane_command(request.purpose, receiver.into_transport()));
                 }
@@ -91,7 +91,23 @@ impl IncomingLanes {
         }
     }
 
-    /// Gives a shard a lane that shares its connection, and returns what the connection fills.
+    /// Gives other shards the lanes that join the connection of a producer. They have the terms of
+    /// its first lane.
+    fn further(&self, &LaneRequest { purpose, .. }: &LaneRequest) -> Option<TakeLane> {
+        if matches!(purpose, LanePurpose::Replica { .. }) {
+            return None;
+        }
+        let (shards, list) = (Arc::downgrade(&self.shards), self.list.clone());
+        Some(Box::new(move |shard, receiver| {
+            if let Some(port) = shards.upgrade().as_ref().and_then(|it| it.get(usize::from(shard)))
+            {
+                let receiver = receiver.supervised_by(Box::new(list.add(Role::Producer)));
+                port.send(lane_command(purpose, receiver.into_transport()));
+            }
+        }))
+    }
+
+    /// Gives a shard a lane on a connection for requests, and returns what the connection fills.
     pub fn open_shared(
         &self,
         request: &LaneRequest,

@@ -1,190 +1,223 @@
-//! The receiver's end of a lane over TCP: a ring that is filled from the socket, and that a shard
-//! or a subscriber reads.
+//! The receivers' ends of the lanes of a connection, which shards or a subscriber read.
+//!
+//! One of their threads, the *watcher*, reads the socket, and fills all rings. It is drawn by lot,
+//! so that the connections of a node spread over its shards. Each thread sends its own credit. No
+//! round waits for another thread: if that has the socket, the next round tries again.
 
+use super::sink::{Reader, Ring, refusal, sink};
+use crate::real::random_128;
+use std::collections::BTreeMap;
 use std::io;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, TryLockError};
 use std::task::Waker;
-use tokio::sync::Notify;
-use zepto_core::Refusal;
-use zepto_rpc::{IncomingLane, LaneEnd, LaneFailure, LaneSink, OfferedLane, RefusedRange};
-use zepto_transport::mailbox::{LaneReceiver, LaneSender, Link, Silent};
+use zepto_core::hash::mix;
+use zepto_core::lock::Lock;
+use zepto_rpc::lane::FIRST_LANE;
+use zepto_rpc::{LaneEnd, LaneSink, OfferedLane, ReceivingConnection};
+use zepto_transport::Shm;
+use zepto_transport::mailbox::{LaneReceiver, Link};
 use zepto_transport::waiting::{Carries, Poller, Watched};
-use zepto_transport::{LaneError, Line, Receiver, Shm};
 
-/// What a connection fills, and what a shard reads.
-type SharedEnds = (Box<dyn LaneSink>, LaneReceiver<Shm>);
+/// Takes a lane that has joined a connection, with the number of its shard. It must not wait.
+pub type TakeLane = Box<dyn Fn(u16, LaneReceiver<Shm>) + Send + Sync>;
 
-/// Accepts a lane that has a connection of its own. `None` if it had to be refused.
-pub fn accept_lane(offered: OfferedLane, slots: u32) -> Option<LaneReceiver<Shm>> {
-    let (sink, ring) = match sink(slots).map_err(refusal) {
-        Ok(ends) => ends,
+/// Accepts the first lane of a connection. `None` if it had to be refused. Further lanes may join
+/// if somebody takes them.
+pub fn accept_lane(
+    offered: OfferedLane,
+    slots: u32,
+    take: Option<TakeLane>,
+) -> Option<LaneReceiver<Shm>> {
+    match sink(slots).map_err(refusal) {
+        Ok((sink, ring)) => Some(receiver(offered.accept(sink)?, ring, take.zip(Some(slots)))),
         Err((reason, text)) => {
             offered.refuse(reason, &text);
-            return None;
+            None
         }
+    }
+}
+
+/// The receiving end of the first lane of a connection, with the ring of its [`sink`].
+pub(super) fn receiver(
+    connection: ReceivingConnection,
+    ring: Ring,
+    further: Option<(TakeLane, u32)>,
+) -> LaneReceiver<Shm> {
+    let socket = Socket {
+        connection: Watched::new(connection, Carries::Data),
+        readers: BTreeMap::new(),
+        has_ended: false,
     };
-    Some(receiver(offered.accept(sink)?, ring))
+    let (watcher, lot) = (AtomicU64::new(FIRST_LANE), random_128() as u64);
+    let shared = Shared { socket: Mutex::new(socket), watcher, lot, further };
+    FromSocket::receiver(Arc::new(shared), FIRST_LANE, ring)
 }
 
-/// What a socket fills, and the ring in which that arrives.
-pub(super) fn sink(slots: u32) -> Result<(Box<dyn LaneSink>, Receiver<Shm>), LaneError> {
-    let (sender, ring) = super::ring(slots)?;
-    Ok((Box::new(RingSink(LaneSender::new(sender, Silent::default()))), ring))
+/// What the lanes of a connection have in common.
+struct Shared {
+    socket: Mutex<Socket>,
+    /// The lane whose thread reads the socket. It changes only under the lock.
+    watcher: AtomicU64,
+    lot: u64,
+    /// Who takes further lanes, and their slots.
+    further: Option<(TakeLane, u32)>,
 }
 
-/// The receiving end of an open lane, with the ring of its [`sink`].
-pub(super) fn receiver(lane: IncomingLane, ring: Receiver<Shm>) -> LaneReceiver<Shm> {
-    LaneReceiver::new(ring, FromSocket { lane: Watched::new(lane, Carries::Data), is_left: false })
+struct Socket {
+    connection: Watched<ReceivingConnection>,
+    /// By lane: those that have a thread.
+    readers: BTreeMap<u64, Arc<Reader>>,
+    has_ended: bool,
 }
 
-/// Accepts a lane that shares its connection. Tasks fill the sink, and wait for `credit`; the
-/// thread that sleeps on `poller` gets the receiver.
-///
-/// # Errors
-/// Why the lane is refused.
-pub fn accept_shared_lane(
-    slots: u32,
-    poller: Arc<Poller>,
-    credit: Arc<Notify>,
-) -> Result<SharedEnds, (Refusal, String)> {
-    let (ring, receiver) = super::ring(slots).map_err(refusal)?;
-    let is_left = Arc::<AtomicBool>::default();
-    let ring = LaneSender::new(ring, ToThread { poller, is_left: Arc::clone(&is_left) });
-    Ok((Box::new(RingSink(ring)), LaneReceiver::new(receiver, ToTask { credit, is_left })))
+/// A lane that has joined: its id, its shard and its ring.
+type Joined = (u64, u16, Ring);
+
+impl Socket {
+    /// Does something with the connection and sends the credit, unless the connection has ended.
+    fn run(&mut self, first: impl FnOnce(&mut ReceivingConnection) -> Result<(), LaneEnd>) {
+        if self.has_ended {
+            return;
+        }
+        let connection = &mut self.connection;
+        let done = first(connection).and_then(|()| connection.answer()).and_then(|()| {
+            let is_blocked = connection.is_blocked();
+            connection.want_room(is_blocked).map_err(super::failed)
+        });
+        if let Err(end) = done {
+            self.end(&end);
+        }
+    }
+
+    fn end(&mut self, end: &LaneEnd) {
+        self.connection.close(end);
+        self.connection.unwatch();
+        self.has_ended = true;
+    }
 }
 
-fn refusal(error: LaneError) -> (Refusal, String) {
-    match error {
-        LaneError::Slots { .. } => (Refusal::LimitReached, error.to_string()),
-        _ => (Refusal::Overloaded, error.to_string()),
+impl Shared {
+    fn join(&self, lane: u64, open: &[u8]) -> Result<(Box<dyn LaneSink>, Joined), LaneEnd> {
+        let (Some((_, slots)), Ok(shard)) = (&self.further, open.try_into()) else {
+            return Err(LaneEnd::Protocol("a lane that cannot join this connection".to_owned()));
+        };
+        let (sink, ring) = sink(*slots).map_err(super::failed)?;
+        Ok((sink, (lane, u16::from_le_bytes(shard), ring)))
+    }
+
+    /// Draws the watcher again, because a lane has come or gone.
+    fn draw_watcher(&self, socket: &mut Socket) -> io::Result<()> {
+        let drawn = socket.readers.iter().max_by_key(|(lane, _)| mix(self.lot ^ **lane));
+        if let Some((&lane, reader)) = drawn.filter(|_| !socket.has_ended)
+            && let Some(poller) = reader.poller.get()
+            && (self.watcher.swap(lane, Relaxed) != lane || !socket.connection.is_watched())
+        {
+            let watched = socket.connection.watch(poller);
+            reader.signal();
+            return watched.inspect_err(|error| socket.end(&super::failed(error)));
+        }
+        Ok(())
     }
 }
 
 struct FromSocket {
-    lane: Watched<IncomingLane>,
-    is_left: bool,
+    shared: Arc<Shared>,
+    lane: u64,
+    reader: Arc<Reader>,
+    /// Whether credit waits, because another thread had the socket.
+    has_credit: bool,
 }
 
 impl FromSocket {
-    /// Sends the credit; with `is_ready`, reads the socket first.
-    fn exchange(&mut self, is_ready: bool) -> Result<(), LaneEnd> {
-        if is_ready {
-            self.lane.receive()?;
-        }
-        self.lane.answer()?;
-        let is_blocked = self.lane.is_blocked();
-        self.lane.want_room(is_blocked).map_err(|error| LaneEnd::Failed(error.to_string()))
+    fn receiver(shared: Arc<Shared>, lane: u64, ring: Ring) -> LaneReceiver<Shm> {
+        let Ring { receiver, reader } = ring;
+        LaneReceiver::new(receiver, Self { shared, lane, reader, has_credit: false })
     }
 
-    fn run(&mut self, is_ready: bool) {
-        if !self.is_left
-            && let Err(end) = self.exchange(is_ready)
-        {
-            self.lane.close(&end);
-            self.lane.unwatch();
-            self.is_left = true;
+    fn is_watcher(&self) -> bool {
+        self.shared.watcher.load(Relaxed) == self.lane
+    }
+
+    /// Sends the credit that waits; with `may_read`, reads the socket first if it is ready.
+    fn exchange(&mut self, may_read: bool) {
+        let Self { shared, has_credit, .. } = self;
+        let mut socket = match shared.socket.try_lock() {
+            Ok(socket) => socket,
+            Err(TryLockError::Poisoned(poisoned)) => poisoned.into_inner(),
+            Err(TryLockError::WouldBlock) => return,
+        };
+        let (had_credit, mut joined) = (core::mem::take(has_credit), Vec::new());
+        let join = |lane, open: &[u8]| {
+            let (sink, lane) = shared.join(lane, open)?;
+            joined.push(lane);
+            Ok(sink)
+        };
+        if may_read && socket.connection.take_ready() {
+            socket.run(|connection| connection.receive(join));
+        } else if had_credit {
+            socket.run(|_| Ok(()));
+        }
+        // A lane needs the socket when it is watched or dropped.
+        drop(socket);
+        if let Some((take, _)) = &shared.further {
+            for (lane, shard, ring) in joined {
+                take(shard, Self::receiver(Arc::clone(shared), lane, ring));
+            }
         }
     }
 }
 
 impl Link for FromSocket {
     fn rest(&mut self, rouse: Waker) -> bool {
-        self.lane.rest(rouse)
+        let Ok(mut socket) = self.shared.socket.try_lock() else { return false };
+        !self.has_credit
+            && (!self.is_watcher() || socket.connection.rest(Arc::clone(&self.reader).into()))
+            && self.reader.rest(rouse)
     }
 
     fn published(&mut self, _: bool) {
-        self.run(false);
+        self.has_credit = true;
+        self.exchange(false);
     }
 
     fn receive(&mut self) {
-        if self.lane.take_ready() {
-            self.run(true);
+        let is_watcher = self.is_watcher();
+        if is_watcher || self.has_credit {
+            self.exchange(is_watcher);
         }
     }
 
+    fn needs_polling(&self, by_mailbox: bool) -> bool {
+        by_mailbox || self.has_credit
+    }
+
     fn is_left(&self) -> bool {
-        self.is_left
+        self.reader.is_left()
     }
 
     fn watch(&mut self, poller: &Arc<Poller>) -> io::Result<()> {
-        self.lane.watch(poller)
+        self.reader.poller.get_or_init(|| Arc::clone(poller));
+        let mut socket = self.shared.socket.locked();
+        socket.readers.insert(self.lane, Arc::clone(&self.reader));
+        self.shared.draw_watcher(&mut socket)
     }
 }
 
-/// Wakes the thread that reads a ring, the last time when the lane ends.
-struct ToThread {
-    poller: Arc<Poller>,
-    is_left: Arc<AtomicBool>,
-}
-
-impl Link for ToThread {
-    fn published(&mut self, is_asleep: bool) {
-        if is_asleep {
-            self.poller.wake();
-        }
-    }
-}
-
-impl Drop for ToThread {
+impl Drop for FromSocket {
     fn drop(&mut self) {
-        self.is_left.store(true, Ordering::Release);
-        self.poller.wake();
-    }
-}
-
-/// Wakes the task that returns the credit of a ring.
-struct ToTask {
-    credit: Arc<Notify>,
-    is_left: Arc<AtomicBool>,
-}
-
-impl Link for ToTask {
-    fn published(&mut self, _: bool) {
-        self.credit.notify_one();
-    }
-
-    fn is_left(&self) -> bool {
-        self.is_left.load(Ordering::Acquire)
-    }
-}
-
-struct RingSink(LaneSender<Shm>);
-
-impl LaneSink for RingSink {
-    fn capacity(&self) -> u64 {
-        self.0.capacity()
-    }
-
-    fn push(&mut self, slots: &[u8]) -> Result<usize, LaneFailure> {
-        let slots = slots.as_chunks::<8>().0.as_chunks::<8>().0.iter();
-        let lines = slots.map(|words| -> Line { words.map(u64::from_le_bytes) });
-        let taken = lines.take_while(|line| self.0.push(line).is_ok()).count();
-        self.0.publish();
-        Ok(taken)
-    }
-
-    /// Reports only with a settled slot or a refusal: the peer waits for nothing else.
-    fn poll_credit(
-        &mut self,
-        refusals: &mut Vec<RefusedRange>,
-    ) -> Result<Option<(u64, u64)>, LaneFailure> {
-        let failure = |error: LaneError| LaneFailure(error.to_string());
-        let cursors = self.0.poll().map_err(failure)?;
-        while let Some(range) = self.0.next_refusal().map_err(failure)? {
-            refusals.push(range);
+        if Arc::strong_count(&self.shared) == 1 {
+            // The connection closes. If the lane was never read, the peer learns of no open one.
+            return;
         }
-        let is_new = cursors.settled != self.0.released() || !refusals.is_empty();
-        self.0.release(cursors.settled);
-        self.0.wake();
-        Ok(is_new.then_some((cursors.consumed, cursors.settled)))
-    }
-
-    fn synced(&self) -> u64 {
-        self.0.synced()
-    }
-
-    fn closed(&mut self, end: &LaneEnd) {
-        tracing::debug!(%end, "a lane over TCP ended");
+        let mut socket = self.shared.socket.locked();
+        socket.readers.remove(&self.lane);
+        if socket.readers.is_empty() {
+            socket.connection.unwatch();
+        }
+        socket.run(|connection| connection.answer().map(|()| connection.leave(self.lane)));
+        if let Err(error) = self.shared.draw_watcher(&mut socket) {
+            tracing::error!(%error, "cannot watch the socket of some lanes; they are closed");
+        }
     }
 }

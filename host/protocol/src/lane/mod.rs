@@ -1,18 +1,20 @@
 //! Lanes between processes: how they are opened, and the two ends of a lane over TCP.
 //!
 //! Each of these ends is a ring in the memory of its process, whose link copies between the ring
-//! and the socket, on the thread that owns the lane. So a producer and a shard use the same
-//! mailbox, with the same rules, wherever its other end is.
+//! and the socket, on a thread that owns a lane. So a producer and a shard use the same mailbox,
+//! with the same rules, wherever its other end is. A producer's lanes to one node share a socket.
 
 mod from_socket;
 mod open;
+mod sink;
 mod subscriber;
 mod to_socket;
 pub mod ucx;
 mod watch;
 
-pub use from_socket::{accept_lane, accept_shared_lane};
+pub use from_socket::{TakeLane, accept_lane};
 pub use open::{open_lane, open_rpc_lane};
+pub use sink::accept_shared_lane;
 pub use subscriber::{
     accept_subscriber_lane, connect_to_subscriber, open_subscriber_lane, subscriber_nonce,
 };
@@ -20,12 +22,17 @@ pub use watch::watch_peer;
 
 use crate::real::random_128;
 use zepto_core::limits::RPC_LANE_SLOTS;
+use zepto_rpc::LaneEnd;
 use zepto_transport::{LaneError, LaneSpec, Receiver, Sender, Shm, SparseShm, mailbox};
 
 /// What opens a connection for direct queries. The client sends one
 /// [`QueryKind`](crate::message::QueryKind) at a time as a note. The answer is an optional
 /// [`PartialResult`](crate::message::PartialResult); without one, the client sends a request.
 pub const DIRECT_QUERIES: &[u8] = b"direct";
+
+fn failed(error: impl ToString) -> LaneEnd {
+    LaneEnd::Failed(error.to_string())
+}
 
 /// The ring at one end of a lane over TCP.
 fn ring(slots: u32) -> Result<(Sender<Shm>, Receiver<Shm>), LaneError> {

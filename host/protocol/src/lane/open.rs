@@ -1,14 +1,19 @@
 //! Opens lanes to shards of other nodes: over shared memory where both ends can have it, over RPC
 //! elsewhere.
 
+use super::to_socket::{self, Joinable};
 use crate::ask::{ask, unexpected};
 use crate::error::AskError;
 use crate::host;
-use crate::message::{self, LaneRequest, Request, Response};
+use crate::message::{self, LanePurpose, LaneRequest, Request, Response};
 use core::time::Duration;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
 use zepto_core::limits::{LANE_OPEN_TIMEOUT_MS, RPC_LANE_SLOTS};
+use zepto_core::lock::Lock;
 use zepto_core::version::Version;
 use zepto_core::view::Destination;
+use zepto_core::{Incarnation, NodeId};
 use zepto_rpc::Peers;
 use zepto_transport::mailbox::{LaneSender, LaneSpec, Opened};
 use zepto_transport::{Shm, Transport, connect_shm, connect_sparse};
@@ -27,19 +32,7 @@ pub async fn open_lane(
     address: &str,
     request: LaneRequest,
 ) -> Result<Opened<Shm>, AskError> {
-    let connection = peers.get(address, OPEN_WITHIN).await;
-    let connection = connection.map_err(|error| AskError::Unreachable(error.to_string()))?;
-    if host::is_same(host, &connection.peer().identity.host) {
-        match open_shared(peers, address, &request, connection.version()).await {
-            Err(AskError::Unknown(text)) => {
-                tracing::warn!(address, text, "cannot open a lane in shared memory; trying RPC");
-            }
-            Ok(None) => {}
-            Ok(Some(opened)) => return Ok(opened),
-            Err(error) => return Err(error),
-        }
-    }
-    open_rpc_lane(peers, address, request).await
+    Connections::default().open_lane((peers, host), address, request).await
 }
 
 /// Opens a lane to a shard of the node at an address, over RPC.
@@ -49,12 +42,80 @@ pub async fn open_lane(
 pub async fn open_rpc_lane(
     peers: &Peers,
     address: &str,
-    mut request: LaneRequest,
+    request: LaneRequest,
 ) -> Result<Opened<Shm>, AskError> {
-    request.slots = request.slots.min(RPC_LANE_SLOTS as u32);
-    let lane = peers.open_lane(address, &message::encode(&request), OPEN_WITHIN).await?;
-    let sender = super::to_socket::sender(lane);
-    Ok(opened(&request, sender.map_err(|error| AskError::Unknown(error.to_string()))?))
+    Ok(opened(&request, connect(peers, address, &request).await?.0))
+}
+
+async fn connect(
+    peers: &Peers,
+    address: &str,
+    request: &LaneRequest,
+) -> Result<(LaneSender<Shm>, Joinable), AskError> {
+    let slots = request.slots.min(RPC_LANE_SLOTS as u32);
+    let open = message::encode(&LaneRequest { slots, ..request.clone() });
+    to_socket::sender(peers.open_lane(address, &open, OPEN_WITHIN).await?).map_err(unknown)
+}
+
+fn unknown(error: impl ToString) -> AskError {
+    AskError::Unknown(error.to_string())
+}
+
+/// The connection to a node. It is locked while it is made.
+type Connection = Arc<tokio::sync::Mutex<Joinable>>;
+
+/// The connections of one thread for its lanes over TCP: one to each node, if it is a producer.
+#[derive(Default)]
+pub(super) struct Connections(Mutex<BTreeMap<NodeId, (Incarnation, Connection)>>);
+
+impl Connections {
+    /// As [`open_lane`]. The requests of a producer differ only in their destinations.
+    pub async fn open_lane(
+        &self,
+        (peers, host): (&Peers, &[u8]),
+        address: &str,
+        request: LaneRequest,
+    ) -> Result<Opened<Shm>, AskError> {
+        let connection = peers.get(address, OPEN_WITHIN).await;
+        let connection = connection.map_err(|error| AskError::Unreachable(error.to_string()))?;
+        if host::is_same(host, &connection.peer().identity.host) {
+            match open_shared(peers, address, &request, connection.version()).await {
+                Err(AskError::Unknown(text)) => {
+                    tracing::warn!(
+                        address,
+                        text,
+                        "cannot open a lane in shared memory; trying RPC"
+                    );
+                }
+                Ok(None) => {}
+                Ok(Some(opened)) => return Ok(opened),
+                Err(error) => return Err(error),
+            }
+        }
+        if matches!(request.purpose, LanePurpose::Replica { .. })
+            || !connection.version().lets_lanes_join()
+        {
+            return open_rpc_lane(peers, address, request).await;
+        }
+        let mut joinable = self.to(request.node, request.incarnation).lock_owned().await;
+        if let Some(sender) = joinable.join(request.shard).map_err(unknown)? {
+            return Ok(opened(&request, sender));
+        }
+        let (sender, new) = connect(peers, address, &request).await?;
+        if !joinable.is_open() {
+            *joinable = new;
+        }
+        Ok(opened(&request, sender))
+    }
+
+    fn to(&self, node: NodeId, incarnation: Incarnation) -> Connection {
+        let mut all = self.0.locked();
+        let (known, connection) = all.entry(node).or_insert((incarnation, Arc::default()));
+        if core::mem::replace(known, incarnation) != incarnation {
+            *connection = Arc::default();
+        }
+        Arc::clone(connection)
+    }
 }
 
 pub(super) fn opened<T: Transport>(request: &LaneRequest, sender: LaneSender<T>) -> Opened<T> {
@@ -82,7 +143,6 @@ async fn open_shared(
         let connect = if program.has_lean_lanes() { connect_sparse } else { connect_shm };
         connect(&socket, spec, &[], OPEN_WITHIN)
     });
-    let connected = connected.await.map_err(|error| AskError::Unknown(error.to_string()))?;
-    let connected = connected.map_err(|error| AskError::Unknown(error.to_string()))?;
+    let connected = connected.await.map_err(unknown)?.map_err(unknown)?;
     Ok(Some(opened(request, connected.into())))
 }

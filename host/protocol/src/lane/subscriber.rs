@@ -52,9 +52,9 @@ pub async fn open_subscriber_lane(
         None => {
             let (open, slots) = ([MARK, &request.nonce.to_le_bytes()].concat(), request.slots);
             announce(peers, address, SubscribeRequest { is_shared: false, ..request }).await?;
-            let (sink, ring) = super::from_socket::sink(slots).map_err(failed)?;
+            let (sink, ring) = super::sink::sink(slots).map_err(failed)?;
             let lane = peers.open_return_lane(address, &open, sink, OPEN_WITHIN).await?;
-            super::from_socket::receiver(lane, ring)
+            super::from_socket::receiver(lane, ring, None)
         }
     };
     lane.link().watch(poller).map_err(failed)?;
@@ -117,7 +117,7 @@ pub fn subscriber_nonce(offered: &OfferedLane) -> Option<u128> {
 /// The node's end of a lane to a subscriber that has connected. `None` if it had to be refused.
 pub fn accept_subscriber_lane(offered: OfferedLane, slots: u32) -> Option<LaneSender<Shm>> {
     match super::ring(slots) {
-        Ok(ring) => Some(super::to_socket::join(offered.turn(slots.into())?, ring)),
+        Ok(ring) => Some(super::to_socket::with_ring(offered.turn(slots.into())?, ring).0),
         Err(error) => {
             offered.refuse(Refusal::LimitReached, &error.to_string());
             None

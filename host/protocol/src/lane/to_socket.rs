@@ -1,58 +1,118 @@
-//! The sender's end of a lane over TCP: a ring that is emptied into the socket.
+//! The senders' ends of the lanes of a connection: rings that are emptied into its socket.
+//!
+//! One thread owns all these lanes. The first one that it polls reads the socket for all.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::sync::Arc;
-use zepto_rpc::lane::{FRAME_SLOTS, Sending};
-use zepto_rpc::{LaneEnd, OutgoingLane};
+use std::sync::{Arc, Mutex, Weak};
+use zepto_core::lock::Lock;
+use zepto_rpc::lane::{FIRST_LANE, FRAME_SLOTS, Sending};
+use zepto_rpc::{LaneEnd, SendingConnection};
 use zepto_transport::mailbox::{LaneSender, Link};
 use zepto_transport::waiting::{Carries, Poller, Watched};
 use zepto_transport::{LaneError, Receiver, Sender, Shm};
 
-/// The sending end of an open lane.
-pub(super) fn sender(mut lane: OutgoingLane) -> Result<LaneSender<Shm>, LaneError> {
-    let ring = super::ring(u32::try_from(lane.sending().window()).unwrap_or(0))?;
-    Ok(join(lane, ring))
+type Ends = (Sender<Shm>, Receiver<Shm>);
+
+/// The sending end of the first lane of a connection, and the way to add others.
+pub(super) fn sender(
+    connection: SendingConnection,
+) -> Result<(LaneSender<Shm>, Joinable), LaneError> {
+    let ring = super::ring(u32::try_from(connection.window()).unwrap_or(0))?;
+    Ok(with_ring(connection, ring))
 }
 
 /// The same with a ring of the size of its window.
-pub(super) fn join(lane: OutgoingLane, ring: (Sender<Shm>, Receiver<Shm>)) -> LaneSender<Shm> {
-    let lane = Watched::new(lane, Carries::Data);
-    LaneSender::new(ring.0, ToSocket { lane, ring: ring.1, is_left: false })
+pub(super) fn with_ring(connection: SendingConnection, ring: Ends) -> (LaneSender<Shm>, Joinable) {
+    let slots = connection.window() as u32;
+    let socket = Arc::new(Mutex::new(Socket {
+        connection: Watched::new(connection, Carries::Data),
+        rings: [(FIRST_LANE, ring.1)].into(),
+        refusing: BTreeSet::new(),
+        has_ended: false,
+    }));
+    let joinable = Joinable { socket: Arc::downgrade(&socket), slots };
+    let link = ToSocket { socket, lane: FIRST_LANE, joined_for: None, is_left: false };
+    (LaneSender::new(ring.0, link), joinable)
 }
 
-struct ToSocket {
-    lane: Watched<OutgoingLane>,
-    ring: Receiver<Shm>,
-    is_left: bool,
+/// A connection to a node, for as long as it has lanes.
+#[derive(Default)]
+pub(super) struct Joinable {
+    socket: Weak<Mutex<Socket>>,
+    slots: u32,
 }
 
-impl ToSocket {
-    /// Sends what the ring has; with `is_ready`, reads the socket first.
-    fn exchange(&mut self, is_ready: bool) -> Result<(), LaneEnd> {
-        let Self { lane, ring, .. } = self;
-        let received = if is_ready { lane.receive() } else { Ok(()) };
-        ring.load().map_err(|error| LaneEnd::Failed(error.to_string()))?;
-        forward(lane.sending(), ring);
+impl Joinable {
+    /// Whether the connection still works.
+    pub fn is_open(&self) -> bool {
+        self.socket.upgrade().is_some_and(|socket| !socket.locked().has_ended)
+    }
+
+    /// A lane to another shard. `None` if the connection has ended, or if that shard has closed its
+    /// last lane: only the answer to a new connection tells whether it takes any.
+    pub fn join(&self, shard: u16) -> Result<Option<LaneSender<Shm>>, LaneError> {
+        let Some(shared) = self.socket.upgrade() else { return Ok(None) };
+        let (sender, ring) = super::ring(self.slots)?;
+        let mut socket = shared.locked();
+        if socket.has_ended || socket.refusing.contains(&shard) {
+            return Ok(None);
+        }
+        let lane = socket.connection.join(&shard.to_le_bytes());
+        socket.rings.insert(lane, ring);
+        socket.run(|socket| socket.connection.flush().map(drop));
+        drop(socket);
+        let link = ToSocket { socket: shared, lane, joined_for: Some(shard), is_left: false };
+        Ok(Some(LaneSender::new(sender, link)))
+    }
+}
+
+struct Socket {
+    connection: Watched<SendingConnection>,
+    /// By lane.
+    rings: BTreeMap<u64, Receiver<Shm>>,
+    /// The shards that have closed a lane that had joined.
+    refusing: BTreeSet<u16>,
+    has_ended: bool,
+}
+
+impl Socket {
+    /// Sends what the ring of a lane has. Without a lane, reads the socket, and does that for all.
+    fn exchange(&mut self, lane: Option<u64>) -> Result<(), LaneEnd> {
+        let Self { connection, rings, .. } = self;
+        let received = if lane.is_none() { connection.receive() } else { Ok(()) };
+        let lanes = lane.map_or(0..=u64::MAX, |lane| lane..=lane);
+        for (&lane, ring) in rings.range_mut(lanes.clone()) {
+            ring.load().map_err(super::failed)?;
+            connection.sending(lane).into_iter().for_each(|sending| forward(sending, ring));
+        }
         received?;
-        if is_ready || !lane.is_blocked() {
-            lane.send(ring.tail(), |index| {
+        if lane.is_some() && connection.is_blocked() {
+            return Ok(());
+        }
+        rings.range(lanes).try_for_each(|(&lane, ring)| {
+            connection.send(lane, ring.tail(), |index| {
                 let mut bytes = [0; 64];
                 bytes.copy_from_slice(ring.slot(index).map(u64::to_le_bytes).as_flattened());
                 bytes
-            })?;
-        }
-        let is_blocked = lane.is_blocked();
-        lane.want_room(is_blocked).map_err(|error| LaneEnd::Failed(error.to_string()))
+            })
+        })
     }
 
-    fn run(&mut self, is_ready: bool) {
-        if !self.is_left
-            && let Err(end) = self.exchange(is_ready)
-        {
-            tracing::debug!(%end, "a lane over TCP ended");
-            self.lane.close(&end);
-            self.lane.unwatch();
-            self.is_left = true;
+    /// Does something with the connection, unless that has ended.
+    fn run(&mut self, work: impl FnOnce(&mut Self) -> Result<(), LaneEnd>) {
+        if self.has_ended {
+            return;
+        }
+        let done = work(self).and_then(|()| {
+            let is_blocked = self.connection.is_blocked();
+            self.connection.want_room(is_blocked).map_err(super::failed)
+        });
+        if let Err(end) = done {
+            tracing::debug!(%end, "a connection for lanes ended");
+            self.connection.close(&end);
+            self.connection.unwatch();
+            self.has_ended = true;
         }
     }
 }
@@ -69,33 +129,73 @@ fn forward(sending: &mut Sending, ring: &mut Receiver<Shm>) {
     ring.publish_synced(sending.synced());
 }
 
+struct ToSocket {
+    socket: Arc<Mutex<Socket>>,
+    lane: u64,
+    /// Its shard, unless it is the first lane.
+    joined_for: Option<u16>,
+    is_left: bool,
+}
+
+impl ToSocket {
+    fn run(&mut self, work: impl FnOnce(&mut Socket) -> Result<(), LaneEnd>) {
+        let mut socket = self.socket.locked();
+        socket.run(work);
+        self.is_left = socket.has_ended || !socket.connection.is_open(self.lane);
+    }
+}
+
 impl Link for ToSocket {
     fn published(&mut self, _: bool) {
-        self.run(false);
+        let lane = self.lane;
+        self.run(|socket| socket.exchange(Some(lane)));
     }
 
     /// A system call for every part would take most of the time of a busy thread.
     fn published_part(&mut self, _: bool) {
-        let sending = self.lane.sending();
-        let is_idle = sending.sent() == sending.settled();
-        if self.ring.load().is_err() || is_idle || self.ring.tail() - sending.sent() >= FRAME_SLOTS
-        {
-            self.run(false);
-        }
+        let lane = self.lane;
+        self.run(|socket| {
+            let both = socket.connection.sending(lane).zip(socket.rings.get_mut(&lane));
+            let is_due = both.is_some_and(|(sending, ring)| {
+                let is_idle = sending.sent() == sending.settled();
+                ring.load().is_err() || is_idle || ring.tail() - sending.sent() >= FRAME_SLOTS
+            });
+            if is_due { socket.exchange(Some(lane)) } else { Ok(()) }
+        });
     }
 
     fn receive(&mut self) {
-        if self.lane.take_ready() {
-            self.run(true);
-        }
+        self.run(|socket| match socket.connection.take_ready() {
+            true => socket.exchange(None),
+            false => Ok(()),
+        });
     }
 
     fn is_left(&self) -> bool {
         self.is_left
     }
 
+    /// All lanes have the same poller.
     fn watch(&mut self, poller: &Arc<Poller>) -> io::Result<()> {
-        self.lane.watch(poller)
+        let mut socket = self.socket.locked();
+        let is_due = !socket.has_ended && !socket.connection.is_watched();
+        if is_due { socket.connection.watch(poller) } else { Ok(()) }
+    }
+}
+
+impl Drop for ToSocket {
+    fn drop(&mut self) {
+        let mut socket = self.socket.locked();
+        socket.rings.remove(&self.lane);
+        if !socket.connection.is_open(self.lane) {
+            socket.refusing.extend(self.joined_for);
+        }
+        // The last lane closes the connection instead.
+        socket.has_ended |= socket.rings.is_empty();
+        socket.run(|socket| {
+            socket.connection.leave(self.lane);
+            socket.connection.flush().map(drop)
+        });
     }
 }
 

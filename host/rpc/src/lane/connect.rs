@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
 use super::socket::LaneSocket;
-use super::{LaneEnd, ONLY_LANE, OWN_CONNECTION};
+use super::{FIRST_LANE, LaneEnd, OWN_CONNECTION};
 use crate::call::{CallError, NotSent, Unknown};
 use crate::client::greet;
 use crate::config::Config;
@@ -36,7 +36,7 @@ pub(super) async fn connect(
     let mut greeted = greet(address, &hello, config, until).await?;
     let deadline_ms = u32::try_from(deadline.as_millis() + 1).unwrap_or(u32::MAX);
     let asked = timeout_at(until, async {
-        let request = encode_frame(Kind::LaneOpen, ONLY_LANE, deadline_ms, open);
+        let request = encode_frame(Kind::LaneOpen, FIRST_LANE, deadline_ms, open);
         greeted.wire.write_all(&request).await?;
         greeted.wire.read_frame(&mut greeted.reader).await
     });

@@ -1,17 +1,19 @@
-//! The receiver's end of a lane that has a connection of its own.
+//! The receiver's end of a connection for lanes.
 
-use super::notes::Notes;
+use std::collections::BTreeMap;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::timeout;
 use zepto_abi::Refusal;
+use zepto_core::limits::SHARDS_MAX;
 
 use super::connect::{connect, failed};
+use super::notes::Notes;
 use super::receiving::{Receiving, encode_credit};
 use super::socket::LaneSocket;
-use super::{LaneEnd, LaneSink, OutgoingLane, Sending, SideChannel};
+use super::{FIRST_LANE, LaneEnd, LaneSink, Sending, SendingConnection, SideChannel};
 use crate::call::CallError;
 use crate::config::Config;
 use crate::counters::Traffic;
@@ -19,6 +21,9 @@ use crate::frame::{Body, FrameReader, Kind, encode_reason};
 use crate::handshake::HandshakeError;
 use crate::hello::Hello;
 use crate::wire::Wire;
+
+/// Lanes of a connection, with those that have ended since the peer last had room for an answer.
+const LANES_MAX: usize = 4 * SHARDS_MAX as usize;
 
 /// A peer's request for a lane, with its connection. No method waits. Dropping it closes the
 /// connection without an answer.
@@ -56,12 +61,12 @@ impl OfferedLane {
 
     /// Accepts the lane as a return lane, whose client takes this many slots. `None` if that is no
     /// valid window, or if the connection has failed.
-    pub fn turn(mut self, window: u64) -> Option<OutgoingLane> {
+    pub fn turn(mut self, window: u64) -> Option<SendingConnection> {
         let opened = window.to_le_bytes();
         let sending = Sending::new(&opened).ok()?;
-        self.socket.queue(Kind::LaneOpened, |payload| payload.extend(opened));
+        self.socket.queue(Kind::LaneOpened, FIRST_LANE, |payload| payload.extend(opened));
         // At once: the client reads a record with this frame alone.
-        (self.socket.flush() == Ok(true)).then(|| OutgoingLane::new(self.socket, sending))
+        (self.socket.flush() == Ok(true)).then(|| SendingConnection::new(self.socket, sending))
     }
 
     /// Accepts a lane whose slots go another way. Needs a runtime.
@@ -81,13 +86,14 @@ impl OfferedLane {
         notes.send_frame(Kind::LaneOpened, &[0; 8]).map(|()| notes)
     }
 
-    /// Accepts the lane. The peer learns of it with the first [`IncomingLane::answer`]. `None` if
+    /// Accepts the lane. The peer learns of it with the first [`ReceivingConnection::answer`]. `None` if
     /// the capacity of the sink is no valid window; then the lane is refused.
-    pub fn accept(mut self, sink: Box<dyn LaneSink>) -> Option<IncomingLane> {
+    pub fn accept(mut self, sink: Box<dyn LaneSink>) -> Option<ReceivingConnection> {
         match Receiving::new(sink) {
             Ok(receiving) => {
-                self.socket.queue(Kind::LaneOpened, |payload| payload.extend(receiving.opened()));
-                Some(IncomingLane { socket: self.socket, receiving })
+                let opened = receiving.opened();
+                self.socket.queue(Kind::LaneOpened, FIRST_LANE, |payload| payload.extend(opened));
+                Some(ReceivingConnection::new(self.socket, receiving))
             }
             Err(text) => {
                 self.refuse(Refusal::LimitReached, &text);
@@ -97,13 +103,17 @@ impl OfferedLane {
     }
 }
 
-/// An open lane from a peer. No method waits. Dropping it ends the lane.
-pub struct IncomingLane {
+/// Open lanes from a peer. No method waits. Dropping it ends them.
+pub struct ReceivingConnection {
     socket: LaneSocket,
-    receiving: Receiving,
+    lanes: BTreeMap<u64, Receiving>,
+    /// The id of the lane that has joined last.
+    newest: u64,
+    /// The lanes that have ended since the last answer.
+    ended: usize,
 }
 
-impl IncomingLane {
+impl ReceivingConnection {
     /// Connects, and asks the server to open the return lane that `open` describes.
     pub(crate) async fn open(
         address: &str,
@@ -111,58 +121,93 @@ impl IncomingLane {
         (config, traffic): (&Config, Arc<Traffic>),
         (open, sink): (&[u8], Box<dyn LaneSink>),
         deadline: Duration,
-    ) -> Result<IncomingLane, CallError> {
+    ) -> Result<ReceivingConnection, CallError> {
         let receiving = Receiving::new(sink).map_err(failed)?;
         let (socket, opened) = connect(address, hello, (config, traffic), open, deadline).await?;
         if opened != receiving.opened() {
             return Err(failed("the server has opened the lane with another window".to_owned()));
         }
-        Ok(IncomingLane { socket, receiving })
+        Ok(Self::new(socket, receiving))
     }
 
-    /// Reads what the peer has sent, and passes its slots to the sink.
+    fn new(socket: LaneSocket, first: Receiving) -> Self {
+        Self { socket, lanes: [(FIRST_LANE, first)].into(), newest: FIRST_LANE, ended: 0 }
+    }
+
+    /// Reads what the peer has sent, and passes its slots to the sinks. `join` makes the sink of a
+    /// further lane from its id and its description. The sink of a lane that ends is dropped.
     ///
     /// # Errors
-    /// Why the lane ends. The sink has the slots that came before.
-    pub fn receive(&mut self) -> Result<(), LaneEnd> {
-        self.socket.read(|kind, payload| match kind {
-            Kind::LaneData => self.receiving.data(payload),
+    /// Why the connection ends. The sinks have the slots that came before.
+    pub fn receive(
+        &mut self,
+        mut join: impl FnMut(u64, &[u8]) -> Result<Box<dyn LaneSink>, LaneEnd>,
+    ) -> Result<(), LaneEnd> {
+        let Self { socket, lanes, newest, ended } = self;
+        let read = socket.read(|kind, id, payload| match kind {
+            Kind::LaneOpen if id == *newest + 1 && lanes.len() + *ended < LANES_MAX => {
+                *newest = id;
+                lanes.insert(id, Receiving::new(join(id, payload)?).map_err(LaneEnd::Failed)?);
+                Ok(())
+            }
+            // A lane may have left while frames for it were on their way.
+            Kind::LaneData if id <= *newest => {
+                lanes.get_mut(&id).map_or(Ok(()), |lane| lane.data(payload))
+            }
+            Kind::LaneClose => {
+                let end = LaneEnd::closed_by_peer(payload);
+                lanes.remove(&id).into_iter().for_each(|mut lane| lane.close(&end));
+                *ended += 1;
+                if lanes.is_empty() { Err(end) } else { Ok(()) }
+            }
             kind => Err(LaneEnd::unexpected(kind)),
-        })?;
-        Ok(())
+        });
+        read.map(drop)
     }
 
-    /// Sends the credit of the sink. While the socket has no room, the credit stays in the sink.
+    /// Sends the credit of the sinks. While the socket has no room, the credit stays in them.
     ///
     /// # Errors
-    /// Why the lane ends.
+    /// Why the connection ends.
     pub fn answer(&mut self) -> Result<(), LaneEnd> {
-        let IncomingLane { socket, receiving } = self;
+        let Self { socket, lanes, ended, .. } = self;
         if socket.flush()? {
-            receiving.credit(|indices, refusals| {
-                socket.queue(Kind::LaneCredit, |out| encode_credit(indices, refusals, out));
-            })?;
-            if let Some(synced) = receiving.synced() {
-                socket.queue(Kind::LaneCredit, |out| out.extend(synced));
+            *ended = 0;
+            for (&id, lane) in lanes {
+                lane.credit(|indices, refusals| {
+                    socket.queue(Kind::LaneCredit, id, |out| encode_credit(indices, refusals, out));
+                })?;
+                if let Some(synced) = lane.synced() {
+                    socket.queue(Kind::LaneCredit, id, |out| out.extend(synced));
+                }
             }
             socket.flush()?;
         }
         Ok(())
     }
 
-    /// Whether frames wait for room in the socket. [`IncomingLane::answer`] continues with them.
+    /// Ends a single lane. The next [`Self::answer`] tells the peer.
+    pub fn leave(&mut self, id: u64) {
+        if let Some(mut lane) = self.lanes.remove(&id) {
+            lane.close(&LaneEnd::Dropped);
+            self.socket.queue_leave(id);
+            self.ended += 1;
+        }
+    }
+
+    /// Whether frames wait for room in the socket. [`Self::answer`] continues with them.
     pub fn is_blocked(&self) -> bool {
         self.socket.is_blocked()
     }
 
-    /// Tells the sink and the peer why the lane ends.
+    /// Tells the sinks and the peer why the connection ends, and drops the sinks.
     pub fn close(&mut self, end: &LaneEnd) {
-        self.receiving.close(end);
+        std::mem::take(&mut self.lanes).values_mut().for_each(|lane| lane.close(end));
         self.socket.close(&end.encode());
     }
 }
 
-impl AsFd for IncomingLane {
+impl AsFd for ReceivingConnection {
     fn as_fd(&self) -> BorrowedFd<'_> {
         self.socket.as_fd()
     }

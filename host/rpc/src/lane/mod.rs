@@ -1,9 +1,13 @@
 //! Lanes over TCP: 64-byte slots in one direction, credit in the other.
 //!
-//! Each lane has a connection of its own. The runtime makes the handshake; after that, the thread
-//! that owns an end of the lane reads and writes its socket, and no task is in between. A server
+//! A connection for lanes begins with one. The runtime makes the handshake; after that, the threads
+//! that own the ends of its lanes read and write the socket, and no task is in between. A server
 //! also takes lanes on connections for requests, from earlier releases. The frames are the same, so
-//! their servers take the lanes of this one, too.
+//! their servers take a first lane of this one, too.
+//!
+//! Further lanes *join* the connection with a LaneOpen frame and the next id. They have the window
+//! of the first one, so their slots follow without an answer. Either side ends a single lane with
+//! LaneClose. The connection ends with its last lane, and with any violation of these rules.
 //!
 //! In a *return lane* the server sends the slots. It announces the window that the client has asked
 //! for.
@@ -17,8 +21,8 @@
 //! A credit frame of eight bytes says how far the slots are synced.
 //!
 //! ```text
-//!   OutgoingLane ==LaneData==> IncomingLane --push--> LaneSink
-//!                <=LaneCredit=              <-poll_credit-
+//!   SendingConnection ==LaneData==> ReceivingConnection --push--> LaneSink
+//!                     <=LaneCredit=                     <-poll_credit-
 //! ```
 
 use thiserror::Error;
@@ -36,18 +40,18 @@ mod sending;
 mod side;
 mod socket;
 
-pub use incoming::{IncomingLane, OfferedLane};
+pub use incoming::{OfferedLane, ReceivingConnection};
 pub use notes::Notes;
-pub use outgoing::{FRAME_SLOTS, OutgoingLane};
+pub use outgoing::{FRAME_SLOTS, SendingConnection};
 pub use receiving::Receiving;
 pub use sending::Sending;
 pub use side::SideChannel;
 pub use zepto_core::refusals::RefusedRange;
 
-/// The `extra` of a HELLO whose connection is for one lane. Earlier releases ignore it.
+/// The `extra` of a HELLO whose connection is for lanes. Earlier releases ignore it.
 pub(crate) const OWN_CONNECTION: &[u8] = b"lane";
-/// The id of that lane.
-const ONLY_LANE: u64 = 1;
+/// The id of the lane with which such a connection begins.
+pub const FIRST_LANE: u64 = 1;
 
 /// A sink failed. The lane ends, and both sides get the text.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]

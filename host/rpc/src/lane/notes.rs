@@ -1,8 +1,8 @@
 //! A connection for small notes that one thread reads and writes itself. Each note is a LaneData
 //! frame.
 
-use super::LaneEnd;
 use super::socket::LaneSocket;
+use super::{FIRST_LANE, LaneEnd};
 use crate::frame::Kind;
 use std::collections::VecDeque;
 use std::io;
@@ -29,7 +29,7 @@ impl Notes {
     }
 
     pub(super) fn send_frame(&mut self, kind: Kind, bytes: &[u8]) -> Result<(), LaneEnd> {
-        self.socket.queue(kind, |payload| payload.extend_from_slice(bytes));
+        self.socket.queue(kind, FIRST_LANE, |payload| payload.extend_from_slice(bytes));
         self.socket
             .flush()?
             .then_some(())
@@ -41,12 +41,13 @@ impl Notes {
     /// # Errors
     /// Why the connection has ended.
     pub fn read(&mut self) -> Result<usize, LaneEnd> {
-        self.socket.read(|kind, payload| {
-            if kind != Kind::LaneData {
-                return Err(LaneEnd::unexpected(kind));
+        self.socket.read(|kind, _, payload| match kind {
+            Kind::LaneData => {
+                self.unread.push_back(payload.to_vec());
+                Ok(())
             }
-            self.unread.push_back(payload.to_vec());
-            Ok(())
+            Kind::LaneClose => Err(LaneEnd::closed_by_peer(payload)),
+            kind => Err(LaneEnd::unexpected(kind)),
         })
     }
 

@@ -1,18 +1,19 @@
-//! The sender's end of a lane: sends slots within the window, over a connection of its own.
+//! The sender's end of a connection for lanes: sends the slots of each within its window.
 //!
 //! A slot is copied into its frame only when the socket has taken the earlier frames. So nothing
 //! queues here, and slots that are published meanwhile are sent in larger frames.
 
+use std::collections::BTreeMap;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::sync::Arc;
 use std::time::Duration;
 
 use zepto_core::limits::LANE_FRAME_SLOTS_MAX;
 
-use super::LaneEnd;
 use super::connect::{connect, failed};
 use super::sending::Sending;
 use super::socket::LaneSocket;
+use super::{FIRST_LANE, LaneEnd};
 use crate::call::CallError;
 use crate::config::Config;
 use crate::counters::Traffic;
@@ -21,22 +22,34 @@ use crate::hello::Hello;
 
 /// Slots of a full frame. It fits into one encrypted record.
 pub const FRAME_SLOTS: u64 = LANE_FRAME_SLOTS_MAX as u64 - 1;
-/// Frames in one round trip above which the kernel collects them. A thread that sends every slot
+/// Frames of a lane in one round trip above which the kernel collects them. A thread that sends every slot
 /// alone would otherwise spend all its time on packets.
-const FRAMES_PER_TRIP_MAX: u32 = 8;
+const FRAMES_PER_TRIP_MAX: usize = 8;
 
-/// An open lane to a peer. No method waits. Dropping it ends the lane.
-pub struct OutgoingLane {
+/// Open lanes to a peer. No method waits. Dropping it ends them.
+pub struct SendingConnection {
     socket: LaneSocket,
-    sending: Sending,
+    lanes: BTreeMap<u64, Lane>,
+    /// The id of the lane that has joined last.
+    newest: u64,
+    /// The rules of a lane that has sent nothing.
+    unused: Sending,
+    /// The slots of all lanes so far.
+    sent: u64,
     /// The server is stopping: sent slots are settled, and no others are sent.
     is_going_away: bool,
-    /// The round trip that is under way ends when this is settled; and the frames sent in it.
-    trip: (u64, u32),
+    /// The round trip that is under way ends when so many are settled; and the frames sent in it.
+    trip: (u64, usize),
     is_collecting: bool,
 }
 
-impl OutgoingLane {
+struct Lane {
+    sending: Sending,
+    /// Whether the peer has not ended it.
+    is_open: bool,
+}
+
+impl SendingConnection {
     /// Connects, and asks the server to open the lane that `open` describes.
     pub(crate) async fn open(
         address: &str,
@@ -44,40 +57,71 @@ impl OutgoingLane {
         (config, traffic): (&Config, Arc<Traffic>),
         open: &[u8],
         deadline: Duration,
-    ) -> Result<OutgoingLane, CallError> {
+    ) -> Result<SendingConnection, CallError> {
         let (socket, opened) = connect(address, hello, (config, traffic), open, deadline).await?;
         let sending = Sending::new(&opened).map_err(|end| failed(end.to_string()))?;
-        Ok(OutgoingLane::new(socket, sending))
+        Ok(SendingConnection::new(socket, sending))
     }
 
-    pub(super) fn new(socket: LaneSocket, sending: Sending) -> OutgoingLane {
-        OutgoingLane { socket, sending, is_going_away: false, trip: (0, 0), is_collecting: false }
+    pub(super) fn new(socket: LaneSocket, unused: Sending) -> SendingConnection {
+        let lanes = [(FIRST_LANE, Lane { sending: unused.clone(), is_open: true })].into();
+        let (sent, is_going_away, trip, is_collecting) = Default::default();
+        Self { socket, lanes, newest: FIRST_LANE, unused, sent, is_going_away, trip, is_collecting }
     }
 
-    /// What was sent, and what the server has answered.
-    pub fn sending(&mut self) -> &mut Sending {
-        &mut self.sending
+    /// The window of each lane.
+    pub fn window(&self) -> u64 {
+        self.unused.window()
     }
 
-    /// Sends the slots below `published`, as far as the window and the socket have room.
+    /// Opens a further lane, which `open` describes, and returns its id. Its first slots take the
+    /// request along. A server of an earlier release does not know this.
+    pub fn join(&mut self, open: &[u8]) -> u64 {
+        self.newest += 1;
+        self.lanes.insert(self.newest, Lane { sending: self.unused.clone(), is_open: true });
+        self.socket.queue(Kind::LaneOpen, self.newest, |payload| payload.extend(open));
+        self.newest
+    }
+
+    /// Forgets a lane. The next [`Self::flush`] tells the peer.
+    pub fn leave(&mut self, lane: u64) {
+        if self.lanes.remove(&lane).is_some_and(|lane| lane.is_open) {
+            self.socket.queue_leave(lane);
+        }
+    }
+
+    /// What a lane has sent, and what the server has answered.
+    pub fn sending(&mut self, lane: u64) -> Option<&mut Sending> {
+        Some(&mut self.lanes.get_mut(&lane)?.sending)
+    }
+
+    /// Whether neither side has ended a lane.
+    pub fn is_open(&self, lane: u64) -> bool {
+        self.lanes.get(&lane).is_some_and(|lane| lane.is_open)
+    }
+
+    /// Sends the slots of a lane below `published`, as far as the window and the socket have room.
     ///
     /// # Errors
-    /// Why the lane ends.
+    /// Why the connection ends.
     pub fn send(
         &mut self,
+        id: u64,
         published: u64,
         mut slot: impl FnMut(u64) -> [u8; SLOT_BYTES],
     ) -> Result<(), LaneEnd> {
-        while self.socket.flush()? && !self.is_going_away {
-            let slots = self.sending.take(published, FRAME_SLOTS);
+        while self.flush()? && !self.is_going_away {
+            let lane = self.lanes.get_mut(&id).filter(|lane| lane.is_open);
+            let slots = lane.map_or(0..0, |lane| lane.sending.take(published, FRAME_SLOTS));
             if slots.is_empty() {
                 break;
             }
+            self.sent += slots.end - slots.start;
             self.trip.1 += 1;
-            if self.trip.1 > FRAMES_PER_TRIP_MAX {
+            if self.are_many(self.trip.1) {
                 self.set_collecting(true)?;
             }
-            self.socket.queue(Kind::LaneData, |payload| {
+            self.socket.queue(Kind::LaneData, id, |payload| {
                 payload.extend_from_slice(&slots.start.to_le_bytes());
                 slots.for_each(|index| payload.extend_from_slice(&slot(index)));
             });
@@ -85,33 +129,53 @@ impl OutgoingLane {
         Ok(())
     }
 
-    /// Reads what the server has sent. [`OutgoingLane::send`] should follow.
+    /// Writes the frames that wait; returns whether the kernel has all of them.
     ///
     /// # Errors
-    /// Why the lane ends. The credit that came before counts.
+    /// Why the connection ends.
+    pub fn flush(&mut self) -> Result<bool, LaneEnd> {
+        self.socket.flush()
+    }
+
+    /// Reads what the server has sent. [`Self::send`] should follow for each lane.
+    ///
+    /// # Errors
+    /// Why the connection ends. The credit that came before counts.
     pub fn receive(&mut self) -> Result<(), LaneEnd> {
-        self.socket.read(|kind, payload| match kind {
-            Kind::LaneCredit => self.sending.credit(payload),
+        let Self { socket, lanes, is_going_away, .. } = self;
+        // A lane may have left while frames for it were on their way.
+        socket.read(|kind, id, payload| match kind {
+            Kind::LaneCredit => lanes.get_mut(&id).map_or(Ok(()), |it| it.sending.credit(payload)),
+            Kind::LaneClose => {
+                lanes.get_mut(&id).into_iter().for_each(|lane| lane.is_open = false);
+                let goes_on = lanes.values().any(|lane| lane.is_open);
+                if goes_on { Ok(()) } else { Err(LaneEnd::closed_by_peer(payload)) }
+            }
             Kind::GoAway => {
-                self.is_going_away = true;
+                *is_going_away = true;
                 Ok(())
             }
             kind => Err(LaneEnd::unexpected(kind)),
         })?;
-        let (sent, settled) = (self.sending.sent(), self.sending.settled());
-        if settled >= self.trip.0 {
-            let frames = std::mem::replace(&mut self.trip, (sent, 0)).1;
-            self.set_collecting(frames > FRAMES_PER_TRIP_MAX && settled < sent)?;
+        let open = self.lanes.values().filter(|lane| lane.is_open);
+        let unsettled: u64 = open.map(|lane| lane.sending.sent() - lane.sending.settled()).sum();
+        if self.sent - unsettled >= self.trip.0 {
+            let frames = std::mem::replace(&mut self.trip, (self.sent, 0)).1;
+            self.set_collecting(self.are_many(frames) && unsettled > 0)?;
         }
-        if self.is_going_away && settled == sent { Err(LaneEnd::GoAway) } else { Ok(()) }
+        if self.is_going_away && unsettled == 0 { Err(LaneEnd::GoAway) } else { Ok(()) }
     }
 
-    /// Whether frames wait for room in the socket. [`OutgoingLane::send`] continues with them.
+    fn are_many(&self, frames: usize) -> bool {
+        frames > FRAMES_PER_TRIP_MAX * self.lanes.len()
+    }
+
+    /// Whether frames wait for room in the socket. [`Self::flush`] continues with them.
     pub fn is_blocked(&self) -> bool {
         self.socket.is_blocked()
     }
 
-    /// Tells the server why the lane ends.
+    /// Tells the server why the connection ends.
     pub fn close(&mut self, end: &LaneEnd) {
         self.socket.close(&end.encode());
     }
@@ -124,7 +188,7 @@ impl OutgoingLane {
     }
 }
 
-impl AsFd for OutgoingLane {
+impl AsFd for SendingConnection {
     fn as_fd(&self) -> BorrowedFd<'_> {
         self.socket.as_fd()
     }

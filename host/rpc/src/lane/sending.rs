@@ -11,7 +11,7 @@ use super::{LaneEnd, RefusedRange};
 use crate::frame::REFUSED_RANGE_BYTES;
 
 /// What a sender has sent, and what its receiver has answered.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Sending {
     window: u64,
     sent: u64,

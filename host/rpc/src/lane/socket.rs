@@ -1,7 +1,7 @@
-//! The connection of one lane after its handshake. The thread that owns the lane reads and writes
+//! A connection for lanes after its handshake. The threads that own the lanes read and write
 //! it; nothing here waits, and nothing is allocated once the buffers have grown.
 //!
-//! That thread may be away for a long time, so it sends no pings: the kernel notices a peer that
+//! They may be away for a long time, so it sends no pings: the kernel notices a peer that
 //! is gone. It answers the pings of a server of an earlier release.
 
 use std::io::{self, ErrorKind, Read as _};
@@ -13,7 +13,7 @@ use rustix::io::Errno;
 use rustix::net::SendFlags;
 use socket2::{SockRef, TcpKeepalive};
 
-use super::{LaneEnd, ONLY_LANE};
+use super::{FIRST_LANE, LaneEnd};
 use crate::close::CloseReason;
 use crate::config::Config;
 use crate::counters::Traffic;
@@ -71,10 +71,11 @@ impl LaneSocket {
         })
     }
 
-    /// Reads once, and passes each complete frame but pings to `take`. Returns the bytes read.
+    /// Reads once, and passes each complete frame but pings to `take`, with its lane. Returns the
+    /// bytes read.
     pub fn read(
         &mut self,
-        mut take: impl FnMut(Kind, &[u8]) -> Result<(), LaneEnd>,
+        mut take: impl FnMut(Kind, u64, &[u8]) -> Result<(), LaneEnd>,
     ) -> Result<usize, LaneEnd> {
         let bytes = match std::mem::take(&mut self.unread) {
             0 => self.read_socket()?,
@@ -88,8 +89,7 @@ impl LaneSocket {
                 };
                 match frame.header.kind {
                     Kind::Ping => *pong_due = Some(frame.header.id),
-                    Kind::LaneClose => return Err(LaneEnd::closed_by_peer(&payload)),
-                    kind => take(kind, &payload)?,
+                    kind => take(kind, frame.header.id, &payload)?,
                 }
                 reader.reuse(payload);
             }
@@ -116,11 +116,7 @@ impl LaneSocket {
     }
 
     /// Queues a frame whose payload `fill` appends. Callers queue only a few between two flushes.
-    pub fn queue(&mut self, kind: Kind, fill: impl FnOnce(&mut Vec<u8>)) {
-        self.queue_with_id(kind, ONLY_LANE, fill);
-    }
-
-    fn queue_with_id(&mut self, kind: Kind, id: u64, fill: impl FnOnce(&mut Vec<u8>)) {
+    pub fn queue(&mut self, kind: Kind, id: u64, fill: impl FnOnce(&mut Vec<u8>)) {
         let start = self.frames.len();
         self.frames.extend_from_slice(&[0; HEADER_BYTES]);
         fill(&mut self.frames);
@@ -139,7 +135,7 @@ impl LaneSocket {
                 self.frames.clear();
                 self.written = 0;
                 let Some(id) = self.pong_due.take() else { return Ok(true) };
-                self.queue_with_id(Kind::Pong, id, |_| {});
+                self.queue(Kind::Pong, id, |_| {});
             }
             let mut bytes = &self.frames[self.written..];
             if let Some(records) = &mut self.records {
@@ -168,9 +164,14 @@ impl LaneSocket {
         self.stream.set_nodelay(!is_collecting).map_err(|error| broken(CloseReason::io(&error)))
     }
 
+    /// Queues the end of a single lane.
+    pub fn queue_leave(&mut self, lane: u64) {
+        self.queue(Kind::LaneClose, lane, |payload| payload.extend(LaneEnd::Dropped.encode()));
+    }
+
     /// Sends the payload of a LaneClose frame if there is room, and nothing after it.
     pub fn close(&mut self, reason: &[u8]) {
-        self.queue(Kind::LaneClose, |payload| payload.extend_from_slice(reason));
+        self.queue(Kind::LaneClose, FIRST_LANE, |payload| payload.extend_from_slice(reason));
         if !matches!(self.flush(), Ok(true)) || self.stream.shutdown(Shutdown::Write).is_err() {
             tracing::debug!("the peer of a lane is not told why it ends");
         }

@@ -9,9 +9,10 @@ use tokio::sync::Notify;
 use zepto_abi::Refusal;
 use zepto_core::hash::mix;
 use zepto_rpc::frame::{Kind, decode_reason, encode_reason};
+use zepto_rpc::lane::FIRST_LANE;
 use zepto_rpc::{
-    CallError, CloseReason, Config, IncomingLane, LaneEnd, LaneFailure, LaneSink, OfferedLane,
-    OutgoingLane, Peers, RefusedRange,
+    CallError, CloseReason, Config, LaneEnd, LaneFailure, LaneSink, OfferedLane, Peers,
+    ReceivingConnection, RefusedRange, SendingConnection,
 };
 
 fn slot(index: u64) -> [u8; 64] {
@@ -123,7 +124,7 @@ impl LaneSink for Sink {
     }
 }
 
-async fn open(address: &str, config: Config) -> Result<OutgoingLane, CallError> {
+async fn open(address: &str, config: Config) -> Result<SendingConnection, CallError> {
     Peers::new(config, 1, hello).open_lane(address, b"shard 3", LONG).await
 }
 
@@ -135,7 +136,7 @@ async fn offered(node: &Node) -> OfferedLane {
 }
 
 /// Both ends of a lane. The server has stopped: an open lane needs no task.
-async fn lane(config: Config, sink: Sink) -> (OutgoingLane, IncomingLane) {
+async fn lane(config: Config, sink: Sink) -> (SendingConnection, ReceivingConnection) {
     let node = Node::start(config.clone()).await;
     let (outgoing, incoming) = tokio::join!(open(&node.address, config), async {
         let mut incoming = offered(&node).await.accept(Box::new(sink)).unwrap();
@@ -144,6 +145,10 @@ async fn lane(config: Config, sink: Sink) -> (OutgoingLane, IncomingLane) {
     });
     assert!(node.stopped().await.is_complete());
     (outgoing.unwrap(), incoming)
+}
+
+fn alone(_: u64, _: &[u8]) -> Result<Box<dyn LaneSink>, LaneEnd> {
+    Err(LaneEnd::Failed("no further lane".to_owned()))
 }
 
 /// Calls `step` until it fails, and returns why.
@@ -169,12 +174,12 @@ async fn every_slot_arrives_once(config: Config, window: u64, total: u64) -> Log
         random = mix(random);
         // Often none, sometimes one, sometimes more than a frame.
         published = total.min(published + [0, 0, 1, 7, 300, 3000][(random % 6) as usize]);
-        outgoing.send(published, slot)?;
-        incoming.receive()?;
+        outgoing.send(FIRST_LANE, published, slot)?;
+        incoming.receive(alone)?;
         incoming.answer()?;
-        let settled = outgoing.sending().settled();
+        let settled = outgoing.sending(FIRST_LANE).unwrap().settled();
         outgoing.receive()?;
-        let sending = outgoing.sending();
+        let sending = outgoing.sending(FIRST_LANE).unwrap();
         assert!(sending.refusals.iter().all(|range| range.first >= settled));
         refusals.extend(sending.refusals.drain(..));
         if sending.settled() == total { Err(LaneEnd::Finished) } else { Ok(()) }
@@ -183,7 +188,7 @@ async fn every_slot_arrives_once(config: Config, window: u64, total: u64) -> Log
     assert_eq!(there.get().received, total);
     assert_eq!(refusals, there.get().refusals, "each refusal once, in order");
     outgoing.close(&LaneEnd::Finished);
-    assert_eq!(end_of(|| incoming.receive()).await, LaneEnd::Finished);
+    assert_eq!(end_of(|| incoming.receive(alone)).await, LaneEnd::Finished);
     there
 }
 
@@ -209,12 +214,12 @@ async fn full_socket_neither_blocks_nor_loses_slots() {
     for config in [Config::default(), secure(OLD_KEY)] {
         let (sink, there) = Sink::new(1 << 20);
         let (mut outgoing, mut incoming) = lane(config, sink).await;
-        outgoing.send(1 << 20, slot).unwrap();
+        outgoing.send(FIRST_LANE, 1 << 20, slot).unwrap();
         assert!(outgoing.is_blocked(), "no socket holds 64 MiB");
-        let total = outgoing.sending().sent() + 5000;
+        let total = outgoing.sending(FIRST_LANE).unwrap().sent() + 5000;
         end_of(|| {
-            incoming.receive().unwrap();
-            outgoing.send(total, slot).unwrap();
+            incoming.receive(alone).unwrap();
+            outgoing.send(FIRST_LANE, total, slot).unwrap();
             if there.get().received == total { Err(LaneEnd::Finished) } else { Ok(()) }
         })
         .await;
@@ -226,14 +231,18 @@ async fn full_socket_neither_blocks_nor_loses_slots() {
 async fn lost_connection_ends_lane_on_both_sides() {
     let (mut outgoing, incoming) = lane(Config::default(), Sink::new(16).0).await;
     drop(incoming);
-    let end = end_of(|| outgoing.send(16, slot).and_then(|()| outgoing.receive())).await;
+    let end =
+        end_of(|| outgoing.send(FIRST_LANE, 16, slot).and_then(|()| outgoing.receive())).await;
     assert!(matches!(end, LaneEnd::Connection(_)), "{end}");
 
     let (sink, there) = Sink::new(16);
     let (mut outgoing, mut incoming) = lane(Config::default(), sink).await;
-    outgoing.send(10, slot).unwrap();
+    outgoing.send(FIRST_LANE, 10, slot).unwrap();
     drop(outgoing);
-    assert_eq!(end_of(|| incoming.receive()).await, LaneEnd::Connection(CloseReason::PeerClosed));
+    assert_eq!(
+        end_of(|| incoming.receive(alone)).await,
+        LaneEnd::Connection(CloseReason::PeerClosed)
+    );
     assert_eq!(there.get().received, 10, "what was sent before has arrived");
 }
 
@@ -242,12 +251,60 @@ async fn sender_learns_why_its_lane_failed() {
     let (mut sink, there) = Sink::new(4096);
     sink.fail_at = 50;
     let (mut outgoing, mut incoming) = lane(Config::default(), sink).await;
-    outgoing.send(100, slot).unwrap();
-    let end = end_of(|| incoming.receive()).await;
+    outgoing.send(FIRST_LANE, 100, slot).unwrap();
+    let end = end_of(|| incoming.receive(alone)).await;
     incoming.close(&end);
     assert_eq!(there.get().ends, [LaneEnd::Failed("the disk is full".to_owned())]);
     let end = end_of(|| outgoing.receive()).await;
     assert_eq!(end, LaneEnd::Peer("failed: the disk is full".to_owned()));
+}
+
+/// The first lane has a full window all the time, and leaves in the end, as does one of the others.
+#[tokio::test]
+async fn lanes_of_a_connection_neither_wait_for_nor_end_each_other() {
+    for config in [Config::default(), secure(OLD_KEY)] {
+        let (sink, first) = Sink::new(64);
+        let (mut outgoing, mut incoming) = lane(config, Sink { settle_max: 0, ..sink }).await;
+        let lanes = [FIRST_LANE, outgoing.join(b"2"), outgoing.join(b"3")];
+        let mut logs = Vec::new();
+        for total in [5_000, 10_000] {
+            let end = end_of(|| {
+                lanes.iter().try_for_each(|lane| outgoing.send(*lane, total, slot))?;
+                incoming.receive(|lane, open| {
+                    assert_eq!(open, lane.to_string().as_bytes());
+                    let (sink, log) = Sink::new(64);
+                    logs.push(log);
+                    Ok(Box::new(sink))
+                })?;
+                incoming.answer()?;
+                outgoing.receive()?;
+                let is_done = lanes[1..].iter().all(|lane| {
+                    let (is_open, sending) = (outgoing.is_open(*lane), outgoing.sending(*lane));
+                    sending.map(|it| (it.refusals.clear(), it.settled()).1) == Some(total)
+                        || !is_open
+                });
+                if is_done { Err(LaneEnd::Finished) } else { Ok(()) }
+            });
+            assert_eq!(end.await, LaneEnd::Finished);
+            outgoing.leave(FIRST_LANE);
+            incoming.leave(lanes[1]);
+        }
+        let received = [&first, &logs[0], &logs[1]].map(|log| log.get().received);
+        assert_eq!(received, [64, 5_000, 10_000]);
+        assert_eq!(first.get().ends, [LaneEnd::Peer("dropped".to_owned())]);
+    }
+}
+
+#[tokio::test]
+async fn too_many_lanes_end_their_connection() {
+    let (mut outgoing, mut incoming) = lane(Config::default(), Sink::new(1).0).await;
+    for _ in 0..100 {
+        let lane = outgoing.join(b"");
+        outgoing.leave(lane);
+    }
+    assert_eq!(outgoing.flush(), Ok(true));
+    let end = end_of(|| incoming.receive(|_, _| Ok(Box::new(Sink::new(1).0)))).await;
+    assert!(matches!(end, LaneEnd::Protocol(_)), "{end}");
 }
 
 #[tokio::test]
@@ -290,8 +347,9 @@ async fn lane_works_with_server_of_earlier_release() {
         assert_eq!(peer.next().await.map(|(kind, ..)| kind), Some(Kind::LaneClose));
     });
     let mut outgoing = open(&address, Config::default()).await.unwrap();
-    let end = end_of(|| outgoing.send(100, slot).and_then(|()| outgoing.receive())).await;
-    assert_eq!((&end, outgoing.sending().settled()), (&LaneEnd::GoAway, 4));
+    let end =
+        end_of(|| outgoing.send(FIRST_LANE, 100, slot).and_then(|()| outgoing.receive())).await;
+    assert_eq!((&end, outgoing.sending(FIRST_LANE).unwrap().settled()), (&LaneEnd::GoAway, 4));
     outgoing.close(&end);
     within(server).await.unwrap();
 }

@@ -187,7 +187,7 @@ impl Patching {
         patch.ticks.retain(|tick| {
             tick.sequence < end && !lacking.iter().any(|(_, it)| it.has(partition, tick))
         });
-        let fits = deleted >= deletions.forgotten
+        let fits = deletions.has_all_after(deleted)
             && journal.copy(partition).is_some_and(|copy| copy.base_epoch == self.base_epoch);
         if fits && !patch.sequences.is_empty() && (patch.is_whole || !patch.ticks.is_empty()) {
             // A hole shrinks only from its start.

@@ -29,7 +29,7 @@ impl Ledger {
             (self.partitions[partition].fetched.min(unsettled), self.deleted(partition));
         let tail = if let Some(index) = fetches
             && fetched >= from.max(2)
-            && deleted >= self.deletions.forgotten
+            && self.deletions.has_all_after(deleted)
         {
             let index =
                 if Defect::FillRevivesDeleted.planted() { index } else { index.min(deleted) };

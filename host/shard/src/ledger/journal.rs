@@ -230,7 +230,7 @@ impl Ledger {
         let copy = copy.filter(|copy| {
             shares(copy.base_epoch)
                 && (copy.settled >= from || Defect::UnsettledTailKept.planted())
-                && copy.deleted >= self.deletions.forgotten
+                && self.deletions.has_all_after(copy.deleted)
                 || Defect::FillMixesHistories.planted()
         });
         let copy = copy.ok_or(Refusal::OutOfOrder)?;

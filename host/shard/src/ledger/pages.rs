@@ -158,7 +158,7 @@ impl Ledger {
         else {
             return Ok(());
         };
-        let can_delete = self.deleted(partition) >= self.deletions.forgotten;
+        let can_delete = self.deletions.has_all_after(self.deleted(partition));
         let has_all =
             pages.stored.is_some() && self.store.next_sequence(partition) == Some(*unsettled);
         let Some(reason) =

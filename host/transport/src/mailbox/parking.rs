@@ -19,23 +19,23 @@ pub(super) struct Parking {
 impl Parking {
     /// Stores the word of this end, which is the first of `line`.
     pub fn set(&mut self, region: &mut impl Region, line: usize, is_parked: bool) {
-        if !region.wakes() {
-            return;
-        }
-        self.parks += u64::from(is_parked);
-        region.fence();
-        region.store(line, 0, self.parks << 1 | u64::from(is_parked));
-        if is_parked {
-            fence(Ordering::SeqCst);
+        if region.wakes() {
+            self.store(region, line, is_parked, 0);
         }
     }
 
     /// The same for a lane that is about to rest.
     pub fn rest(&mut self, region: &mut impl Region, line: usize) {
-        self.parks += 1;
+        self.store(region, line, true, RESTING);
+    }
+
+    fn store(&mut self, region: &mut impl Region, line: usize, is_parked: bool, flags: u64) {
+        self.parks += u64::from(is_parked);
         region.fence();
-        region.store(line, 0, RESTING | self.parks << 1 | 1);
-        fence(Ordering::SeqCst);
+        region.store(line, 0, flags | self.parks << 1 | u64::from(is_parked));
+        if is_parked {
+            fence(Ordering::SeqCst);
+        }
     }
 
     /// Whether the last wakeup was due to a lane that rests.

@@ -291,6 +291,11 @@ impl<S: AsFd> Watched<S> {
         Ok(())
     }
 
+    /// Whether a poller watches the socket.
+    pub fn is_watched(&self) -> bool {
+        self.poller.is_some()
+    }
+
     /// Stops watching. A socket that has ended is always ready, and would keep its thread awake.
     pub fn unwatch(&mut self) {
         let Some(poller) = self.poller.take() else { return };

@@ -3,9 +3,9 @@
 
 use super::{Failure, LaneList, Listed, Open, Role, Wanted, open_receiver, open_sender};
 use crate::error::AskError;
-use crate::lane::open::{OPEN_WITHIN, opened};
+use crate::lane::open::{Connections, OPEN_WITHIN, opened};
+use crate::lane::open_subscriber_lane;
 use crate::lane::subscriber::announce;
-use crate::lane::{open_lane, open_subscriber_lane};
 use crate::message::{LanePurpose, LaneRequest, SubscribeRequest};
 use crate::real::random_128;
 use core::time::Duration;
@@ -52,6 +52,7 @@ pub struct Dialer {
     /// `None` if the thread does without UCX. Locked while its worker is made.
     options: Option<Mutex<UcxOptions>>,
     list: LaneList,
+    connections: Connections,
     /// By node and shard.
     detours: Mutex<BTreeMap<(NodeId, u16), Detour>>,
 }
@@ -71,7 +72,8 @@ impl Dialer {
         list: LaneList,
     ) -> Arc<Self> {
         let options = options.map(Mutex::new);
-        Arc::new(Self { peers, host, poller, options, list, detours: Mutex::default() })
+        let (connections, detours) = Default::default();
+        Arc::new(Self { peers, host, poller, options, list, connections, detours })
     }
 
     /// Opens a lane to a shard.
@@ -96,7 +98,8 @@ impl Dialer {
         {
             return Ok(opened(&lane, open.finish(self.list.add(role))));
         }
-        let mut opened = open_lane(&self.peers, &self.host, &at.address, lane).await?;
+        let here = (&self.peers, self.host.as_slice());
+        let mut opened = self.connections.open_lane(here, &at.address, lane).await?;
         if let Some(supervisor) = self.take_detour(at, over_ucx, role) {
             opened.sender = opened.sender.supervised_by(supervisor);
         }

@@ -1,0 +1,186 @@
+//! A ring that is filled from a socket, perhaps by another thread than the one that reads it.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, OnceLock};
+use std::task::{Wake, Waker};
+use tokio::sync::Notify;
+use zepto_core::Refusal;
+use zepto_core::lock::Lock;
+use zepto_rpc::{LaneEnd, LaneFailure, LaneSink, RefusedRange};
+use zepto_transport::mailbox::{LaneReceiver, LaneSender, Link};
+use zepto_transport::waiting::Poller;
+use zepto_transport::{LaneError, Line, Receiver, Shm};
+
+/// What a connection fills, and what a shard reads.
+type SharedEnds = (Box<dyn LaneSink>, LaneReceiver<Shm>);
+
+/// The end of a ring from which a thread reads.
+pub(super) struct Ring {
+    pub receiver: Receiver<Shm>,
+    pub reader: Arc<Reader>,
+}
+
+/// What a socket fills, and the ring in which that arrives.
+pub(super) fn sink(slots: u32) -> Result<(Box<dyn LaneSink>, Ring), LaneError> {
+    let ((sender, receiver), reader) = (super::ring(slots)?, Arc::<Reader>::default());
+    let sink = RingSink(LaneSender::new(sender, ToThread(Arc::clone(&reader))));
+    Ok((Box::new(sink), Ring { receiver, reader }))
+}
+
+/// Accepts a lane on a connection for requests. Tasks fill the sink, and wait for `credit`; the
+/// thread that sleeps on `poller` gets the receiver.
+///
+/// # Errors
+/// Why the lane is refused.
+pub fn accept_shared_lane(
+    slots: u32,
+    poller: Arc<Poller>,
+    credit: Arc<Notify>,
+) -> Result<SharedEnds, (Refusal, String)> {
+    let (sink, Ring { receiver, reader }) = sink(slots).map_err(refusal)?;
+    reader.poller.get_or_init(|| poller);
+    Ok((sink, LaneReceiver::new(receiver, ToTask { credit, reader })))
+}
+
+pub(super) fn refusal(error: LaneError) -> (Refusal, String) {
+    match error {
+        LaneError::Slots { .. } => (Refusal::LimitReached, error.to_string()),
+        _ => (Refusal::Overloaded, error.to_string()),
+    }
+}
+
+/// The thread that reads a ring, as others see it.
+#[derive(Default)]
+pub(super) struct Reader {
+    /// What it sleeps on.
+    pub poller: OnceLock<Arc<Poller>>,
+    is_left: AtomicBool,
+    rest: Mutex<Rest>,
+}
+
+#[derive(Default)]
+enum Rest {
+    #[default]
+    Awake,
+    /// A signal has come while the lane may have been about to rest.
+    Signalled,
+    Resting(Waker),
+}
+
+impl Reader {
+    /// Whether the ring gets no more slots.
+    pub fn is_left(&self) -> bool {
+        self.is_left.load(Ordering::Acquire)
+    }
+
+    /// Has the next signal call `rouse`; false if one has come already.
+    pub fn rest(&self, rouse: Waker) -> bool {
+        let mut rest = self.rest.locked();
+        let may_rest = !matches!(*rest, Rest::Signalled);
+        *rest = if may_rest { Rest::Resting(rouse) } else { Rest::Awake };
+        may_rest
+    }
+
+    /// Makes the thread look at the lane, also if that rests.
+    pub fn signal(&self) {
+        self.rouse();
+        self.wake_thread();
+    }
+
+    fn rouse(&self) {
+        let mut rest = self.rest.locked();
+        match core::mem::take(&mut *rest) {
+            Rest::Resting(rouse) => rouse.wake(),
+            Rest::Awake | Rest::Signalled => *rest = Rest::Signalled,
+        }
+    }
+
+    fn wake_thread(&self) {
+        self.poller.get().into_iter().for_each(|poller| poller.wake());
+    }
+}
+
+/// For the reader's own poller.
+impl Wake for Reader {
+    fn wake(self: Arc<Self>) {
+        self.rouse();
+    }
+}
+
+/// Wakes the thread that reads a ring, the last time when the lane ends.
+struct ToThread(Arc<Reader>);
+
+impl Link for ToThread {
+    fn published(&mut self, is_asleep: bool) {
+        if is_asleep {
+            self.0.wake_thread();
+        }
+    }
+
+    fn signal(&mut self) {
+        self.0.signal();
+    }
+}
+
+impl Drop for ToThread {
+    fn drop(&mut self) {
+        self.0.is_left.store(true, Ordering::Release);
+        self.0.signal();
+    }
+}
+
+/// Wakes the task that returns the credit of a ring.
+struct ToTask {
+    credit: Arc<Notify>,
+    reader: Arc<Reader>,
+}
+
+impl Link for ToTask {
+    fn published(&mut self, _: bool) {
+        self.credit.notify_one();
+    }
+
+    fn is_left(&self) -> bool {
+        self.reader.is_left()
+    }
+}
+
+struct RingSink(LaneSender<Shm>);
+
+impl LaneSink for RingSink {
+    fn capacity(&self) -> u64 {
+        self.0.capacity()
+    }
+
+    fn push(&mut self, slots: &[u8]) -> Result<usize, LaneFailure> {
+        let slots = slots.as_chunks::<8>().0.as_chunks::<8>().0.iter();
+        let lines = slots.map(|words| -> Line { words.map(u64::from_le_bytes) });
+        let taken = lines.take_while(|line| self.0.push(line).is_ok()).count();
+        self.0.publish();
+        Ok(taken)
+    }
+
+    /// Reports only with a settled slot or a refusal: the peer waits for nothing else.
+    fn poll_credit(
+        &mut self,
+        refusals: &mut Vec<RefusedRange>,
+    ) -> Result<Option<(u64, u64)>, LaneFailure> {
+        let failure = |error: LaneError| LaneFailure(error.to_string());
+        let cursors = self.0.poll().map_err(failure)?;
+        while let Some(range) = self.0.next_refusal().map_err(failure)? {
+            refusals.push(range);
+        }
+        let is_new = cursors.settled != self.0.released() || !refusals.is_empty();
+        self.0.release(cursors.settled);
+        self.0.wake();
+        Ok(is_new.then_some((cursors.consumed, cursors.settled)))
+    }
+
+    fn synced(&self) -> u64 {
+        self.0.synced()
+    }
+
+    fn closed(&mut self, end: &LaneEnd) {
+        tracing::debug!(%end, "a lane over TCP ended");
+    }
+}
