@@ -79,7 +79,11 @@ fn shard(poller: &Poller, new: &mpsc::Receiver<LaneReceiver<Shm>>, is_over: &Ato
     let mut random = 0;
     while !is_over.load(SeqCst) {
         poller.check(Nanos(0)).unwrap();
-        lanes.extend(new.try_iter().map(|lane| (lane, Arc::default())));
+        for mut lane in new.try_iter() {
+            lane.load().unwrap();
+            assert_eq!(lane.tail(), 0, "slots have come before the lane had its place");
+            lanes.push((lane, Arc::default()));
+        }
         let mut has_work = false;
         lanes.retain_mut(|(lane, rests)| {
             if rests.0.load(SeqCst) {

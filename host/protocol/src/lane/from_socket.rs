@@ -127,12 +127,15 @@ struct FromSocket {
     reader: Arc<Reader>,
     /// Whether credit waits, because another thread had the socket.
     has_credit: bool,
+    /// Whether the sender is still to learn that the lane has reached its thread.
+    is_new: bool,
 }
 
 impl FromSocket {
     fn receiver(shared: Arc<Shared>, lane: u64, ring: Ring) -> LaneReceiver<Shm> {
         let Ring { receiver, reader } = ring;
-        LaneReceiver::new(receiver, Self { shared, lane, reader, has_credit: false })
+        let is_new = lane != FIRST_LANE;
+        LaneReceiver::new(receiver, Self { shared, lane, reader, has_credit: is_new, is_new })
     }
 
     fn is_watcher(&self) -> bool {
@@ -141,12 +144,15 @@ impl FromSocket {
 
     /// Sends the credit that waits; with `may_read`, reads the socket first if it is ready.
     fn exchange(&mut self, may_read: bool) {
-        let Self { shared, has_credit, .. } = self;
+        let Self { shared, lane, has_credit, is_new, .. } = self;
         let mut socket = match shared.socket.try_lock() {
             Ok(socket) => socket,
             Err(TryLockError::Poisoned(poisoned)) => poisoned.into_inner(),
             Err(TryLockError::WouldBlock) => return,
         };
+        if core::mem::take(is_new) {
+            socket.connection.confirm(*lane);
+        }
         let (had_credit, mut joined) = (core::mem::take(has_credit), Vec::new());
         let join = |lane, open: &[u8]| {
             let (sink, lane) = shared.join(lane, open)?;

@@ -49,8 +49,8 @@ impl Joinable {
         self.socket.upgrade().is_some_and(|socket| !socket.locked().has_ended)
     }
 
-    /// A lane to another shard. `None` if the connection has ended, or if that shard has closed its
-    /// last lane: only the answer to a new connection tells whether it takes any.
+    /// A lane to another shard. `None` if the connection has ended, or if that shard has closed a
+    /// lane here: only the answer to a new connection tells whether it takes any.
     pub fn join(&self, shard: u16) -> Result<Option<LaneSender<Shm>>, LaneError> {
         let Some(shared) = self.socket.upgrade() else { return Ok(None) };
         let (sender, ring) = super::ring(self.slots)?;

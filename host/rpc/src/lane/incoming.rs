@@ -86,8 +86,8 @@ impl OfferedLane {
         notes.send_frame(Kind::LaneOpened, &[0; 8]).map(|()| notes)
     }
 
-    /// Accepts the lane. The peer learns of it with the first [`ReceivingConnection::answer`]. `None` if
-    /// the capacity of the sink is no valid window; then the lane is refused.
+    /// Accepts the lane. The peer learns of it with the first [`ReceivingConnection::answer`].
+    /// `None` if the capacity of the sink is no valid window; then the lane is refused.
     pub fn accept(mut self, sink: Box<dyn LaneSink>) -> Option<ReceivingConnection> {
         match Receiving::new(sink) {
             Ok(receiving) => {
@@ -184,6 +184,13 @@ impl ReceivingConnection {
             socket.flush()?;
         }
         Ok(())
+    }
+
+    /// Lets a lane that has joined carry slots. The next [`Self::answer`] tells the peer.
+    pub fn confirm(&mut self, id: u64) {
+        if let Some(lane) = self.lanes.get(&id) {
+            self.socket.queue(Kind::LaneOpened, id, |payload| payload.extend(lane.opened()));
+        }
     }
 
     /// Ends a single lane. The next [`Self::answer`] tells the peer.

@@ -6,8 +6,12 @@
 //! their servers take a first lane of this one, too.
 //!
 //! Further lanes *join* the connection with a LaneOpen frame and the next id. They have the window
-//! of the first one, so their slots follow without an answer. Either side ends a single lane with
-//! LaneClose. The connection ends with its last lane, and with any violation of these rules.
+//! of the first one. No lane carries a slot before its LaneOpened frame, which the receiver sends
+//! once it has put the lane in its place among all others. Otherwise a lane of a connection that
+//! its sender has given up could arrive late, and count as newer than its successor.
+//!
+//! Either side ends a single lane with LaneClose. The connection ends with its last lane, and with
+//! any violation of these rules.
 //!
 //! In a *return lane* the server sends the slots. It announces the window that the client has asked
 //! for.

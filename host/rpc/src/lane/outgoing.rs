@@ -22,8 +22,8 @@ use crate::hello::Hello;
 
 /// Slots of a full frame. It fits into one encrypted record.
 pub const FRAME_SLOTS: u64 = LANE_FRAME_SLOTS_MAX as u64 - 1;
-/// Frames of a lane in one round trip above which the kernel collects them. A thread that sends every slot
-/// alone would otherwise spend all its time on packets.
+/// Frames of a lane in one round trip above which the kernel collects them. A thread that sends
+/// every slot alone would otherwise spend all its time on packets.
 const FRAMES_PER_TRIP_MAX: usize = 8;
 
 /// Open lanes to a peer. No method waits. Dropping it ends them.
@@ -45,8 +45,16 @@ pub struct SendingConnection {
 
 struct Lane {
     sending: Sending,
-    /// Whether the peer has not ended it.
-    is_open: bool,
+    state: State,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum State {
+    /// It has joined, and the peer has not answered yet.
+    Asked,
+    Open,
+    /// The peer has ended it.
+    Ended,
 }
 
 impl SendingConnection {
@@ -64,7 +72,7 @@ impl SendingConnection {
     }
 
     pub(super) fn new(socket: LaneSocket, unused: Sending) -> SendingConnection {
-        let lanes = [(FIRST_LANE, Lane { sending: unused.clone(), is_open: true })].into();
+        let lanes = [(FIRST_LANE, Lane { sending: unused.clone(), state: State::Open })].into();
         let (sent, is_going_away, trip, is_collecting) = Default::default();
         Self { socket, lanes, newest: FIRST_LANE, unused, sent, is_going_away, trip, is_collecting }
     }
@@ -74,18 +82,18 @@ impl SendingConnection {
         self.unused.window()
     }
 
-    /// Opens a further lane, which `open` describes, and returns its id. Its first slots take the
-    /// request along. A server of an earlier release does not know this.
+    /// Opens a further lane, which `open` describes, and returns its id. Its slots wait until the
+    /// server has confirmed it. A server of an earlier release does not know this.
     pub fn join(&mut self, open: &[u8]) -> u64 {
         self.newest += 1;
-        self.lanes.insert(self.newest, Lane { sending: self.unused.clone(), is_open: true });
+        self.lanes.insert(self.newest, Lane { sending: self.unused.clone(), state: State::Asked });
         self.socket.queue(Kind::LaneOpen, self.newest, |payload| payload.extend(open));
         self.newest
     }
 
     /// Forgets a lane. The next [`Self::flush`] tells the peer.
     pub fn leave(&mut self, lane: u64) {
-        if self.lanes.remove(&lane).is_some_and(|lane| lane.is_open) {
+        if self.lanes.remove(&lane).is_some_and(|lane| lane.state != State::Ended) {
             self.socket.queue_leave(lane);
         }
     }
@@ -97,7 +105,7 @@ impl SendingConnection {
 
     /// Whether neither side has ended a lane.
     pub fn is_open(&self, lane: u64) -> bool {
-        self.lanes.get(&lane).is_some_and(|lane| lane.is_open)
+        self.lanes.get(&lane).is_some_and(|lane| lane.state != State::Ended)
     }
 
     /// Sends the slots of a lane below `published`, as far as the window and the socket have room.
@@ -111,7 +119,7 @@ impl SendingConnection {
         mut slot: impl FnMut(u64) -> [u8; SLOT_BYTES],
     ) -> Result<(), LaneEnd> {
         while self.flush()? && !self.is_going_away {
-            let lane = self.lanes.get_mut(&id).filter(|lane| lane.is_open);
+            let lane = self.lanes.get_mut(&id).filter(|lane| lane.state == State::Open);
             let slots = lane.map_or(0..0, |lane| lane.sending.take(published, FRAME_SLOTS));
             if slots.is_empty() {
                 break;
@@ -146,9 +154,14 @@ impl SendingConnection {
         // A lane may have left while frames for it were on their way.
         socket.read(|kind, id, payload| match kind {
             Kind::LaneCredit => lanes.get_mut(&id).map_or(Ok(()), |it| it.sending.credit(payload)),
+            Kind::LaneOpened => {
+                let lane = lanes.get_mut(&id).filter(|lane| lane.state == State::Asked);
+                lane.into_iter().for_each(|lane| lane.state = State::Open);
+                Ok(())
+            }
             Kind::LaneClose => {
-                lanes.get_mut(&id).into_iter().for_each(|lane| lane.is_open = false);
-                let goes_on = lanes.values().any(|lane| lane.is_open);
+                lanes.get_mut(&id).into_iter().for_each(|lane| lane.state = State::Ended);
+                let goes_on = lanes.values().any(|lane| lane.state != State::Ended);
                 if goes_on { Ok(()) } else { Err(LaneEnd::closed_by_peer(payload)) }
             }
             Kind::GoAway => {
@@ -157,7 +170,7 @@ impl SendingConnection {
             }
             kind => Err(LaneEnd::unexpected(kind)),
         })?;
-        let open = self.lanes.values().filter(|lane| lane.is_open);
+        let open = self.lanes.values().filter(|lane| lane.state == State::Open);
         let unsettled: u64 = open.map(|lane| lane.sending.sent() - lane.sending.settled()).sum();
         if self.sent - unsettled >= self.trip.0 {
             let frames = std::mem::replace(&mut self.trip, (self.sent, 0)).1;

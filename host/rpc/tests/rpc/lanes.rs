@@ -267,6 +267,8 @@ async fn lanes_of_a_connection_neither_wait_for_nor_end_each_other() {
         let (mut outgoing, mut incoming) = lane(config, Sink { settle_max: 0, ..sink }).await;
         let lanes = [FIRST_LANE, outgoing.join(b"2"), outgoing.join(b"3")];
         let mut logs = Vec::new();
+        outgoing.send(lanes[1], 1, slot).unwrap();
+        assert_eq!(outgoing.sending(lanes[1]).unwrap().sent(), 0, "it is not confirmed yet");
         for total in [5_000, 10_000] {
             let end = end_of(|| {
                 lanes.iter().try_for_each(|lane| outgoing.send(*lane, total, slot))?;
@@ -276,6 +278,7 @@ async fn lanes_of_a_connection_neither_wait_for_nor_end_each_other() {
                     logs.push(log);
                     Ok(Box::new(sink))
                 })?;
+                lanes[1..=logs.len()].iter().for_each(|lane| incoming.confirm(*lane));
                 incoming.answer()?;
                 outgoing.receive()?;
                 let is_done = lanes[1..].iter().all(|lane| {
