@@ -203,7 +203,8 @@ impl Pending {
                 answer(partitions);
             }
             Barrier::Confirm(partitions, answer) => {
-                let is_owner = partitions.iter().all(|partition| ledger.owns(*partition));
+                let may_answer = |one: &_| ledger.owns(*one) && !ledger.shows_unsettled(*one);
+                let is_owner = partitions.iter().all(may_answer);
                 [answer].into_iter().chain(self.sharing).for_each(|answer| answer(is_owner));
             }
         }

@@ -231,3 +231,24 @@ fn deletion_names_a_disk_without_any_room_and_frees_one_with_little() {
     eventually("a checkpoint", SOON, || (log_bytes() < 1 << 20).then_some(()));
     assert_eq!(b.summary(), data::made_summary(200_000..300_000));
 }
+
+/// The node saves all that it has in a snapshot, and so makes it readable.
+#[test]
+fn subscriber_gets_no_tick_that_a_failed_disk_has_kept_from_settling() {
+    let mut site = journaled(1, "");
+    feed(&site, 100);
+    let watch = site.spawn(&["watch", "S*", "--from=0", "--csv", "--at", &site.nodes[0].address]);
+    let ticks = || watch.stdout().lines().count().saturating_sub(1);
+    eventually("the stored ticks", SOON, || (ticks() == 100).then_some(()));
+    site.nodes[0].disk().faults.set(Fault::JournalWriteError, Errno::IO.raw_os_error().into());
+    let failing = site.feed(&file(&site, 200));
+    site.until("a failed journal", |site| {
+        site.status(0).filter(|status| status["journal"]["state"] == "failed")
+    });
+    drop(failing);
+    site.end([0], Signal::TERM);
+    site.nodes[0].disk().faults.clear();
+    site.start([0]);
+    assert_rows(&mut site, 100);
+    assert_eq!(ticks(), 100);
+}

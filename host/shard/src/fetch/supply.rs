@@ -68,7 +68,7 @@ impl Supply {
         let most = if self.is_near { FILL_WAITING_MAX / 2 } else { size.ticks as usize / 2 };
         if waiting >= most
             && let Some(next) = ledger.store.next_sequence(partition)
-            && let Some(frontier) = ledger.store.watermark(partition)
+            && let Some(frontier) = ledger.own_watermark(partition)
             && frontier > self.frontier.midpoint(next)
         {
             return Some(frontier);

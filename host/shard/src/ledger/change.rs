@@ -20,8 +20,18 @@ const SETTLE_COPIES_MAX: usize = 64;
 impl Ledger {
     /// The first sequence of an owned partition that may be unsettled.
     pub fn unsettled(&self, partition: PartitionId) -> u64 {
-        let watermark = self.store.watermark(partition).unwrap_or(1);
+        let watermark = self.own_watermark(partition).unwrap_or(1);
         self.commit_watermark(partition).map_or(watermark, |from| watermark.min(from))
+    }
+
+    /// The end of the readable ticks, without those that only the snapshot of a stop may read.
+    pub fn own_watermark(&self, partition: PartitionId) -> Option<u64> {
+        self.shown_early.get(&partition).copied().or_else(|| self.store.watermark(partition))
+    }
+
+    /// Whether readers would find ticks that the next owner may lack.
+    pub fn shows_unsettled(&self, partition: PartitionId) -> bool {
+        self.own_watermark(partition) < self.store.watermark(partition)
     }
 
     /// The commit watermark of an owned partition, if it has one.
@@ -245,6 +255,7 @@ impl Ledger {
         }
         self.partitions.set_kept(partition, false);
         self.undeleted.remove(&partition);
+        self.shown_early.remove(&partition);
         self.partitions[partition].fetched = 0;
         self.producers.forget(partition);
         self.set_commit_watermark(partition, None);
@@ -262,6 +273,9 @@ impl Ledger {
     /// Shows readers the ticks of a partition below a sequence. A closed partition has no readers.
     pub fn raise(&mut self, partition: PartitionId, to: u64) {
         self.recent.note_change(partition);
+        if let Some(settled) = self.shown_early.get_mut(&partition) {
+            *settled = to.max(*settled);
+        }
         if let Err(error) = self.store.raise_watermark(partition, to) {
             tracing::debug!(%partition, %error, "cannot raise the watermark of a partition");
         }
@@ -285,11 +299,15 @@ impl Ledger {
         );
         let is_same = self.life(partition) == base_epoch;
         let next = self.store.next_sequence(partition)?;
+        let settled = self.own_watermark(partition).filter(|_| end.is_none());
         let end = end.unwrap_or(next);
         let is_shown = is_in_sync && is_same && end <= next && !self.is_incoming(partition);
         is_shown.then(|| {
             self.apply_deletions(partition);
             self.raise(partition, end);
+            if let Some(settled) = settled.filter(|_| self.owns(partition)) {
+                self.shown_early.insert(partition, settled);
+            }
             end
         })
     }

@@ -66,6 +66,9 @@ pub(super) struct Ledger {
     partitions: Partitions,
     /// The partitions that have a commit watermark.
     uncommitted: BTreeSet<PartitionId>,
+    /// The owned partitions whose ticks a stop has made readable before they were settled, each
+    /// with the end of the settled ones.
+    shown_early: BTreeMap<PartitionId, u64>,
     /// Whether any partition owned here has replicas.
     replicated: bool,
     /// Partitions whose end belongs to the next batch, although it adds no tick to them.
@@ -105,6 +108,7 @@ impl Ledger {
             discarded: BTreeMap::new(),
             partitions: Partitions::default(),
             uncommitted: BTreeSet::new(),
+            shown_early: BTreeMap::new(),
             replicated: false,
             marked: Vec::new(),
             next_copy: 0,

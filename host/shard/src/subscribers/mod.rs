@@ -47,7 +47,7 @@ impl<T: Transport> Ends<'_, T> {
     /// shard owns the partition. They differ while a promoted copy brings the others up to date.
     fn of(&self, partition: PartitionId) -> Option<(u64, u64)> {
         let Self { ledger, replica_lanes } = self;
-        let watermark = ledger.store.watermark(partition).filter(|_| ledger.owns(partition))?;
+        let watermark = ledger.own_watermark(partition).filter(|_| ledger.owns(partition))?;
         let is_final = || {
             Defect::DeliversUnconfirmed.planted()
                 || replica_lanes.is_confirmed(partition) && ledger.keeps_all(partition)
