@@ -123,9 +123,12 @@ impl<T: Transport> Shard<T> {
     pub(super) fn execute(&mut self, command: ShardCommand<T>) {
         match command {
             // A lane beyond the limit is dropped, and its sender notices that the receiver is gone.
-            ShardCommand::ProducerLane(..) | ShardCommand::OwnerLane(..)
-                if self.producer_lanes.count() + self.owner_lanes.len() >= LANES_PER_SHARD_MAX =>
+            ShardCommand::ProducerLane(..)
+                if self.producer_lanes.count() >= LANES_PER_SHARD_MAX =>
             {
+                self.ledger.counters.refused_lanes += 1;
+            }
+            ShardCommand::OwnerLane(..) if self.owner_lanes.len() >= LANES_PER_SHARD_MAX => {
                 self.ledger.counters.refused_lanes += 1;
             }
             ShardCommand::ProducerLane(receiver, terms) => {

@@ -12,7 +12,7 @@ use crate::tasks::Tasks;
 use std::sync::Arc;
 use tokio::sync::Notify;
 use zepto_control::ControlLog;
-use zepto_core::limits::LANE_SLOTS;
+use zepto_core::limits::{LANE_SLOTS, LANES_PER_SHARD_MAX};
 use zepto_core::{Incarnation, NodeId, Refusal};
 use zepto_protocol::lane::ucx::{
     Failure, LaneList, Listed, Role, Wanted, open_receiver, open_sender,
@@ -218,6 +218,16 @@ impl IncomingLanes {
         {
             let text = "the cluster keeps no journals; run `zepto-host journal on`";
             return Err((Refusal::NotReady, text.into()));
+        }
+        if !matches!(request.purpose, LanePurpose::Replica { .. })
+            && port.counters().lanes >= LANES_PER_SHARD_MAX as u64
+        {
+            let text = format!(
+                "shard {} has the lanes of {LANES_PER_SHARD_MAX} producers, and takes no more; \
+                 close some, or let each send more symbols",
+                request.shard
+            );
+            return Err((Refusal::Overloaded, text));
         }
         Ok(port)
     }
