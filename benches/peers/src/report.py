@@ -36,12 +36,12 @@ Row = dict[str, Any]
 
 def build() -> None:
     """Builds the programs that `ZEPTO_HOST` and `ZEPTO_PEERS` do not name."""
-    for variable, folder, profile, program in [
-        ("ZEPTO_HOST", TOP, "shipped", "zepto-host"),
-        ("ZEPTO_PEERS", TOP / "benches/peers", "release", "zepto-peers"),
+    for variable, folder, profile, program, more in [
+        ("ZEPTO_HOST", TOP, "shipped", "zepto-host", "--package=zepto-capi"),
+        ("ZEPTO_PEERS", TOP / "benches/peers", "release", "zepto-peers", "--features=aeron"),
     ]:
         if variable not in os.environ:
-            flags = ["--profile", profile, "--target-dir", "target", "-p", program]
+            flags = ["--profile", profile, "--target-dir", "target", "-p", program, more]
             subprocess.run(["cargo", "build", *flags], cwd=folder, check=True)
             os.environ[variable] = str(folder / "target" / profile / program)
 
@@ -156,9 +156,21 @@ def last(rounds: int) -> str:
     return latencies(cases_of(measure(rounds, "last --seconds=0.5", list(NAMES)[:2])))
 
 
+def hop(rounds: int) -> str:
+    """One acknowledged hop between two cores, without a journal."""
+    words = [os.environ["ZEPTO_PEERS"], "--json", f"--rounds={rounds}", "hop"]
+    words += ["--nodes", os.environ["ZEPTO_HOST"]]
+    lines = subprocess.check_output(words, env=os.environ | {"ZEPTO_JOURNAL": "off"}).splitlines()
+    rows = [row for row in map(json.loads, lines) if "system" in row]
+    if len(rows) == 1:
+        raise SystemExit("Aeron was not measured, so the page stays as it is")
+    cells = ([row["system"], *(f"{it:.1f}" for it in row["p50_p99_p999_us"])] for row in rows)
+    return table(["µs", "p50", "p99", "p99.9"], cells)
+
+
 def main() -> None:
     """Replaces the table below each mark of the page."""
-    parts = {it.__name__: it for it in [acknowledgements, last, symbols, throughput]}
+    parts = {it.__name__: it for it in [acknowledgements, hop, last, symbols, throughput]}
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--rounds", type=int, default=9)
     parser.add_argument("--only", nargs="+", choices=parts, default=parts)
