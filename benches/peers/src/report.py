@@ -46,18 +46,21 @@ def build() -> None:
             os.environ[variable] = str(folder / "target" / profile / program)
 
 
+def compare(rounds: int, arguments: list[str], **variables: str) -> list[Row]:
+    """The rows that a comparison prints for its systems."""
+    words = [os.environ["ZEPTO_PEERS"], "--json", f"--rounds={rounds}", *arguments]
+    words += ["--nodes", os.environ["ZEPTO_HOST"]]
+    lines = subprocess.check_output(words, env=os.environ | variables).splitlines()
+    return [row for row in map(json.loads, lines) if "system" in row]
+
+
 def measure(rounds: int, command: str, only: list[str]) -> list[Row]:
-    """The rows of a comparison, with the names and in the order of the page."""
-    words = [os.environ["ZEPTO_PEERS"], "--json", f"--rounds={rounds}", *command.split()]
-    words += [
-        "--nodes",
-        os.environ["ZEPTO_HOST"],
-        *(f"--only=3 nodes, {it}" if "shm" in it else f"--only={it}" for it in only),
-    ]
-    rows = [json.loads(line) for line in subprocess.check_output(words).splitlines()]
+    """The rows of some systems, with the names and in the order of the page."""
+    flags = (f"--only=3 nodes, {it}" if "shm" in it else f"--only={it}" for it in only)
+    rows = compare(rounds, [*command.split(), *flags])
     named: list[Row] = []
     for part in only:
-        own = [row | {"system": NAMES[part]} for row in rows if part in row.get("system", "")]
+        own = [row | {"system": NAMES[part]} for row in rows if part in row["system"]]
         if not own:
             raise SystemExit(f"{NAMES[part]} was not measured, so the page stays as it is")
         named += own
@@ -158,10 +161,7 @@ def last(rounds: int) -> str:
 
 def hop(rounds: int) -> str:
     """One acknowledged hop between two cores, without a journal."""
-    words = [os.environ["ZEPTO_PEERS"], "--json", f"--rounds={rounds}", "hop"]
-    words += ["--nodes", os.environ["ZEPTO_HOST"]]
-    lines = subprocess.check_output(words, env=os.environ | {"ZEPTO_JOURNAL": "off"}).splitlines()
-    rows = [row for row in map(json.loads, lines) if "system" in row]
+    rows = compare(rounds, ["hop"], ZEPTO_JOURNAL="off")
     if len(rows) == 1:
         raise SystemExit("Aeron was not measured, so the page stays as it is")
     cells = ([row["system"], *(f"{it:.1f}" for it in row["p50_p99_p999_us"])] for row in rows)

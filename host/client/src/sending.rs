@@ -319,7 +319,7 @@ impl<'a> Sending<'a> {
 
     fn has_journal(&mut self) -> bool {
         if let Some(asking) = self.asking.take() {
-            let told = self.wait_for_cluster(async { Ok(asking.await) });
+            let told = self.ask(|_| async { Ok(asking.await) });
             self.has_journal |= matches!(told, Ok(Ok(true)));
         }
         self.has_journal
@@ -413,8 +413,7 @@ impl<'a> Sending<'a> {
     where
         F: Future<Output = Result<T, ClientError>> + Send + 'static,
     {
-        let client = self.producer.client().clone();
-        self.wait_for_cluster(async move {
+        self.ask_or(SendError::NotSynced, |client| async move {
             let until = Instant::now() + client.timeout;
             client.patient().repeat(until, || calls(client.clone())).await
         })
@@ -448,15 +447,17 @@ impl<'a> Sending<'a> {
         self.producer.wait_unless(task, || self.gauges.is_stopped())
     }
 
-    fn wait_for_cluster<T: Send + 'static>(
+    /// As [`Self::ask`], with the error that a failure means unless the sender was stopped.
+    fn ask_or<T: Send + 'static, F>(
         &mut self,
-        task: impl Future<Output = Result<T, ClientError>> + Send + 'static,
-    ) -> Result<T, SendError> {
-        let is_stopped = || self.gauges.is_stopped();
-        let done = self.producer.wait_unless(task, is_stopped);
-        done.map_err(
-            |why| if is_stopped() { SendError::Stopped } else { SendError::NotSynced(why) },
-        )
+        failed: fn(ClientError) -> SendError,
+        calls: impl FnOnce(Client) -> F,
+    ) -> Result<T, SendError>
+    where
+        F: Future<Output = Result<T, ClientError>> + Send + 'static,
+    {
+        let done = self.ask(calls);
+        done.map_err(|why| if self.gauges.is_stopped() { SendError::Stopped } else { failed(why) })
     }
 
     /// Whether the cluster should keep a position before the next rows are sent. There is nothing
@@ -495,11 +496,10 @@ impl<'a> Sending<'a> {
     /// [`SendError::NotKept`] or [`SendError::Stopped`].
     pub fn insist_on_position(&mut self) -> Result<(), SendError> {
         let Some(position) = self.unkept.take() else { return Ok(()) };
-        let kept = self.ask(|client| async move {
+        let keep = move |client: Client| async move {
             client.patient().keep_feed_position(&position, STALLED_AFTER.max(client.timeout)).await
-        });
-        let is_stopped = self.gauges.is_stopped();
-        kept.map_err(|why| if is_stopped { SendError::Stopped } else { SendError::NotKept(why) })
+        };
+        self.ask_or(SendError::NotKept, keep)
     }
 
     /// Checks that the cluster has kept the first position. Without it, a later sender of the same

@@ -40,6 +40,12 @@ pub const fn judge(last: u64, sequence_low: u32) -> Verdict {
     }
 }
 
+/// Raises the last sequence to the next one with this low half, which an owner has accepted.
+#[inline(always)]
+pub const fn advance(last: &mut u64, sequence_low: u32) {
+    *last += sequence_low.wrapping_sub(*last as u32) as u64;
+}
+
 const PAGE: usize = 512;
 
 /// The last accepted sequences of one producer, by partition.

@@ -5,6 +5,7 @@
 //! position for each replica lane is enough.
 
 use crate::defect::Defect;
+use core::num::NonZeroU64;
 use std::collections::VecDeque;
 use zepto_abi::PartitionId;
 
@@ -24,8 +25,8 @@ struct Batch {
 pub struct Settling {
     batches: VecDeque<Batch>,
     tails: VecDeque<(u32, u64)>,
-    /// `None` for a mark that is void.
-    marks: VecDeque<Option<(PartitionId, u64)>>,
+    /// A mark that is void has no sequence.
+    marks: VecDeque<(PartitionId, Option<NonZeroU64>)>,
 }
 
 impl Settling {
@@ -41,7 +42,8 @@ impl Settling {
         debug_assert!(self.batches.back().is_none_or(|last| last.end <= end));
         let before = (self.tails.len(), self.marks.len());
         self.tails.extend(tails);
-        self.marks.extend(marks.into_iter().map(Some));
+        self.marks
+            .extend(marks.into_iter().map(|(partition, end)| (partition, NonZeroU64::new(end))));
         let (tails, marks) = (self.tails.len() - before.0, self.marks.len() - before.1);
         self.batches.push_back(Batch { end, tails, marks });
     }
@@ -63,8 +65,8 @@ impl Settling {
             }
             end = Some(batch.end);
             self.tails.drain(..batch.tails);
-            for (partition, sequence) in self.marks.drain(..batch.marks).flatten() {
-                raise(partition, sequence);
+            for (partition, sequence) in self.marks.drain(..batch.marks) {
+                sequence.into_iter().for_each(|sequence| raise(partition, sequence.get()));
             }
             self.batches.pop_front();
         }
@@ -74,8 +76,8 @@ impl Settling {
     /// Removes the marks of partitions for which `is_void` holds. Their ticks are sent again, and
     /// marked then.
     pub fn forget(&mut self, mut is_void: impl FnMut(PartitionId) -> bool) {
-        for mark in &mut self.marks {
-            mark.take_if(|(partition, _)| is_void(*partition));
+        for (partition, sequence) in &mut self.marks {
+            sequence.take_if(|_| is_void(*partition));
         }
     }
 

@@ -53,8 +53,8 @@ impl DirectConnections {
 }
 
 impl Client {
-    /// As [`Client::last`], for a thread that may block: it talks to the owner itself, which is
-    /// several times as fast.
+    /// As [`Client::last`], for a thread that may block: it talks to the owner itself, without
+    /// a hand-over to another thread.
     ///
     /// # Panics
     /// In a Tokio task.

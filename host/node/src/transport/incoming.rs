@@ -94,7 +94,7 @@ impl IncomingLanes {
     /// Gives other shards the lanes that join the connection of a producer. They have the terms of
     /// its first lane.
     fn further(&self, &LaneRequest { purpose, .. }: &LaneRequest) -> Option<TakeLane> {
-        if matches!(purpose, LanePurpose::Replica { .. }) {
+        if purpose.is_replica() {
             return None;
         }
         let (shards, list) = (Arc::downgrade(&self.shards), self.list.clone());
@@ -219,9 +219,7 @@ impl IncomingLanes {
             let text = "the cluster keeps no journals; run `zepto-host journal on`";
             return Err((Refusal::NotReady, text.into()));
         }
-        if !matches!(request.purpose, LanePurpose::Replica { .. })
-            && port.counters().lanes >= LANES_PER_SHARD_MAX as u64
-        {
+        if !request.purpose.is_replica() && port.counters().lanes >= LANES_PER_SHARD_MAX as u64 {
             let text = format!(
                 "shard {} has the lanes of {LANES_PER_SHARD_MAX} producers, and takes no more; \
                  close some, or let each send more symbols",

@@ -17,7 +17,7 @@ use zepto_core::env::Env;
 use zepto_core::limits::LANES_PER_SHARD_MAX;
 use zepto_core::lock::Lock;
 use zepto_core::time::Nanos;
-use zepto_protocol::message::{LanePurpose, LaneRequest};
+use zepto_protocol::message::LaneRequest;
 use zepto_protocol::real::random_128;
 use zepto_transport::mailbox::LaneReceiver;
 use zepto_transport::{ConnectRequest, Listener};
@@ -60,8 +60,9 @@ impl ExpectedLanes {
     /// # Errors
     /// Too many lanes are expected already.
     pub fn expect(&self, request: LaneRequest) -> Result<(String, u128), Refusal> {
-        let is_replica = matches!(request.purpose, LanePurpose::Replica { .. });
-        if is_replica && self.shards.iter().any(|port| port.poller().ucx().is_some()) {
+        if request.purpose.is_replica()
+            && self.shards.iter().any(|port| port.poller().ucx().is_some())
+        {
             return Ok((String::new(), 0));
         }
         let now = self.env.now();

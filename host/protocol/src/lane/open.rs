@@ -5,7 +5,7 @@ use super::to_socket::{self, Joinable};
 use crate::ask::{ask, unexpected};
 use crate::error::AskError;
 use crate::host;
-use crate::message::{self, LanePurpose, LaneRequest, Request, Response};
+use crate::message::{self, LaneRequest, Request, Response};
 use core::time::Duration;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -57,7 +57,7 @@ async fn connect(
     to_socket::sender(peers.open_lane(address, &open, OPEN_WITHIN).await?).map_err(unknown)
 }
 
-fn unknown(error: impl ToString) -> AskError {
+pub(super) fn unknown(error: impl ToString) -> AskError {
     AskError::Unknown(error.to_string())
 }
 
@@ -92,9 +92,7 @@ impl Connections {
                 Err(error) => return Err(error),
             }
         }
-        if matches!(request.purpose, LanePurpose::Replica { .. })
-            || !connection.version().lets_lanes_join()
-        {
+        if request.purpose.is_replica() || !connection.version().lets_lanes_join() {
             return open_rpc_lane(peers, address, request).await;
         }
         let mut joinable = self.to(request.node, request.incarnation).lock_owned().await;

@@ -3,7 +3,7 @@
 //! In shared memory, the subscriber listens on a socket that is named after the nonce of its
 //! request, and the node connects. Over TCP, the subscriber connects and names the nonce.
 
-use super::open::OPEN_WITHIN;
+use super::open::{OPEN_WITHIN, unknown};
 use crate::ask::{ask_living, unexpected};
 use crate::error::AskError;
 use crate::host;
@@ -20,10 +20,6 @@ const MARK: &[u8] = b"subscriber";
 
 fn socket(nonce: u128) -> String {
     format!("zepto-subscriber-{nonce:032x}")
-}
-
-fn failed(error: impl ToString) -> AskError {
-    AskError::Unknown(error.to_string())
 }
 
 /// Opens a lane from a shard of the node at an address, which wakes the thread that sleeps on
@@ -52,12 +48,12 @@ pub async fn open_subscriber_lane(
         None => {
             let (open, slots) = ([MARK, &request.nonce.to_le_bytes()].concat(), request.slots);
             announce(peers, address, SubscribeRequest { is_shared: false, ..request }).await?;
-            let (sink, ring) = super::sink::sink(slots).map_err(failed)?;
+            let (sink, ring) = super::sink::sink(slots).map_err(unknown)?;
             let lane = peers.open_return_lane(address, &open, sink, OPEN_WITHIN).await?;
             super::from_socket::receiver(lane, ring, None)
         }
     };
-    lane.link().watch(poller).map_err(failed)?;
+    lane.link().watch(poller).map_err(unknown)?;
     Ok(lane)
 }
 
@@ -90,15 +86,15 @@ async fn open_shared(
     poller: Arc<Poller>,
 ) -> Result<LaneReceiver<Shm>, AskError> {
     let spec = LaneSpec { nonce: request.nonce, slots: request.slots };
-    let stop = Stop(Arc::new(Wakeup::new().map_err(failed)?));
-    let listener = Listener::bind(&socket(spec.nonce)).map_err(failed)?;
+    let stop = Stop(Arc::new(Wakeup::new().map_err(unknown)?));
+    let listener = Listener::bind(&socket(spec.nonce)).map_err(unknown)?;
     let mut listener = listener.until(Arc::clone(&stop.0));
     let accepted = tokio::task::spawn_blocking(move || {
         let offered = listener.accept(OPEN_WITHIN)?.filter(|offered| offered.spec() == spec);
         offered.ok_or(ConnectError::Deadline)?.accept(poller.wakeup(), &[])
     });
     announce(peers, address, SubscribeRequest { is_shared: true, ..request }).await?;
-    Ok(accepted.await.map_err(failed)?.map_err(failed)?.into())
+    Ok(accepted.await.map_err(unknown)?.map_err(unknown)?.into())
 }
 
 /// The node's end of a lane to a subscriber that listens. It blocks until that has answered.

@@ -527,6 +527,13 @@ pub enum LanePurpose {
     SyncedProducer,
 }
 
+impl LanePurpose {
+    /// Whether the lane comes from an owner, and not from a producer.
+    pub fn is_replica(self) -> bool {
+        matches!(self, Self::Replica { .. })
+    }
+}
+
 /// A node that wants to join.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JoinRequest {

@@ -4,6 +4,7 @@
 use super::partitions::Gate;
 use super::{Bound, Ledger, current, refusal};
 use crate::run::Run;
+use zepto_core::dedupe::advance;
 use zepto_core::defect::Defect;
 use zepto_core::{Epoch, PartitionId, Refusal, fence, slot};
 
@@ -101,8 +102,7 @@ impl Ledger {
             one.lap_start.note(lane, lap, binding.next);
             binding.next += 1;
             slot[0] = slot::producer_word(producer, low);
-            let last = sequences.last_mut(partition);
-            *last += u64::from(low.wrapping_sub(*last as u32));
+            advance(sequences.last_mut(partition), low);
             count += 1;
         }
         if let Some(journal) = &mut self.journal {
