@@ -1,13 +1,14 @@
 //! Copies with damaged checkpoints mend each other at their start.
 
-use crate::journal::{SHORT_LOG, assert_summary, crash, journaled, kill_all, wait_checkpoint};
+use crate::journal::{
+    SHORT_LOG, assert_summary, crash, in_memory, journaled, kill_all, wait_checkpoint,
+};
 use zepto_tests::harness::{LONG, Site, data};
 
 const ROWS: u64 = 20_000;
 
 /// Two nodes that were killed. Each has a wrong bit in other ticks of one symbol.
-fn with_two_flips() -> Site {
-    let mut site = journaled(2, SHORT_LOG);
+fn with_two_flips(mut site: Site) -> Site {
     let file = site.path().join("one.csv");
     data::write_made(&file, rows());
     site.feed(&file).wait(LONG).code(0);
@@ -33,9 +34,9 @@ fn rows() -> impl Iterator<Item = u64> {
     (0..ROWS).map(|row| row * data::SYMBOLS)
 }
 
-#[test]
-fn one_wrong_bit_in_each_copy_costs_no_tick() {
-    let mut site = with_two_flips();
+/// Starts the nodes, checks that they have all ticks, and returns their logs.
+fn mend(site: Site) -> String {
+    let mut site = with_two_flips(site);
     site.start(site.all());
     for _ in 0..2 {
         assert_summary(&mut site, &data::made_summary(rows()));
@@ -46,6 +47,19 @@ fn one_wrong_bit_in_each_copy_costs_no_tick() {
         crash(&mut site);
     }
     let log = site.nodes[0].log() + &site.nodes[1].log();
-    assert!(log.contains("mended a copy") && !log.contains("TICKS MAY BE MISSING"), "{log}");
+    assert!(!log.contains("TICKS MAY BE MISSING"), "{log}");
     assert!(site.nodes.iter().all(|node| node.disk().files(".parquet").is_empty()), "set aside");
+    log
+}
+
+#[test]
+fn one_wrong_bit_in_each_copy_costs_no_tick() {
+    let log = mend(in_memory(2, SHORT_LOG));
+    assert!(log.contains("mended a copy"), "{log}");
+}
+
+/// A start reads only the ticks that may be unsettled, so it finds both bits, one or none.
+#[test]
+fn one_wrong_bit_in_each_history_costs_no_tick() {
+    mend(journaled(2, SHORT_LOG));
 }

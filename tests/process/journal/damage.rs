@@ -1,8 +1,8 @@
 //! The files of one node are damaged or outdated. Other copies repair them.
 
 use super::{
-    SHORT_LOG, assert_no_loss, assert_rows, crash, feed, first_rows, journal, journaled, kill_all,
-    wait_checkpoint,
+    SHORT_LOG, assert_no_loss, assert_rows, crash, feed, first_rows, in_memory, journal, journaled,
+    kill_all, wait_checkpoint,
 };
 use core::ops::Range;
 use rustix::process::Signal;
@@ -56,8 +56,7 @@ pub fn wait_last_checkpoint(site: &mut Site, node: usize) {
     });
 }
 
-fn with_checkpoint() -> Site {
-    let mut site = journaled(3, SHORT_LOG);
+fn with_checkpoint(mut site: Site) -> Site {
     feed(&site, ROWS);
     wait_last_checkpoint(&mut site, 2);
     site
@@ -72,12 +71,13 @@ fn flipped_bit_in_a_log_is_repaired() {
 
 #[test]
 fn flipped_bit_in_a_checkpoint_is_repaired() {
-    repair_flipped_bit(with_checkpoint(), ".ticks");
+    // With history, the start does not read settled ticks.
+    repair_flipped_bit(with_checkpoint(in_memory(3, SHORT_LOG)), ".ticks");
 }
 
 #[test]
 fn flipped_bit_in_a_manifest_is_repaired() {
-    repair_flipped_bit(with_checkpoint(), ".manifest");
+    repair_flipped_bit(with_checkpoint(journaled(3, SHORT_LOG)), ".manifest");
 }
 
 #[test]
