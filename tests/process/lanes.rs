@@ -3,8 +3,10 @@
 use crate::journal::{found, journaled, small};
 use crate::threads::threads;
 use core::time::Duration;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::runtime::Runtime;
 use zepto_client::{Client, ClientOptions, Durability, Kind, ProducerOptions, Tick, TickProducer};
+use zepto_core::limits::LANES_PER_SHARD_MAX;
 use zepto_core::version::Version;
 use zepto_tests::harness::faults::Fault;
 use zepto_tests::harness::{Host, SOON, eventually, pause, skipped, system};
@@ -75,6 +77,37 @@ fn quiet_producers_take_little_memory_and_are_heard_again() {
             (resident_kib(&node, "RssShmem") < 100).then_some(())
         });
     }
+}
+
+#[test]
+fn producer_beyond_the_limit_of_lanes_waits_and_disturbs_no_other() {
+    let maximum = getrlimit(Resource::Nofile).maximum;
+    if maximum.is_some_and(|it| it < 16 * LANES_PER_SHARD_MAX as u64) {
+        return skipped("the limit of lanes: the system allows too few descriptors");
+    }
+    setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }).expect("a higher limit");
+    let directory = tempfile::tempdir().expect("a directory");
+    let node = Host::start("a", directory.path(), &[], &["--shards", "1", "--partition-bits", "1"]);
+    let (runtime, client) = connect(ClientOptions::new([&node.address]));
+    let symbol = runtime.block_on(client.intern(&["ES".into()], SOON)).expect("an id")[0];
+    let open = || {
+        let mut producer = client.producer(ProducerOptions::default());
+        assert_eq!(producer.symbols(&["ES".into()], SOON).expect("an id"), [symbol]);
+        producer
+    };
+    let mut all = Vec::from_iter((0..LANES_PER_SHARD_MAX).map(|_| open()));
+    all.iter_mut().for_each(|producer| send(producer, symbol, [1]));
+    eventually("the node counts all lanes", SOON, || {
+        (node.status()["shards"][0]["lanes"] == LANES_PER_SHARD_MAX).then_some(())
+    });
+    let mut late = open();
+    late.ingest(&trade(symbol, 2)).expect("room");
+    assert_eq!(late.wait(Duration::from_millis(500)), 0);
+    all.pop();
+    // It has a lane now, but the shard remembers as many producers for ten minutes.
+    assert!(late.wait(SOON) > 0 && late.account().refused_total() == 1, "{:?}", late.account());
+    send(&mut all[0], symbol, [3]);
+    assert_eq!(node.ticks(), LANES_PER_SHARD_MAX as u64 + 1);
 }
 
 fn sockets(node: &Host) -> usize {
