@@ -75,6 +75,7 @@ schedule_tests! {
     interrupted_fills_go_on: Fills,
     guarantees_survive_eviction: History,
     replicas_catch_up_with_their_next_owner: Rewinds,
+    new_clusters_lose_no_first_tick: Blank,
 }
 
 fn schedule(text: &str) -> Schedule {

@@ -1,7 +1,7 @@
 //! The disks of nodes. They survive crashes and may be full. Several nodes may share the disk of
 //! their snapshots.
 
-use super::plan::Fault;
+use super::fault::Fault;
 use super::world::{Event, World};
 use std::collections::{BTreeMap, BTreeSet};
 use zepto_core::breakdown::{Broken, Reaction, reaction};

@@ -61,6 +61,8 @@ pub enum Focus {
     History,
     /// Owners with history and three copies crash while one replica lags.
     Rewinds,
+    /// The first symbol gets its id late, so that the log assigns partitions by itself.
+    Blank,
 }
 
 impl Focus {
@@ -98,6 +100,7 @@ impl Focus {
         Self::Fills,
         Self::History,
         Self::Rewinds,
+        Self::Blank,
     ];
 
     /// The name on the command line.
@@ -131,6 +134,7 @@ impl Focus {
             Self::Fills => "fills",
             Self::History => "history",
             Self::Rewinds => "rewinds",
+            Self::Blank => "blank",
         }
     }
 

@@ -1,7 +1,7 @@
 //! Opens and breaks lanes, with delays. In production, connectors and listeners do this.
 
+use super::fault::Fault;
 use super::machine::Machine;
-use super::plan::Fault;
 use super::transport::{Party, SimTransport};
 use super::watch::Role;
 use super::world::{End, Event, OpenLane, World};

@@ -38,7 +38,10 @@ impl Log {
         let snapshots = vec![Arc::clone(&topology.snapshots)];
         let feeds = vec![FeedPositions::default()];
         let mut log = Self { topology, views, snapshots, feeds, first: 0 };
-        log.commit(&Command::Bootstrap { cluster: 1, bits, copies: copies as u8 });
+        log.commit(&match plan.is_blank {
+            true => Command::CreateCluster { cluster: 1, bits, copies: copies as u8 },
+            false => Command::Bootstrap { cluster: 1, bits, copies: copies as u8 },
+        });
         while log.version() < plan.version {
             log.commit(&Command::Upgrade { version: log.version().next() });
         }
@@ -50,7 +53,7 @@ impl Log {
         let lead = rng.below(nodes.into()) as u32;
         let spread = rng.chance(500_000);
         // The history of partitions would not know these copies.
-        let formed = rng.chance(500_000) && !plan.has_nights;
+        let formed = rng.chance(500_000) && !plan.has_nights && !plan.is_blank;
         for assignment in log.topology.placement.assignments.iter_mut().filter(|_| formed) {
             let first = if spread { rng.below(nodes.into()) as u32 } else { lead };
             let chosen: Vec<NodeId> =

@@ -32,6 +32,7 @@
 mod comparison;
 pub mod detection;
 mod disks;
+pub mod fault;
 mod faults;
 pub mod feeder;
 mod feeds;

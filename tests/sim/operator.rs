@@ -239,6 +239,9 @@ impl World {
         if let Applied::Changed(events) = &applied {
             self.lost_data |= events.iter().any(lost);
         }
+        // A blank cluster reports no loss, but feeds end when a partition begins again.
+        let begins = |(_, one): (PartitionId, Assignment)| one.base_epoch.0 == self.log.index();
+        self.lost_data |= self.log.placement().is_blank && self.log.assignments().any(begins);
         self.note_owners();
         self.send_decision(command, Some(&applied));
         let now = self.now();

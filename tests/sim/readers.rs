@@ -36,6 +36,10 @@ impl World {
     pub(super) fn ask_everything(&mut self, node: usize) {
         let machine = &self.machines[node];
         let view = machine.view.load_full();
+        if view.placement().is_blank {
+            // It asks the log first.
+            return;
+        }
         for shard in 0..self.plan.shards {
             let owned = view.placement().owned_by(machine.id);
             let mine = owned.filter(|partition| shard_of(*partition, self.plan.shards) == shard);

@@ -69,7 +69,7 @@ pub fn run_traced(schedule: Schedule, keep_text: bool) -> Outcome {
     // The first draw is that of the focus.
     rng.pick(Focus::DRAWN);
     let mut plan = Plan::draw(schedule.focus, &mut rng);
-    if schedule.has_journal {
+    if schedule.has_journal && !plan.is_blank {
         plan.add_journals(&mut rng);
     }
     let trace = Trace::new(keep_text);

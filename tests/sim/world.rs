@@ -9,6 +9,7 @@
 //! Oracles check every step, and the stores after phases 2 to 4. Lanes over RPC are not
 //! simulated: nodes and producers see the same mailbox either way.
 
+use super::fault::Fault;
 use super::feeder::{Exchange, Feeder};
 use super::journals::{self, Journals};
 use super::log::Log;
@@ -20,7 +21,7 @@ use super::oracle::reading::Scanned;
 use super::oracle::snapshots::Exactness;
 use super::oracle::writer::OneWriter;
 use super::oracle::{Failure, Oracle, Verdict, ensure};
-use super::plan::{Fault, MS, Plan};
+use super::plan::{MS, Plan};
 use super::readers::Questions;
 use super::reading::Program;
 use super::rng::Rng;

@@ -293,18 +293,20 @@ impl Applier {
     /// Applies an entry without publishing it: a batch compiles one view, in [`Self::publish`].
     pub(crate) fn step(&mut self, index: u64, bytes: &[u8]) -> Result<Applied, ApplyError> {
         let command = entry::decode(bytes).map_err(|error| ApplyError::Entry { index, error })?;
-        let (applied, position) = {
+        let (applied, position, ends_blank) = {
             let topology = &self.state.topology;
             let mut topology = topology.write().unwrap_or_else(PoisonError::into_inner);
             let expected = topology.placement.index + 1;
             if index != expected {
                 return Err(ApplyError::Gap { expected, index });
             }
-            (topology.apply(index, entry::digest(bytes), &command), Position::of(&topology))
+            let was_blank = topology.placement.is_blank;
+            let applied = topology.apply(index, entry::digest(bytes), &command);
+            (applied, Position::of(&topology), was_blank && !topology.placement.is_blank)
         };
         self.state.remember(position);
         if let Applied::Changed(events) = &applied {
-            if !command.leaves_placement() {
+            if ends_blank || !command.leaves_placement() {
                 self.changed = Some(position);
             }
             if !events.is_empty() {

@@ -170,6 +170,8 @@ pub enum Defect {
     PatchRevivesDeleted,
     /// A fill cuts off ticks that its owner has on a disk, and has not read.
     CutBeforeRead,
+    /// An owner takes ticks in a view from before the first symbol.
+    BlankOwnerTakesTicks,
 }
 
 impl Defect {
@@ -257,6 +259,7 @@ impl Defect {
         Self::DeletionLostInCheckpoint,
         Self::PatchRevivesDeleted,
         Self::CutBeforeRead,
+        Self::BlankOwnerTakesTicks,
     ];
 
     /// Whether this defect is switched on in this thread.

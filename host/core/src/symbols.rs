@@ -158,6 +158,11 @@ impl Symbols {
         self.count() == 0
     }
 
+    /// Whether no tick can exist: no id is issued, and zero is none.
+    pub fn is_blank(&self) -> bool {
+        self.ends == [0]
+    }
+
     /// The id of a name, in a cluster of this version. A new name gets the next id.
     ///
     /// # Errors

@@ -62,8 +62,10 @@ impl Version {
     pub const REWIND: Self = Self(21);
     /// Since this version, the lanes of a producer to a node share one connection.
     pub const LARGE: Self = Self(22);
+    /// Since this version, the log itself assigns the partitions of a cluster without symbols.
+    pub const BLANK: Self = Self(23);
     /// The newest version that this program knows.
-    pub const NEWEST: Self = Self::LARGE;
+    pub const NEWEST: Self = Self::BLANK;
 
     /// The version after this one.
     #[must_use]

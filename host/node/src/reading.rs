@@ -19,7 +19,7 @@ pub(crate) async fn answer(
 ) -> Result<Vec<u8>, HandlerError> {
     let (log, left) = (&joined.log, deadline.saturating_duration_since(Instant::now()));
     let answer = match request {
-        ReadRequest::Ends(partitions) => queries.ends(&partitions).await?,
+        ReadRequest::Ends(partitions) => queries.ends(&partitions, deadline).await?,
         ReadRequest::PartialEnds(partitions) => queries.partial_ends(&partitions, deadline).await?,
         ReadRequest::Step(step) => return queries.page(step, deadline).await,
         ReadRequest::Subscribe(request) => {

@@ -173,8 +173,12 @@ impl<X: Transport> ProducerLane<X> {
     ) -> Result<usize, LaneEnd> {
         let (len, mut done) = (run.len(), 0);
         let has_room = !ledger.disk_refuses() && replica_lanes.has_room_for_all(len);
+        let is_early = ledger.awaits_symbols();
         while done < len {
             let mut refused = None;
+            if is_early && !slot::is_control(&run.slots[done]) {
+                break;
+            }
             if has_room && let Some(bound) = self.producer_of(&run.slots[done]) {
                 let admits =
                     |partition, is_open| is_open && replica_lanes.route(partition).is_plain();

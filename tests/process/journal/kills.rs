@@ -4,8 +4,10 @@ use super::{
     SHORT_LOG, assert_no_loss, assert_rows, crash, feed, file, first_rows, interrupt, journal,
     journaled, kill_all, stalled_feed, wait_checkpoint,
 };
+use crate::lanes::{connect, wait_newest};
 use core::time::Duration;
 use rustix::process::Signal;
+use zepto_client::ClientOptions;
 use zepto_tests::harness::faults::Fault;
 use zepto_tests::harness::{LONG, SOON, Site, eventually, pause};
 
@@ -174,6 +176,29 @@ fn drain_lasts_over_a_crash_and_ends_with_a_stop() {
     assert!(site.end([2], Signal::TERM));
     site.start([2]);
     site.wait_calm();
+}
+
+#[test]
+fn new_cluster_fills_no_copy_and_outlasts_kills_before_its_first_tick() {
+    let mut site = Site::new(5, false);
+    site.start([0]);
+    site.until("the founder answers", |site| site.status(0));
+    let (runtime, client) = connect(ClientOptions::new([&site.nodes[0].address]));
+    wait_newest(&runtime, &client);
+    site.start(site.all());
+    site.wait_calm();
+    for node in site.all() {
+        let status = site.until("a status", |site| site.status(node));
+        assert_eq!(status["shards"][0]["fills_begun"], 0, "{status}");
+    }
+    for _ in 0..2 {
+        crash(&mut site);
+        site.wait_calm();
+    }
+    feed(&site, 20_000);
+    crash(&mut site);
+    assert_rows(&mut site, 20_000);
+    assert_no_loss(&mut site);
 }
 
 #[test]

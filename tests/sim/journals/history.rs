@@ -1,9 +1,10 @@
 //! Nodes with history. They evict at random, under the oracles of all other focuses.
 
+use crate::sim::fault::Fault;
 use crate::sim::focus::Focus;
 use crate::sim::lanes::send;
 use crate::sim::oracle::levels::Cause;
-use crate::sim::plan::{Fault, MS, Plan};
+use crate::sim::plan::{MS, Plan};
 use crate::sim::rng::Rng;
 use crate::sim::world::World;
 use zepto_core::topology::history::HistoryStep;

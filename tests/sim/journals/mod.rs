@@ -21,9 +21,10 @@ mod workers;
 
 pub use workers::Workers;
 
+use super::fault::Fault;
 use super::oracle::Verdict;
 use super::oracle::levels::{Cause, Levels};
-use super::plan::{Fault, MS};
+use super::plan::MS;
 use super::world::{Event, World};
 use disk::{Backup, Meddling, Mishap, SimDisk, Snapshot};
 use plan::{JournalFault, JournalPlan, ends_of_all};

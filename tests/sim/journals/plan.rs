@@ -1,8 +1,9 @@
 //! The plan of a schedule with journals.
 
 use super::disk::Mishap;
+use crate::sim::fault::Fault;
 use crate::sim::focus::Focus;
-use crate::sim::plan::{Fault, MS, Plan, US};
+use crate::sim::plan::{MS, Plan, US};
 use crate::sim::rng::Rng;
 use zepto_core::version::Version;
 use zepto_journal::{Format, Grain};

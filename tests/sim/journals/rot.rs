@@ -2,9 +2,10 @@
 
 use super::disk::Meddling;
 use super::plan::JournalFault;
+use crate::sim::fault::Fault;
 use crate::sim::oracle::levels::Cause;
 use crate::sim::oracle::{Content, Oracle, Verdict, ensure};
-use crate::sim::plan::{Fault, MS, Plan};
+use crate::sim::plan::{MS, Plan};
 use crate::sim::rng::Rng;
 use crate::sim::world::World;
 use zepto_core::topology::{ChangeKind, Command};

@@ -2,8 +2,8 @@
 //! faults, so that many have none that excuses a loss.
 
 use super::{MS, Step};
+use crate::sim::fault::Fault;
 use crate::sim::focus::Focus;
-use crate::sim::plan::Fault;
 use crate::sim::rng::Rng;
 use crate::sim::world::{Event, World};
 use zepto_core::topology::Command;

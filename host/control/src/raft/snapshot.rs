@@ -284,6 +284,7 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<Topology, SnapshotError> {
             return Err(malformed(format!("two symbols are called {name}")));
         }
     }
+    topology.placement.is_blank = topology.symbols.is_blank();
     match body.len() {
         0 => Ok(topology),
         rest => Err(malformed(format!("{rest} bytes follow it"))),

@@ -122,6 +122,12 @@ impl Version {
     pub fn lets_lanes_join(self) -> bool {
         self >= Self::LARGE
     }
+
+    /// Whether the log itself assigns the partitions of a cluster without symbols.
+    #[must_use]
+    pub fn assigns_blank(self) -> bool {
+        self >= Self::BLANK
+    }
 }
 
 impl Offer {

@@ -43,9 +43,13 @@ impl Topology {
         let done = self.dispatch(Epoch(index), command);
         self.placement.index = index;
         self.placement.hash = mix(self.placement.hash ^ mix(digest ^ index));
+        self.placement.is_blank = self.symbols.is_blank();
         match done {
             Ok(mut events) => {
                 events.extend(self.close_copies(Epoch(index)));
+                if !command.leaves_placement() {
+                    self.assign_blank(Epoch(index), command, &mut events);
+                }
                 self.advance_jobs(Epoch(index), command);
                 if self.deploys.is_due(&self.placement) {
                     events.extend(Arc::make_mut(&mut self.deploys).advance(&self.placement));
@@ -56,6 +60,7 @@ impl Topology {
                 {
                     self.renew_feeds(Epoch(index));
                 }
+                self.drop_blank_losses(command, &mut events);
                 self.placement.record_losses(&events);
                 if !command.leaves_placement() {
                     self.placement.tidy_offers(self.version);

@@ -5,6 +5,7 @@
 //! heartbeats reveals any difference. Opinions are not part of it: SUSPECT is one observer's.
 
 mod apply;
+mod blank;
 mod check;
 mod command;
 pub(crate) mod copies;
@@ -209,6 +210,9 @@ pub struct Placement {
     /// The tokens of [`Topology::writers`]. Clients do not get it.
     #[serde(skip)]
     pub tokens: Arc<Tokens>,
+    /// [`Symbols::is_blank`] of [`Topology::symbols`]. Clients do not get it.
+    #[serde(skip)]
+    pub is_blank: bool,
 }
 
 /// All replicated control state.
@@ -292,6 +296,7 @@ impl Topology {
             recovery: Arc::default(),
             drained: BTreeSet::new(),
             tokens: Arc::default(),
+            is_blank: false,
         };
         let (symbols, feeds) = (Symbols::default(), FeedPositions::default());
         let (version, balancing) = (Version::FIRST, Balancing::default());

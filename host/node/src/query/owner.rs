@@ -146,7 +146,11 @@ impl Owner {
         range: TimeRange,
         of: SeriesQuery,
     ) -> Result<(Scan, bool), (Refusal, String)> {
-        let partition = self.state.view().route(series.0, series.1).partition;
+        let view = self.state.view();
+        if view.placement().is_blank {
+            return Err((Refusal::NotReady, "this node does not know the symbol yet".into()));
+        }
+        let partition = view.route(series.0, series.1).partition;
         let reader = port_of(&self.shards, partition).reader().clone();
         let held = reader.epoch(partition);
         let absent = || (Refusal::NotOwner, "the partition is not on this node".into());

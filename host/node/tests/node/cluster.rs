@@ -214,7 +214,12 @@ async fn addresses_of_gone_nodes_are_forgotten() {
     };
     let old = nodes.pop().expect("three nodes");
     let gone = old.address().to_string();
-    assert!(peers().await.contains(&gone));
+    let has_lane = async {
+        while !peers().await.contains(&gone) {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    };
+    tokio::time::timeout(SOON, has_lane).await.expect("a lane to its replica");
     assert!(old.stop().await.left);
     // The old port is taken, so that the node gets another one.
     let _taken = std::net::TcpListener::bind(&gone).expect("a free port");

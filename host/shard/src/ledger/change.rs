@@ -189,6 +189,10 @@ impl Ledger {
             (Filling, SoleOwner | Owner) if self.holds_empty(partition) => {
                 self.open(partition, epoch)
             }
+            // The log has made it a copy without a backfill.
+            (Filling, _) if self.is_blank() && !self.store.is_open(partition) => {
+                self.open(partition, epoch)
+            }
             // A copy that was being filled may have missed the view in which it became in sync.
             (Replica | Filling, SoleOwner | Owner) => self.promote(partition, epoch),
             (Owner | Fenced | Frozen, SoleOwner) => {

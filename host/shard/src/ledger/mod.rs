@@ -26,7 +26,7 @@ use partitions::Partitions;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use zepto_core::counters::ShardCounters;
-use zepto_core::dedupe::{Producers, Sequences, Verdict, judge};
+use zepto_core::dedupe::{Producers, Sequences, Verdict, advance, judge};
 use zepto_core::defect::Defect;
 use zepto_core::slot::{self, Slot};
 use zepto_core::time::Nanos;
@@ -140,6 +140,19 @@ impl Ledger {
         self.role(partition).settles()
     }
 
+    /// Whether the view is from before the first symbol. The log may then have given any partition
+    /// to another node, without a freeze.
+    #[inline]
+    pub fn is_blank(&self) -> bool {
+        self.view.as_ref().is_some_and(|view| view.placement().is_blank)
+    }
+
+    /// Whether new ticks wait for a view with their symbols.
+    #[inline]
+    pub fn awaits_symbols(&self) -> bool {
+        self.is_blank() && !self.draining && !Defect::BlankOwnerTakesTicks.planted()
+    }
+
     /// The partition of a slot.
     pub fn partition_of(&self, slot: &Slot) -> PartitionId {
         let (table, symbol) = slot::series_of(slot);
@@ -251,8 +264,7 @@ impl Ledger {
         }
         if let Some(fill) = self.partitions.fill_mut(partition) {
             fill.next += 1;
-            let last = fill.accepted.entry(producer).or_default();
-            *last += u64::from(slot::producer_of(slot).1.wrapping_sub(*last as u32));
+            advance(fill.accepted.entry(producer).or_default(), slot::producer_of(slot).1);
         }
         self.counters.replicated += 1;
         Ok(())

@@ -27,6 +27,7 @@ impl Log {
         let mut log = Self(Topology::empty());
         log.ok(Command::Journal(Box::new(JournalStep::Create { cluster: 7, bits: 1, copies: 2 })));
         log.ok(Command::Upgrade { version: Version::NEWEST });
+        log.ok(Command::Intern { names: vec!["A".into()] });
         for node in [A, B] {
             log.join(node);
             log.activate(node);

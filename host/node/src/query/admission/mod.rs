@@ -13,6 +13,7 @@ use super::coordinator::Coordinator;
 use super::owner::{Checked, Owner};
 use crate::context::Joined;
 use crate::log::Log;
+use crate::refusal::catch_up;
 use crate::shards::ShardPort;
 use core::time::Duration;
 use queue::Queue;
@@ -112,7 +113,12 @@ impl Queries {
     }
 
     /// Answers this node's part of a cut.
-    pub async fn ends(&self, partitions: &Partitions) -> Result<ReadAnswer, HandlerError> {
+    pub async fn ends(
+        &self,
+        partitions: &Partitions,
+        deadline: Instant,
+    ) -> Result<ReadAnswer, HandlerError> {
+        self.confirm_blank(deadline).await?;
         self.owner.ends(partitions).await
     }
 
@@ -122,8 +128,19 @@ impl Queries {
         partitions: &Partitions,
         deadline: Instant,
     ) -> Result<ReadAnswer, HandlerError> {
+        self.confirm_blank(deadline).await?;
         let view = self.owner.confirmed_view(&self.coordinator.log, deadline).await?;
         Ok(self.owner.ends_in(&view, partitions))
+    }
+
+    /// Catches up with the log if the view is blank: the log then moves partitions without a word
+    /// to their owners and replicas.
+    async fn confirm_blank(&self, deadline: Instant) -> Result<(), HandlerError> {
+        if self.owner.state.view().placement().is_blank {
+            let left = deadline.saturating_duration_since(Instant::now());
+            catch_up(&self.coordinator.log, left).await?;
+        }
+        Ok(())
     }
 
     /// The encoded page of a scan.
@@ -181,6 +198,7 @@ impl Queries {
         part: SubQuery,
         deadline: Instant,
     ) -> Result<PartialResult, HandlerError> {
+        self.confirm_blank(deadline).await?;
         match part {
             SubQuery::Summary { ownership } => {
                 let owner = Arc::clone(&self.owner);
