@@ -80,6 +80,7 @@ fn paused_node_is_replaced_and_fenced() {
 #[test]
 fn paused_node_is_suspect_before_dead() {
     let cluster = Cluster::one_copy_fast();
+    cluster.feed(&data::make(cluster.path(), 1_000).file, &[]).code(0);
     cluster.get("b").process.signal(Signal::STOP);
     cluster.wait_state("a", "b", "DEAD", SOON);
     cluster.get("c").run(&["query", "summary"]).code(1).reports(&["node \"b\"", "DEAD"]);
@@ -87,6 +88,16 @@ fn paused_node_is_suspect_before_dead() {
     let (suspect, dead) = (log.find("SUSPECT"), log.rfind("DEAD"));
     assert!(suspect.is_some() && suspect < dead, "SUSPECT comes before DEAD:\n{log}");
     cluster.get("b").process.signal(Signal::CONT);
+}
+
+#[test]
+fn new_cluster_goes_on_without_a_dead_node() {
+    let mut cluster = Cluster::one_copy_fast();
+    cluster.take("b").kill();
+    cluster.wait_state("a", "b", "DEAD", SOON);
+    let made = data::make(cluster.path(), 1_000);
+    cluster.feed(&made.file, &[]).code(0);
+    assert_eq!(cluster.get("c").summary(), made.expected);
 }
 
 #[test]
