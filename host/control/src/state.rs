@@ -3,13 +3,14 @@
 //! All threads read [`State`]: the view without a lock, names and placement under a short read lock
 //! that is never on the path of a tick. Each state has one [`Applier`], owned by the loop that
 //! receives entries. It publishes topology, view and position in this order, so a reader that sees
-//! a position finds the rest at least as new.
+//! a position finds the rest at least as new. Meanwhile the view lags behind the topology, so
+//! code that compares the two reads them with [`State::with_view`].
 
 use crate::entry::{self, DecodeError};
 use crate::watch;
 use arc_swap::ArcSwap;
 use core::fmt;
-use core::sync::atomic::{AtomicU32, Ordering};
+use core::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use core::time::Duration;
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
@@ -99,6 +100,8 @@ const HISTORY_MAX: usize = 1 << 16;
 pub struct State {
     topology: RwLock<Topology>,
     views: Arc<ArcSwap<View>>,
+    /// The index of the view that matches the topology. It changes under the write lock.
+    view_index: AtomicU64,
     view_readers: Mutex<Vec<Box<dyn Fn() + Send>>>,
     symbols: AtomicU32,
     position: watch::Receiver<Position>,
@@ -127,6 +130,7 @@ impl State {
         let state = Arc::new(Self {
             topology: RwLock::new(topology),
             views: Arc::new(ArcSwap::from_pointee(view)),
+            view_index: AtomicU64::new(0),
             view_readers: Mutex::default(),
             symbols: AtomicU32::new(0),
             position,
@@ -195,6 +199,21 @@ impl State {
         read(&self.topology.read().unwrap_or_else(PoisonError::into_inner))
     }
 
+    /// As [`Self::with_topology`], and the view of the same entry, even if it is not published yet.
+    pub fn with_view<R>(&self, read: impl FnOnce(&Topology) -> R) -> (Arc<View>, R) {
+        self.with_topology(|topology| {
+            let view = Some(self.view())
+                .filter(|view| view.index() >= self.view_index.load(Ordering::Relaxed))
+                .unwrap_or_else(|| Arc::new(View::compile(topology.placement.clone())));
+            (view, read(topology))
+        })
+    }
+
+    /// The view, [`Self::balancing`] and [`Self::jobs`] of one entry.
+    pub fn view_with_jobs(&self) -> (Arc<View>, (Balancing, Option<Arc<Jobs>>)) {
+        self.with_view(|topology| (topology.balancing, jobs_of(topology)))
+    }
+
     /// The cluster version: the newest version that the programs of all members know.
     pub fn version(&self) -> Version {
         self.with_topology(|topology| topology.version)
@@ -207,9 +226,7 @@ impl State {
 
     /// The jobs; `None` while the cluster has a version without them.
     pub fn jobs(&self) -> Option<Arc<Jobs>> {
-        self.with_topology(|topology| {
-            (topology.version.keeps_jobs()).then(|| Arc::clone(&topology.jobs))
-        })
+        self.with_topology(jobs_of)
     }
 
     /// The snapshots; `None` while the cluster has a version without them.
@@ -268,6 +285,10 @@ impl State {
     }
 }
 
+fn jobs_of(topology: &Topology) -> Option<Arc<Jobs>> {
+    topology.version.keeps_jobs().then(|| Arc::clone(&topology.jobs))
+}
+
 impl fmt::Debug for State {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("State").field("position", &self.position()).finish_non_exhaustive()
@@ -293,7 +314,7 @@ impl Applier {
     /// Applies an entry without publishing it: a batch compiles one view, in [`Self::publish`].
     pub(crate) fn step(&mut self, index: u64, bytes: &[u8]) -> Result<Applied, ApplyError> {
         let command = entry::decode(bytes).map_err(|error| ApplyError::Entry { index, error })?;
-        let (applied, position, ends_blank) = {
+        let (applied, position) = {
             let topology = &self.state.topology;
             let mut topology = topology.write().unwrap_or_else(PoisonError::into_inner);
             let expected = topology.placement.index + 1;
@@ -302,16 +323,20 @@ impl Applier {
             }
             let was_blank = topology.placement.is_blank;
             let applied = topology.apply(index, entry::digest(bytes), &command);
-            (applied, Position::of(&topology), was_blank && !topology.placement.is_blank)
+            let position = Position::of(&topology);
+            let ends_blank = was_blank && !topology.placement.is_blank;
+            let is_placed = ends_blank || !command.leaves_placement();
+            if is_placed && matches!(applied, Applied::Changed(_)) {
+                self.changed = Some(position);
+                self.state.view_index.store(index, Ordering::Relaxed);
+            }
+            (applied, position)
         };
         self.state.remember(position);
-        if let Applied::Changed(events) = &applied {
-            if ends_blank || !command.leaves_placement() {
-                self.changed = Some(position);
-            }
-            if !events.is_empty() {
-                self.pending.push((index, events.clone()));
-            }
+        if let Applied::Changed(events) = &applied
+            && !events.is_empty()
+        {
+            self.pending.push((index, events.clone()));
         }
         Ok(applied)
     }
@@ -341,6 +366,7 @@ impl Applier {
                 return Err(ApplyError::Backwards { applied, index });
             }
             self.changed = Some(Position::of(&restored));
+            self.state.view_index.store(index, Ordering::Relaxed);
             self.state.remember(Position::of(&restored));
             *topology = restored;
         }

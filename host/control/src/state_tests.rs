@@ -55,6 +55,20 @@ fn view_is_the_same_after_any_batch() {
     assert_eq!(batched.view().placement(), single.view().placement());
 }
 
+/// The leader would end a new job at once, because the earlier view has nothing to do for it.
+#[test]
+fn view_and_topology_are_read_at_one_entry() {
+    let (state, mut applier) = State::new(no_events());
+    apply_all(&mut applier, &first_entries());
+    let members = |topology: &Topology| topology.placement.members.clone();
+    applier.step(4, &bytes(&join("b", 1))).unwrap();
+    let (view, applied) = state.with_view(members);
+    assert_eq!((state.view().index(), &view.placement().members), (3, &applied));
+    applier.publish();
+    apply_all(&mut applier, &[intern("A")]);
+    assert!(Arc::ptr_eq(&state.with_view(members).0, &state.view()), "no second one is compiled");
+}
+
 #[test]
 fn symbols_have_names_and_ids() {
     let (state, mut applier) = State::new(no_events());

@@ -128,6 +128,12 @@ impl Version {
     pub fn assigns_blank(self) -> bool {
         self >= Self::BLANK
     }
+
+    /// Whether the log refuses to end a job that has got more copies to make or to give away.
+    #[must_use]
+    pub fn checks_ends_of_jobs(self) -> bool {
+        self >= Self::BLANK
+    }
 }
 
 impl Offer {

@@ -80,10 +80,10 @@ struct Known {
 impl Known {
     fn now(balancer: &Balancer) -> Self {
         let state = balancer.log.state();
-        let (jobs, strategy, balancing, placed, version) = state.with_topology(|all| {
+        let (view, (jobs, strategy, balancing, placed, version)) = state.with_view(|all| {
             (Arc::clone(&all.jobs), all.strategy.clone(), all.balancing, all.placed, all.version)
         });
-        Self { jobs, balancing, placed, version, strategy, view: state.view() }
+        Self { jobs, balancing, placed, version, strategy, view }
     }
 
     fn inputs(&self, balancer: &Balancer) -> Inputs<'_> {

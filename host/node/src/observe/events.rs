@@ -92,9 +92,8 @@ pub(crate) async fn log_balance(log: Log) {
     loop {
         // Not the view's index, which symbols do not change. Read first, so that no view is missed.
         let index = state.index();
-        let view = state.view();
+        let (view, (balancing, jobs)) = state.view_with_jobs();
         let placement = view.placement();
-        let (balancing, jobs) = (state.balancing(), state.jobs());
         let guide = Guide { balancing, jobs: jobs.as_deref(), now_ms: 0 };
         if progress.is_complete(placement, &guide) {
             let partitions = placement.assignments.len();

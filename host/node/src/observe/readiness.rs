@@ -4,7 +4,6 @@ use super::Observer;
 use super::status::store_counters;
 use crate::context::Joined;
 use core::time::Duration;
-use std::sync::Arc;
 use zepto_control::ControlLog;
 use zepto_core::balance::{self, Guide};
 use zepto_core::topology::MemberState;
@@ -89,17 +88,13 @@ impl Observer {
         }
     }
 
-    /// How many partitions the node still has to receive. Placement and jobs must be those of one
-    /// entry: the view lags behind the jobs, and a move could be in neither of them.
+    /// How many partitions the node still has to receive.
     fn awaited(&self, joined: &Joined) -> usize {
-        let (placement, balancing, jobs) = joined.log.state().with_topology(|topology| {
-            let jobs = (topology.version.keeps_jobs()).then(|| Arc::clone(&topology.jobs));
-            (topology.placement.clone(), topology.balancing, jobs)
-        });
-        let view = joined.log.state().view();
+        let (view, (balancing, jobs)) = joined.log.state().view_with_jobs();
+        let published = joined.log.state().view();
         let guide = Guide { balancing, jobs: jobs.as_deref(), now_ms: self.local.env.wall_ms() };
         let left = |placement| balance::awaited(placement, joined.node, &guide);
-        // What has arrived counts only once the view shows it, too.
-        left(&placement).max(left(view.placement()))
+        // What has arrived counts only once the published view shows it, too.
+        left(view.placement()).max(left(published.placement()))
     }
 }

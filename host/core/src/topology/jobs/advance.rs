@@ -136,7 +136,9 @@ impl Topology {
     ) -> Result {
         let jobs = Arc::make_mut(&mut self.jobs);
         let job = running(jobs, id)?;
-        if !job.open.is_empty() {
+        // A member may have died since the leader found nothing left.
+        let has_more = self.version.checks_ends_of_jobs() && job.left(&self.placement) > 0;
+        if has_more || !job.open.is_empty() {
             return Err(Refused::Invalid(format!("job {id} still has moves")));
         }
         let is_balance = job.purpose == Purpose::Balance;

@@ -163,6 +163,20 @@ fn missing_copy_is_never_given_up() {
 }
 
 #[test]
+fn job_goes_on_if_another_copy_is_lost_just_before_its_end() {
+    let mut log = Log::new();
+    log.ok(Command::Intern { names: vec!["A".into()] });
+    log.ok(Command::Upgrade { version: Version::NEWEST });
+    let job = log.0.jobs.running().find(|job| job.left(&log.0.placement) == 0).unwrap().id;
+    log.change(3, ChangeKind::Drop(B));
+    let end = Command::EndJob { job, begun_ms: 1, at_ms: 2, changed: 0 };
+    assert!(log.refused(end.clone()).contains("still has moves"));
+    let filling = log.0.placement.assignments[3].filling().next().unwrap();
+    log.change(3, ChangeKind::Admit(filling));
+    log.ok(end);
+}
+
+#[test]
 fn pause_and_cancel_take_effect_at_once() {
     let mut log = Log::new();
     let job = log.begin(&[(3, C, 0), (4, C, 0)]);
