@@ -199,7 +199,7 @@ pub(crate) fn by_owner(
 }
 
 /// What follows the backfills and moves that have begun, once they succeed.
-fn begun(placement: &Placement) -> impl Iterator<Item = AssignmentChange> + '_ {
+pub(crate) fn begun(placement: &Placement) -> impl Iterator<Item = AssignmentChange> + '_ {
     let partitions = (0u32..).map(PartitionId).zip(&placement.assignments);
     partitions.filter_map(|(partition, assignment)| {
         let what = match assignment.filling().next() {

@@ -59,7 +59,7 @@ impl Placement {
         Ok(events)
     }
 
-    fn check_takers(&self) -> Result<(), Refused> {
+    pub(crate) fn check_takers(&self) -> Result<(), Refused> {
         match self.members.iter().any(Member::can_hold) {
             true => Ok(()),
             false => Err(Refused::Invalid("no active member can take the partitions".into())),
@@ -94,15 +94,21 @@ impl Placement {
         self.await_ticks(epoch, offline);
         let mut lost = Vec::new();
         for partition in offline {
+            count(&mut lost, self.assignments[partition.0 as usize].copies[0]);
+        }
+        let lost = lost.into_iter();
+        let lost = lost.map(|(node, partitions)| Event::DataLost { node, partitions });
+        Ok(lost.chain(self.assign_again(epoch, offline)).collect())
+    }
+
+    /// Forgets who has held these partitions, and spreads them over the active members.
+    pub(crate) fn assign_again(&mut self, epoch: Epoch, partitions: &[PartitionId]) -> Vec<Event> {
+        for partition in partitions {
             self.release(*partition);
-            let slot = &mut self.assignments[partition.0 as usize];
-            count(&mut lost, slot.copies[0]);
-            *slot = Assignment::NOBODY;
+            self.assignments[partition.0 as usize] = Assignment::NOBODY;
         }
         let mut tally = Tally::default();
         self.spread(epoch, &mut tally);
-        let lost = lost.into_iter();
-        let lost = lost.map(|(node, partitions)| Event::DataLost { node, partitions });
-        Ok(lost.chain(tally.events()).collect())
+        tally.events()
     }
 }

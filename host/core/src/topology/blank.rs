@@ -6,17 +6,15 @@
 //! That is why no shard takes a tick while its view is blank, and why a node with such a view asks
 //! the log before it answers a reader.
 
-use super::copies::Tally;
 use super::jobs::{Purpose, Requester};
 use super::{
-    Assignment, AssignmentChange, ChangeKind, Command, Event, Member, MemberState, Placement,
-    Topology,
+    AssignmentChange, ChangeKind, Command, Event, Member, MemberState, Placement, Topology,
 };
-use crate::balance::by_owner;
+use crate::balance::{begun, by_owner};
 use crate::limits::{CHANGES_MAX, COPIES_MAX};
 use crate::version::Version;
 use std::collections::BTreeSet;
-use zepto_abi::{Epoch, NodeId, PartitionId};
+use zepto_abi::{Epoch, PartitionId};
 
 impl Topology {
     fn assigns_blank(&self) -> bool {
@@ -56,23 +54,20 @@ impl Placement {
     /// member that had just failed.
     fn replace_dead_owners(&mut self, epoch: Epoch) -> Vec<Event> {
         let is_dead = |owner: &Member| owner.state == MemberState::Dead;
-        let all = self.offline().map(|id| (id, self.assignments[id.0 as usize]));
-        let all =
-            Vec::from_iter(all.filter(|(_, it)| self.member(it.copies[0]).is_some_and(is_dead)));
-        if all.is_empty() || !self.members.iter().any(Member::can_hold) {
+        let of = |id: &PartitionId| &self.assignments[id.0 as usize];
+        let orphans =
+            self.offline().filter(|id| self.member(of(id).copies[0]).is_some_and(is_dead));
+        let (orphans, base_epochs): (Vec<_>, Vec<_>) =
+            orphans.map(|id| (id, of(&id).base_epoch)).unzip();
+        if orphans.is_empty() || self.check_takers().is_err() {
             return Vec::new();
         }
-        for (id, _) in &all {
-            self.release(*id);
-            self.assignments[id.0 as usize] = Assignment::NOBODY;
-        }
-        let mut tally = Tally::default();
-        self.spread(epoch, &mut tally);
+        let events = self.assign_again(epoch, &orphans);
         // Feeds would take a new base epoch for a loss.
-        for (id, old) in all {
-            self.assignments[id.0 as usize].base_epoch = old.base_epoch;
+        for (id, base_epoch) in orphans.into_iter().zip(base_epochs) {
+            self.assignments[id.0 as usize].base_epoch = base_epoch;
         }
-        tally.events()
+        events
     }
 
     /// Makes the missing copies, and carries out a plan of the cluster. Plans of operators and of
@@ -86,18 +81,22 @@ impl Placement {
             }
             _ => &[],
         };
-        let begun = moves.iter().filter(|one| self.is_free(one.partition));
-        let begun = Vec::from_iter(begun.filter_map(|one| one.begin(self)));
-        let planned = BTreeSet::from_iter(begun.iter().map(|change| change.partition));
-        let mut events = self.change_for_owners(epoch, begun, version);
+        let free = moves.iter().filter(|one| self.is_free(one.partition));
+        let first = Vec::from_iter(free.filter_map(|one| one.begin(self)));
+        let planned = BTreeSet::from_iter(first.iter().map(|change| change.partition));
+        let mut events = self.change_for_owners(epoch, first, version);
         // A partition gets each of its new copies, and then its owner.
         for _ in 0..=COPIES_MAX {
-            let all = (0..).map(PartitionId).zip(&self.assignments);
-            let next = all.filter(|(id, _)| self.is_free(*id)).filter_map(|(id, one)| {
-                let what = next_step(one, planned.contains(&id), self.copies)?;
-                Some(AssignmentChange { partition: id, epoch: one.epoch, what })
-            });
-            events.extend(self.change_for_owners(epoch, next.collect(), version));
+            let is_due = |next: &AssignmentChange| {
+                let is_missing = matches!(next.what, ChangeKind::Admit(_))
+                    && self.assignments[next.partition.0 as usize].count() <= self.copies.into();
+                (is_missing || planned.contains(&next.partition)) && self.is_free(next.partition)
+            };
+            let next = Vec::from_iter(begun(self).filter(is_due));
+            if next.is_empty() {
+                break;
+            }
+            events.extend(self.change_for_owners(epoch, next, version));
         }
         events
     }
@@ -126,16 +125,6 @@ impl Placement {
             }
         }
         events
-    }
-}
-
-/// The next change of a partition that lacks copies, or whose move `is_planned` by this entry.
-fn next_step(one: &Assignment, is_planned: bool, copies: u8) -> Option<ChangeKind> {
-    match one.filling().next() {
-        Some(node) => {
-            (is_planned || one.count() <= copies.into()).then_some(ChangeKind::Admit(node))
-        }
-        None => (is_planned && one.target != NodeId(0)).then_some(ChangeKind::Switch(one.target)),
     }
 }
 

@@ -198,9 +198,9 @@ impl Queries {
         part: SubQuery,
         deadline: Instant,
     ) -> Result<PartialResult, HandlerError> {
-        self.confirm_blank(deadline).await?;
         match part {
             SubQuery::Summary { ownership } => {
+                self.confirm_blank(deadline).await?;
                 let owner = Arc::clone(&self.owner);
                 let read = async move || {
                     let view = owner.everything(ownership).await?;
@@ -209,6 +209,7 @@ impl Queries {
                 self.parts.answer(ownership, read).await
             }
             SubQuery::PartialSummary { ownership } => {
+                self.confirm_blank(deadline).await?;
                 let owner = Arc::clone(&self.owner);
                 let view = owner.confirmed_view(&self.coordinator.log, deadline).await?;
                 if view.ownership(owner.me) != ownership {
