@@ -132,6 +132,18 @@ fn drain_needs_members_for_all_copies() {
 }
 
 #[test]
+fn drain_says_that_a_death_has_left_too_few_nodes() {
+    let mut cluster = Cluster::fast();
+    cluster.feed(&data::make(cluster.path(), 200_000).file, &[]).code(0);
+    cluster.get("a").run(&["rebalance", "limit", "1KiB"]).code(0);
+    cluster.get("a").run(&["drain", "b", "--no-wait"]).code(0);
+    cluster.take("c").kill();
+    cluster.wait_state("a", "c", "DEAD", SOON);
+    let drain = cluster.get("a").run(&["drain", "b", "--timeout", "1s"]);
+    drain.code(1).reports(&["refuse ticks", "drain b --cancel"]);
+}
+
+#[test]
 fn cluster_begins_with_one_node() {
     let mut cluster = Cluster::of(&["a"], &["--profile", "fast"]);
     let made = data::make(cluster.path(), 50_000);

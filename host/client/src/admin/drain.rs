@@ -1,5 +1,6 @@
 //! Follows a drain to its end.
 
+use super::problem::too_few_nodes;
 use crate::message::MemberStatus;
 use crate::{Client, ClientError};
 use core::time::Duration;
@@ -50,6 +51,9 @@ impl Client {
     pub async fn drain_obstacle(&self) -> Result<Option<String>, ClientError> {
         let leaves =
             self.jobs(false, self.timeout).await?.jobs.into_iter().filter(|job| job.is_leave());
-        Ok(leaves.map(|job| job.error).find(|error| !error.is_empty()))
+        match leaves.map(|job| job.error).find(|error| !error.is_empty()) {
+            None => Ok(too_few_nodes(&self.status(self.timeout).await?)),
+            found => Ok(found),
+        }
     }
 }

@@ -270,15 +270,19 @@ fn offline(status: &Status, journal: &JournalStatus) -> Option<String> {
     })
 }
 
-fn too_few_nodes(status: &Status) -> Option<String> {
+pub(super) fn too_few_nodes(status: &Status) -> Option<String> {
     let can_hold = |member: &&MemberStatus| {
         member.state == MemberState::Active && !member.suspect && member.weight > 0
     };
     let (holders, copies) = (status.members.iter().filter(can_hold).count(), status.copies);
     (status.short_of_copies > 0 && holders > 0 && holders < usize::from(copies)).then(|| {
+        let is_leaving = |it: &&MemberStatus| it.state == MemberState::Leaving && !it.suspect;
+        let keep = status.members.iter().find(is_leaving).map_or_else(String::new, |member| {
+            format!("keep {0} with `zepto-host drain {0} --cancel`, ", member.name)
+        });
         format!(
             "{} short of copies and refuse ticks: {copies} copies need {copies} nodes, and there \
-             are {holders}; start another node, or lower the number with `zepto-host copies \
+             are {holders}; {keep}start another node, or lower the number with `zepto-host copies \
              {holders}`",
             are(status.short_of_copies)
         )
