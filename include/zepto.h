@@ -38,7 +38,7 @@
 #define ZEPTO_ABI_MAJOR 1
 
 // Minor version of the interface: adds functions and fields.
-#define ZEPTO_ABI_MINOR 14
+#define ZEPTO_ABI_MINOR 15
 
 // Success.
 #define ZEPTO_OK 0
@@ -215,6 +215,33 @@
 // An active node is gone: it was declared dead, or has stopped or started again. Since 1.8.
 #define ZEPTO_NODE_LOST 3
 
+// Each bid or ask is the best price of its side. Its size may be 0. Since 1.15.
+#define ZEPTO_BOOK_TOP 1
+
+// Each bid or ask is the new size of one price. With size 0, the level is gone. Since 1.15.
+#define ZEPTO_BOOK_LEVELS 2
+
+// The book is built from events of orders. They are ticks of `ZEPTO_KIND_OTHER`, whose `user[1]`
+// is action << 56 | side << 48 | id. The action 'A' adds an order, 'M' gives it this price and
+// size, and 'C' cancels this size of it. The side is 'B' for a bid and 'A' for an ask. The id is
+// neither 0 nor all ones. Since 1.15.
+#define ZEPTO_BOOK_ORDERS 3
+
+// Bars of the best bid. Since 1.15.
+#define ZEPTO_PRICE_BID 1
+
+// Bars of the best ask. Since 1.15.
+#define ZEPTO_PRICE_ASK 2
+
+// Bars of the middle of both. Since 1.15.
+#define ZEPTO_PRICE_MID 3
+
+// An interval without a price gets a bar that repeats the last one. Its count is 0. Since 1.15.
+#define ZEPTO_FILL_PREVIOUS 1
+
+// It gets a bar whose count, prices and times of ticks are 0. Since 1.15.
+#define ZEPTO_FILL_EMPTY 2
+
 // Nothing is wrong.
 #define ZEPTO_PROBLEM_NONE 0
 
@@ -321,7 +348,7 @@
 #define ZEPTO_EVENT_RESUMED 6
 
 // The last call of a callback, while its subscription is freed: the time to flush or detach a
-// producer that its thread owns.
+// producer that its thread owns. Also each event of a replay after its last tick.
 #define ZEPTO_EVENT_ENDED 7
 
 // Ticks were deleted: `zepto_event_has_deleted` tells which. Some of them may have been delivered,
@@ -331,6 +358,10 @@
 // The cluster no longer remembers all deletions since the position from which the subscriber
 // continues. Any tick that was delivered before may be deleted. Since 1.11.
 #define ZEPTO_EVENT_UNKNOWN_DELETIONS 9
+
+// A replay cannot give its other ticks; the text says why. All later events are the same.
+// Since 1.15.
+#define ZEPTO_EVENT_FAILED 10
 
 // Begin with the stored ticks also if `from_ns` is 0: with all of them. Since 1.8.
 #define ZEPTO_SUBSCRIBE_PAST 1
@@ -359,8 +390,11 @@
 // Details for troubleshooting.
 #define ZEPTO_LOG_DEBUG 4
 
-// Bars in order of time, without intervals that have no volume. Free them with `zepto_bars_free`.
+// Bars in order of time. Free them with `zepto_bars_free`.
 typedef struct zepto_bars zepto_bars;
+
+// The levels of a book. Free it with `zepto_book_free`.
+typedef struct zepto_book zepto_book;
 
 // A connection to the cluster. Free it with `zepto_client_free`.
 typedef struct zepto_client zepto_client;
@@ -383,10 +417,13 @@ typedef struct zepto_node zepto_node;
 // A producer. Free it with `zepto_producer_free`.
 typedef struct zepto_producer zepto_producer;
 
+// Quotes in order of time. Free them with `zepto_quotes_free`.
+typedef struct zepto_quotes zepto_quotes;
+
 // A scan in progress. Free it with `zepto_scanner_free`.
 typedef struct zepto_scanner zepto_scanner;
 
-// A subscriber. Free it with `zepto_subscriber_free`.
+// A subscriber or a replay. Free it with `zepto_subscriber_free`.
 typedef struct zepto_subscriber zepto_subscriber;
 
 // A subscription. Free it with `zepto_subscription_free`.
@@ -599,6 +636,56 @@ typedef struct zepto_aggregate {
   uint64_t start_ns;
 } zepto_aggregate;
 
+// Options of books, quotes and bars. Zero the struct and set the fields you need. Since 1.15.
+typedef struct zepto_market_options {
+  // `sizeof` of this struct.
+  uint32_t struct_size;
+  // `ZEPTO_BOOK_*`. With 0, a call fails with `ZEPTO_E_INVALID` where it would depend on that.
+  uint32_t book;
+  // Only for bars: `ZEPTO_PRICE_*`, or 0 for the ticks of the query's kinds.
+  uint32_t price;
+  // Only for bars: `ZEPTO_FILL_*`, or 0 to leave gaps.
+  uint32_t fill;
+  // The length of a bar, or the time between quotes, as for `zepto_ohlcv_calendar`.
+  struct zepto_str length;
+  // The time zone of these intervals; empty is UTC.
+  struct zepto_str zone;
+  // They begin this much after the full interval, midnight or Monday, ns.
+  uint64_t offset_ns;
+} zepto_market_options;
+
+// A price of a book. Since 1.15.
+typedef struct zepto_level {
+  // `sizeof` of this struct.
+  uint32_t struct_size;
+  // The number of orders; 0 unless the book is one of orders.
+  uint32_t orders;
+  // The price in units of 1e-9.
+  int64_t price;
+  // The size in units of 1e-9; `UINT64_MAX` if it is larger.
+  uint64_t size;
+} zepto_level;
+
+// The best bid and ask. Prices and sizes are as in `zepto_level`. Since 1.15.
+typedef struct zepto_quote {
+  // `sizeof` of this struct.
+  uint32_t struct_size;
+  // 1 if there is a bid. Otherwise its price and size are 0.
+  uint16_t has_bid;
+  // The same for the ask.
+  uint16_t has_ask;
+  // The time, ns since 1970.
+  uint64_t time_ns;
+  // The price of the best bid.
+  int64_t bid;
+  // Its size.
+  uint64_t bid_size;
+  // The price of the best ask.
+  int64_t ask;
+  // Its size.
+  uint64_t ask_size;
+} zepto_quote;
+
 // Acknowledged ticks that answers may lack, although the queries succeed.
 typedef struct zepto_gaps {
   // `sizeof` of this struct.
@@ -655,7 +742,7 @@ typedef struct zepto_event {
   const struct zepto_tick *ticks;
   // Number of ticks.
   size_t count;
-  // For a gap, an interruption or a deletion: what happened. Otherwise empty.
+  // For a gap, an interruption, a deletion or a failure: what happened. Otherwise empty.
   struct zepto_str text;
   // The partition of a gap.
   uint32_t partition;
@@ -1295,8 +1382,9 @@ zepto_status zepto_last_unconfirmed(const struct zepto_client *client,
                                     struct zepto_tick *out,
                                     struct zepto_error **error);
 
-// Returns the bars of a series, one for each `interval_ns`. If one page cannot hold them all,
-// `zepto_bars_next_ns` returns where the next page begins. [any thread] [not callback-safe]
+// Returns the bars of a series, one for each `interval_ns` that has volume. If one page cannot
+// hold them all, `zepto_bars_next_ns` returns where the next page begins.
+// [any thread] [not callback-safe]
 //
 // Requirements:
 // `client` must be a valid handle, `query` readable, `out` writable, `error` NULL or writable.
@@ -1350,6 +1438,106 @@ zepto_status zepto_bars_at(const struct zepto_bars *bars,
 // Requirements:
 // `bars` must be NULL or a valid handle, and must not be used afterwards.
 ZEPTO_API void zepto_bars_free(struct zepto_bars *bars);
+
+// Returns the book from all ticks before `to_ns`, with up to `limit` levels on each side.
+// `from_ns` must be 0, and the kinds do not count. `options` may be NULL. Since 1.15.
+// [any thread] [not callback-safe]
+//
+// Requirements:
+// Same as `zepto_ohlcv`; `options` must be NULL or readable, with valid texts.
+ZEPTO_API
+zepto_status zepto_book_get(const struct zepto_client *client,
+                            const struct zepto_query *query,
+                            const struct zepto_market_options *options,
+                            struct zepto_book **out,
+                            struct zepto_error **error);
+
+// Returns the level at index `place` of a side, which is `ZEPTO_KIND_BID` or `ZEPTO_KIND_ASK`. The
+// best one is at 0, and `ZEPTO_E_NOT_FOUND` follows the last one. Since 1.15.
+// [any thread] [callback-safe]
+//
+// Requirements:
+// `book` must be a valid handle, `out` writable with `struct_size` set.
+ZEPTO_API
+zepto_status zepto_book_at(const struct zepto_book *book,
+                           uint8_t side,
+                           size_t place,
+                           struct zepto_level *out);
+
+// Returns 0 if the stored ticks lack the beginning of the book, so that it may lack levels, and
+// otherwise 1. Since 1.15. [any thread] [callback-safe]
+//
+// Requirements:
+// `book` must be NULL or a valid handle.
+ZEPTO_API uint32_t zepto_book_has_beginning(const struct zepto_book *book);
+
+// Frees a book. Since 1.15. [any thread] [callback-safe]
+//
+// Requirements:
+// `book` must be NULL or a valid handle, and must not be used afterwards.
+ZEPTO_API void zepto_book_free(struct zepto_book *book);
+
+// Returns up to `limit` best quotes: at each change, or with a `length` at the start of each
+// interval, from the ticks before that. Each call reads from the beginning of the book on, so
+// choose a large limit. `options` may be NULL. Since 1.15. [any thread] [not callback-safe]
+//
+// Requirements:
+// Same as `zepto_book_get`.
+ZEPTO_API
+zepto_status zepto_quotes_get(const struct zepto_client *client,
+                              const struct zepto_query *query,
+                              const struct zepto_market_options *options,
+                              struct zepto_quotes **out,
+                              struct zepto_error **error);
+
+// Returns the quote at index `place`, from 0. `ZEPTO_E_NOT_FOUND` follows the last one.
+// Since 1.15. [any thread] [callback-safe]
+//
+// Requirements:
+// `quotes` must be a valid handle, `out` writable with `struct_size` set.
+ZEPTO_API
+zepto_status zepto_quotes_at(const struct zepto_quotes *quotes,
+                             size_t place,
+                             struct zepto_quote *out);
+
+// Returns the `from_ns` for the next page; 0 after the last page. Since 1.15.
+// [any thread] [callback-safe]
+//
+// Requirements:
+// `quotes` must be NULL or a valid handle.
+ZEPTO_API uint64_t zepto_quotes_next_ns(const struct zepto_quotes *quotes);
+
+// Like `zepto_book_has_beginning`, for the books of all quotes. Since 1.15.
+// [any thread] [callback-safe]
+//
+// Requirements:
+// Same as `zepto_quotes_next_ns`.
+ZEPTO_API uint32_t zepto_quotes_have_beginning(const struct zepto_quotes *quotes);
+
+// Frees quotes. Since 1.15. [any thread] [callback-safe]
+//
+// Requirements:
+// `quotes` must be NULL or a valid handle, and must not be used afterwards.
+ZEPTO_API void zepto_quotes_free(struct zepto_quotes *quotes);
+
+// Like `zepto_ohlcv_calendar`, but also for bars of quotes and without gaps. A bar of quotes
+// counts their changes, and has prices but no volume. Since 1.15. [any thread] [not callback-safe]
+//
+// Requirements:
+// Same as `zepto_book_get`.
+ZEPTO_API
+zepto_status zepto_ohlcv_with(const struct zepto_client *client,
+                              const struct zepto_query *query,
+                              const struct zepto_market_options *options,
+                              struct zepto_bars **out,
+                              struct zepto_error **error);
+
+// Like `zepto_book_has_beginning`, for bars of quotes. It is 1 for other bars. Since 1.15.
+// [any thread] [callback-safe]
+//
+// Requirements:
+// Same as `zepto_bars_count`.
+ZEPTO_API uint32_t zepto_bars_have_beginning(const struct zepto_bars *bars);
 
 // Tells whether ticks of a series were lost, or are still returning from snapshots. With an empty
 // symbol, it tells this about all series. Only `table`, `symbol` and `timeout_ns` of the query
@@ -1455,6 +1643,17 @@ zepto_status zepto_range(const struct zepto_client *client,
                          const struct zepto_ticks *after,
                          struct zepto_ticks **out,
                          struct zepto_error **error);
+
+// Returns the last `limit` ticks of a series, the oldest first. The last of them is that of
+// `zepto_last`. Since 1.15. [any thread] [not callback-safe]
+//
+// Requirements:
+// Same as `zepto_ohlcv`.
+ZEPTO_API
+zepto_status zepto_last_n(const struct zepto_client *client,
+                          const struct zepto_query *query,
+                          struct zepto_ticks **out,
+                          struct zepto_error **error);
 
 // Returns the last tick of each selected symbol, in order of their names. A symbol without such a
 // tick is left out. `zepto_ticks_name` has the names. Since 1.8. [any thread] [not callback-safe]
@@ -1562,6 +1761,20 @@ zepto_status zepto_subscriber_open(const struct zepto_client *client,
                                    const struct zepto_subscriber_options *options,
                                    struct zepto_subscriber **out,
                                    struct zepto_error **error);
+
+// Replays the ticks that are stored now, by event time; equal times by name and sequence. Read it
+// as a subscriber, until `ZEPTO_EVENT_ENDED` or `ZEPTO_EVENT_FAILED`. It has no position and no
+// descriptor. With a `speed` above 0, it keeps the pauses between ticks, so many times as fast.
+// Since 1.15. [any thread] [not callback-safe]
+//
+// Requirements:
+// Same as `zepto_subscriber_open`.
+ZEPTO_API
+zepto_status zepto_replay_open(const struct zepto_client *client,
+                               const struct zepto_selection *selection,
+                               double speed,
+                               struct zepto_subscriber **out,
+                               struct zepto_error **error);
 
 // Returns the next event, and sleeps for it up to `timeout_ns`; with 0 it only looks. Returns
 // `ZEPTO_E_TIMEOUT` if there is none, also after `zepto_subscriber_wake`. The ticks and the text

@@ -386,6 +386,35 @@ struct query {
   }
 };
 
+// Options of books, quotes and bars.
+struct market_options {
+  uint32_t book = 0;     // ZEPTO_BOOK_*; with 0, a call throws where its answer would depend on it
+  std::string length{};  // of a bar, or between quotes, such as "1m"
+  uint32_t price = 0;    // for bars: ZEPTO_PRICE_*; 0 is the kinds of the query
+  uint32_t fill = 0;     // for bars: ZEPTO_FILL_*; 0 leaves gaps
+  std::string zone{};    // of the intervals; empty is UTC
+  nanoseconds offset{};  // they begin this much after the full interval, midnight or Monday
+
+  zepto_market_options raw() const && = delete;  // the result points into this object
+  zepto_market_options raw() const & {
+    if (offset.count() < 0) throw error(ZEPTO_E_INVALID, "the offset of intervals is negative");
+    return {sizeof(zepto_market_options), book, price, fill, detail::str(length), detail::str(zone),
+            detail::ns(offset)};
+  }
+};
+
+// Unless it has its beginning, a book may lack levels that have not changed since the first tick.
+struct book {
+  std::vector<zepto_level> bids, asks;  // the best first
+  bool has_beginning;
+};
+
+// Quotes or bars, and whether the books behind them had their beginnings.
+template <class Row>
+struct market_rows : std::vector<Row> {
+  bool has_beginning = true;
+};
+
 // The ticks of many symbols: of names, of a prefix, or of all.
 struct selection {
   std::vector<std::string> symbols{};
@@ -431,6 +460,23 @@ void select(Function function, const zepto_client *from, const selection &which,
             (which.complete ? ZEPTO_SELECT_COMPLETE : 0u);
   s.columns = which.columns;
   call(function, from, &s, arguments...);
+}
+
+}  // namespace detail
+
+namespace detail {
+
+// The items that a C function has for the indexes from 0 on.
+template <class Item, class Function, class... Arguments>
+void collect(std::vector<Item> &all, Function at, Arguments... arguments) {
+  for (size_t i = 0;; i++) {
+    Item item{};
+    item.struct_size = sizeof item;
+    const status code = at(arguments..., i, &item);
+    if (code == ZEPTO_E_NOT_FOUND) return;
+    check(code, nullptr);
+    all.push_back(item);
+  }
 }
 
 }  // namespace detail
@@ -799,6 +845,14 @@ class client {
     return zepto::subscription(handle);
   }
 
+  // The stored ticks by time, for the loop that reads a subscriber.  Its last event is
+  // ZEPTO_EVENT_ENDED or ZEPTO_EVENT_FAILED.  A speed keeps the pauses, so many times as fast.
+  [[nodiscard]] zepto::subscriber replay(const selection &which, double speed = 0) const {
+    zepto_subscriber *handle = nullptr;
+    detail::select(zepto_replay_open, raw(), which, speed, &handle);
+    return zepto::subscriber(handle);
+  }
+
   // Reads ticks as Arrow batches, symbol by symbol.
   [[nodiscard]] arrow_stream scan(const selection &which) const {
     arrow_stream stream;
@@ -888,6 +942,43 @@ class client {
                                   detail::ns(offset), out, why);
     });
   }
+  // Bars of quotes, or without gaps.  Without a limit in the query, it returns all.
+  [[nodiscard]] market_rows<zepto_aggregate> bars_with(const query &question,
+                                                       const market_options &options) const {
+    const auto got = market<zepto_bars, zepto_bars_free>(zepto_ohlcv_with, question, options);
+    market_rows<zepto_aggregate> all;
+    detail::collect(all, zepto_bars_at, got.get());
+    all.has_beginning = zepto_bars_have_beginning(got.get()) != 0;
+    return all;
+  }
+  // The best bid and ask at each change, or with a length at the start of each interval.
+  [[nodiscard]] market_rows<zepto_quote> quotes(const query &question,
+                                                const market_options &options = {}) const {
+    const auto got = market<zepto_quotes, zepto_quotes_free>(zepto_quotes_get, question, options);
+    market_rows<zepto_quote> all;
+    detail::collect(all, zepto_quotes_at, got.get());
+    all.has_beginning = zepto_quotes_have_beginning(got.get()) != 0;
+    return all;
+  }
+  // The book from all ticks before to_ns.  The limit of the query is its depth.
+  [[nodiscard]] zepto::book book(const query &question, const market_options &options = {}) const {
+    const auto got = market<zepto_book, zepto_book_free>(zepto_book_get, question, options);
+    zepto::book made{{}, {}, zepto_book_has_beginning(got.get()) != 0};
+    detail::collect(made.bids, zepto_book_at, got.get(), uint8_t{ZEPTO_KIND_BID});
+    detail::collect(made.asks, zepto_book_at, got.get(), uint8_t{ZEPTO_KIND_ASK});
+    return made;
+  }
+  // Up to `count` last ticks, the oldest first.
+  [[nodiscard]] std::vector<tick> last_n(const query &question, uint32_t count) const {
+    if (count == 0) return {};
+    zepto_query q = question.raw();
+    q.limit = count;
+    zepto_ticks *handle = nullptr;
+    detail::call(zepto_last_n, raw(), &q, &handle);
+    const detail::owned<zepto_ticks, zepto_ticks_free> last(handle);
+    const tick *first = zepto_ticks_data(handle);
+    return {first, first + zepto_ticks_count(handle)};
+  }
   // Calls page(const tick *, size_t) with every page of a range.
   template <class F>
   void range(const query &question, F &&page) const {
@@ -960,6 +1051,16 @@ class client {
     answer.struct_size = sizeof answer;
     detail::call(function, handle_.get(), &q, &answer);
     return answer;
+  }
+  template <class Answer, auto Free, class Function>
+  detail::owned<Answer, Free> market(Function function, const query &question,
+                                     const market_options &options) const {
+    zepto_query q = question.raw();
+    if (q.limit == 0) q.limit = UINT32_MAX;
+    const zepto_market_options o = options.raw();
+    Answer *handle = nullptr;
+    detail::call(function, raw(), &q, &o, &handle);
+    return detail::owned<Answer, Free>(handle);
   }
   uint64_t ticks_of(decltype(&zepto_delete) function, const deletion &which) const {
     const std::vector<zepto_str> names = detail::strs(which.symbols);

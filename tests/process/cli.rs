@@ -4,7 +4,7 @@ use std::net::TcpListener;
 use zepto_tests::harness::process::zepto_host;
 use zepto_tests::harness::{Host, LONG, Process, SOON, data, run};
 
-const COMMANDS: [&str; 20] = [
+const COMMANDS: [&str; 21] = [
     "run",
     "doctor",
     "demo",
@@ -13,6 +13,7 @@ const COMMANDS: [&str; 20] = [
     "symbols",
     "export",
     "watch",
+    "replay",
     "delete",
     "status",
     "rebalance",

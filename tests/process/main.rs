@@ -21,6 +21,7 @@ mod journal;
 mod kubernetes;
 mod lanes;
 mod last;
+mod market;
 mod memory;
 mod mending;
 mod nights;

@@ -26,6 +26,7 @@ const ORDER: &[&str] = &[
     "zepto-feed",
     "zepto-snapshot",
     "zepto-chunk",
+    "zepto-market",
     "zepto-journal",
     "zepto-transport",
     "zepto-rpc",

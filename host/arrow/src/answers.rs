@@ -6,13 +6,14 @@ use arrow_array::{ArrayRef, Decimal128Array, Int64Array, RecordBatch, StringArra
 use arrow_schema::{ArrowError, DataType};
 use std::sync::Arc;
 use zepto_client::Tick;
+use zepto_client::market::{Book, Quote};
 use zepto_client::query::{Aggregate, Bar, Summary};
-use zepto_client::scan::{Block, BlockSeries, ColumnSet};
+use zepto_client::scan::{ColumnSet, block_of};
 
 /// The type of a sum of sizes.
 const VOLUME: DataType = DataType::Decimal128(38, 9);
 
-/// Ticks of one table, with the columns of a scan. Those of a symbol must be together.
+/// Ticks of one table, with the columns of a scan.
 ///
 /// # Errors
 /// As for [`batch`].
@@ -21,26 +22,42 @@ pub fn ticks(
     name_of: impl Fn(u32) -> String,
     columns: ColumnSet,
 ) -> Result<RecordBatch, ArrowError> {
-    fn column<T>(ticks: &[Tick], value: impl Fn(&Tick) -> T) -> Vec<T> {
-        ticks.iter().map(value).collect()
-    }
-    let series = |ticks: &[Tick]| {
-        let symbol = ticks[0].symbol;
-        BlockSeries { symbol, name: name_of(symbol), rows: ticks.len() as u32 }
-    };
-    let block = Block {
-        series: ticks.chunk_by(|a, b| a.symbol == b.symbol).map(series).collect(),
-        table: ticks.first().map_or(0, |tick| tick.table),
-        sequences: column(ticks, |tick| tick.sequence),
-        event_times_ns: column(ticks, |tick| tick.event_time_ns),
-        kinds: column(ticks, |tick| tick.kind),
-        prices: column(ticks, |tick| tick.price),
-        sizes: column(ticks, |tick| tick.size),
-        flags: column(ticks, |tick| tick.flags),
-        receive_times_ns: column(ticks, |tick| tick.receive_time_ns),
-        user: [0, 1].map(|word| column(ticks, |tick| tick.user[word])),
-    };
-    batch(block, columns)
+    batch(block_of(ticks, name_of), columns)
+}
+
+/// The bids of a book and then its asks, each up to a depth.
+///
+/// # Errors
+/// Arrow refuses the columns.
+pub fn book(book: &Book, depth: usize) -> Result<RecordBatch, ArrowError> {
+    let bids = (1..).zip(book.bids()).take(depth).map(|(at, level)| ("bid", at, level));
+    let asks = (1..).zip(book.asks()).take(depth).map(|(at, level)| ("ask", at, level));
+    let rows = Vec::from_iter(bids.chain(asks));
+    let levels = || rows.iter().map(|(.., level)| level);
+    let orders = levels().map(|level| level.orders.map(u64::cast_signed));
+    named([
+        ("side", Arc::new(StringArray::from_iter_values(rows.iter().map(|(side, ..)| side)))),
+        ("level", counts(rows.iter().map(|(_, at, _)| *at))),
+        ("price", prices(levels().map(|level| Some(level.price)))),
+        ("size", volumes(levels().map(|level| Some(level.size)))),
+        ("orders", Arc::new(Int64Array::from_iter(orders))),
+    ])
+}
+
+/// The quotes of a symbol. Their times are shown in the time zone with this name.
+///
+/// # Errors
+/// Arrow refuses the columns.
+pub fn quotes(symbol: &str, quotes: &[Quote], zone: &str) -> Result<RecordBatch, ArrowError> {
+    let all = || quotes.iter();
+    named([
+        ("symbol", Arc::new(StringArray::from_iter_values(all().map(|_| symbol)))),
+        ("time", timestamps(all().map(|quote| quote.time_ns).collect(), None, zone)?),
+        ("bid", prices(all().map(|quote| Some(quote.bid?.0)))),
+        ("bid_size", volumes(all().map(|quote| Some(quote.bid?.1)))),
+        ("ask", prices(all().map(|quote| Some(quote.ask?.0)))),
+        ("ask_size", volumes(all().map(|quote| Some(quote.ask?.1)))),
+    ])
 }
 
 /// The bars of a symbol. Their starts are shown in the time zone with this name.
@@ -98,20 +115,26 @@ fn named<const N: usize>(columns: [(&str, ArrayRef); N]) -> Result<RecordBatch, 
 
 /// Open, high, low, close, volume, vwap and count.
 fn aggregates<'a>(all: impl Iterator<Item = &'a Aggregate> + Clone) -> [ArrayRef; 7] {
-    let prices = |price: fn(&Aggregate) -> Option<i64>| -> ArrayRef {
-        let prices = all.clone().map(|one| price(one).map(i128::from));
-        Arc::new(Decimal128Array::from_iter(prices).with_data_type(PRICE))
-    };
-    let volumes: Decimal128Array = all.clone().map(|one| i128::try_from(one.size).ok()).collect();
+    let of = |price: fn(&Aggregate) -> Option<i64>| prices(all.clone().map(price));
     [
-        prices(|one| one.first.map(|edge| edge.price)),
-        prices(|one| one.high),
-        prices(|one| one.low),
-        prices(|one| one.last.map(|edge| edge.price)),
-        Arc::new(volumes.with_data_type(VOLUME)),
-        prices(Aggregate::vwap),
+        of(|one| one.first.map(|edge| edge.price)),
+        of(|one| one.high),
+        of(|one| one.low),
+        of(|one| one.last.map(|edge| edge.price)),
+        volumes(all.clone().map(|one| Some(one.size))),
+        of(Aggregate::vwap),
         counts(all.clone().map(|one| one.count)),
     ]
+}
+
+fn prices(all: impl Iterator<Item = Option<i64>>) -> ArrayRef {
+    let all = all.map(|price| price.map(i128::from));
+    Arc::new(Decimal128Array::from_iter(all).with_data_type(PRICE))
+}
+
+fn volumes(all: impl Iterator<Item = Option<u128>>) -> ArrayRef {
+    let all = all.map(|size| i128::try_from(size?).ok());
+    Arc::new(Decimal128Array::from_iter(all).with_data_type(VOLUME))
 }
 
 /// With a sign, so that their differences do not wrap.

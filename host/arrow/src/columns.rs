@@ -9,6 +9,7 @@ use arrow_array::{
 use arrow_buffer::{ArrowNativeType, BooleanBuffer, Buffer, NullBuffer, ScalarBuffer};
 use arrow_schema::{ArrowError, DataType, Field, Schema, SchemaRef, TimeUnit};
 use core::mem::take;
+use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
 use zepto_client::query::{KIND_NAMES, price_of};
 use zepto_client::scan::{Block, ColumnSet};
@@ -104,15 +105,20 @@ fn nulls(rows: usize, has_value: impl FnMut(usize) -> bool) -> Option<NullBuffer
 }
 
 fn symbols(block: &mut Block, rows: usize) -> Result<ArrayRef, ArrowError> {
-    let names =
-        Arc::new(StringArray::from_iter_values(block.series.iter().map(|series| &series.name)));
-    if block.series.len() == 1 && rows <= ONE_SYMBOL.len() {
-        return Ok(Arc::new(ONE_SYMBOL.slice(0, rows).with_values(names)));
+    if let ([one], true) = (&block.series[..], rows <= ONE_SYMBOL.len()) {
+        let name = Arc::new(StringArray::from_iter_values([&one.name]));
+        return Ok(Arc::new(ONE_SYMBOL.slice(0, rows).with_values(name)));
     }
-    let mut keys = Vec::with_capacity(rows);
-    for (series, key) in block.series.iter().zip(0..) {
+    // In a replay, symbols take turns. pandas refuses a dictionary that has a name twice.
+    let (mut keys, mut names, mut known) = (Vec::with_capacity(rows), Vec::new(), BTreeMap::new());
+    for series in &block.series {
+        let key = *known.entry(series.symbol).or_insert_with(|| {
+            names.push(&series.name);
+            names.len() as i32 - 1
+        });
         keys.resize(keys.len() + series.rows as usize, key);
     }
+    let names = Arc::new(StringArray::from_iter_values(names));
     Ok(Arc::new(DictionaryArray::<Int32Type>::try_new(keys.into(), names)?))
 }
 

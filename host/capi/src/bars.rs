@@ -7,18 +7,21 @@ use crate::query::{ParsedQuery, aggregate_of, with_query, zepto_aggregate, zepto
 use crate::sized;
 use crate::status::*;
 use crate::text::zepto_str;
+use ::zepto_client::market::BarOptions;
 use ::zepto_client::query::{Bar, BarLength, Calendar, CalendarError};
 use core::time::Duration;
 use std::sync::Arc;
 
-/// Bars in order of time, without intervals that have no volume. Free them with `zepto_bars_free`.
+/// Bars in order of time. Free them with `zepto_bars_free`.
 pub struct zepto_bars {
     bars: Vec<Bar>,
     next_ns: u64,
+    pub(crate) has_beginning: bool,
 }
 
-/// Returns the bars of a series, one for each `interval_ns`. If one page cannot hold them all,
-/// `zepto_bars_next_ns` returns where the next page begins. [any thread] [not callback-safe]
+/// Returns the bars of a series, one for each `interval_ns` that has volume. If one page cannot
+/// hold them all, `zepto_bars_next_ns` returns where the next page begins.
+/// [any thread] [not callback-safe]
 ///
 /// # Safety
 /// `client` must be a valid handle, `query` readable, `out` writable, `error` NULL or writable.
@@ -32,7 +35,10 @@ pub unsafe extern "C" fn zepto_ohlcv(
 ) -> zepto_status {
     let calendar = || match interval_ns {
         0 => Err(Failure::invalid("interval_ns is 0")),
-        _ => Ok(Calendar::new(BarLength::Interval(interval_ns), Duration::ZERO, "UTC")?),
+        _ => {
+            let calendar = Calendar::new(BarLength::Interval(interval_ns), Duration::ZERO, "UTC")?;
+            Ok((calendar, BarOptions::default()))
+        }
     };
     // SAFETY: guaranteed by the caller.
     unsafe { bars(client, query, calendar, out, error) }
@@ -56,16 +62,25 @@ pub unsafe extern "C" fn zepto_ohlcv_calendar(
     out: *mut *mut zepto_bars,
     error: *mut *mut zepto_error,
 ) -> zepto_status {
-    let calendar = || {
-        // SAFETY: guaranteed by the caller.
-        let length = unsafe { length.read("length") }?.parse()?;
-        // SAFETY: guaranteed by the caller.
-        let zone = unsafe { zone.read("zone") }?;
-        let zone = if zone.is_empty() { "UTC" } else { zone };
-        Ok(Calendar::new(length, Duration::from_nanos(offset_ns), zone)?)
-    };
+    // SAFETY: guaranteed by the caller.
+    let calendar = || Ok((unsafe { calendar_of(length, zone, offset_ns) }?, BarOptions::default()));
     // SAFETY: guaranteed by the caller.
     unsafe { bars(client, query, calendar, out, error) }
+}
+
+/// # Safety
+/// `length` and `zone` must be valid texts.
+pub(crate) unsafe fn calendar_of(
+    length: zepto_str,
+    zone: zepto_str,
+    offset_ns: u64,
+) -> Result<Calendar, Failure> {
+    // SAFETY: guaranteed by the caller.
+    let length = unsafe { length.read("length") }?.parse()?;
+    // SAFETY: guaranteed by the caller.
+    let zone = unsafe { zone.read("zone") }?;
+    let zone = if zone.is_empty() { "UTC" } else { zone };
+    Ok(Calendar::new(length, Duration::from_nanos(offset_ns), zone)?)
 }
 
 impl From<CalendarError> for Failure {
@@ -76,20 +91,22 @@ impl From<CalendarError> for Failure {
 
 /// # Safety
 /// Same as `zepto_ohlcv`.
-unsafe fn bars(
+pub(crate) unsafe fn bars(
     client: *const zepto_client,
     query: *const zepto_query,
-    calendar: impl FnOnce() -> Result<Calendar, Failure>,
+    choose: impl FnOnce() -> Result<(Calendar, BarOptions), Failure>,
     out: *mut *mut zepto_bars,
     error: *mut *mut zepto_error,
 ) -> zepto_status {
     let body = |shared: &Arc<Shared>, ParsedQuery { client, series, range, limit, .. }| {
         // SAFETY: guaranteed by the caller.
         let out = unsafe { Out::clear(out, "out") }?;
-        let mut pages = client.bars(series, range, calendar()?).limit(limit.into());
+        let (calendar, options) = choose()?;
+        let options = BarOptions { limit: Some(limit.into()), ..options };
+        let mut pages = shared.block_on(client.bars_with(series, range, calendar, options))??;
         let bars = shared.block_on(pages.all())??;
         let next_ns = pages.next_start_ns().unwrap_or(0);
-        out.put(zepto_bars { bars, next_ns })
+        out.put(zepto_bars { bars, next_ns, has_beginning: pages.has_beginning() })
     };
     // SAFETY: guaranteed by the caller.
     unsafe { with_query(client, query, error, body) }

@@ -5,8 +5,8 @@ use crate::sized::{self, extensible};
 use crate::status::zepto_status;
 use crate::text::{zepto_str, zepto_text};
 use crate::tick::zepto_tick;
-use ::zepto_client::Subscriber;
 use ::zepto_client::subscriber::{Deletion, Event, GapReason};
+use ::zepto_client::{Subscriber, Tick};
 use core::fmt::Write as _;
 use zepto_core::slot::tick_of;
 
@@ -25,7 +25,7 @@ pub const ZEPTO_EVENT_INTERRUPTED: u32 = 5;
 /// All symbols get ticks again.
 pub const ZEPTO_EVENT_RESUMED: u32 = 6;
 /// The last call of a callback, while its subscription is freed: the time to flush or detach a
-/// producer that its thread owns.
+/// producer that its thread owns. Also each event of a replay after its last tick.
 pub const ZEPTO_EVENT_ENDED: u32 = 7;
 /// Ticks were deleted: `zepto_event_has_deleted` tells which. Some of them may have been delivered,
 /// or still be on their way. Since 1.10.
@@ -33,6 +33,9 @@ pub const ZEPTO_EVENT_DELETED: u32 = 8;
 /// The cluster no longer remembers all deletions since the position from which the subscriber
 /// continues. Any tick that was delivered before may be deleted. Since 1.11.
 pub const ZEPTO_EVENT_UNKNOWN_DELETIONS: u32 = 9;
+/// A replay cannot give its other ticks; the text says why. All later events are the same.
+/// Since 1.15.
+pub const ZEPTO_EVENT_FAILED: u32 = 10;
 
 /// What an event points to, apart from its ticks.
 #[derive(Default)]
@@ -54,7 +57,7 @@ pub struct zepto_event {
     pub ticks: *const zepto_tick,
     /// Number of ticks.
     pub count: usize,
-    /// For a gap, an interruption or a deletion: what happened. Otherwise empty.
+    /// For a gap, an interruption, a deletion or a failure: what happened. Otherwise empty.
     pub text: zepto_str,
     /// The partition of a gap.
     pub partition: u32,
@@ -86,19 +89,19 @@ impl zepto_event {
         Self { details, ..Self::plain(ZEPTO_EVENT_ENDED) }
     }
 
-    /// The result points into `subscriber` and `details`.
+    /// The result points into `ticks`, `details`, and the subscriber, which a replay lacks.
     pub(crate) fn of(
         event: Event,
-        subscriber: &Subscriber,
+        (ticks, subscriber): (&[Tick], Option<&Subscriber>),
         details: &mut zepto_event_details,
     ) -> Self {
-        details.subscriber = subscriber;
+        details.subscriber = subscriber.map_or(core::ptr::null(), core::ptr::from_ref);
         let zepto_event_details { text, deletion, .. } = details;
         text.clear();
         *deletion = None;
         let event = match event {
             Event::Ticks => {
-                let ticks = zepto_tick::all(subscriber.ticks());
+                let ticks = zepto_tick::all(ticks);
                 Self { ticks: ticks.as_ptr(), count: ticks.len(), ..Self::plain(ZEPTO_EVENT_TICKS) }
             }
             Event::CaughtUp => Self::plain(ZEPTO_EVENT_CAUGHT_UP),
@@ -122,6 +125,11 @@ impl zepto_event {
             Event::UnknownDeletions => {
                 text.push_str(Event::UNKNOWN_DELETIONS);
                 Self::plain(ZEPTO_EVENT_UNKNOWN_DELETIONS)
+            }
+            Event::Ended => Self::plain(ZEPTO_EVENT_ENDED),
+            Event::Failed(why) => {
+                *text = why;
+                Self::plain(ZEPTO_EVENT_FAILED)
             }
             _ => Self::plain(0),
         };

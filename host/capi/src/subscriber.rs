@@ -5,19 +5,21 @@ use crate::error::{Failure, check_flags, zepto_error};
 use crate::event::{zepto_event, zepto_event_details};
 use crate::handle::{HandleState, Out, catch_panic, not_in_callback};
 use crate::listener::{Listener, User};
-use crate::polled;
 use crate::selection::{ParsedSelection, with_selection, zepto_selection};
 use crate::sized::{self, extensible};
 use crate::status::*;
 use crate::subscription::zepto_subscription;
 use crate::text::{zepto_str, zepto_text};
 use crate::watch::zepto_drop_fn;
-use ::zepto_client::subscriber::Waker;
+use crate::{polled, replay};
+use ::zepto_client::market::{Replay, Speed};
+use ::zepto_client::subscriber::{TickSource as _, Waker};
 use ::zepto_client::{Subscriber, SubscriberOptions};
 use core::ffi::c_void;
 use core::time::Duration;
 use std::os::fd::AsRawFd;
 use std::sync::{Arc, Mutex};
+use tokio::sync::Notify;
 
 /// Begin with the stored ticks also if `from_ns` is 0: with all of them. Since 1.8.
 pub const ZEPTO_SUBSCRIBE_PAST: u32 = 1;
@@ -40,26 +42,51 @@ pub struct zepto_subscriber_options {
 }
 extensible!(zepto_subscriber_options = 32, at first 16);
 
-/// A subscriber. Free it with `zepto_subscriber_free`.
+/// A subscriber or a replay. Free it with `zepto_subscriber_free`.
 pub struct zepto_subscriber {
     state: HandleState,
     /// With the details of its last event.
-    subscriber: Mutex<(Subscriber, zepto_event_details)>,
-    waker: Waker,
+    source: Mutex<(Source, zepto_event_details)>,
+    /// Ends the wait of a subscriber, and `woken` that of a replay.
+    waker: Option<Waker>,
+    woken: Notify,
     /// Keeps the threads of the client running, so it is dropped last.
-    _shared: Arc<Shared>,
+    shared: Arc<Shared>,
+}
+
+enum Source {
+    Live(Box<Subscriber>),
+    Replay(Box<Replay>),
 }
 
 impl zepto_subscriber {
+    fn new(shared: &Arc<Shared>, source: Source) -> Self {
+        Self {
+            state: HandleState::new(),
+            waker: if let Source::Live(it) = &source { Some(it.waker()) } else { None },
+            source: Mutex::new((source, zepto_event_details::default())),
+            woken: Notify::new(),
+            shared: Arc::clone(shared),
+        }
+    }
+
     /// Runs the body of a function for one thread at a time. It makes no texts for errors, because
     /// programs poll in a loop.
-    fn with(&self, body: impl FnOnce(&mut Subscriber, &mut zepto_event_details) -> i32) -> i32 {
+    fn with(&self, body: impl FnOnce(&mut Source, &mut zepto_event_details) -> i32) -> i32 {
         if !self.state.is_open() {
             return self.state.status();
         }
-        let Ok(mut locked) = self.subscriber.try_lock() else { return ZEPTO_E_BAD_STATE };
-        let (subscriber, details) = &mut *locked;
-        catch_panic(Some(&self.state), || body(subscriber, details)).unwrap_or(ZEPTO_E_PANIC)
+        let Ok(mut locked) = self.source.try_lock() else { return ZEPTO_E_BAD_STATE };
+        let (source, details) = &mut *locked;
+        catch_panic(Some(&self.state), || body(source, details)).unwrap_or(ZEPTO_E_PANIC)
+    }
+
+    /// The same for a function that a replay does not have.
+    fn with_live(&self, body: impl FnOnce(&mut Subscriber) -> i32) -> i32 {
+        self.with(|source, _| match source {
+            Source::Live(subscriber) => body(subscriber),
+            Source::Replay(_) => ZEPTO_E_UNSUPPORTED,
+        })
     }
 }
 
@@ -120,12 +147,37 @@ pub unsafe extern "C" fn zepto_subscriber_open(
         let out = out?;
         // SAFETY: guaranteed by the caller.
         let subscriber = unsafe { subscribe(shared, parsed, options) }?;
-        out.put(zepto_subscriber {
-            state: HandleState::new(),
-            waker: subscriber.waker(),
-            subscriber: Mutex::new((subscriber, zepto_event_details::default())),
-            _shared: Arc::clone(shared),
-        })
+        out.put(zepto_subscriber::new(shared, Source::Live(Box::new(subscriber))))
+    };
+    // SAFETY: guaranteed by the caller.
+    unsafe { with_selection(client, selection, error, body) }
+}
+
+/// Replays the ticks that are stored now, by event time; equal times by name and sequence. Read it
+/// as a subscriber, until `ZEPTO_EVENT_ENDED` or `ZEPTO_EVENT_FAILED`. It has no position and no
+/// descriptor. With a `speed` above 0, it keeps the pauses between ticks, so many times as fast.
+/// Since 1.15. [any thread] [not callback-safe]
+///
+/// # Safety
+/// Same as `zepto_subscriber_open`.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn zepto_replay_open(
+    client: *const zepto_client,
+    selection: *const zepto_selection,
+    speed: f64,
+    out: *mut *mut zepto_subscriber,
+    error: *mut *mut zepto_error,
+) -> zepto_status {
+    // SAFETY: guaranteed by the caller.
+    let out = unsafe { Out::clear(out, "out") };
+    let body = |shared: &Arc<Shared>, ParsedSelection { client, selection, .. }| {
+        let (out, pace) = (out?, Speed::new(speed));
+        if pace.is_none() && speed != 0.0 {
+            return Err(Failure::invalid(format!("speed is {speed}; give 0 or a positive number")));
+        }
+        let replay = shared.block_on(client.replay(selection))??;
+        let replay = pace.into_iter().fold(replay, Replay::at_speed);
+        out.put(zepto_subscriber::new(shared, Source::Replay(Box::new(replay))))
     };
     // SAFETY: guaranteed by the caller.
     unsafe { with_selection(client, selection, error, body) }
@@ -156,12 +208,24 @@ pub unsafe extern "C" fn zepto_subscriber_next(
     if write(zepto_event::plain(0)) != ZEPTO_OK {
         return ZEPTO_E_INVALID;
     }
-    handle.with(|subscriber, details| {
-        let event = match timeout_ns {
-            0 => subscriber.poll(),
-            ns => polled::meanwhile(|| subscriber.wait(Duration::from_nanos(ns))),
+    let within = Duration::from_nanos(timeout_ns);
+    handle.with(|source, details| {
+        let event = match (&mut *source, timeout_ns) {
+            (Source::Live(subscriber), 0) => subscriber.poll(),
+            (Source::Live(subscriber), _) => polled::meanwhile(|| subscriber.wait(within)),
+            (Source::Replay(it), 0) => replay::poll(&handle.shared, it),
+            (Source::Replay(it), _) => {
+                match replay::wait(&handle.shared, it, (within, &handle.woken)) {
+                    Ok(event) => event,
+                    Err(failure) => return failure.status,
+                }
+            }
         };
-        event.map_or(ZEPTO_E_TIMEOUT, |event| write(zepto_event::of(event, subscriber, details)))
+        let of = match &*source {
+            Source::Live(subscriber) => (subscriber.ticks(), Some(&**subscriber)),
+            Source::Replay(replay) => (replay.ticks(), None),
+        };
+        event.map_or(ZEPTO_E_TIMEOUT, |event| write(zepto_event::of(event, of, details)))
     })
 }
 
@@ -180,7 +244,7 @@ pub unsafe extern "C" fn zepto_subscriber_position(
     let Ok(out) = (unsafe { Out::clear(out, "out") }) else { return ZEPTO_E_INVALID };
     // SAFETY: guaranteed by the caller.
     let Some(handle) = (unsafe { subscriber.as_ref() }) else { return ZEPTO_E_INVALID };
-    handle.with(|subscriber, _| {
+    handle.with_live(|subscriber| {
         let put = out.put(zepto_text(subscriber.position().to_string()));
         put.map_or_else(|failure| failure.status, |()| ZEPTO_OK)
     })
@@ -196,7 +260,7 @@ pub unsafe extern "C" fn zepto_subscriber_position(
 pub unsafe extern "C" fn zepto_subscriber_descriptor(subscriber: *mut zepto_subscriber) -> i32 {
     // SAFETY: guaranteed by the caller.
     let Some(handle) = (unsafe { subscriber.as_ref() }) else { return ZEPTO_E_INVALID };
-    handle.with(|subscriber, _| subscriber.descriptor().as_raw_fd())
+    handle.with_live(|subscriber| subscriber.descriptor().as_raw_fd())
 }
 
 /// Ends the sleep of `zepto_subscriber_next` in another thread, or else its next sleep. Since 1.8.
@@ -211,7 +275,7 @@ pub unsafe extern "C" fn zepto_subscriber_wake(
     // SAFETY: guaranteed by the caller.
     let Some(handle) = (unsafe { subscriber.as_ref() }) else { return ZEPTO_E_INVALID };
     if handle.state.is_open() {
-        handle.waker.wake();
+        handle.waker.as_ref().map_or_else(|| handle.woken.notify_one(), Waker::wake);
     }
     handle.state.status()
 }
@@ -267,7 +331,8 @@ pub unsafe extern "C" fn zepto_subscribe_events(
             let mut details = zepto_event_details::default();
             while !is_ended() {
                 if let Some(event) = subscriber.wait(Duration::MAX) {
-                    call(zepto_event::of(event, &subscriber, &mut details));
+                    let of = (subscriber.ticks(), Some(&subscriber));
+                    call(zepto_event::of(event, of, &mut details));
                 }
             }
             call(zepto_event::ended(&subscriber, &mut details));

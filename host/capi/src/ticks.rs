@@ -76,6 +76,30 @@ pub unsafe extern "C" fn zepto_range(
     unsafe { with_query(client, query, error, body) }
 }
 
+/// Returns the last `limit` ticks of a series, the oldest first. The last of them is that of
+/// `zepto_last`. Since 1.15. [any thread] [not callback-safe]
+///
+/// # Safety
+/// Same as `zepto_ohlcv`.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn zepto_last_n(
+    client: *const zepto_client,
+    query: *const zepto_query,
+    out: *mut *mut zepto_ticks,
+    error: *mut *mut zepto_error,
+) -> zepto_status {
+    let body = |shared: &Arc<Shared>, ParsedQuery { client, series, range, limit, .. }| {
+        // SAFETY: guaranteed by the caller.
+        let out = unsafe { Out::clear(out, "out") }?;
+        let names = vec![series.symbol.clone()];
+        let ticks = shared.block_on(client.last_n(series, range, limit as usize))??;
+        let ticks = ticks.iter().map(zepto_tick::of).collect();
+        out.put(zepto_ticks { names, starts: vec![0], ticks, next: None })
+    };
+    // SAFETY: guaranteed by the caller.
+    unsafe { with_query(client, query, error, body) }
+}
+
 /// Returns the last tick of each selected symbol, in order of their names. A symbol without such a
 /// tick is left out. `zepto_ticks_name` has the names. Since 1.8. [any thread] [not callback-safe]
 ///

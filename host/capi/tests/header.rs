@@ -22,6 +22,7 @@ const SOURCES: &[&str] = &[
     "watch",
     "query",
     "bars",
+    "market",
     "gaps",
     "problem",
     "selection",

@@ -25,8 +25,7 @@ use zepto_node::plugins::preset::{self, Place};
 {about}
 Usage: zepto-host [COMMAND] [FLAGS]; `zepto-host run --help` has those of a node
 {subcommands}
-Examples: zepto-host demo; zepto-host query vwap ES --at 10.0.0.1:9000
---at and --to default to $ZEPTO_AT, then to 127.0.0.1:9000.
+Example: zepto-host query vwap ES --at HOST:PORT ($ZEPTO_AT, or 127.0.0.1:9000)
 Exit codes: 0 success, 1 failed or inexact, 2 usage, 3 unreachable, 130 Ctrl-C.
 "
 )]

@@ -12,6 +12,7 @@ use crate::operate::{
 };
 use crate::plugin::{self, PluginArgs};
 use crate::query::{self, QueryArgs};
+use crate::replay::{self, ReplayArgs};
 use crate::status::{self, StatusArgs};
 use crate::symbols::{self, SymbolsArgs};
 use crate::watch::{self, WatchArgs};
@@ -28,6 +29,7 @@ pub enum Command {
     Symbols(SymbolsArgs),
     Export(ExportArgs),
     Watch(WatchArgs),
+    Replay(ReplayArgs),
     Delete(DeleteArgs),
     Status(StatusArgs),
     Rebalance(RebalanceArgs),
@@ -67,6 +69,7 @@ impl Command {
                 Self::Symbols(args) => symbols::run(args).await,
                 Self::Export(args) => export::run(args).await,
                 Self::Watch(args) => watch::run(args).await,
+                Self::Replay(args) => replay::run(args).await,
                 Self::Delete(args) => operate::delete(args).await,
                 Self::Status(args) => status::run(args).await,
                 Self::Rebalance(args) => operate::rebalance(args).await,

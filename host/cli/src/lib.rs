@@ -13,6 +13,8 @@ mod operate;
 pub mod plugin;
 mod progress;
 mod query;
+mod replay;
+mod shown;
 mod status;
 mod symbols;
 mod times;

@@ -28,6 +28,7 @@
 //! * [`TickProducer`] writes ticks, and [`Durability`] says how safe an acknowledged one is.
 //! * [`query`] answers questions about them, [`scan`] reads them in bulk, and a [`Subscriber`] gets
 //!   them as they come.
+//! * [`market`] has books, quotes and replays.
 //! * [`admin`] has what operators do.
 //!
 //! Architecture invariant: owns no partition, starts no thread.
@@ -42,6 +43,7 @@ mod connect;
 mod durability;
 mod feeds;
 mod follow;
+pub mod market;
 pub mod message;
 mod named;
 mod patterns;

@@ -188,7 +188,7 @@ impl Subscription {
             Some(Event::Gap(gap)) => tracing::warn!(symbol = self.polled.symbol, "{}", gap.reason),
             Some(Event::Interrupted(why)) => pushed.interruption = Some(why),
             Some(Event::Resumed) => pushed.interruption = None,
-            Some(Event::CaughtUp | Event::Deleted(_) | Event::UnknownDeletions) | None => {}
+            _ => {}
         }
         let Some(text) = pushed.interruption.clone() else { return Ok(Vec::new()) };
         let Some((life, from)) = pushed.subscriber().unsupported_at() else {

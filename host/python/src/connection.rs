@@ -1,6 +1,6 @@
 //! A client, and its calls that have one answer.
 
-use crate::errors::{self, InputError, UnknownOutcomeError, failed, invalid, is_unavailable};
+use crate::errors::{self, UnknownOutcomeError, failed, invalid, is_unavailable};
 use crate::patience::{Watchdog, persist};
 use crate::runtime::{Local, call, wait};
 use crate::scan::encode;
@@ -11,10 +11,9 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use tokio::time::Instant;
 use zepto_arrow::{LateTimes, answers};
-use zepto_client::query::{self, Calendar, CalendarError};
+use zepto_client::query;
 use zepto_client::scan::{self, ColumnSet};
 use zepto_client::{Client, ClientError, ClientOptions, ClusterSecret, admin};
-use zepto_console::argument::{parse_wait, parse_zone};
 use zepto_core::version::Version;
 
 /// The timeout of a user who gives none.
@@ -219,30 +218,6 @@ impl Connection {
     fn vwap(&self, py: Python<'_>, filter: Filter) -> PyResult<Option<i64>> {
         let series = filter.series()?;
         self.ask(py, |client| client.vwap(series.clone(), filter.times()))
-    }
-
-    fn bars(
-        &self,
-        py: Python<'_>,
-        filter: Filter,
-        interval: &str,
-        offset: Option<&str>,
-        zone: &str,
-    ) -> PyResult<(Batch, Late)> {
-        let length = interval.parse().map_err(invalid::<CalendarError>("interval"))?;
-        let offset = offset.map(parse_wait).transpose().map_err(invalid("offset"))?;
-        // Arrow needs the name as the database spells it.
-        let zone = parse_zone(zone).map_err(invalid("timezone"))?;
-        let zone = zone.iana_name().unwrap_or("UTC");
-        let calendar = Calendar::new(length, offset.unwrap_or_default(), zone);
-        let calendar = calendar.map_err(|why| InputError::new_err(format!("ohlcv: {why}")))?;
-        let series = filter.series()?;
-        let bars = self.ask(py, |client| {
-            let mut bars = client.bars(series.clone(), filter.times(), calendar.clone());
-            async move { bars.all().await }
-        })?;
-        let made = py.detach(|| answers::bars(&series.symbol, &bars, zone));
-        Ok((batch(made)?, late(LateTimes::of_events(bars.iter().map(|bar| bar.start_ns)))))
     }
 
     fn delete(

@@ -8,6 +8,7 @@
 mod connection;
 mod errors;
 mod frame;
+mod market;
 mod patience;
 mod runtime;
 mod scan;
@@ -23,6 +24,7 @@ mod _native {
     #[pymodule_export]
     use crate::{
         connection::Connection,
+        market::{Replay, Stop, bars, book, last_n, quotes},
         runtime::end_waits,
         scan::Reader,
         stream::{forget_visits, has_visits, stream},

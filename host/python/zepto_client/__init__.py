@@ -11,6 +11,7 @@
 from importlib.metadata import version as _version
 
 from ._client import Client, connect
+from ._replay import Replay
 from ._results import Tick, Written
 from ._rows import Rows, SqlResult
 from ._subscription import Subscription
@@ -52,6 +53,7 @@ __all__ = [
     "LateTimeWarning",
     "ReadOptions",
     "RefusedError",
+    "Replay",
     "Rows",
     "SqlError",
     "SqlResult",

@@ -5,7 +5,7 @@ import sys
 from collections.abc import Iterable
 from datetime import date, timedelta, tzinfo
 from numbers import Integral
-from typing import TYPE_CHECKING, NamedTuple, TypeAlias
+from typing import TYPE_CHECKING, Literal, NamedTuple, TypeAlias
 
 from . import _native
 from .errors import InputError
@@ -18,6 +18,7 @@ Kinds: TypeAlias = str | int | Iterable[str | int]
 Zone: TypeAlias = str | tzinfo
 Time: TypeAlias = "str | int | date | np.datetime64 | np.integer | None"
 Length: TypeAlias = "str | timedelta | np.timedelta64"
+Book: TypeAlias = Literal["top", "levels", "orders"]
 
 SCHEMA = _native.schema()
 USUAL_COLUMNS = ["symbol", "time", "kind", "price", "size", "sequence"]
@@ -95,6 +96,21 @@ def time_ns(argument: str, time: Time, zone: Zone) -> int | None:
     else:
         raise TypeError(f"{argument}={time!r}: give a text, a datetime, or whole nanoseconds")
     return _native.time_ns(argument, text, str(zone))
+
+
+def count_of(argument: str, count: int) -> int:
+    """Checks a number of levels or ticks."""
+    if not 0 < operator.index(count) <= sys.maxsize:
+        raise InputError(f"{argument}={count!r}: give a number from 1 on", argument=argument)
+    return operator.index(count)
+
+
+def intervals_of(
+    length: Length, offset: "Length | None", zone: Zone
+) -> tuple[str, str | None, str]:
+    """The texts that say where intervals begin."""
+    shift = None if offset is None or offset == timedelta() else length_text(offset)
+    return length_text(length), shift, str(zone)
 
 
 def length_text(length: Length) -> str:

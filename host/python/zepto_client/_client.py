@@ -5,13 +5,15 @@ import os
 import weakref
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import nullcontext
-from datetime import timedelta
 from decimal import Decimal
 from functools import partial
-from typing import Any, Self, TypeAlias, Unpack
+from typing import Any, Literal, Self, TypeAlias, Unpack
+
+import pyarrow as pa
 
 from . import _exit, _frames, _native, _writing
 from ._arguments import (
+    Book,
     Filter,
     Kinds,
     Length,
@@ -19,19 +21,21 @@ from ._arguments import (
     Time,
     Zone,
     columns_of,
+    count_of,
     filter_of,
-    length_text,
+    intervals_of,
     names,
     table_of,
 )
-from ._messages import require, warn_of_late
+from ._messages import require, warn, warn_of_late
+from ._replay import Replay
 from ._results import Tick, Written
 from ._rows import HeldRows, Rows, SqlResult
 from ._session import Session
 from ._subscription import Subscription
 from ._ticks import Ticks
 from ._writing import Overlap, ReadOptions, settings_of
-from .errors import InputError
+from .errors import GapWarning, InputError
 
 Path: TypeAlias = str | os.PathLike[str]
 
@@ -70,6 +74,17 @@ def connect(
     return Client(session)
 
 
+def _of_books(rows: pa.RecordBatch, late: Sequence[int], has_beginning: bool) -> Rows:
+    if not has_beginning:
+        warn(
+            GapWarning,
+            "the stored ticks lack the beginning of the book, so it may lack levels and orders "
+            "that have not changed since",
+        )
+    warn_of_late(late)
+    return HeldRows(rows)
+
+
 class Client:
     """A cluster; see `connect`. Threads may share it, and a pickled copy connects again.
 
@@ -82,11 +97,13 @@ class Client:
     * `kinds`: `"trade"`, `"bid"`, `"ask"`, `"fill"`, `"clear"`, `"other"`, a number, a list of
       these, or `"all"`.
     * `table`: one of the tables 0 to 255.
+    * `book`: whether bids and asks are best prices (`"top"`) or `"levels"`, or whether the book is
+      built from `"orders"`. A call asks for it where its answer would depend on it.
     """
 
     def __init__(self, session: Session) -> None:
         self._session = session
-        self._subscriptions: weakref.WeakSet[Subscription] = weakref.WeakSet()
+        self._subscriptions: weakref.WeakSet[Subscription | Replay] = weakref.WeakSet()
 
     def write(
         self,
@@ -186,13 +203,18 @@ class Client:
         *,
         kinds: Kinds = "trade",
         offset: "Length | None" = None,
+        fill: Literal["previous", "empty"] | None = None,
+        price: Literal["bid", "ask", "mid"] | None = None,
+        book: Book | None = None,
         timezone: Zone = "UTC",
         table: int = 0,
     ) -> Rows:
         """Bars with symbol, start, open, high, low, close, volume, vwap and ticks.
 
         `interval` is a length such as `"500ms"`, `"1m"`, `"1d"` or `"1w"`. Bars follow the clocks
-        of `timezone`, and begin `offset` later. An interval without volume has no bar.
+        of `timezone`, and begin `offset` later. An interval without volume has no bar, unless
+        `fill` gives it one with the previous price, or an empty one. With `price`, the bars are
+        those of `quotes`, and have no volume.
 
         >>> db.ohlcv("ES", "1m", timezone="America/Chicago").to_pandas()[["start", "close"]]
                               start    close
@@ -200,11 +222,60 @@ class Client:
         1 2024-07-01 08:31:00-05:00  5501.25
         """
         selected = filter_of(symbol, start, end, kinds, timezone, table)
-        shift = None if offset is None or offset == timedelta() else length_text(offset)
+        intervals = intervals_of(interval, offset, timezone)
         with self._session.reading(selected) as connection:
-            bars, late = connection.bars(selected, length_text(interval), shift, str(timezone))
-        warn_of_late(late)
-        return HeldRows(bars)
+            return _of_books(*_native.bars(connection, selected, intervals, fill, price, book))
+
+    def book(
+        self,
+        symbol: str,
+        end: Time = None,
+        *,
+        depth: int | None = None,
+        book: Book | None = None,
+        timezone: Zone = "UTC",
+        table: int = 0,
+    ) -> Rows:
+        """The book from all ticks before `end`: the bids and then the asks, each the best first.
+
+        A `GapWarning` says if the stored ticks lack its beginning.
+
+        >>> db.book("ES", book="top", depth=5)
+        side  level  price  size  orders
+         bid      1   5500    10    None
+        (1 row)
+        """
+        selected = filter_of(symbol, None, end, None, timezone, table)
+        levels = None if depth is None else count_of("depth", depth)
+        with self._session.reading(selected) as connection:
+            return _of_books(*_native.book(connection, selected, levels, book))
+
+    def quotes(
+        self,
+        symbol: str,
+        start: Time = None,
+        end: Time = None,
+        *,
+        interval: "Length | None" = None,
+        offset: "Length | None" = None,
+        book: Book | None = None,
+        timezone: Zone = "UTC",
+        table: int = 0,
+    ) -> Rows:
+        """The best bid and ask at each change: symbol, time, bid, bid_size, ask and ask_size.
+
+        With `interval`, there is a row at the start of each, from the ticks before that time.
+
+        >>> db.quotes("ES", interval="1m", book="top").to_pandas()[["time", "bid"]]
+                               time     bid
+        0 2024-07-01 13:31:00+00:00  5500.0
+        """
+        selected = filter_of(symbol, start, end, None, timezone, table)
+        if interval is None and offset is not None:
+            raise InputError("offset needs an interval", argument="offset")
+        intervals = None if interval is None else intervals_of(interval, offset, timezone)
+        with self._session.reading(selected) as connection:
+            return _of_books(*_native.quotes(connection, selected, intervals, book))
 
     def vwap(
         self,
@@ -252,6 +323,30 @@ class Client:
             return None
         (row,) = found[0].select(["symbol", "kind", "price", "size", "sequence"]).to_pylist()
         return Tick(time_ns=found[1], **row)
+
+    def last_n(
+        self,
+        symbol: str,
+        count: int,
+        start: Time = None,
+        end: Time = None,
+        *,
+        kinds: Kinds = "trade",
+        columns: Names | None = None,
+        timezone: Zone = "UTC",
+        table: int = 0,
+    ) -> Rows:
+        """Up to `count` last ticks of a symbol, the oldest first.
+
+        >>> db.last_n("ES", 5).to_pandas()["price"].tolist()
+        [5500.25, 5501.25]
+        """
+        selected = filter_of(symbol, start, end, kinds, timezone, table)
+        chosen = columns_of(columns)
+        with self._session.reading(selected) as connection:
+            ticks, late = _native.last_n(connection, selected, count_of("count", count))
+        warn_of_late(late, chosen)
+        return HeldRows(ticks.select(chosen))
 
     def last_ticks(
         self,
@@ -373,6 +468,33 @@ class Client:
         self._subscriptions.add(subscription)
         return subscription
 
+    def replay(
+        self,
+        symbols: Names | None = None,
+        start: Time = None,
+        end: Time = None,
+        *,
+        kinds: Kinds | None = None,
+        columns: Names | None = None,
+        speed: float | None = None,
+        timezone: Zone = "UTC",
+        table: int = 0,
+    ) -> Replay:
+        """Batches of the ticks that are stored now, by time, for the loop of a subscription.
+
+        Equal times are in the order of the symbols' names. `speed` keeps the pauses between the
+        ticks, so many times as fast.
+
+        >>> [name for batch in db.replay(kinds="trade") for name in batch.to_pandas()["symbol"]]
+        ['ES', 'ES', 'NQ']
+        """
+        selected = filter_of(symbols, start, end, kinds, timezone, table)
+        chosen = columns_of(columns)
+        with self._session.reading(selected) as connection:
+            replay = Replay(_native.Replay(connection, selected, speed), chosen)
+        self._subscriptions.add(replay)
+        return replay
+
     def delete(
         self,
         symbols: Names | None = None,
@@ -412,7 +534,7 @@ class Client:
         return dict(json.loads(self._session.connection().status()))
 
     def close(self) -> None:
-        """Ends the connection and its subscriptions. Its `Ticks` can no longer be read."""
+        """Ends the connection, subscriptions and replays. Its `Ticks` can no longer be read."""
         self._session.close()
         for subscription in list(self._subscriptions):
             subscription.close()

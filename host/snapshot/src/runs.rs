@@ -1,6 +1,6 @@
 //! Columns whose values come in runs: the names of symbols, and constants.
 //!
-//! Ticks are sorted by symbol, so names come in runs. This module writes the length of each run.
+//! Most files are sorted by symbol, so names come in runs. This module writes the length of each.
 //! The column writer of `parquet` would hash and compare the name of each tick, which takes a
 //! quarter of the time of a snapshot. Readers see an ordinary column with a dictionary.
 
@@ -15,6 +15,7 @@ use parquet::file::metadata::ColumnChunkMetaData;
 use parquet::file::statistics::Statistics;
 use parquet::file::writer::{SerializedPageWriter, SerializedRowGroupWriter, TrackedWrite};
 use parquet::schema::types::ColumnDescPtr;
+use std::collections::BTreeMap;
 use std::io::Write;
 
 /// Writes the next column of a row group: names, and how many rows have each.
@@ -23,15 +24,16 @@ pub fn names<'a, W: Write + Send>(
     column: ColumnDescPtr,
     runs: impl Iterator<Item = (&'a [u8], usize)>,
 ) -> Result<()> {
-    let (mut names, mut rows) = (Vec::new(), Vec::new());
+    let (mut names, mut known, mut rows) = (Vec::new(), BTreeMap::new(), Vec::new());
     for (name, more) in runs {
+        let index = *known.entry(name).or_insert_with(|| {
+            names.push(name);
+            names.len() - 1
+        });
         match rows.last_mut() {
             // Tables of the same symbol follow each other.
-            Some(last) if names.last() == Some(&name) => *last += more,
-            _ => {
-                names.push(name);
-                rows.push(more);
-            }
+            Some((last, count)) if *last == index => *count += more,
+            _ => rows.push((index, more)),
         }
     }
     let mut values = Vec::new();
@@ -43,7 +45,7 @@ pub fn names<'a, W: Write + Send>(
         names.iter().copied().reduce(choose).map(|name| ByteArray::from(name.to_vec()))
     };
     let statistics = Statistics::byte_array(extreme(min), extreme(max), None, Some(0), false);
-    append(group, column, (values, &rows), statistics)
+    append(group, column, (values, names.len()), &rows, statistics)
 }
 
 /// Writes the next column of a row group: a required integer that is the same in all rows.
@@ -58,21 +60,22 @@ pub fn constant<W: Write + Send>(
         Type::INT32 => (4, Statistics::int32(short, short, None, Some(0), false)),
         _ => (8, Statistics::int64(long, long, None, Some(0), false)),
     };
-    append(group, column, (u64::from(value).to_le_bytes()[..bytes].to_vec(), &[rows]), statistics)
+    let value = u64::from(value).to_le_bytes()[..bytes].to_vec();
+    append(group, column, (value, 1), &[(0, rows)], statistics)
 }
 
 /// The bits of an index, then for each run its length and its index in the dictionary.
-fn indexes(runs: &[usize]) -> Page {
-    let bits = max(runs.len().saturating_sub(1), 1).ilog2() + 1;
+fn indexes(values: usize, runs: &[(usize, usize)]) -> Page {
+    let bits = max(values.saturating_sub(1), 1).ilog2() + 1;
     let mut bytes = vec![bits as u8];
-    for (index, rows) in runs.iter().enumerate() {
+    for (index, rows) in runs {
         // The lowest bit of the length is zero for a run.
         put_varint(&mut bytes, rows << 1);
         bytes.extend_from_slice(&index.to_le_bytes()[..bits.div_ceil(8) as usize]);
     }
     Page::DataPage {
         buf: bytes.into(),
-        num_values: runs.iter().sum::<usize>() as u32,
+        num_values: runs.iter().map(|(_, rows)| rows).sum::<usize>() as u32,
         encoding: Encoding::RLE_DICTIONARY,
         def_level_encoding: Encoding::RLE,
         rep_level_encoding: Encoding::RLE,
@@ -89,11 +92,12 @@ fn put_varint(bytes: &mut Vec<u8>, mut value: usize) {
     bytes.push(value as u8);
 }
 
-/// Appends a column: the value of each run in plain encoding, and its number of rows.
+/// Appends a column: so many values in plain encoding, and the index and rows of each run.
 fn append<W: Write + Send>(
     group: &mut SerializedRowGroupWriter<'_, W>,
     column: ColumnDescPtr,
-    (values, runs): (Vec<u8>, &[usize]),
+    (values, count): (Vec<u8>, usize),
+    runs: &[(usize, usize)],
     statistics: Statistics,
 ) -> Result<()> {
     let mut sink = TrackedWrite::new(Vec::new());
@@ -104,11 +108,11 @@ fn append<W: Write + Send>(
     };
     let dictionary = put(Page::DictionaryPage {
         buf: values.into(),
-        num_values: runs.len() as u32,
+        num_values: count as u32,
         encoding: Encoding::PLAIN,
         is_sorted: false,
     })?;
-    let indexes = put(indexes(runs))?;
+    let indexes = put(indexes(count, runs))?;
     let chunk = Bytes::from(sink.into_inner()?);
     let (length, rows) = (chunk.len() as i64, u64::from(indexes.num_values));
     let metadata = ColumnChunkMetaData::builder(column)
@@ -162,6 +166,12 @@ mod tests {
         let mut all = Vec::new();
         column.read_records(usize::MAX >> 1, None, None, &mut all).unwrap();
         all
+    }
+
+    #[test]
+    fn names_may_take_turns() {
+        let runs = ["B", "A", "B", "C", "A"].map(|name| (ByteArray::from(name), 1));
+        assert!(read_back(&runs).iter().eq(runs.iter().map(|(name, _)| name)));
     }
 
     #[test]

@@ -4,10 +4,10 @@ use super::account::Ticks;
 use zepto_console::argument::{parse_time, parse_zone};
 use zepto_tests::harness::Site;
 
-/// Exports all ticks through a node, or tells why that has failed.
+/// Exports all ticks through a node, or tells why that has failed. Every other node merges them.
 #[track_caller]
 pub fn ticks(site: &Site, node: usize) -> Result<Ticks, String> {
-    let ended = site.run(node, &["export", "--format", "csv"]);
+    let ended = site.run(node, &["export", "--order", ["symbol", "time"][node % 2]]);
     if !ended.status.success() {
         return Err(ended.stderr);
     }

@@ -1,4 +1,4 @@
-// Tests scans, positions and deletions against nodes in this process, and what those nodes log.
+// Tests scans, books, replays, positions and deletions against nodes in this process, and what those nodes log.
 //   embedded DIRECTORY GOSSIP_PLUGIN
 #include "zepto.hpp"
 
@@ -148,6 +148,58 @@ static void test_scans_and_units() {
   }
 }
 
+static void test_books_and_replays() {
+  auto node = zepto::node::open(config("books"));
+  const auto client = node.client();
+  auto producer = client.producer();
+  const auto order = [&](uint64_t time, uint64_t action, uint64_t side, uint64_t id, int64_t price) {
+    zepto::tick tick{};
+    tick.symbol = producer.symbol("B");
+    tick.event_time_ns = start + time;
+    tick.price = price;
+    tick.size = 5;
+    tick.user[1] = action << 56 | side << 48 | id;
+    EXPECT(producer.ingest_wait(tick, 60s) == zepto::ok && producer.flush(60s));
+  };
+  order(1, 'A', 'B', 1, 99);
+  order(2, 'A', 'B', 2, 99);
+  order(3, 'A', 'A', 3, 103);
+  order(3'000'000'000, 'M', 'B', 1, 101);
+  const zepto::book book = client.book({"B", 0, start + 4});
+  EXPECT(!book.has_beginning && book.bids.size() == 1 && book.asks.at(0).price == 103);
+  EXPECT(book.bids[0].price == 99 && book.bids[0].size == 10 && book.bids[0].orders == 2);
+  const auto quotes = client.quotes({"B"});
+  EXPECT(quotes.size() == 4 && !quotes[1].has_ask && quotes[3].bid == 101);
+  EXPECT(quotes[3].has_bid && quotes[3].bid_size == 5 && quotes[3].ask == 103);
+  EXPECT(!quotes.has_beginning && client.quotes({"B"}, {0, "1s"}).size() == 4);
+  const auto bars = client.bars_with({"B"}, {0, "1s", ZEPTO_PRICE_MID, ZEPTO_FILL_PREVIOUS});
+  EXPECT(bars.size() == 4 && bars[2].close == 101 && bars[2].count == 0 && bars[3].close == 102);
+  const auto last = client.last_n({"B", 0, 0, 0, {ZEPTO_KIND_OTHER}}, 2);
+  EXPECT(last.size() == 2 && last[0].price == 103 && last[1].price == 101);
+  THROWS(ZEPTO_E_INVALID, client.book({"B", start}));
+  THROWS(ZEPTO_E_INVALID, client.bars_with({"B"}, {}));
+  THROWS(ZEPTO_E_UNSUPPORTED, client.book({"B"}, {4}));
+  THROWS(ZEPTO_E_NOT_FOUND, client.quotes({"unknown"}));
+
+  send(client, "A", start, 50'000);
+  uint64_t count = 0, before = 0;
+  auto replayed = client.replay(all);
+  for (std::optional<zepto::event> event; !event || event->kind == ZEPTO_EVENT_TICKS;) {
+    if (!(event = count % 2 ? replayed.poll() : replayed.wait(60s))) continue;
+    for (const zepto::tick &tick : *event) {
+      EXPECT(std::exchange(before, tick.event_time_ns) <= tick.event_time_ns);
+      count++;
+    }
+  }
+  EXPECT(count == 50'004 && replayed.poll().value().kind == ZEPTO_EVENT_ENDED);
+  THROWS(ZEPTO_E_UNSUPPORTED, replayed.position());
+  THROWS(ZEPTO_E_INVALID, client.replay(all, -1));
+  auto slow = client.replay({{"B"}, start + 3}, 1e-6);
+  EXPECT(slow.wait(60s).value().count == 1 && !slow.poll() && !slow.wait(1ms));
+  slow.wake();
+  EXPECT(!slow.wait(1h));
+}
+
 // The preset finds this mistake, before any plugin is loaded.
 static void test_presets(const std::string &plugin) try {
   zepto::node::open(config("presets", "[[plugins]]\nconfig = 1\nfile = '" + plugin + "'"));
@@ -162,5 +214,6 @@ int main(int argc, char **argv) {
   directory = argv[1];
   test_gaps(test_quiet_restart());
   test_scans_and_units();
+  test_books_and_replays();
   test_presets(argv[2]);
 }

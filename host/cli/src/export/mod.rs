@@ -3,16 +3,17 @@
 pub mod journal;
 mod output;
 
+use core::cell::Cell;
 use core::time::Duration;
 
-use clap::Args;
+use clap::{Args, ValueEnum};
 use indicatif::ProgressBar;
 use jiff::tz::TimeZone;
 use serde_json::json;
 use zepto_client::Client;
 use zepto_client::query::KindSet;
 use zepto_client::query::Series;
-use zepto_client::scan::{Cut, Selection, Symbols};
+use zepto_client::scan::{Cut, Selection, Symbols, block_of};
 use zepto_console::argument::{TableArgs, parse_kinds, parse_wait, parse_zone};
 use zepto_console::failure::Failure;
 use zepto_console::format;
@@ -33,9 +34,8 @@ Examples:
   zepto-host export 'spot:*' --kinds trade --from 2024-08-08 --to 2024-08-09 -o trades.csv
   zepto-host export spot:BTCUSDT --format jsonl | jq .price
 
-The export has the ticks of one moment. Those of a symbol are together, by time and sequence; the
-symbols are in no particular order. Times are UTC, and prices and sizes exact decimals. `feed` reads
-the CSV back to the same ticks. A file gets its name only when it is complete.
+The export has the ticks of one moment. Times are UTC, and prices and sizes exact decimals. `feed`
+reads the CSV back to the same ticks. A file gets its name only when it is complete.
 With a file, --json prints the result as JSON; without one, it means --format jsonl.")]
 pub struct ExportArgs {
     /// Names of symbols, or prefixes such as 'spot:*' [default: all symbols]
@@ -56,12 +56,24 @@ pub struct ExportArgs {
     /// Kinds of ticks to include: trade, bid, ask, fill, clear, other, 0 to 254 [default: all]
     #[arg(long, value_name = "KIND,...", value_parser = parse_kinds)]
     pub kinds: Option<KindSet>,
+    /// The order of the ticks
+    #[arg(long, value_enum, default_value = "symbol")]
+    pub order: Order,
     /// How long to wait for a node; a failover may take three times as long
     #[arg(long, value_name = "LENGTH", default_value = "30s", value_parser = parse_wait)]
     pub timeout: Duration,
     /// The cluster
     #[command(flatten)]
     pub cluster: ClusterArgs,
+}
+
+/// The orders of an export.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum Order {
+    /// The ticks of a symbol are together, by time; the symbols are in no particular order
+    Symbol,
+    /// All symbols are merged by time, as in `replay`
+    Time,
 }
 
 /// Runs the command.
@@ -97,14 +109,18 @@ async fn export(
     (mut output, format): (Output, Format),
 ) -> Result<u64, Failure> {
     let (table, kinds) = (args.table.table, args.kinds.unwrap_or(KindSet::ALL));
-    let symbols = args.cluster.explain("export", client.resolve_symbols(&args.symbols).await)?;
+    let symbols = match args.order {
+        Order::Symbol => client.resolve_symbols(&args.symbols).await,
+        Order::Time => client.select_symbols(&args.symbols).await.map(|all| vec![all]),
+    };
+    let symbols = args.cluster.explain("export", symbols)?;
     let series = Series::only(table, &symbols);
     let of = |symbols| Selection { table, times, kinds, ..Selection::of(symbols) };
     let selections: Vec<Selection> = symbols.into_iter().map(of).collect();
     let work = async {
         let cut = if selections.len() > 1 { Some(client.cut().await) } else { None };
         let cut = args.cluster.explain("export", cut.transpose())?;
-        let scans = Scans { args, client, cut, selections };
+        let scans = Scans { args, client, cut, selections, ticks: Cell::new(0) };
         args.file
             .write((&mut output, format), async |to, format| scans.write(to, format).await)
             .await
@@ -131,6 +147,8 @@ struct Scans<'a> {
     /// The cut of several scans. One scan takes its own, and asks only the owners of its symbols.
     cut: Option<Cut>,
     selections: Vec<Selection>,
+    /// The ticks that were read so far.
+    ticks: Cell<u64>,
 }
 
 impl Scans<'_> {
@@ -141,12 +159,55 @@ impl Scans<'_> {
         output: &Output,
         format: Format,
     ) -> Result<Result<(u64, u64), ExportError>, Failure> {
-        let cluster = &self.args.cluster;
         let file = output.file().map_err(|error| self.args.file.failure(error.into()))?;
         let bar = match output.is_terminal() {
             true => ProgressBar::hidden(),
             false => progress::bar(Some(0), progress::COUNT),
         };
+        let mut writer = Writer::new(file, format);
+        self.ticks.set(0);
+        let written = match (self.args.order, &self.selections[..]) {
+            (Order::Time, [all]) => self.by_time(all, &mut writer, &bar).await?,
+            _ => self.by_symbol(&mut writer, &bar).await?,
+        };
+        bar.finish_and_clear();
+        Ok(match written {
+            Ok(missed) => writer.finish().await.map(|()| (self.ticks.get(), missed)),
+            Err(error) => Err(error),
+        })
+    }
+
+    /// Retention makes a replay fail, so it misses no ticks.
+    async fn by_time(
+        &self,
+        selection: &Selection,
+        writer: &mut Writer,
+        bar: &ProgressBar,
+    ) -> Result<Result<u64, ExportError>, Failure> {
+        let cluster = &self.args.cluster;
+        if !bar.is_hidden() {
+            let scan = cluster.explain("export", self.client.scan(selection.clone()).await)?;
+            bar.inc_length(cluster.explain("export", scan.count().await)?);
+        }
+        let mut replay = cluster.explain("export", self.client.replay(selection.clone()).await)?;
+        let names = replay.names().clone();
+        while let Some(ticks) = cluster.explain("export", replay.next_ticks().await)? {
+            if let Err(error) = writer.push(block_of(ticks, |id| names[&id].clone())).await {
+                return Ok(Err(error));
+            }
+            self.advance(bar, ticks.len());
+        }
+        self.note_unmatched(&selection.symbols, bar, 0);
+        Ok(Ok(0))
+    }
+
+    /// Returns the number of ticks that retention took.
+    async fn by_symbol(
+        &self,
+        writer: &mut Writer,
+        bar: &ProgressBar,
+    ) -> Result<Result<u64, ExportError>, Failure> {
+        let cluster = &self.args.cluster;
         // All begin now, so that each knows what retention drops meanwhile.
         let mut scans = Vec::new();
         for selection in &self.selections {
@@ -160,24 +221,33 @@ impl Scans<'_> {
             }
             scans.push(scan);
         }
-        let (mut writer, mut ticks, mut missed) = (Writer::new(file, format), 0, 0);
+        let mut missed = 0;
         for mut scan in scans {
-            let before = ticks;
+            let before = self.ticks.get();
             while let Some(block) = cluster.explain("export", scan.next_block().await)? {
-                ticks += block.len() as u64;
+                self.advance(bar, block.len());
                 if let Err(error) = writer.push(block).await {
                     return Ok(Err(error));
                 }
-                bar.set_position(ticks);
-                let speed = format::count(format::per_second(ticks, bar.elapsed()));
-                bar.set_message(format!("{speed} ticks/s"));
             }
             missed += scan.missed();
-            if let (Symbols::Prefix(prefix), true) = (&scan.selection().symbols, ticks == before) {
-                bar.suspend(|| eprintln!("zepto-host: no selected tick matches '{prefix}*'"));
-            }
+            self.note_unmatched(&scan.selection().symbols, bar, before);
         }
-        bar.finish_and_clear();
-        Ok(writer.finish().await.map(|()| (ticks, missed)))
+        Ok(Ok(missed))
+    }
+
+    fn advance(&self, bar: &ProgressBar, more: usize) {
+        let ticks = self.ticks.get() + more as u64;
+        self.ticks.set(ticks);
+        bar.set_position(ticks);
+        let speed = format::count(format::per_second(ticks, bar.elapsed()));
+        bar.set_message(format!("{speed} ticks/s"));
+    }
+
+    /// Names a prefix that has added no tick to so many.
+    fn note_unmatched(&self, symbols: &Symbols, bar: &ProgressBar, before: u64) {
+        if let (Symbols::Prefix(prefix), true) = (symbols, self.ticks.get() == before) {
+            bar.suspend(|| eprintln!("zepto-host: no selected tick matches '{prefix}*'"));
+        }
     }
 }

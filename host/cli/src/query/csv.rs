@@ -3,6 +3,7 @@
 //! Symbols and ticks are written as in an export.
 
 use zepto_abi::Tick;
+use zepto_client::market::{Level, Quote};
 use zepto_console::argument::show_time;
 use zepto_console::format;
 use zepto_demo::report::SymbolReport;
@@ -14,6 +15,7 @@ use zepto_store::query::{Aggregate, Bar};
 use super::show::size;
 
 pub(super) const BARS: &str = "symbol,start,open,high,low,close,volume,vwap,ticks\n";
+pub(super) const QUOTES: &str = "symbol,time,bid,bid_size,ask,ask_size\n";
 pub(super) const SUMMARIES: &str =
     "symbol,ticks,trades,bids,asks,volume,first,high,low,last,vwap,first_time,last_time\n";
 
@@ -66,6 +68,25 @@ pub(super) fn bars(symbol: &str, bars: &[Bar]) -> String {
         )
     };
     bars.iter().map(line).collect()
+}
+
+pub(super) fn quotes(symbol: &str, quotes: &[Quote]) -> String {
+    let side = |side: Option<(i64, u128)>| {
+        format!("{},{}", prices([side.map(|it| it.0)]), or_empty(side.map(|it| size(it.1))))
+    };
+    let line = |Quote { time_ns, bid, ask }: &Quote| {
+        format!("{},{},{},{}\n", field(symbol), show_time(*time_ns), side(*bid), side(*ask))
+    };
+    quotes.iter().map(line).collect()
+}
+
+/// Each level comes with its side and its number there.
+pub(super) fn book<'a>(levels: impl Iterator<Item = (&'a str, u64, Level)>) -> String {
+    let line = |(side, at, level): (&str, u64, Level)| {
+        let (price, orders) = (prices([Some(level.price)]), or_empty(level.orders));
+        format!("{side},{at},{price},{},{orders}\n", size(level.size))
+    };
+    core::iter::once("side,level,price,size,orders\n".to_owned()).chain(levels.map(line)).collect()
 }
 
 pub(super) fn ticks(symbol: &str, ticks: &[Tick]) -> String {

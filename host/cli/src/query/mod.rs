@@ -5,6 +5,7 @@
 //! printed page by page, so `--limit` bounds its length, not memory.
 
 mod csv;
+mod market;
 pub(crate) mod show;
 mod summary;
 
@@ -12,6 +13,7 @@ use core::time::Duration;
 
 use clap::{Args, ValueEnum};
 use jiff::tz::TimeZone;
+use zepto_client::market::MarketError;
 use zepto_client::query::{BarLength, Calendar, CalendarError, KindSet, Series};
 use zepto_client::{Client, ClientError};
 use zepto_store::query::TimeRange;
@@ -19,6 +21,7 @@ use zepto_store::query::TimeRange;
 use crate::cluster::ClusterArgs;
 use crate::gaps;
 use crate::times::{self, TimeArgs};
+use market::MarketArgs;
 use show::{MissingNodes, Pages};
 use zepto_console::argument::{
     TableArgs, parse_interval, parse_kinds, parse_wait, parse_zone, show_time_in,
@@ -35,6 +38,9 @@ Examples:
   zepto-host query range spot:BTCUSDT --at localhost:9000 --kinds trade --limit 20
   zepto-host query ohlcv spot:BTCUSDT --at localhost:9000 --csv > bars.csv
   zepto-host query count --at localhost:9000
+  zepto-host query book spot:BTCUSDT --book levels --to 2024-08-08T23:55 --depth 10
+  zepto-host query quotes EURUSD --book top --interval 1s --csv
+  zepto-host query ohlcv EURUSD --book top --price mid --fill previous
 
 Times are RFC 3339, such as 2024-08-08T23:55:00Z, 2024-08-08T23:55 or 2024-08-08, or nanoseconds
 since 1970; seconds, milliseconds and microseconds since 1970 are refused. A range includes --from
@@ -57,18 +63,22 @@ pub struct QueryArgs {
     /// as America/New_York [default: UTC]
     #[arg(long, value_name = "ZONE", value_parser = parse_zone)]
     pub timezone: Option<TimeZone>,
-    /// Length of an ohlcv bar: 500ms, 1s, 1m, 1h, 1d, 1w (from Monday) [default: 1m]
+    /// Length of a bar, or time between quotes: 500ms, 1s, 1m, 1h, 1d, 1w (from Monday) [default:
+    /// 1m for ohlcv; for quotes, each change]
     #[arg(long, value_name = "LENGTH")]
     pub interval: Option<BarLength>,
-    /// Begin ohlcv bars this much later than at the full interval, midnight or Monday: 9h30m
+    /// Begin intervals this much later than at the full interval, midnight or Monday: 9h30m
     #[arg(long, value_name = "LENGTH", value_parser = parse_interval)]
     pub offset: Option<u64>,
-    /// Maximum number of bars (ohlcv) or ticks (range) [default: 1000]
+    /// Maximum number of bars (ohlcv), quotes, or ticks (range) [default: 1000]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     pub limit: Option<u64>,
     /// Kinds of ticks to include: trade, bid, ask, fill, clear, other, 0 to 254, or all
     #[arg(long, value_name = "KIND,...", value_parser = parse_kinds)]
     pub kinds: Option<KindSet>,
+    /// Books, quotes and their bars
+    #[command(flatten)]
+    pub market: MarketArgs,
     /// Print CSV: exact decimals, and times in UTC. `feed` reads that of range and last
     #[arg(long, conflicts_with = "json")]
     pub csv: bool,
@@ -90,7 +100,7 @@ pub enum QueryName {
     Summary,
     /// Number of ticks
     Count,
-    /// The last tick
+    /// The last tick, or the last --count
     Last,
     /// Volume-weighted average price, rounded down to 1e-9
     Vwap,
@@ -98,6 +108,10 @@ pub enum QueryName {
     Ohlcv,
     /// The ticks themselves, in order
     Range,
+    /// The order book from all ticks before --to
+    Book,
+    /// The best bid and ask, at each change or at each --interval
+    Quotes,
 }
 
 const LIMIT_DEFAULT: u64 = 1000;
@@ -131,12 +145,14 @@ impl QueryArgs {
     /// The result of the owner, or with `--partial` the nodes that failed.
     fn result<T>(
         &self,
-        result: Result<T, ClientError>,
+        result: Result<T, impl Into<MarketError>>,
     ) -> Result<(Option<T>, MissingNodes), Failure> {
-        match result {
+        match result.map_err(Into::into) {
             Ok(result) => Ok((Some(result), MissingNodes::default())),
-            Err(ClientError::Missing(missing)) => Ok((None, MissingNodes::warn(missing))),
-            Err(error) => Err(self.failure(&error)),
+            Err(MarketError::Client(ClientError::Missing(missing))) => {
+                Ok((None, MissingNodes::warn(missing)))
+            }
+            Err(error) => Err(market::failure(self, &error)),
         }
     }
 }
@@ -178,19 +194,21 @@ fn check(args: &QueryArgs) -> Result<(), Failure> {
             "--from, --to, --timezone and --kinds need a SYMBOL; without one, all ticks count",
         );
     }
-    if (args.interval.is_some() || args.offset.is_some()) && args.query != QueryName::Ohlcv {
-        return refuse("--interval and --offset are only for ohlcv");
+    let has_intervals = matches!(args.query, QueryName::Ohlcv | QueryName::Quotes);
+    if (args.interval.is_some() || args.offset.is_some()) && !has_intervals {
+        return refuse("--interval and --offset are only for ohlcv and quotes");
     }
-    if args.limit.is_some() && !matches!(args.query, QueryName::Ohlcv | QueryName::Range) {
-        return refuse("--limit is only for ohlcv and range");
+    if args.limit.is_some() && !has_intervals && args.query != QueryName::Range {
+        return refuse("--limit is only for ohlcv, quotes and range");
     }
+    market::check(args).map_err(usage)?;
     if args.kinds.is_some() && args.query == QueryName::Summary {
         return refuse("a summary includes every kind; use count or vwap with --kinds");
     }
     if args.times()?.last_ns().is_none() {
         return refuse("--from is not before --to, so the range is empty");
     }
-    if args.query == QueryName::Ohlcv {
+    if has_intervals {
         args.calendar()?;
     }
     Ok(())
@@ -241,21 +259,37 @@ async fn one_symbol(args: &QueryArgs, client: &Client, series: Series) -> Result
             let (aggregate, missing) = args.result(client.aggregate(series, range).await)?;
             show::vwap(args, symbol, aggregate.as_ref(), &missing)
         }
-        QueryName::Last => {
-            let (last, missing) = args.result(client.last(series, range).await)?;
-            show::last(args, symbol, last.flatten(), &missing)
-        }
+        QueryName::Last => match args.market.count {
+            Some(count) => market::last(args, client, series, count).await,
+            None => {
+                let (last, missing) = args.result(client.last(series.clone(), range).await)?;
+                if last == Some(None) {
+                    market::note_sizes(args, client, series).await?;
+                }
+                show::last(args, symbol, last.flatten(), &missing)
+            }
+        },
+        QueryName::Book => market::book(args, client, series).await,
+        QueryName::Quotes => market::quotes(args, client, series).await,
         QueryName::Ohlcv => {
             let (calendar, zone) = (args.calendar()?, args.zone());
             let length = calendar.length_ns();
             let mut show = Pages::of_bars(args, symbol, length);
-            let mut bars = client.bars(series, range, calendar).limit(limit);
+            let bars = client.bars_with(series.clone(), range, calendar, args.market.bars(limit));
+            let mut bars = bars.await.map_err(|error| market::failure(args, &error))?;
+            let mut has_ticks = false;
             let missing = loop {
-                match args.result(bars.next_page().await)? {
-                    (Some(Some(page)), _) => show.bars(&page)?,
+                let page = match args.result(bars.next_page().await)? {
+                    (Some(Some(page)), _) => page,
                     (_, missing) => break missing,
-                }
+                };
+                has_ticks |= page.iter().any(|bar| bar.aggregate.count > 0);
+                show.bars(&page)?;
             };
+            market::note_beginning(bars.has_beginning());
+            if !has_ticks && missing.0.is_empty() && args.market.price.is_none() {
+                market::note_sizes(args, client, series).await?;
+            }
             let more = bars.next_start_ns().map(|next| show_time_in(next, &zone)).map(|next| {
                 let hint = format!("continue with --from {next}, or raise --limit");
                 format!("more bars of {length} ns follow; {hint}")
@@ -316,6 +350,16 @@ mod tests {
             ("ohlcv A --at h:1 --offset 1m", "shorter than --interval"),
             ("ohlcv A --at h:1 --interval 60", "unit"),
             ("summary --at h:1 --csv --json", "--csv"),
+            ("book A --at h:1 --from 2024-08-08", "--to"),
+            ("book A --at h:1 --kinds bid", "--kinds"),
+            ("book A --at h:1 --depth 0", "0"),
+            ("quotes A --at h:1 --depth 5", "only for book"),
+            ("quotes A --at h:1 --offset 1s", "needs --interval"),
+            ("quotes A --at h:1 --partial", "--partial"),
+            ("ohlcv A --at h:1 --book top", "--price"),
+            ("ohlcv A --at h:1 --price mid --kinds bid", "--kinds"),
+            ("range A --at h:1 --fill empty", "only for ohlcv"),
+            ("range A --at h:1 --count 2", "only for last"),
             ("median A --at h:1", "vwap"),
         ];
         for (line, text) in cases {

@@ -6,6 +6,7 @@
 use jiff::tz::TimeZone;
 use serde_json::{Map, Value, json};
 use zepto_abi::Tick;
+use zepto_client::market::Quote;
 use zepto_client::message::Missing;
 use zepto_store::query::{Aggregate, Bar, price_of};
 
@@ -115,11 +116,11 @@ pub(super) fn last(
     format::print(&tick_table(&[tick], &args.zone()).text())
 }
 
-/// Prints ticks or bars page by page, and nothing before the first page, since the query may fail.
+/// Prints rows page by page, and nothing before the first page, since the query may fail.
 pub(super) struct Pages<'a> {
     args: &'a QueryArgs,
     symbol: &'a str,
-    /// The beginning of the JSON object, or the header of CSV, until it is printed.
+    /// The beginning of the JSON object, or the header, until it is printed.
     start: String,
     has_rows: bool,
     widths: Vec<usize>,
@@ -132,6 +133,10 @@ impl<'a> Pages<'a> {
 
     pub(super) fn of_ticks(args: &'a QueryArgs, symbol: &'a str) -> Self {
         Self::new(args, symbol, "\"ticks\"", &Text::Csv.header())
+    }
+
+    pub(super) fn of_quotes(args: &'a QueryArgs, symbol: &'a str) -> Self {
+        Self::new(args, symbol, "\"quotes\"", csv::QUOTES)
     }
 
     /// `list` opens the list of the JSON object, after any fields before it.
@@ -152,6 +157,10 @@ impl<'a> Pages<'a> {
         self.page(ticks, tick_json, csv::ticks, tick_table)
     }
 
+    pub(super) fn quotes(&mut self, quotes: &[Quote]) -> Result<(), Failure> {
+        self.page(quotes, quote_json, csv::quotes, quote_table)
+    }
+
     fn page<'r, R>(
         &mut self,
         rows: &'r [R],
@@ -167,6 +176,11 @@ impl<'a> Pages<'a> {
             }
         } else if self.args.csv {
             text += &lines(self.symbol, rows);
+        } else if rows.is_empty() {
+            // The headings wait for rows, which give their widths.
+            let headings = self.widths.is_empty().then(|| table(rows, &self.args.zone()).text());
+            self.start = headings.unwrap_or_default();
+            return Ok(());
         } else {
             text = table(rows, &self.args.zone()).page(&mut self.widths);
         }
@@ -222,6 +236,25 @@ fn bar_table<'a>(bars: &'a [Bar], zone: &TimeZone) -> Table<&'a Bar> {
         .right("TICKS", |bar| bar.aggregate.count)
 }
 
+fn quote_json(Quote { time_ns, bid, ask }: &Quote) -> Value {
+    json!({
+        "time_ns": time_ns,
+        "bid_1e9": bid.map(|(price, _)| price),
+        "bid_size_1e9": bid.map(|(_, size)| number(size)),
+        "ask_1e9": ask.map(|(price, _)| price),
+        "ask_size_1e9": ask.map(|(_, size)| number(size)),
+    })
+}
+
+fn quote_table<'a>(quotes: &'a [Quote], zone: &TimeZone) -> Table<&'a Quote> {
+    Table::of(quotes)
+        .left("TIME                          ", |quote| show_time_in(quote.time_ns, zone))
+        .right("BID", |quote| price(quote.bid.map(|it| it.0)))
+        .right("BID SIZE", |quote| or_dash(quote.bid.map(|it| size(it.1))))
+        .right("ASK", |quote| price(quote.ask.map(|it| it.0)))
+        .right("ASK SIZE", |quote| or_dash(quote.ask.map(|it| size(it.1))))
+}
+
 fn tick_json(tick: &Tick) -> Value {
     json!({
         "event_time_ns": tick.event_time_ns,
@@ -254,7 +287,7 @@ pub(super) fn size(size: u128) -> String {
 }
 
 /// A number if it fits 64 bits, otherwise a string.
-fn number(size: u128) -> Value {
+pub(super) fn number(size: u128) -> Value {
     u64::try_from(size).map_or_else(|_| json!(size.to_string()), |size| json!(size))
 }
 

@@ -4,7 +4,6 @@ mod missed;
 mod position_file;
 
 use core::time::Duration;
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use clap::Args;
@@ -12,24 +11,18 @@ use futures_util::future::select_all;
 use jiff::tz::TimeZone;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, sleep_until};
-use zepto_abi::Tick;
 use zepto_client::query::{KindSet, Series};
 use zepto_client::subscriber::Event;
 use zepto_client::{Client, ClientError, Refusal, Subscriber, SubscriberOptions};
 use zepto_console::argument::{
-    TableArgs, WrittenTime, parse_kinds, parse_time, parse_zone, show_kind, show_time_in,
+    TableArgs, WrittenTime, parse_kinds, parse_time, parse_zone, show_time_in,
 };
 use zepto_console::failure::Failure;
-use zepto_console::format;
 use zepto_console::signal::Signals;
-use zepto_console::table::Table;
-use zepto_export::{Lines, Text};
-use zepto_feed::decimal::Units;
-use zepto_store::query::price_of;
 
 use crate::cluster::{self, ClusterArgs};
 use crate::gaps;
-use crate::query::show::price;
+use crate::shown::{Shown, print};
 use crate::ucx::TransportArgs;
 use missed::Missed;
 use position_file::PositionFile;
@@ -169,10 +162,7 @@ async fn show(
     };
     save(&subscribers)?;
     eprintln!("zepto-host: watching; Ctrl-C ends it");
-    let text = args.csv.then_some(Text::Csv).or(args.cluster.json.then_some(Text::Json));
-    print(text.filter(|_| !has_header).map(Text::header).unwrap_or_default()).await?;
-    let lines = text.map(Lines::new);
-    let mut shown = Shown { names: BTreeMap::new(), lines, widths: Vec::new(), zone };
+    let mut shown = Shown::begin((args.csv, args.cluster.json), zone, has_header).await?;
     let (mut left, mut behind) = (args.limit.unwrap_or(u64::MAX), subscribers.len());
     let mut missed = Missed::default();
     // When to save, and the subscriber whose ticks the limit has cut, with those that are shown.
@@ -225,54 +215,4 @@ async fn show(
         _ => subscriber.position(),
     });
     file.map_or(Ok(()), |file| file.save(positions, true))
-}
-
-/// Prints and flushes on another thread, so that a signal ends the wait for a slow reader.
-async fn print(text: String) -> Result<(), Failure> {
-    let printed = tokio::task::spawn_blocking(move || format::print(&text)).await;
-    printed.map_err(|error| Failure::failed("cannot write the output", error))?
-}
-
-/// How ticks are shown.
-struct Shown {
-    names: BTreeMap<u32, String>,
-    /// `None` for a table.
-    lines: Option<Lines>,
-    widths: Vec<usize>,
-    zone: TimeZone,
-}
-
-impl Shown {
-    async fn learn_names(
-        &mut self,
-        client: &Client,
-        ids: impl Iterator<Item = u32>,
-    ) -> Result<(), ClientError> {
-        let mut new: Vec<u32> = ids.filter(|id| !self.names.contains_key(id)).collect();
-        if !new.is_empty() {
-            new.sort_unstable();
-            new.dedup();
-            for (id, name) in new.iter().zip(client.symbol_names(&new).await?) {
-                let unknown = || ClientError::Failed(format!("the symbol id {id} has no name"));
-                self.names.insert(*id, name.ok_or_else(unknown)?);
-            }
-        }
-        Ok(())
-    }
-
-    fn text(&mut self, ticks: &[Tick]) -> String {
-        let name = |tick: &Tick| self.names.get(&tick.symbol).map_or("", String::as_str);
-        if let Some(lines) = &mut self.lines {
-            lines.clear();
-            ticks.iter().for_each(|tick| lines.tick(name(tick), tick));
-            return String::from_utf8_lossy(lines.bytes()).into_owned();
-        }
-        Table::of(ticks)
-            .left("EVENT TIME", |tick| show_time_in(tick.event_time_ns, &self.zone))
-            .left("SYMBOL      ", |tick| name(tick))
-            .left("KIND ", |tick| show_kind(tick.kind))
-            .right("       PRICE", |tick| price(price_of(tick)))
-            .right("        SIZE", |tick| Units(tick.size.into()))
-            .page(&mut self.widths)
-    }
 }

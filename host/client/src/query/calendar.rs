@@ -108,6 +108,24 @@ impl Calendar {
         u64::try_from(start).unwrap_or(0)
     }
 
+    /// The start of the bar after the one that a time is in, unless the times end before.
+    pub fn next_start(&self, time_ns: u64) -> Option<u64> {
+        let mut later_ns = time_ns;
+        // When clocks change, a bar may be longer than the others, or shorter.
+        let mut next_ns = loop {
+            later_ns = later_ns.saturating_add(self.length_ns());
+            match self.start_of(later_ns) {
+                start_ns if start_ns > time_ns => break start_ns,
+                _ if later_ns == u64::MAX => return None,
+                _ => {}
+            }
+        };
+        while let Some(start_ns) = Some(self.start_of(next_ns - 1)).filter(|it| *it > time_ns) {
+            next_ns = start_ns;
+        }
+        Some(next_ns)
+    }
+
     /// The start of every bar is a multiple of this interval in UTC. So bars of this interval add
     /// up to those of the calendar.
     pub(super) fn unit_ns(&self) -> u64 {
@@ -181,6 +199,25 @@ mod tests {
 
     fn calendar(length: &str, shift_ns: u64, zone: &str) -> Calendar {
         Calendar::new(length.parse().unwrap(), Duration::from_nanos(shift_ns), zone).unwrap()
+    }
+
+    #[test]
+    fn next_bar_is_found_when_clocks_change() {
+        for (zone, day) in
+            [("America/New_York", "2024-11-01"), ("Australia/Lord_Howe", "2024-10-04")]
+        {
+            let from_ns =
+                format!("{day}T00:00Z").parse::<Timestamp>().unwrap().as_nanosecond() as u64;
+            for length in ["1h", "4h", "1d", "1w"] {
+                let calendar = calendar(length, 0, zone);
+                let times = (0..1_000).map(|step| from_ns + step * HOUR_NS / 2);
+                for time_ns in times.clone().take(200) {
+                    let mut starts = times.clone().map(|later_ns| calendar.start_of(later_ns));
+                    assert_eq!(calendar.next_start(time_ns), starts.find(|it| *it > time_ns));
+                }
+                assert_eq!(calendar.next_start(u64::MAX), None);
+            }
+        }
     }
 
     #[test]

@@ -17,6 +17,7 @@
 //! [`Scan::missed`] counts. The crate `zepto-arrow` makes Arrow batches of the blocks.
 
 mod cut;
+mod extent;
 mod overview;
 mod owners;
 mod pages;
@@ -25,6 +26,7 @@ mod split;
 
 pub use crate::symbols::Symbols;
 pub use cut::Cut;
+pub(crate) use extent::Extent;
 pub use overview::Totals;
 pub(crate) use owners::Owners;
 pub use progress::Progress;
@@ -197,10 +199,7 @@ impl Scan {
         let failed = || Err(ClientError::Failed("the scan has failed; read again".into()));
         let page = reading.pages.recv().await.unwrap_or_else(failed);
         // Here, so that the owner reads the next page meanwhile.
-        let decode = |mut page| match decode_page(&mut page, self.selection.columns) {
-            Ok(()) => Ok(page.block),
-            Err(error) => Err(ClientError::Protocol(error.to_string())),
-        };
+        let decode = |page| decoded(page, self.selection.columns);
         let block = page.and_then(|page| page.map(decode).transpose());
         let block = block.inspect_err(|error| self.failure = Some(error.clone()))?;
         self.is_over = block.is_none();
@@ -228,6 +227,34 @@ impl Scan {
     pub fn selection(&self) -> &Selection {
         &self.selection
     }
+}
+
+/// Ticks of one table as a block with all columns. Unlike in a scan, symbols may take turns.
+pub fn block_of(ticks: &[Tick], name_of: impl Fn(u32) -> String) -> Block {
+    fn column<T>(ticks: &[Tick], value: impl Fn(&Tick) -> T) -> Vec<T> {
+        ticks.iter().map(value).collect()
+    }
+    let series = |ticks: &[Tick]| {
+        let symbol = ticks[0].symbol;
+        BlockSeries { symbol, name: name_of(symbol), rows: ticks.len() as u32 }
+    };
+    Block {
+        series: ticks.chunk_by(|a, b| a.symbol == b.symbol).map(series).collect(),
+        table: ticks.first().map_or(0, |tick| tick.table),
+        sequences: column(ticks, |tick| tick.sequence),
+        event_times_ns: column(ticks, |tick| tick.event_time_ns),
+        kinds: column(ticks, |tick| tick.kind),
+        prices: column(ticks, |tick| tick.price),
+        sizes: column(ticks, |tick| tick.size),
+        flags: column(ticks, |tick| tick.flags),
+        receive_times_ns: column(ticks, |tick| tick.receive_time_ns),
+        user: [0, 1].map(|word| column(ticks, |tick| tick.user[word])),
+    }
+}
+
+fn decoded(mut page: Page, columns: ColumnSet) -> Result<Block, ClientError> {
+    decode_page(&mut page, columns).map_err(|error| ClientError::Protocol(error.to_string()))?;
+    Ok(page.block)
 }
 
 fn read_ahead(mut pages: Pages) -> Reading {

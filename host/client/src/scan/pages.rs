@@ -49,6 +49,11 @@ impl Pages {
         Ok(Self { owners, cut: Arc::new(taken), progress, missing })
     }
 
+    /// Begins another question about symbols of the cut, with what is known about their owners.
+    pub fn restart(&mut self, question: Question, ids: &[u32]) {
+        self.progress = Progress::new(question, &self.cut, &self.owners.view, Some(ids));
+    }
+
     pub fn runtime(&self) -> Handle {
         self.owners.client.inner.runtime.clone()
     }

@@ -3,6 +3,7 @@
 use super::Deletion;
 use core::fmt;
 use std::collections::BTreeMap;
+use zepto_core::Tick;
 
 /// What a [`Subscriber`](super::Subscriber) has next.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -25,6 +26,20 @@ pub enum Event {
     /// The cluster no longer remembers all deletions since the position from which the subscriber
     /// continues. Any tick that was delivered before may be deleted.
     UnknownDeletions,
+    /// A [replay](crate::market::Replay) has given all its ticks. Each later call says so again.
+    Ended,
+    /// A replay cannot give its other ticks, for this reason. Each later call says so again.
+    Failed(String),
+}
+
+/// Live or stored ticks for the same loop: a [`Subscriber`](super::Subscriber), or a
+/// [`Replay`](crate::market::Replay).
+pub trait TickSource {
+    /// Waits for the next event. Dropping the future loses none.
+    fn next(&mut self) -> impl Future<Output = Event> + Send;
+
+    /// The ticks of the last [`Event::Ticks`].
+    fn ticks(&self) -> &[Tick];
 }
 
 impl Event {

@@ -25,7 +25,7 @@ mod start;
 mod waker;
 
 pub use deletions::Deletion;
-pub use event::{Event, Gap, GapReason};
+pub use event::{Event, Gap, GapReason, TickSource};
 pub use position::Position;
 pub use receiver::{Lanes, Receiver, WantedLane};
 pub use start::SubscriberOptions;
@@ -238,6 +238,16 @@ impl Subscriber {
                 event => return Some(event),
             }
         }
+    }
+}
+
+impl TickSource for Subscriber {
+    fn next(&mut self) -> impl Future<Output = Event> + Send {
+        Self::next(self)
+    }
+
+    fn ticks(&self) -> &[Tick] {
+        Self::ticks(self)
     }
 }
 

@@ -1,0 +1,382 @@
+//! Books, quotes, and bars of quotes or without gaps.
+
+use crate::bars::{calendar_of, zepto_bars};
+use crate::client::{Shared, zepto_client};
+use crate::error::{Failure, zepto_error};
+use crate::handle::{Out, call, destroy, get};
+use crate::query::{ParsedQuery, with_query, zepto_query};
+use crate::sized::{self, extensible};
+use crate::status::*;
+use crate::text::zepto_str;
+use crate::tick::{ZEPTO_KIND_ASK, ZEPTO_KIND_BID};
+use ::zepto_client::market::{
+    BarOptions, BookError, BookKind, Fill, Level, MarketError, Quote, QuoteOptions, QuotePrice,
+};
+use ::zepto_client::query::Calendar;
+use std::sync::Arc;
+
+/// Each bid or ask is the best price of its side. Its size may be 0. Since 1.15.
+pub const ZEPTO_BOOK_TOP: u32 = 1;
+/// Each bid or ask is the new size of one price. With size 0, the level is gone. Since 1.15.
+pub const ZEPTO_BOOK_LEVELS: u32 = 2;
+/// The book is built from events of orders. They are ticks of `ZEPTO_KIND_OTHER`, whose `user[1]`
+/// is action << 56 | side << 48 | id. The action 'A' adds an order, 'M' gives it this price and
+/// size, and 'C' cancels this size of it. The side is 'B' for a bid and 'A' for an ask. The id is
+/// neither 0 nor all ones. Since 1.15.
+pub const ZEPTO_BOOK_ORDERS: u32 = 3;
+
+/// Bars of the best bid. Since 1.15.
+pub const ZEPTO_PRICE_BID: u32 = 1;
+/// Bars of the best ask. Since 1.15.
+pub const ZEPTO_PRICE_ASK: u32 = 2;
+/// Bars of the middle of both. Since 1.15.
+pub const ZEPTO_PRICE_MID: u32 = 3;
+
+/// An interval without a price gets a bar that repeats the last one. Its count is 0. Since 1.15.
+pub const ZEPTO_FILL_PREVIOUS: u32 = 1;
+/// It gets a bar whose count, prices and times of ticks are 0. Since 1.15.
+pub const ZEPTO_FILL_EMPTY: u32 = 2;
+
+/// Options of books, quotes and bars. Zero the struct and set the fields you need. Since 1.15.
+#[derive(Clone, Copy)]
+#[repr(C)]
+pub struct zepto_market_options {
+    /// `sizeof` of this struct.
+    pub struct_size: u32,
+    /// `ZEPTO_BOOK_*`. With 0, a call fails with `ZEPTO_E_INVALID` where it would depend on that.
+    pub book: u32,
+    /// Only for bars: `ZEPTO_PRICE_*`, or 0 for the ticks of the query's kinds.
+    pub price: u32,
+    /// Only for bars: `ZEPTO_FILL_*`, or 0 to leave gaps.
+    pub fill: u32,
+    /// The length of a bar, or the time between quotes, as for `zepto_ohlcv_calendar`.
+    pub length: zepto_str,
+    /// The time zone of these intervals; empty is UTC.
+    pub zone: zepto_str,
+    /// They begin this much after the full interval, midnight or Monday, ns.
+    pub offset_ns: u64,
+}
+extensible!(zepto_market_options = 56);
+
+/// A price of a book. Since 1.15.
+#[derive(Clone, Copy)]
+#[repr(C)]
+pub struct zepto_level {
+    /// `sizeof` of this struct.
+    pub struct_size: u32,
+    /// The number of orders; 0 unless the book is one of orders.
+    pub orders: u32,
+    /// The price in units of 1e-9.
+    pub price: i64,
+    /// The size in units of 1e-9; `UINT64_MAX` if it is larger.
+    pub size: u64,
+}
+extensible!(zepto_level = 24);
+
+/// The best bid and ask. Prices and sizes are as in `zepto_level`. Since 1.15.
+#[derive(Clone, Copy)]
+#[repr(C)]
+pub struct zepto_quote {
+    /// `sizeof` of this struct.
+    pub struct_size: u32,
+    /// 1 if there is a bid. Otherwise its price and size are 0.
+    pub has_bid: u16,
+    /// The same for the ask.
+    pub has_ask: u16,
+    /// The time, ns since 1970.
+    pub time_ns: u64,
+    /// The price of the best bid.
+    pub bid: i64,
+    /// Its size.
+    pub bid_size: u64,
+    /// The price of the best ask.
+    pub ask: i64,
+    /// Its size.
+    pub ask_size: u64,
+}
+extensible!(zepto_quote = 48);
+
+/// The levels of a book. Free it with `zepto_book_free`.
+pub struct zepto_book {
+    bids: Vec<Level>,
+    asks: Vec<Level>,
+    has_beginning: bool,
+}
+
+/// Quotes in order of time. Free them with `zepto_quotes_free`.
+pub struct zepto_quotes {
+    quotes: Vec<Quote>,
+    next_ns: u64,
+    has_beginning: bool,
+}
+
+impl From<MarketError> for Failure {
+    fn from(error: MarketError) -> Self {
+        match error {
+            MarketError::Client(error) => error.into(),
+            MarketError::Book(why @ (BookError::TopOrLevels | BookError::Mixed)) => {
+                Self::invalid(format!("{why}; set `book` in the options"))
+            }
+            MarketError::Book(why) => Self::invalid(why),
+        }
+    }
+}
+
+/// The value with a number from 1; `None` for 0.
+fn numbered<T: Copy>(field: &str, number: u32, all: &[T]) -> Result<Option<T>, Failure> {
+    let unknown =
+        || Failure::new(ZEPTO_E_UNSUPPORTED, format!("{field} is {number}, which is unknown"));
+    number.checked_sub(1).map(|at| all.get(at as usize).copied().ok_or_else(unknown)).transpose()
+}
+
+/// # Safety
+/// `options` must be NULL or readable, with valid texts.
+unsafe fn parse(
+    options: *const zepto_market_options,
+) -> Result<(BarOptions, Option<Calendar>), Failure> {
+    // SAFETY: guaranteed by the caller.
+    let given = unsafe { sized::read_or_zero(options) }?;
+    let options = BarOptions {
+        book: numbered("book", given.book, &[BookKind::Top, BookKind::Levels, BookKind::Orders])?,
+        price: numbered(
+            "price",
+            given.price,
+            &[QuotePrice::Bid, QuotePrice::Ask, QuotePrice::Mid],
+        )?,
+        fill: numbered("fill", given.fill, &[Fill::Previous, Fill::Empty])?,
+        limit: None,
+    };
+    // SAFETY: guaranteed by the caller.
+    let calendar = || unsafe { calendar_of(given.length, given.zone, given.offset_ns) };
+    Ok((options, (given.length.len > 0).then(calendar).transpose()?))
+}
+
+fn saturated(size: u128) -> u64 {
+    size.try_into().unwrap_or(u64::MAX)
+}
+
+/// Writes the item at an index of a handle.
+///
+/// # Safety
+/// `handle` must be valid, and `out` writable with `struct_size` set.
+unsafe fn write_item<H, T: sized::Extensible>(
+    handle: *const H,
+    out: *mut T,
+    item: impl FnOnce(&H) -> Option<T>,
+) -> zepto_status {
+    let body = || {
+        // SAFETY: guaranteed by the caller.
+        let item = item(unsafe { get(handle, "handle") }?);
+        let item = item.ok_or_else(|| Failure::new(ZEPTO_E_NOT_FOUND, "no such index"))?;
+        // SAFETY: guaranteed by the caller.
+        unsafe { sized::write(out, &item) }
+    };
+    // SAFETY: `error` may be NULL.
+    unsafe { call(None, core::ptr::null_mut(), body) }
+}
+
+/// Returns the book from all ticks before `to_ns`, with up to `limit` levels on each side.
+/// `from_ns` must be 0, and the kinds do not count. `options` may be NULL. Since 1.15.
+/// [any thread] [not callback-safe]
+///
+/// # Safety
+/// Same as `zepto_ohlcv`; `options` must be NULL or readable, with valid texts.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn zepto_book_get(
+    client: *const zepto_client,
+    query: *const zepto_query,
+    options: *const zepto_market_options,
+    out: *mut *mut zepto_book,
+    error: *mut *mut zepto_error,
+) -> zepto_status {
+    let body = |shared: &Arc<Shared>, ParsedQuery { client, series, range, limit, .. }| {
+        // SAFETY: guaranteed by the caller.
+        let out = unsafe { Out::clear(out, "out") }?;
+        // SAFETY: guaranteed by the caller.
+        let (BarOptions { book, .. }, _) = unsafe { parse(options) }?;
+        if range.start != 0 {
+            return Err(Failure::invalid("a book has all ticks before to_ns; leave from_ns 0"));
+        }
+        let book = shared.block_on(client.book(series, ..range.end, book))??;
+        let (bids, asks) = (book.bids().take(limit as usize), book.asks().take(limit as usize));
+        let has_beginning = book.has_beginning();
+        out.put(zepto_book { bids: bids.collect(), asks: asks.collect(), has_beginning })
+    };
+    // SAFETY: guaranteed by the caller.
+    unsafe { with_query(client, query, error, body) }
+}
+
+/// Returns the level at index `place` of a side, which is `ZEPTO_KIND_BID` or `ZEPTO_KIND_ASK`. The
+/// best one is at 0, and `ZEPTO_E_NOT_FOUND` follows the last one. Since 1.15.
+/// [any thread] [callback-safe]
+///
+/// # Safety
+/// `book` must be a valid handle, `out` writable with `struct_size` set.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn zepto_book_at(
+    book: *const zepto_book,
+    side: u8,
+    place: usize,
+    out: *mut zepto_level,
+) -> zepto_status {
+    if side != ZEPTO_KIND_BID && side != ZEPTO_KIND_ASK {
+        return ZEPTO_E_INVALID;
+    }
+    let level = |book: &zepto_book| {
+        let level = if side == ZEPTO_KIND_BID { &book.bids } else { &book.asks }.get(place)?;
+        Some(zepto_level {
+            struct_size: size_of::<zepto_level>() as u32,
+            orders: level.orders.unwrap_or(0).try_into().unwrap_or(u32::MAX),
+            price: level.price,
+            size: saturated(level.size),
+        })
+    };
+    // SAFETY: guaranteed by the caller.
+    unsafe { write_item(book, out, level) }
+}
+
+/// Returns 0 if the stored ticks lack the beginning of the book, so that it may lack levels, and
+/// otherwise 1. Since 1.15. [any thread] [callback-safe]
+///
+/// # Safety
+/// `book` must be NULL or a valid handle.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn zepto_book_has_beginning(book: *const zepto_book) -> u32 {
+    // SAFETY: guaranteed by the caller.
+    unsafe { book.as_ref() }.is_some_and(|book| book.has_beginning).into()
+}
+
+/// Frees a book. Since 1.15. [any thread] [callback-safe]
+///
+/// # Safety
+/// `book` must be NULL or a valid handle, and must not be used afterwards.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn zepto_book_free(book: *mut zepto_book) {
+    // SAFETY: guaranteed by the caller.
+    unsafe { destroy(book) }
+}
+
+/// Returns up to `limit` best quotes: at each change, or with a `length` at the start of each
+/// interval, from the ticks before that. Each call reads from the beginning of the book on, so
+/// choose a large limit. `options` may be NULL. Since 1.15. [any thread] [not callback-safe]
+///
+/// # Safety
+/// Same as `zepto_book_get`.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn zepto_quotes_get(
+    client: *const zepto_client,
+    query: *const zepto_query,
+    options: *const zepto_market_options,
+    out: *mut *mut zepto_quotes,
+    error: *mut *mut zepto_error,
+) -> zepto_status {
+    let body = |shared: &Arc<Shared>, ParsedQuery { client, series, range, limit, .. }| {
+        // SAFETY: guaranteed by the caller.
+        let out = unsafe { Out::clear(out, "out") }?;
+        // SAFETY: guaranteed by the caller.
+        let (BarOptions { book, .. }, every) = unsafe { parse(options) }?;
+        let options = QuoteOptions { book, every, limit: Some(limit.into()) };
+        let mut pages = shared.block_on(client.quotes(series, range, options))??;
+        let quotes = shared.block_on(pages.all())??;
+        let (next_ns, has_beginning) = (pages.next_ns().unwrap_or(0), pages.has_beginning());
+        out.put(zepto_quotes { quotes, next_ns, has_beginning })
+    };
+    // SAFETY: guaranteed by the caller.
+    unsafe { with_query(client, query, error, body) }
+}
+
+/// Returns the quote at index `place`, from 0. `ZEPTO_E_NOT_FOUND` follows the last one.
+/// Since 1.15. [any thread] [callback-safe]
+///
+/// # Safety
+/// `quotes` must be a valid handle, `out` writable with `struct_size` set.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn zepto_quotes_at(
+    quotes: *const zepto_quotes,
+    place: usize,
+    out: *mut zepto_quote,
+) -> zepto_status {
+    let quote = |all: &zepto_quotes| {
+        let Quote { time_ns, bid, ask } = *all.quotes.get(place)?;
+        let ((bid_price, bid_size), (ask_price, ask_size)) =
+            (bid.unwrap_or_default(), ask.unwrap_or_default());
+        Some(zepto_quote {
+            struct_size: size_of::<zepto_quote>() as u32,
+            has_bid: bid.is_some().into(),
+            has_ask: ask.is_some().into(),
+            time_ns,
+            bid: bid_price,
+            bid_size: saturated(bid_size),
+            ask: ask_price,
+            ask_size: saturated(ask_size),
+        })
+    };
+    // SAFETY: guaranteed by the caller.
+    unsafe { write_item(quotes, out, quote) }
+}
+
+/// Returns the `from_ns` for the next page; 0 after the last page. Since 1.15.
+/// [any thread] [callback-safe]
+///
+/// # Safety
+/// `quotes` must be NULL or a valid handle.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn zepto_quotes_next_ns(quotes: *const zepto_quotes) -> u64 {
+    // SAFETY: guaranteed by the caller.
+    unsafe { quotes.as_ref() }.map_or(0, |quotes| quotes.next_ns)
+}
+
+/// Like `zepto_book_has_beginning`, for the books of all quotes. Since 1.15.
+/// [any thread] [callback-safe]
+///
+/// # Safety
+/// Same as `zepto_quotes_next_ns`.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn zepto_quotes_have_beginning(quotes: *const zepto_quotes) -> u32 {
+    // SAFETY: guaranteed by the caller.
+    unsafe { quotes.as_ref() }.is_some_and(|quotes| quotes.has_beginning).into()
+}
+
+/// Frees quotes. Since 1.15. [any thread] [callback-safe]
+///
+/// # Safety
+/// `quotes` must be NULL or a valid handle, and must not be used afterwards.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn zepto_quotes_free(quotes: *mut zepto_quotes) {
+    // SAFETY: guaranteed by the caller.
+    unsafe { destroy(quotes) }
+}
+
+/// Like `zepto_ohlcv_calendar`, but also for bars of quotes and without gaps. A bar of quotes
+/// counts their changes, and has prices but no volume. Since 1.15. [any thread] [not callback-safe]
+///
+/// # Safety
+/// Same as `zepto_book_get`.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn zepto_ohlcv_with(
+    client: *const zepto_client,
+    query: *const zepto_query,
+    options: *const zepto_market_options,
+    out: *mut *mut zepto_bars,
+    error: *mut *mut zepto_error,
+) -> zepto_status {
+    let choose = || {
+        // SAFETY: guaranteed by the caller.
+        let (options, calendar) = unsafe { parse(options) }?;
+        let lacking = || Failure::invalid("bars need a `length` in the options, such as \"1m\"");
+        Ok((calendar.ok_or_else(lacking)?, options))
+    };
+    // SAFETY: guaranteed by the caller.
+    unsafe { crate::bars::bars(client, query, choose, out, error) }
+}
+
+/// Like `zepto_book_has_beginning`, for bars of quotes. It is 1 for other bars. Since 1.15.
+/// [any thread] [callback-safe]
+///
+/// # Safety
+/// Same as `zepto_bars_count`.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn zepto_bars_have_beginning(bars: *const zepto_bars) -> u32 {
+    // SAFETY: guaranteed by the caller.
+    unsafe { bars.as_ref() }.is_some_and(|bars| bars.has_beginning).into()
+}

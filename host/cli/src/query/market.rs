@@ -1,0 +1,234 @@
+//! The queries that the client answers from scans: books, quotes, and the last ticks.
+
+use clap::{Args, ValueEnum};
+use serde_json::{Value, json};
+use zepto_client::Client;
+use zepto_client::market::{
+    BarOptions, BookError, BookKind, Fill, Level, MarketError, QuoteOptions, QuotePrice,
+};
+use zepto_client::query::{KindSet, Series};
+use zepto_console::failure::Failure;
+use zepto_console::format;
+use zepto_console::table::{Table, or_dash};
+use zepto_store::query::TimeRange;
+
+use super::show::{MissingNodes, Pages, number, price, size};
+use super::{LIMIT_DEFAULT, QueryArgs, QueryName, csv};
+
+/// The flags of these queries, and of bars that need more than an owner gives.
+#[derive(Args, Clone, Copy, Debug)]
+pub struct MarketArgs {
+    /// What a book and its quotes are built from; needed where the ticks do not say it
+    #[arg(long, value_enum, value_name = "TICKS")]
+    pub book: Option<BookName>,
+    /// Maximum number of levels on each side of a book [default: all]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    pub depth: Option<u32>,
+    /// Make bars of the best quotes instead of trades
+    #[arg(long, value_enum)]
+    pub price: Option<PriceName>,
+    /// Give each interval a bar
+    #[arg(long, value_enum)]
+    pub fill: Option<FillName>,
+    /// Number of ticks of last, the oldest first
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    pub count: Option<u32>,
+}
+
+/// The values of `--book`.
+#[derive(Clone, Copy, Debug, ValueEnum)]
+pub enum BookName {
+    /// Each bid or ask is the best price of its side
+    Top,
+    /// Each bid or ask is the new size of a price; with size 0, the level is gone
+    Levels,
+    /// The events of single orders, as in Databento's mbo
+    Orders,
+}
+
+/// The values of `--price`.
+#[derive(Clone, Copy, Debug, ValueEnum)]
+pub enum PriceName {
+    /// The best bid
+    Bid,
+    /// The best ask
+    Ask,
+    /// The middle of both
+    Mid,
+}
+
+/// The values of `--fill`.
+#[derive(Clone, Copy, Debug, ValueEnum)]
+pub enum FillName {
+    /// One without ticks repeats the last price
+    Previous,
+    /// One without ticks has no prices
+    Empty,
+}
+
+impl MarketArgs {
+    fn kind(&self) -> Option<BookKind> {
+        self.book.map(|name| match name {
+            BookName::Top => BookKind::Top,
+            BookName::Levels => BookKind::Levels,
+            BookName::Orders => BookKind::Orders,
+        })
+    }
+
+    pub(super) fn bars(&self, limit: u64) -> BarOptions {
+        let fill = self.fill.map(|name| match name {
+            FillName::Previous => Fill::Previous,
+            FillName::Empty => Fill::Empty,
+        });
+        let price = self.price.map(|name| match name {
+            PriceName::Bid => QuotePrice::Bid,
+            PriceName::Ask => QuotePrice::Ask,
+            PriceName::Mid => QuotePrice::Mid,
+        });
+        BarOptions { fill, price, book: self.kind(), limit: Some(limit) }
+    }
+}
+
+/// Refuses flags that the query would ignore.
+pub(super) fn check(args: &QueryArgs) -> Result<(), &'static str> {
+    let MarketArgs { book, depth, price, fill, count } = args.market;
+    let is = |query| args.query == query;
+    let has_book = is(QueryName::Book) || is(QueryName::Quotes) || price.is_some();
+    let refusals = [
+        (price.is_some() && !is(QueryName::Ohlcv), "--price is only for ohlcv"),
+        (fill.is_some() && !is(QueryName::Ohlcv), "--fill is only for ohlcv"),
+        (depth.is_some() && !is(QueryName::Book), "--depth is only for book"),
+        (count.is_some() && !is(QueryName::Last), "--count is only for last"),
+        (book.is_some() && !has_book, "--book is only for book, quotes, and ohlcv with --price"),
+        (args.kinds.is_some() && has_book, "books, quotes and their bars take no --kinds"),
+        (
+            args.times.from.is_some() && is(QueryName::Book),
+            "a book has all ticks before its time; name that with --to",
+        ),
+        (
+            args.offset.is_some() && args.interval.is_none() && is(QueryName::Quotes),
+            "--offset needs --interval",
+        ),
+        (
+            args.partial && (has_book || fill.is_some() || count.is_some()),
+            "this query needs the owner of its symbol; leave --partial out",
+        ),
+    ];
+    refusals.into_iter().find(|(applies, _)| *applies).map_or(Ok(()), |(_, text)| Err(text))
+}
+
+pub(super) fn failure(args: &QueryArgs, error: &MarketError) -> Failure {
+    let hint = match error {
+        MarketError::Client(error) => return args.failure(error),
+        MarketError::Book(BookError::TopOrLevels) => "; add --book top or --book levels",
+        MarketError::Book(BookError::Mixed) => "; add --book orders, --book top or --book levels",
+        MarketError::Book(_) => "",
+    };
+    Failure::failed(&args.cluster.doing("query"), format!("{error}{hint}"))
+}
+
+pub(super) fn note_beginning(has_beginning: bool) {
+    if !has_beginning {
+        eprintln!(
+            "zepto-host: warning: the stored ticks lack the beginning of the book, so it may lack \
+             levels and orders that have not changed since"
+        );
+    }
+}
+
+/// Says why an answer is empty, if that is because its ticks have size 0.
+pub(super) async fn note_sizes(
+    args: &QueryArgs,
+    client: &Client,
+    series: Series,
+) -> Result<(), Failure> {
+    let TimeRange { from_ns, to_ns } = args.times()?;
+    let is_of_quotes = series.kinds.is_some_and(|kinds| kinds != KindSet::TRADES);
+    let (all, _) = args.result(client.aggregate(series, from_ns..to_ns).await)?;
+    if let Some(all) = all.filter(|all| all.count > 0 && all.size == 0) {
+        let hint = match is_of_quotes {
+            true => "for bars of quotes, write --price bid, ask or mid instead of --kinds",
+            false => "`query range` shows such ticks",
+        };
+        let ticks = format::counted(all.count, "tick");
+        eprintln!("zepto-host: no price counts, because of {ticks} of size 0; {hint}");
+    }
+    Ok(())
+}
+
+pub(super) async fn last(
+    args: &QueryArgs,
+    client: &Client,
+    series: Series,
+    count: u32,
+) -> Result<(), Failure> {
+    let TimeRange { from_ns, to_ns } = args.times()?;
+    let ticks = client.last_n(series.clone(), from_ns..to_ns, count as usize).await;
+    let ticks = ticks.map_err(|error| args.failure(&error))?;
+    if ticks.is_empty() {
+        note_sizes(args, client, series.clone()).await?;
+    }
+    let mut show = Pages::of_ticks(args, &series.symbol);
+    ticks.chunks(LIMIT_DEFAULT as usize).try_for_each(|page| show.ticks(page))?;
+    show.end(("count", ticks.len().into()), None, &MissingNodes::default())
+}
+
+pub(super) async fn quotes(
+    args: &QueryArgs,
+    client: &Client,
+    series: Series,
+) -> Result<(), Failure> {
+    let TimeRange { from_ns, to_ns } = args.times()?;
+    let every = args.interval.map(|_| args.calendar()).transpose()?;
+    let limit = args.limit.or(Some(LIMIT_DEFAULT));
+    let options = QuoteOptions { book: args.market.kind(), every, limit };
+    let failed = |error| failure(args, &error);
+    let mut quotes =
+        client.quotes(series.clone(), from_ns..to_ns, options).await.map_err(failed)?;
+    let mut show = Pages::of_quotes(args, &series.symbol);
+    while let Some(page) = quotes.next_page().await.map_err(failed)? {
+        show.quotes(&page)?;
+    }
+    let has_more = quotes.next_ns().is_some();
+    note_beginning(quotes.has_beginning());
+    let more =
+        has_more.then(|| "more quotes follow; raise --limit or narrow --from and --to".into());
+    show.end(("more", has_more.into()), more, &MissingNodes::default())
+}
+
+pub(super) async fn book(args: &QueryArgs, client: &Client, series: Series) -> Result<(), Failure> {
+    let book = client.book(series.clone(), ..args.times()?.to_ns, args.market.kind()).await;
+    let book = book.map_err(|error| failure(args, &error))?;
+    note_beginning(book.has_beginning() || book.changed_ns().is_none());
+    if book.bids().chain(book.asks()).next().is_none() {
+        eprintln!("zepto-host: the book is empty; if it should not be, check --to and --book");
+    }
+    let depth = args.market.depth.map_or(usize::MAX, |depth| depth as usize);
+    let [bids, asks] = [book.bids().take(depth).collect(), Vec::from_iter(book.asks().take(depth))];
+    if args.cluster.json {
+        let object = json!({
+            "symbol": series.symbol,
+            "time_ns": book.changed_ns(),
+            "has_beginning": book.has_beginning(),
+            "bids": Value::from_iter(bids.iter().map(level_json)),
+            "asks": Value::from_iter(asks.iter().map(level_json)),
+        });
+        return format::print(&format!("{object}\n"));
+    }
+    let sides = [("bid", bids), ("ask", asks)].into_iter();
+    let rows = sides.flat_map(|(side, all)| (1u64..).zip(all).map(move |(at, it)| (side, at, it)));
+    if args.csv {
+        return format::print(&csv::book(rows));
+    }
+    let table = Table::of(rows)
+        .left("SIDE", |(side, ..)| *side)
+        .right("LEVEL", |(_, at, _)| *at)
+        .right("PRICE", |(.., level)| price(Some(level.price)))
+        .right("SIZE", |(.., level)| size(level.size))
+        .right("ORDERS", |(.., level)| or_dash(level.orders));
+    format::print(&table.text())
+}
+
+fn level_json(level: &Level) -> Value {
+    json!({"price_1e9": level.price, "size_1e9": number(level.size), "orders": level.orders})
+}

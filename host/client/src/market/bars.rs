@@ -1,0 +1,256 @@
+//! Bars of quotes, and bars for the intervals that have none.
+
+use super::quotes::Changes;
+use super::{BookKind, Limit, MarketError, PAGE_ROWS, Quote};
+use crate::Client;
+use crate::query::{Aggregate, Bar, Bars, Calendar, Edge, Series, time_range};
+use crate::scan::TimeRange;
+use core::ops::RangeBounds;
+use std::collections::VecDeque;
+
+/// What an interval without a price gets. Such a bar has no ticks and no volume.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Fill {
+    /// A bar whose four prices are the last one before it, also from before the range.
+    Previous,
+    /// A bar without prices.
+    Empty,
+}
+
+/// A price of a [`Quote`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum QuotePrice {
+    /// The best bid.
+    Bid,
+    /// The best ask.
+    Ask,
+    /// [`Quote::mid`].
+    Mid,
+}
+
+impl QuotePrice {
+    fn of(self, quote: &Quote) -> Option<Edge> {
+        let price = match self {
+            Self::Bid => quote.bid?.0,
+            Self::Ask => quote.ask?.0,
+            Self::Mid => quote.mid()?,
+        };
+        Some(Edge { time_ns: quote.time_ns, sequence: 0, price })
+    }
+}
+
+/// Which bars [`Client::bars_with`] gives. By default, they are those of [`Client::bars`].
+#[derive(Clone, Copy, Debug, Default)]
+pub struct BarOptions {
+    /// With it, each interval of the range has a bar. An open end is that of the other bars.
+    pub fill: Option<Fill>,
+    /// With it, the bars are those of the [quotes](Client::quotes). They count these, and have no
+    /// volume.
+    pub price: Option<QuotePrice>,
+    /// What the book of these quotes is built from.
+    pub book: Option<BookKind>,
+    /// The most bars.
+    pub limit: Option<u64>,
+}
+
+/// Reads bars in order. It holds one page at a time.
+#[derive(Debug)]
+pub struct BarReader {
+    source: Source,
+    gaps: Option<Gaps>,
+    limit: Limit,
+}
+
+#[derive(Debug)]
+enum Source {
+    Owner(Box<Bars>),
+    Quotes(Box<QuoteBars>),
+}
+
+impl Client {
+    /// The bars of a range, also of quotes or without gaps.
+    ///
+    /// # Errors
+    /// Those of a query, and for quotes those of a [scan](Client::scan).
+    pub async fn bars_with(
+        &self,
+        series: impl Into<Series>,
+        range: impl RangeBounds<u64>,
+        calendar: Calendar,
+        BarOptions { fill, price, book, limit }: BarOptions,
+    ) -> Result<BarReader, MarketError> {
+        let (series, times, limit) = (series.into(), time_range(range), Limit::new(limit));
+        let mut gaps = fill.map(|fill| Gaps::new(fill, calendar.clone(), times));
+        let source = if let Some(price) = price {
+            let changes = Changes::begin(self, &series, times, book).await?;
+            Source::Quotes(Box::new(QuoteBars { changes, price, calendar, open: None }))
+        } else {
+            if let Some(gaps) = gaps.as_mut().filter(|it| it.repeats && times.from_ns > 0) {
+                gaps.previous = self.aggregate(series.clone(), ..times.from_ns).await?.last;
+            }
+            let bars = self.bars(series, times.from_ns..times.to_ns, calendar);
+            // One more tells where the next ones begin.
+            Source::Owner(Box::new(bars.limit(limit.left.saturating_add(1))))
+        };
+        Ok(BarReader { source, gaps, limit })
+    }
+}
+
+impl BarReader {
+    /// The next page, which may be empty; `None` after the last one.
+    ///
+    /// # Errors
+    /// Those of a query, and for quotes those of [`Client::book`].
+    pub async fn next_page(&mut self) -> Result<Option<Vec<Bar>>, MarketError> {
+        if self.limit.next_ns.is_some() {
+            return Ok(None);
+        }
+        let page = match &mut self.gaps {
+            None => self.source.next_page().await?,
+            Some(gaps) => {
+                if gaps.bars.is_empty() && !gaps.has_all {
+                    let page = self.source.next_page().await?;
+                    gaps.take(self.source.before(), page);
+                }
+                gaps.page()
+            }
+        };
+        Ok(page.map(|page| self.limit.apply(page, |bar| bar.start_ns)))
+    }
+
+    /// The bars of all remaining pages.
+    ///
+    /// # Errors
+    /// Those of a page.
+    pub async fn all(&mut self) -> Result<Vec<Bar>, MarketError> {
+        let mut all = Vec::new();
+        while let Some(page) = self.next_page().await? {
+            all.extend(page);
+        }
+        Ok(all)
+    }
+
+    /// After the last page: the start of the first bar beyond the limit, if there is one.
+    pub fn next_start_ns(&self) -> Option<u64> {
+        self.limit.next_ns
+    }
+
+    /// For bars of quotes, as [`Quotes::has_beginning`](super::Quotes::has_beginning).
+    pub fn has_beginning(&self) -> bool {
+        match &self.source {
+            Source::Owner(_) => true,
+            Source::Quotes(bars) => bars.changes.has_beginning,
+        }
+    }
+}
+
+impl Source {
+    async fn next_page(&mut self) -> Result<Option<Vec<Bar>>, MarketError> {
+        match self {
+            Self::Owner(bars) => Ok(bars.next_page().await?),
+            Self::Quotes(bars) => bars.next_page().await,
+        }
+    }
+
+    /// The price of the last quote before the range.
+    fn before(&self) -> Option<Edge> {
+        let Self::Quotes(bars) = self else { return None };
+        bars.price.of(&bars.changes.before?)
+    }
+}
+
+/// An aggregate without volume that has only one price.
+fn flat(edge: Edge, count: u64) -> Aggregate {
+    let (first, high) = (Some(edge), Some(edge.price));
+    Aggregate { count, first, last: first, high, low: high, ..Aggregate::default() }
+}
+
+#[derive(Debug)]
+struct QuoteBars {
+    changes: Changes,
+    price: QuotePrice,
+    calendar: Calendar,
+    /// The last bar, and the start of the next interval.
+    open: Option<(Bar, Option<u64>)>,
+}
+
+impl QuoteBars {
+    async fn next_page(&mut self) -> Result<Option<Vec<Bar>>, MarketError> {
+        let Some(quotes) = self.changes.next_page().await? else {
+            return Ok(self.open.take().map(|(bar, _)| vec![bar]));
+        };
+        let mut page = Vec::new();
+        for edge in quotes.iter().filter_map(|quote| self.price.of(quote)) {
+            let (time_ns, aggregate) = (edge.time_ns, flat(edge, 1));
+            match &mut self.open {
+                Some((bar, end_ns)) if end_ns.is_none_or(|end_ns| time_ns < end_ns) => {
+                    bar.aggregate.merge(&aggregate);
+                }
+                open => {
+                    let bar = Bar { start_ns: self.calendar.start_of(time_ns), aggregate };
+                    let ended = open.replace((bar, self.calendar.next_start(time_ns)));
+                    page.extend(ended.map(|(bar, _)| bar));
+                }
+            }
+        }
+        Ok(Some(page))
+    }
+}
+
+/// Puts bars between those that have prices.
+#[derive(Debug)]
+struct Gaps {
+    repeats: bool,
+    calendar: Calendar,
+    times: TimeRange,
+    bars: VecDeque<Bar>,
+    has_all: bool,
+    previous: Option<Edge>,
+    has_begun: bool,
+    /// The start of the next bar; `None` while it is unknown, and after the end of time.
+    next_ns: Option<u64>,
+}
+
+impl Gaps {
+    fn new(fill: Fill, calendar: Calendar, times: TimeRange) -> Self {
+        Self {
+            repeats: fill == Fill::Previous,
+            next_ns: (times.from_ns > 0).then(|| calendar.start_of(times.from_ns)),
+            calendar,
+            times,
+            bars: VecDeque::new(),
+            has_all: false,
+            previous: None,
+            has_begun: false,
+        }
+    }
+
+    /// Takes the next page of bars, and the last price before the range if that is known by now.
+    fn take(&mut self, before: Option<Edge>, page: Option<Vec<Bar>>) {
+        self.has_all = page.is_none();
+        self.bars.extend(page.into_iter().flatten());
+        if !self.has_begun && (self.has_all || !self.bars.is_empty()) {
+            self.has_begun = true;
+            self.previous = self.previous.or(before);
+            self.next_ns = self.next_ns.or(self.bars.front().map(|bar| bar.start_ns));
+        }
+    }
+
+    fn page(&mut self) -> Option<Vec<Bar>> {
+        let (mut page, to_ns) = (Vec::new(), self.times.to_ns);
+        let fills_end = self.has_all && to_ns != TimeRange::NO_END;
+        while page.len() < PAGE_ROWS
+            && let Some(start_ns) = self.next_ns
+            && (!self.bars.is_empty() || fills_end && start_ns < to_ns)
+        {
+            let bar = self.bars.pop_front_if(|bar| bar.start_ns <= start_ns).unwrap_or_else(|| {
+                let repeated = self.previous.filter(|_| self.repeats).map(|edge| flat(edge, 0));
+                Bar { start_ns, aggregate: repeated.unwrap_or_default() }
+            });
+            (self.previous, self.next_ns) =
+                (bar.aggregate.last, self.calendar.next_start(start_ns));
+            page.push(bar);
+        }
+        Some(page).filter(|page| !page.is_empty() || !self.has_all)
+    }
+}

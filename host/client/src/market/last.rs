@@ -1,0 +1,69 @@
+//! The last ticks before a time. Owners read only forward, so counts find where these begin.
+
+use crate::query::{KindSet, Series, time_range};
+use crate::scan::{Extent, Selection, TimeRange};
+use crate::{Client, ClientError, Kind, Tick};
+use core::ops::RangeBounds;
+use std::collections::VecDeque;
+
+/// So many ticks too many are read faster than counted again.
+const SPARE_TICKS: u64 = 4096;
+/// The first length of time whose ticks are counted, and the factor by which it grows.
+const FIRST_NS: u64 = 1_000_000;
+const GROWTH: u64 = 16;
+
+impl Client {
+    /// Up to `count` ticks at the end of a range, the oldest first. The last of them is that of
+    /// [`Client::last`]: by default they are trades, and a trade of size 0 is none.
+    ///
+    /// # Errors
+    /// Those of a [scan](Client::scan).
+    pub async fn last_n(
+        &self,
+        series: impl Into<Series>,
+        range: impl RangeBounds<u64>,
+        count: usize,
+    ) -> Result<Vec<Tick>, ClientError> {
+        let (Series { table, symbol, kinds }, times) = (series.into(), time_range(range));
+        let kinds = kinds.unwrap_or(KindSet::TRADES);
+        let selection = Selection { table, kinds, times, ..Selection::of(&*symbol) };
+        let mut extent = Extent::of(self, selection).await?;
+        let Some(span) = extent.spans.first() else { return Ok(Vec::new()) };
+        let mut left = time_range(span.first_ns..=span.last_ns);
+        let mut all = VecDeque::new();
+        while all.len() < count && left.last_ns().is_some() {
+            let wanted = count - all.len();
+            let from_ns = beginning(&mut extent, left, wanted as u64).await?;
+            extent.begin(TimeRange { from_ns, ..left }, None);
+            let mut found = VecDeque::new();
+            while let Some(block) = extent.next_block().await? {
+                let ticks = block.ticks().map(|(_, tick)| tick);
+                found.extend(ticks.filter(|tick| tick.kind != Kind::TRADE || tick.size > 0));
+                found.drain(..found.len().saturating_sub(wanted));
+            }
+            found.into_iter().rev().for_each(|tick| all.push_front(tick));
+            if from_ns == left.from_ns {
+                break;
+            }
+            left.to_ns = from_ns;
+        }
+        Ok(all.into())
+    }
+}
+
+/// A time from which a range has enough ticks and not many more, or else its start.
+async fn beginning(extent: &mut Extent, times: TimeRange, wanted: u64) -> Result<u64, ClientError> {
+    // The range has enough ticks from `early_ns` on, if at all, and too few from `late_ns` on.
+    let (mut early_ns, mut late_ns, mut step_ns) = (times.from_ns, times.to_ns, FIRST_NS);
+    while late_ns - early_ns > 1 {
+        let from_ns = late_ns - step_ns.min((late_ns - early_ns) / 2);
+        match extent.count(TimeRange { from_ns, ..times }).await?.checked_sub(wanted) {
+            None => (late_ns, step_ns) = (from_ns, step_ns.saturating_mul(GROWTH)),
+            Some(spare) if spare > wanted.max(SPARE_TICKS) && from_ns > early_ns => {
+                early_ns = from_ns
+            }
+            Some(_) => return Ok(from_ns),
+        }
+    }
+    Ok(early_ns)
+}

@@ -1,0 +1,63 @@
+//! The questions of a trading desk: books, quotes, their bars, the last ticks before a time, and
+//! replays. The client answers them from scans, so they cost a node no more than a scan does.
+//!
+//! ```no_run
+//! use zepto_client::market::{BookKind, MarketError};
+//!
+//! # async fn example(client: zepto_client::Client, noon_ns: u64) -> Result<(), MarketError> {
+//! let book = client.book("spot:BTCUSDT", ..noon_ns, Some(BookKind::Levels)).await?;
+//! for level in book.bids().take(5) {
+//!     println!("{} at {}", level.size, level.price);
+//! }
+//! # Ok(()) }
+//! ```
+
+mod bars;
+mod book;
+mod last;
+mod quotes;
+mod replay;
+mod windows;
+
+pub use bars::{BarOptions, BarReader, Fill, QuotePrice};
+pub use quotes::{QuoteOptions, Quotes};
+pub use replay::{Replay, Speed};
+pub use zepto_market::{Book, BookError, BookKind, Level, Quote};
+
+use crate::ClientError;
+
+/// Most rows of a page that fills intervals.
+const PAGE_ROWS: usize = 4096;
+
+/// Ends the pages of a reader after so many rows.
+#[derive(Debug)]
+struct Limit {
+    left: u64,
+    /// The time of the first row beyond it, once that has come.
+    next_ns: Option<u64>,
+}
+
+impl Limit {
+    fn new(rows: Option<u64>) -> Self {
+        Self { left: rows.unwrap_or(u64::MAX), next_ns: None }
+    }
+
+    fn apply<R>(&mut self, mut page: Vec<R>, time_ns: fn(&R) -> u64) -> Vec<R> {
+        let wanted = usize::try_from(self.left).unwrap_or(usize::MAX);
+        self.next_ns = page.get(wanted).map(time_ns);
+        page.truncate(wanted);
+        self.left -= page.len() as u64;
+        page
+    }
+}
+
+/// Why there is no book, or nothing that needs one.
+#[derive(Clone, Debug, thiserror::Error)]
+pub enum MarketError {
+    /// The ticks were not read.
+    #[error(transparent)]
+    Client(#[from] ClientError),
+    /// They give no book.
+    #[error(transparent)]
+    Book(#[from] BookError),
+}

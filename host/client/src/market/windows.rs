@@ -1,0 +1,170 @@
+//! Reads the ticks of a replay in *windows* of time, each small enough to be sorted in memory.
+
+use crate::ClientError;
+use crate::scan::{Block, Extent, TimeRange};
+use tokio::sync::mpsc::Sender;
+use tokio::time::Instant;
+use zepto_core::time_unit::is_nanoseconds;
+
+/// The ticks that a window is meant to have: at first few, so that the replay begins soon.
+const FIRST_TICKS: u64 = 1 << 14;
+const USUAL_TICKS: u64 = 1 << 18;
+/// A window with more ticks is read again, shorter.
+const TICKS_MAX: u64 = 1 << 20;
+/// The largest factor from the length of a window to that of the next.
+const GROWTH_MAX: u64 = 8;
+/// The search for dropped ticks takes at most one part in so many of the time.
+const CHECK_SHARE: u32 = 10;
+
+/// The blocks of a window; `None` after the last one.
+pub(super) type Window = Result<Option<Vec<Block>>, ClientError>;
+
+/// Sends all windows in order, and then the end.
+pub(super) async fn read(extent: Extent, out: Sender<Window>) {
+    let mut windows = Windows { extent, out, left: 0, check_at: Instant::now() };
+    let end = windows.read_all().await;
+    if windows.out.send(end.map(|()| None)).await.is_err() {
+        tracing::debug!("a replay was dropped before its end");
+    }
+}
+
+struct Windows {
+    extent: Extent,
+    out: Sender<Window>,
+    /// The ticks that were counted in the range that is being read, and not sent yet.
+    left: u64,
+    check_at: Instant,
+}
+
+impl Windows {
+    async fn read_all(&mut self) -> Result<(), ClientError> {
+        // Owners refuse a range that begins in seconds for a symbol that has nanoseconds.
+        let firsts = self.extent.spans.iter().map(|span| span.first_ns);
+        let all = self.extent.selection.times;
+        let ranges = match firsts.filter(|first_ns| is_nanoseconds(*first_ns)).min() {
+            // No range can end just before the very last time.
+            Some(ns) if ns < TimeRange::NO_END => {
+                vec![TimeRange { to_ns: ns, ..all }, TimeRange { from_ns: ns, ..all }]
+            }
+            _ => vec![all],
+        };
+        let mut counts = Vec::new();
+        for times in &ranges {
+            counts.push(self.extent.count(*times).await?);
+        }
+        for (times, ticks) in ranges.into_iter().zip(counts) {
+            self.left = ticks;
+            self.read_range(times).await?;
+        }
+        Ok(())
+    }
+
+    async fn read_range(&mut self, mut rest: TimeRange) -> Result<(), ClientError> {
+        let (mut length_ns, mut wanted) = (None, FIRST_TICKS);
+        while self.left > 0 {
+            let spans = self.extent.spans.iter().filter(|span| span.overlaps(rest));
+            let bounds = spans.map(|span| (span.first_ns, span.last_ns));
+            let bounds = bounds.reduce(|a, b| (a.0.min(b.0), a.1.max(b.1)));
+            let (first_ns, last_ns) = bounds.ok_or_else(overtaken)?;
+            rest.from_ns = rest.from_ns.max(first_ns);
+            let length = length_ns.unwrap_or_else(|| scaled(last_ns - first_ns, wanted, self.left));
+            let to_ns = rest.from_ns.saturating_add(length).min(rest.to_ns);
+            let (times, before) = (TimeRange { to_ns, ..rest }, self.left);
+            let times = match self.collect(times, TICKS_MAX).await? {
+                Some(blocks) => self.send(blocks, (times, rest)).await.map(|()| times)?,
+                None => self.read_crowded(times, rest).await?,
+            };
+            if times.to_ns == rest.to_ns {
+                break;
+            }
+            wanted = USUAL_TICKS.min(2 * wanted);
+            let ticks = (before - self.left).max(wanted / GROWTH_MAX);
+            length_ns = Some(scaled(times.to_ns - times.from_ns, wanted, ticks));
+            rest.from_ns = times.to_ns;
+        }
+        if self.left > 0 { Err(overtaken()) } else { Ok(()) }
+    }
+
+    /// The blocks of a window, unless they have more than so many ticks.
+    async fn collect(&mut self, times: TimeRange, most: u64) -> Window {
+        self.extent.begin(times, None);
+        let (mut blocks, mut ticks) = (Vec::new(), 0);
+        while let Some(block) = self.extent.next_block().await? {
+            ticks += block.len() as u64;
+            if ticks > most {
+                return Ok(None);
+            }
+            blocks.extend(Some(block).filter(|block| !block.is_empty()));
+        }
+        Ok(Some(blocks))
+    }
+
+    /// Sends the beginning of a window that has too many ticks, and returns its times.
+    async fn read_crowded(
+        &mut self,
+        crowded: TimeRange,
+        rest: TimeRange,
+    ) -> Result<TimeRange, ClientError> {
+        // A window until `short_ns` has few ticks, and one until `long_ns` too many.
+        let (mut short_ns, mut long_ns) = (crowded.from_ns, crowded.to_ns);
+        while long_ns - short_ns > 1 {
+            let to_ns = short_ns + (long_ns - short_ns) / 2;
+            let ticks = self.extent.count(TimeRange { to_ns, ..crowded }).await?;
+            *(if ticks > TICKS_MAX { &mut long_ns } else { &mut short_ns }) = to_ns;
+            if (FIRST_TICKS..=TICKS_MAX).contains(&ticks) {
+                break;
+            }
+        }
+        if short_ns > crowded.from_ns {
+            let times = TimeRange { to_ns: short_ns, ..crowded };
+            let blocks = self.collect(times, u64::MAX).await?.unwrap_or_default();
+            return self.send(blocks, (times, rest)).await.map(|()| times);
+        }
+        // All these ticks have the same time, so they are in order symbol by symbol.
+        let times = TimeRange { to_ns: long_ns, ..crowded };
+        let spans = self.extent.spans.iter().filter(|span| span.overlaps(times));
+        for id in Vec::from_iter(spans.map(|span| span.id)) {
+            self.extent.begin(times, Some(id));
+            while let Some(block) = self.extent.next_block().await? {
+                self.left = self.left.saturating_sub(block.len() as u64);
+                self.hand_over(vec![block]).await?;
+            }
+        }
+        Ok(times)
+    }
+
+    /// Sends a window at the beginning of the rest of the range. Now and then, it first makes sure
+    /// that retention has dropped no tick of either.
+    async fn send(
+        &mut self,
+        blocks: Vec<Block>,
+        (times, rest): (TimeRange, TimeRange),
+    ) -> Result<(), ClientError> {
+        self.left = self.left.saturating_sub(blocks.iter().map(|it| it.len() as u64).sum());
+        let began = Instant::now();
+        if began >= self.check_at && times.to_ns < rest.to_ns {
+            if self.extent.count(TimeRange { from_ns: times.to_ns, ..rest }).await? < self.left {
+                return Err(overtaken());
+            }
+            self.check_at = began + began.elapsed() * CHECK_SHARE;
+        }
+        self.hand_over(blocks).await
+    }
+
+    async fn hand_over(&self, blocks: Vec<Block>) -> Result<(), ClientError> {
+        let sent = self.out.send(Ok(Some(blocks))).await;
+        sent.map_err(|_| ClientError::Failed("the replay was dropped".into()))
+    }
+}
+
+/// The length of time that has `wanted` ticks, if this one has `ticks`.
+fn scaled(length_ns: u64, wanted: u64, ticks: u64) -> u64 {
+    let scaled = u128::from(length_ns) * u128::from(wanted) / u128::from(ticks);
+    u64::try_from(scaled).unwrap_or(u64::MAX).max(1)
+}
+
+fn overtaken() -> ClientError {
+    let text = "retention has dropped ticks before they were read; read faster, or begin at a \
+                later time";
+    ClientError::Failed(text.into())
+}

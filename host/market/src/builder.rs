@@ -1,0 +1,100 @@
+//! Gives ticks to a book at the times when they take effect.
+
+use crate::order::is_of_snapshot;
+use crate::{Book, BookError, BookKind};
+use std::collections::BTreeMap;
+use zepto_abi::Tick;
+
+/// When a tick changes its book. The ticks of a snapshot have the event times of their orders,
+/// which may be days old. They take effect together, when the snapshot was received.
+#[inline]
+pub fn effective_ns(tick: &Tick) -> u64 {
+    match is_of_snapshot(tick) {
+        true => tick.event_time_ns.max(tick.receive_time_ns),
+        false => tick.event_time_ns,
+    }
+}
+
+/// Builds a book from the ticks of one symbol, in the order of event time and sequence.
+///
+/// All ticks of one time change the book together. Its calls give the book to `changed` once for
+/// each such time, after the last of these ticks.
+#[derive(Debug)]
+pub struct Builder {
+    book: Book,
+    /// The ticks that take effect with a snapshot, by its time and their sequence.
+    early: BTreeMap<(u64, u64), Tick>,
+}
+
+impl Builder {
+    /// An empty book. Without a kind, ticks are refused where their book would depend on it.
+    pub fn new(kind: Option<BookKind>) -> Self {
+        Self { book: Book::new(kind), early: BTreeMap::new() }
+    }
+
+    /// Takes the next tick, of any kind.
+    ///
+    /// # Errors
+    /// The ticks give no book. Drop the builder.
+    #[inline]
+    pub fn add(&mut self, tick: &Tick, changed: &mut impl FnMut(&Book)) -> Result<(), BookError> {
+        if !self.book.takes(tick) {
+            return Ok(());
+        }
+        let time_ns = tick.event_time_ns;
+        if !self.early.is_empty() || is_of_snapshot(tick) {
+            self.release(time_ns.checked_sub(1), changed)?;
+            // An event from just before a snapshot may have been received after it.
+            let mut before = self.early.range(..=(time_ns.max(tick.receive_time_ns), u64::MAX));
+            let snapshot_ns = match is_of_snapshot(tick) {
+                true => Some(effective_ns(tick)),
+                false => before.next_back().map(|((snapshot_ns, _), _)| *snapshot_ns),
+            };
+            if let Some(snapshot_ns) = snapshot_ns {
+                self.early.insert((snapshot_ns, tick.sequence), *tick);
+                return Ok(());
+            }
+        }
+        self.apply(time_ns, tick, changed)
+    }
+
+    /// The book after all ticks up to a time, which is included.
+    ///
+    /// # Errors
+    /// The ticks give no book.
+    pub fn end(mut self, last_ns: u64, changed: &mut impl FnMut(&Book)) -> Result<Book, BookError> {
+        self.release(Some(last_ns), changed)?;
+        if self.book.changed_ns.is_some() {
+            changed(&self.book);
+        }
+        Ok(self.book)
+    }
+
+    /// Applies the snapshots up to a time, if there is one.
+    fn release(
+        &mut self,
+        last_ns: Option<u64>,
+        changed: &mut impl FnMut(&Book),
+    ) -> Result<(), BookError> {
+        while let Some(first) = self.early.first_entry().filter(|it| Some(it.key().0) <= last_ns) {
+            let ((time_ns, _), tick) = first.remove_entry();
+            self.apply(time_ns, &tick, changed)?;
+        }
+        Ok(())
+    }
+
+    #[inline]
+    fn apply(
+        &mut self,
+        time_ns: u64,
+        tick: &Tick,
+        changed: &mut impl FnMut(&Book),
+    ) -> Result<(), BookError> {
+        if self.book.changed_ns.is_some_and(|before_ns| before_ns != time_ns) {
+            changed(&self.book);
+        }
+        self.book.apply(tick)?;
+        self.book.changed_ns = Some(time_ns);
+        Ok(())
+    }
+}

@@ -1,0 +1,180 @@
+//! Books equal a model that looks at all ticks again for each answer.
+
+use proptest::prelude::*;
+use std::collections::BTreeMap;
+use zepto_abi::{Kind, Tick};
+use zepto_market::{Book, BookError, BookKind, Builder, Level, Quote};
+use zepto_store::query::NO_PRICE;
+
+type Sides = [Vec<Level>; 2];
+
+fn price(time: u64, kind: u8, price: i64, size: u64) -> Tick {
+    Tick { event_time_ns: time, kind, price, size, ..Tick::default() }
+}
+
+fn order(time: u64, [action, side]: [u8; 2], id: u64, at: i64, size: u64) -> Tick {
+    let kind = if action == b'R' { Kind::CLEAR } else { Kind::OTHER };
+    let word = u64::from_be_bytes([action, side, 0, 0, 0, 0, 0, 0]) | id;
+    Tick { user: [0, word], ..price(time, kind, at, size) }
+}
+
+fn sides(book: &Book) -> Sides {
+    [book.bids().collect(), book.asks().collect()]
+}
+
+/// The book at the end, and after each time. The ticks are in the order of their arrival.
+fn build(kind: Option<BookKind>, ticks: &[Tick]) -> Result<(Book, Vec<(u64, Sides)>), BookError> {
+    let mut ticks = Vec::from_iter((1..).zip(ticks).map(|(sequence, it)| Tick { sequence, ..*it }));
+    ticks.sort_by_key(|tick| tick.event_time_ns);
+    let (mut builder, mut all) = (Builder::new(kind), Vec::new());
+    let mut note = |book: &Book| all.push((book.quote().time_ns, sides(book)));
+    ticks.iter().try_for_each(|tick| builder.add(tick, &mut note))?;
+    Ok((builder.end(u64::MAX, &mut note)?, all))
+}
+
+fn model(kind: BookKind, ticks: &[Tick]) -> Sides {
+    let ticks = ticks.rsplit(|tick| tick.kind == Kind::CLEAR).next().expect("a part");
+    // The side, price and size of each order or level.
+    let mut resting: BTreeMap<(u8, i64), (u8, i64, u64)> = BTreeMap::new();
+    for tick in ticks {
+        let [action, side, .., id] = tick.user[1].to_be_bytes();
+        match (kind, tick.kind) {
+            (BookKind::Orders, Kind::OTHER) if action == b'C' => {
+                let left = resting.get_mut(&(id, 0));
+                left.into_iter().for_each(|it| it.2 = it.2.saturating_sub(tick.size));
+            }
+            (BookKind::Orders, Kind::OTHER) => {
+                let side = if side == b'B' { Kind::BID } else { Kind::ASK };
+                resting.insert((id, 0), (side, tick.price, tick.size));
+            }
+            (BookKind::Top | BookKind::Levels, side @ (Kind::BID | Kind::ASK)) => {
+                let is_empty = tick.flags == NO_PRICE;
+                resting.retain(|key, _| key.0 != side || kind == BookKind::Levels && !is_empty);
+                resting.extend(
+                    (!is_empty).then_some(((side, tick.price), (side, tick.price, tick.size))),
+                );
+            }
+            _ => {}
+        }
+    }
+    resting.retain(|_, it| it.2 > 0 || kind == BookKind::Top);
+    [(Kind::BID, -1), (Kind::ASK, 1)].map(|(side, sign)| {
+        let mut all = Vec::from_iter(resting.values().filter(|it| it.0 == side));
+        all.sort_by_key(|it| sign * it.1);
+        let level = |same: &[&(u8, i64, u64)]| Level {
+            price: same[0].1,
+            size: same.iter().map(|it| u128::from(it.2)).sum(),
+            orders: (kind == BookKind::Orders).then_some(same.len() as u64),
+        };
+        all.chunk_by(|a, b| a.1 == b.1).map(level).collect()
+    })
+}
+
+/// Ticks of all sorts, in the order of their times.
+fn ticks(most: usize) -> impl Strategy<Value = Vec<Tick>> {
+    let size = prop_oneof![8 => 0..4u64, 1 => Just(u64::MAX)];
+    let one = (0..20u64, 0..40u8, any::<bool>(), 1..8u64, -2..3i64, size);
+    let one = one.prop_map(|(time, what, is_bid, id, at, size)| {
+        let (kind, side) = if is_bid { (Kind::BID, b'B') } else { (Kind::ASK, b'A') };
+        match what {
+            0 => order(time, *b"RN", 0, 0, 0),
+            1 => Tick { flags: NO_PRICE, ..price(time, kind, 0, 0) },
+            2 => Tick { kind: Kind::FILL, ..order(time, [b'F', side], id, at, size) },
+            3 => Tick { kind: Kind::TRADE, ..order(time, [b'T', side], id, at, size) },
+            4..20 => price(time, kind, at, size),
+            _ => order(time, [b"AMC"[usize::from(what % 3)], side], id, at, size),
+        }
+    });
+    prop::collection::vec(one, 0..most).prop_map(|mut all| {
+        all.sort_by_key(|tick| tick.event_time_ns);
+        all
+    })
+}
+
+proptest! {
+    #[test]
+    fn book_equals_the_model_at_each_time(ticks in ticks(120)) {
+        for kind in [BookKind::Top, BookKind::Levels, BookKind::Orders] {
+            let (_, all) = build(Some(kind), &ticks).unwrap();
+            prop_assert!(all.is_sorted_by(|a, b| a.0 < b.0));
+            for time in 0..20 {
+                let built = all.iter().rfind(|it| it.0 <= time).map(|it| it.1.clone());
+                let until = ticks.partition_point(|tick| tick.event_time_ns <= time);
+                prop_assert_eq!(built.unwrap_or_default(), model(kind, &ticks[..until]));
+            }
+        }
+    }
+
+    #[test]
+    fn book_without_a_kind_is_never_a_guess(ticks in ticks(6)) {
+        if let Ok((book, _)) = build(None, &ticks) {
+            let all = [BookKind::Top, BookKind::Levels, BookKind::Orders];
+            let [top, levels, orders] = all.map(|kind| model(kind, &ticks));
+            let (built, empty) = (sides(&book), Sides::default());
+            prop_assert_eq!(&top, &levels);
+            prop_assert!([(&top, &orders), (&orders, &top)].contains(&(&built, &empty)));
+        }
+    }
+}
+
+#[test]
+fn unclear_ticks_are_refused_by_name() {
+    let (bid, add) = (|at, size| price(1, Kind::BID, at, size), |id| order(1, *b"AB", id, 5, 1));
+    let error = |ticks: &[Tick]| build(None, ticks).err();
+    assert_eq!(error(&[bid(5, 1), bid(5, 2), price(2, Kind::ASK, 6, 1)]), None);
+    assert_eq!(error(&[bid(5, 1), bid(4, 1)]), Some(BookError::TopOrLevels));
+    assert_eq!(error(&[bid(5, 0)]), Some(BookError::TopOrLevels));
+    assert_eq!(error(&[add(1), bid(4, 1)]), Some(BookError::Mixed));
+    for id in [0, (1 << 48) - 1] {
+        assert_eq!(error(&[add(id)]), Some(BookError::OrderWithoutId));
+    }
+}
+
+#[test]
+fn book_knows_whether_it_has_its_beginning() {
+    let has = |kind, ticks: &[Tick]| build(Some(kind), ticks).unwrap().0.has_beginning();
+    let (clear, bid) = (order(1, *b"RN", 0, 0, 0), price(2, Kind::BID, 5, 1));
+    assert!(has(BookKind::Top, &[bid]) && has(BookKind::Levels, &[clear, bid]));
+    assert!(!has(BookKind::Levels, &[bid]));
+    let (add, cancel) = (order(2, *b"AB", 7, 5, 1), order(3, *b"CB", 7, 5, 1));
+    assert!(has(BookKind::Orders, &[clear, add, cancel]));
+    assert!(!has(BookKind::Orders, &[clear, cancel]), "the order was deleted");
+}
+
+/// The second snapshot has older event times than the ticks of the first day.
+#[test]
+fn snapshots_take_effect_when_they_were_received() {
+    let at = |receive_time_ns, flags, tick| Tick { receive_time_ns, flags, ..tick };
+    let mut ticks = [
+        at(100, 40, order(1, *b"RN", 0, 0, 0)),
+        at(100, 40, order(1, *b"AB", 1, 9, 1)),
+        at(100, 168, order(5, *b"AB", 2, 8, 1)),
+        at(101, 128, order(99, *b"AB", 3, 9, 2)),
+        at(151, 128, order(150, *b"CB", 1, 9, 1)),
+        at(200, 40, order(5, *b"RN", 0, 0, 0)),
+        at(200, 168, order(5, *b"AB", 2, 8, 1)),
+    ];
+    let best = |(time, [bids, _]): &(u64, Sides)| (*time, bids[0].price, bids[0].size, bids.len());
+    // A clear has the time of its oldest order, or a later one.
+    for times in [[1, 5], [50, 120], [100, 200]] {
+        [ticks[0].event_time_ns, ticks[5].event_time_ns] = times;
+        let (book, all) = build(None, &ticks).unwrap();
+        let expected = [(100, 9, 3, 2), (150, 9, 2, 2), (200, 8, 1, 1)];
+        assert_eq!(Vec::from_iter(all.iter().map(best)), expected);
+        assert!(book.has_beginning());
+    }
+}
+
+#[test]
+fn venue_with_only_best_prices_replaces_the_side() {
+    let top = |time, at, flags| Tick { flags, ..order(time, *b"AA", 0, at, at as u64) };
+    let (_, all) = build(None, &[top(1, 5, 64), top(2, 6, 64), top(3, 0, 64 | NO_PRICE)]).unwrap();
+    let asks = all.iter().map(|(_, [_, asks])| Vec::from_iter(asks.iter().map(|it| it.price)));
+    assert_eq!(Vec::from_iter(asks), [vec![5], vec![6], vec![]]);
+}
+
+#[test]
+fn middle_is_rounded_down() {
+    let mid = |bid, ask| Quote { time_ns: 0, bid: Some((bid, 0)), ask: Some((ask, 0)) }.mid();
+    assert_eq!([mid(1, 2), mid(-2, -1), mid(i64::MAX, i64::MAX)], [1, -2, i64::MAX].map(Some));
+}

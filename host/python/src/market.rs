@@ -1,0 +1,225 @@
+//! Books, quotes, bars, the last ticks and replays.
+
+use crate::connection::Connection;
+use crate::errors::{InputError, invalid, of_argument, of_scan};
+use crate::patience::Watchdog;
+use crate::runtime::{Local, wait};
+use crate::values::{Batch, Filter, Late, batch, late};
+use pyo3::prelude::*;
+use tokio::sync::{Mutex, Notify};
+use zepto_arrow::{LateTimes, answers};
+use zepto_client::Client;
+use zepto_client::market::{
+    self, BarOptions, BookError, BookKind, Fill, MarketError, QuoteOptions, QuotePrice, Speed,
+};
+use zepto_client::query::{Calendar, CalendarError};
+use zepto_client::scan::ColumnSet;
+use zepto_console::argument::{parse_wait, parse_zone};
+
+/// A length, an offset and a time zone.
+type Intervals = (String, Option<String>, String);
+/// Rows, their late times, and whether their books had their beginnings.
+type Answer = (Batch, Late, bool);
+
+/// The calendar, and the name of its zone as Arrow needs it.
+fn calendar((interval, offset, zone): &Intervals) -> PyResult<(Calendar, String)> {
+    let length = interval.parse().map_err(invalid::<CalendarError>("interval"))?;
+    let offset = offset.as_deref().map(parse_wait).transpose().map_err(invalid("offset"))?;
+    let zone = parse_zone(zone).map_err(invalid("timezone"))?;
+    let zone = zone.iana_name().unwrap_or("UTC");
+    let calendar = Calendar::new(length, offset.unwrap_or_default(), zone);
+    Ok((calendar.map_err(invalid("offset"))?, zone.to_owned()))
+}
+
+/// The value that an argument names.
+fn named<T: Copy>(argument: &str, name: Option<&str>, all: &[(&str, T)]) -> PyResult<Option<T>> {
+    let Some(name) = name else { return Ok(None) };
+    let found = all.iter().find(|(other, _)| *other == name).map(|(_, value)| Some(*value));
+    found.ok_or_else(|| {
+        let names = Vec::from_iter(all.iter().map(|(name, _)| name));
+        of_argument(argument, format!("{argument}={name:?}: give one of {names:?}"))
+    })
+}
+
+fn book_kind(name: Option<&str>) -> PyResult<Option<BookKind>> {
+    use BookKind::{Levels, Orders, Top};
+    named("book", name, &[("top", Top), ("levels", Levels), ("orders", Orders)])
+}
+
+/// As [`Connection::ask`], for a call that needs a book.
+fn ask<'a, T: Send, F: Future<Output = Result<T, MarketError>> + Send>(
+    py: Python<'_>,
+    connection: &'a Connection,
+    question: impl Fn(&'a Client) -> F + Sync,
+) -> PyResult<T> {
+    let answer = connection.ask(py, |client| {
+        let asked = question(client);
+        async move {
+            match asked.await {
+                Ok(answer) => Ok(Ok(answer)),
+                Err(MarketError::Book(why)) => Ok(Err(why)),
+                Err(MarketError::Client(error)) => Err(error),
+            }
+        }
+    });
+    answer?.map_err(|why| match why {
+        BookError::TopOrLevels => {
+            of_argument("book", format!("{why}; give book=\"top\" or \"levels\""))
+        }
+        BookError::Mixed => {
+            of_argument("book", format!("{why}; give book=\"orders\", \"top\" or \"levels\""))
+        }
+        _ => InputError::new_err(why.to_string()),
+    })
+}
+
+#[pyfunction]
+pub(crate) fn book(
+    py: Python<'_>,
+    connection: &Connection,
+    filter: Filter,
+    depth: Option<usize>,
+    book: Option<&str>,
+) -> PyResult<Answer> {
+    let (series, kind, to_ns) = (filter.series()?, book_kind(book)?, filter.times().end);
+    let book = ask(py, connection, |client| client.book(series.clone(), ..to_ns, kind))?;
+    let is_whole = book.has_beginning() || book.changed_ns().is_none();
+    Ok((batch(answers::book(&book, depth.unwrap_or(usize::MAX)))?, (0, 0), is_whole))
+}
+
+#[pyfunction]
+pub(crate) fn quotes(
+    py: Python<'_>,
+    connection: &Connection,
+    filter: Filter,
+    intervals: Option<Intervals>,
+    book: Option<&str>,
+) -> PyResult<Answer> {
+    let (every, zone) = intervals.as_ref().map(calendar).transpose()?.unzip();
+    let (series, book) = (filter.series()?, book_kind(book)?);
+    let (quotes, is_whole) = ask(py, connection, |client| {
+        let options = QuoteOptions { book, every: every.clone(), limit: None };
+        let pages = client.quotes(series.clone(), filter.times(), options);
+        async move {
+            let mut pages = pages.await?;
+            Ok((pages.all().await?, pages.has_beginning()))
+        }
+    })?;
+    let zone = zone.as_deref().unwrap_or("UTC");
+    let made = py.detach(|| answers::quotes(&series.symbol, &quotes, zone));
+    Ok((batch(made)?, late(LateTimes::of_events(quotes.iter().map(|it| it.time_ns))), is_whole))
+}
+
+#[pyfunction]
+pub(crate) fn bars(
+    py: Python<'_>,
+    connection: &Connection,
+    filter: Filter,
+    intervals: Intervals,
+    fill: Option<&str>,
+    price: Option<&str>,
+    book: Option<&str>,
+) -> PyResult<Answer> {
+    use QuotePrice::{Ask, Bid, Mid};
+    let options = BarOptions {
+        fill: named("fill", fill, &[("previous", Fill::Previous), ("empty", Fill::Empty)])?,
+        price: named("price", price, &[("bid", Bid), ("ask", Ask), ("mid", Mid)])?,
+        book: book_kind(book)?,
+        limit: None,
+    };
+    let (series, (calendar, zone)) = (filter.series()?, calendar(&intervals)?);
+    let (bars, is_whole) = ask(py, connection, |client| {
+        let pages = client.bars_with(series.clone(), filter.times(), calendar.clone(), options);
+        async move {
+            let mut pages = pages.await?;
+            Ok((pages.all().await?, pages.has_beginning()))
+        }
+    })?;
+    let made = py.detach(|| answers::bars(&series.symbol, &bars, &zone));
+    Ok((batch(made)?, late(LateTimes::of_events(bars.iter().map(|bar| bar.start_ns))), is_whole))
+}
+
+#[pyfunction]
+pub(crate) fn last_n(
+    py: Python<'_>,
+    connection: &Connection,
+    filter: Filter,
+    count: usize,
+) -> PyResult<(Batch, Late)> {
+    let series = filter.series()?;
+    let ticks =
+        connection.ask(py, |client| client.last_n(series.clone(), filter.times(), count))?;
+    let made = answers::ticks(&ticks, |_| series.symbol.clone(), ColumnSet::ALL);
+    Ok((batch(made)?, late(LateTimes::of_ticks(&ticks))))
+}
+
+/// Ends one wait of a replay, also before it has begun.
+#[pyclass(frozen)]
+pub(crate) struct Stop(Notify);
+
+#[pymethods]
+impl Stop {
+    #[new]
+    fn new() -> Self {
+        Self(Notify::new())
+    }
+
+    fn set(&self) {
+        self.0.notify_one();
+    }
+}
+
+#[pyclass(frozen)]
+pub(crate) struct Replay(Local<(Mutex<market::Replay>, Watchdog, Notify)>);
+
+#[pymethods]
+impl Replay {
+    #[new]
+    fn new(
+        py: Python<'_>,
+        connection: &Connection,
+        filter: Filter,
+        speed: Option<f64>,
+    ) -> PyResult<Self> {
+        let wrong = || invalid("speed")("give a number above zero, or None");
+        let speed = speed.map(|factor| Speed::new(factor).ok_or_else(wrong)).transpose()?;
+        let selection = connection.ask(py, |client| filter.selection(client))?;
+        let replay = connection.ask(py, |client| client.replay(selection.clone()))?;
+        let replay = speed.into_iter().fold(replay, market::Replay::at_speed);
+        Ok(Self(Local::new((Mutex::new(replay), connection.watchdog()?.clone(), Notify::new()))))
+    }
+
+    /// Waits until ticks are due. Returns false at the end, after `stop`, and after [`Self::wake`].
+    fn wait(&self, py: Python<'_>, stop: &Stop) -> PyResult<bool> {
+        let (replay, watchdog, woken) = self.0.get()?;
+        let due = async {
+            tokio::select! {
+                biased;
+                () = woken.notified() => Ok(false),
+                () = stop.0.notified() => Ok(false),
+                due = async { replay.lock().await.wait().await } => due,
+            }
+        };
+        wait(py, watchdog.guard(due))?.map_err(of_scan)
+    }
+
+    /// Ends a wait. In a forked child, there is none.
+    fn wake(&self) {
+        if let Ok((.., woken)) = self.0.get() {
+            woken.notify_one();
+        }
+    }
+
+    /// The ticks that are due, after a wait.
+    fn take(&self, py: Python<'_>) -> PyResult<(Batch, Late)> {
+        let (replay, ..) = self.0.get()?;
+        let take = async {
+            let mut replay = replay.lock().await;
+            let ticks = replay.next_ticks().await?.unwrap_or_default().to_vec();
+            let made = answers::ticks(&ticks, |id| replay.names()[&id].clone(), ColumnSet::ALL);
+            Ok((made, LateTimes::of_ticks(&ticks)))
+        };
+        let (made, times) = wait(py, take)?.map_err(of_scan)?;
+        Ok((batch(made)?, late(times)))
+    }
+}

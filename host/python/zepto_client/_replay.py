@@ -1,0 +1,67 @@
+"""Stored ticks in the order of their times, for the loops that read a subscription."""
+
+import asyncio
+from typing import Self
+
+from . import _exit, _native
+from ._messages import warn_of_late
+from ._rows import HeldRows, Rows
+
+
+class Replay:
+    """Batches of ticks, for `for` and `async for`. See `Client.replay`.
+
+    One thread or task reads it at a time. A wait that is interrupted or cancelled loses no tick.
+    """
+
+    def __init__(self, replay: _native.Replay, columns: list[str]) -> None:
+        self._replay: _native.Replay | None = replay
+        self._columns = columns
+
+    def close(self) -> None:
+        """Ends the replay, and a loop that waits for it in any thread or task."""
+        replay, self._replay = self._replay, None
+        if replay:
+            replay.wake()
+
+    def __iter__(self) -> Self:
+        return self
+
+    def __next__(self) -> Rows:
+        if (replay := self._replay) is None or not replay.wait(_native.Stop()):
+            raise StopIteration
+        return self._take(replay)
+
+    def __aiter__(self) -> Self:
+        return self
+
+    async def __anext__(self) -> Rows:
+        if (replay := self._replay) is None:
+            raise StopAsyncIteration
+        stop = _native.Stop()
+        try:
+            is_due = await asyncio.to_thread(replay.wait, stop)
+        finally:
+            # Otherwise the thread of a cancelled task would wait for the next tick.
+            stop.set()
+        if not is_due:
+            raise StopAsyncIteration
+        return self._take(replay)
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        self.close()
+
+    @_exit.delayed()
+    def _take(self, replay: _native.Replay) -> Rows:
+        batch, late = replay.take()
+        warn_of_late(late, self._columns)
+        return HeldRows(batch.select(self._columns))

@@ -1,0 +1,282 @@
+//! Books, quotes, their bars, the last ticks and replays, as an analyst asks for them.
+
+use crate::lanes::connect;
+use core::time::Duration;
+use serde_json::json;
+use std::fs;
+use tempfile::TempDir;
+use zepto_client::market::Speed;
+use zepto_client::scan::Selection;
+use zepto_client::subscriber::{Event, TickSource};
+use zepto_client::{ClientOptions, Kind, ProducerOptions, SubscriberOptions, Tick};
+use zepto_tests::harness::data::{self, START_NS};
+use zepto_tests::harness::{Cluster, Ended, Host, LONG, SOON, eventually, now};
+
+/// A node, and a directory for files.
+struct Desk(Host, TempDir);
+
+impl Desk {
+    fn with(csv: &str) -> Self {
+        let directory = tempfile::tempdir().expect("a directory");
+        let desk = Self(Host::start("a", &directory.path().join("a"), &[], &[]), directory);
+        desk.0.wait_ready();
+        fs::write(desk.1.path().join("ticks.csv"), csv).expect("a file");
+        desk.feed(&desk.path("ticks.csv"), "--order forward");
+        desk
+    }
+
+    fn path(&self, name: &str) -> String {
+        self.1.path().join(name).display().to_string()
+    }
+
+    #[track_caller]
+    fn feed(&self, file: &str, flags: &str) {
+        let words = ["feed", file, "--to", &self.0.address].into_iter().chain(flags.split(' '));
+        zepto_tests::harness::run(words, LONG).code(0);
+    }
+
+    /// `@` stands for the hour of the ticks.
+    #[track_caller]
+    fn run(&self, line: &str) -> Ended {
+        self.0.run(&Vec::from_iter(line.replace('@', "2024-08-09T10:").split(' ')))
+    }
+
+    /// The lines of an answer without a warning, short: without header, symbol and hour.
+    #[track_caller]
+    fn rows(&self, line: &str) -> Vec<String> {
+        let ended = self.run(&format!("{line} --csv")).code(0);
+        assert!(!ended.stderr.contains("warning"), "{}", ended.stderr);
+        let short = |line: &str| line.replace("A,2024-08-09T10:", "").replace(".000000000Z", "");
+        ended.stdout.lines().skip(1).map(short).collect()
+    }
+}
+
+/// A file of the symbol A. Each row begins with its minute and second.
+fn csv(columns: &str, rows: &str) -> String {
+    let lines = rows.split_whitespace().map(|row| format!("A,2024-08-09T10:{row}\n"));
+    format!("symbol,time,{columns}\n{}", String::from_iter(lines))
+}
+
+#[test]
+fn book_and_quotes_follow_the_levels() {
+    let rows = "00:00,bid,7,1 00:01,clear,,0 00:01,bid,100,2 00:01,ask,101,3 00:02,bid,99,4 \
+                00:03,trade,100,2 00:03,bid,100,0 00:03,ask,100,1 00:07,clear,,0 00:07,ask,96,6";
+    let desk = Desk::with(&csv("kind,price,size", rows));
+    desk.run("query book A --to @00:03").code(1).reports(&["--book top or --book levels"]);
+    let book = |more| desk.rows(&format!("query book A --book levels {more}"));
+    assert_eq!(book("--to @00:03"), ["bid,1,100,2,", "bid,2,99,4,", "ask,1,101,3,"]);
+    assert_eq!(book("--to @00:04 --depth 1"), ["bid,1,99,4,", "ask,1,100,1,"]);
+    assert_eq!(book("--depth 9"), ["ask,1,96,6,"]);
+    assert_eq!(desk.rows("query book A --book top --to @00:03"), ["bid,1,99,4,", "ask,1,101,3,"]);
+    let early = desk.run("query book A --book levels --to @00:01 --json").code(0);
+    let early = early.reports(&["lack the beginning"]).json();
+    let bid = json!({"price_1e9": 7 * data::UNIT, "size_1e9": data::UNIT, "orders": null});
+    assert_eq!((&early["has_beginning"], &early["bids"]), (&json!(false), &json!([bid])));
+    desk.run("query book A --to @00:00").code(0).reports(&["the book is empty"]);
+
+    let quotes = |more| desk.rows(&format!("query quotes A --book levels --from @00:02 {more}"));
+    assert_eq!(quotes("--limit 2"), ["00:03,99,4,100,1", "00:07,,,96,6"]);
+    let each = ["00:02,100,2,101,3", "00:04,99,4,100,1", "00:06,99,4,100,1", "00:08,,,96,6"];
+    assert_eq!(quotes("--interval 2s"), each);
+    assert_eq!(quotes("--interval 2s --to @00:06"), each[..2]);
+    let some = desk.run("query quotes A --book levels --interval 1ns --limit 3 --json").code(0);
+    let some = some.reports(&["lack the beginning"]).json();
+    assert_eq!((some["quotes"].as_array().map(Vec::len), &some["more"]), (Some(3), &json!(true)));
+}
+
+#[test]
+fn quotes_without_sizes_have_bars() {
+    let desk = Desk::with(&csv("bid,ask", "00:01,10,12 00:40,15,17 00:50,9,17 02:05,8,9"));
+    desk.run("query ohlcv A --kinds bid").code(0).reports(&["4 ticks of size 0", "--price bid"]);
+    let bars = |more| desk.rows(&format!("query ohlcv A --book top --price {more}"));
+    assert_eq!(bars("bid"), ["00:00,10,15,9,9,0,,3", "02:00,8,8,8,8,0,,1"]);
+    assert_eq!(bars("mid --to @02:00"), ["00:00,11,16,11,13,0,,3"]);
+    let filled = ["01:00,17,17,17,17,0,,0", "02:00,9,9,9,9,0,,1"];
+    assert_eq!(bars("ask --from @01:00 --fill previous"), filled);
+}
+
+#[test]
+fn filled_bars_have_no_gaps() {
+    let desk = Desk::with(&csv("price,size", "00:10,9,1 02:10,10,1 03:10,11,0 04:10,12,1"));
+    let closes = |more| -> Vec<String> {
+        let bars = desk.rows(&format!("query ohlcv A --fill {more}"));
+        bars.iter().map(|bar| bar.split(',').nth(4).expect("a close").to_owned()).collect()
+    };
+    assert_eq!(closes("previous"), ["9", "9", "10", "10", "12"]);
+    assert_eq!(closes("previous --from @01:30 --to @06:00"), ["9", "10", "10", "12", "12"]);
+    assert_eq!(closes("empty --from @01:00 --to @05:01"), ["", "10", "", "12", ""]);
+    let line = "query ohlcv A --fill empty --interval 1ms --limit 5000 --json";
+    let many = desk.run(line).code(0).json();
+    let bars = many["bars"].as_array().expect("bars");
+    let first_ns = bars[0]["start_ns"].as_u64().expect("a time");
+    assert_eq!((bars.len(), &many["next_start_ns"]), (5_000, &json!(first_ns + 5 * data::UNIT)));
+}
+
+#[test]
+fn last_ticks_are_those_of_the_range() {
+    // Bursts with equal times, long pauses, and stretches of trades of size 0.
+    let row = |n: u64| {
+        let (time, size) = (START_NS + n / 7 + n / 9_000 * 3_600 * data::UNIT, n / 500 % 3);
+        format!("{time},A,{},{n},{size}\n", if n.is_multiple_of(5) { "bid" } else { "trade" })
+    };
+    let desk = Desk::with(&(data::HEADER.to_owned() + &String::from_iter((0..30_000).map(row))));
+    for (to_ns, kinds) in [(u64::MAX, "trade"), (START_NS + 1_001, "trade"), (u64::MAX, "all")] {
+        let flags = format!("A --to {to_ns} --kinds {kinds}");
+        let mut all = desk.rows(&format!("query range {flags} --limit 99999"));
+        all.retain(|line| !line.contains(",trade,") || line.split(',').nth(4) != Some("0"));
+        assert_eq!(desk.rows(&format!("query last {flags}")), all[all.len() - 1..]);
+        for count in [1, 3, 2_000, 10_000, 99_999] {
+            let last = desk.rows(&format!("query last {flags} --count {count}"));
+            assert!(last == all[all.len().saturating_sub(count)..], "{count} of {flags}");
+        }
+    }
+    let line = format!("query last A --to {} --count 2", START_NS + 10);
+    desk.run(&line).code(0).reports(&["of size 0"]);
+}
+
+#[test]
+fn book_has_the_orders_of_a_snapshot_that_are_older_than_its_clear() {
+    let row = |time: u64, kind, flags, word: &[u8; 3]| {
+        let word = u64::from_be_bytes([word[0], word[1], 0, 0, 0, 0, 0, word[2]]);
+        format!("00:0{time},{kind},5,1,{flags},2024-08-09T10:00:0{},0,{word} ", time.max(6))
+    };
+    let rows = row(2, "other", 0, b"AA1").replace(":06,", ":02,")
+        + &row(6, "clear", 32, b"RN0")
+        + &row(1, "other", 32, b"AB2")
+        + &row(7, "other", 0, b"AB3");
+    let desk = Desk::with(&csv("kind,price,size,flags,received,user_0,user_1", &rows));
+    assert_eq!(desk.rows("query book A"), ["bid,1,5,2,2"]);
+}
+
+/// Its snapshot has the event times of three days.
+#[test]
+fn real_orders_give_their_book() {
+    let Some(file) = data::real_dbn("es-mbo-2024-05-08.dbn.zst") else { return };
+    let desk = Desk::with(&csv("price,size", "00:00,1,1"));
+    let books = ["--table 1", "--table 2 --time recv"].map(|flags| {
+        desk.feed(&file.display().to_string(), flags);
+        let table = &flags[..9];
+        assert!(desk.rows(&format!("query book ESM4 {table} --to 2024-05-08")).is_empty());
+        desk.rows(&format!("query book ESM4 {table}"))
+    });
+    assert_eq!(books[0], books[1]);
+    let number = |line: &String, field| line.split(',').nth(field)?.parse::<f64>().ok();
+    assert_eq!(books[0].iter().map(|line| number(line, 4)).sum::<Option<f64>>(), Some(13_598.0));
+    let best = |side| books[0].iter().find(|it| it.starts_with(side)).and_then(|it| number(it, 2));
+    assert_eq!(best("bid").map(|bid| bid + 0.25), best("ask"));
+}
+
+#[test]
+fn replay_and_export_merge_symbols_by_time() {
+    let row = |n: u64| format!("{},S{},trade,{n},1\n", START_NS + n * 7_919 % 5_003, n % 13);
+    let desk = Desk::with(&(data::HEADER.to_owned() + &String::from_iter((0..60_000).map(row))));
+    let text = |line: &str| desk.run(line).code(0).stdout;
+    let unsorted = text("export");
+    let mut sorted = Vec::from_iter(unsorted.lines());
+    sorted[1..].sort_by_key(|line| (line.split(',').nth(1), line.split(',').next()));
+    assert!(text("export --order time").lines().eq(sorted.iter().copied()));
+    assert!(text("replay S0 S1* S* --csv").lines().eq(sorted.iter().copied()));
+    assert!(text("replay * --csv --limit 5").lines().eq(sorted[..6].iter().copied()));
+    let file = desk.path("all.parquet");
+    text(&format!("export --order time -o {file}"));
+    desk.feed(&file, "--table 1");
+    let unnumbered = |line: &str| line.rsplit_once(',').map(|(fields, _)| fields.to_owned());
+    let back = text("export --order time --table 1");
+    assert!(back.lines().map(unnumbered).eq(sorted.into_iter().map(unnumbered)));
+    desk.run("replay S0 NONE").code(1).reports(&["no symbol", "NONE"]);
+    desk.run("replay S0 --speed 0").code(2).reports(&["above zero"]);
+    desk.run("replay S0 --kinds bid").code(0).reports(&["no tick"]);
+}
+
+/// The ticks of a replay, or the stored ones of a subscriber.
+async fn stored(source: &mut impl TickSource, mut take: impl FnMut(&Tick)) {
+    loop {
+        match source.next().await {
+            Event::Ticks => source.ticks().iter().for_each(&mut take),
+            Event::CaughtUp | Event::Ended => return,
+            other => panic!("{other:?}"),
+        }
+    }
+}
+
+/// One nanosecond has more ticks than a window, and the owner of some dies after the first tick.
+#[test]
+fn replay_has_each_tick_of_its_cut_in_order() {
+    const CROWD: u64 = 1_100_000;
+    let mut cluster = Cluster::fast();
+    let (runtime, client) = connect(ClientOptions::new([&cluster.get("a").address]));
+    let mut producer = client.producer(ProducerOptions::default());
+    let names = ["F", "E", "D", "C", "B", "A"];
+    let ids = producer.symbols(&names.map(str::to_owned), SOON).expect("ids");
+    let mut send = |ticks: &mut dyn Iterator<Item = (usize, u64)>| {
+        for (symbol, event_time_ns) in ticks {
+            let (symbol, kind) = (ids[symbol], Kind::TRADE);
+            let tick = Tick { event_time_ns, symbol, kind, ..Tick::default() };
+            producer.ingest_wait(&tick, LONG).expect("room");
+        }
+        let account = producer.flush(LONG);
+        assert_eq!(account.settled, account.accepted);
+    };
+    let seconds = (0..1_000).map(|n| (0, 1_700_000_000 + n));
+    let sparse = (0..60_000).map(|n| (1 + n as usize % 5, START_NS + n * n * n));
+    let crowd = (0..CROWD).map(|n| (1 + n as usize % 5, START_NS + 7_200 * data::UNIT));
+    send(&mut seconds.chain(sparse).chain(crowd).chain([(1, u64::MAX)]));
+    let mut replay = runtime.block_on(client.replay(Selection::of(names))).expect("a replay");
+    send(&mut (1..6).map(|symbol| (symbol, START_NS + 9_000 * data::UNIT)));
+    let (mut victim, mut count, mut before) = (Some(cluster.take("b")), 0, None);
+    runtime.block_on(stored(&mut replay, |tick| {
+        drop(victim.take().map(Host::kill));
+        let name = ids.iter().position(|id| *id == tick.symbol).map(|at| names[at]);
+        let place = Some((tick.event_time_ns, name, tick.sequence));
+        assert!(core::mem::replace(&mut before, place) < place, "{tick:?}");
+        count += 1;
+    }));
+    assert_eq!(count, 1_000 + 60_000 + CROWD + 1);
+}
+
+#[test]
+fn same_loop_reads_a_subscriber_and_a_paced_replay() {
+    let desk = Desk::with(&csv("price,size", "00:00,1,1 00:10,2,1 00:30,3,1"));
+    let (runtime, client) = connect(ClientOptions::new([&desk.0.address]));
+    let (mut live, mut replayed) = (Vec::new(), Vec::new());
+    runtime.block_on(async {
+        let options = SubscriberOptions { from_ns: Some(0), ..SubscriberOptions::of("A") };
+        let mut subscriber = client.subscriber(options).await.expect("a subscriber");
+        stored(&mut subscriber, |tick| live.push(*tick)).await;
+        let (replay, began) = (client.replay(Selection::of("A")).await.expect("a replay"), now());
+        let mut replay = replay.at_speed(Speed::new(100.0).expect("a speed"));
+        stored(&mut replay, |tick| {
+            let due = Duration::from_nanos(tick.event_time_ns - live[0].event_time_ns) / 100;
+            assert!(began.elapsed() >= due);
+            replayed.push(*tick);
+        })
+        .await;
+    });
+    assert_eq!((live.len(), live), (3, replayed));
+}
+
+#[test]
+fn replay_fails_if_retention_overtakes_it() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let config = directory.path().join("a.toml");
+    fs::write(&config, "[retention]\nticks_per_symbol = 400000\n").expect("a file");
+    let flags = ["--history=off", "--config", config.to_str().expect("a path")];
+    let desk = Desk(Host::start("a", &directory.path().join("a"), &[], &flags), directory);
+    desk.0.wait_ready();
+    let feed = |rows| {
+        data::write_made(desk.path("made.csv").as_ref(), rows);
+        desk.feed(&desk.path("made.csv"), "--symbol A");
+    };
+    feed(0..400_000);
+    let (runtime, client) = connect(ClientOptions::new([&desk.0.address]));
+    let mut replay = runtime.block_on(client.replay(Selection::of("A"))).expect("a replay");
+    assert_eq!(runtime.block_on(replay.next()), Event::Ticks);
+    feed(400_000..800_000);
+    eventually("retention has dropped old ticks", SOON, || {
+        (runtime.block_on(client.count("A", ..START_NS + 400_000)).ok()? < 200_000).then_some(())
+    });
+    let mut events = core::iter::repeat_with(|| runtime.block_on(replay.next()));
+    let end = events.find(|event| *event != Event::Ticks);
+    assert!(matches!(&end, Some(Event::Failed(why)) if why.contains("retention")), "{end:?}");
+    assert_eq!(events.next(), end);
+}
