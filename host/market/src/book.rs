@@ -201,7 +201,9 @@ impl Book {
     #[inline]
     fn change_order(&mut self, event: OrderEvent, tick: &Tick) -> Result<(), BookError> {
         self.has_orders = true;
-        let given = Order { side: event.side, price: price_of(tick), size: tick.size };
+        // Unlike a bid or ask without a price, such an order has a size.
+        let price = price_of(&Tick { size: 0, ..*tick });
+        let given = Order { side: event.side, price, size: tick.size };
         if event.action == Action::Top {
             let offered = Offered { size: given.size.into(), orders: 0 };
             self.sides[given.side as usize] =

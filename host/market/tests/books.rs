@@ -174,6 +174,15 @@ fn venue_with_only_best_prices_replaces_the_side() {
 }
 
 #[test]
+fn order_without_a_price_is_on_no_level() {
+    let market = |time, action| Tick { flags: NO_PRICE, ..order(time, [action, b'A'], 2, 0, 3) };
+    let ticks =
+        [order(1, *b"RN", 0, 0, 0), order(1, *b"AA", 1, 5, 1), market(2, b'A'), market(3, b'C')];
+    let (book, all) = build(None, &ticks).unwrap();
+    assert!(all.iter().all(|(_, [_, asks])| asks[0].price == 5) && book.has_beginning());
+}
+
+#[test]
 fn middle_is_rounded_down() {
     let mid = |bid, ask| Quote { time_ns: 0, bid: Some((bid, 0)), ask: Some((ask, 0)) }.mid();
     assert_eq!([mid(1, 2), mid(-2, -1), mid(i64::MAX, i64::MAX)], [1, -2, i64::MAX].map(Some));
