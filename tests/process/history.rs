@@ -289,7 +289,11 @@ fn keep_works_while_one_copy_is_damaged() {
     site.feed(&file).wait(LONG).code(0);
     restart(&mut site, 0);
     wipe(&site, 0);
+    // On such a disk, mending takes longer than a deletion waits for a failover.
+    let slow_down = |millis| site.nodes[0].disk().faults.set(Fault::JournalSyncMillis, millis);
+    slow_down(200);
     site.run(0, &["history", "keep", "36h", "--yes"]).code(0);
+    slow_down(0);
     assert_eq!(ticks(&site, "0") as u64, ROWS / 3 * 2);
 }
 

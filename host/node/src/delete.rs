@@ -32,6 +32,8 @@ use zepto_store::{Extent, ReadError};
 
 /// Time for which a deletion waits for a partition to become ready, as after a failover.
 const HINDERED_MAX: Duration = Duration::from_secs(3);
+/// Time for which it waits until another copy has mended one more partition that it cannot count.
+const MENDED_WITHIN: Duration = Duration::from_secs(20);
 
 /// Counts the selected ticks, and deletes them unless the request is dry.
 pub(crate) async fn delete(
@@ -188,7 +190,7 @@ async fn collect_cuts(
         Some(ids) => ids.iter().map(|symbol| view.partition(selector.table, *symbol)).collect(),
         None => Partitions::all(view.partitions() as u32),
     };
-    let mut cuts = BTreeMap::new();
+    let (mut cuts, mut grown) = (BTreeMap::new(), begun);
     loop {
         let view = state.view();
         let placement = view.placement();
@@ -205,14 +207,16 @@ async fn collect_cuts(
             answer.map_err(|error| (of_member(&owner.name, &error), error))
         };
         let owners = owners.iter().filter_map(|owner| placement.member(*owner));
+        let patience = if placement.copies > 1 { MENDED_WITHIN } else { HINDERED_MAX };
         for answer in join_all(owners.map(ask)).await {
             match answer {
-                Ok(Response::Cut(told)) => {
-                    cuts.extend(told.iter().map(|cut| (cut.partition, *cut)))
+                Ok(Response::Cut(told)) if !told.is_empty() => {
+                    cuts.extend(told.iter().map(|cut| (cut.partition, *cut)));
+                    grown = Instant::now();
                 }
                 Ok(_) => {}
                 Err((why, AskError::Refused { reason: Refusal::Offline, .. }))
-                    if begun.elapsed() >= HINDERED_MAX =>
+                    if grown.elapsed() >= patience =>
                 {
                     return Err(refused(Refusal::Offline, &format!("no ticks are deleted: {why}")));
                 }
@@ -231,7 +235,8 @@ async fn collect_cuts(
     }
 }
 
-/// An owner's part: the cuts of its partitions among those that are asked for.
+/// An owner's part: the cuts of its partitions among those that are asked for. It reads all, so
+/// that the damaged ones are mended together, and fails only if it can count none.
 pub(crate) async fn cut(
     joined: &Joined,
     CutRequest { index, selector, partitions }: CutRequest,
@@ -264,7 +269,10 @@ pub(crate) async fn cut(
                 selected,
             }))
         });
-        cuts.collect::<Result<_, _>>()
+        let mut damage = None;
+        let cuts = cuts.filter_map(|cut| cut.map_err(|error| damage = Some(error)).ok());
+        let cuts = Vec::from_iter(cuts);
+        damage.filter(|_| cuts.is_empty()).map_or(Ok(cuts), Err)
     });
     let counted = counted.await.map_err(|error| HandlerError::Unknown(error.to_string()))?;
     Ok(Response::Cut(counted.map_err(unread)?))
