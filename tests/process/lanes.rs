@@ -58,6 +58,9 @@ fn quiet_producers_take_little_memory_and_are_heard_again() {
         let node = Host::start("a", directory.path(), &[], &[]);
         let (_runtime, client) =
             connect(ClientOptions { shared_memory, ..ClientOptions::new([&node.address]) });
+        // UCX has buffers of its own, whatever the number of producers.
+        let before = resident_kib(&node, "RssShmem");
+        let grown = || resident_kib(&node, "RssShmem").saturating_sub(before);
         let mut all =
             Vec::from_iter((0..PRODUCERS).map(|_| client.producer(ProducerOptions::default())));
         let symbols = Vec::from_iter(
@@ -69,13 +72,11 @@ fn quiet_producers_take_little_memory_and_are_heard_again() {
             all.iter_mut().for_each(|producer| send(producer, symbols[0], 1..=200));
         }
         assert_eq!(node.ticks(), PRODUCERS * 6_000);
-        let each = resident_kib(&node, "RssShmem") / PRODUCERS;
+        let each = grown() / PRODUCERS;
         assert!(each <= 200, "{each} KiB");
         pause(Duration::from_millis(300));
         drop(all);
-        eventually("the lanes have ended", SOON, || {
-            (resident_kib(&node, "RssShmem") < 100).then_some(())
-        });
+        eventually("the lanes have ended", SOON, || (grown() < 100).then_some(()));
     }
 }
 
