@@ -115,6 +115,48 @@
 // First kind for applications, up to 254. Kinds 6 to 127 are reserved.
 #define ZEPTO_KIND_USER_FIRST 128
 
+// A bid or ask that is the best price of its side. Bids and asks have the side 0. Since 1.15.
+#define ZEPTO_MARK_BEST 81
+
+// The same, and it precedes all trades of its time, which other quotes follow. Since 1.15.
+#define ZEPTO_MARK_BEST_BEFORE_TRADES 80
+
+// The same, and it precedes those trades of its time that are stored after it. Since 1.15.
+#define ZEPTO_MARK_BEST_AMONG_TRADES 83
+
+// A bid or ask that is the new size of one price, or the clear of such a book. Since 1.15.
+#define ZEPTO_MARK_LEVEL 76
+
+// A tick of `ZEPTO_KIND_OTHER` that adds an order. Its id is neither 0 nor all ones. Since 1.15.
+#define ZEPTO_MARK_ADD 65
+
+// One that gives an order this price and size. Since 1.15.
+#define ZEPTO_MARK_MODIFY 77
+
+// One that cancels this size of an order. Since 1.15.
+#define ZEPTO_MARK_CANCEL 67
+
+// The clear of a book of orders. Since 1.15.
+#define ZEPTO_MARK_RESET 82
+
+// The fill of an order. It changes no book: a cancellation follows. Since 1.15.
+#define ZEPTO_MARK_FILL 70
+
+// A trade with the side of its taker, and without an id. Since 1.15.
+#define ZEPTO_MARK_TRADE 84
+
+// The same with its id. A feed also uses the marks from 128 on for that. Since 1.15.
+#define ZEPTO_MARK_TRADE_WITH_ID 73
+
+// The order, or the taker of a trade, buys. Since 1.15.
+#define ZEPTO_SIDE_BUY 66
+
+// It sells. Since 1.15.
+#define ZEPTO_SIDE_SELL 65
+
+// The source does not say. Since 1.15.
+#define ZEPTO_SIDE_UNKNOWN 78
+
 // Bytes that hold the text of any price, with its NUL.
 #define ZEPTO_PRICE_TEXT_BYTES 22
 
@@ -221,10 +263,8 @@
 // Each bid or ask is the new size of one price. With size 0, the level is gone. Since 1.15.
 #define ZEPTO_BOOK_LEVELS 2
 
-// The book is built from events of orders. They are ticks of `ZEPTO_KIND_OTHER`, whose `user[1]`
-// is action << 56 | side << 48 | id. The action 'A' adds an order, 'M' gives it this price and
-// size, and 'C' cancels this size of it. The side is 'B' for a bid and 'A' for an ask. The id is
-// neither 0 nor all ones. Since 1.15.
+// The book is built from the events of orders, which have `ZEPTO_MARK_ADD` and the like.
+// Since 1.15.
 #define ZEPTO_BOOK_ORDERS 3
 
 // Bars of the best bid. Since 1.15.
@@ -436,6 +476,9 @@ typedef struct zepto_text zepto_text;
 // `zepto_scanner_next`. Free them with `zepto_ticks_free`.
 typedef struct zepto_ticks zepto_ticks;
 
+// Trades in order, and their quotes. Free them with `zepto_trades_free`.
+typedef struct zepto_trades zepto_trades;
+
 // A watch. Free it with `zepto_watch_free`.
 typedef struct zepto_watch zepto_watch;
 
@@ -508,7 +551,8 @@ typedef struct zepto_tick {
   // Size in units of 1e-9. 0 means that there is no trade or quote, as when a price level is
   // gone: the tick counts, but its price is not used in bars and aggregates.
   uint64_t size;
-  // For the application.
+  // For the application. In the second word, a tick can say what it is, for books, joins and
+  // exports: `ZEPTO_MARK_*` << 56 | `ZEPTO_SIDE_*` << 48 | an id of up to 48 bits.
   uint64_t user[2];
 } zepto_tick;
 
@@ -640,7 +684,8 @@ typedef struct zepto_aggregate {
 typedef struct zepto_market_options {
   // `sizeof` of this struct.
   uint32_t struct_size;
-  // `ZEPTO_BOOK_*`. With 0, a call fails with `ZEPTO_E_INVALID` where it would depend on that.
+  // `ZEPTO_BOOK_*`, for ticks without a `ZEPTO_MARK_*`, or to choose among several. With 0, a
+  // call fails with `ZEPTO_E_INVALID` where it would depend on that.
   uint32_t book;
   // Only for bars: `ZEPTO_PRICE_*`, or 0 for the ticks of the query's kinds.
   uint32_t price;
@@ -685,6 +730,20 @@ typedef struct zepto_quote {
   // Its size.
   uint64_t ask_size;
 } zepto_quote;
+
+// Which quotes trades get. Zero the struct and set the fields you need. Since 1.15.
+typedef struct zepto_join_options {
+  // `sizeof` of this struct.
+  uint32_t struct_size;
+  // As in `zepto_market_options`.
+  uint32_t book;
+  // A quote has no sides if the last tick of its book is older than this, ns; 0 is no limit.
+  uint64_t tolerance_ns;
+  // For markouts: up to 16 different times after a trade at which it gets further quotes, ns.
+  const uint64_t *after_ns;
+  // Their number.
+  uint64_t after_len;
+} zepto_join_options;
 
 // Acknowledged ticks that answers may lack, although the queries succeed.
 typedef struct zepto_gaps {
@@ -1538,6 +1597,64 @@ zepto_status zepto_ohlcv_with(const struct zepto_client *client,
 // Requirements:
 // Same as `zepto_bars_count`.
 ZEPTO_API uint32_t zepto_bars_have_beginning(const struct zepto_bars *bars);
+
+// Returns trades, each with the best bid and ask from before its time. There are up to `limit`,
+// and then the others with the time of the last one. Each call reads from the beginning of the
+// book on, so choose a large limit. The kinds do not count, and `options` may be NULL.
+// Since 1.15. [any thread] [not callback-safe]
+//
+// Requirements:
+// Same as `zepto_ohlcv`; `options` must be NULL or readable, with a valid list.
+ZEPTO_API
+zepto_status zepto_trades_get(const struct zepto_client *client,
+                              const struct zepto_query *query,
+                              const struct zepto_join_options *options,
+                              struct zepto_trades **out,
+                              struct zepto_error **error);
+
+// Returns the number of trades; 0 for NULL. Since 1.15. [any thread] [callback-safe]
+//
+// Requirements:
+// `trades` must be NULL or a valid handle.
+ZEPTO_API size_t zepto_trades_count(const struct zepto_trades *trades);
+
+// Returns the array of trades; NULL if there are none. Since 1.15. [any thread] [callback-safe]
+//
+// Requirements:
+// Same as `zepto_trades_count`. The array lives as long as the handle.
+ZEPTO_API const struct zepto_tick *zepto_trades_data(const struct zepto_trades *trades);
+
+// Returns a quote of the trade at index `place`: with `which` 0 the one before it, and from 1 on
+// those of `after_ns`. Its time is that of the last tick of its book. `ZEPTO_E_NOT_FOUND` follows
+// the last of either index. Since 1.15. [any thread] [callback-safe]
+//
+// Requirements:
+// `trades` must be a valid handle, `out` writable with `struct_size` set.
+ZEPTO_API
+zepto_status zepto_trades_quote(const struct zepto_trades *trades,
+                                size_t which,
+                                size_t place,
+                                struct zepto_quote *out);
+
+// Returns the `from_ns` for the next page; 0 after the last page. Since 1.15.
+// [any thread] [callback-safe]
+//
+// Requirements:
+// Same as `zepto_trades_count`.
+ZEPTO_API uint64_t zepto_trades_next_ns(const struct zepto_trades *trades);
+
+// Like `zepto_book_has_beginning`, for the books of all their quotes. Since 1.15.
+// [any thread] [callback-safe]
+//
+// Requirements:
+// Same as `zepto_trades_count`.
+ZEPTO_API uint32_t zepto_trades_have_beginning(const struct zepto_trades *trades);
+
+// Frees trades. Since 1.15. [any thread] [callback-safe]
+//
+// Requirements:
+// `trades` must be NULL or a valid handle, and must not be used afterwards.
+ZEPTO_API void zepto_trades_free(struct zepto_trades *trades);
 
 // Tells whether ticks of a series were lost, or are still returning from snapshots. With an empty
 // symbol, it tells this about all series. Only `table`, `symbol` and `timeout_ns` of the query

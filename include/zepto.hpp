@@ -415,6 +415,27 @@ struct market_rows : std::vector<Row> {
   bool has_beginning = true;
 };
 
+// Which quotes trades get.
+struct join_options {
+  uint32_t book = 0;                // as in market_options
+  nanoseconds tolerance{};          // a quote has no sides if its book is older; 0 is no limit
+  std::vector<nanoseconds> after{};  // for markouts: further quotes at these times after a trade
+};
+
+// Trades, and for the one at index i its quotes: before[i], and after[0][i] and so on.
+struct quoted_trades {
+  std::vector<tick> trades;
+  std::vector<zepto_quote> before;
+  std::vector<std::vector<zepto_quote>> after;
+  bool has_beginning;
+};
+
+// The second user word of a tick that says what it is: word(ZEPTO_MARK_ADD, ZEPTO_SIDE_BUY, id).
+// The id keeps its lower 48 bits.
+constexpr uint64_t word(uint8_t mark, uint8_t side = 0, uint64_t id = 0) noexcept {
+  return uint64_t{mark} << 56 | uint64_t{side} << 48 | (id & ((uint64_t{1} << 48) - 1));
+}
+
 // The ticks of many symbols: of names, of a prefix, or of all.
 struct selection {
   std::vector<std::string> symbols{};
@@ -945,7 +966,7 @@ class client {
   // Bars of quotes, or without gaps.  Without a limit in the query, it returns all.
   [[nodiscard]] market_rows<zepto_aggregate> bars_with(const query &question,
                                                        const market_options &options) const {
-    const auto got = market<zepto_bars, zepto_bars_free>(zepto_ohlcv_with, question, options);
+    const auto got = market<zepto_bars, zepto_bars_free>(zepto_ohlcv_with, question, options.raw());
     market_rows<zepto_aggregate> all;
     detail::collect(all, zepto_bars_at, got.get());
     all.has_beginning = zepto_bars_have_beginning(got.get()) != 0;
@@ -954,15 +975,33 @@ class client {
   // The best bid and ask at each change, or with a length at the start of each interval.
   [[nodiscard]] market_rows<zepto_quote> quotes(const query &question,
                                                 const market_options &options = {}) const {
-    const auto got = market<zepto_quotes, zepto_quotes_free>(zepto_quotes_get, question, options);
+    const auto got =
+        market<zepto_quotes, zepto_quotes_free>(zepto_quotes_get, question, options.raw());
     market_rows<zepto_quote> all;
     detail::collect(all, zepto_quotes_at, got.get());
     all.has_beginning = zepto_quotes_have_beginning(got.get()) != 0;
     return all;
   }
+  // The trades, each with the best bid and ask from before its time.
+  [[nodiscard]] quoted_trades trades_with_quotes(const query &question,
+                                                 const join_options &options = {}) const {
+    if (options.tolerance.count() < 0) throw error(ZEPTO_E_INVALID, "the tolerance is negative");
+    std::vector<uint64_t> after;
+    for (const nanoseconds length : options.after) after.push_back(detail::ns(length));
+    const zepto_join_options o{sizeof o, options.book, detail::ns(options.tolerance), after.data(),
+                               after.size()};
+    const auto got = market<zepto_trades, zepto_trades_free>(zepto_trades_get, question, o);
+    const tick *first = zepto_trades_data(got.get());
+    quoted_trades made{{first, first + zepto_trades_count(got.get())}, {}, {},
+                       zepto_trades_have_beginning(got.get()) != 0};
+    detail::collect(made.before, zepto_trades_quote, got.get(), size_t{0});
+    for (size_t i = 1; i <= after.size(); i++)
+      detail::collect(made.after.emplace_back(), zepto_trades_quote, got.get(), i);
+    return made;
+  }
   // The book from all ticks before to_ns.  The limit of the query is its depth.
   [[nodiscard]] zepto::book book(const query &question, const market_options &options = {}) const {
-    const auto got = market<zepto_book, zepto_book_free>(zepto_book_get, question, options);
+    const auto got = market<zepto_book, zepto_book_free>(zepto_book_get, question, options.raw());
     zepto::book made{{}, {}, zepto_book_has_beginning(got.get()) != 0};
     detail::collect(made.bids, zepto_book_at, got.get(), uint8_t{ZEPTO_KIND_BID});
     detail::collect(made.asks, zepto_book_at, got.get(), uint8_t{ZEPTO_KIND_ASK});
@@ -1052,14 +1091,13 @@ class client {
     detail::call(function, handle_.get(), &q, &answer);
     return answer;
   }
-  template <class Answer, auto Free, class Function>
+  template <class Answer, auto Free, class Function, class Options>
   detail::owned<Answer, Free> market(Function function, const query &question,
-                                     const market_options &options) const {
+                                     const Options &options) const {
     zepto_query q = question.raw();
     if (q.limit == 0) q.limit = UINT32_MAX;
-    const zepto_market_options o = options.raw();
     Answer *handle = nullptr;
-    detail::call(function, raw(), &q, &o, &handle);
+    detail::call(function, raw(), &q, &options, &handle);
     return detail::owned<Answer, Free>(handle);
   }
   uint64_t ticks_of(decltype(&zepto_delete) function, const deletion &which) const {

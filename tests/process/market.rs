@@ -1,7 +1,10 @@
 //! Books, quotes, their bars, the last ticks and replays, as an analyst asks for them.
 
 use crate::lanes::connect;
+use crate::upgrade::released::THIRD;
 use core::time::Duration;
+use dbn::Mbp1Msg;
+use dbn::decode::{DbnDecoder, DecodeRecord};
 use serde_json::json;
 use std::fs;
 use tempfile::TempDir;
@@ -33,6 +36,12 @@ impl Desk {
     fn feed(&self, file: &str, flags: &str) {
         let words = ["feed", file, "--to", &self.0.address].into_iter().chain(flags.split(' '));
         zepto_tests::harness::run(words, LONG).code(0);
+    }
+
+    #[track_caller]
+    fn feed_text(&self, name: &str, text: &str, flags: &str) {
+        fs::write(self.path(name), text).expect("a file");
+        self.feed(&self.path(name), flags);
     }
 
     /// `@` stands for the hour of the ticks.
@@ -87,8 +96,9 @@ fn book_and_quotes_follow_the_levels() {
 #[test]
 fn quotes_without_sizes_have_bars() {
     let desk = Desk::with(&csv("bid,ask", "00:01,10,12 00:40,15,17 00:50,9,17 02:05,8,9"));
+    assert_eq!(desk.rows("query book A --book orders"), ["bid,1,8,0,", "ask,1,9,0,"]);
     desk.run("query ohlcv A --kinds bid").code(0).reports(&["4 ticks of size 0", "--price bid"]);
-    let bars = |more| desk.rows(&format!("query ohlcv A --book top --price {more}"));
+    let bars = |more| desk.rows(&format!("query ohlcv A --price {more}"));
     assert_eq!(bars("bid"), ["00:00,10,15,9,9,0,,3", "02:00,8,8,8,8,0,,1"]);
     assert_eq!(bars("mid --to @02:00"), ["00:00,11,16,11,13,0,,3"]);
     let filled = ["01:00,17,17,17,17,0,,0", "02:00,9,9,9,9,0,,1"];
@@ -143,9 +153,160 @@ fn book_has_the_orders_of_a_snapshot_that_are_older_than_its_clear() {
     let rows = row(2, "other", 0, b"AA1").replace(":06,", ":02,")
         + &row(6, "clear", 32, b"RN0")
         + &row(1, "other", 32, b"AB2")
+        + &row(6, "other", 32, b"AB4")
         + &row(7, "other", 0, b"AB3");
     let desk = Desk::with(&csv("kind,price,size,flags,received,user_0,user_1", &rows));
-    assert_eq!(desk.rows("query book A"), ["bid,1,5,2,2"]);
+    assert_eq!(desk.rows("query book A"), ["bid,1,5,3,3"]);
+}
+
+#[test]
+fn trade_has_the_quote_before_it_whichever_file_is_fed_first() {
+    let quotes = csv("bid,bid_size,ask,ask_size", "00:01,100,5,101,5 00:05,99,8,101,5");
+    let trades = csv("price,size,side,id", "00:00,1,1,buy,6 00:05,100,5,sell,7 00:09,99,1,,");
+    let desk = Desk::with(&quotes);
+    desk.feed_text("trades.csv", &trades, "--table 0");
+    desk.feed(&desk.path("trades.csv"), "--table 1");
+    desk.feed(&desk.path("ticks.csv"), "--table 1");
+    let rows = |more| {
+        let rows = desk.rows(&format!("query trades A {more}"));
+        Vec::from_iter(rows.iter().map(|row| row.replace("2024-08-09T10:", "")))
+    };
+    let sale = "00:05,100,5,sell,7,00:01,100,5,101,5";
+    let all = ["00:00,1,1,buy,6,,,,,", sale, "00:09,99,1,,,00:05,99,8,101,5"];
+    assert_eq!([rows("--with-quotes"), rows("--with-quotes --table 1")], [all, all]);
+    assert_eq!(rows("--limit 2"), ["00:00,1,1,buy,6", "00:05,100,5,sell,7"]);
+    let later = "--with-quotes --from @00:05 --to @00:06 --after 1s,1m --tolerance 4s";
+    assert_eq!(rows(later), [format!("{sale},00:05,99,8,101,5,,,,,")]);
+    let json = desk.run(&format!("query trades A {later} --json")).code(0).json();
+    let trade = &json["trades"][0];
+    let found = json!([trade["side"], trade["quote_1s"]["bid_1e9"], trade["quote_1m"]]);
+    assert_eq!(found, json!(["sell", 99 * data::UNIT, null]));
+    assert!(desk.run(&format!("query trades A {later}")).code(0).stdout.contains("BID +1m"));
+    desk.run("query trades A --after 1s").code(2).reports(&["--with-quotes"]);
+    desk.run("query trades A --with-quotes --after 1s,1s").code(1).reports(&["different times"]);
+}
+
+#[test]
+fn export_has_sides_and_ids_on_request() {
+    let rows = "00:00,okx,1,1,buy,6 00:05,okx,2,1,sell, 00:06,okx,3,1,bid,8 00:07,okx,4,1,sell,9";
+    let desk = Desk::with(&csv("exchange,price,size,side,id", rows));
+    let lines = |line: &str| desk.run(line).code(0).stdout;
+    let (plain, more) = (lines("export"), lines("export --with id,side"));
+    let ends = more.lines().zip(plain.lines()).map(|(more, plain)| more.strip_prefix(plain));
+    assert!(ends.eq([",side,id", ",buy,6", ",sell,", ",,", ",sell,9"].map(Some)), "{more}");
+    assert!(lines("export --with side --json").contains(",\"side\":\"buy\"}\n"));
+    for (table, name) in [(1, "all.csv"), (2, "all.jsonl"), (3, "all.parquet")] {
+        lines(&format!("export --with side,id -o {}", desk.path(name)));
+        desk.feed(&desk.path(name), &format!("--table {table}"));
+        let trades = |table| desk.rows(&format!("query trades A --table {table}"));
+        assert_eq!(trades(table), trades(0));
+    }
+    let other = desk.path("other.csv");
+    fs::write(&other, csv("exchange,price,size,id", "00:09,bybit,1,1,10")).expect("a file");
+    let refused = zepto_tests::harness::run(["feed", &other, "--to", &desk.0.address], LONG);
+    refused.code(1).reports(&["exchange `bybit`"]);
+}
+
+const WIDE: &str = "bid1,bid_size1,ask1,ask_size1,bid2,bid_size2,ask2,ask_size2";
+
+#[test]
+fn overlapping_files_give_the_books_of_one() {
+    let rows = [
+        "00:01,9,1,10,1,8,1,11,1",
+        "00:02,9,1,10,2,8,1,12,1",
+        "00:02,8,1,10,2,7,1,11,1",
+        "00:03,8,1,10,3,7,1,11,1",
+    ];
+    let desk = Desk::with(&csv("price,size", "00:00,1,1"));
+    let mut tables = 1..;
+    for depth in ["", " --depth"] {
+        let books = [[0..4, 0..4], [0..3, 1..4], [1..4, 0..3]].map(|files| {
+            let table = format!("--table {}", tables.next().expect("a table"));
+            for file in files.map(|file| csv(WIDE, &rows[file].join(" "))) {
+                desk.feed_text("wide.csv", &file, &format!("{table} --overlap skip{depth}"));
+            }
+            [2, 3, 4].map(|second| desk.rows(&format!("query book A {table} --to @00:0{second}")))
+        });
+        assert_eq!([&books[1], &books[2]], [&books[0]; 2], "{depth}");
+    }
+}
+
+#[test]
+fn file_that_was_fed_without_depth_gets_all_its_levels() {
+    let desk = Desk::with(&csv(WIDE, "00:01,9,1,10,1,8,1,11,1 00:02,9,2,10,1,8,1,11,1"));
+    desk.feed(&desk.path("ticks.csv"), "--depth");
+    let levels = ["bid,1,9,2,", "bid,2,8,1,", "ask,1,10,1,", "ask,2,11,1,"];
+    assert_eq!(desk.rows("query book A --book levels"), levels);
+    assert_eq!(desk.rows("query book A --book top"), [levels[0], levels[2]]);
+}
+
+/// A file that has grown is the same to the cluster as one whose feed was interrupted.
+#[test]
+fn feed_of_the_third_release_continues_with_its_rows() {
+    let desk = Desk::with(&csv("price,size", "00:00,1,1"));
+    let Some(old) = THIRD.program(desk.1.path()) else { return };
+    let files = [
+        ("price,size,bid,bid_size,ask,ask_size", "#,1,#,1,99,1"),
+        ("is_snapshot,side,price,size", "true,bid,#,1"),
+        ("price,size,is_buyer_maker,id", "#,1,true,#"),
+    ];
+    for (table, (columns, row)) in (1..).step_by(2).zip(files) {
+        let write = |rows| {
+            let row = |n: u64| format!("00:{:02},{} ", n / 2, row.replace('#', &n.to_string()));
+            let text = csv(columns, &String::from_iter((1..rows).map(row)));
+            fs::write(desk.path("day.csv"), text).expect("a file");
+        };
+        let feed_old = |table: u16| {
+            let flags = ["--to", &desk.0.address, "--table", &table.to_string()].map(String::from);
+            let mut feed = std::process::Command::new(&old);
+            let ended = feed.arg("feed").arg(desk.path("day.csv")).args(flags).output();
+            assert!(ended.as_ref().is_ok_and(|it| it.status.success()), "{ended:?}");
+        };
+        let stored = |table: u16| {
+            let all = desk.run(&format!("export --table {table}")).code(0).stdout;
+            Vec::from_iter(all.lines().filter_map(|it| Some(it.rsplit_once(',')?.0.to_owned())))
+        };
+        write(20);
+        feed_old(table);
+        write(50);
+        feed_old(table + 1);
+        for _ in 0..2 {
+            desk.feed(&desk.path("day.csv"), &format!("--table {table}"));
+            assert_eq!(stored(table), stored(table + 1), "{columns}");
+        }
+        desk.feed(&desk.path("day.csv"), &format!("--table {}", table + 10));
+        assert_ne!(stored(table + 10), stored(table), "{columns}");
+        for flags in ["--overlap replace", "--overlap append"] {
+            desk.feed(&desk.path("day.csv"), &format!("--table {table} {flags}"));
+            assert_eq!(stored(table), stored(table + 10), "{columns} {flags}");
+        }
+    }
+}
+
+#[test]
+fn real_trades_have_the_quotes_of_their_vendor() {
+    let files = ["es-mbp1-2024-07-01.dbn.zst", "es-trades-2024-07-01.dbn.zst"];
+    let [Some(quotes), Some(trades)] = files.map(data::real_dbn) else { return };
+    let plain = zstd::Decoder::new(fs::File::open(&quotes).expect("a file")).expect("zstd");
+    let mut decoder = DbnDecoder::new(plain).expect("DBN");
+    let mut expected = Vec::new();
+    while let Some(record) = decoder.decode_record::<Mbp1Msg>().expect("a record") {
+        let best = &record.levels[0];
+        let sizes = [best.bid_sz, best.ask_sz].map(|size| u64::from(size) * data::UNIT);
+        let quote = json!([best.bid_px, sizes[0], best.ask_px, sizes[1]]);
+        expected.extend((record.action as u8 == b'T').then_some(quote));
+    }
+    let desk = Desk::with(&csv("price,size", "00:00,1,1"));
+    for (table, files) in [(1, [&quotes, &trades]), (2, [&trades, &quotes])] {
+        let flags = format!("--table {table} --overlap skip");
+        files.iter().for_each(|file| desk.feed(&file.display().to_string(), &flags));
+        let line = format!("query trades ESU4 --with-quotes --table {table} --json");
+        let all = desk.run(&line).code(0).json();
+        let fields = ["bid_1e9", "bid_size_1e9", "ask_1e9", "ask_size_1e9"];
+        let found = all["trades"].as_array().expect("trades").iter();
+        let found = found.map(|trade| json!(fields.map(|field| &trade["quote"][field])));
+        assert_eq!((expected.len(), Vec::from_iter(found)), (120, expected.clone()));
+    }
 }
 
 /// Its snapshot has the event times of three days.

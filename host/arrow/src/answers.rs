@@ -2,12 +2,15 @@
 //! Times after 2262 are null; [`LateTimes`](crate::LateTimes) counts them.
 
 use crate::columns::{PRICE, ZONE, batch, timestamps};
+use arrow_array::cast::AsArray;
+use arrow_array::types::{Int16Type, UInt64Type};
 use arrow_array::{ArrayRef, Decimal128Array, Int64Array, RecordBatch, StringArray};
 use arrow_schema::{ArrowError, DataType};
 use std::sync::Arc;
 use zepto_client::Tick;
-use zepto_client::market::{Book, Quote};
-use zepto_client::query::{Aggregate, Bar, Summary};
+use zepto_client::market::word::{id_of, side_of};
+use zepto_client::market::{Book, Quote, TradePage};
+use zepto_client::query::{Aggregate, Bar, Summary, price_of};
 use zepto_client::scan::{ColumnSet, block_of};
 
 /// The type of a sum of sizes.
@@ -50,14 +53,74 @@ pub fn book(book: &Book, depth: usize) -> Result<RecordBatch, ArrowError> {
 /// Arrow refuses the columns.
 pub fn quotes(symbol: &str, quotes: &[Quote], zone: &str) -> Result<RecordBatch, ArrowError> {
     let all = || quotes.iter();
-    named([
+    let first: [(_, ArrayRef); _] = [
         ("symbol", Arc::new(StringArray::from_iter_values(all().map(|_| symbol)))),
         ("time", timestamps(all().map(|quote| quote.time_ns).collect(), None, zone)?),
+    ];
+    nullable(first.into_iter().chain(sides(quotes)))
+}
+
+/// The trades of a symbol. The columns of each of their quotes have one of the `endings`.
+///
+/// # Errors
+/// Arrow refuses the columns.
+pub fn trades(
+    symbol: &str,
+    page: &TradePage,
+    endings: &[String],
+) -> Result<RecordBatch, ArrowError> {
+    let all = || page.trades.iter();
+    let first: [(_, ArrayRef); _] = [
+        ("symbol", Arc::new(StringArray::from_iter_values(all().map(|_| symbol)))),
+        ("time", timestamps(all().map(|trade| trade.event_time_ns).collect(), None, ZONE)?),
+        ("price", prices(all().map(price_of))),
+        ("size", volumes(all().map(|trade| Some(trade.size.into())))),
+    ];
+    let first = first.into_iter().chain(side_and_id(all().copied()));
+    let mut columns = Vec::from_iter(first.map(|(name, array)| (name.to_owned(), array)));
+    for (quotes, ending) in page.quotes.iter().zip(endings) {
+        let nulls = quotes.iter().map(|quote| quote.present().is_some()).collect();
+        let times = timestamps(quotes.iter().map(|it| it.time_ns).collect(), Some(nulls), ZONE)?;
+        let more = [("quote_time", times)].into_iter().chain(sides(quotes));
+        columns.extend(more.map(|(name, array)| (format!("{name}{ending}"), array)));
+    }
+    nullable(columns)
+}
+
+/// The columns `side` and `id` for a batch of ticks.
+///
+/// # Errors
+/// The batch lacks the kinds or the user words.
+pub fn sides_and_ids(ticks: &RecordBatch) -> Result<RecordBatch, ArrowError> {
+    let kinds = ticks.column_by_name("kind").and_then(|it| it.as_dictionary_opt::<Int16Type>());
+    let words = ticks.column_by_name("user_1").and_then(|it| it.as_primitive_opt::<UInt64Type>());
+    let lacking = || ArrowError::SchemaError("sides and ids need kind and user_1".into());
+    let (kinds, words) = kinds.zip(words).ok_or_else(lacking)?;
+    let rows = kinds.keys().values().iter().zip(words.values());
+    let tick = |(kind, word): (&i16, &u64)| Tick {
+        kind: *kind as u8,
+        user: [0, *word],
+        ..Tick::default()
+    };
+    named(side_and_id(rows.map(tick)))
+}
+
+fn side_and_id(ticks: impl Iterator<Item = Tick> + Clone) -> [(&'static str, ArrayRef); 2] {
+    let ids = ticks.clone().map(|tick| id_of(&tick).map(u64::cast_signed));
+    [
+        ("side", Arc::new(StringArray::from_iter(ticks.map(|tick| side_of(&tick))))),
+        ("id", Arc::new(Int64Array::from_iter(ids))),
+    ]
+}
+
+fn sides(quotes: &[Quote]) -> [(&'static str, ArrayRef); 4] {
+    let all = || quotes.iter();
+    [
         ("bid", prices(all().map(|quote| Some(quote.bid?.0)))),
         ("bid_size", volumes(all().map(|quote| Some(quote.bid?.1)))),
         ("ask", prices(all().map(|quote| Some(quote.ask?.0)))),
         ("ask_size", volumes(all().map(|quote| Some(quote.ask?.1)))),
-    ])
+    ]
 }
 
 /// The bars of a symbol. Their starts are shown in the time zone with this name.
@@ -108,9 +171,17 @@ pub fn summaries(rows: &[(String, Summary)]) -> Result<RecordBatch, ArrowError> 
     ])
 }
 
-/// Every column may have nulls, so that the schema does not depend on the rows.
+/// [`nullable`] for a list, whose arrays may have different types.
 fn named<const N: usize>(columns: [(&str, ArrayRef); N]) -> Result<RecordBatch, ArrowError> {
-    RecordBatch::try_from_iter_with_nullable(columns.map(|(name, array)| (name, array, true)))
+    nullable(columns)
+}
+
+/// Every column may have nulls, so that the schema does not depend on the rows.
+fn nullable(
+    columns: impl IntoIterator<Item = (impl AsRef<str>, ArrayRef)>,
+) -> Result<RecordBatch, ArrowError> {
+    let columns = columns.into_iter().map(|(name, array)| (name, array, true));
+    RecordBatch::try_from_iter_with_nullable(columns)
 }
 
 /// Open, high, low, close, volume, vwap and count.

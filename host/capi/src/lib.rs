@@ -44,5 +44,6 @@ pub mod symbols;
 pub mod text;
 pub mod tick;
 pub mod ticks;
+pub mod trades;
 pub mod version;
 pub mod watch;

@@ -19,10 +19,8 @@ use std::sync::Arc;
 pub const ZEPTO_BOOK_TOP: u32 = 1;
 /// Each bid or ask is the new size of one price. With size 0, the level is gone. Since 1.15.
 pub const ZEPTO_BOOK_LEVELS: u32 = 2;
-/// The book is built from events of orders. They are ticks of `ZEPTO_KIND_OTHER`, whose `user[1]`
-/// is action << 56 | side << 48 | id. The action 'A' adds an order, 'M' gives it this price and
-/// size, and 'C' cancels this size of it. The side is 'B' for a bid and 'A' for an ask. The id is
-/// neither 0 nor all ones. Since 1.15.
+/// The book is built from the events of orders, which have `ZEPTO_MARK_ADD` and the like.
+/// Since 1.15.
 pub const ZEPTO_BOOK_ORDERS: u32 = 3;
 
 /// Bars of the best bid. Since 1.15.
@@ -43,7 +41,8 @@ pub const ZEPTO_FILL_EMPTY: u32 = 2;
 pub struct zepto_market_options {
     /// `sizeof` of this struct.
     pub struct_size: u32,
-    /// `ZEPTO_BOOK_*`. With 0, a call fails with `ZEPTO_E_INVALID` where it would depend on that.
+    /// `ZEPTO_BOOK_*`, for ticks without a `ZEPTO_MARK_*`, or to choose among several. With 0, a
+    /// call fails with `ZEPTO_E_INVALID` where it would depend on that.
     pub book: u32,
     /// Only for bars: `ZEPTO_PRICE_*`, or 0 for the ticks of the query's kinds.
     pub price: u32,
@@ -96,6 +95,23 @@ pub struct zepto_quote {
 }
 extensible!(zepto_quote = 48);
 
+impl zepto_quote {
+    pub(crate) fn of(&Quote { time_ns, bid, ask }: &Quote) -> Self {
+        let ((bid_price, bid_size), (ask_price, ask_size)) =
+            (bid.unwrap_or_default(), ask.unwrap_or_default());
+        Self {
+            struct_size: size_of::<Self>() as u32,
+            has_bid: bid.is_some().into(),
+            has_ask: ask.is_some().into(),
+            time_ns,
+            bid: bid_price,
+            bid_size: saturated(bid_size),
+            ask: ask_price,
+            ask_size: saturated(ask_size),
+        }
+    }
+}
+
 /// The levels of a book. Free it with `zepto_book_free`.
 pub struct zepto_book {
     bids: Vec<Level>,
@@ -129,6 +145,10 @@ fn numbered<T: Copy>(field: &str, number: u32, all: &[T]) -> Result<Option<T>, F
     number.checked_sub(1).map(|at| all.get(at as usize).copied().ok_or_else(unknown)).transpose()
 }
 
+pub(crate) fn book_kind(number: u32) -> Result<Option<BookKind>, Failure> {
+    numbered("book", number, &[BookKind::Top, BookKind::Levels, BookKind::Orders])
+}
+
 /// # Safety
 /// `options` must be NULL or readable, with valid texts.
 unsafe fn parse(
@@ -137,7 +157,7 @@ unsafe fn parse(
     // SAFETY: guaranteed by the caller.
     let given = unsafe { sized::read_or_zero(options) }?;
     let options = BarOptions {
-        book: numbered("book", given.book, &[BookKind::Top, BookKind::Levels, BookKind::Orders])?,
+        book: book_kind(given.book)?,
         price: numbered(
             "price",
             given.price,
@@ -159,7 +179,7 @@ fn saturated(size: u128) -> u64 {
 ///
 /// # Safety
 /// `handle` must be valid, and `out` writable with `struct_size` set.
-unsafe fn write_item<H, T: sized::Extensible>(
+pub(crate) unsafe fn write_item<H, T: sized::Extensible>(
     handle: *const H,
     out: *mut T,
     item: impl FnOnce(&H) -> Option<T>,
@@ -296,21 +316,7 @@ pub unsafe extern "C" fn zepto_quotes_at(
     place: usize,
     out: *mut zepto_quote,
 ) -> zepto_status {
-    let quote = |all: &zepto_quotes| {
-        let Quote { time_ns, bid, ask } = *all.quotes.get(place)?;
-        let ((bid_price, bid_size), (ask_price, ask_size)) =
-            (bid.unwrap_or_default(), ask.unwrap_or_default());
-        Some(zepto_quote {
-            struct_size: size_of::<zepto_quote>() as u32,
-            has_bid: bid.is_some().into(),
-            has_ask: ask.is_some().into(),
-            time_ns,
-            bid: bid_price,
-            bid_size: saturated(bid_size),
-            ask: ask_price,
-            ask_size: saturated(ask_size),
-        })
-    };
+    let quote = |all: &zepto_quotes| all.quotes.get(place).map(zepto_quote::of);
     // SAFETY: guaranteed by the caller.
     unsafe { write_item(quotes, out, quote) }
 }

@@ -19,6 +19,48 @@ pub const ZEPTO_KIND_CLEAR: u8 = 5;
 /// First kind for applications, up to 254. Kinds 6 to 127 are reserved.
 pub const ZEPTO_KIND_USER_FIRST: u8 = 128;
 
+/// A bid or ask that is the best price of its side. Bids and asks have the side 0. Since 1.15.
+pub const ZEPTO_MARK_BEST: u8 = 81;
+/// The same, and it precedes all trades of its time, which other quotes follow. Since 1.15.
+pub const ZEPTO_MARK_BEST_BEFORE_TRADES: u8 = 80;
+/// The same, and it precedes those trades of its time that are stored after it. Since 1.15.
+pub const ZEPTO_MARK_BEST_AMONG_TRADES: u8 = 83;
+/// A bid or ask that is the new size of one price, or the clear of such a book. Since 1.15.
+pub const ZEPTO_MARK_LEVEL: u8 = 76;
+/// A tick of `ZEPTO_KIND_OTHER` that adds an order. Its id is neither 0 nor all ones. Since 1.15.
+pub const ZEPTO_MARK_ADD: u8 = 65;
+/// One that gives an order this price and size. Since 1.15.
+pub const ZEPTO_MARK_MODIFY: u8 = 77;
+/// One that cancels this size of an order. Since 1.15.
+pub const ZEPTO_MARK_CANCEL: u8 = 67;
+/// The clear of a book of orders. Since 1.15.
+pub const ZEPTO_MARK_RESET: u8 = 82;
+/// The fill of an order. It changes no book: a cancellation follows. Since 1.15.
+pub const ZEPTO_MARK_FILL: u8 = 70;
+/// A trade with the side of its taker, and without an id. Since 1.15.
+pub const ZEPTO_MARK_TRADE: u8 = 84;
+/// The same with its id. A feed also uses the marks from 128 on for that. Since 1.15.
+pub const ZEPTO_MARK_TRADE_WITH_ID: u8 = 73;
+
+/// The order, or the taker of a trade, buys. Since 1.15.
+pub const ZEPTO_SIDE_BUY: u8 = 66;
+/// It sells. Since 1.15.
+pub const ZEPTO_SIDE_SELL: u8 = 65;
+/// The source does not say. Since 1.15.
+pub const ZEPTO_SIDE_UNKNOWN: u8 = 78;
+
+const _: () = {
+    use ::zepto_client::market::word::{mark, side};
+    assert!(ZEPTO_MARK_BEST == mark::BEST && ZEPTO_MARK_LEVEL == mark::LEVEL);
+    assert!(ZEPTO_MARK_BEST_BEFORE_TRADES == mark::BEST_BEFORE_TRADES);
+    assert!(ZEPTO_MARK_BEST_AMONG_TRADES == mark::BEST_AMONG_TRADES);
+    assert!(ZEPTO_MARK_ADD == mark::ADD && ZEPTO_MARK_MODIFY == mark::MODIFY);
+    assert!(ZEPTO_MARK_CANCEL == mark::CANCEL && ZEPTO_MARK_RESET == mark::RESET);
+    assert!(ZEPTO_MARK_FILL == mark::FILL && ZEPTO_MARK_TRADE == mark::TRADE);
+    assert!(ZEPTO_MARK_TRADE_WITH_ID == mark::TRADE_WITH_ID && ZEPTO_SIDE_BUY == side::BUY);
+    assert!(ZEPTO_SIDE_SELL == side::SELL && ZEPTO_SIDE_UNKNOWN == side::UNKNOWN);
+};
+
 /// A tick: one market event. Its layout is the one in the cluster's memory and never changes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[repr(C)]
@@ -44,7 +86,8 @@ pub struct zepto_tick {
     /// Size in units of 1e-9. 0 means that there is no trade or quote, as when a price level is
     /// gone: the tick counts, but its price is not used in bars and aggregates.
     pub size: u64,
-    /// For the application.
+    /// For the application. In the second word, a tick can say what it is, for books, joins and
+    /// exports: `ZEPTO_MARK_*` << 56 | `ZEPTO_SIDE_*` << 48 | an id of up to 48 bits.
     pub user: [u64; 2],
 }
 

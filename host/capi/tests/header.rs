@@ -23,6 +23,7 @@ const SOURCES: &[&str] = &[
     "query",
     "bars",
     "market",
+    "trades",
     "gaps",
     "problem",
     "selection",

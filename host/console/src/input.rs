@@ -65,6 +65,9 @@ pub struct InputArgs {
     /// Round prices and sizes with more than nine decimals instead of refusing them
     #[arg(long)]
     pub round: bool,
+    /// Keep all levels of mbp-10 and of files with a column for each level, not only the best
+    #[arg(long)]
+    pub depth: bool,
     /// Vendor of a file whose header does not show it: binance, bitmex, bybit, coinbase, databento,
     /// dukascopy, histdata, kraken, massive, mt5, okx, tardis, taq
     #[arg(long = "format", value_name = "VENDOR", value_parser = parse_vendor)]
@@ -96,6 +99,8 @@ impl InputArgs {
             vendor: self.vendor,
             clock: self.clock.unwrap_or_default(),
             keeps_first_word: false,
+            depth: self.depth,
+            is_first_edition: false,
         }
     }
 }

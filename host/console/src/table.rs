@@ -38,13 +38,13 @@ impl<R> Table<R> {
 
     /// Adds a column of words.
     #[must_use]
-    pub fn left<T: Display>(self, heading: &'static str, cell: impl Fn(&R) -> T) -> Self {
+    pub fn left<T: Display>(self, heading: &str, cell: impl Fn(&R) -> T) -> Self {
         self.column(heading, Alignment::Left, cell)
     }
 
     /// Adds a column of numbers.
     #[must_use]
-    pub fn right<T: Display>(self, heading: &'static str, cell: impl Fn(&R) -> T) -> Self {
+    pub fn right<T: Display>(self, heading: &str, cell: impl Fn(&R) -> T) -> Self {
         self.column(heading, Alignment::Right, cell)
     }
 
@@ -65,7 +65,7 @@ impl<R> Table<R> {
 
     /// Adds a column of counts, with their digits in groups.
     #[must_use]
-    pub fn count(self, heading: &'static str, cell: impl Fn(&R) -> u64) -> Self {
+    pub fn count(self, heading: &str, cell: impl Fn(&R) -> u64) -> Self {
         self.right(heading, |row| text::count(cell(row)))
     }
 

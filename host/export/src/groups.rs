@@ -1,15 +1,17 @@
 //! Blocks as row groups of Parquet. Each is encoded in memory, on any thread, and then appended.
 
-use crate::ExportError;
+use crate::{ExportError, Extras};
 use bytes::Bytes;
 use parquet::column::writer::ColumnCloseResult;
 use parquet::errors::Result;
 use parquet::file::metadata::RowGroupMetaDataPtr;
 use parquet::file::writer::{SerializedFileWriter, SerializedRowGroupWriter, TrackedWrite};
-use parquet::schema::types::SchemaDescriptor;
+use parquet::schema::types::{SchemaDescriptor, Type};
 use std::borrow::Cow;
 use std::fs::File;
 use std::sync::Arc;
+use zepto_abi::Tick;
+use zepto_client::market::word::{id_of, side_of};
 use zepto_client::scan::Block;
 use zepto_snapshot::column::Column;
 use zepto_snapshot::{runs, schema};
@@ -17,9 +19,19 @@ use zepto_snapshot::{runs, schema};
 /// The first number with more than 18 digits.
 const LONG: u64 = 10u64.pow(18);
 
+fn columns(is_long: bool, extras: Extras) -> Result<Arc<Type>> {
+    let side = if extras.side { "optional binary side (STRING);" } else { "" };
+    let id = if extras.id { "optional int64 id;" } else { "" };
+    schema::exported(is_long, &format!("{side}{id}"))
+}
+
 /// Begins a file.
-pub(crate) fn begin(file: File, is_long: bool) -> Result<SerializedFileWriter<File>> {
-    SerializedFileWriter::new(file, schema::exported(is_long)?, schema::properties()?)
+pub(crate) fn begin(
+    file: File,
+    is_long: bool,
+    extras: Extras,
+) -> Result<SerializedFileWriter<File>> {
+    SerializedFileWriter::new(file, columns(is_long, extras)?, schema::properties()?)
 }
 
 /// An encoded row group.
@@ -30,13 +42,17 @@ pub(crate) struct Group {
 
 impl Group {
     /// Encodes blocks of one table, with all columns.
-    pub(crate) fn of(blocks: &[Block], is_long: bool) -> core::result::Result<Self, ExportError> {
+    pub(crate) fn of(
+        blocks: &[Block],
+        is_long: bool,
+        extras: Extras,
+    ) -> core::result::Result<Self, ExportError> {
         blocks.iter().try_for_each(|block| check(block, is_long))?;
-        let schema = Arc::new(SchemaDescriptor::new(schema::exported(is_long)?));
+        let schema = Arc::new(SchemaDescriptor::new(columns(is_long, extras)?));
         let mut sink = TrackedWrite::new(Vec::new());
         let properties = schema::properties()?;
         let group = SerializedRowGroupWriter::new(schema.clone(), properties, &mut sink, 0, None);
-        let metadata = Encoder { group, schema, blocks, next: 0 }.encode(is_long)?;
+        let metadata = Encoder { group, schema, blocks, next: 0 }.encode(is_long, extras)?;
         Ok(Self { bytes: sink.into_inner()?.into(), metadata })
     }
 
@@ -77,6 +93,13 @@ fn filled<'a, T: Copy + Default>(column: &'a [T], block: &Block) -> Cow<'a, [T]>
     if column.is_empty() { vec![T::default(); block.len()].into() } else { column.into() }
 }
 
+/// The values that the ticks of a block have, and for each tick whether it has one.
+fn present<T>(block: &Block, value: fn(&Tick) -> Option<T>) -> (Vec<T>, Vec<i16>) {
+    let all = Vec::from_iter(block.ticks().map(|(_, tick)| value(&tick)));
+    let levels = all.iter().map(|value| value.is_some().into()).collect();
+    (all.into_iter().flatten().collect(), levels)
+}
+
 /// Writes the columns of a row group, one after the other.
 struct Encoder<'a> {
     group: SerializedRowGroupWriter<'a, Vec<u8>>,
@@ -87,7 +110,7 @@ struct Encoder<'a> {
 }
 
 impl Encoder<'_> {
-    fn encode(mut self, is_long: bool) -> Result<RowGroupMetaDataPtr> {
+    fn encode(mut self, is_long: bool, extras: Extras) -> Result<RowGroupMetaDataPtr> {
         let blocks = self.blocks;
         let series = blocks.iter().flat_map(|block| &block.series);
         let names = series.map(|series| (series.name.as_bytes(), series.rows as usize));
@@ -113,6 +136,18 @@ impl Encoder<'_> {
         self.unless_zero(|block| &block.user[0], words)?;
         self.unless_zero(|block| &block.user[1], words)?;
         self.column(|column, block| words(column, &block.sequences))?;
+        if extras.side {
+            self.column(|column, block| {
+                let (sides, levels) = present(block, side_of);
+                column.texts(&sides, Some(&levels))
+            })?;
+        }
+        if extras.id {
+            self.column(|column, block| {
+                let (ids, levels) = present(block, id_of);
+                column.int64(&ids, Some(&levels), u64::cast_signed)
+            })?;
+        }
         self.group.close()
     }
 

@@ -34,6 +34,15 @@ pub enum Format {
     },
 }
 
+/// The columns that come only on request, behind all others.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Extras {
+    /// `buy` or `sell`, for trades and orders.
+    pub side: bool,
+    /// The id of a trade or an order.
+    pub id: bool,
+}
+
 /// Why ticks were not written.
 #[derive(Debug, Error)]
 #[non_exhaustive]

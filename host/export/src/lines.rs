@@ -1,7 +1,9 @@
 //! Ticks as lines of CSV or JSON, with the same fields in both.
 
+use crate::Extras;
 use crate::digits::{Clock, LINE_BYTES, Line};
 use zepto_abi::Tick;
+use zepto_client::market::word::{id_of, side_of};
 use zepto_client::scan::Block;
 use zepto_feed::csv::exported;
 use zepto_store::query::{KIND_NAMES, price_of};
@@ -33,8 +35,14 @@ pub enum Text {
 impl Text {
     /// What comes before the first tick.
     pub fn header(self) -> String {
+        self.header_with(Extras::default())
+    }
+
+    pub(crate) fn header_with(self, extras: Extras) -> String {
+        let [side, id] = [(extras.side, ",side"), (extras.id, ",id")]
+            .map(|(is_wanted, name)| if is_wanted { name } else { "" });
         match self {
-            Self::Csv => format!("{}\n", exported::HEADER),
+            Self::Csv => format!("{}{side}{id}\n", exported::HEADER),
             Self::Json => String::new(),
         }
     }
@@ -44,6 +52,7 @@ impl Text {
 #[derive(Debug)]
 pub struct Lines {
     text: Text,
+    extras: Extras,
     /// The lines, and room behind them.
     buffer: Vec<u8>,
     len: usize,
@@ -56,7 +65,12 @@ pub struct Lines {
 impl Lines {
     /// An empty buffer.
     pub fn new(text: Text) -> Self {
-        Self { text, buffer: Vec::new(), len: 0, symbol: Vec::new(), clocks: Default::default() }
+        Self::with(text, Extras::default())
+    }
+
+    pub(crate) fn with(text: Text, extras: Extras) -> Self {
+        let (buffer, symbol, clocks) = Default::default();
+        Self { text, extras, buffer, len: 0, symbol, clocks }
     }
 
     /// The lines.
@@ -156,6 +170,24 @@ impl Lines {
         line.integer(tick.user[1]);
         line.text(either(",", ",\"sequence\":"));
         line.integer(tick.sequence);
+        if self.extras.side {
+            line.text(either(",", ",\"side\":"));
+            match side_of(tick) {
+                Some(side) => {
+                    line.text(either("", "\""));
+                    line.text(side.as_bytes());
+                    line.text(either("", "\""));
+                }
+                None => line.text(either("", "null")),
+            }
+        }
+        if self.extras.id {
+            line.text(either(",", ",\"id\":"));
+            match id_of(tick) {
+                Some(id) => line.integer(id),
+                None => line.text(either("", "null")),
+            }
+        }
         line.text(either("\n", "}\n"));
         self.len = start + line.len;
     }

@@ -4,7 +4,7 @@
 //! waits for the job before it to hand over the file, writes, and hands the file on.
 
 use crate::groups::{self, Group};
-use crate::{ExportError, Format, Lines};
+use crate::{ExportError, Extras, Format, Lines};
 use parquet::file::writer::SerializedFileWriter;
 use std::collections::VecDeque;
 use std::fs::File;
@@ -33,14 +33,14 @@ enum Sink {
 
 impl Sink {
     /// Writes the beginning of the file, if it has none.
-    fn begun(self, format: Format) -> Result<Self, ExportError> {
+    fn begun(self, format: Format, extras: Extras) -> Result<Self, ExportError> {
         Ok(match (self, format) {
             (Self::Empty(mut file), Format::Text(text)) => {
-                file.write_all(text.header().as_bytes())?;
+                file.write_all(text.header_with(extras).as_bytes())?;
                 Self::Text(file)
             }
             (Self::Empty(file), Format::Parquet { is_long }) => {
-                Self::Parquet(groups::begin(file, is_long)?.into())
+                Self::Parquet(groups::begin(file, is_long, extras)?.into())
             }
             (begun, _) => begun,
         })
@@ -50,6 +50,7 @@ impl Sink {
 /// Writes blocks that have all columns. Needs a Tokio runtime.
 pub struct Writer {
     format: Format,
+    extras: Extras,
     /// The blocks of the next job, and their ticks.
     blocks: Vec<Block>,
     rows: usize,
@@ -63,12 +64,12 @@ pub struct Writer {
 
 impl Writer {
     /// A writer for a file. It writes nothing before it has ticks, or is finished.
-    pub fn new(file: File, format: Format) -> Self {
+    pub fn new(file: File, format: Format, extras: Extras) -> Self {
         let (first, sink) = oneshot::channel();
         drop(first.send(Sink::Empty(file)));
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         let (jobs, jobs_max) = (VecDeque::new(), JOBS_MAX.min(cores + 1));
-        Self { format, blocks: Vec::new(), rows: 0, jobs, jobs_max, jobs_begun: 0, sink }
+        Self { format, extras, blocks: Vec::new(), rows: 0, jobs, jobs_max, jobs_begun: 0, sink }
     }
 
     /// Takes a block. Waits while too many are not written yet.
@@ -97,7 +98,7 @@ impl Writer {
             self.end_job().await?;
         }
         let sink = self.sink.await.map_err(io::Error::other)?;
-        let end = spawn_blocking(move || match sink.begun(self.format)? {
+        let end = spawn_blocking(move || match sink.begun(self.format, self.extras)? {
             Sink::Parquet(file) => Ok(file.close().map(drop)?),
             Sink::Empty(_) | Sink::Text(_) => Ok(()),
         });
@@ -114,21 +115,23 @@ impl Writer {
         let spare = if self.jobs.len() < self.jobs_max { None } else { self.end_job().await? };
         let (next, sink) = oneshot::channel();
         let before = core::mem::replace(&mut self.sink, sink);
-        let (format, blocks) = (self.format, core::mem::take(&mut self.blocks));
+        let (format, extras, blocks) =
+            (self.format, self.extras, core::mem::take(&mut self.blocks));
         (self.rows, self.jobs_begun) = (0, self.jobs_begun + 1);
         self.jobs.push_back(spawn_blocking(move || {
             let (mut lines, mut group) = (spare, None);
             match format {
                 Format::Text(text) => {
-                    let lines = lines.get_or_insert_with(|| Lines::new(text));
+                    let lines = lines.get_or_insert_with(|| Lines::with(text, extras));
                     lines.clear();
                     blocks.iter().for_each(|block| lines.block(block));
                 }
-                Format::Parquet { is_long } => group = Some(Group::of(&blocks, is_long)?),
+                Format::Parquet { is_long } => group = Some(Group::of(&blocks, is_long, extras)?),
             }
             drop(blocks);
             // If an earlier job has failed, its error is reported first.
-            let mut sink = before.blocking_recv().map_err(io::Error::other)?.begun(format)?;
+            let mut sink =
+                before.blocking_recv().map_err(io::Error::other)?.begun(format, extras)?;
             match &mut sink {
                 Sink::Empty(file) | Sink::Text(file) => {
                     file.write_all(lines.as_ref().map_or(&[], Lines::bytes))?

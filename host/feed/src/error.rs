@@ -353,6 +353,9 @@ pub enum Fault {
     /// A level of a book has a change instead of a size.
     #[error("the update type is neither snap nor set, so the size is not that of the level")]
     UpdateType,
+    /// A level does not say whether it is one of a snapshot.
+    #[error("the mark of a snapshot is neither true nor false")]
+    Snapshot,
     /// The row is marked as corrected or cancelled, in codes that are unknown.
     #[error(
         "the row is marked as corrected or cancelled; add {} to leave such rows out, {} with the \

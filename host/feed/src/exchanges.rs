@@ -1,15 +1,17 @@
 //! The exchange of each symbol in a file that names exchanges.
 //!
 //! Ticks carry a *tag* of their exchange in the lower 48 bits of their second user word. So a later
-//! feed can see that a symbol belongs to another exchange.
+//! feed can see that a symbol belongs to another exchange. A trade with its id has room for only
+//! seven bits of the tag, in its mark.
 
 use xxhash_rust::xxh3::xxh3_64;
+use zepto_abi::{Kind, Tick};
+use zepto_market::word::{self, mark};
 
 use crate::error::clip;
 
 /// The upper 16 bits of every tag. The lower 32 are a checksum of the exchange's name.
 const TAG_MARK: u64 = 0xe7c4 << 32;
-const TAG_BITS: u64 = (1 << 48) - 1;
 
 /// The exchange of each symbol of a feed.
 #[derive(Clone, Debug, Default)]
@@ -32,10 +34,25 @@ impl Exchanges {
         self.of(symbol).map_or(0, tag)
     }
 
-    /// Whether the second user word of a tick has the tag of another exchange than a symbol's.
-    pub fn contradicts(&self, symbol: usize, word: u64) -> bool {
-        let (stored, own) = (word & TAG_BITS, self.tag(symbol));
-        own != 0 && stored >> 32 == TAG_MARK >> 32 && stored != own
+    /// The word of a row with a tag, as far as it has room for that.
+    #[inline]
+    pub fn tagged(word: u64, tag: u64) -> u64 {
+        match word::parts(word) {
+            _ if tag == 0 => word,
+            (mark::TRADE_WITH_ID, side, id) => word::of(mark::TRADE_WITH_TAG | tag as u8, side, id),
+            (.., 0) => word | tag,
+            _ => word,
+        }
+    }
+
+    /// Whether a tick has the tag of another exchange than a symbol's.
+    pub fn contradicts(&self, symbol: usize, tick: &Tick) -> bool {
+        let ((mark, _, stored), own) = (word::parts(tick.user[1]), self.tag(symbol));
+        own != 0
+            && match word::id_of(tick).filter(|_| tick.kind == Kind::TRADE) {
+                Some(_) => ![mark::TRADE_WITH_ID, mark::TRADE_WITH_TAG | own as u8].contains(&mark),
+                None => stored >> 32 == TAG_MARK >> 32 && stored != own,
+            }
     }
 
     /// Says that a symbol would have the ticks of two exchanges, and what to do.

@@ -52,6 +52,9 @@ pub trait Format: Send {
     /// The position behind the last record; `None` if the bytes do not decide the rows.
     fn position(&mut self) -> Option<Position>;
 
+    /// As [`Feed::reading`].
+    fn reading(&self) -> u64;
+
     /// Rows so far, and in all, if the bytes that were read do not show the progress.
     fn share(&self) -> Option<(u64, u64)> {
         None
@@ -158,7 +161,12 @@ impl<F: Format> Feed for FileFeed<F> {
     }
 
     fn position(&mut self) -> Option<Position> {
-        self.format.position().or_else(|| self.digest.as_ref().map(RowDigest::position))
+        let position = self.format.position().or(self.digest.as_ref().map(RowDigest::position));
+        position.map(|position| position.toggled(self.reading()))
+    }
+
+    fn reading(&self) -> u64 {
+        self.format.reading()
     }
 
     fn forgo_positions(&mut self) {

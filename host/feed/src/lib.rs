@@ -12,6 +12,7 @@ use std::io::Read;
 use std::path::Path;
 
 mod archive;
+mod books;
 mod buffer;
 pub mod csv;
 pub mod dbn;
@@ -33,7 +34,6 @@ mod options;
 mod origin;
 mod parquet;
 mod position;
-mod quotes;
 mod source;
 mod table;
 
@@ -106,9 +106,9 @@ pub struct Row {
     pub price: i64,
     /// Size in units of 1e-9. Zero means that a price level is gone.
     pub size: u64,
-    /// Bits of the source, or zero. See [`dbn`] for DBN files.
+    /// Bits of the source, or zero. See [`dbn`] for Databento's files.
     pub flags: u8,
-    /// A word of the source, or zero. See [`dbn`] for DBN files.
+    /// The second user word: what [the tick says it is](zepto_market::word), or zero.
     pub word: u64,
     /// The first user word of a tick that was exported; see [`Options::keeps_first_word`].
     pub first_word: Option<u64>,
@@ -133,7 +133,7 @@ pub trait Feed: Send {
     fn names(&self) -> &[String];
 
     /// Appends up to `max` rows to `out`, and returns their number. The rows of one record stay
-    /// together, so there may be two more. Zero is the end of the feed. Fewer than `max` is not:
+    /// together, so there may be more. Zero is the end of the feed. Fewer than `max` is not:
     /// a feed returns the rows that it has instead of waiting for more. On a silent pipe, the call
     /// blocks until the first row arrives.
     ///
@@ -157,6 +157,12 @@ pub trait Feed: Send {
     /// The position behind the last row; `None` if the feed has no bytes.
     fn position(&mut self) -> Option<Position> {
         None
+    }
+
+    /// A number that its positions have in their checksums, so that they fit only a feed that makes
+    /// the same rows of the same bytes. It is zero if these are the rows of the first edition.
+    fn reading(&self) -> u64 {
+        0
     }
 
     /// Says that nobody will ask for a [`position`](Self::position), which saves its checksum.

@@ -48,9 +48,26 @@ pub struct Options {
     pub clock: Clock,
     /// Rows of an export have their first user word, which otherwise becomes the row number.
     pub keeps_first_word: bool,
+    /// Records with several levels of a book keep them all, instead of the best prices.
+    pub depth: bool,
+    /// Makes exactly the rows of the releases up to `b4bf8ba`, to continue a feed that one of them
+    /// has begun. They lack ids, marks and some sides, and have a trade before its quote.
+    pub is_first_edition: bool,
 }
 
 impl Options {
+    /// The same for the first edition.
+    #[must_use]
+    pub fn in_first_edition(&self) -> Self {
+        Self { is_first_edition: true, depth: false, ..self.clone() }
+    }
+
+    /// As [`Feed::reading`](crate::Feed::reading), for a file whose rows depend on the edition.
+    /// The cluster keeps these numbers, so they stay the same in later versions.
+    pub(super) fn reading(&self, may_have_levels: bool) -> u64 {
+        if self.is_first_edition { 0 } else { 1 + u64::from(self.depth && may_have_levels) }
+    }
+
     /// A flag that was given and has no meaning for DBN files.
     pub(super) fn for_columns_only(&self) -> Option<Flag<'static>> {
         let Self { columns, symbol, kind, time_unit, price_decimals, .. } = self;
@@ -148,6 +165,8 @@ pub enum Role {
     Kind,
     /// The side: buy or sell of a trade, bid or ask of a quote.
     Side,
+    /// The id of a trade.
+    Id,
     /// The price.
     Price,
     /// The size.
@@ -205,12 +224,13 @@ pub enum Vendor {
 
 impl Role {
     /// All roles, with their names in `--columns`.
-    pub const ALL: [(Self, &'static str); 18] = [
+    pub const ALL: [(Self, &'static str); 19] = [
         (Self::Time, "time"),
         (Self::Received, "received"),
         (Self::Symbol, "symbol"),
         (Self::Kind, "kind"),
         (Self::Side, "side"),
+        (Self::Id, "id"),
         (Self::Price, "price"),
         (Self::Size, "size"),
         (Self::BidPrice, "bid-price"),

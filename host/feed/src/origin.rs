@@ -18,33 +18,58 @@ pub trait Origin: Send + Sync {
         Ok(None)
     }
 
-    /// The furthest of some positions that it begins with: one of those that count rows, and one of
-    /// those that count bytes.
+    /// The furthest of some positions that it begins with: for each edition, one of those that
+    /// count rows, and one of those that count bytes.
     fn furthest(&self, options: &Options, positions: &[Position]) -> Result<Vec<Found>, FeedError> {
-        let (in_rows, in_bytes): (Vec<_>, Vec<_>) =
-            positions.iter().partition(|at| at.counts_rows());
-        let mut all = Vec::new();
-        if !in_rows.is_empty() {
-            all.extend(position::furthest_in_rows(&in_rows, &mut *self.open(options)?));
-            if options.date.is_some() && options.day_start.is_none() {
-                // Earlier releases gave all rows one date. Their feeds continue, too.
-                let one_day = Options { day_start: Some(Time::midnight()), ..options.clone() };
-                let earlier = position::furthest_in_rows(&in_rows, &mut *self.open(&one_day)?);
-                all = Vec::from_iter(all.into_iter().chain(earlier).max_by_key(|at| at.position));
-            }
+        if positions.is_empty() {
+            return Ok(Vec::new());
         }
-        all.extend(self.furthest_in_bytes(&in_bytes)?);
+        let reading = self.open(options)?.reading();
+        let mut all = furthest_of(self, (options, reading), positions)?;
+        let first = options.in_first_edition();
+        // No earlier feed has the levels that `depth` asks for, or began a file that it refuses.
+        if reading == options.reading(false) && reading != 0 && self.open(&first).is_ok() {
+            let earlier = furthest_of(self, (&first, 0), positions)?;
+            all.extend(earlier.into_iter().map(|at| Found { is_first_edition: true, ..at }));
+        }
         Ok(all)
     }
 
-    /// A checksum of the first row; `None` if there is none, or if it is malformed.
+    /// A checksum of the first row; `None` if there is none, or if it is malformed. It names the
+    /// input in the cluster, so it is that of the first edition if that reads the input.
     fn first_row(&self, options: &Options) -> Result<Option<u64>, FeedError> {
-        let (mut feed, mut rows) = (self.open(options)?, Vec::new());
-        if feed.next_batch(&mut rows, 1).is_err() {
-            return Ok(None);
+        let of = |mut feed: Box<dyn Feed>| {
+            let mut rows = Vec::new();
+            feed.next_batch(&mut rows, 1).ok()?;
+            rows.first().map(|row| row.checksum(feed.names()))
+        };
+        match self.open(&options.in_first_edition()).ok().and_then(of) {
+            None => self.open(options).map(of),
+            found => Ok(found),
         }
-        Ok(rows.first().map(|row| row.checksum(feed.names())))
     }
+}
+
+/// [`Origin::furthest`] for one edition.
+fn furthest_of(
+    origin: &(impl Origin + ?Sized),
+    (options, reading): (&Options, u64),
+    positions: &[Position],
+) -> Result<Vec<Found>, FeedError> {
+    let (in_rows, in_bytes): (Vec<_>, Vec<_>) =
+        positions.iter().map(|at| at.toggled(reading)).partition(Position::counts_rows);
+    let mut found = None;
+    if !in_rows.is_empty() {
+        found = position::furthest_in_rows(&in_rows, &mut *origin.open(options)?);
+        if reading == 0 && options.date.is_some() && options.day_start.is_none() {
+            // Earlier releases gave all rows one date. Their feeds continue, too.
+            let one_day = Options { day_start: Some(Time::midnight()), ..options.clone() };
+            let earlier = position::furthest_in_rows(&in_rows, &mut *origin.open(&one_day)?);
+            found = found.into_iter().chain(earlier).max_by_key(|at| at.position);
+        }
+    }
+    let all = found.into_iter().chain(origin.furthest_in_bytes(&in_bytes)?);
+    Ok(all.map(|at| Found { position: at.position.toggled(reading), ..at }).collect())
 }
 
 impl Origin for PathBuf {

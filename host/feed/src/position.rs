@@ -23,6 +23,11 @@ impl Position {
     pub(super) fn counts_rows(&self) -> bool {
         self.bytes & IN_ROWS != 0
     }
+
+    /// Adds a [reading](Feed::reading) to the checksum, or removes it again.
+    pub(super) fn toggled(self, reading: u64) -> Self {
+        Self { checksum: self.checksum ^ reading, ..self }
+    }
 }
 
 /// The running checksum of an input.
@@ -106,7 +111,7 @@ pub(super) fn furthest_in_rows(positions: &[Position], feed: &mut dyn Feed) -> O
             digest.update(rows.drain(..count).as_slice(), feed.names());
         }
         if digest.position() == position {
-            found = Some(Found { position, is_inside_line: false });
+            found = Some(Found::at(position));
         }
     }
     found
@@ -122,6 +127,14 @@ pub struct Found {
     pub position: Position,
     /// Whether a line goes on behind it: its end was missing when its row was stored.
     pub is_inside_line: bool,
+    /// Whether its feed continues in the [first edition](crate::Options::is_first_edition).
+    pub is_first_edition: bool,
+}
+
+impl Found {
+    fn at(position: Position) -> Self {
+        Self { position, is_inside_line: false, is_first_edition: false }
+    }
 }
 
 /// The furthest position whose bytes an input begins with.
@@ -143,7 +156,7 @@ pub(super) fn furthest<E>(
             digest.update(&chunk[..bytes]);
         }
         if digest.position() == position {
-            found = Some(Found { position, is_inside_line: false });
+            found = Some(Found::at(position));
         }
     }
     if found.is_some_and(|found| found.position.bytes == digest.bytes) && read(&mut chunk[..1])? > 0

@@ -8,7 +8,6 @@ use std::io::Cursor;
 use proptest::prelude::*;
 use zepto_abi::Kind;
 use zepto_core::limits::{DBN_BUFFER_BYTES, DBN_METADATA_BYTES_MAX, FEED_SKIPPED_KEPT_MAX};
-use zepto_feed::dbn::ORDER_ID_BITS;
 use zepto_feed::{
     self as feed, BadRow, Clock, Fault, Feed, FeedError, OnBadRow, Options, Place, Row,
 };
@@ -236,11 +235,14 @@ fn quotes_are_those_of_the_book() {
         (Kind::BID, 10, 5),
         (Kind::ASK, 11, 4),
         (Kind::BID, 9, 100),
+        // All have one time, so the trade needs ticks that are marked to precede it.
+        (Kind::BID, 9, 100),
+        (Kind::ASK, 11, 4),
         (Kind::TRADE, 1, 3),
         (Kind::BID, 0, 0),
     ];
     assert_eq!(found, expected);
-    assert_eq!(rows(&bytes)[4].flags, 0x80 | NO_PRICE);
+    assert_eq!(rows(&bytes)[6].flags, 0x80 | NO_PRICE);
 }
 
 /// A record with the best prices, as `tbbo`, `mbp-1` and `mbp-10` have it, and with venues instead
@@ -269,7 +271,7 @@ fn every_schema_with_quotes_is_read() {
         record[68..72].copy_from_slice(&6u32.to_le_bytes());
         let found = rows(&[plain(schema), record].concat());
         let found: Vec<_> = found.iter().map(|row| (row.kind, row.price)).collect();
-        let expected = if has_events { vec![trade, quotes[0], quotes[1]] } else { quotes.into() };
+        let expected = if has_events { vec![quotes[0], quotes[1], trade] } else { quotes.into() };
         assert_eq!(found, expected, "schema {schema}");
     }
 }
@@ -348,7 +350,7 @@ fn undefined_values_are_zero() {
 
 #[test]
 fn large_order_ids_are_counted() {
-    let most = (1u64 << ORDER_ID_BITS) - 1;
+    let most = zepto_market::word::ID_MASK;
     let ids = [0, most - 1, most, u64::MAX];
     let records = ids.map(|order_id| Order { order_id, ..ORDER }.bytes()).concat();
     let mut feed = open(&[plain(MBO), records].concat(), OnBadRow::Fail).unwrap();

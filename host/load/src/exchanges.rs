@@ -27,7 +27,7 @@ pub(crate) fn check(
             try_join_all(series.into_iter().map(|one| client.last(one, ..))).await
         });
         for ((at, exchange), last) in some.iter().zip(last.map_err(PumpError::LastTicks)?) {
-            if last.is_some_and(|tick| exchanges.contradicts(*at, tick.user[1])) {
+            if last.is_some_and(|tick| exchanges.contradicts(*at, &tick)) {
                 return Err(PumpError::Exchange(exchanges.conflict(&names[*at], exchange, None)));
             }
         }

@@ -171,7 +171,7 @@ pub fn pump(
 #[inline]
 pub(crate) fn tick_of(row: &Row, table: u16, number: u64, tag: u64) -> Tick {
     let Row { event_time_ns, receive_time_ns, symbol, kind, flags, price, size, .. } = *row;
-    let user = [row.first_word.unwrap_or(number), row.word | tag];
+    let user = [row.first_word.unwrap_or(number), Exchanges::tagged(row.word, tag)];
     Tick {
         sequence: number,
         event_time_ns,

@@ -133,7 +133,10 @@ impl<'a, 'b> Planner<'a, 'b> {
         choices: &'b Choices,
         start: Start,
     ) -> Self {
-        let options = Options { direction: start.direction, ..choices.options.clone() };
+        let mut options = Options { direction: start.direction, ..choices.options.clone() };
+        if start.is_first_edition && choices.overlap != Overlap::Replace {
+            options = options.in_first_edition();
+        }
         Self { cluster, file, choices, options, start }
     }
 

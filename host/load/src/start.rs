@@ -25,6 +25,8 @@ pub(crate) struct Start {
     pub is_inside_line: bool,
     /// The direction in which the file is read, if it is not for its rows to show.
     pub direction: Option<Direction>,
+    /// Whether an earlier release has begun the feed, and made other rows of the file.
+    pub is_first_edition: bool,
 }
 
 /// Why the start of a feed is unknown.
@@ -105,12 +107,9 @@ async fn find_among(
     let found = file.furthest(options, &kept.iter().map(as_read).collect::<Vec<_>>())?;
     let place = |kept: &FeedPosition| found.iter().find(|at| at.position == as_read(kept));
     // Unlike its copy, a position has the id by which owners know the later rows.
-    let from = kept
-        .iter()
-        .filter(|kept| place(kept).is_some())
-        .max_by_key(|kept| (kept.rows, !is_record(kept)))
-        .copied();
-    let is_inside_line = from.as_ref().and_then(place).is_some_and(|at| at.is_inside_line);
+    let fitting = kept.iter().filter_map(|kept| Some((*kept, *place(kept)?)));
+    let best = fitting.max_by_key(|(kept, at)| (kept.rows, !at.is_first_edition, !is_record(kept)));
+    let (from, at) = best.unzip();
     let first_row = first_row.unwrap_or_default();
     let may_be_forgotten = kept.is_empty() && !again && all.len() >= FEED_POSITIONS_MAX;
     Ok(Start {
@@ -118,7 +117,8 @@ async fn find_among(
         kept,
         may_be_forgotten,
         from,
-        is_inside_line,
+        is_inside_line: at.is_some_and(|at| at.is_inside_line),
+        is_first_edition: at.is_some_and(|at| at.is_first_edition),
         direction: options.direction,
     })
 }

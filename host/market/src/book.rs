@@ -1,6 +1,7 @@
 //! The book of one symbol, and what each tick does to it.
 
-use crate::order::{Action, OrderEvent, Side};
+use crate::change::{Action, Change, Side};
+use crate::word::id_of;
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 use hashbrown::hash_map::Entry;
@@ -8,7 +9,8 @@ use std::collections::{BTreeMap, btree_map};
 use zepto_abi::{Kind, Tick};
 use zepto_store::query::{KindSet, price_of};
 
-/// What a book is built from.
+/// What a book is built from. A tick may [say that itself](crate::word). Otherwise the caller
+/// decides, who also chooses where a symbol has ticks of several kinds of book.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BookKind {
     /// Each bid or ask is the best price of its side, and replaces the one before. Its size may be
@@ -21,15 +23,14 @@ pub enum BookKind {
 }
 
 impl BookKind {
-    /// The kinds of the ticks that change such a book, or any book.
-    pub fn kinds(kind: Option<Self>) -> KindSet {
+    /// The kinds of the ticks that change such a book, or any book, apart from `clear`.
+    pub fn changes(kind: Option<Self>) -> KindSet {
         let prices = KindSet::of(Kind::BID).union(KindSet::of(Kind::ASK));
-        let changes = match kind {
+        match kind {
             Some(Self::Top | Self::Levels) => prices,
             Some(Self::Orders) => KindSet::of(Kind::OTHER),
             None => prices.union(KindSet::of(Kind::OTHER)),
-        };
-        changes.union(KindSet::of(Kind::CLEAR))
+        }
     }
 }
 
@@ -40,15 +41,27 @@ pub enum BookError {
     /// [`BookKind::Top`] and [`BookKind::Levels`] would give different books.
     #[error("the bids and asks do not say whether they are best prices or levels of a book")]
     TopOrLevels,
-    /// [`BookKind::Orders`] and the others would give different books.
-    #[error("the symbol has orders, and also bids and asks")]
+    /// The ticks are those of several kinds of book.
+    #[error("the symbol has more than one of best prices, levels and orders")]
     Mixed,
     /// Its later events cannot be found.
     #[error(
-        "an order is stored without its id; only a feed of DBN keeps ids, and only those of up to \
-         48 bits"
+        "an order is stored without its id: that had more than 48 bits, or an earlier release fed \
+         it from another format than DBN; then replace the ticks of that file"
     )]
     OrderWithoutId,
+    /// The options of a join are wrong.
+    #[error(
+        "a trade takes up to {} later quotes, at different times above zero",
+        crate::join::MARKOUTS_MAX
+    )]
+    Markouts,
+    /// A join would need too much memory.
+    #[error(
+        "more than {0} trades wait for their quotes; ask for fewer or earlier markouts, or for a \
+         shorter range"
+    )]
+    TooManyWaiting(usize),
 }
 
 /// A price, and what is offered there.
@@ -74,6 +87,11 @@ pub struct Quote {
 }
 
 impl Quote {
+    /// Itself, unless both sides are empty.
+    pub fn present(&self) -> Option<&Self> {
+        self.bid.or(self.ask).map(|_| self)
+    }
+
     /// The middle of both prices, rounded down to 1e-9.
     pub fn mid(&self) -> Option<i64> {
         let ((bid, _), (ask, _)) = self.bid.zip(self.ask)?;
@@ -99,37 +117,51 @@ struct Order {
 /// The bids and asks of a symbol at one time.
 #[derive(Clone, Debug)]
 pub struct Book {
-    kind: Option<BookKind>,
+    /// The kind that the caller has chosen.
+    wanted: Option<BookKind>,
+    /// What its bids and asks are, once that is known.
+    prices: Option<BookKind>,
+    /// A side is in one of these two.
+    best: [Option<(i64, u128)>; 2],
     sides: [BTreeMap<i64, Offered>; 2],
     orders: HashMap<u64, Order, FixedState>,
     /// Whether it has taken bids or asks, and whether it has taken orders, since it was cleared.
     has_prices: bool,
     has_orders: bool,
-    has_beginning: bool,
+    /// Whether it was cleared, and has known each order since.
+    is_cleared: bool,
     pub(crate) changed_ns: Option<u64>,
 }
 
 impl Book {
-    pub(crate) fn new(kind: Option<BookKind>) -> Self {
+    pub(crate) fn new(wanted: Option<BookKind>) -> Self {
         Self {
-            kind,
+            wanted,
+            prices: None,
+            best: [None; 2],
             sides: Default::default(),
             orders: HashMap::default(),
             has_prices: false,
             has_orders: false,
-            has_beginning: kind == Some(BookKind::Top),
+            is_cleared: false,
             changed_ns: None,
         }
     }
 
     /// The bids, the highest first.
     pub fn bids(&self) -> impl Iterator<Item = Level> + '_ {
-        self.sides[Side::Bid as usize].iter().rev().map(level)
+        self.best_level(Side::Bid).chain(self.sides[Side::Bid as usize].iter().rev().map(level))
     }
 
     /// The asks, the lowest first.
     pub fn asks(&self) -> impl Iterator<Item = Level> + '_ {
-        self.sides[Side::Ask as usize].iter().map(level)
+        self.best_level(Side::Ask).chain(self.sides[Side::Ask as usize].iter().map(level))
+    }
+
+    fn best_level(&self, side: Side) -> impl Iterator<Item = Level> {
+        self.best[side as usize]
+            .map(|(price, size)| Level { price, size, orders: None })
+            .into_iter()
     }
 
     /// The time of its last tick; `None` if there was none.
@@ -142,84 +174,121 @@ impl Book {
     pub fn quote(&self) -> Quote {
         let [bids, asks] = &self.sides;
         let best = |(price, offered): (&i64, &Offered)| (*price, offered.size);
-        let (bid, ask) = (bids.last_key_value().map(best), asks.first_key_value().map(best));
+        let bid = self.best[Side::Bid as usize].or_else(|| bids.last_key_value().map(best));
+        let ask = self.best[Side::Ask as usize].or_else(|| asks.first_key_value().map(best));
         Quote { time_ns: self.changed_ns.unwrap_or(0), bid, ask }
     }
 
     /// Whether the ticks have the beginning of the book: a `clear`, and then each order that is
     /// cancelled. Otherwise it lacks what has not changed since their first one. Best prices need
     /// no beginning.
+    #[inline]
     pub fn has_beginning(&self) -> bool {
-        self.has_beginning
+        self.is_cleared || self.prices.or(self.wanted) == Some(BookKind::Top)
     }
 
-    /// Whether a tick is one of this book.
+    /// What a tick does to this book, and the kind of book that it stands for.
     #[inline]
-    pub(crate) fn takes(&self, tick: &Tick) -> bool {
-        match tick.kind {
-            Kind::CLEAR => true,
-            Kind::BID | Kind::ASK => self.kind != Some(BookKind::Orders),
-            _ => {
-                matches!(self.kind, None | Some(BookKind::Orders)) && OrderEvent::of(tick).is_some()
-            }
-        }
+    pub(crate) fn change(&self, tick: &Tick) -> Option<(Change, Option<BookKind>)> {
+        let (change, said) = Change::of(tick)?;
+        let is_taken = match (self.wanted, said) {
+            (None, _) => true,
+            (Some(wanted), None) => wanted != BookKind::Orders || matches!(change, Change::Clear),
+            (Some(wanted), Some(said)) if wanted == said => true,
+            (Some(BookKind::Orders), _) | (_, Some(BookKind::Orders)) => false,
+            // Best prices stand in for levels and the reverse, until the wanted ones come.
+            (wanted, _) => self.prices != wanted,
+        };
+        is_taken.then_some((change, said))
     }
 
-    /// Applies a tick that it [takes](Self::takes).
+    /// Whether a tick is a best price of this book.
+    pub(crate) fn is_changed_by_best(&self, tick: &Tick) -> bool {
+        matches!(self.change(tick), Some((Change::Price(_), Some(BookKind::Top))))
+    }
+
     #[inline]
-    pub(crate) fn apply(&mut self, tick: &Tick) -> Result<(), BookError> {
-        match (tick.kind, OrderEvent::of(tick)) {
-            (_, Some(event)) => self.change_order(event, tick)?,
-            (Kind::BID, _) => self.change_price(Side::Bid, tick)?,
-            (Kind::ASK, _) => self.change_price(Side::Ask, tick)?,
-            _ => *self = Self { has_beginning: true, ..Self::new(self.kind) },
+    pub(crate) fn apply(
+        &mut self,
+        (change, said): (Change, Option<BookKind>),
+        tick: &Tick,
+    ) -> Result<(), BookError> {
+        match change {
+            Change::Order(side, action) => self.change_order(side, action, tick)?,
+            Change::Price(side) => self.change_price(side, said.or(self.wanted), tick)?,
+            Change::Clear => self.clear(said),
         }
         if self.has_prices && self.has_orders { Err(BookError::Mixed) } else { Ok(()) }
     }
 
-    fn change_price(&mut self, side: Side, tick: &Tick) -> Result<(), BookError> {
-        self.has_prices = true;
-        let levels = &mut self.sides[side as usize];
-        let Some(price) = price_of(tick) else {
-            levels.clear();
-            return Ok(());
-        };
-        let is_same_as_either = || tick.size > 0 && levels.keys().all(|other| *other == price);
-        match self.kind {
-            Some(BookKind::Levels) if tick.size == 0 => {
-                levels.remove(&price);
-                return Ok(());
+    fn clear(&mut self, said: Option<BookKind>) {
+        // Without a choice, a book depends on nothing before its clear.
+        let kept = self.prices.filter(|_| self.wanted.is_some());
+        let prices = said.filter(|kind| *kind != BookKind::Orders).or(kept);
+        *self = Self { is_cleared: true, prices, ..Self::new(self.wanted) };
+    }
+
+    #[inline]
+    fn change_price(
+        &mut self,
+        side: Side,
+        kind: Option<BookKind>,
+        tick: &Tick,
+    ) -> Result<(), BookError> {
+        if kind.is_some() && kind != self.prices {
+            match (self.prices, self.wanted) {
+                (None, _) => {}
+                (_, None) => return Err(BookError::Mixed),
+                _ => *self = Self::new(self.wanted),
             }
-            Some(BookKind::Top) => drop(levels.pop_first()),
-            None if !self.has_orders && !is_same_as_either() => return Err(BookError::TopOrLevels),
-            _ => {}
+            self.prices = kind;
         }
-        levels.insert(price, Offered { size: tick.size.into(), orders: 0 });
+        self.has_prices = true;
+        let (best, levels) = (&mut self.best[side as usize], &mut self.sides[side as usize]);
+        let given = price_of(tick).map(|price| (price, u128::from(tick.size)));
+        if let (None, Some((price, size)), false) = (kind, given, self.has_orders) {
+            let mut others = levels.keys().copied().chain(best.map(|(price, _)| price));
+            if size == 0 || others.any(|other| other != price) {
+                return Err(BookError::TopOrLevels);
+            }
+        }
+        match given {
+            _ if self.prices == Some(BookKind::Top) => {
+                *best = given;
+                // The tick before may not have said what it is.
+                if !levels.is_empty() {
+                    levels.clear();
+                }
+            }
+            None => levels.clear(),
+            Some((price, 0)) => drop(levels.remove(&price)),
+            Some((price, size)) => drop(levels.insert(price, Offered { size, orders: 0 })),
+        }
         Ok(())
     }
 
     #[inline]
-    fn change_order(&mut self, event: OrderEvent, tick: &Tick) -> Result<(), BookError> {
+    fn change_order(&mut self, side: Side, action: Action, tick: &Tick) -> Result<(), BookError> {
         self.has_orders = true;
         // Unlike a bid or ask without a price, such an order has a size.
         let price = price_of(&Tick { size: 0, ..*tick });
-        let given = Order { side: event.side, price, size: tick.size };
-        if event.action == Action::Top {
+        let given = Order { side, price, size: tick.size };
+        if action == Action::Top {
             let offered = Offered { size: given.size.into(), orders: 0 };
             self.sides[given.side as usize] =
                 given.price.map(|it| (it, offered)).into_iter().collect();
             return Ok(());
         }
-        let (old, new) = match self.orders.entry(event.id.ok_or(BookError::OrderWithoutId)?) {
-            Entry::Vacant(_) if event.action == Action::Cancel => {
-                self.has_beginning = false;
+        let (old, new) = match self.orders.entry(id_of(tick).ok_or(BookError::OrderWithoutId)?) {
+            Entry::Vacant(_) if action == Action::Cancel => {
+                self.is_cleared = false;
                 return Ok(());
             }
             Entry::Vacant(_) if given.size == 0 => return Ok(()),
             Entry::Vacant(place) => (None, *place.insert(given)),
             Entry::Occupied(mut place) => {
                 let old = *place.get();
-                let new = match event.action {
+                let new = match action {
                     Action::Cancel => Order { size: old.size.saturating_sub(given.size), ..old },
                     _ => given,
                 };

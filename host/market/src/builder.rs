@@ -1,19 +1,9 @@
 //! Gives ticks to a book at the times when they take effect.
 
-use crate::order::is_of_snapshot;
+use crate::change::{effective_ns, is_of_snapshot};
 use crate::{Book, BookError, BookKind};
 use std::collections::BTreeMap;
 use zepto_abi::Tick;
-
-/// When a tick changes its book. The ticks of a snapshot have the event times of their orders,
-/// which may be days old. They take effect together, when the snapshot was received.
-#[inline]
-pub fn effective_ns(tick: &Tick) -> u64 {
-    match is_of_snapshot(tick) {
-        true => tick.event_time_ns.max(tick.receive_time_ns),
-        false => tick.event_time_ns,
-    }
-}
 
 /// Builds a book from the ticks of one symbol, in the order of event time and sequence.
 ///
@@ -38,12 +28,9 @@ impl Builder {
     /// The ticks give no book. Drop the builder.
     #[inline]
     pub fn add(&mut self, tick: &Tick, changed: &mut impl FnMut(&Book)) -> Result<(), BookError> {
-        if !self.book.takes(tick) {
-            return Ok(());
-        }
         let time_ns = tick.event_time_ns;
-        if !self.early.is_empty() || is_of_snapshot(tick) {
-            self.release(time_ns.checked_sub(1), changed)?;
+        if (!self.early.is_empty() || is_of_snapshot(tick)) && self.book.change(tick).is_some() {
+            self.release_before(time_ns, changed)?;
             // An event from just before a snapshot may have been received after it.
             let mut before = self.early.range(..=(time_ns.max(tick.receive_time_ns), u64::MAX));
             let snapshot_ns = match is_of_snapshot(tick) {
@@ -56,6 +43,22 @@ impl Builder {
             }
         }
         self.apply(time_ns, tick, changed)
+    }
+
+    /// The book so far.
+    #[inline]
+    pub(crate) fn book(&self) -> &Book {
+        &self.book
+    }
+
+    /// Applies the snapshots before a time.
+    #[inline]
+    pub(crate) fn release_before(
+        &mut self,
+        time_ns: u64,
+        changed: &mut impl FnMut(&Book),
+    ) -> Result<(), BookError> {
+        if self.early.is_empty() { Ok(()) } else { self.release(time_ns.checked_sub(1), changed) }
     }
 
     /// The book after all ticks up to a time, which is included.
@@ -90,10 +93,11 @@ impl Builder {
         tick: &Tick,
         changed: &mut impl FnMut(&Book),
     ) -> Result<(), BookError> {
+        let Some(change) = self.book.change(tick) else { return Ok(()) };
         if self.book.changed_ns.is_some_and(|before_ns| before_ns != time_ns) {
             changed(&self.book);
         }
-        self.book.apply(tick)?;
+        self.book.apply(change, tick)?;
         self.book.changed_ns = Some(time_ns);
         Ok(())
     }

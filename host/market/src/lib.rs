@@ -1,14 +1,19 @@
-//! Order books and best quotes from the ticks of one symbol.
+//! Order books, best quotes and trades with their quotes, from the ticks of one symbol.
 //!
-//! A [`Builder`] takes ticks in the order of a scan, and keeps their [`Book`].
+//! * [`word`] has the fields in which a tick says what it is.
+//! * A [`Builder`] takes ticks in the order of a scan, and keeps their [`Book`].
+//! * A [`Join`] does the same, and gives each trade its quotes.
 //!
-//! Architecture invariant: the crate does no I/O, and its memory is that of the book.
+//! Architecture invariant: the crate does no I/O.
 #![forbid(unsafe_code)]
 
 mod book;
 mod builder;
-mod order;
+mod change;
+mod join;
+pub mod word;
 
 pub use book::{Book, BookError, BookKind, Level, Quote};
-pub use builder::{Builder, effective_ns};
-pub use order::is_of_snapshot;
+pub use builder::Builder;
+pub use change::{SnapshotCount, effective_ns, is_of_snapshot};
+pub use join::{Join, JoinOptions, TradePage};

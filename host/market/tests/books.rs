@@ -1,10 +1,13 @@
 //! Books equal a model that looks at all ticks again for each answer.
 
+use core::time::Duration;
 use proptest::prelude::*;
 use std::collections::BTreeMap;
 use zepto_abi::{Kind, Tick};
-use zepto_market::{Book, BookError, BookKind, Builder, Level, Quote};
-use zepto_store::query::NO_PRICE;
+use zepto_market::word::{self, mark};
+use zepto_market::{Book, BookError, BookKind, Builder, Join, JoinOptions, Level, Quote};
+use zepto_market::{SnapshotCount, TradePage};
+use zepto_store::query::{NO_PRICE, TimeRange};
 
 type Sides = [Vec<Level>; 2];
 
@@ -14,8 +17,22 @@ fn price(time: u64, kind: u8, price: i64, size: u64) -> Tick {
 
 fn order(time: u64, [action, side]: [u8; 2], id: u64, at: i64, size: u64) -> Tick {
     let kind = if action == b'R' { Kind::CLEAR } else { Kind::OTHER };
-    let word = u64::from_be_bytes([action, side, 0, 0, 0, 0, 0, 0]) | id;
-    Tick { user: [0, word], ..price(time, kind, at, size) }
+    Tick { user: [0, word::of(action, side, id)], ..price(time, kind, at, size) }
+}
+
+fn marked(mark: u8, tick: Tick) -> Tick {
+    Tick { user: [0, word::of(mark, 0, 0)], ..tick }
+}
+
+/// The ticks with a mark on each bid and ask.
+fn all_marked(ticks: &[Tick], mark: impl Fn(&Tick) -> u8) -> Vec<Tick> {
+    let is_quote = |tick: &Tick| matches!(tick.kind, Kind::BID | Kind::ASK);
+    ticks.iter().map(|it| if is_quote(it) { marked(mark(it), *it) } else { *it }).collect()
+}
+
+/// The best bid and ask of the model.
+fn best(kind: BookKind, ticks: &[Tick]) -> [Option<(i64, u128)>; 2] {
+    model(kind, ticks).map(|side| side.first().map(|level| (level.price, level.size)))
 }
 
 fn sides(book: &Book) -> Sides {
@@ -77,11 +94,11 @@ fn ticks(most: usize) -> impl Strategy<Value = Vec<Tick>> {
     let one = one.prop_map(|(time, what, is_bid, id, at, size)| {
         let (kind, side) = if is_bid { (Kind::BID, b'B') } else { (Kind::ASK, b'A') };
         match what {
-            0 => order(time, *b"RN", 0, 0, 0),
+            0 => price(time, Kind::CLEAR, 0, 0),
             1 => Tick { flags: NO_PRICE, ..price(time, kind, 0, 0) },
             2 => Tick { kind: Kind::FILL, ..order(time, [b'F', side], id, at, size) },
-            3 => Tick { kind: Kind::TRADE, ..order(time, [b'T', side], id, at, size) },
-            4..20 => price(time, kind, at, size),
+            3..8 => Tick { kind: Kind::TRADE, ..order(time, [b'T', side], id, at, size) },
+            8..24 => price(time, kind, at, size),
             _ => order(time, [b"AMC"[usize::from(what % 3)], side], id, at, size),
         }
     });
@@ -101,6 +118,67 @@ proptest! {
                 let built = all.iter().rfind(|it| it.0 <= time).map(|it| it.1.clone());
                 let until = ticks.partition_point(|tick| tick.event_time_ns <= time);
                 prop_assert_eq!(built.unwrap_or_default(), model(kind, &ticks[..until]));
+            }
+        }
+    }
+
+    #[test]
+    fn marked_ticks_need_no_kind(mut ticks in ticks(60)) {
+        ticks.retain(|tick| tick.kind != Kind::OTHER);
+        for (kind, mark) in [(BookKind::Top, mark::BEST), (BookKind::Levels, mark::LEVEL)] {
+            for wanted in [None, Some(BookKind::Top), Some(BookKind::Levels)] {
+                let (book, _) = build(wanted, &all_marked(&ticks, |_| mark)).unwrap();
+                prop_assert_eq!(sides(&book), model(kind, &ticks));
+            }
+        }
+    }
+
+    #[test]
+    fn trades_have_the_quotes_of_the_model(
+        ticks in ticks(120), (from_ns, to_ns) in (0..10u64, 5..25u64), page in 1..40usize,
+        after in prop::collection::btree_set(1..9u64, 0..3), tolerance in prop::option::of(1..4u64),
+    ) {
+        use mark::{BEST, BEST_AMONG_TRADES, BEST_BEFORE_TRADES};
+        let marks = [BEST, BEST, BEST_BEFORE_TRADES, BEST_AMONG_TRADES];
+        for kind in [BookKind::Top, BookKind::Levels, BookKind::Orders] {
+            let mark = |it: &Tick| match kind {
+                BookKind::Top => marks[(it.price + 2 + it.size as i64 % 4) as usize % 4],
+                _ => 0,
+            };
+            let (ticks, times) = (all_marked(&ticks, mark), TimeRange { from_ns, to_ns });
+            let options = JoinOptions {
+                book: Some(kind),
+                tolerance: tolerance.map(Duration::from_nanos),
+                after: after.iter().copied().map(Duration::from_nanos).collect(),
+            };
+            let (mut join, mut all) = (Join::new(times, &options).unwrap(), TradePage::default());
+            for some in ticks.chunks(page) {
+                some.iter().for_each(|tick| join.add(tick).unwrap());
+                all.append(join.take().unwrap());
+            }
+            all.append(join.end().unwrap());
+            let is_trade = |it: &Tick| it.kind == Kind::TRADE && times.contains(it.event_time_ns);
+            let places = Vec::from_iter((0..ticks.len()).filter(|at| is_trade(&ticks[*at])));
+            prop_assert_eq!(&all.trades, &Vec::from_iter(places.iter().map(|at| ticks[*at])));
+            for (quotes, after_ns) in all.quotes.iter().zip([&0].into_iter().chain(&after)) {
+                let expected = places.iter().map(|at| {
+                    let time_ns = ticks[*at].event_time_ns + after_ns;
+                    let of = |ticks: &[Tick], mark| -> Vec<Tick> {
+                        let is_it = |it: &&Tick| it.user[1] == word::of(mark, 0, 0);
+                        let now = ticks.iter().filter(|it| it.event_time_ns == time_ns);
+                        now.filter(is_it).filter(|_| *after_ns == 0).copied().collect()
+                    };
+                    let earlier = &ticks[..ticks.partition_point(|it| it.event_time_ns < time_ns)];
+                    let present = [of(&ticks, marks[2]), of(&ticks[..*at], marks[3])].concat();
+                    let mut seen = [earlier, &present].concat();
+                    let changes = BookKind::changes(Some(kind));
+                    seen.retain(|it| it.kind == Kind::CLEAR || changes.contains(it.kind));
+                    let age_ns = time_ns - seen.last().map_or(0, |it| it.event_time_ns);
+                    let is_fresh = tolerance.is_none_or(|most_ns| age_ns <= most_ns);
+                    if is_fresh { best(kind, &seen) } else { [None; 2] }
+                });
+                let found = Vec::from_iter(quotes.iter().map(|quote| [quote.bid, quote.ask]));
+                prop_assert_eq!(found, Vec::from_iter(expected), "{:?} after {}", kind, after_ns);
             }
         }
     }
@@ -131,9 +209,46 @@ fn unclear_ticks_are_refused_by_name() {
 }
 
 #[test]
+fn kind_chooses_among_the_books_of_a_symbol() {
+    let (best, level) = (|tick| marked(mark::BEST, tick), |tick| marked(mark::LEVEL, tick));
+    let ticks = [
+        level(price(1, Kind::BID, 3, 1)),
+        best(price(2, Kind::BID, 5, 1)),
+        level(price(3, Kind::CLEAR, 0, 0)),
+        level(price(3, Kind::BID, 4, 1)),
+        level(price(3, Kind::BID, 2, 1)),
+        best(price(4, Kind::ASK, 6, 1)),
+        order(5, *b"RN", 0, 0, 0),
+        order(5, *b"AA", 1, 9, 1),
+    ];
+    let prices = |kind| {
+        let (book, _) = build(Some(kind), &ticks).unwrap();
+        Vec::from_iter(book.bids().chain(book.asks()).map(|level| level.price))
+    };
+    let all = [BookKind::Top, BookKind::Levels, BookKind::Orders].map(prices);
+    assert_eq!(all, [vec![5, 6], vec![4, 2], vec![9]]);
+    assert_eq!(build(None, &ticks).err(), Some(BookError::Mixed));
+}
+
+#[test]
+fn snapshot_is_whole_only_with_each_row_up_to_its_last() {
+    let row = |number: u64, flags, tick: Tick| {
+        let user = [70 + number, tick.user[1]];
+        Tick { sequence: 5 * number, receive_time_ns: 9, flags, user, ..tick }
+    };
+    let add = order(1, *b"AB", 1, 5, 1);
+    let orders = [row(1, 32, add), row(2, 32, add), row(3, 160, add), row(4, 128, add)];
+    for missing in 0..4 {
+        let mut count = SnapshotCount::new(row(0, 32, order(1, *b"RN", 0, 0, 0)));
+        (0..4).filter(|at| *at != missing).for_each(|at| count.add(&orders[at]));
+        assert_eq!(count.is_whole(), missing == 3);
+    }
+}
+
+#[test]
 fn book_knows_whether_it_has_its_beginning() {
     let has = |kind, ticks: &[Tick]| build(Some(kind), ticks).unwrap().0.has_beginning();
-    let (clear, bid) = (order(1, *b"RN", 0, 0, 0), price(2, Kind::BID, 5, 1));
+    let (clear, bid) = (price(1, Kind::CLEAR, 0, 0), price(2, Kind::BID, 5, 1));
     assert!(has(BookKind::Top, &[bid]) && has(BookKind::Levels, &[clear, bid]));
     assert!(!has(BookKind::Levels, &[bid]));
     let (add, cancel) = (order(2, *b"AB", 7, 5, 1), order(3, *b"CB", 7, 5, 1));

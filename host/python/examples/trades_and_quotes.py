@@ -14,15 +14,6 @@ import pandas as pd
 import zepto_client
 
 SYMBOL, ZONE = "EXAMPLE", "America/Chicago"
-# A trade at the bid was a sale. Among ticks with the same time, the sequence decides.
-FLOW = """
-    select time_bucket(interval 1 minute, t.time) as start,
-           sum(case when t.price > b.price then t.size else -t.size end) as bought
-    from trades t asof join bids b
-      on t.symbol = b.symbol and (t.time, t.sequence) >= (b.time, b.sequence)
-    where t.symbol = ?
-    group by all order by start
-"""
 
 
 def make_ticks(rows: int = 100_000) -> pd.DataFrame:
@@ -34,7 +25,8 @@ def make_ticks(rows: int = 100_000) -> pd.DataFrame:
     bid = 5500 + step.cumsum()
     next_step = np.roll(step, -1)
     is_buy = random.random(rows) < 0.5 + 2 * next_step
-    trades = pd.DataFrame({"time": time, "kind": "trade", "price": bid + 0.25 * is_buy})
+    later = time + pd.Timedelta(microseconds=1)
+    trades = pd.DataFrame({"time": later, "kind": "trade", "price": bid + 0.25 * is_buy})
     trades = trades[(next_step != 0) | (random.random(rows) < 0.05)]
     bids = pd.DataFrame({"time": time, "kind": "bid", "price": bid})
     asks = bids.assign(kind="ask", price=bid + 0.25)
@@ -42,7 +34,7 @@ def make_ticks(rows: int = 100_000) -> pd.DataFrame:
     return ticks.assign(size=random.integers(1, 20, len(ticks)))
 
 
-def plot(bars: pd.DataFrame, flow: pd.DataFrame, picture: str) -> None:
+def plot(bars: pd.DataFrame, flow: "pd.Series[float]", picture: str) -> None:
     """Candles, and below them what was bought less what was sold."""
     figure, (top, bottom) = plt.subplots(
         2, sharex=True, height_ratios=[3, 1], figsize=(9, 5), layout="constrained"
@@ -53,7 +45,7 @@ def plot(bars: pd.DataFrame, flow: pd.DataFrame, picture: str) -> None:
     top.bar(bars.start, bars.close - bars.open, width, bars.open, color=colors, edgecolor=colors)
     top.use_sticky_edges = False
     top.set(title=f"{SYMBOL}, bars of one minute", ylabel="price")
-    bottom.bar(flow.start, flow.bought, width, color=np.where(flow.bought > 0, "teal", "orangered"))
+    bottom.bar(flow.index, flow, width, color=np.where(flow > 0, "teal", "orangered"))
     bottom.set(ylabel="bought - sold", xlabel=ZONE)
     bottom.xaxis.set_major_formatter(matplotlib.dates.DateFormatter("%H:%M", tz=ZONE))
     figure.savefig(picture)
@@ -66,7 +58,10 @@ def main(picture: str = "bars.png") -> None:
             db.delete(SYMBOL)
         written = db.write(make_ticks(), symbol=SYMBOL)
         bars = db.ohlcv(SYMBOL, "1m", timezone=ZONE).to_pandas()
-        flow = db.sql(FLOW, [SYMBOL]).to_pandas()
+        trades = db.trades(SYMBOL, with_quotes=True, book="top").to_pandas()
+    # A trade at the bid was a sale.
+    bought = trades["size"].where(trades.price > trades.bid, -trades["size"])
+    flow = bought.groupby(trades.time.dt.floor("1min")).sum()
     plot(bars, flow, picture)
     print(f"{written.stored:,} ticks, {len(bars)} bars in {picture}")
 

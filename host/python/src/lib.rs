@@ -24,12 +24,12 @@ mod _native {
     #[pymodule_export]
     use crate::{
         connection::Connection,
-        market::{Replay, Stop, bars, book, last_n, quotes},
+        market::{Replay, Stop, bars, book, last_n, no_quotes, quotes, trades},
         runtime::end_waits,
         scan::Reader,
         stream::{forget_visits, has_visits, stream},
         subscriber::Subscriber,
-        values::{addresses, floats, kinds, schema, time_ns},
+        values::{addresses, floats, kinds, schema, sides_and_ids, time_ns},
         writing::Writing,
     };
     use pyo3::prelude::*;

@@ -1,4 +1,4 @@
-//! Books, quotes, bars, the last ticks and replays.
+//! Books, quotes, trades, bars, the last ticks and replays.
 
 use crate::connection::Connection;
 use crate::errors::{InputError, invalid, of_argument, of_scan};
@@ -10,7 +10,8 @@ use tokio::sync::{Mutex, Notify};
 use zepto_arrow::{LateTimes, answers};
 use zepto_client::Client;
 use zepto_client::market::{
-    self, BarOptions, BookError, BookKind, Fill, MarketError, QuoteOptions, QuotePrice, Speed,
+    self, BarOptions, BookError, BookKind, Fill, JoinOptions, MarketError, QuoteOptions,
+    QuotePrice, Speed, TradeOptions,
 };
 use zepto_client::query::{Calendar, CalendarError};
 use zepto_client::scan::ColumnSet;
@@ -69,6 +70,7 @@ fn ask<'a, T: Send, F: Future<Output = Result<T, MarketError>> + Send>(
         BookError::Mixed => {
             of_argument("book", format!("{why}; give book=\"orders\", \"top\" or \"levels\""))
         }
+        BookError::Markouts => of_argument("after", format!("after: {why}")),
         _ => InputError::new_err(why.to_string()),
     })
 }
@@ -108,6 +110,44 @@ pub(crate) fn quotes(
     let zone = zone.as_deref().unwrap_or("UTC");
     let made = py.detach(|| answers::quotes(&series.symbol, &quotes, zone));
     Ok((batch(made)?, late(LateTimes::of_events(quotes.iter().map(|it| it.time_ns))), is_whole))
+}
+
+/// No quotes, for their columns.
+#[pyfunction]
+pub(crate) fn no_quotes() -> PyResult<Batch> {
+    batch(answers::quotes("", &[], "UTC"))
+}
+
+/// `join` has the tolerance, the times of later quotes, and the kind of book.
+#[pyfunction]
+pub(crate) fn trades(
+    py: Python<'_>,
+    connection: &Connection,
+    filter: Filter,
+    join: Option<(Option<String>, Vec<String>, Option<String>)>,
+) -> PyResult<Answer> {
+    let options = |(tolerance, after, book): (Option<String>, Vec<String>, Option<String>)| {
+        let tolerance = tolerance.as_deref().map(parse_wait).transpose();
+        let after = after.iter().map(|text| parse_wait(text)).collect::<Result<_, _>>();
+        PyResult::Ok(JoinOptions {
+            book: book_kind(book.as_deref())?,
+            tolerance: tolerance.map_err(invalid("tolerance"))?,
+            after: after.map_err(invalid("after"))?,
+        })
+    };
+    let (series, quotes) = (filter.series()?, join.map(options).transpose()?);
+    let (page, is_whole) = ask(py, connection, |client| {
+        let options = TradeOptions { quotes: quotes.clone(), limit: None };
+        let pages = client.trades(series.clone(), filter.times(), options);
+        async move {
+            let mut pages = pages.await?;
+            Ok((pages.all().await?, pages.has_beginning()))
+        }
+    })?;
+    let endings = quotes.as_ref().map(JoinOptions::endings).unwrap_or_default();
+    let made = py.detach(|| answers::trades(&series.symbol, &page, &endings));
+    let times = LateTimes::of_events(page.trades.iter().map(|trade| trade.event_time_ns));
+    Ok((batch(made)?, late(times), is_whole))
 }
 
 #[pyfunction]

@@ -99,6 +99,12 @@ pub(crate) fn schema(py: Python<'_>) -> PyResult<Bound<'_, PyAny>> {
     zepto_arrow::schema(ColumnSet::ALL).to_pyarrow(py)
 }
 
+/// The columns `side` and `id` for a batch of ticks.
+#[pyfunction]
+pub(crate) fn sides_and_ids(ticks: &Bound<'_, PyAny>) -> PyResult<Batch> {
+    batch(zepto_arrow::answers::sides_and_ids(&FromPyArrow::from_pyarrow_bound(ticks)?))
+}
+
 /// An array of decimals as the nearest floats.
 #[pyfunction]
 pub(crate) fn floats<'py>(array: &Bound<'py, PyAny>) -> PyResult<Bound<'py, PyAny>> {

@@ -46,6 +46,9 @@ def test_quotes_and_their_bars_follow_the_book(levels):
         lambda db: db.ohlcv("A", fill="ffill"),
         lambda db: db.quotes("A", offset="1s"),
         lambda db: db.last_n("A", -1),
+        lambda db: db.trades("A", after="1s"),
+        lambda db: db.trades("A", with_quotes=True, after=["1s", "1000ms"]),
+        lambda db: db.trades("A", with_quotes=True, tolerance="soon"),
         lambda db: db.replay("A", speed=0),
     ],
 )
@@ -53,6 +56,54 @@ def test_wrong_argument_is_named(levels, call):
     with pytest.raises(InputError) as refused:
         call(levels)
     assert refused.value.argument in str(refused.value)
+
+
+@pytest.fixture
+def quoted(db):
+    times = [START_NS + second * SECOND for second in (0, 2, 3)]
+    sizes = {"bid_size": [1, 1, 1], "ask_size": [2, 2, 2]}
+    for symbol in "AB":
+        quotes = {"time": times, "bid": [100, 99, 98], "ask": [101, 101, 99], **sizes}
+        db.write(quotes, symbol=symbol)
+    trades = {"time": times[:2], "price": [101, 100], "size": [1, 1]}
+    db.write({**trades, "side": ["buy", "sell"], "trade_id": [7, 8]}, symbol="A")
+    return db
+
+
+def test_trades_have_the_quotes_before_and_after_them(quoted):
+    later = ["500ms", pd.Timedelta(seconds=2)]
+    trades = quoted.trades("A", with_quotes=True, after=later).to_arrow().to_pydict()
+    assert (trades["side"], trades["id"]) == (["buy", "sell"], [7, 8])
+    bids = [trades[name] for name in ("bid", "bid_500ms", "bid_2s")]
+    assert bids == [[None, 100], [100, 99], [100, 98]]
+    assert quoted.trades("A", with_quotes=True, tolerance="1s").to_pandas()["bid"].isna().all()
+    assert quoted.trades("A").schema.names == ["symbol", "time", "price", "size", "side", "id"]
+    assert quoted.trades("B", with_quotes=True).schema.names[-1] == "ask_size"
+
+
+def test_side_and_id_come_on_request(quoted):
+    wanted = {"kinds": "trade", "columns": ["id", "side"]}
+    answers = [quoted.ticks("A", **wanted), quoted.last_n("A", 5, **wanted)]
+    for rows in [*answers, next(quoted.replay("A", **wanted))]:
+        assert rows.to_arrow().to_pydict() == {"id": [7, 8], "side": ["buy", "sell"]}
+    assert "side" not in quoted.ticks(columns="all").schema.names
+    assert quoted.ticks("B", columns=["all", "side"]).to_arrow()["side"].null_count == 5
+
+
+def test_view_of_quotes_reads_only_what_it_needs(quoted):
+    later = pd.Timestamp(START_NS + SECOND, tz="UTC")
+    result = quoted.sql("select bid from quotes where symbol = 'B' and time > ?", [later])
+    assert (result.to_pandas()["bid"].tolist(), result.ticks_read) == ([99, 98], 2)
+    join = """select q.bid from trades t asof join quotes q
+              on t.symbol = q.symbol and t.time > q.time"""
+    assert quoted.sql(join).to_pandas()["bid"].tolist() == [100]
+    assert len(quoted.sql("from quotes", frames={"quotes": pd.DataFrame({"own": [1]})})) == 1
+
+
+def test_view_of_quotes_asks_what_the_ticks_are(levels):
+    with pytest.raises(InputError, match='A: .*book="top"'):
+        levels.sql("from quotes")
+    assert len(levels.sql("from quotes", book="top")) == 3
 
 
 def test_replay_is_the_sorted_scan(db):

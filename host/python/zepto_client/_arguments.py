@@ -7,6 +7,8 @@ from datetime import date, timedelta, tzinfo
 from numbers import Integral
 from typing import TYPE_CHECKING, Literal, NamedTuple, TypeAlias
 
+import pyarrow as pa
+
 from . import _native
 from .errors import InputError
 
@@ -21,6 +23,10 @@ Length: TypeAlias = "str | timedelta | np.timedelta64"
 Book: TypeAlias = Literal["top", "levels", "orders"]
 
 SCHEMA = _native.schema()
+QUOTES = _native.no_quotes().schema
+# These are computed from the kind and the second user word.
+_DERIVED = _native.sides_and_ids(pa.RecordBatch.from_pylist([], SCHEMA)).schema
+_FIELDS = pa.unify_schemas([SCHEMA, _DERIVED])
 USUAL_COLUMNS = ["symbol", "time", "kind", "price", "size", "sequence"]
 TABLES = 256
 
@@ -72,14 +78,33 @@ def table_of(table: int) -> int:
 def columns_of(columns: Names | None) -> list[str]:
     """Checks a choice of the columns of ticks."""
     chosen = USUAL_COLUMNS if columns is None else names("columns", columns)
-    if chosen == ["all"]:
-        return list(SCHEMA.names)
-    if not chosen or len(set(chosen) & set(SCHEMA.names)) < len(chosen):
+    if chosen[:1] == ["all"]:
+        chosen = [*SCHEMA.names, *chosen[1:]]
+    if not chosen or len(set(chosen) & set(_FIELDS.names)) < len(chosen):
         raise InputError(
-            f'columns={chosen}: give "all", or some of {SCHEMA.names}, each once',
+            f'columns={columns!r}: give "all", or some of {_FIELDS.names}, each once',
             argument="columns",
         )
     return chosen
+
+
+def schema_of(columns: list[str]) -> pa.Schema:
+    """The schema of ticks with these columns."""
+    return pa.schema(map(_FIELDS.field, columns))
+
+
+def stored_columns(columns: list[str]) -> list[str]:
+    """The columns that must be read for these."""
+    return [*columns, "kind", "user_1"] if set(columns) & set(_DERIVED.names) else columns
+
+
+def with_columns(ticks: pa.RecordBatch, columns: list[str]) -> pa.RecordBatch:
+    """These columns of ticks that have their `stored_columns`."""
+    if set(columns) & set(_DERIVED.names):
+        derived = _native.sides_and_ids(ticks)
+        for field in derived.schema:
+            ticks = ticks.append_column(field, derived[field.name])
+    return ticks.select(columns)
 
 
 def time_ns(argument: str, time: Time, zone: Zone) -> int | None:

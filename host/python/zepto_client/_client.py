@@ -9,8 +9,6 @@ from decimal import Decimal
 from functools import partial
 from typing import Any, Literal, Self, TypeAlias, Unpack
 
-import pyarrow as pa
-
 from . import _exit, _frames, _native, _writing
 from ._arguments import (
     Book,
@@ -24,18 +22,20 @@ from ._arguments import (
     count_of,
     filter_of,
     intervals_of,
+    length_text,
     names,
     table_of,
+    with_columns,
 )
-from ._messages import require, warn, warn_of_late
+from ._messages import require, warn_of_late
 from ._replay import Replay
 from ._results import Tick, Written
-from ._rows import HeldRows, Rows, SqlResult
+from ._rows import HeldRows, Rows, SqlResult, of_books
 from ._session import Session
 from ._subscription import Subscription
 from ._ticks import Ticks
 from ._writing import Overlap, ReadOptions, settings_of
-from .errors import GapWarning, InputError
+from .errors import InputError
 
 Path: TypeAlias = str | os.PathLike[str]
 
@@ -72,17 +72,6 @@ def connect(
     session = Session(seeds, None if secret is None else os.path.abspath(secret), timeout, progress)
     session.connection()
     return Client(session)
-
-
-def _of_books(rows: pa.RecordBatch, late: Sequence[int], has_beginning: bool) -> Rows:
-    if not has_beginning:
-        warn(
-            GapWarning,
-            "the stored ticks lack the beginning of the book, so it may lack levels and orders "
-            "that have not changed since",
-        )
-    warn_of_late(late)
-    return HeldRows(rows)
 
 
 class Client:
@@ -183,7 +172,7 @@ class Client:
         """The ticks that are stored now: those of a symbol together, by time and sequence.
 
         `columns` are symbol, time, kind, price, size and sequence by default. `"all"` adds
-        table_id, flags, received, user_0 and user_1.
+        table_id, flags, received, user_0 and user_1. `side` and `id` come only by name.
 
         >>> db.ticks("ES", start="2024-07-01", kinds="trade", columns=["time", "price"]).to_pandas()
                                time    price
@@ -224,7 +213,7 @@ class Client:
         selected = filter_of(symbol, start, end, kinds, timezone, table)
         intervals = intervals_of(interval, offset, timezone)
         with self._session.reading(selected) as connection:
-            return _of_books(*_native.bars(connection, selected, intervals, fill, price, book))
+            return of_books(*_native.bars(connection, selected, intervals, fill, price, book))
 
     def book(
         self,
@@ -248,7 +237,7 @@ class Client:
         selected = filter_of(symbol, None, end, None, timezone, table)
         levels = None if depth is None else count_of("depth", depth)
         with self._session.reading(selected) as connection:
-            return _of_books(*_native.book(connection, selected, levels, book))
+            return of_books(*_native.book(connection, selected, levels, book))
 
     def quotes(
         self,
@@ -275,7 +264,42 @@ class Client:
             raise InputError("offset needs an interval", argument="offset")
         intervals = None if interval is None else intervals_of(interval, offset, timezone)
         with self._session.reading(selected) as connection:
-            return _of_books(*_native.quotes(connection, selected, intervals, book))
+            return of_books(*_native.quotes(connection, selected, intervals, book))
+
+    def trades(
+        self,
+        symbol: str,
+        start: Time = None,
+        end: Time = None,
+        *,
+        with_quotes: bool = False,
+        tolerance: "Length | None" = None,
+        after: "Length | Sequence[Length]" = (),
+        book: Book | None = None,
+        timezone: Zone = "UTC",
+        table: int = 0,
+    ) -> Rows:
+        """The trades: symbol, time, price, size, side and id.
+
+        `with_quotes` adds the best bid and ask from before each trade: quote_time, bid, bid_size,
+        ask and ask_size. They are null if the last tick of the book is older than `tolerance`.
+        `after=["1s", "5s"]` adds the quotes at these later times, as bid_1s and so on.
+
+        >>> db.trades("ES", with_quotes=True, book="top").to_pandas()[["price", "bid"]]
+             price     bid
+        0  5500.25  5500.0
+        1  5501.25  5500.0
+        """
+        selected = filter_of(symbol, start, end, None, timezone, table)
+        later = after if isinstance(after, Sequence) and not isinstance(after, str) else [after]
+        if not with_quotes and (tolerance is not None or later or book):
+            raise InputError(
+                "tolerance, after and book need with_quotes=True", argument="with_quotes"
+            )
+        longest = None if tolerance is None else length_text(tolerance)
+        join = (longest, list(map(length_text, later)), book) if with_quotes else None
+        with self._session.reading(selected) as connection:
+            return of_books(*_native.trades(connection, selected, join))
 
     def vwap(
         self,
@@ -346,7 +370,7 @@ class Client:
         with self._session.reading(selected) as connection:
             ticks, late = _native.last_n(connection, selected, count_of("count", count))
         warn_of_late(late, chosen)
-        return HeldRows(ticks.select(chosen))
+        return HeldRows(with_columns(ticks, chosen))
 
     def last_ticks(
         self,
@@ -372,7 +396,7 @@ class Client:
             ticks, late = connection.last_ticks(selected)
         chosen = columns_of(columns)
         warn_of_late(late, chosen)
-        return HeldRows(ticks.select(chosen))
+        return HeldRows(with_columns(ticks, chosen))
 
     def summary(
         self,
@@ -410,11 +434,13 @@ class Client:
         parameters: Sequence[object] | Mapping[str, object] | None = None,
         *,
         frames: Mapping[str, object] | None = None,
+        book: Book | None = None,
         table: int = 0,
     ) -> SqlResult:
-        """Has DuckDB run one statement on the views `ticks`, `trades`, `bids` and `asks`.
+        """Has DuckDB run one statement on the views `ticks`, `trades`, `bids`, `asks`, `quotes`.
 
-        The views show one moment, in UTC. Conditions on symbol, time and kind reach the nodes.
+        The first four show one moment, in UTC. `quotes` has the rows of the call `quotes`, with
+        this `book`. Conditions on symbol, time and kind reach the nodes.
         `parameters` are the values of `?` or `$name`, and `frames` are more tables, by name.
 
         >>> db.sql("select sum(size) as volume from trades where symbol = ?", ["ES"])
@@ -427,7 +453,7 @@ class Client:
             from ._sql import Statement
 
             tables = {name: _frames.to_arrow(frame) for name, frame in (frames or {}).items()}
-            return Statement(query, parameters, tables, table_of(table)).run(self._session)
+            return Statement(query, parameters, tables, table_of(table), book).run(self._session)
 
     def subscribe(
         self,

@@ -12,6 +12,7 @@ from functools import cache
 from typing import Any
 
 import duckdb
+import pyarrow as pa
 
 from ._arguments import SCHEMA
 from ._bounds import KINDS, Bounds
@@ -57,17 +58,23 @@ def are_understood() -> bool:
         return False
 
 
-def add_stand_in(database: duckdb.DuckDBPyConnection) -> None:
-    """Makes the view `zepto_cut`, with the columns of ticks."""
-    nulls = ", ".join(f"null::{it}" for it in database.from_arrow(SCHEMA.empty_table()).types)
+def add_stand_in(
+    database: duckdb.DuckDBPyConnection, view: str = "zepto_cut", schema: pa.Schema = SCHEMA
+) -> None:
+    """Makes a view with these columns. Their number tells it from the other stand-ins."""
+    nulls = ", ".join(f"null::{it}" for it in database.from_arrow(schema.empty_table()).types)
     rows = f"{STAND_IN}({nulls}, num_rows = {10**9})"
-    database.execute(f"create temp view zepto_cut({', '.join(SCHEMA.names)}) as from {rows}")
+    database.execute(f"create temp view {view}({', '.join(schema.names)}) as from {rows}")
 
 
 def scans(
-    database: duckdb.DuckDBPyConnection, query: str, values: Any, matching: Matching
+    database: duckdb.DuckDBPyConnection,
+    query: str,
+    values: Any,
+    matching: Matching,
+    schema: pa.Schema = SCHEMA,
 ) -> list[Bounds]:
-    """What each scan of a statement needs; nothing if DuckDB has no tree for it."""
+    """What each scan of one stand-in needs; nothing if DuckDB has no tree for the statement."""
     # Parameters stay open in the tree, but `$name` also means a variable.
     numbered = enumerate(values if isinstance(values, list) else [], 1)
     for key, value in values.items() if isinstance(values, Mapping) else numbered:
@@ -79,7 +86,7 @@ def scans(
     ((tree,),) = database.execute(plan, [query]).fetchall()
     database.execute("reset disabled_optimizers")
     try:
-        return list(needed(json.loads(tree)["plans"][0], matching))
+        return list(needed(json.loads(tree)["plans"][0], matching, schema.names))
     except (json.JSONDecodeError, KeyError, IndexError, RecursionError):
         # A statement that is wrong, reads a file, has NaN, or is very deep.
         return []

@@ -6,9 +6,9 @@ reading: DuckDB's conditions still apply, and one that is not understood here se
 
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
+from functools import partial
 from typing import Any, TypeAlias
 
-from ._arguments import SCHEMA
 from ._bounds import KINDS, Bounds, all_of, among, any_of
 
 Node: TypeAlias = dict[str, Any]
@@ -21,26 +21,32 @@ _TIMES_NS = range(10**17, 2**63 - 1)
 _DAY_NS = 86_400 * 10**9
 
 
-def needed(step: Node, matching: Matching) -> Iterator[Bounds]:
-    """What each scan below a step needs. `matching` gives the symbols of a pattern."""
-    if scan := _scan(step, matching):
+def needed(step: Node, matching: Matching, names: list[str]) -> Iterator[Bounds]:
+    """What each scan of the stand-in with these columns needs below a step.
+
+    `matching` gives the symbols of a pattern.
+    """
+    if scan := _scan(step, matching, names):
         yield scan.bounds
     else:
         for child in step.get("children", []):
-            yield from needed(child, matching)
+            yield from needed(child, matching, names)
 
 
-def _scan(step: Node, matching: Matching) -> "_Scan | None":
+def _scan(step: Node, matching: Matching, names: list[str]) -> "_Scan | None":
     """The rows of a step, if nothing but filters and projections has made them of ticks."""
+    below = partial(_scan, matching=matching, names=names)
     match step:
-        case {"type": "LOGICAL_GET", "qname": {"path": [*_, name]}} if name == STAND_IN:
+        case {"type": "LOGICAL_GET", "qname": {"path": [*_, name]}, "names": [*own]} if (
+            name == STAND_IN and len(own) == len(names)
+        ):
             # If the statement itself calls the function, more ticks are read, and never fewer.
-            names = dict(enumerate(SCHEMA.names))
-            columns = [names.get(it["index"]) for it in step["column_indexes"]]
+            numbered = dict(enumerate(names))
+            columns = [numbered.get(it["index"]) for it in step["column_indexes"]]
             return _Scan(columns, matching, Bounds())
-        case {"type": "LOGICAL_PROJECTION", "children": [child]} if scan := _scan(child, matching):
+        case {"type": "LOGICAL_PROJECTION", "children": [child]} if scan := below(child):
             return replace(scan, columns=list(map(scan.column, step["expressions"])))
-        case {"type": "LOGICAL_FILTER", "children": [child]} if scan := _scan(child, matching):
+        case {"type": "LOGICAL_FILTER", "children": [child]} if scan := below(child):
             bounds = scan.bounds & all_of(map(scan.where, step.get("expressions", [])))
             kept = [scan.columns[index] for index in step.get("projection_map", [])]
             return replace(scan, columns=kept or scan.columns, bounds=bounds)

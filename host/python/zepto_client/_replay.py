@@ -4,6 +4,7 @@ import asyncio
 from typing import Self
 
 from . import _exit, _native
+from ._arguments import with_columns
 from ._messages import warn_of_late
 from ._rows import HeldRows, Rows
 
@@ -64,4 +65,4 @@ class Replay:
     def _take(self, replay: _native.Replay) -> Rows:
         batch, late = replay.take()
         warn_of_late(late, self._columns)
-        return HeldRows(batch.select(self._columns))
+        return HeldRows(with_columns(batch, self._columns))

@@ -1,12 +1,14 @@
 """Results that are tables."""
 
 from abc import ABC, abstractmethod
+from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
 import pyarrow as pa
 
 from . import _exit, _frames
-from ._messages import require
+from ._messages import require, warn, warn_of_late
+from .errors import GapWarning
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -96,6 +98,18 @@ class HeldRows(Rows):
         padded = [[text.rjust(max(map(len, texts))) for text in texts] for texts in columns]
         count = f"({len(self):,} row{'' if len(self) == 1 else 's'})"
         return "\n".join([*map("  ".join, zip(*padded, strict=True)), count])
+
+
+def of_books(rows: pa.RecordBatch, late: Sequence[int], has_beginning: bool) -> Rows:
+    """An answer that is built from books, after its warnings."""
+    if not has_beginning:
+        warn(
+            GapWarning,
+            "the stored ticks lack the beginning of the book, so it may lack levels and orders "
+            "that have not changed since",
+        )
+    warn_of_late(late)
+    return HeldRows(rows)
 
 
 def _texts(column: pa.ChunkedArray) -> list[str]:

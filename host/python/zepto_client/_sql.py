@@ -13,11 +13,11 @@ import duckdb
 import pyarrow as pa
 import pyarrow.dataset as ds
 
-from . import _exit, _plans
-from ._arguments import SCHEMA, Filter
+from . import _exit, _native, _plans
+from ._arguments import QUOTES, SCHEMA, Filter
 from ._bounds import KINDS, Bounds, all_of, among, any_of
 from ._messages import PROGRESS_EVERY_MS, Progress, warn
-from ._rows import SqlResult
+from ._rows import SqlResult, of_books
 from ._session import Session
 from ._stream import Stream
 from ._ticks import Ticks
@@ -37,9 +37,10 @@ _SETUP = """
     set enable_progress_bar = false;
     set python_enable_replacements = false;
 """
+_QUOTES = "create view quotes as from zepto_quotes"
 _NANOSECONDS_HINT = "\nTimes have nanoseconds; use epoch_ns(time), or time::timestamp."
 _PLANNED = (duckdb.StatementType.SELECT, duckdb.StatementType.COPY)
-_VIEWS = ("zepto_cut", "ticks", "trades", "bids", "asks")
+_VIEWS = ("zepto_cut", "zepto_quotes", "ticks", "trades", "bids", "asks")
 
 
 @dataclass
@@ -55,7 +56,7 @@ class _Scanner:
 class _Source(ds.Dataset):  # type: ignore[misc]
     """The ticks of a cut. DuckDB passes columns and conditions only to this class of pyarrow."""
 
-    schema = SCHEMA
+    view, schema = "zepto_cut", SCHEMA
 
     def __init__(self, session: Session, table: int) -> None:
         self.session, self.table, self.cut = session, table, session.connection().cut()
@@ -67,7 +68,8 @@ class _Source(ds.Dataset):  # type: ignore[misc]
     def scanner(
         self, columns: list[str] | None = None, filter: ds.Expression | None = None
     ) -> _Scanner:
-        schema = pa.schema(map(SCHEMA.field, SCHEMA.names if columns is None else columns))
+        names = self.schema.names if columns is None else columns
+        schema = pa.schema(map(self.schema.field, names))
         batches = Stream(self._read(schema.names, filter))
         return _Scanner(pa.RecordBatchReader.from_batches(schema, batches))
 
@@ -75,7 +77,7 @@ class _Source(ds.Dataset):  # type: ignore[misc]
         self, columns: list[str], condition: ds.Expression | None
     ) -> Generator[pa.RecordBatch, None, None]:
         text = str(condition)
-        needed = [name for name in SCHEMA.names if name in columns or name in text]
+        needed = [name for name in self.schema.names if name in columns or name in text]
         try:
             for batch in self._select(condition, needed):
                 with self.counting:
@@ -103,7 +105,28 @@ class _Source(ds.Dataset):  # type: ignore[misc]
             symbols = [name for name, id in zip(names, ids, strict=True) if id is not None]
         kinds = None if bounds.kinds == KINDS else ",".join(bounds.kinds)
         selected = Filter(symbols, bounds.start_ns, bounds.end_ns, kinds, self.table)
-        yield from Ticks(self.session, connection.select(selected, self.cut), columns)._batches()
+        yield from self._batches(selected, columns)
+
+    def _batches(self, selected: Filter, columns: list[str]) -> Iterator[pa.RecordBatch]:
+        split = self.session.connection().select(selected, self.cut)
+        return Ticks(self.session, split, columns)._batches()
+
+
+class _Quotes(_Source):
+    """The best bid and ask of each symbol at each change. Each symbol is read in its turn."""
+
+    view, schema = "zepto_quotes", QUOTES
+    book: str | None = None
+
+    def _batches(self, selected: Filter, columns: list[str]) -> Iterator[pa.RecordBatch]:
+        connection = self.session.connection()
+        for symbol in connection.symbols("*") if selected.symbols is None else selected.symbols:
+            one = selected._replace(symbols=[symbol])
+            try:
+                rows = of_books(*_native.quotes(connection, one, None, self.book))
+            except InputError as error:
+                raise InputError(f"{symbol}: {error}", argument=error.argument) from None
+            yield from rows.to_arrow().to_batches()
 
 
 @dataclass
@@ -114,6 +137,7 @@ class Statement:
     parameters: object
     frames: Mapping[str, pa.Table]
     table: int
+    book: str | None = None
 
     def run(self, session: Session) -> SqlResult:
         """DuckDB works on another thread, so Ctrl-C does not wait for a scan that waits."""
@@ -124,7 +148,11 @@ class Statement:
                 f"the plans of DuckDB {duckdb.__version__} have an unknown form, so statements may "
                 "read all ticks; upgrade zepto-client, or install duckdb 2.0.1",
             )
-        source = _Source(session, self.table)
+        sources = [_Source(session, self.table)]
+        # A frame may have the name of this view.
+        if "quotes" in self.query.lower() and "quotes" not in map(str.lower, self.frames):
+            sources.append(quotes := _Quotes(session, self.table))
+            quotes.book = self.book
         opened: list[duckdb.DuckDBPyConnection] = []
         result: futures.Future[pa.Table] = futures.Future()
 
@@ -139,7 +167,7 @@ class Statement:
             # DuckDB takes the GIL when its objects are freed, so none may outlive this call.
             opened.append(duckdb.connect())
             try:
-                return self._execute(opened[0], source)
+                return self._execute(opened[0], sources)
             except BaseException as error:
                 traceback.clear_frames(error.__traceback__)
                 raise
@@ -165,21 +193,22 @@ class Statement:
             worker.start()
             with Progress(session.progress, "sql", " ticks", lambda: None) as progress:
                 while futures.wait([result], PROGRESS_EVERY_MS / 1000).not_done:
-                    progress.show(source.ticks_read)
+                    progress.show(sum(it.ticks_read for it in sources))
             worker.join()
-            return SqlResult(result.result(), source.ticks_read)
+            return SqlResult(result.result(), sum(it.ticks_read for it in sources))
         except (duckdb.Error, OSError) as error:
             if "INTERRUPT" in str(error) and not threading.main_thread().is_alive():
                 # DuckDB may end its statements before this package learns of the exit.
                 raise SystemExit("the interpreter exits") from None
             hint = _NANOSECONDS_HINT if "TIMESTAMPTZ_NS" in str(error).partition("\n")[0] else ""
-            raise source.error or SqlError(f"{error}{hint}") from None
+            causes = (it.error for it in sources if it.error)
+            raise next(causes, SqlError(f"{error}{hint}")) from None
         finally:
             _exit.check()
             if not result.cancel() and not result.done():
                 threading.Thread(target=stop, name="zepto-sql", daemon=True).start()
 
-    def _execute(self, database: duckdb.DuckDBPyConnection, source: _Source) -> pa.Table:
+    def _execute(self, database: duckdb.DuckDBPyConnection, sources: list[_Source]) -> pa.Table:
         statements = database.extract_statements(self.query)
         if len(statements) != 1:
             raise InputError(
@@ -192,20 +221,25 @@ class Statement:
                 )
             # As a copy, so that the plan has no source of Python.
             database.from_arrow(frame).create('"' + name.replace('"', '""') + '"')
-        database.register("zepto_cut", source).execute(_SETUP)
+        for source in sources:
+            database.register(source.view, source)
+        database.execute(_SETUP + (_QUOTES if len(sources) > 1 else ""))
         parameters = _plain(self.parameters)
         if statements[0].type in _PLANNED and _plans.are_understood():
-            _plans.add_stand_in(database.unregister("zepto_cut"))
-            matching = source.session.connection().symbols
+            for source in sources:
+                _plans.add_stand_in(database.unregister(source.view), source.view, source.schema)
+            query, matching = statements[0].query, source.session.connection().symbols
             # So now() is the same for the plan and the statement.
             database.begin()
             try:
-                scans = _plans.scans(database, statements[0].query, parameters, matching)
-                source.scans = scans or source.scans
+                for source in sources:
+                    scans = _plans.scans(database, query, parameters, matching, source.schema)
+                    source.scans = scans or source.scans
             except duckdb.Error:
                 # The statement itself will tell what is wrong.
                 database.rollback()
-            database.execute("drop view zepto_cut").register("zepto_cut", source)
+            for source in sources:
+                database.execute(f"drop view {source.view}").register(source.view, source)
         rows = database.sql(self.query, params=parameters)
         return pa.table({}) if rows is None else _with_unique_names(rows.to_arrow_table())
 

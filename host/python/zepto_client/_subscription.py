@@ -9,6 +9,7 @@ from contextlib import contextmanager
 from typing import Self
 
 from . import _exit, _native
+from ._arguments import with_columns
 from ._messages import warn, warn_of_late
 from ._rows import HeldRows, Rows
 from .errors import ClosedError, DeletionWarning, Error, GapWarning, InterruptionWarning
@@ -151,7 +152,7 @@ class Subscription:
             warn(InterruptionWarning, f"the subscription waits: {why}")
         warn_of_late(subscriber.take_late(), self._columns)
         batch = subscriber.take_ticks()
-        return None if batch is None else HeldRows(batch.select(self._columns))
+        return None if batch is None else HeldRows(with_columns(batch, self._columns))
 
     async def _readable(self) -> None:
         loop, readable = asyncio.get_running_loop(), asyncio.Event()

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 import pyarrow as pa
 
 from . import _exit, _native
-from ._arguments import SCHEMA
+from ._arguments import schema_of, stored_columns, with_columns
 from ._messages import Progress, require, warn, warn_of_late
 from ._rows import HeldRows, Rows
 from ._session import Session
@@ -34,7 +34,7 @@ class Ticks(Rows):
 
     @property
     def schema(self) -> pa.Schema:
-        return pa.schema(map(SCHEMA.field, self._columns))
+        return schema_of(self._columns)
 
     def __len__(self) -> int:
         return self._reader().count()
@@ -99,7 +99,9 @@ class Ticks(Rows):
         return pa.Table.from_batches(self._shown_batches(), self.schema)
 
     def _reader(self) -> _native.Reader:
-        return _native.Reader(self._session.connection(), self._split, self._columns)
+        return _native.Reader(
+            self._session.connection(), self._split, stored_columns(self._columns)
+        )
 
     def _batches(self) -> Generator[pa.RecordBatch, None, None]:
         reader, late = self._reader(), (0, 0)
@@ -107,7 +109,7 @@ class Ticks(Rows):
             _exit.check()
             batch, (event, received) = read
             late = late[0] + event, late[1] + received
-            yield batch.select(self._columns)
+            yield with_columns(batch, self._columns)
         warn_of_late(late, self._columns)
         if missed := reader.missed():
             warn(GapWarning, f"retention has dropped {missed:,} ticks before they were read")

@@ -44,6 +44,8 @@ class ReadOptions(TypedDict, total=False):
     """The time that orders ticks and bars."""
     round: bool
     """Round prices and sizes to nine decimals."""
+    depth: bool
+    """Keep all levels of rows that have columns for several, not only the best."""
     price_scale: str | float
     """The value of 1 in whole prices, such as 1e-4."""
     skip_bad: bool

@@ -5,7 +5,9 @@
 
 use crate::schema::LONG_BYTES;
 use bytes::Bytes;
-use parquet::data_type::{ByteArray, DataType, FixedLenByteArrayType, Int32Type, Int64Type};
+use parquet::data_type::{
+    ByteArray, ByteArrayType, DataType, FixedLenByteArrayType, Int32Type, Int64Type,
+};
 use parquet::errors::{ParquetError, Result};
 use parquet::file::writer::{SerializedColumnWriter, SerializedRowGroupWriter};
 use std::borrow::Cow;
@@ -93,6 +95,13 @@ impl<'a> Column<'a> {
             true => self.long_decimal(&prices, Some(&levels)),
             false => self.int64(&prices, Some(&levels), |price| price),
         }
+    }
+
+    /// Appends texts; `levels` are as for [`Column::int64`].
+    pub fn texts(&mut self, values: &[&'static str], levels: Option<&[i16]>) -> Result<()> {
+        self.in_chunks::<_, ByteArrayType>(values, levels, |chunk, cells| {
+            cells.extend(chunk.iter().map(|text| Bytes::from_static(text.as_bytes()).into()));
+        })
     }
 
     /// Appends words. A zero is a missing value.

@@ -51,9 +51,11 @@ pub(crate) fn ticks(Numbers { is_long, has_nulls }: Numbers) -> Result<Arc<Type>
     columns(is_long, [if has_nulls { "optional" } else { "required" }, "optional"], "")
 }
 
-/// The columns of an export: those of a snapshot, and the sequence. A user word is never null.
-pub fn exported(is_long: bool) -> Result<Arc<Type>, ParquetError> {
-    columns(is_long, ["optional", "required"], "required int64 sequence (INTEGER(64,false));")
+/// The columns of an export: those of a snapshot, the sequence, and `more`, in the words of a
+/// schema. A user word is never null.
+pub fn exported(is_long: bool, more: &str) -> Result<Arc<Type>, ParquetError> {
+    let more = format!("required int64 sequence (INTEGER(64,false)); {more}");
+    columns(is_long, ["optional", "required"], &more)
 }
 
 fn columns(

@@ -5,6 +5,7 @@
 
 use std::io::{self, Read};
 
+use zepto_core::Kind;
 use zepto_feed::csv::{HEADER, exported};
 use zepto_feed::decimal::Units;
 use zepto_feed::{Direction, Feed, FeedError, OnBadRow, Options, Row};
@@ -58,9 +59,13 @@ pub(crate) fn drain(feed: &mut dyn Feed) -> Drained {
         let before = rows.len();
         match feed.next_batch(&mut rows, BATCH_ROWS) {
             Ok(0) => break None,
-            Ok(count) => assert!(count <= BATCH_ROWS + 2 && rows.len() == before + count),
+            Ok(count) => assert_eq!(rows.len(), before + count),
             Err(error) => break Some(error.to_string()),
         }
+        // Only the last record goes beyond the limit, with any number of quotes and levels.
+        let beyond = rows.iter().skip(before + BATCH_ROWS - 1);
+        let is_event = |row: &&Row| !matches!(row.kind, Kind::BID | Kind::ASK | Kind::CLEAR);
+        assert!(beyond.filter(is_event).count() <= 1);
         if rows.len() > ROWS_ENOUGH {
             break None;
         }
@@ -79,7 +84,9 @@ pub fn run(input: &[u8]) {
     let (choice, piece) = (input.first().copied().unwrap_or(0), input.get(1).copied().unwrap_or(0));
     let body = input.get(2..).unwrap_or_default();
     if choice & 1 == 1 {
-        if let Ok(mut feed) = open(body.to_vec(), usize::MAX, OnBadRow::Fail) {
+        let options = Options { depth: choice & 2 != 0, ..Options::default() };
+        let file = Pieces::new(body.to_vec(), usize::MAX);
+        if let Ok(mut feed) = zepto_feed::from_reader("fuzz.csv", file, &options) {
             drain(&mut *feed);
         }
         return;
@@ -108,8 +115,8 @@ pub fn run(input: &[u8]) {
 }
 
 fn open(bytes: Vec<u8>, piece: usize, on_bad_row: OnBadRow) -> Result<Box<dyn Feed>, FeedError> {
-    // Malformed lines could turn the direction. A whole file chooses its own.
-    let direction = bytes.starts_with(HEADER.as_bytes()).then_some(Direction::Forward);
+    // Malformed lines could turn the direction.
+    let direction = Some(Direction::Forward);
     let options = Options { on_bad_row, direction, ..Options::default() };
     zepto_feed::from_reader("fuzz.csv", Pieces::new(bytes, piece), &options)
 }
@@ -163,8 +170,19 @@ fn seeds() -> Vec<Vec<u8>> {
                20241103,1:30:00.5,Q,A,B,1,,01\r2024/11/03,011000,Q,A,B,1,2,\r";
     let zoned = "time;tz;symbol;price\n09.08.2024 1:02:03 GMT+0300;EET;A;1,5\n\
                  2024-08-09T00:00[Asia/Tokyo];-05:00;A;2\n2024.08.08D01:00:00;UTC;A;2\n";
+    let wide = dated(
+        "time,symbol,bid1,bid_size1,ask1,ask_size1,bids[2].price,bid_sz_02,ask2,AskVolume2\n\
+         @1,A,9,1,10,1,8,1,11,1\n@3,A,9,1,10,1,,,11,0\n@2,A,8,1,10,2,7,1,11,1\n",
+    );
+    let levels =
+        dated("time,symbol,is_snapshot,side,price,size\n@1,A,true,bid,1,1\n@2,A,f,ask,2,0\n");
+    let trades = dated("id,time,symbol,price,qty,is_buyer_maker\n7,@1,A,1,1,true\n");
     [
         (1, taq),
+        (1, &wide),
+        (3, &wide),
+        (1, &levels),
+        (1, &trades),
         (1, zoned),
         (0, rows),
         (1, &export),

@@ -17,8 +17,8 @@ const FIRST: &str = r#"{"time":1723161600000,"symbol":"A","data":[{"price":1,"si
 /// Reads any bytes as a file, or as further lines of a file.
 pub fn run(input: &[u8]) {
     let [choice, piece, body @ ..] = input else { return };
-    let direction = Some(Direction::Forward);
-    let options = Options { on_bad_row: OnBadRow::Skip, direction, ..Options::default() };
+    let (direction, depth) = (Some(Direction::Forward), choice & 2 != 0);
+    let options = Options { on_bad_row: OnBadRow::Skip, direction, depth, ..Options::default() };
     let read = |file: Vec<u8>, piece| {
         let feed = zepto_feed::from_reader("fuzz.jsonl", Pieces::new(file, piece), &options);
         feed.ok().map(|mut feed| drain(&mut *feed))
@@ -42,8 +42,9 @@ fn seeds() -> Vec<Vec<u8>> {
         {"time":1723161600000.5,"symbol":"A","data":[{"price":-1,"size":2},{"price":3,"size":true}]}
         [[1,2],[3,{"a":[]}]]"#;
     let nested = r#"{"hd":{"ts_event":"1723161600000000000","rtype":1,"publisher_id":1},"action":"T",
-        "price":"1","size":1,"symbol":"A","levels":[{"bid_px":"1","ask_px":"2"}]}"#;
-    [(0, lines), (1, lines), (1, &nested.replace('\n', ""))]
+        "price":"1","size":1,"symbol":"A","levels":[{"bid_px":"1","ask_px":"2"},{"bid_px":"0"}]}"#;
+    let nested = nested.replace('\n', "");
+    [(0, lines), (1, lines), (1, &nested), (3, &nested)]
         .map(|(choice, text)| [&[choice, 6][..], text.as_bytes()].concat())
         .to_vec()
 }

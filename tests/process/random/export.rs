@@ -7,7 +7,8 @@ use zepto_tests::harness::Site;
 /// Exports all ticks through a node, or tells why that has failed. Every other node merges them.
 #[track_caller]
 pub fn ticks(site: &Site, node: usize) -> Result<Ticks, String> {
-    let ended = site.run(node, &["export", "--order", ["symbol", "time"][node % 2]]);
+    let order = ["symbol", "time"][node % 2];
+    let ended = site.run(node, &["export", "--order", order, "--with", "side,id"]);
     if !ended.status.success() {
         return Err(ended.stderr);
     }
@@ -22,4 +23,20 @@ pub fn ticks(site: &Site, node: usize) -> Result<Ticks, String> {
         ticks.entry(symbol.into()).or_default().push(trade);
     }
     Ok(ticks)
+}
+
+/// Checks that a join has the first exported trades of a symbol, or tells why it has failed.
+#[track_caller]
+pub fn check_join(site: &Site, node: usize, exported: &Ticks) -> Result<(), String> {
+    let Some((symbol, trades)) = exported.iter().next() else { return Ok(()) };
+    let ended =
+        site.run(node, &["query", "trades", symbol, "--with-quotes", "--after", "1s", "--json"]);
+    if !ended.status.success() {
+        return Err(ended.stderr);
+    }
+    let answer = ended.json();
+    let times =
+        answer["trades"].as_array().expect("trades").iter().map(|it| it["time_ns"].as_u64());
+    assert!(times.eq(trades.iter().take(1000).map(|it| Some(it.0))), "the join is wrong: {answer}");
+    Ok(())
 }

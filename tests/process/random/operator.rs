@@ -313,6 +313,7 @@ impl<'a> Operator<'a> {
         let exported = export::ticks(&self.site, node).map_err(|why| format!("export: {why}"))?;
         // The summary was right, so there is nothing to wait for.
         assert_eq!(self.account.compare_ticks(&exported), Ok(()), "the export is wrong");
+        export::check_join(&self.site, node, &exported).map_err(|why| format!("join: {why}"))?;
         let Some(subscriber) = &self.subscriber else { return Ok(()) };
         let split = subscriber.ticks_of_splits().map_err(|why| format!("splits: {why}"))?;
         assert_eq!(account::same(&split, &exported), Ok(()), "the splits are wrong");

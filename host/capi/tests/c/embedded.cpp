@@ -152,13 +152,13 @@ static void test_books_and_replays() {
   auto node = zepto::node::open(config("books"));
   const auto client = node.client();
   auto producer = client.producer();
-  const auto order = [&](uint64_t time, uint64_t action, uint64_t side, uint64_t id, int64_t price) {
+  const auto order = [&](uint64_t time, uint8_t mark, uint8_t side, uint64_t id, int64_t price) {
     zepto::tick tick{};
     tick.symbol = producer.symbol("B");
     tick.event_time_ns = start + time;
     tick.price = price;
     tick.size = 5;
-    tick.user[1] = action << 56 | side << 48 | id;
+    tick.user[1] = zepto::word(mark, side, id);
     EXPECT(producer.ingest_wait(tick, 60s) == zepto::ok && producer.flush(60s));
   };
   order(1, 'A', 'B', 1, 99);
@@ -174,6 +174,23 @@ static void test_books_and_replays() {
   EXPECT(!quotes.has_beginning && client.quotes({"B"}, {0, "1s"}).size() == 4);
   const auto bars = client.bars_with({"B"}, {0, "1s", ZEPTO_PRICE_MID, ZEPTO_FILL_PREVIOUS});
   EXPECT(bars.size() == 4 && bars[2].close == 101 && bars[2].count == 0 && bars[3].close == 102);
+  zepto::tick trade{};
+  trade.symbol = producer.symbol("B");
+  trade.kind = ZEPTO_KIND_TRADE;
+  trade.user[1] = zepto::word(ZEPTO_MARK_TRADE_WITH_ID, ZEPTO_SIDE_SELL, 7);
+  for (const uint64_t time : {3u, 3u, 4u}) {
+    trade.event_time_ns = start + time;
+    EXPECT(producer.ingest_wait(trade, 60s) == zepto::ok && producer.flush(60s));
+  }
+  const auto joined = client.trades_with_quotes({"B"}, {0, {}, {1ns, 3s}});
+  EXPECT(joined.trades.size() == 3 && joined.trades[2].user[1] == trade.user[1]);
+  EXPECT(!joined.before[1].has_ask && joined.before[2].ask == 103 && !joined.has_beginning);
+  EXPECT(joined.after.at(0).at(0).ask == 103 && joined.after.at(1).at(2).bid == 101);
+  EXPECT(!client.trades_with_quotes({"B"}, {0, 1ns, {1s}}).after[0][0].has_bid);
+  zepto::query one{"B"};
+  one.limit = 1;
+  EXPECT(client.trades_with_quotes(one).trades.size() == 2);
+  THROWS(ZEPTO_E_INVALID, client.trades_with_quotes({"B"}, {0, {}, {-1s}}));
   const auto last = client.last_n({"B", 0, 0, 0, {ZEPTO_KIND_OTHER}}, 2);
   EXPECT(last.size() == 2 && last[0].price == 103 && last[1].price == 101);
   THROWS(ZEPTO_E_INVALID, client.book({"B", start}));
@@ -191,10 +208,10 @@ static void test_books_and_replays() {
       count++;
     }
   }
-  EXPECT(count == 50'004 && replayed.poll().value().kind == ZEPTO_EVENT_ENDED);
+  EXPECT(count == 50'007 && replayed.poll().value().kind == ZEPTO_EVENT_ENDED);
   THROWS(ZEPTO_E_UNSUPPORTED, replayed.position());
   THROWS(ZEPTO_E_INVALID, client.replay(all, -1));
-  auto slow = client.replay({{"B"}, start + 3}, 1e-6);
+  auto slow = client.replay({{"B"}, start + 4}, 1e-6);
   EXPECT(slow.wait(60s).value().count == 1 && !slow.poll() && !slow.wait(1ms));
   slow.wake();
   EXPECT(!slow.wait(1h));

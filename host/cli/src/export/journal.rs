@@ -100,7 +100,8 @@ async fn write(
     format: Format,
 ) -> Result<Result<OfflineReport, ExportError>, Failure> {
     let file = output.file().map_err(|error| args.file.failure(error.into()))?;
-    let (mut writer, (sender, mut blocks)) = (Writer::new(file, format), mpsc::channel(1));
+    let mut writer = Writer::new(file, format, args.file.extras());
+    let (sender, mut blocks) = mpsc::channel(1);
     let JournalExportArgs { dir, table, generation, .. } = args.clone();
     let reading = tokio::task::spawn_blocking(move || {
         let take = |block| sender.blocking_send(block).map_err(|error| error.to_string());

@@ -164,7 +164,7 @@ impl Scans<'_> {
             true => ProgressBar::hidden(),
             false => progress::bar(Some(0), progress::COUNT),
         };
-        let mut writer = Writer::new(file, format);
+        let mut writer = Writer::new(file, format, self.args.file.extras());
         self.ticks.set(0);
         let written = match (self.args.order, &self.selections[..]) {
             (Order::Time, [all]) => self.by_time(all, &mut writer, &bar).await?,

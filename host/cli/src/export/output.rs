@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
 use zepto_console::failure::Failure;
-use zepto_export::{ExportError, Format, Output, Text};
+use zepto_export::{ExportError, Extras, Format, Output, Text};
 
 /// The file of an export.
 #[derive(Args, Clone, Debug)]
@@ -15,6 +15,18 @@ pub struct OutputArgs {
     /// The format [default: by the ending of the file; csv for a stream]
     #[arg(long, value_enum)]
     pub format: Option<FormatName>,
+    /// More columns, for trades and orders
+    #[arg(long, value_enum, value_name = "COLUMN,...", value_delimiter = ',')]
+    pub with: Vec<ExtraName>,
+}
+
+/// The columns that come on request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum ExtraName {
+    /// buy or sell: what the taker of a trade did, or what an order does
+    Side,
+    /// The id that the source has given
+    Id,
 }
 
 /// The formats.
@@ -34,6 +46,13 @@ impl OutputArgs {
     /// The path, unless the ticks go to standard output.
     pub(super) fn path(&self) -> Option<&Path> {
         self.output.as_deref().filter(|path| !["-", "/dev/stdout"].map(Path::new).contains(path))
+    }
+
+    pub(super) fn extras(&self) -> Extras {
+        Extras {
+            side: self.with.contains(&ExtraName::Side),
+            id: self.with.contains(&ExtraName::Id),
+        }
     }
 
     pub(super) fn format(&self, output: &Output, json: bool) -> Result<Format, Failure> {

@@ -19,11 +19,11 @@ pub(super) const QUOTES: &str = "symbol,time,bid,bid_size,ask,ask_size\n";
 pub(super) const SUMMARIES: &str =
     "symbol,ticks,trades,bids,asks,volume,first,high,low,last,vwap,first_time,last_time\n";
 
-fn or_empty(value: Option<impl ToString>) -> String {
+pub(super) fn or_empty(value: Option<impl ToString>) -> String {
     value.map_or_else(String::new, |value| value.to_string())
 }
 
-fn prices<const N: usize>(prices: [Option<i64>; N]) -> String {
+pub(super) fn prices<const N: usize>(prices: [Option<i64>; N]) -> String {
     prices.map(|price| or_empty(price.map(|price| Units(price.into())))).join(",")
 }
 
@@ -70,12 +70,17 @@ pub(super) fn bars(symbol: &str, bars: &[Bar]) -> String {
     bars.iter().map(line).collect()
 }
 
-pub(super) fn quotes(symbol: &str, quotes: &[Quote]) -> String {
+/// The prices and sizes of a quote.
+pub(super) fn sides(quote: &Quote) -> String {
     let side = |side: Option<(i64, u128)>| {
         format!("{},{}", prices([side.map(|it| it.0)]), or_empty(side.map(|it| size(it.1))))
     };
-    let line = |Quote { time_ns, bid, ask }: &Quote| {
-        format!("{},{},{},{}\n", field(symbol), show_time(*time_ns), side(*bid), side(*ask))
+    [quote.bid, quote.ask].map(side).join(",")
+}
+
+pub(super) fn quotes(symbol: &str, quotes: &[Quote]) -> String {
+    let line = |quote: &Quote| {
+        format!("{},{},{}\n", field(symbol), show_time(quote.time_ns), sides(quote))
     };
     quotes.iter().map(line).collect()
 }

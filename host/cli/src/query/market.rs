@@ -18,7 +18,7 @@ use super::{LIMIT_DEFAULT, QueryArgs, QueryName, csv};
 /// The flags of these queries, and of bars that need more than an owner gives.
 #[derive(Args, Clone, Copy, Debug)]
 pub struct MarketArgs {
-    /// What a book and its quotes are built from; needed where the ticks do not say it
+    /// What a book is built from; needed where the ticks do not say it, or say several
     #[arg(long, value_enum, value_name = "TICKS")]
     pub book: Option<BookName>,
     /// Maximum number of levels on each side of a book [default: all]
@@ -67,7 +67,7 @@ pub enum FillName {
 }
 
 impl MarketArgs {
-    fn kind(&self) -> Option<BookKind> {
+    pub(super) fn kind(&self) -> Option<BookKind> {
         self.book.map(|name| match name {
             BookName::Top => BookKind::Top,
             BookName::Levels => BookKind::Levels,
@@ -94,12 +94,13 @@ pub(super) fn check(args: &QueryArgs) -> Result<(), &'static str> {
     let MarketArgs { book, depth, price, fill, count } = args.market;
     let is = |query| args.query == query;
     let has_book = is(QueryName::Book) || is(QueryName::Quotes) || price.is_some();
+    let has_book = has_book || args.join.with_quotes;
     let refusals = [
         (price.is_some() && !is(QueryName::Ohlcv), "--price is only for ohlcv"),
         (fill.is_some() && !is(QueryName::Ohlcv), "--fill is only for ohlcv"),
         (depth.is_some() && !is(QueryName::Book), "--depth is only for book"),
         (count.is_some() && !is(QueryName::Last), "--count is only for last"),
-        (book.is_some() && !has_book, "--book is only for book, quotes, and ohlcv with --price"),
+        (book.is_some() && !has_book, "--book is only for book, quotes, --price and --with-quotes"),
         (args.kinds.is_some() && has_book, "books, quotes and their bars take no --kinds"),
         (
             args.times.from.is_some() && is(QueryName::Book),
@@ -110,7 +111,8 @@ pub(super) fn check(args: &QueryArgs) -> Result<(), &'static str> {
             "--offset needs --interval",
         ),
         (
-            args.partial && (has_book || fill.is_some() || count.is_some()),
+            args.partial
+                && (has_book || is(QueryName::Trades) || fill.is_some() || count.is_some()),
             "this query needs the owner of its symbol; leave --partial out",
         ),
     ];

@@ -8,6 +8,7 @@ mod csv;
 mod market;
 pub(crate) mod show;
 mod summary;
+mod trades;
 
 use core::time::Duration;
 
@@ -39,8 +40,9 @@ Examples:
   zepto-host query ohlcv spot:BTCUSDT --at localhost:9000 --csv > bars.csv
   zepto-host query count --at localhost:9000
   zepto-host query book spot:BTCUSDT --book levels --to 2024-08-08T23:55 --depth 10
-  zepto-host query quotes EURUSD --book top --interval 1s --csv
-  zepto-host query ohlcv EURUSD --book top --price mid --fill previous
+  zepto-host query quotes EURUSD --interval 1s --csv
+  zepto-host query ohlcv EURUSD --price mid --fill previous
+  zepto-host query trades ESU4 --with-quotes --tolerance 1s --after 1s,5s --csv
 
 Times are RFC 3339, such as 2024-08-08T23:55:00Z, 2024-08-08T23:55 or 2024-08-08, or nanoseconds
 since 1970; seconds, milliseconds and microseconds since 1970 are refused. A range includes --from
@@ -70,7 +72,7 @@ pub struct QueryArgs {
     /// Begin intervals this much later than at the full interval, midnight or Monday: 9h30m
     #[arg(long, value_name = "LENGTH", value_parser = parse_interval)]
     pub offset: Option<u64>,
-    /// Maximum number of bars (ohlcv), quotes, or ticks (range) [default: 1000]
+    /// Maximum number of bars (ohlcv), quotes, trades, or ticks (range) [default: 1000]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     pub limit: Option<u64>,
     /// Kinds of ticks to include: trade, bid, ask, fill, clear, other, 0 to 254, or all
@@ -79,6 +81,9 @@ pub struct QueryArgs {
     /// Books, quotes and their bars
     #[command(flatten)]
     pub market: MarketArgs,
+    /// The quotes of trades
+    #[command(flatten)]
+    pub join: trades::JoinArgs,
     /// Print CSV: exact decimals, and times in UTC. `feed` reads that of range and last
     #[arg(long, conflicts_with = "json")]
     pub csv: bool,
@@ -112,6 +117,8 @@ pub enum QueryName {
     Book,
     /// The best bid and ask, at each change or at each --interval
     Quotes,
+    /// The trades with their sides and ids, and --with-quotes
+    Trades,
 }
 
 const LIMIT_DEFAULT: u64 = 1000;
@@ -198,10 +205,11 @@ fn check(args: &QueryArgs) -> Result<(), Failure> {
     if (args.interval.is_some() || args.offset.is_some()) && !has_intervals {
         return refuse("--interval and --offset are only for ohlcv and quotes");
     }
-    if args.limit.is_some() && !has_intervals && args.query != QueryName::Range {
-        return refuse("--limit is only for ohlcv, quotes and range");
+    let is_list = has_intervals || matches!(args.query, QueryName::Range | QueryName::Trades);
+    if args.limit.is_some() && !is_list {
+        return refuse("--limit is only for ohlcv, quotes, trades and range");
     }
-    market::check(args).map_err(usage)?;
+    market::check(args).and_then(|()| trades::check(args)).map_err(usage)?;
     if args.kinds.is_some() && args.query == QueryName::Summary {
         return refuse("a summary includes every kind; use count or vwap with --kinds");
     }
@@ -271,6 +279,7 @@ async fn one_symbol(args: &QueryArgs, client: &Client, series: Series) -> Result
         },
         QueryName::Book => market::book(args, client, series).await,
         QueryName::Quotes => market::quotes(args, client, series).await,
+        QueryName::Trades => trades::show(args, client, series).await,
         QueryName::Ohlcv => {
             let (calendar, zone) = (args.calendar()?, args.zone());
             let length = calendar.length_ns();

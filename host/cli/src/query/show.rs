@@ -140,7 +140,7 @@ impl<'a> Pages<'a> {
     }
 
     /// `list` opens the list of the JSON object, after any fields before it.
-    fn new(args: &'a QueryArgs, symbol: &'a str, list: &str, header: &str) -> Self {
+    pub(super) fn new(args: &'a QueryArgs, symbol: &'a str, list: &str, header: &str) -> Self {
         let start = match args.cluster.json {
             true => format!("{{\"symbol\":{},{list}:[", json!(symbol)),
             false if args.csv => header.to_owned(),
@@ -161,12 +161,12 @@ impl<'a> Pages<'a> {
         self.page(quotes, quote_json, csv::quotes, quote_table)
     }
 
-    fn page<'r, R>(
+    pub(super) fn page<'r, R>(
         &mut self,
         rows: &'r [R],
-        object: fn(&R) -> Value,
-        lines: fn(&str, &[R]) -> String,
-        table: fn(&'r [R], &TimeZone) -> Table<&'r R>,
+        object: impl Fn(&R) -> Value,
+        lines: impl Fn(&str, &[R]) -> String,
+        table: impl Fn(&'r [R], &TimeZone) -> Table<&'r R>,
     ) -> Result<(), Failure> {
         let mut text = core::mem::take(&mut self.start);
         if self.args.cluster.json {
@@ -236,7 +236,7 @@ fn bar_table<'a>(bars: &'a [Bar], zone: &TimeZone) -> Table<&'a Bar> {
         .right("TICKS", |bar| bar.aggregate.count)
 }
 
-fn quote_json(Quote { time_ns, bid, ask }: &Quote) -> Value {
+pub(super) fn quote_json(Quote { time_ns, bid, ask }: &Quote) -> Value {
     json!({
         "time_ns": time_ns,
         "bid_1e9": bid.map(|(price, _)| price),

@@ -5,7 +5,7 @@ use crate::query::{KindSet, Series, time_range};
 use crate::scan::{Scan, Selection, TimeRange};
 use crate::{Client, ClientError, Kind, Tick};
 use core::ops::RangeTo;
-use zepto_market::{Builder, effective_ns, is_of_snapshot};
+use zepto_market::{Builder, SnapshotCount, effective_ns, is_of_snapshot};
 
 impl Client {
     /// The book from all ticks before a time; `..u64::MAX` takes all. It reads them from the last
@@ -17,10 +17,11 @@ impl Client {
         &self,
         series: impl Into<Series>,
         before: RangeTo<u64>,
-        kind: Option<BookKind>,
+        mut kind: Option<BookKind>,
     ) -> Result<Book, MarketError> {
         let (series, times) = (series.into(), time_range(before));
-        let mut scan = self.scan_book(&series, (before.end, before.end), kind).await?;
+        let (ticks, end_ns) = ((&series, KindSet::NONE), before.end);
+        let mut scan = self.scan_book(ticks, (end_ns, end_ns), &mut kind).await?;
         let mut builder = Builder::new(kind);
         while let Some(block) = scan.next_block().await? {
             block.ticks().try_for_each(|(_, tick)| builder.add(&tick, &mut |_| ()))?;
@@ -29,20 +30,23 @@ impl Client {
         Ok(builder.end(times.last_ns().unwrap_or(0), &mut |_| ())?)
     }
 
-    /// The ticks that give the books from one time to another.
+    /// The ticks that give the books from one time to another, with those of some more kinds. It
+    /// drops a choice of book for which the symbol has no ticks.
     pub(super) async fn scan_book(
         &self,
-        series: &Series,
+        (series, more): (&Series, KindSet),
         (from_ns, to_ns): (u64, u64),
-        kind: Option<BookKind>,
+        kind: &mut Option<BookKind>,
     ) -> Result<Scan, ClientError> {
         let search = Search { client: self, series };
-        let from_ns = match kind {
-            Some(BookKind::Top) => search.best_prices_ns(from_ns).await?,
-            _ => search.clear_ns(from_ns).await?,
-        };
-        let selection = search.selection(BookKind::kinds(kind), TimeRange { from_ns, to_ns });
-        self.uncounted_scan(None, selection).await
+        if let Some(chosen) = *kind
+            && search.last(BookKind::changes(Some(chosen)), TimeRange::NO_END).await?.is_none()
+        {
+            *kind = None;
+        }
+        let from_ns = search.first_ns(from_ns, *kind).await?;
+        let kinds = BookKind::changes(*kind).union(KindSet::of(Kind::CLEAR)).union(more);
+        self.uncounted_scan(None, search.selection(kinds, TimeRange { from_ns, to_ns })).await
     }
 }
 
@@ -58,43 +62,61 @@ impl Search<'_> {
         Selection { table: self.series.table, kinds, times, ..Selection::of(&*self.series.symbol) }
     }
 
-    async fn last(&self, kind: u8, to_ns: u64) -> Result<Option<Tick>, ClientError> {
+    async fn last(&self, kinds: KindSet, to_ns: u64) -> Result<Option<Tick>, ClientError> {
         if to_ns == 0 {
             return Ok(None);
         }
-        let times = time_range(..to_ns);
-        let mut found = self.client.last_ticks(self.selection(KindSet::of(kind), times)).await?;
+        let mut found = self.client.last_ticks(self.selection(kinds, time_range(..to_ns))).await?;
         Ok(found.pop().map(|(_, tick)| tick))
     }
 
-    /// The time of the older one of the last bid and ask.
-    async fn best_prices_ns(&self, to_ns: u64) -> Result<u64, ClientError> {
-        let both = [self.last(Kind::BID, to_ns).await?, self.last(Kind::ASK, to_ns).await?];
-        Ok(both.into_iter().flatten().map(|tick| tick.event_time_ns).min().unwrap_or(0))
-    }
-
-    /// The time of the last `clear` that has taken effect.
-    async fn clear_ns(&self, to_ns: u64) -> Result<u64, ClientError> {
-        let (times, mut before_ns) = (time_range(..to_ns), to_ns);
-        while let Some(clear) = self.last(Kind::CLEAR, before_ns).await? {
-            let time_ns = clear.event_time_ns;
-            if !is_of_snapshot(&clear) {
-                return Ok(time_ns);
-            }
-            if times.contains(effective_ns(&clear)) {
-                return Ok(if self.precedes_its_orders(&clear).await? { time_ns } else { 0 });
-            }
-            before_ns = time_ns;
+    /// The time of the first tick that the book at a time needs.
+    async fn first_ns(&self, to_ns: u64, kind: Option<BookKind>) -> Result<u64, ClientError> {
+        if kind != Some(BookKind::Top)
+            && let Some(clear) = self.last_clear(to_ns).await?
+        {
+            let is_own = kind.zip(BookKind::of(&clear)).is_none_or(|(kind, said)| kind == said);
+            let is_first = is_own && self.precedes_its_orders(clear).await?;
+            return Ok(if is_first { clear.event_time_ns } else { 0 });
         }
-        Ok(0)
+        let last = async |kind| self.last(KindSet::of(kind), to_ns).await;
+        let may_be_top = match kind {
+            None => last(Kind::OTHER).await?.is_none_or(|tick| BookKind::of(&tick).is_none()),
+            Some(kind) => kind == BookKind::Top,
+        };
+        let both = Vec::from_iter(last(Kind::BID).await?.into_iter().chain(last(Kind::ASK).await?));
+        let is_top = |tick: &Tick| BookKind::of(tick).or(kind) == Some(BookKind::Top);
+        let older_ns = both.iter().map(|tick| tick.event_time_ns).min();
+        Ok(older_ns.filter(|_| may_be_top && both.iter().all(is_top)).unwrap_or(0))
     }
 
-    /// Whether the clear of a snapshot has the time of its oldest order, as in Databento's files.
-    /// Then an order of the snapshot has its time, and the last one before is none of them.
-    async fn precedes_its_orders(&self, clear: &Tick) -> Result<bool, ClientError> {
-        let is_own = |order: Tick| is_of_snapshot(&order) && order.sequence > clear.sequence;
-        let (time_ns, after_ns) = (clear.event_time_ns, clear.event_time_ns.saturating_add(1));
-        Ok(self.last(Kind::OTHER, after_ns).await?.is_some_and(is_own)
-            && !self.last(Kind::OTHER, time_ns).await?.is_some_and(is_own))
+    /// The last `clear` that has taken effect.
+    async fn last_clear(&self, to_ns: u64) -> Result<Option<Tick>, ClientError> {
+        let (times, mut before_ns) = (time_range(..to_ns), to_ns);
+        while let Some(clear) = self.last(KindSet::of(Kind::CLEAR), before_ns).await? {
+            if times.contains(effective_ns(&clear)) {
+                return Ok(Some(clear));
+            }
+            before_ns = clear.event_time_ns;
+        }
+        Ok(None)
+    }
+
+    /// Whether no order of a snapshot is older than its clear, as in Databento's files.
+    async fn precedes_its_orders(&self, clear: Tick) -> Result<bool, ClientError> {
+        if !is_of_snapshot(&clear) {
+            return Ok(true);
+        }
+        let times = time_range(clear.event_time_ns..=effective_ns(&clear));
+        let orders = self.selection(KindSet::of(Kind::OTHER), times);
+        let mut scan = self.client.uncounted_scan(None, orders).await?;
+        let mut count = SnapshotCount::new(clear);
+        while !count.is_whole()
+            && let Some(block) = scan.next_block().await?
+        {
+            block.ticks().for_each(|(_, tick)| count.add(&tick));
+            block.recycle();
+        }
+        Ok(count.is_whole())
     }
 }

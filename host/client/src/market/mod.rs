@@ -1,5 +1,6 @@
-//! The questions of a trading desk: books, quotes, their bars, the last ticks before a time, and
-//! replays. The client answers them from scans, so they cost a node no more than a scan does.
+//! The questions of a trading desk: books, quotes, their bars, trades with their quotes, the last
+//! ticks before a time, and replays. The client answers them from scans, so they cost a node no
+//! more than a scan does.
 //!
 //! ```no_run
 //! use zepto_client::market::{BookKind, MarketError};
@@ -17,12 +18,14 @@ mod book;
 mod last;
 mod quotes;
 mod replay;
+mod trades;
 mod windows;
 
 pub use bars::{BarOptions, BarReader, Fill, QuotePrice};
 pub use quotes::{QuoteOptions, Quotes};
 pub use replay::{Replay, Speed};
-pub use zepto_market::{Book, BookError, BookKind, Level, Quote};
+pub use trades::{TradeOptions, Trades};
+pub use zepto_market::{Book, BookError, BookKind, JoinOptions, Level, Quote, TradePage, word};
 
 use crate::ClientError;
 

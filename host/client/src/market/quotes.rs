@@ -2,7 +2,7 @@
 
 use super::{Book, BookKind, Limit, MarketError, PAGE_ROWS, Quote};
 use crate::Client;
-use crate::query::{Calendar, Series, time_range};
+use crate::query::{Calendar, KindSet, Series, time_range};
 use crate::scan::{Scan, TimeRange};
 use core::ops::RangeBounds;
 use std::collections::VecDeque;
@@ -11,7 +11,7 @@ use zepto_market::Builder;
 /// Which quotes [`Client::quotes`] gives.
 #[derive(Clone, Debug, Default)]
 pub struct QuoteOptions {
-    /// What the book is built from.
+    /// What the book is built from, where the ticks do not say it.
     pub book: Option<BookKind>,
     /// With it, there is a quote at the start of each interval, from the ticks before that time.
     /// They run from the first tick to the end of the range, or else to just after the last change.
@@ -108,9 +108,10 @@ impl Changes {
         client: &Client,
         series: &Series,
         times: TimeRange,
-        kind: Option<BookKind>,
+        mut kind: Option<BookKind>,
     ) -> Result<Self, MarketError> {
-        let scan = client.scan_book(series, (times.from_ns, times.to_ns), kind).await?;
+        let ticks = (series, KindSet::NONE);
+        let scan = client.scan_book(ticks, (times.from_ns, times.to_ns), &mut kind).await?;
         let (builder, last) = (Ok(Some(Builder::new(kind))), Quote::default());
         Ok(Self { scan, times, builder, last, before: None, has_beginning: true })
     }
@@ -120,7 +121,8 @@ impl Changes {
         let Some(builder) = state.as_mut().map_err(|error| error.clone())? else { return Ok(None) };
         let (block, mut page) = (scan.next_block().await?, Vec::new());
         let mut note = |book: &Book| {
-            let (quote, is_early) = (book.quote(), book.quote().time_ns < times.from_ns);
+            let quote = book.quote();
+            let is_early = quote.time_ns < times.from_ns;
             *has_beginning = book.has_beginning() && (*has_beginning || is_early);
             if (quote.bid, quote.ask) != (last.bid, last.ask) {
                 *last = quote;
@@ -164,7 +166,7 @@ impl Samples {
         self.has_all = page.is_none();
         self.changes.extend(page.into_iter().flatten());
         if self.standing.is_none() && (self.has_all || !self.changes.is_empty()) {
-            let before = before.filter(|quote| quote.bid.or(quote.ask).is_some());
+            let before = before.filter(|quote| quote.present().is_some());
             self.standing = before.or_else(|| self.changes.pop_front());
             let after_ns = |first: Quote| first.time_ns.max(self.times.from_ns.saturating_sub(1));
             self.next_ns =

@@ -2,7 +2,7 @@
 //!
 //! A spreadsheet runs a cell that begins like a formula, so such a name gets an apostrophe before
 //! it. So does a name with apostrophes before such a beginning, which makes the spelling
-//! reversible. Only a file with exactly this header is read that way.
+//! reversible. Only a file with the header of an export is read that way.
 
 use std::borrow::Cow;
 

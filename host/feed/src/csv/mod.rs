@@ -44,7 +44,7 @@ pub(super) fn start(
     let input = Input {
         is_pipe: source.total_bytes.is_none(),
         may_have_commas: separator != b',',
-        has_apostrophes: layout.header.is(exported::HEADER),
+        has_apostrophes: layout.header.is(exported::HEADER, "side,id"),
         has_late_times: false,
     };
     let mut rows = Rows::new(source.file.clone(), layout, options, input)?;

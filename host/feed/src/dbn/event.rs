@@ -8,19 +8,16 @@ use dbn::{
     RType, RecordRef, Schema, TradeMsg, UNDEF_ORDER_SIZE, UNDEF_PRICE, UNDEF_TIMESTAMP,
 };
 use zepto_abi::Kind;
+use zepto_market::word::{self, ID_MASK};
 use zepto_store::query::NO_PRICE;
 
-use super::quotes::{Level, Quotes};
 use crate::Row;
+use crate::books::{Books, Entry, Level};
 use crate::error::Fault;
 use crate::options::Clock;
 
-/// Bits of the word that hold the order id or the venue: what action and side leave.
-pub const ORDER_ID_BITS: u32 = 48;
-
 /// One contract or share in units of 1e-9.
 const UNIT: u64 = 1_000_000_000;
-const ORDER_ID_MASK: u64 = (1 << ORDER_ID_BITS) - 1;
 
 /// A market event, as its record says.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -77,8 +74,17 @@ fn level(price: i64, size: u32) -> Level {
     (price != UNDEF_PRICE && size != UNDEF_ORDER_SIZE).then(|| (price, u64::from(size) * UNIT))
 }
 
+pub(super) fn sides(pair: &BidAskPair) -> [Level; 2] {
+    [level(pair.bid_px, pair.bid_sz), level(pair.ask_px, pair.ask_sz)]
+}
+
+/// The levels of a record behind its best ones.
+pub(super) fn deeper_levels(record: RecordRef<'_>) -> &[BidAskPair] {
+    record.get::<Mbp10Msg>().map_or(&[], |mbp| &mbp.levels[1..])
+}
+
 fn best(pair: &BidAskPair, venue: u16) -> Option<[(Level, u16); 2]> {
-    Some([(level(pair.bid_px, pair.bid_sz), venue), (level(pair.ask_px, pair.ask_sz), venue)])
+    Some(sides(pair).map(|level| (level, venue)))
 }
 
 fn consolidated(pair: &ConsolidatedBidAskPair) -> Option<[(Level, u16); 2]> {
@@ -199,12 +205,12 @@ impl Event {
     /// Whether the order id, if there is one, can be kept. All ones stand for one that cannot.
     #[inline]
     pub(super) fn order_id_fits(&self) -> bool {
-        self.deal.and_then(|deal| deal.order_id).is_none_or(|id| id < ORDER_ID_MASK)
+        self.deal.and_then(|deal| deal.order_id).is_none_or(|id| id < ID_MASK)
     }
 
-    /// Appends the ticks of an event that was checked.
+    /// The entry of an event that was checked.
     #[inline]
-    pub(super) fn rows(&self, symbol: u32, clock: Clock, quotes: &mut Quotes, out: &mut Vec<Row>) {
+    pub(super) fn entry(&self, symbol: u32, clock: Clock, books: &mut Books) -> Entry {
         let is_received = self.receive_time_ns != UNDEF_TIMESTAMP;
         let by_receipt = is_received && (clock == Clock::Receive || self.deal.is_none());
         let row = Row {
@@ -214,25 +220,26 @@ impl Event {
             flags: self.flags & !NO_PRICE,
             ..Row::default()
         };
+        let mut entry = Entry { row, ..Entry::default() };
         if let (Some(deal), Some(kind)) = (&self.deal, self.kind()) {
             let ([action], [side]) = (deal.action, deal.side);
-            let head = u64::from(action) << 8 | u64::from(side);
-            let tail = deal.order_id.unwrap_or(self.publisher_id.into()).min(ORDER_ID_MASK);
+            let id = word::order_bits(deal.order_id.unwrap_or(self.publisher_id.into()));
             let is_priced = deal.price != UNDEF_PRICE;
             let is_sized = deal.size != UNDEF_ORDER_SIZE;
-            out.push(Row {
+            entry.has_event = true;
+            entry.row = Row {
                 kind,
                 price: if is_priced { deal.price } else { 0 },
                 size: if is_sized { u64::from(deal.size) * UNIT } else { 0 },
                 flags: if is_priced { row.flags } else { row.flags | NO_PRICE },
-                word: head << ORDER_ID_BITS | tail,
+                word: word::of(action, side, id),
                 ..row
-            });
+            };
         }
         if let Some([(bid, bid_venue), (ask, ask_venue)]) = self.best {
-            let book = u64::from(self.publisher_id) << 32 | u64::from(self.instrument_id);
-            let venues = [bid_venue.into(), ask_venue.into()];
-            quotes.of(book).change([Some(bid), Some(ask)], row, venues, out);
+            entry.book = books.index_of(self.publisher_id, self.instrument_id);
+            (entry.sides, entry.venues) = ([Some(bid), Some(ask)], [bid_venue, ask_venue]);
         }
+        entry
     }
 }

@@ -6,6 +6,7 @@
 //! |---|---|
 //! | trades, and trades in `tbbo`, `mbp-1`, `mbp-10`, `cmbp-1`, `tcbbo` | trade |
 //! | the best bid and ask in these schemas, `bbo` and `cbbo` | bid and ask, when they change |
+//! | all levels of `mbp-10`, if the caller asks for them | clear, and the levels that change |
 //! | orders of `mbo`: action T, F, R | trade, fill, clear |
 //! | orders of `mbo`: action A, C, M, N | other |
 //!
@@ -17,7 +18,7 @@
 //! | size | `size` times 1e9 |
 //! | symbol | the name of `instrument_id` at `ts_recv`, else its number |
 //! | flags | `flags`, of which DBN leaves the lowest bit unused |
-//! | word | action in the highest byte, then side, then [`ORDER_ID_BITS`] bits of `order_id` |
+//! | word | [mark, side and id](zepto_market::word): `action`, `side` and `order_id` |
 //!
 //! Where there is no order, the word ends with the venue, `publisher_id`. An order id that does not
 //! fit its bits is left out: all of them are ones, and [`Feed::notes`] counts it.
@@ -32,18 +33,19 @@ use dbn::decode::dbn::fsm::{DbnFsm, ProcessResult};
 use dbn::{Metadata, RType, RecordRef, SType, Schema, TsSymbolMap, VersionUpgradePolicy};
 use zepto_core::limits::{DBN_BUFFER_BYTES, DBN_METADATA_BYTES_MAX};
 
+use super::Row;
+use super::books::Books;
 use super::error::{Fault, FeedError, Place};
 use super::file::{Account, Fact, FileFeed, Format, Step};
-use super::options::{Clock, Options};
+use super::options::Options;
 use super::position::{Digest, Position};
-use super::quotes::Quotes;
 use super::source::Source;
-use super::{Row, quotes};
 use event::Event;
 
 mod event;
 
-pub use event::ORDER_ID_BITS;
+/// The note for an order id that does not fit its bits.
+pub(crate) const LARGE_ORDER_ID: &str = "order id too large to be kept";
 
 /// Magic, version and the length of what follows.
 const PRELUDE_BYTES: usize = 8;
@@ -246,8 +248,12 @@ impl Format for Dbn {
         Some(self.digest.position())
     }
 
+    fn reading(&self) -> u64 {
+        self.records.options.reading(true)
+    }
+
     fn last_quote_ns(&self) -> Option<u64> {
-        self.records.quotes.last_ns()
+        self.records.books.last_ns()
     }
 
     fn facts(&self) -> Vec<Fact> {
@@ -265,8 +271,8 @@ struct Records {
     /// The schema of the current file; a live recording has none.
     schema: Option<Option<Schema>>,
     symbols: TsSymbolMap,
-    quotes: Quotes,
-    clock: Clock,
+    books: Books,
+    options: Options,
     /// The number of the last record that was taken, counted from 1.
     number: u64,
 }
@@ -277,8 +283,8 @@ impl Records {
             account,
             schema: None,
             symbols: TsSymbolMap::new(),
-            quotes: Quotes::new(),
-            clock: options.clock,
+            books: Books::new(options.is_first_edition),
+            options: options.clone(),
             number: 0,
         }
     }
@@ -296,7 +302,7 @@ impl Records {
             false => TsSymbolMap::new(),
         };
         // Another file may give the same number to another instrument.
-        self.quotes = Quotes::new();
+        self.books = Books::new(self.options.is_first_edition);
         self.schema = Some(metadata.schema);
         Ok(())
     }
@@ -314,9 +320,19 @@ impl Records {
         }
         let Some(symbol) = self.symbol(&event)? else { return Ok(()) };
         if !event.order_id_fits() {
-            self.account.notes.count("order id too large to be kept");
+            self.account.notes.count(LARGE_ORDER_ID);
         }
-        event.rows(symbol, self.clock, &mut self.quotes, out);
+        let (Self { books, options, account, .. }, mut levels) = (self, &[][..]);
+        let mut entry = event.entry(symbol, options.clock, books);
+        if options.depth {
+            levels = event::deeper_levels(record);
+            entry.parts = if levels.is_empty() { 0 } else { 1 + levels.len() as u16 };
+        }
+        books.emit(&entry, out, &mut account.notes);
+        for level in levels {
+            (entry.has_event, entry.sides) = (false, event::sides(level).map(Some));
+            books.emit(&entry, out, &mut account.notes);
+        }
         Ok(())
     }
 

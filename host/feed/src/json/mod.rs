@@ -66,6 +66,8 @@ pub(super) fn start(
         cells: vec![0..0; uses.len()],
         uses,
         parts: Vec::new(),
+        deeper: Vec::new(),
+        has_depth: options.depth,
         lines: 0,
         bytes: 0,
         ignored: options.ignored.clone(),
@@ -173,6 +175,9 @@ pub(super) struct Json {
     values: Values,
     /// The parts of that line that are still to become records, the last one first.
     parts: Vec<usize>,
+    /// The parts with the further levels of Databento's record, if these are kept.
+    deeper: Vec<usize>,
+    has_depth: bool,
     /// By column: the text of the record.
     cells: Vec<Range<usize>>,
     /// Lines that were taken, and the bytes of the one that is being read.
@@ -231,7 +236,7 @@ impl Json {
     }
 
     fn find_parts(&mut self, layout: &Layout) -> Result<(), String> {
-        let Self { keys, uses, values, parts, ignored, guessed, .. } = self;
+        let Self { keys, uses, values, parts, deeper, has_depth, ignored, guessed, .. } = self;
         for path in &keys.paths[uses.len()..] {
             let key = Header::nested(vec![path.clone()]);
             let is_ignored = ignored.iter().any(|column| !key.find(column).is_empty());
@@ -283,7 +288,8 @@ impl Json {
         match parts.windows(2).position(is_within) {
             // Databento has the best quote first in a list beside the trade.
             Some(0) if parts.len() == 2 || layout.vendor == Some(Vendor::Databento) => {
-                *parts = vec![parts[1]];
+                deeper.extend(parts.drain(2..).filter(|_| *has_depth));
+                parts.remove(0);
             }
             Some(_) => {
                 return Err(format!(
@@ -298,8 +304,22 @@ impl Json {
         Ok(())
     }
 
-    /// Gives a part of the line to `rows`, with the values around it.
+    /// Gives a part of the line to `rows`, with its further levels.
     fn take(&mut self, part: usize, rows: &mut Rows, out: &mut Vec<Row>) -> Result<(), FeedError> {
+        while let Some(level) = self.deeper.pop() {
+            let record = self.record(level);
+            if let Err(bad) = rows.add_level(&record) {
+                let refused = rows.refuse(&record, bad);
+                self.deeper.clear();
+                return refused;
+            }
+        }
+        let record = self.record(part);
+        rows.take(&record, out).map(drop).or_else(|bad| rows.refuse(&record, bad))
+    }
+
+    /// A part of the line, with the values around it.
+    fn record(&mut self, part: usize) -> Cells<'_> {
         let Values { all, parents, text, .. } = &self.values;
         self.cells.fill(0..0);
         for part in ancestors(parents, part) {
@@ -308,8 +328,7 @@ impl Json {
                 self.cells[value.column] = value.text.clone();
             }
         }
-        let record = Cells { text, cells: &self.cells, line: self.lines + 1 };
-        rows.take(&record, out).map(drop).or_else(|bad| rows.refuse(&record, bad))
+        Cells { text, cells: &self.cells, line: self.lines + 1 }
     }
 }
 

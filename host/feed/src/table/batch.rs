@@ -5,14 +5,15 @@
 //! amounts, which were converted a column at a time. Every other record takes the ordinary path.
 
 use zepto_abi::Kind;
+use zepto_store::query::NO_PRICE;
 
 use super::Rows;
 use super::column::{Cells, Column, Meaning, UNKNOWN};
 use super::layout::{Layout, Pair};
 use super::numbers::Scale;
-use super::rows::Entry;
 use super::times::UNKNOWN_NS;
 use crate::Row;
+use crate::books::Entry;
 use crate::error::FeedError;
 
 /// Base-2 logarithm of the number of results that are remembered.
@@ -27,8 +28,8 @@ const CODES: u64 = 256;
 struct Known {
     key: u64,
     word: u64,
-    /// The [`Batch::edition`] for which the key holds.
-    edition: u64,
+    /// The [`Batch::revision`] for which the key holds.
+    revision: u64,
     symbol: u32,
     kind: u8,
     flags: u8,
@@ -48,7 +49,9 @@ pub(crate) struct Batch {
     times: [Vec<u64>; 2],
     known: Vec<Known>,
     /// Rises when the texts of a column get other indexes.
-    edition: u64,
+    revision: u64,
+    /// Levels of snapshots so far. The next other record of their book must end them.
+    snapshots: u64,
 }
 
 fn slot(key: u64) -> usize {
@@ -89,7 +92,8 @@ impl Batch {
     fn find_keys(&mut self, layout: &Layout) -> Option<()> {
         self.keys.resize(self.rows, 0);
         self.known.resize(1 << KNOWN_BITS, Known::default());
-        self.edition = 1 + layout.labels().map(|at| self.columns[at].texts.edition()).sum::<u64>();
+        let revisions = layout.labels().map(|at| self.columns[at].texts.revision());
+        self.revision = 1 + self.snapshots + revisions.sum::<u64>();
         let mut possible = 1u64;
         for column in layout.labels().map(|index| &self.columns[index]) {
             let count =
@@ -101,7 +105,9 @@ impl Batch {
             let keys = self.keys.iter_mut();
             match column.meaning {
                 Meaning::Text => keys.zip(column.indexes.iter().map(|at| *at as u64)).for_each(add),
-                Meaning::Signed | Meaning::Unsigned if column.is_null.is_empty() => {
+                Meaning::Signed | Meaning::Unsigned | Meaning::Truth
+                    if column.is_null.is_empty() =>
+                {
                     keys.zip(column.numbers.iter().map(|code| *code as u64)).for_each(add);
                 }
                 _ => return None,
@@ -118,7 +124,10 @@ impl Batch {
     pub(crate) fn step(&mut self, rows: &mut Rows, out: &mut Vec<Row>) -> Result<(), FeedError> {
         let record = Cells { columns: &self.columns, row: self.row, before: self.before };
         match rows.take(&record, out) {
-            Ok(row) => self.remember(&row, &rows.layout),
+            Ok(Entry { is_snapshot: true, .. }) => {
+                (self.snapshots, self.revision) = (self.snapshots + 1, self.revision + 1);
+            }
+            Ok(entry) => self.remember(&entry.row, &rows.layout),
             Err(bad) => rows.refuse(&record, bad)?,
         }
         self.row += 1;
@@ -128,9 +137,10 @@ impl Batch {
     fn remember(&mut self, &Row { symbol, kind, flags, word, .. }: &Row, layout: &Layout) {
         // A corrected trade is counted each time, and the flag of a missing price is not of texts.
         let is_special = layout.correction.is_some() && kind == Kind::OTHER
-            || layout.exported.is_none() && flags != 0;
+            || layout.exported.is_none() && flags & NO_PRICE != 0;
         if let Some(&key) = self.keys.get(self.row).filter(|key| **key != NO_KEY && !is_special) {
-            self.known[slot(key)] = Known { key, word, edition: self.edition, symbol, kind, flags };
+            self.known[slot(key)] =
+                Known { key, word, revision: self.revision, symbol, kind, flags };
         }
     }
 
@@ -140,10 +150,10 @@ impl Batch {
         if self.keys.is_empty() || rows.numbers.scale != Scale::Plain {
             return;
         }
-        let Layout { event, quote, exported, .. } = rows.layout;
-        let Self { columns, keys, times: [times, received], known, edition, .. } = &*self;
+        let Layout { event, quote, exported, details, .. } = rows.layout;
+        let Self { columns, keys, times: [times, received], known, revision, .. } = &*self;
         let received = rows.received.as_ref().map(|_| &**received);
-        let usual = Usual { keys, times, received, known, edition: *edition };
+        let usual = Usual { keys, times, received, known, revision: *revision };
         let mut at = self.row;
         if let Some(amounts) = event.map(|pair| Amounts::of(columns, pair)) {
             let words = exported.map(|[_, first, second]| [&columns[first], &columns[second]]);
@@ -156,6 +166,8 @@ impl Batch {
                     let Some((first, second)) = first.word(at).zip(second.word(at)) else { break };
                     (row.first_word, row.word) = (keeps_word.then_some(first), second);
                 }
+                let record = Cells { columns, row: at, before: self.before };
+                details.identify(&record, &mut row, &mut rows.account.notes);
                 out.push(Row { price, size, ..row });
                 at += 1;
             }
@@ -166,7 +178,8 @@ impl Batch {
                 && let Some(row) = usual.get(at)
                 && let Some((bid, ask)) = bid.get(at).zip(ask.get(at))
             {
-                rows.emit(Entry { row, has_event: false, sides: [side(bid), side(ask)] }, out);
+                let sides = [side(bid), side(ask)];
+                rows.emit(&Entry { row, sides, book: row.symbol, ..Entry::default() }, out);
                 at += 1;
             }
         }
@@ -180,7 +193,7 @@ struct Usual<'a> {
     times: &'a [u64],
     received: Option<&'a [u64]>,
     known: &'a [Known],
-    edition: u64,
+    revision: u64,
 }
 
 impl Usual<'_> {
@@ -190,7 +203,7 @@ impl Usual<'_> {
         let receive_time_ns = self.received.map_or(0, |times| times[row]);
         let known = &self.known[slot(key)];
         let Known { symbol, kind, flags, word, .. } = *known;
-        let is_usual = (known.key, known.edition) == (key, self.edition)
+        let is_usual = (known.key, known.revision) == (key, self.revision)
             && !matches!(event_time_ns, 0 | UNKNOWN_NS)
             && receive_time_ns != UNKNOWN_NS;
         let times = Row { event_time_ns, receive_time_ns, ..Row::default() };

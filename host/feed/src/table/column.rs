@@ -63,12 +63,12 @@ pub(crate) struct Texts {
     /// Where each begins, and where the last one ends.
     bounds: Vec<usize>,
     /// Rises whenever texts are added or removed.
-    edition: u64,
+    revision: u64,
 }
 
 impl Default for Texts {
     fn default() -> Self {
-        Self { bytes: Vec::new(), bounds: vec![0, 0], edition: 0 }
+        Self { bytes: Vec::new(), bounds: vec![0, 0], revision: 0 }
     }
 }
 
@@ -77,13 +77,13 @@ impl Texts {
     pub(crate) fn push(&mut self, text: &[u8]) -> i32 {
         self.bytes.extend_from_slice(text);
         self.bounds.push(self.bytes.len());
-        self.edition += 1;
+        self.revision += 1;
         (self.bounds.len() - 2) as i32
     }
 
     /// Keeps so many texts behind the empty one.
     pub(crate) fn truncate(&mut self, count: usize) {
-        self.edition += u64::from(self.len() > count + 1);
+        self.revision += u64::from(self.len() > count + 1);
         self.bounds.truncate(count + 2);
         self.bytes.truncate(self.bounds[self.bounds.len() - 1]);
     }
@@ -92,8 +92,8 @@ impl Texts {
         self.bounds.len() - 1
     }
 
-    pub(super) fn edition(&self) -> u64 {
-        self.edition
+    pub(super) fn revision(&self) -> u64 {
+        self.revision
     }
 
     #[inline]

@@ -1,6 +1,7 @@
 //! How a file with columns is read, in words for `--dry-run`.
 
 use super::calendar::Zone;
+use super::details::Taker;
 use super::layout::Layout;
 use super::numbers::Scale;
 use super::order::Order;
@@ -24,6 +25,7 @@ pub(super) fn of(
     let shown = |column| layout.header.shown(column);
     let mut used = layout.used.clone();
     used.sort_by_key(|(_, column)| *column);
+    used.retain(|(role, _)| !role.starts_with("level "));
     let used: Vec<_> = used.iter().map(|(role, at)| format!("{role} = {}", shown(*at))).collect();
     facts.push(("columns", used.join(", ")));
     let ignored = (0..layout.header.len()).filter(|column| !layout.uses(*column));
@@ -38,6 +40,12 @@ pub(super) fn of(
         let sizes = if bid.size.is_some() { "" } else { "without sizes; " };
         let empty = if layout.empty_side == EmptySide::Gone { "gone" } else { "unchanged" };
         facts.push(("quotes", format!("{sizes}an empty side is {empty}")));
+    }
+    if let Some((_, Taker::Opposite)) = layout.details.taker {
+        facts.push(("sides", "those of the makers, so a buy is stored as a sell".to_owned()));
+    }
+    if !layout.deeper.is_empty() {
+        facts.push(("levels", format!("{} on each side", 1 + layout.deeper.len())));
     }
     if scale == Scale::Databento {
         facts.push(("prices", "in units of 1e-9".to_owned()));

@@ -80,7 +80,7 @@ pub(crate) struct Header {
 }
 
 /// A name as it is compared.
-fn plain(name: &str) -> String {
+pub(super) fn plain(name: &str) -> String {
     name.chars().filter(|c| c.is_alphanumeric()).flat_map(char::to_lowercase).collect()
 }
 
@@ -195,9 +195,10 @@ impl Header {
         if exact.is_empty() { others } else { exact }
     }
 
-    /// Whether the names are exactly those of a line with commas.
-    pub(crate) fn is(&self, line: &str) -> bool {
-        self.fields.iter().eq(line.split(','))
+    /// Whether the names are exactly those of a line with commas, and then some of a second one.
+    pub(crate) fn is(&self, line: &str, more: &str) -> bool {
+        let (first, rest) = self.fields.split_at(self.len().min(line.split(',').count()));
+        first.iter().eq(line.split(',')) && rest.iter().all(|it| more.split(',').any(|n| n == it))
     }
 
     pub(super) fn has(&self, role: Role) -> bool {
@@ -212,7 +213,13 @@ impl Header {
 
     /// Whether a column has the name of a price.
     pub(crate) fn has_price(&self) -> bool {
-        [Role::Price, Role::BidPrice, Role::AskPrice].into_iter().any(|role| self.has(role))
+        (0..self.len()).any(|column| self.is_price(column))
+    }
+
+    pub(super) fn is_price(&self, column: usize) -> bool {
+        let names = [Role::Price, Role::BidPrice, Role::AskPrice].map(names_of);
+        let is_it = |names| is_among(self.plain(column), names);
+        names.into_iter().any(|(usual, rare)| is_it(usual) || is_it(rare))
     }
 
     /// The name of a column, or its number, for people.

@@ -1,6 +1,7 @@
 //! What a record is: a trade, a level of a book, or only a quote.
 
 use zepto_abi::Kind;
+use zepto_market::word::{self, mark, side};
 use zepto_store::query::KIND_NAMES;
 
 use super::{Bad, Record};
@@ -8,8 +9,6 @@ use crate::error::Fault;
 
 /// Other names of a trade: types of orders, which exports of trades have.
 const TRADES: [&str; 4] = ["match", "last_match", "limit", "market"];
-/// The side of a row is in these bits of its word, below the action.
-const SIDE_SHIFT: u32 = 48;
 /// MetaTrader's flags for a new last price or volume, for a buy, and for a sell.
 const TRADED: u64 = 8 | 16;
 const BOUGHT: u64 = 32;
@@ -34,13 +33,14 @@ pub(super) enum Kinds {
     Flags(Option<usize>),
 }
 
-const fn word(action: u8, side: u8) -> u64 {
-    ((action as u64) << 8 | side as u64) << SIDE_SHIFT
+/// The word of a trade with the side of its taker.
+pub(super) const fn trade(side: u8) -> u64 {
+    word::of(mark::TRADE, side, 0)
 }
 
 /// Whether a row may lack its price: it clears the book, or Databento's action is N.
 pub(super) fn may_lack_price(kind: u8, row_word: u64) -> bool {
-    kind == Kind::CLEAR || row_word >> (SIDE_SHIFT + 8) == u64::from(b'N')
+    kind == Kind::CLEAR || word::parts(row_word).0 == b'N'
 }
 
 impl Kinds {
@@ -64,13 +64,13 @@ impl Kinds {
                     return Err(Bad::Value(Fault::KindUnknown, column));
                 };
                 let taker = side.filter(|_| kind == Kind::TRADE).and_then(taker_of);
-                (kind, taker.map_or(0, |taker| word(b'T', taker)))
+                (kind, taker.map_or(0, trade))
             }
             Self::Constant(kind) => (kind, 0),
             Self::Side(column) => {
                 let field = record.text(column);
                 match (taker_of(field), kind_of(field)) {
-                    (Some(taker), _) => (Kind::TRADE, word(b'T', taker)),
+                    (Some(taker), _) => (Kind::TRADE, trade(taker)),
                     (_, Some(kind @ (Kind::BID | Kind::ASK))) => (kind, 0),
                     _ if level_of(field).is_some() => {
                         return Err(Bad::Value(Fault::SideUnclear, column));
@@ -88,7 +88,7 @@ impl Kinds {
                     b'R' => Kind::CLEAR,
                     _ => Kind::OTHER,
                 };
-                (kind, word(action, side))
+                (kind, word::of(action, side, 0))
             }
             Self::Depth { side, update } => {
                 if !matches!(record.text(update), b"snap" | b"set") {
@@ -102,13 +102,17 @@ impl Kinds {
                 let flags = record.whole(column).ok_or(Bad::Value(Fault::Flags, column))?;
                 let taker = match flags & (BOUGHT | SOLD) {
                     _ if flags & TRADED == 0 => return Ok(None),
-                    BOUGHT => b'B',
-                    SOLD => b'A',
-                    _ => b'N',
+                    BOUGHT => side::BUY,
+                    SOLD => side::SELL,
+                    _ => side::UNKNOWN,
                 };
-                (Kind::TRADE, word(b'T', taker))
+                (Kind::TRADE, trade(taker))
             }
         }))
+    }
+
+    pub(super) fn may_be_trade(self) -> bool {
+        !matches!(self, Self::Constant(kind) if kind != Kind::TRADE)
     }
 
     /// The column that decides beside that of the side.
@@ -137,12 +141,12 @@ impl Kinds {
 
 /// The side of the order that caused a trade: buy, sell or unknown, as in DBN.
 #[inline]
-fn taker_of(side: &[u8]) -> Option<u8> {
-    let is = |names: [&str; 3]| names.iter().any(|name| side.eq_ignore_ascii_case(name.as_bytes()));
+pub(super) fn taker_of(text: &[u8]) -> Option<u8> {
+    let is = |names: [&str; 3]| names.iter().any(|name| text.eq_ignore_ascii_case(name.as_bytes()));
     match () {
-        () if is(["buy", "b", "buyer"]) => Some(b'B'),
-        () if is(["sell", "s", "seller"]) => Some(b'A'),
-        () if is(["unknown", "n", ""]) => Some(b'N'),
+        () if is(["buy", "b", "buyer"]) => Some(side::BUY),
+        () if is(["sell", "s", "seller"]) => Some(side::SELL),
+        () if is(["unknown", "n", ""]) => Some(side::UNKNOWN),
         () => None,
     }
 }

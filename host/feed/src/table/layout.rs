@@ -4,11 +4,12 @@ use jiff::tz::TimeZone;
 use zepto_abi::Kind;
 
 use super::calendar::Zone;
+use super::details::{self, Details};
 use super::header::{self, Header};
 use super::kinds::Kinds;
 use super::numbers::Scale;
 use super::search::Search;
-use super::vendors;
+use super::{vendors, wide};
 use crate::error::clip;
 use crate::flag::Flag;
 use crate::options::{Clock, EmptySide, Options, Role, Unit, Vendor};
@@ -69,6 +70,11 @@ pub(crate) struct Layout {
     pub(super) event: Option<Pair>,
     /// The best bid and the best ask.
     pub(super) quote: Option<[Pair; 2]>,
+    /// The further levels that are kept.
+    pub(super) deeper: Vec<[Pair; 2]>,
+    pub(super) details: Details,
+    /// Whether there are any, or the kind of the rows may be another one than in the first edition.
+    pub(super) has_details: bool,
     pub(super) empty_side: EmptySide,
     /// The flags and user words of a tick that zepto has written.
     pub(super) exported: Option<[usize; 3]>,
@@ -92,6 +98,8 @@ impl Layout {
         let mut search = Search::new(&header, options)?;
         let vendor = search.vendor;
         let received = search.find(Role::Received)?;
+        let is_current = !options.is_first_edition;
+        let deeper = if is_current { wide::find(&mut search, options.depth)? } else { Vec::new() };
         let quote = quote(&mut search)?;
         let is_databento = vendor == Some(Vendor::Databento);
         let has_action = header.position("action").is_some();
@@ -117,14 +125,27 @@ impl Layout {
         let table = exported.and_then(|_| search.special("tableid"));
         // Coinbase's side is that of the order that waited in the book.
         let side = if vendor == Some(Vendor::Coinbase) { None } else { search.find(Role::Side)? };
-        let kind = kind(&mut search, options, side)?;
+        let taker = side;
+        let side = side.filter(|at| !(is_current && details::is_buyer_maker(&header, vendor, *at)));
+        let (kind, id) = (kind(&mut search, options, side)?, search.find(Role::Id)?);
         let correction = search.find(Role::Correction)?;
         let event = if is_sampled { None } else { event(&mut search, quote.is_some())? };
-        let kind = kind.or(event.and_then(|pair| kind_in_path(&header, pair.price)));
-        let kind = kind.unwrap_or(Kinds::Constant(Kind::TRADE));
+        let path = event.filter(|_| header.has_names()).map(|pair| &*header.fields()[pair.price]);
+        let in_path = path.and_then(if is_current { details::side_in_path } else { side_in_path });
+        let kind = kind.unwrap_or(Kinds::Constant(in_path.map_or(Kind::TRADE, |(kind, ..)| kind)));
         let contract = CONTRACT.split(' ').filter_map(|name| search.special(name)).collect();
         let zone = zone(&search, options, time.time)?;
         check_left(&search, quote)?;
+        let mut details = Details::default();
+        if is_current && !is_exported {
+            let has = (event.is_some(), quote.is_some());
+            details = Details::find(&mut search, kind, (taker, id), has, options.vendor);
+            let is_sure = |(side, _, is_named): &(u8, u8, bool)| {
+                kind == Kinds::Constant(*side) && (*is_named || options.kind.is_none())
+            };
+            details.mark = in_path.filter(is_sure).map_or(details.mark, |(_, mark, _)| mark);
+        }
+        let has_details = details != Details::default() || is_current && in_path.is_some();
         let is_nanoseconds = header.plain(time.time) == NANOSECONDS;
         let unit = if is_nanoseconds { Unit::Nanoseconds } else { Unit::Auto };
         let scale = match options.price_decimals {
@@ -151,6 +172,9 @@ impl Layout {
             correction,
             event,
             quote,
+            deeper,
+            details,
+            has_details,
             empty_side: options.empty_side.unwrap_or(empty_side),
             exported,
             unit: options.time_unit.unwrap_or(unit),
@@ -206,6 +230,16 @@ impl Layout {
         !name.contains("time") && (name.contains("date") || name.contains("day"))
     }
 
+    /// Whether all editions make the same rows.
+    pub(super) fn is_as_in_first_edition(&self) -> bool {
+        !self.has_details && self.quote.is_none()
+    }
+
+    /// Whether records may have further levels: in columns, or in Databento's JSON in a list.
+    pub(crate) fn may_have_levels(&self) -> bool {
+        !self.deeper.is_empty() || self.details.databento.is_some() && self.quote.is_some()
+    }
+
     /// Whether a column is used.
     pub(crate) fn uses(&self, column: usize) -> bool {
         self.used.iter().any(|(_, used)| *used == column)
@@ -215,7 +249,7 @@ impl Layout {
     pub(super) fn is_simple(&self) -> bool {
         match (self.event, self.quote) {
             (Some(_), None) => !matches!(self.kind, Kinds::Flags(_)),
-            (None, _) => self.correction.is_none(),
+            (None, _) => self.correction.is_none() && !self.may_have_levels(),
             _ => false,
         }
     }
@@ -229,6 +263,7 @@ impl Layout {
             .into_iter()
             .flatten()
             .chain(self.contract.iter().copied())
+            .chain(self.details.labels())
     }
 
     /// The columns with the prices of the best bid and ask.
@@ -261,7 +296,8 @@ impl Layout {
 
     /// The columns with prices and sizes.
     pub(crate) fn numbers(&self) -> impl Iterator<Item = usize> {
-        let pairs = self.event.into_iter().chain(self.quote.into_iter().flatten());
+        let levels = self.quote.iter().chain(&self.deeper).flatten();
+        let pairs = self.event.iter().chain(levels);
         pairs.flat_map(|pair| [Some(pair.price), pair.size]).flatten()
     }
 }
@@ -376,11 +412,11 @@ fn kind(
     Ok(found)
 }
 
-/// The side of a book that the path of a price names, as in `bids.price`.
-fn kind_in_path(header: &Header, price: usize) -> Option<Kinds> {
-    header.fields()[price].split('.').find_map(|key| match key {
-        "bid" | "bids" => Some(Kinds::Constant(Kind::BID)),
-        "ask" | "asks" | "offers" => Some(Kinds::Constant(Kind::ASK)),
+/// As [`details::side_in_path`], for the first edition.
+fn side_in_path(path: &str) -> Option<(u8, u8, bool)> {
+    path.split('.').find_map(|key| match key {
+        "bid" | "bids" => Some((Kind::BID, 0, true)),
+        "ask" | "asks" | "offers" => Some((Kind::ASK, 0, true)),
         _ => None,
     })
 }

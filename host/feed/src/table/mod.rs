@@ -26,6 +26,7 @@ pub(crate) use rows::{Input, Rows};
 mod batch;
 mod calendar;
 pub(crate) mod column;
+mod details;
 mod facts;
 mod header;
 mod kinds;
@@ -40,6 +41,7 @@ mod symbols;
 mod times;
 pub(crate) mod typed;
 mod vendors;
+mod wide;
 
 /// The values of one record, by column.
 ///
@@ -222,12 +224,17 @@ impl<R: Reader> Format for Table<R> {
         self.reader.position().filter(|_| is_certain && !order.is_backward())
     }
 
+    fn reading(&self) -> u64 {
+        let Rows { options, layout, .. } = &self.rows;
+        if layout.is_as_in_first_edition() { 0 } else { options.reading(layout.may_have_levels()) }
+    }
+
     fn share(&self) -> Option<(u64, u64)> {
         self.rows.order.share().or_else(|| self.reader.share())
     }
 
     fn last_quote_ns(&self) -> Option<u64> {
-        self.rows.books.iter().map(|book| book.last_ns).max()
+        self.rows.books.last_ns()
     }
 
     fn unfinished(&self) -> Option<Unfinished> {

@@ -9,8 +9,8 @@ use std::io;
 
 use zepto_core::limits::FEED_SAMPLE_ROWS;
 
-use super::rows::Entry;
 use super::spill::Spill;
+use crate::books::Entry;
 use crate::options::Direction;
 
 /// Falls of the time that are more than some late rows.

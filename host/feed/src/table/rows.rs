@@ -15,23 +15,13 @@ use super::symbols::Symbols;
 use super::times::Times;
 use super::{Bad, Record, facts, midnight};
 use crate::Row;
+use crate::books::{Books, Entry, Level};
 use crate::error::{BadRow, Fault, FeedError, Place, clip};
 use crate::file::{Account, Fact};
 use crate::flag::Flag;
 use crate::options::{EmptySide, Options, Vendor};
-use crate::quotes::{Book, Level};
 
 const HALF_DAY_NS: u64 = 43_200_000_000_000;
-
-/// What a record says. It becomes up to three rows.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Entry {
-    /// The times and the symbol, and the trade or level if there is one.
-    pub(super) row: Row,
-    pub(super) has_event: bool,
-    /// The best bid and ask; `None` if the record says nothing about a side.
-    pub(super) sides: [Option<Level>; 2],
-}
 
 /// What a reader knows about its input, beside the columns.
 #[derive(Clone, Copy, Debug, Default)]
@@ -56,8 +46,9 @@ pub(crate) struct Rows {
     pub(super) received: Option<Times>,
     pub(super) numbers: Numbers,
     symbols: Symbols,
-    /// By symbol.
-    pub(super) books: Vec<Book>,
+    pub(super) books: Books,
+    /// The further levels of the record that is being read.
+    levels: Vec<[Level; 2]>,
     /// Whether the first record was compared with the layout.
     is_checked: bool,
     /// Whether a note says that dates may be wrong.
@@ -84,6 +75,10 @@ impl Rows {
             );
             account.notes.count(note);
         }
+        if options.depth && layout.quote.is_some() && !layout.may_have_levels() {
+            let flag = Flag::On("depth");
+            account.notes.count(format!("file without numbered levels, read as without {flag}"));
+        }
         let received = |time| TimeColumns { time, nanos: None, ..layout.time };
         Ok(Self {
             account,
@@ -95,36 +90,88 @@ impl Rows {
                 .map(|time| Times::new(received(time), &layout, options, input)),
             numbers: Numbers::new(layout.scale, options.round, input.may_have_commas),
             symbols,
-            books: Vec::new(),
+            books: Books::new(options.is_first_edition),
+            levels: Vec::new(),
             is_checked: false,
             has_warned: false,
             layout,
         })
     }
 
-    /// Makes the rows of a record, or holds it back until its turn. Returns what its rows share.
+    /// Makes the rows of a record, or holds it back until its turn. Returns its entry.
     #[inline(always)]
-    pub(crate) fn take(&mut self, record: &impl Record, out: &mut Vec<Row>) -> Result<Row, Bad> {
+    pub(crate) fn take(&mut self, record: &impl Record, out: &mut Vec<Row>) -> Result<Entry, Bad> {
         if !self.is_checked {
             self.check_first(record)?;
         }
         let mut entry = self.read(record)?;
         entry.row.symbol = self.symbols.read(record, &mut self.account)?;
-        match self.order.is_passing() {
-            true => self.emit(entry, out),
-            false => self.order.hold(entry).map_err(|error| self.no_room(error))?,
+        entry.book = entry.row.symbol;
+        if self.layout.has_details {
+            let notes = &mut self.account.notes;
+            self.layout.details.read(record, &mut entry, (&mut self.books, notes))?;
         }
-        Ok(entry.row)
+        match self.options.depth {
+            true => self.pass_with_levels(record, entry, out)?,
+            false => self.pass(&entry, out)?,
+        }
+        Ok(entry)
+    }
+
+    /// Notes a further level of the next record, which has the columns of its quote.
+    pub(crate) fn add_level(&mut self, record: &impl Record) -> Result<(), Bad> {
+        self.layout.quote.map_or(Ok(()), |pairs| self.read_level(record, pairs))
+    }
+
+    fn read_level(&mut self, record: &impl Record, pairs: [Pair; 2]) -> Result<(), Bad> {
+        let [bid, ask] = pairs.map(|pair| match is_missing(record, pair.price) {
+            true => Ok(None),
+            false => self.side(record, pair).map(Option::flatten),
+        });
+        self.levels.push([bid?, ask?]);
+        Ok(())
+    }
+
+    #[inline(never)]
+    fn pass_with_levels(
+        &mut self,
+        record: &impl Record,
+        mut entry: Entry,
+        out: &mut Vec<Row>,
+    ) -> Result<(), Bad> {
+        for at in 0..self.layout.deeper.len() {
+            self.read_level(record, self.layout.deeper[at])?;
+        }
+        if entry.sides != [None; 2] && !self.levels.is_empty() {
+            entry.parts = u16::try_from(1 + self.levels.len()).unwrap_or(u16::MAX);
+        }
+        self.pass(&entry, out)?;
+        for at in 1..usize::from(entry.parts) {
+            (entry.has_event, entry.sides) = (false, self.levels[at - 1].map(Some));
+            self.pass(&entry, out)?;
+        }
+        self.levels.clear();
+        Ok(())
     }
 
     #[inline(always)]
-    pub(super) fn emit(&mut self, entry: Entry, out: &mut Vec<Row>) {
-        emit(&mut self.books, entry, out);
+    fn pass(&mut self, entry: &Entry, out: &mut Vec<Row>) -> Result<(), FeedError> {
+        match self.order.is_passing() {
+            true => self.emit(entry, out),
+            false => self.order.hold(*entry).map_err(|error| self.no_room(error))?,
+        }
+        Ok(())
+    }
+
+    #[inline(always)]
+    pub(super) fn emit(&mut self, entry: &Entry, out: &mut Vec<Row>) {
+        self.books.emit(entry, out, &mut self.account.notes);
     }
 
     /// Ends the feed because of a record, or skips it if the user chose that.
     #[cold]
     pub(crate) fn refuse(&mut self, record: &impl Record, bad: Bad) -> Result<(), FeedError> {
+        self.levels.clear();
         let (fault, column) = match bad {
             Bad::Value(fault, column) => (fault, column),
             Bad::End(error) => return Err(*error),
@@ -181,7 +228,7 @@ impl Rows {
 
     #[inline(always)]
     fn read(&mut self, record: &impl Record) -> Result<Entry, Bad> {
-        let mut entry = Entry { row: self.times(record)?, has_event: false, sides: [None; 2] };
+        let mut entry = Entry { row: self.times(record)?, ..Entry::default() };
         let is_valid = match self.layout.correction {
             Some(column) => self.is_valid(record, column)?,
             None => true,
@@ -281,7 +328,8 @@ impl Rows {
         }
         let Some(found) = kind.read(record, side, quote.is_some())? else { return Ok(false) };
         (row.kind, row.word) = found;
-        if kinds::may_lack_price(row.kind, row.word)
+        let is_order = row.kind == Kind::OTHER && self.layout.details.databento.is_some();
+        if (is_order || kinds::may_lack_price(row.kind, row.word))
             && matches!(record.text(price), b"" | UNDEFINED)
         {
             let size = size.filter(|size| !matches!(record.text(*size), b"" | UNDEFINED_SIZE));
@@ -339,7 +387,9 @@ impl Rows {
         let is_empty = |Pair { price, size }: Pair| {
             record.is_empty(price) && size.is_none_or(|size| record.is_empty(size))
         };
+        // Each of Databento's records has its quote, also if the book is empty.
         if let Some(event) = self.layout.event
+            && self.layout.details.databento.is_none()
             && is_empty(bid)
             && is_empty(ask)
         {
@@ -351,9 +401,8 @@ impl Rows {
 
     #[inline(always)]
     fn side(&mut self, record: &impl Record, pair: Pair) -> Result<Option<Level>, Bad> {
-        let is_empty = |text: &[u8]| text.is_empty() || text.eq_ignore_ascii_case(b"nan");
         if record.units(pair.price).is_none() {
-            match record.is_empty(pair.price) || is_empty(record.text(pair.price)) {
+            match is_missing(record, pair.price) {
                 true if self.layout.is_strict && self.options.empty_side.is_none() => {
                     return Err(Bad::Value(Fault::SideEmpty, pair.price));
                 }
@@ -398,7 +447,8 @@ impl Rows {
             );
             return Err(self.account.unclear(Place::Line(0), reason));
         }
-        let turn = self.order.release(|entry| emit(&mut self.books, entry, out));
+        let turn =
+            self.order.release(|entry| self.books.emit(&entry, out, &mut self.account.notes));
         turn.map_err(|error| self.no_room(error))
     }
 
@@ -414,15 +464,10 @@ impl Rows {
 }
 
 #[inline(always)]
-fn emit(books: &mut Vec<Book>, Entry { row, has_event, sides }: Entry, out: &mut Vec<Row>) {
-    if has_event {
-        out.push(row);
-    }
-    if sides != [None; 2] {
-        let symbol = row.symbol as usize;
-        if books.len() <= symbol {
-            books.resize(symbol + 1, Book::default());
-        }
-        books[symbol].change(sides, Row { flags: 0, ..row }, [0; 2], out);
-    }
+fn is_missing(record: &impl Record, price: usize) -> bool {
+    record.units(price).is_none() && (record.is_empty(price) || is_nan(record.text(price)))
+}
+
+fn is_nan(text: &[u8]) -> bool {
+    text.is_empty() || text.eq_ignore_ascii_case(b"nan")
 }

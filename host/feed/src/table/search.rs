@@ -93,7 +93,7 @@ impl<'a> Search<'a> {
     }
 
     /// Whether nothing is decided about a column yet.
-    fn is_open(&self, column: usize) -> bool {
+    pub(super) fn is_open(&self, column: usize) -> bool {
         !self.ignored.contains(&column) && self.said.iter().all(|(_, said)| *said != Some(column))
     }
 
@@ -118,6 +118,25 @@ impl<'a> Search<'a> {
         let column = self.header.position(name).filter(|column| self.is_open(*column))?;
         self.used.push((self.header.shown(column).to_lowercase(), column));
         Some(column)
+    }
+
+    /// A column without a use so far: by the first of some names that fits, or else a given one.
+    pub(super) fn unused(&mut self, role: Role, names: &str, or: Option<usize>) -> Option<usize> {
+        let is_left = |column: &usize| self.left().any(|left| left == *column);
+        let named = names.split(' ').filter_map(|name| self.header.position(name));
+        let column = named.chain(or).find(is_left)?;
+        self.used.push((role.to_string(), column));
+        Some(column)
+    }
+
+    /// Decides the column of a value, as the user does.
+    pub(super) fn say(&mut self, role: Role, column: usize) {
+        self.said.push((role, Some(column)));
+    }
+
+    /// Keeps a column from being recognised by its name.
+    pub(super) fn close(&mut self, column: usize) {
+        self.ignored.push(column);
     }
 
     /// Forgets that a value was found.

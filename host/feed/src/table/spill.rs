@@ -4,12 +4,12 @@ use std::fs::File;
 use std::io::{self, Write};
 use std::os::unix::fs::FileExt;
 
-use super::rows::Entry;
 use crate::Row;
+use crate::books::Entry;
 
 /// Entries that are written and read at a time.
 const CHUNK_ENTRIES: usize = 8192;
-const WORDS: usize = 11;
+const WORDS: usize = 13;
 const CHUNK_BYTES: usize = CHUNK_ENTRIES * WORDS * 8;
 
 /// Gives entries back in reverse. It keeps one chunk in memory; its file has no name.
@@ -54,13 +54,16 @@ impl Spill {
     }
 }
 
-fn encode(Entry { row, has_event, sides }: &Entry) -> [u64; WORDS] {
+fn encode(entry: &Entry) -> [u64; WORDS] {
+    let Entry { row, has_event, is_snapshot, sides, venues, parts, book } = entry;
     let [bid, ask] = sides.map(|side| side.flatten().unwrap_or_default());
     let [bid_state, ask_state] = sides.map(|side| side.map_or(0, |l| 1 + u8::from(l.is_some())));
     let [a, b, c, d] = row.symbol.to_le_bytes();
     let has = u8::from(*has_event) | u8::from(row.first_word.is_some()) << 1;
     [
         u64::from_le_bytes([a, b, c, d, row.kind, row.flags, has, bid_state | ask_state << 2]),
+        u64::from(*book) << 32 | u64::from(venues[0]) << 16 | u64::from(venues[1]),
+        u64::from(*parts) << 1 | u64::from(*is_snapshot),
         row.event_time_ns,
         row.receive_time_ns,
         row.price.cast_unsigned(),
@@ -75,7 +78,8 @@ fn encode(Entry { row, has_event, sides }: &Entry) -> [u64; WORDS] {
 }
 
 fn decode(words: [u64; WORDS]) -> Entry {
-    let [small, event_time_ns, receive_time_ns, price, size, word, first_word, levels @ ..] = words;
+    let [small, book, parts, event_time_ns, receive_time_ns, rest @ ..] = words;
+    let [price, size, word, first_word, levels @ ..] = rest;
     let [a, b, c, d, kind, flags, has, states] = small.to_le_bytes();
     let (symbol, price) = (u32::from_le_bytes([a, b, c, d]), price.cast_signed());
     let first_word = (has & 2 != 0).then_some(first_word);
@@ -85,7 +89,15 @@ fn decode(words: [u64; WORDS]) -> Entry {
     };
     let row =
         Row { event_time_ns, receive_time_ns, symbol, kind, price, size, flags, word, first_word };
-    Entry { row, has_event: has & 1 != 0, sides: [side(0), side(1)] }
+    Entry {
+        row,
+        has_event: has & 1 != 0,
+        is_snapshot: parts & 1 != 0,
+        sides: [side(0), side(1)],
+        venues: [(book >> 16) as u16, book as u16],
+        parts: (parts >> 1) as u16,
+        book: (book >> 32) as u32,
+    }
 }
 
 #[cfg(test)]
@@ -107,6 +119,10 @@ mod tests {
                 first_word: n.is_multiple_of(5).then_some(n),
             },
             has_event: n.is_multiple_of(2),
+            is_snapshot: n.is_multiple_of(7),
+            venues: [n as u16, !n as u16],
+            parts: !(3 * n) as u16,
+            book: !(5 * n) as u32,
             sides: [n, n / 3].map(|k| [None, Some(None), Some(Some((-7, n)))][k as usize % 3]),
         };
         let (mut spill, count) = (Spill::default(), 2 * CHUNK_ENTRIES as u64 + 5);

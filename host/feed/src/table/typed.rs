@@ -1,9 +1,11 @@
 //! Finds the columns of formats that have types: Parquet and data frames.
 
 use super::column::{Column, Meaning};
+use super::details::IDS;
+use super::header::is_among;
 use super::{Header, Layout};
 use crate::flag::Flag;
-use crate::options::{Options, Role};
+use crate::options::{Column as Named, Options, Role};
 
 /// Rows that are decoded at a time. Their columns fit the second-level cache.
 pub(crate) const BATCH_ROWS: usize = 2048;
@@ -25,6 +27,9 @@ pub(crate) fn layout(
     if has_index && !header.has_time() {
         options.columns.push((Role::Time, INDEX.into()));
     }
+    // An id of a type that cannot be read is no reason to refuse a file.
+    let is_unread = |at: &usize| meanings[*at].is_none() && is_among(header.plain(*at), IDS);
+    options.ignored.extend((0..meanings.len()).filter(is_unread).map(|at| Named::Number(at + 1)));
     Layout::of(header, &options)
 }
 

@@ -1,5 +1,6 @@
 //! What vendors' files mean beyond the usual names of their columns.
 
+use super::details::Taker;
 use super::header::Header;
 use crate::flag::Flag;
 use crate::options::{Role, Vendor};
@@ -138,4 +139,26 @@ pub(super) fn numbered(vendor: Vendor, first: &[String]) -> Result<Vec<(Role, us
         _ => &[],
     };
     Ok(columns.to_vec())
+}
+
+/// The columns with the taker's side and with the id, in a file that [`numbered`] has accepted.
+pub(super) fn details(vendor: Vendor, first: &[String]) -> (Option<(usize, Taker)>, Option<usize>) {
+    let is_flag =
+        |field: &String| ["true", "false"].iter().any(|it| field.eq_ignore_ascii_case(it));
+    match (vendor, first.len()) {
+        (Vendor::Kraken, count @ 4..) => (Some((3, Taker::Named)), (count == 7).then_some(6)),
+        (Vendor::Binance, _) => {
+            (first.iter().position(is_flag).map(|at| (at, Taker::BuyerIsMaker)), Some(0))
+        }
+        (Vendor::Okx, count) => (None, Some(usize::from(count == 6))),
+        _ => (None, None),
+    }
+}
+
+/// Whether a header has more of Coinbase than its signature, which other files have, too.
+pub(super) fn is_surely_coinbase(header: &Header) -> bool {
+    header.position("productid makerorderid").is_some()
+        || ["trade_id,side,size,price,time", "time,trade_id,price,size,side"]
+            .iter()
+            .any(|line| header.is(line, ""))
 }

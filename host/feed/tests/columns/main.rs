@@ -9,6 +9,8 @@ use zepto_feed::decimal::Units;
 use zepto_feed::{self as feed, Feed, FeedError, Options, Row, Vendor};
 use zepto_store::query::{KIND_NAMES, NO_PRICE};
 
+mod books;
+mod databento;
 mod files;
 mod json;
 mod meaning;

@@ -72,10 +72,10 @@ fn an_empty_side_is_gone_or_unchanged() {
 
 #[test]
 fn ignored_columns_and_titles_are_shown() {
-    let file = dated("Desk 7\nid,time,symbol,price,size,type,note\n1,@,X,5,1,odd,x\n");
+    let file = dated("Desk 7\nrow,time,symbol,price,size,type,note\n1,@,X,5,1,odd,x\n");
     let mut feed = open(file, &ignoring("TYPE")).unwrap();
     assert_eq!(rows(&mut *feed).unwrap().len(), 1);
-    assert!(feed.facts().contains(&("ignored", "id, type, note".into())), "{:?}", feed.facts());
+    assert!(feed.facts().contains(&("ignored", "row, type, note".into())), "{:?}", feed.facts());
     assert_eq!(feed.notes().to_string(), "1 x line of text above the header or the rows");
 }
 

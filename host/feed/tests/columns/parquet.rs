@@ -20,7 +20,7 @@ fn sample(name: &str) -> PathBuf {
 }
 
 /// Writes rows of text with some types. An empty text is null; decimals have nine digits.
-fn written(types: &[&str], rows: &[Vec<String>], seed: u64) -> Vec<u8> {
+pub(crate) fn written(types: &[&str], rows: &[Vec<String>], seed: u64) -> Vec<u8> {
     let fields: String = types.iter().map(|field| format!("optional {field};")).collect();
     let schema =
         Arc::new(parse_message_type(&format!("message m {{{fields}}}")).expect("a schema"));

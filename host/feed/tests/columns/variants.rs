@@ -261,7 +261,7 @@ fn databento_orders_begin_with_clear() {
         let mut feed = open(&input, &Options::default()).unwrap();
         let rows = rows(&mut *feed).unwrap();
         let found: Vec<_> = rows.iter().map(|row| (row.kind, row.price, row.flags)).collect();
-        assert_eq!(found, [(Kind::CLEAR, 0, NO_PRICE), (Kind::TRADE, 7 * UNIT, 0)]);
+        assert_eq!(found, [(Kind::CLEAR, 0, 8 | NO_PRICE), (Kind::TRADE, 7 * UNIT, 8)]);
     }
 }
 
@@ -354,7 +354,7 @@ fn position_fits_input_with_same_beginning() {
     let position = first.position().unwrap();
     drop(write(&lines));
     let found = feed::Origin::furthest(&path, &Options::default(), &[position]).unwrap();
-    assert_eq!(found, [Found { position, is_inside_line: false }]);
+    assert_eq!(found, [Found { position, is_inside_line: false, is_first_edition: false }]);
     drop(write(&lines[1..]));
     assert_eq!(feed::Origin::furthest(&path, &Options::default(), &[position]).unwrap(), []);
 }

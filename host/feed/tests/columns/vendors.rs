@@ -144,7 +144,8 @@ fn bars_and_levels_are_no_trades() {
     refused(klines, &of_vendor(Vendor::Binance, "X"), "if it is a bar");
     let depth = "symbol,timestamp,first_update_id,last_update_id,side,update_type,price,qty\n\
                  X,1723161600000,1,1,b,snap,5,2\nX,1723161600000,2,2,a,set,6,0\n";
-    let expected = ["2024-08-09T00:00:00Z X bid 5 2", "2024-08-09T00:00:00Z X ask 6 0"];
+    let expected =
+        ["clear none", "bid 5 2", "ask 6 0"].map(|it| format!("2024-08-09T00:00:00Z X {it}"));
     assert_eq!(lines(depth, &Options::default()), expected);
     assert!(
         error_with(&depth.replace("set", "delta"), &Options::default()).contains("neither snap")

@@ -1,6 +1,7 @@
 //! Finds which ticks of an input the cluster has. Equal ticks are legitimate, so each stored tick
 //! stands for one of the input. Both sides are sorted in temporary files.
 
+use super::books::{BookKinds, Superseding};
 use super::checksums::Checksums;
 use super::extent::Extent;
 use super::sorter::{Sorted, Sorter};
@@ -19,6 +20,8 @@ use zepto_core::slot::{slot_of, tick_of};
 pub(crate) enum Equality {
     /// All fields but the sequence are equal.
     Exact,
+    /// The same but for flags and the second user word, which depend on the edition of a feed.
+    Numbered,
     /// Symbol, time, kind, price and size are equal: two downloads may differ in all else. Equal
     /// ticks are paired first, and then those that differ only in the number of their row.
     Market,
@@ -39,8 +42,11 @@ pub(crate) fn market_digest(tick: &Tick) -> u64 {
 }
 
 impl Equality {
-    fn key(tick: &Tick, row: u64) -> Key {
-        let rest = digest(&[tick.flags.into(), tick.receive_time_ns, tick.user[1]]);
+    fn key(self, tick: &Tick, row: u64) -> Key {
+        let rest = match self {
+            Self::Numbered => tick.receive_time_ns,
+            _ => digest(&[tick.flags.into(), tick.receive_time_ns, tick.user[1]]),
+        };
         [tick.event_time_ns, market_digest(tick), rest, tick.user[0], row]
     }
 
@@ -108,14 +114,15 @@ pub(crate) struct Comparison<'a> {
     bounds: Vec<Vec<Option<(u64, u64)>>>,
     passed_ns: Passed,
     held: Sorter<8>,
+    books: BookKinds,
     extent: Extent,
     sides: Sides,
 }
 
 impl<'a> Comparison<'a> {
     pub fn new(cluster: Blocking<'a>, equality: Equality) -> Self {
-        let (bounds, passed_ns, held, extent, sides) = Default::default();
-        Self { cluster, equality, within: None, bounds, passed_ns, held, extent, sides }
+        let (bounds, passed_ns, held, books, extent, sides) = Default::default();
+        Self { cluster, equality, within: None, bounds, passed_ns, held, books, extent, sides }
     }
 
     /// Whether the time of a tick is among those that the cluster has of its series.
@@ -144,7 +151,8 @@ impl<'a> Comparison<'a> {
         }
         self.extent.add(tick);
         self.held.push(slot_of(tick))?;
-        self.sides.input.push(Equality::key(&names.resolve(tick), tick.sequence))?;
+        self.books.add(tick);
+        self.sides.input.push(self.equality.key(&names.resolve(tick), tick.sequence))?;
         Ok(true)
     }
 
@@ -160,7 +168,8 @@ impl<'a> Comparison<'a> {
         names: Names<'_>,
         mut give: impl FnMut(&Tick, bool) -> Result<(), OverlapError>,
     ) -> Result<u64, OverlapError> {
-        let Self { cluster, equality, within, bounds, passed_ns, held, extent, mut sides } = self;
+        let Self { cluster, equality, within, bounds, passed_ns, held, books, extent, mut sides } =
+            self;
         let indexes: BTreeMap<u32, usize> = names.ids.iter().copied().zip(0..).collect();
         let is_between = |tick: &Tick, index: usize| {
             let last_ns = bounds[usize::from(tick.table)][index].map(|(_, last_ns)| last_ns);
@@ -169,19 +178,26 @@ impl<'a> Comparison<'a> {
         };
         let mut others = 0;
         extent.scan(cluster, names.texts, |tick| {
-            if within.is_some_and(|sums| !sums.differ_at(tick)) {
+            if within.is_some_and(|sums| !sums.differ_at(tick)) || books.excludes(tick) {
                 return Ok(());
             }
             others += u64::from(indexes.get(&tick.symbol).is_some_and(|at| is_between(tick, *at)));
-            sides.stored.push(Equality::key(tick, 0))
+            sides.stored.push(equality.key(tick, 0))
         })?;
         let mut missing = equality.missing(sides, || cluster.check())?;
-        let mut held = held.finish()?;
+        let (mut held, mut delayed) = (held.finish()?, Superseding::default());
         while let Some(slot) = held.pop()? {
             cluster.check()?;
             let tick = tick_of(&slot);
             let is_stored = missing.pop_if(|[row]| *row == tick.sequence)?.is_none();
             others -= u64::from(is_stored && is_between(&tick, tick.symbol as usize));
+            if equality == Equality::Exact {
+                give(&tick, is_stored)?;
+            } else if let Some((tick, is_stored)) = delayed.push(tick, is_stored) {
+                give(&tick, is_stored)?;
+            }
+        }
+        while let Some((tick, is_stored)) = delayed.pop() {
             give(&tick, is_stored)?;
         }
         Ok(others)
@@ -229,9 +245,8 @@ mod tests {
             let mut rows: Vec<(u64, Tick)> = (0..).zip(ticks(seed)).collect();
             let mut stored = ticks(seed + 100);
             let mut sides = Sides::default();
-            rows.iter()
-                .for_each(|(row, tick)| sides.input.push(Equality::key(tick, *row)).unwrap());
-            stored.iter().for_each(|tick| sides.stored.push(Equality::key(tick, 0)).unwrap());
+            rows.iter().for_each(|(row, tick)| sides.input.push(equality.key(tick, *row)).unwrap());
+            stored.iter().for_each(|tick| sides.stored.push(equality.key(tick, 0)).unwrap());
             // The user words from this one on are compared.
             for from in if equality == Equality::Exact { 0..1 } else { 0..3 } {
                 let values = |it: &Tick| (it.event_time_ns, it.size, it.user[from..].to_vec());
@@ -250,8 +265,8 @@ mod tests {
     fn of_two_equal_trades_the_one_whose_number_is_not_stored_is_missing() {
         let (mut sides, twin) =
             (Sides::default(), |number| Tick { user: [number, 0], ..Tick::default() });
-        (0..2).for_each(|row| sides.input.push(Equality::key(&twin(row), row)).unwrap());
-        sides.stored.push(Equality::key(&twin(1), 0)).unwrap();
+        (0..2).for_each(|row| sides.input.push(Equality::Market.key(&twin(row), row)).unwrap());
+        sides.stored.push(Equality::Market.key(&twin(1), 0)).unwrap();
         let mut missing = Equality::Market.missing(sides, || Ok(())).unwrap();
         assert_eq!([missing.pop().unwrap(), missing.pop().unwrap()], [Some([0]), None]);
     }

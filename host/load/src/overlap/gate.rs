@@ -80,7 +80,7 @@ impl<'a> Gate<'a> {
     /// Leaves out the ticks that the same input has stored: they have the numbers of their rows,
     /// too. An equal trade of another input is another trade.
     pub(crate) fn skip_own(&mut self, cluster: Blocking<'a>) {
-        self.comparison = Some(Comparison::new(cluster, Equality::Exact));
+        self.comparison = Some(Comparison::new(cluster, Equality::Numbered));
     }
 
     /// Takes a new cut, after a wait for other commands.

@@ -6,6 +6,7 @@
 //! Until it is sent, the `symbol` of a tick is an index into the [`Names`] of its input, and its
 //! `sequence` is the number of its row.
 
+mod books;
 pub(crate) mod checksums;
 pub(crate) mod compare;
 pub(crate) mod extent;

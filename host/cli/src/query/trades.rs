@@ -1,0 +1,124 @@
+//! `zepto-host query trades`: trades with their sides and ids, and with their quotes.
+
+use core::time::Duration;
+
+use clap::Args;
+use jiff::tz::TimeZone;
+use serde_json::{Value, json};
+use zepto_abi::Tick;
+use zepto_client::Client;
+use zepto_client::market::word::{id_of, side_of};
+use zepto_client::market::{JoinOptions, Quote, TradeOptions};
+use zepto_client::query::Series;
+use zepto_console::argument::{parse_wait, show_time, show_time_in};
+use zepto_console::failure::Failure;
+use zepto_console::table::{Table, or_dash};
+use zepto_feed::csv::exported::field;
+use zepto_store::query::{TimeRange, price_of};
+
+use super::csv::{self, or_empty};
+use super::show::{MissingNodes, Pages, price, quote_json, size};
+use super::{LIMIT_DEFAULT, QueryArgs, QueryName, market};
+
+/// The flags that give trades their quotes.
+#[derive(Args, Clone, Debug)]
+pub struct JoinArgs {
+    /// Give each trade the best bid and ask from before its time
+    #[arg(long)]
+    pub with_quotes: bool,
+    /// Leave a quote out if the last tick of its book is older than this
+    #[arg(long, value_name = "LENGTH", requires = "with_quotes", value_parser = parse_wait)]
+    pub tolerance: Option<Duration>,
+    /// Add the quotes at these times after each trade, for markouts: 1s,5s
+    #[arg(long, value_name = "LENGTH,...", requires = "with_quotes", value_delimiter = ',')]
+    #[arg(value_parser = parse_wait)]
+    pub after: Vec<Duration>,
+}
+
+/// A trade, and its quotes.
+type Row = (Tick, Vec<Quote>);
+
+/// Refuses flags that the query would ignore.
+pub(super) fn check(args: &QueryArgs) -> Result<(), &'static str> {
+    match args.query == QueryName::Trades {
+        false if args.join.with_quotes => Err("--with-quotes is only for trades"),
+        true if args.kinds.is_some() => Err("trades take no --kinds; use range"),
+        _ => Ok(()),
+    }
+}
+
+pub(super) async fn show(args: &QueryArgs, client: &Client, series: Series) -> Result<(), Failure> {
+    let TimeRange { from_ns, to_ns } = args.times()?;
+    let JoinArgs { with_quotes, tolerance, after } = args.join.clone();
+    let quotes = with_quotes.then(|| JoinOptions { book: args.market.kind(), tolerance, after });
+    let endings = quotes.as_ref().map(JoinOptions::endings).unwrap_or_default();
+    let options = TradeOptions { quotes, limit: args.limit.or(Some(LIMIT_DEFAULT)) };
+    let failed = |error| market::failure(args, &error);
+    let mut trades =
+        client.trades(series.clone(), from_ns..to_ns, options).await.map_err(failed)?;
+    let names = ["quote_time", "bid", "bid_size", "ask", "ask_size"];
+    let columns = endings.iter().flat_map(|ending| names.map(|name| format!(",{name}{ending}")));
+    let header = format!("symbol,time,price,size,side,id{}\n", String::from_iter(columns));
+    let mut show = Pages::new(args, &series.symbol, "\"trades\"", &header);
+    while let Some(page) = trades.next_page().await.map_err(failed)? {
+        let quotes = |at: usize| page.quotes.iter().map(|all| all[at]).collect();
+        let rows = Vec::from_iter(page.trades.iter().enumerate().map(|(at, it)| (*it, quotes(at))));
+        let object = |row: &Row| object(row, &endings);
+        show.page(&rows, object, lines, |rows, zone| table(rows, &endings, zone))?;
+    }
+    market::note_beginning(trades.has_beginning());
+    let has_more = trades.next_ns().is_some();
+    let more = "more trades follow; raise --limit or narrow --from and --to";
+    show.end(("more", has_more.into()), has_more.then(|| more.into()), &MissingNodes::default())
+}
+
+fn object((trade, quotes): &Row, endings: &[String]) -> Value {
+    let mut object = json!({
+        "time_ns": trade.event_time_ns,
+        "sequence": trade.sequence,
+        "price_1e9": price_of(trade),
+        "size_1e9": trade.size,
+        "side": side_of(trade),
+        "id": id_of(trade),
+    });
+    for (quote, ending) in quotes.iter().zip(endings) {
+        object[format!("quote{ending}")] = quote.present().map_or(Value::Null, quote_json);
+    }
+    object
+}
+
+fn lines(symbol: &str, rows: &[Row]) -> String {
+    let quote = |quote: &Quote| {
+        let time = or_empty(quote.present().map(|it| show_time(it.time_ns)));
+        format!(",{time},{}", csv::sides(quote))
+    };
+    let line = |(trade, quotes): &Row| {
+        format!(
+            "{},{},{},{},{},{}{}\n",
+            field(symbol),
+            show_time(trade.event_time_ns),
+            csv::prices([price_of(trade)]),
+            size(trade.size.into()),
+            or_empty(side_of(trade)),
+            or_empty(id_of(trade)),
+            String::from_iter(quotes.iter().map(quote)),
+        )
+    };
+    rows.iter().map(line).collect()
+}
+
+fn table<'a>(rows: &'a [Row], endings: &[String], zone: &TimeZone) -> Table<&'a Row> {
+    let mut table = Table::of(rows)
+        .left("TIME                          ", |row| show_time_in(row.0.event_time_ns, zone))
+        .right("PRICE", |row| price(price_of(&row.0)))
+        .right("SIZE", |row| size(row.0.size.into()))
+        .left("SIDE", |row| or_dash(side_of(&row.0)))
+        .right("ID", |row| or_dash(id_of(&row.0)));
+    for (at, ending) in endings.iter().enumerate() {
+        let ending = ending.replace('_', " +");
+        table = table
+            .right(&format!("BID{ending}"), |row| price(row.1[at].bid.map(|it| it.0)))
+            .right(&format!("ASK{ending}"), |row| price(row.1[at].ask.map(|it| it.0)));
+    }
+    table
+}

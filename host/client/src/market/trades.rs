@@ -1,0 +1,122 @@
+//! The trades of a symbol, with the quotes before and after them.
+
+use super::{Limit, MarketError};
+use crate::Client;
+use crate::query::{KindSet, Series, time_range};
+use crate::scan::{Scan, Selection};
+use core::ops::RangeBounds;
+use zepto_market::{Join, JoinOptions, TradePage};
+
+/// Which trades [`Client::trades`] gives.
+#[derive(Clone, Debug, Default)]
+pub struct TradeOptions {
+    /// With it, each trade has its quotes.
+    pub quotes: Option<JoinOptions>,
+    /// The most trades.
+    pub limit: Option<u64>,
+}
+
+/// Reads trades in order. It holds the book, and the trades that wait for later quotes.
+#[derive(Debug)]
+pub struct Trades {
+    scan: Scan,
+    join: Option<Join>,
+    limit: Limit,
+    end: Option<Result<(), MarketError>>,
+}
+
+impl Client {
+    /// The trades in a range of times. The quote of a trade is that of the ticks before its time,
+    /// and of the best prices that [say that they precede it](super::word::mark). The kinds of the
+    /// series do not count.
+    ///
+    /// ```no_run
+    /// use zepto_client::market::{JoinOptions, MarketError, TradeOptions, word};
+    ///
+    /// # async fn example(client: zepto_client::Client) -> Result<(), MarketError> {
+    /// let options = TradeOptions { quotes: Some(JoinOptions::default()), limit: Some(100) };
+    /// let page = client.trades("ES", .., options).await?.all().await?;
+    /// for (trade, quote) in page.trades.iter().zip(&page.quotes[0]) {
+    ///     println!("{:?} at {}, middle {:?}", word::side_of(trade), trade.price, quote.mid());
+    /// }
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// # Errors
+    /// Those of a [scan](Client::scan), and wrong options.
+    pub async fn trades(
+        &self,
+        series: impl Into<Series>,
+        range: impl RangeBounds<u64>,
+        TradeOptions { quotes, limit }: TradeOptions,
+    ) -> Result<Trades, MarketError> {
+        let (series, times, kinds) = (series.into(), time_range(range), KindSet::TRADES);
+        let (scan, join) = if let Some(mut options) = quotes {
+            let needed = (times.from_ns, options.end_ns(times.to_ns));
+            let scan = self.scan_book((&series, kinds), needed, &mut options.book).await?;
+            (scan, Some(Join::new(times, &options)?))
+        } else {
+            let all = Selection { table: series.table, ..Selection::of(&*series.symbol) };
+            (self.uncounted_scan(None, Selection { times, kinds, ..all }).await?, None)
+        };
+        Ok(Trades { scan, join, limit: Limit::new(limit), end: None })
+    }
+}
+
+impl Trades {
+    /// The next page, which may be empty; `None` after the last one.
+    ///
+    /// # Errors
+    /// Those of [`Client::book`], and too many trades that wait for later quotes. Later calls give
+    /// the same error.
+    pub async fn next_page(&mut self) -> Result<Option<TradePage>, MarketError> {
+        if let Some(end) = &self.end {
+            return end.clone().map(|()| None);
+        }
+        let page = self.read().await;
+        let mut page = page.inspect_err(|error| self.end = Some(Err(error.clone())))?;
+        page.trades = self.limit.apply(page.trades, |trade| trade.event_time_ns);
+        page.truncate(page.trades.len());
+        if self.limit.next_ns.is_some() {
+            self.end = Some(Ok(()));
+        }
+        Ok(Some(page))
+    }
+
+    async fn read(&mut self) -> Result<TradePage, MarketError> {
+        let Some(block) = self.scan.next_block().await? else {
+            self.end = Some(Ok(()));
+            return Ok(self.join.as_mut().map(Join::end).transpose()?.unwrap_or_default());
+        };
+        let mut ticks = block.ticks().map(|(_, tick)| tick);
+        let page = match &mut self.join {
+            Some(join) => ticks.try_for_each(|tick| join.add(&tick)).and_then(|()| join.take())?,
+            None => TradePage { trades: ticks.by_ref().collect(), quotes: Vec::new() },
+        };
+        drop(ticks);
+        block.recycle();
+        Ok(page)
+    }
+
+    /// All remaining pages as one.
+    ///
+    /// # Errors
+    /// Those of a page.
+    pub async fn all(&mut self) -> Result<TradePage, MarketError> {
+        let mut all = TradePage::default();
+        while let Some(page) = self.next_page().await? {
+            all.append(page);
+        }
+        Ok(all)
+    }
+
+    /// After the last page: the time of the first trade beyond the limit, if there is one.
+    pub fn next_ns(&self) -> Option<u64> {
+        self.limit.next_ns
+    }
+
+    /// As [`Quotes::has_beginning`](super::Quotes::has_beginning).
+    pub fn has_beginning(&self) -> bool {
+        self.join.as_ref().is_none_or(Join::has_beginning)
+    }
+}

@@ -1,0 +1,95 @@
+//! The best bid and ask of a book. A side becomes a tick only when a reader needs that.
+
+use zepto_abi::Kind;
+use zepto_market::word::{self, mark};
+
+use super::withheld::{Link, Withheld};
+use super::{Entry, Level, quote};
+use crate::Row;
+
+#[derive(Default)]
+pub(super) struct Best {
+    sides: [Side; 2],
+    /// The time of the last trade that came with its quote.
+    traded_ns: Option<u64>,
+}
+
+#[derive(Default)]
+struct Side {
+    /// After the latest row; `None` before the first one.
+    level: Option<Level>,
+    /// What a trade at the time of that row gets as its quote.
+    given: Option<Level>,
+    /// The times of the first row, and of the latest one.
+    first_ns: u64,
+    last_ns: u64,
+    withheld: Link,
+}
+
+impl Best {
+    /// Appends the ticks of a quote, which precedes a trade in the same record. Returns false if
+    /// it is so late that a later one may lack its tick.
+    #[inline(always)]
+    pub(super) fn change(
+        &mut self,
+        entry: &Entry,
+        withheld: &mut Withheld<Row>,
+        out: &mut Vec<Row>,
+    ) -> bool {
+        let (time_ns, mut is_exact) = (entry.row.event_time_ns, true);
+        let has_trade = entry.has_event && entry.row.kind == Kind::TRADE;
+        for (index, side) in self.sides.iter_mut().enumerate() {
+            let Some(level) = entry.sides[index] else { continue };
+            let is_late = time_ns < side.last_ns;
+            let mark = match has_trade {
+                false => mark::BEST,
+                true if is_late || self.traded_ns == Some(time_ns) => mark::BEST_AMONG_TRADES,
+                true => mark::BEST_BEFORE_TRADES,
+            };
+            let word = word::of(mark, 0, entry.venues[index].into());
+            let tick = quote(&entry.row, index, level, word);
+            if is_late && time_ns >= side.first_ns {
+                let (later, is_whole) = withheld.take_after(&mut side.withheld, time_ns);
+                out.extend(later);
+                is_exact &= is_whole;
+            }
+            let is_needed = is_late || side.advance(time_ns, level, has_trade);
+            if is_needed {
+                out.push(tick);
+            }
+            // A tick that is repeated must not hide a later one of the same time.
+            if !is_needed || side.withheld.is_at(time_ns) {
+                withheld.push(&mut side.withheld, time_ns, tick);
+            }
+        }
+        if has_trade {
+            self.traded_ns = self.traded_ns.max(Some(time_ns));
+        }
+        is_exact
+    }
+
+    /// Appends a tick for each side that differs from the row before, as the first edition does.
+    pub(super) fn change_unmarked(&mut self, entry: &Entry, out: &mut Vec<Row>) {
+        for (index, side) in self.sides.iter_mut().enumerate() {
+            if let Some(level) = entry.sides[index].filter(|level| side.level != Some(*level)) {
+                side.level = Some(level);
+                out.push(quote(&entry.row, index, level, entry.venues[index].into()));
+            }
+        }
+    }
+}
+
+impl Side {
+    /// Takes a row that is not late. Returns whether it needs a tick.
+    #[inline(always)]
+    fn advance(&mut self, time_ns: u64, level: Level, has_trade: bool) -> bool {
+        if self.level.is_none() {
+            self.first_ns = time_ns;
+        }
+        if time_ns > self.last_ns {
+            (self.last_ns, self.given) = (time_ns, self.level);
+        }
+        let is_changed = self.level.replace(level) != Some(level);
+        is_changed | (has_trade && self.given.replace(level) != Some(level))
+    }
+}

@@ -1,0 +1,154 @@
+//! The ticks of a record: only what it changes in its book, in the order in which that happened.
+
+use std::sync::LazyLock;
+
+use foldhash::fast::FixedState;
+use hashbrown::HashMap;
+use zepto_abi::Kind;
+use zepto_market::word::{self, mark};
+use zepto_store::query::NO_PRICE;
+
+use crate::{Notes, Row};
+use best::Best;
+use pictures::{Pictures, Shown};
+use withheld::Withheld;
+
+mod best;
+mod pictures;
+mod withheld;
+
+const SEED: u64 = 0x7a65_7074_6f5f_7175;
+/// Sides of quotes that are remembered for rows that come late.
+const WITHHELD_SIDES: usize = 1 << 17;
+
+/// The price and size of a side; `None` if the side is empty.
+pub(crate) type Level = Option<(i64, u64)>;
+
+/// What a record says.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Entry {
+    /// The times and the symbol, and the trade, order or level if there is one.
+    pub(crate) row: Row,
+    pub(crate) has_event: bool,
+    /// Whether the level is one of a snapshot.
+    pub(crate) is_snapshot: bool,
+    /// A bid and an ask; `None` if the record says nothing about a side.
+    pub(crate) sides: [Option<Level>; 2],
+    /// Their venues.
+    pub(crate) venues: [u16; 2],
+    /// Zero if they are the best prices. Otherwise the record has all levels of the book, in so
+    /// many entries. These follow each other in any order.
+    pub(crate) parts: u16,
+    /// The index of the book: that of the symbol, or one of [`Books::index_of`].
+    pub(crate) book: u32,
+}
+
+/// The books of a feed.
+pub(crate) struct Books {
+    all: Vec<Book>,
+    indexes: HashMap<u64, u32, FixedState>,
+    withheld: Withheld<Row>,
+    pictures: Pictures,
+    is_first_edition: bool,
+}
+
+#[derive(Default)]
+struct Book {
+    best: Best,
+    shown: Shown,
+    /// The event and receive time of the last record, if that was of a snapshot.
+    snapshot: Option<(u64, u64)>,
+    /// The latest time of a quote, changed or not.
+    last_ns: u64,
+}
+
+impl Books {
+    pub(crate) fn new(is_first_edition: bool) -> Self {
+        Self {
+            all: Vec::new(),
+            indexes: HashMap::with_hasher(FixedState::with_seed(SEED)),
+            withheld: Withheld::new(WITHHELD_SIDES),
+            pictures: Pictures::default(),
+            is_first_edition,
+        }
+    }
+
+    /// The index of an instrument's book at one of Databento's publishers.
+    #[inline]
+    pub(crate) fn index_of(&mut self, publisher: u16, instrument: u32) -> u32 {
+        let next = self.indexes.len() as u32;
+        *self.indexes.entry(u64::from(publisher) << 32 | u64::from(instrument)).or_insert(next)
+    }
+
+    pub(crate) fn last_ns(&self) -> Option<u64> {
+        self.all.iter().map(|book| book.last_ns).max()
+    }
+
+    /// Appends the ticks of an entry.
+    #[inline(always)]
+    pub(crate) fn emit(&mut self, entry: &Entry, out: &mut Vec<Row>, notes: &mut Notes) {
+        if entry.sides != [None; 2] || entry.is_snapshot {
+            return self.emit_with_book(entry, out, notes);
+        }
+        if let Some(book) = self.all.get_mut(entry.book as usize) {
+            book.snapshot = None;
+        }
+        if entry.has_event {
+            out.push(entry.row);
+        }
+    }
+
+    #[inline]
+    fn emit_with_book(&mut self, entry: &Entry, out: &mut Vec<Row>, notes: &mut Notes) {
+        if self.all.len() <= entry.book as usize {
+            self.all.resize_with(entry.book as usize + 1, Book::default);
+        }
+        let (book, row) = (&mut self.all[entry.book as usize], &entry.row);
+        book.last_ns = book.last_ns.max(row.event_time_ns);
+        let is_exact = if entry.is_snapshot {
+            let times = (row.event_time_ns, row.receive_time_ns);
+            // The levels of one snapshot share at least one of their times.
+            let goes_on = |before: (u64, u64)| before.0 == times.0 || before.1 == times.1.max(1);
+            if !book.snapshot.replace(times).is_some_and(goes_on) {
+                out.push(clear(row));
+            }
+            out.extend(entry.has_event.then_some(*row));
+            true
+        } else if entry.parts > 0 {
+            self.pictures.add(entry, &mut book.shown, out)
+        } else if self.is_first_edition {
+            out.extend(entry.has_event.then_some(*row));
+            book.best.change_unmarked(entry, out);
+            true
+        } else {
+            let is_exact = book.best.change(entry, &mut self.withheld, out);
+            if entry.has_event {
+                out.push(*row);
+            }
+            is_exact
+        };
+        if !is_exact {
+            static NOTE: LazyLock<String> = LazyLock::new(|| {
+                format!(
+                    "quote far out of order, which may hold until the next change instead of the \
+                     next row; sort the file by time, and feed it with {}",
+                    crate::Flag::With("overlap", "replace")
+                )
+            });
+            notes.count(NOTE.as_str());
+        }
+    }
+}
+
+/// A bid or an ask with the times and flags of a row.
+#[inline(always)]
+fn quote(row: &Row, side: usize, level: Level, word: u64) -> Row {
+    let (price, size) = level.unwrap_or_default();
+    let flags = row.flags & !NO_PRICE | if level.is_none() { NO_PRICE } else { 0 };
+    Row { kind: [Kind::BID, Kind::ASK][side], price, size, flags, word, ..*row }
+}
+
+/// The beginning of a book of levels at the times of a row.
+fn clear(row: &Row) -> Row {
+    Row { kind: Kind::CLEAR, ..quote(row, 0, None, word::of(mark::LEVEL, 0, 0)) }
+}

@@ -1,0 +1,98 @@
+//! Records that have all levels of a book, its *picture*. The first one becomes a clear and its
+//! levels, and each later one the levels that differ.
+
+use std::cmp::Ordering;
+use std::sync::Arc;
+
+use zepto_market::word::{self, mark};
+
+use super::withheld::{Link, Withheld};
+use super::{Entry, clear, quote};
+use crate::Row;
+
+/// Pairs of levels that are remembered for rows that come late.
+const WITHHELD_PARTS: usize = 1 << 19;
+
+/// A side, a price and its size.
+type Offer = (usize, i64, u64);
+
+/// The bids and then the asks, each the best first.
+fn place(&(side, price, _): &Offer) -> (usize, i64) {
+    (side, if side == 0 { !price } else { price })
+}
+
+/// What the ticks so far say about a book.
+#[derive(Default)]
+pub(super) struct Shown {
+    /// The latest picture, and its time.
+    latest: Option<(Arc<[Offer]>, u64)>,
+    first_ns: u64,
+    withheld: Link,
+}
+
+/// Collects the entries of a record.
+#[derive(Default)]
+pub(super) struct Pictures {
+    offers: Vec<Offer>,
+    parts: u16,
+    event: Option<Row>,
+    withheld: Option<Withheld<(Row, Arc<[Offer]>)>>,
+}
+
+impl Pictures {
+    /// With the last entry of a record, appends its ticks. Returns false if it is so late that a
+    /// later one may lack its ticks.
+    #[inline(never)]
+    pub(super) fn add(&mut self, entry: &Entry, shown: &mut Shown, out: &mut Vec<Row>) -> bool {
+        for (side, level) in entry.sides.into_iter().enumerate() {
+            let level = level.flatten().filter(|(_, size)| *size > 0);
+            self.offers.extend(level.map(|(price, size)| (side, price, size)));
+        }
+        self.event = self.event.or(entry.has_event.then_some(entry.row));
+        self.parts += 1;
+        if self.parts < entry.parts {
+            return true;
+        }
+        self.offers.sort_unstable_by_key(|offer| (place(offer), !offer.2));
+        self.offers.dedup_by_key(|offer| place(offer));
+        let (picture, row): (Arc<[Offer]>, _) = (self.offers.drain(..).collect(), entry.row);
+        let room = WITHHELD_PARTS / usize::from(core::mem::take(&mut self.parts));
+        let withheld = self.withheld.get_or_insert_with(|| Withheld::new(room));
+        let (time_ns, mut is_exact) = (row.event_time_ns, true);
+        let is_late = shown.latest.as_ref().is_some_and(|(_, last_ns)| time_ns < *last_ns);
+        if is_late && time_ns >= shown.first_ns {
+            let later;
+            (later, is_exact) = withheld.take_after(&mut shown.withheld, time_ns);
+            later.iter().for_each(|(row, picture)| show(row, None, picture, out));
+        }
+        let before = shown.latest.as_ref().filter(|_| !is_late).map(|(before, _)| &**before);
+        show(&row, before, &picture, out);
+        if !is_late || shown.withheld.is_at(time_ns) {
+            withheld.push(&mut shown.withheld, time_ns, (row, Arc::clone(&picture)));
+        }
+        if !is_late && shown.latest.replace((picture, time_ns)).is_none() {
+            shown.first_ns = time_ns;
+        }
+        out.extend(self.event.take());
+        is_exact
+    }
+}
+
+/// Appends the ticks that make one picture of another one, or of any.
+fn show(row: &Row, before: Option<&[Offer]>, mut after: &[Offer], out: &mut Vec<Row>) {
+    out.extend(before.is_none().then(|| clear(row)));
+    let mut before = before.unwrap_or_default();
+    loop {
+        let order = match (before.first(), after.first()) {
+            (None, None) => return,
+            (Some(old), Some(new)) => place(old).cmp(&place(new)),
+            (old, new) => new.is_some().cmp(&old.is_some()),
+        };
+        let old = if order == Ordering::Greater { None } else { before.split_off_first() };
+        let new = if order == Ordering::Less { None } else { after.split_off_first() };
+        let gone = old.map(|&(side, price, _)| (side, price, 0));
+        if let Some((side, price, size)) = new.copied().or(gone).filter(|_| old != new) {
+            out.push(quote(row, side, Some((price, size)), word::of(mark::LEVEL, 0, 0)));
+        }
+    }
+}

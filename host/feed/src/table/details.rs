@@ -1,0 +1,245 @@
+//! What a record says beside its prices: sides, ids, flags, venues, and where a new book begins.
+//! The first edition reads none of this.
+
+use zepto_abi::Kind;
+use zepto_market::word::{self, ID_MASK, mark, side};
+use zepto_store::query::NO_PRICE;
+
+use super::header::{Header, is_among};
+use super::kinds::{self, Kinds};
+use super::search::Search;
+use super::{Bad, Record, vendors};
+use crate::books::{Books, Entry};
+use crate::dbn::LARGE_ORDER_ID;
+use crate::error::Fault;
+use crate::options::{Role, Vendor};
+use crate::{Notes, Row};
+
+/// The names of a trade's id, best first.
+pub(super) const IDS: &str = "tradeid aggtradeid id";
+/// The names of a column that is true for a sale.
+const BUYER_IS_MAKER: &str = "isbuyermaker buyermaker m";
+
+/// How a column tells the side of a trade's taker.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Taker {
+    /// As buy or sell.
+    Named,
+    /// It has the side of the order that waited in the book.
+    Opposite,
+    /// As true for a sale.
+    BuyerIsMaker,
+}
+
+/// The columns that make Databento's records the ticks of its DBN files.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Databento {
+    flags: Option<usize>,
+    publisher: Option<usize>,
+    instrument: Option<usize>,
+    /// Those of a consolidated bid and ask.
+    venues: [Option<usize>; 2],
+}
+
+/// The columns of these details.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Details {
+    pub(super) taker: Option<(usize, Taker)>,
+    /// That of a trade, or with Databento of an order.
+    pub(super) id: Option<usize>,
+    pub(super) snapshot: Option<usize>,
+    pub(super) databento: Option<Databento>,
+    /// What the bids and asks of events are; zero if that is unknown.
+    pub(super) mark: u8,
+}
+
+/// Whether the column of the side is true for a sale.
+pub(super) fn is_buyer_maker(header: &Header, vendor: Option<Vendor>, column: usize) -> bool {
+    is_among(header.plain(column), BUYER_IS_MAKER)
+        || vendor == Some(Vendor::Binance) && !header.has_names()
+}
+
+impl Details {
+    /// Finds the columns among those that are left, so that none makes a file ambiguous. `side` and
+    /// `id` are the columns that were found for these values.
+    pub(super) fn find(
+        search: &mut Search<'_>,
+        kind: Kinds,
+        (side, id): (Option<usize>, Option<usize>),
+        (has_events, has_quote): (bool, bool),
+        wanted: Option<Vendor>,
+    ) -> Self {
+        let (header, vendor) = (search.header, search.vendor);
+        if vendor == Some(Vendor::Databento) {
+            let [flags, publisher, instrument, id] =
+                ["flags", "publisherid", "instrumentid", "orderid"].map(|it| search.special(it));
+            let venues = ["bidpb00 bidpb", "askpb00 askpb"].map(|names| search.special(names));
+            let databento = Some(Databento { flags, publisher, instrument, venues });
+            return Self { id, databento, ..Self::default() };
+        }
+        if !has_events {
+            return Self::default();
+        }
+        let numbered = vendor.filter(|_| !header.has_names());
+        let (by_number, id_by_number) =
+            numbered.map(|vendor| vendors::details(vendor, header.fields())).unwrap_or_default();
+        let taker = match (side, vendor) {
+            (Some(at), _) if is_buyer_maker(header, vendor, at) => Some((at, Taker::BuyerIsMaker)),
+            (Some(at), _) => Some((at, Taker::Named)),
+            _ if search.is_denied(Role::Side) => None,
+            (_, Some(Vendor::Coinbase)) => {
+                let is_sure = wanted.is_some() || vendors::is_surely_coinbase(header);
+                match search.is_said(Role::Side) {
+                    true => search.find(Role::Side).ok().flatten().map(|at| (at, Taker::Named)),
+                    false => search
+                        .unused(Role::Side, "side", None)
+                        .map(|at| (at, if is_sure { Taker::Opposite } else { Taker::Named })),
+                }
+            }
+            _ => search
+                .unused(Role::Side, "isbuyermaker", by_number.map(|(at, _)| at))
+                .map(|at| (at, by_number.map_or(Taker::BuyerIsMaker, |(_, how)| how))),
+        };
+        let is_depth = matches!(kind, Kinds::Depth { .. });
+        let snapshot = match () {
+            () if has_quote => None,
+            () if is_depth => kind.column(),
+            () => search.special("issnapshot"),
+        };
+        let is_of_tardis = vendor == Some(Vendor::Tardis) && matches!(kind, Kinds::Side(_));
+        let mark = if snapshot.is_some() || is_of_tardis { mark::LEVEL } else { 0 };
+        let may_have_id = !search.is_said(Role::Id) && kind.may_be_trade() && snapshot.is_none();
+        let id = if may_have_id { search.unused(Role::Id, IDS, id_by_number) } else { id };
+        Self { taker, id, snapshot, databento: None, mark }
+    }
+
+    /// The columns that have few values.
+    pub(super) fn labels(&self) -> impl Iterator<Item = usize> {
+        let Databento { flags, publisher, .. } = self.databento.unwrap_or_default();
+        [self.taker.map(|(column, _)| column), self.snapshot, flags, publisher]
+            .into_iter()
+            .flatten()
+    }
+
+    /// Adds the details of a record to its entry.
+    #[inline]
+    pub(super) fn read(
+        &self,
+        record: &impl Record,
+        entry: &mut Entry,
+        (books, notes): (&mut Books, &mut Notes),
+    ) -> Result<(), Bad> {
+        if let Some(columns) = &self.databento {
+            columns.read(record, entry, books)?;
+        }
+        let row = &mut entry.row;
+        match (entry.has_event, row.kind, self.taker) {
+            (false, ..) => return Ok(()),
+            (_, Kind::TRADE, Some((column, how))) if row.word == 0 => {
+                row.word = how.read(record.text(column)).map_or(0, kinds::trade);
+            }
+            (_, Kind::BID | Kind::ASK, _) => {
+                row.word = word::of(self.mark, 0, 0);
+                if let Some(column) = self.snapshot {
+                    let is_snapshot = truth(record.text(column));
+                    entry.is_snapshot = is_snapshot.ok_or(Bad::Value(Fault::Snapshot, column))?;
+                }
+            }
+            _ => {}
+        }
+        self.identify(record, row, notes);
+        Ok(())
+    }
+
+    /// Gives an event the id of a record, instead of any that it has.
+    #[inline]
+    pub(super) fn identify(&self, record: &impl Record, row: &mut Row, notes: &mut Notes) {
+        let Some(column) = self.id else { return };
+        let (mark, side, _) = word::parts(row.word);
+        if self.databento.is_some() {
+            let id = record.whole(column).or(record.is_empty(column).then_some(0));
+            let bits = word::order_bits(id.unwrap_or(u64::MAX));
+            if bits == ID_MASK {
+                notes.count(LARGE_ORDER_ID);
+            }
+            row.word = word::of(mark, side, bits);
+        } else if row.kind == Kind::TRADE {
+            let side = if side == 0 { side::UNKNOWN } else { side };
+            let id = record.whole(column).filter(|id| *id <= ID_MASK);
+            if id.is_none() && !record.is_empty(column) {
+                notes.count("trade whose id is no whole number below 2^48, kept without it");
+            }
+            row.word = id.map_or(kinds::trade(side), |id| word::of(mark::TRADE_WITH_ID, side, id));
+        }
+    }
+}
+
+impl Databento {
+    #[inline]
+    fn read(&self, record: &impl Record, entry: &mut Entry, books: &mut Books) -> Result<(), Bad> {
+        fn number<T: TryFrom<u64>>(record: &impl Record, column: Option<usize>) -> Option<T> {
+            record.whole(column?)?.try_into().ok()
+        }
+        if let Some(column) = self.flags.filter(|column| !record.is_empty(*column)) {
+            let flags = number::<u8>(record, self.flags).ok_or(Bad::Value(Fault::Flags, column))?;
+            entry.row.flags |= flags & !NO_PRICE;
+        }
+        let publisher = number(record, self.publisher).unwrap_or(0);
+        entry.row.word |= u64::from(publisher);
+        if entry.sides != [None; 2] {
+            entry.venues = self.venues.map(|column| number(record, column).unwrap_or(publisher));
+            let instrument = number(record, self.instrument).unwrap_or(entry.row.symbol);
+            entry.book = books.index_of(publisher, instrument);
+        }
+        Ok(())
+    }
+}
+
+impl Taker {
+    fn read(self, text: &[u8]) -> Option<u8> {
+        let is_sale = match (self, text) {
+            (Self::BuyerIsMaker, _) => truth(text).filter(|_| !text.is_empty())?,
+            (Self::Named, b"a" | b"A") => true,
+            _ => match kinds::taker_of(text)? {
+                side::UNKNOWN => return Some(side::UNKNOWN),
+                side => (side == side::SELL) == (self == Self::Named),
+            },
+        };
+        Some(if is_sale { side::SELL } else { side::BUY })
+    }
+}
+
+/// Binance's update types tell whether a level is one of a snapshot.
+fn truth(text: &[u8]) -> Option<bool> {
+    let is = |words: [&str; 5]| words.iter().any(|word| text.eq_ignore_ascii_case(word.as_bytes()));
+    match () {
+        () if is(["false", "set", "0", "f", ""]) => Some(false),
+        () if is(["true", "snap", "1", "t", "yes"]) => Some(true),
+        () => text.eq_ignore_ascii_case(b"no").then_some(false),
+    }
+}
+
+/// The side of a book that the name of a price tells, as in `bids[0].price`, and the mark of its
+/// ticks. The last value is false for a single letter.
+pub(super) fn side_in_path(path: &str) -> Option<(u8, u8, bool)> {
+    let path = path.to_ascii_lowercase();
+    let keys = Vec::from_iter(path.split(['.', '_', '[', ']']).filter(|key| !key.is_empty()));
+    keys.iter().enumerate().find_map(|(at, key)| {
+        let rest = &keys[at + 1..];
+        let (kind, is_list) = match (*key, rest) {
+            ("bids", _) | ("b", ["0"]) => (Kind::BID, true),
+            ("asks" | "offers", _) | ("a", ["0"]) => (Kind::ASK, true),
+            ("bid", _) => (Kind::BID, false),
+            ("ask", _) => (Kind::ASK, false),
+            _ => return None,
+        };
+        // `bids.0` is the first value of each level, and `bids.0.price` is of the first level.
+        let is_value = is_list && rest == ["0"];
+        let mark = match rest.iter().find_map(|key| key.parse::<u32>().ok()).filter(|_| !is_value) {
+            None if is_list => mark::LEVEL,
+            None | Some(0) => mark::BEST,
+            Some(_) => 0,
+        };
+        Some((kind, mark, key.len() > 1))
+    })
+}

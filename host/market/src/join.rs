@@ -1,0 +1,261 @@
+//! Gives each trade the quote before it, and later ones.
+//!
+//! The quote at a time is that of the ticks *before* it. So the order in which two files were fed
+//! does not matter. Only a best price that says so precedes a trade of its own time.
+
+use crate::word::{self, mark};
+use crate::{BookError, BookKind, Builder, Quote};
+use core::time::Duration;
+use zepto_abi::{Kind, Tick};
+use zepto_store::query::{TimeRange, price_of};
+
+/// Most later quotes of a trade.
+pub(crate) const MARKOUTS_MAX: usize = 16;
+/// Most trades that wait for later quotes, times the number of their quotes.
+const WAITING_MAX: usize = 1 << 23;
+
+/// Which quotes a trade gets.
+#[derive(Clone, Debug, Default)]
+pub struct JoinOptions {
+    /// What the book is built from, where the ticks do not say it.
+    pub book: Option<BookKind>,
+    /// There is no quote if the last tick of the book is older than this.
+    pub tolerance: Option<Duration>,
+    /// For markouts: the times after the trade at which it gets further quotes.
+    pub after: Vec<Duration>,
+}
+
+impl JoinOptions {
+    /// What the names of each quote's columns end with: nothing, and then such as `_500ms`.
+    pub fn endings(&self) -> Vec<String> {
+        const UNITS: [(&str, u64); 5] = [
+            ("h", 3_600_000_000_000),
+            ("m", 60_000_000_000),
+            ("s", 1_000_000_000),
+            ("ms", 1_000_000),
+            ("us", 1_000),
+        ];
+        let ending = |length_ns: u64| {
+            let unit = UNITS.into_iter().find(|(_, unit_ns)| length_ns.is_multiple_of(*unit_ns));
+            let (name, unit_ns) = unit.unwrap_or(("ns", 1));
+            format!("_{}{name}", length_ns / unit_ns)
+        };
+        [String::new()]
+            .into_iter()
+            .chain(self.after.iter().copied().map(nanos).map(ending))
+            .collect()
+    }
+
+    /// The end of the ticks that the trades before a time need.
+    pub fn end_ns(&self, to_ns: u64) -> u64 {
+        to_ns.saturating_add(self.after.iter().copied().max().map_or(0, nanos))
+    }
+}
+
+/// Trades in order, and their quotes.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct TradePage {
+    /// The trades.
+    pub trades: Vec<Tick>,
+    /// The quote before each trade, and then a list for each time of [`JoinOptions::after`]. The
+    /// time of a quote is that of the last tick of its book. A missing one is the default.
+    pub quotes: Vec<Vec<Quote>>,
+}
+
+impl TradePage {
+    /// Keeps the first trades.
+    pub fn truncate(&mut self, trades: usize) {
+        self.trades.truncate(trades);
+        self.quotes.iter_mut().for_each(|quotes| quotes.truncate(trades));
+    }
+
+    /// Adds the next page.
+    pub fn append(&mut self, page: Self) {
+        self.trades.extend(page.trades);
+        self.quotes.resize(page.quotes.len(), Vec::new());
+        self.quotes.iter_mut().zip(page.quotes).for_each(|(all, more)| all.extend(more));
+    }
+}
+
+/// Takes the ticks of one symbol in the order of a scan. It holds their book, and the trades that
+/// wait for later quotes.
+#[derive(Debug)]
+pub struct Join {
+    builder: Builder,
+    times: TimeRange,
+    tolerance_ns: u64,
+    after_ns: Vec<u64>,
+    /// The time of the last tick, the quote before it, and whether that had a beginning.
+    now_ns: u64,
+    before: (Quote, bool),
+    /// The trades of that time, and the best prices that precede any of them.
+    present: Vec<Tick>,
+    /// Earlier trades, with the quotes that they have so far.
+    waiting: TradePage,
+    /// When the next of them gets a quote, and which of `after_ns` that is.
+    due: Option<(u64, usize)>,
+    has_beginning: bool,
+}
+
+fn nanos(length: Duration) -> u64 {
+    length.as_nanos().try_into().unwrap_or(u64::MAX)
+}
+
+impl Join {
+    /// A join for the trades in a range.
+    ///
+    /// # Errors
+    /// The times of `after` are too many, or one is zero or there twice.
+    pub fn new(times: TimeRange, options: &JoinOptions) -> Result<Self, BookError> {
+        let JoinOptions { book, tolerance, after } = options;
+        let is_wrong = |at: usize| after[at].is_zero() || after[..at].contains(&after[at]);
+        if after.len() > MARKOUTS_MAX || (0..after.len()).any(is_wrong) {
+            return Err(BookError::Markouts);
+        }
+        Ok(Self {
+            builder: Builder::new(*book),
+            times,
+            tolerance_ns: tolerance.map_or(u64::MAX, nanos),
+            after_ns: after.iter().copied().map(nanos).collect(),
+            now_ns: 0,
+            before: (Quote::default(), true),
+            present: Vec::new(),
+            waiting: TradePage { trades: Vec::new(), quotes: vec![Vec::new(); 1 + after.len()] },
+            due: None,
+            has_beginning: true,
+        })
+    }
+
+    /// Whether the book of each quote so far [had its beginning](crate::Book::has_beginning).
+    pub fn has_beginning(&self) -> bool {
+        self.has_beginning
+    }
+
+    /// Takes the next tick, of any kind.
+    ///
+    /// # Errors
+    /// The ticks give no book. Drop the join.
+    #[inline]
+    pub fn add(&mut self, tick: &Tick) -> Result<(), BookError> {
+        if tick.event_time_ns != self.now_ns {
+            self.advance(tick.event_time_ns)?;
+            (self.now_ns, self.before) = (tick.event_time_ns, self.quote_at(tick.event_time_ns)?);
+        }
+        let is_kept = match tick.kind {
+            Kind::TRADE => self.times.contains(tick.event_time_ns),
+            _ => {
+                self.builder.add(tick, &mut |_| ())?;
+                matches!(mark_of(tick), mark::BEST_BEFORE_TRADES | mark::BEST_AMONG_TRADES)
+                    && self.builder.book().is_changed_by_best(tick)
+            }
+        };
+        if is_kept {
+            self.present.push(*tick);
+        }
+        Ok(())
+    }
+
+    /// The trades that have all their quotes. It may keep some, to move the others less often.
+    ///
+    /// # Errors
+    /// Too many trades wait.
+    pub fn take(&mut self) -> Result<TradePage, BookError> {
+        let TradePage { trades, quotes } = &mut self.waiting;
+        let whole = quotes.iter().map(Vec::len).min().unwrap_or(0);
+        if (trades.len() - whole + self.present.len()) * quotes.len() > WAITING_MAX {
+            return Err(BookError::TooManyWaiting(WAITING_MAX / quotes.len()));
+        }
+        let count = if 4 * whole >= trades.len() { whole } else { 0 };
+        let quotes = quotes.iter_mut().map(|quotes| first(quotes, count)).collect();
+        Ok(TradePage { trades: first(trades, count), quotes })
+    }
+
+    /// After the last tick: the remaining trades.
+    ///
+    /// # Errors
+    /// The ticks give no book.
+    pub fn end(&mut self) -> Result<TradePage, BookError> {
+        self.advance(u64::MAX)?;
+        self.take()
+    }
+
+    /// All ticks before a time have come.
+    #[inline]
+    fn advance(&mut self, time_ns: u64) -> Result<(), BookError> {
+        if !self.present.is_empty() {
+            self.quote_present();
+        }
+        while let Some((due_ns, index)) = self.due.filter(|(due_ns, _)| *due_ns <= time_ns) {
+            let (quote, has_beginning) = self.quote_at(due_ns)?;
+            self.has_beginning &= has_beginning;
+            let quote = self.unless_stale(quote, due_ns);
+            self.waiting.quotes[1 + index].push(quote);
+            self.find_due();
+        }
+        Ok(())
+    }
+
+    /// Gives the trades of the last time the quotes before them.
+    fn quote_present(&mut self) {
+        let (mut quote, has_beginning) = self.before;
+        let precedes_all = |tick: &&Tick| mark_of(tick) == mark::BEST_BEFORE_TRADES;
+        let quotes = self.present.iter().filter(|tick| tick.kind != Kind::TRADE);
+        quotes.filter(precedes_all).for_each(|tick| change(&mut quote, tick));
+        for tick in &self.present {
+            if tick.kind == Kind::TRADE {
+                self.has_beginning &= has_beginning;
+                let quote = self.unless_stale(quote, self.now_ns);
+                self.waiting.trades.push(*tick);
+                self.waiting.quotes[0].push(quote);
+            } else if !precedes_all(&tick) {
+                change(&mut quote, tick);
+            }
+        }
+        self.present.clear();
+        self.find_due();
+    }
+
+    #[inline]
+    fn find_due(&mut self) {
+        let TradePage { trades, quotes } = &self.waiting;
+        let due = |(index, after_ns): (usize, &u64)| {
+            let next = trades.get(quotes[1 + index].len())?;
+            Some((next.event_time_ns.saturating_add(*after_ns), index))
+        };
+        self.due = self.after_ns.iter().enumerate().filter_map(due).min();
+    }
+
+    #[inline]
+    fn quote_at(&mut self, time_ns: u64) -> Result<(Quote, bool), BookError> {
+        self.builder.release_before(time_ns, &mut |_| ())?;
+        let book = self.builder.book();
+        Ok((book.quote(), book.has_beginning() || book.changed_ns().is_none()))
+    }
+
+    #[inline]
+    fn unless_stale(&self, quote: Quote, time_ns: u64) -> Quote {
+        let is_stale = time_ns.saturating_sub(quote.time_ns) > self.tolerance_ns;
+        if is_stale { Quote::default() } else { quote }
+    }
+}
+
+#[inline]
+fn mark_of(tick: &Tick) -> u8 {
+    word::parts(tick.user[1]).0
+}
+
+/// Applies a best price.
+fn change(quote: &mut Quote, tick: &Tick) {
+    let side = if tick.kind == Kind::BID { &mut quote.bid } else { &mut quote.ask };
+    *side = price_of(tick).map(|price| (price, tick.size.into()));
+    quote.time_ns = tick.event_time_ns;
+}
+
+/// Removes and returns the first items.
+fn first<T>(all: &mut Vec<T>, count: usize) -> Vec<T> {
+    if count == 0 {
+        return Vec::new();
+    }
+    let rest = all.split_off(count);
+    core::mem::replace(all, rest)
+}

@@ -1,0 +1,94 @@
+//! The second user word of a tick: a *mark* that says what the tick is, a side, and an id.
+
+use zepto_abi::{Kind, Tick};
+
+/// The lower bits of a word: an id, a venue, or the tag of an exchange.
+pub const ID_MASK: u64 = (1 << 48) - 1;
+
+/// The values of the highest byte. Those of orders and trades are the actions of Databento.
+pub mod mark {
+    /// An order is added.
+    pub const ADD: u8 = b'A';
+    /// An order has this price and size from now on.
+    pub const MODIFY: u8 = b'M';
+    /// An order loses this size.
+    pub const CANCEL: u8 = b'C';
+    /// An order was filled. A cancellation follows.
+    pub const FILL: u8 = b'F';
+    /// A book of orders is cleared.
+    pub const RESET: u8 = b'R';
+    /// A trade without an id of its own.
+    pub const TRADE: u8 = b'T';
+    /// A trade with its id.
+    pub const TRADE_WITH_ID: u8 = b'I';
+    /// All marks from this one on say the same. Their other bits are of the tag of an exchange.
+    pub const TRADE_WITH_TAG: u8 = 0x80;
+    /// A best price.
+    pub const BEST: u8 = b'Q';
+    /// A best price that precedes all trades of its time.
+    pub const BEST_BEFORE_TRADES: u8 = b'P';
+    /// A best price that precedes those trades of its time that are stored after it.
+    pub const BEST_AMONG_TRADES: u8 = b'S';
+    /// A level, or the clear of a book of levels.
+    pub const LEVEL: u8 = b'L';
+}
+
+/// The side of a trade's taker, or of an order.
+pub mod side {
+    /// It buys.
+    pub const BUY: u8 = b'B';
+    /// It sells.
+    pub const SELL: u8 = b'A';
+    /// The source does not say.
+    pub const UNKNOWN: u8 = b'N';
+}
+
+/// The word with these parts. Bids and asks have the side 0.
+#[inline]
+pub const fn of(mark: u8, side: u8, id: u64) -> u64 {
+    u64::from_be_bytes([mark, side, 0, 0, 0, 0, 0, 0]) | id & ID_MASK
+}
+
+/// The mark, the side, and the lower bits.
+#[inline]
+pub const fn parts(word: u64) -> (u8, u8, u64) {
+    let [mark, side, ..] = word.to_be_bytes();
+    (mark, side, word & ID_MASK)
+}
+
+/// The lower bits of an order. All ones stand for an id that does not fit.
+#[inline]
+pub fn order_bits(id: u64) -> u64 {
+    id.min(ID_MASK)
+}
+
+/// The side and the id of a trade, a fill or an event of an order.
+#[inline]
+fn side_and_id(kind: u8, word: u64) -> Option<(u8, Option<u64>)> {
+    let (mark, side, id) = parts(word);
+    let id = match (kind, mark) {
+        (Kind::TRADE, mark::TRADE) => None,
+        (Kind::TRADE, mark::TRADE_WITH_ID | mark::TRADE_WITH_TAG..) => Some(id),
+        (Kind::OTHER, mark::ADD | mark::MODIFY | mark::CANCEL) | (Kind::FILL, mark::FILL) => {
+            Some(id).filter(|id| !matches!(*id, 0 | ID_MASK))
+        }
+        _ => return None,
+    };
+    matches!(side, side::BUY | side::SELL | side::UNKNOWN).then_some((side, id))
+}
+
+/// `buy` or `sell`: for a trade what its taker did, and otherwise what the order does.
+#[inline]
+pub fn side_of(tick: &Tick) -> Option<&'static str> {
+    match side_and_id(tick.kind, tick.user[1])? {
+        (side::BUY, _) => Some("buy"),
+        (side::SELL, _) => Some("sell"),
+        _ => None,
+    }
+}
+
+/// The id that the source has given a trade or an order.
+#[inline]
+pub fn id_of(tick: &Tick) -> Option<u64> {
+    side_and_id(tick.kind, tick.user[1])?.1
+}
