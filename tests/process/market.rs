@@ -33,9 +33,14 @@ impl Desk {
     }
 
     #[track_caller]
-    fn feed(&self, file: &str, flags: &str) {
+    fn feeding(&self, file: &str, flags: &str) -> Ended {
         let words = ["feed", file, "--to", &self.0.address].into_iter().chain(flags.split(' '));
-        zepto_tests::harness::run(words, LONG).code(0);
+        zepto_tests::harness::run(words, LONG)
+    }
+
+    #[track_caller]
+    fn feed(&self, file: &str, flags: &str) {
+        self.feeding(file, flags).code(0);
     }
 
     #[track_caller]
@@ -157,6 +162,14 @@ fn book_has_the_orders_of_a_snapshot_that_are_older_than_its_clear() {
         + &row(7, "other", 0, b"AB3");
     let desk = Desk::with(&csv("kind,price,size,flags,received,user_0,user_1", &rows));
     assert_eq!(desk.rows("query book A"), ["bid,1,5,3,3"]);
+    // Another clear lies between the event times of a snapshot and its receipt.
+    let rows = row(4, "clear", 0, b"RN0").replace(":06,", ":04,")
+        + &row(1, "clear", 32, b"RN0")
+        + &row(1, "other", 32, b"AB2");
+    let text = csv("kind,price,size,flags,received,user_0,user_1", &rows);
+    desk.feed_text("cleared.csv", &text, "--table 1 --order forward");
+    assert_eq!(desk.rows("query book A --table 1"), ["bid,1,5,1,1"]);
+    assert_eq!(desk.rows("query quotes A --table 1 --from @00:05"), ["00:06,5,1,,"]);
 }
 
 #[test]
@@ -203,8 +216,7 @@ fn export_has_sides_and_ids_on_request() {
     }
     let other = desk.path("other.csv");
     fs::write(&other, csv("exchange,price,size,id", "00:09,bybit,1,1,10")).expect("a file");
-    let refused = zepto_tests::harness::run(["feed", &other, "--to", &desk.0.address], LONG);
-    refused.code(1).reports(&["exchange `bybit`"]);
+    desk.feeding(&other, "--table 0").code(1).reports(&["exchange `bybit`"]);
 }
 
 const WIDE: &str = "bid1,bid_size1,ask1,ask_size1,bid2,bid_size2,ask2,ask_size2";
@@ -238,6 +250,45 @@ fn file_that_was_fed_without_depth_gets_all_its_levels() {
     let levels = ["bid,1,9,2,", "bid,2,8,1,", "ask,1,10,1,", "ask,2,11,1,"];
     assert_eq!(desk.rows("query book A --book levels"), levels);
     assert_eq!(desk.rows("query book A --book top"), [levels[0], levels[2]]);
+}
+
+#[test]
+fn best_prices_replace_no_levels() {
+    let desk = Desk::with(&csv(WIDE, "00:01,9,1,10,1,8,1,11,1"));
+    desk.feed(&desk.path("ticks.csv"), "--depth --overlap replace");
+    desk.feeding(&desk.path("ticks.csv"), "--overlap replace").code(1).reports(&["levels of `A`"]);
+    assert_eq!(desk.rows("query book A").len(), 4);
+}
+
+/// The second day begins with a snapshot of the first one's orders, whose times fall.
+#[test]
+fn days_of_orders_keep_each_others_ticks() {
+    let columns =
+        "ts_recv,ts_event,action,price,order_id,flags,rtype,publisher_id,side,size,symbol";
+    let day = |rows: &[(u64, u64, char, u64, u8)]| {
+        let row = |(received, event, action, id, flags): &(u64, u64, char, u64, u8)| {
+            let times = [received, event].map(|it| format!("2024-08-09T10:00:0{it}Z")).join(",");
+            format!("{times},{action},{id}.5,{id},{flags},160,1,B,1,A\n")
+        };
+        format!("{columns}\n{}", String::from_iter(rows.iter().map(row)))
+    };
+    let desk =
+        Desk::with(&day(&[0, 1, 2, 3, 4].map(|n| (n, n, if n == 0 { 'R' } else { 'A' }, n, 0))));
+    let orders = [4, 3, 2, 1].map(|n| (8, n, 'A', n, 32));
+    let second = day(&[&[(8, 8, 'R', 0, 32)], &orders[..]].concat());
+    desk.feed_text("second.csv", &second, "--overlap skip");
+    let check = || {
+        let books = ["05", "09"].map(|to| desk.rows(&format!("query book A --to @00:{to}")).len());
+        assert_eq!((books, desk.rows("query count A")), ([4, 4], vec!["A,10".to_owned()]));
+    };
+    check();
+    let files = ["ticks.csv", "second.csv"].map(|name| desk.path(name));
+    for file in &files {
+        desk.feeding(file, "--overlap replace").code(1).reports(&["another day"]);
+        check();
+    }
+    desk.feed(&files[0], &format!("{} --overlap replace", files[1]));
+    check();
 }
 
 /// A file that has grown is the same to the cluster as one whose feed was interrupted.

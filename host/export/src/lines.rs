@@ -90,23 +90,11 @@ impl Lines {
 
     /// Adds the lines of a block with all columns.
     pub(crate) fn block(&mut self, block: &Block) {
-        let word = |column: &[u64], row: usize| column.get(row).copied().unwrap_or(0);
         let mut from = 0;
         for series in &block.series {
             let rows = from..from + series.rows as usize;
             from = rows.end;
-            let ticks = rows.map(|row| Tick {
-                sequence: block.sequences[row],
-                event_time_ns: block.event_times_ns[row],
-                receive_time_ns: word(&block.receive_times_ns, row),
-                kind: block.kinds[row],
-                flags: block.flags.get(row).copied().unwrap_or(0),
-                price: block.prices[row],
-                size: block.sizes[row],
-                user: [word(&block.user[0], row), word(&block.user[1], row)],
-                ..Tick::default()
-            });
-            self.series(&series.name, ticks);
+            self.series(&series.name, rows.map(|row| block.tick(row, series.symbol)));
         }
     }
 

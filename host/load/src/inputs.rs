@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use zepto_feed::{Direction, Feed, FeedError, Options, Origin, Place};
+use zepto_feed::{Direction, Feed, FeedError, Options, Origin, Place, Row};
 
 use crate::pump::BATCH_ROWS;
 
@@ -22,7 +22,9 @@ pub enum Rows {
     /// The cluster remembers how far they got, so each is stored once. Files are closed until their
     /// turn.
     Remembered(Box<dyn Origin>),
-    /// All are sent, as those of a pipe, which can be opened only once.
+    /// All are sent.
+    Unremembered(Box<dyn Origin>),
+    /// The same for a pipe, which can be opened only once.
     Open(Box<dyn Feed>),
 }
 
@@ -33,7 +35,7 @@ impl Rows {
     /// Those of [`zepto_feed::open`].
     pub fn open(self, options: &Options) -> Result<Box<dyn Feed>, FeedError> {
         match self {
-            Self::Remembered(origin) => origin.open(options),
+            Self::Remembered(origin) | Self::Unremembered(origin) => origin.open(options),
             Self::Open(feed) => Ok(feed),
         }
     }
@@ -86,22 +88,24 @@ pub fn check(
     Ok(inputs)
 }
 
-/// Reads all rows and keeps none, unless `is_stopped` ends that early.
+/// Gives all rows to `each`, unless `is_stopped` ends that early. Returns the feed at its end.
 ///
 /// # Errors
 /// That which would end the feed.
-pub fn check_whole(
+pub fn read_whole(
     origin: &dyn Origin,
     options: &Options,
     is_stopped: impl Fn() -> bool,
-) -> Result<(), FeedError> {
+    mut each: impl FnMut(&Row),
+) -> Result<Box<dyn Feed>, FeedError> {
     let mut feed = origin.open(&forward(options))?;
     feed.forgo_positions();
     let mut rows = Vec::new();
     while !is_stopped() && feed.next_batch(&mut rows, BATCH_ROWS)? > 0 {
+        rows.iter().for_each(&mut each);
         rows.clear();
     }
-    Ok(())
+    Ok(feed)
 }
 
 /// The options to read from the top. The first row of a file that runs backward is known only when

@@ -4,7 +4,7 @@
 //! from two commands at once. After an edit, a deletion or a loss, the numbers may stand for other
 //! rows. Then it goes *by comparison* with the stored ticks, as `skip` always does.
 
-use crate::inputs::{Rows, check_whole};
+use crate::inputs::Rows;
 use crate::overlap::record::{self, Mark};
 use crate::overlap::{Counts, Gate, Overlap};
 use crate::start::{self, Start, StartError};
@@ -143,8 +143,6 @@ impl<'a, 'b> Planner<'a, 'b> {
     fn route(&self) -> Result<Route<'a>, StartError> {
         let Self { cluster, choices, start, .. } = self;
         if choices.overlap == Overlap::Replace {
-            // Half a replacement leaves ticks twice, so a malformed file begins none.
-            check_whole(self.file, &self.options, || cluster.gauges.is_stopped())?;
             return self.unnumbered(Gate::open(*cluster), Some(Mark::Replacing));
         }
         if start.kept.iter().any(|kept| Mark::of(kept) == Some(Mark::Replacing)) {

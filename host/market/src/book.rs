@@ -1,11 +1,11 @@
 //! The book of one symbol, and what each tick does to it.
 
 use crate::change::{Action, Change, Side};
-use crate::word::id_of;
+use crate::levels::{Level, Levels};
+use crate::word::order_id;
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 use hashbrown::hash_map::Entry;
-use std::collections::{BTreeMap, btree_map};
 use zepto_abi::{Kind, Tick};
 use zepto_store::query::{KindSet, price_of};
 
@@ -64,17 +64,6 @@ pub enum BookError {
     TooManyWaiting(usize),
 }
 
-/// A price, and what is offered there.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Level {
-    /// The price in units of 1e-9.
-    pub price: i64,
-    /// The size in units of 1e-9.
-    pub size: u128,
-    /// The number of orders, if the book is one of orders.
-    pub orders: Option<u64>,
-}
-
 /// The best bid and ask at a time: the price and size of each side that is not empty.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Quote {
@@ -99,18 +88,12 @@ impl Quote {
     }
 }
 
-/// What is offered at a price. Without orders, it was given as a whole.
-#[derive(Clone, Copy, Debug, Default)]
-struct Offered {
-    size: u128,
-    orders: u64,
-}
-
 /// An order in the book. One without a price waits for an auction.
 #[derive(Clone, Copy, Debug)]
 struct Order {
     side: Side,
-    price: Option<i64>,
+    has_price: bool,
+    price: i64,
     size: u64,
 }
 
@@ -123,7 +106,7 @@ pub struct Book {
     prices: Option<BookKind>,
     /// A side is in one of these two.
     best: [Option<(i64, u128)>; 2],
-    sides: [BTreeMap<i64, Offered>; 2],
+    sides: [Levels; 2],
     orders: HashMap<u64, Order, FixedState>,
     /// Whether it has taken bids or asks, and whether it has taken orders, since it was cleared.
     has_prices: bool,
@@ -150,12 +133,12 @@ impl Book {
 
     /// The bids, the highest first.
     pub fn bids(&self) -> impl Iterator<Item = Level> + '_ {
-        self.best_level(Side::Bid).chain(self.sides[Side::Bid as usize].iter().rev().map(level))
+        self.best_level(Side::Bid).chain(self.sides[Side::Bid as usize].iter().rev())
     }
 
     /// The asks, the lowest first.
     pub fn asks(&self) -> impl Iterator<Item = Level> + '_ {
-        self.best_level(Side::Ask).chain(self.sides[Side::Ask as usize].iter().map(level))
+        self.best_level(Side::Ask).chain(self.sides[Side::Ask as usize].iter())
     }
 
     fn best_level(&self, side: Side) -> impl Iterator<Item = Level> {
@@ -173,9 +156,8 @@ impl Book {
     #[inline]
     pub fn quote(&self) -> Quote {
         let [bids, asks] = &self.sides;
-        let best = |(price, offered): (&i64, &Offered)| (*price, offered.size);
-        let bid = self.best[Side::Bid as usize].or_else(|| bids.last_key_value().map(best));
-        let ask = self.best[Side::Ask as usize].or_else(|| asks.first_key_value().map(best));
+        let bid = self.best[Side::Bid as usize].or_else(|| bids.highest());
+        let ask = self.best[Side::Ask as usize].or_else(|| asks.lowest());
         Quote { time_ns: self.changed_ns.unwrap_or(0), bid, ask }
     }
 
@@ -188,7 +170,7 @@ impl Book {
     }
 
     /// What a tick does to this book, and the kind of book that it stands for.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn change(&self, tick: &Tick) -> Option<(Change, Option<BookKind>)> {
         let (change, said) = Change::of(tick)?;
         let is_taken = match (self.wanted, said) {
@@ -207,7 +189,7 @@ impl Book {
         matches!(self.change(tick), Some((Change::Price(_), Some(BookKind::Top))))
     }
 
-    #[inline]
+    #[inline(always)]
     pub(crate) fn apply(
         &mut self,
         (change, said): (Change, Option<BookKind>),
@@ -247,7 +229,7 @@ impl Book {
         let (best, levels) = (&mut self.best[side as usize], &mut self.sides[side as usize]);
         let given = price_of(tick).map(|price| (price, u128::from(tick.size)));
         if let (None, Some((price, size)), false) = (kind, given, self.has_orders) {
-            let mut others = levels.keys().copied().chain(best.map(|(price, _)| price));
+            let mut others = levels.iter().map(|it| it.price).chain(best.map(|(price, _)| price));
             if size == 0 || others.any(|other| other != price) {
                 return Err(BookError::TopOrLevels);
             }
@@ -256,13 +238,11 @@ impl Book {
             _ if self.prices == Some(BookKind::Top) => {
                 *best = given;
                 // The tick before may not have said what it is.
-                if !levels.is_empty() {
-                    levels.clear();
-                }
+                levels.clear();
             }
             None => levels.clear(),
-            Some((price, 0)) => drop(levels.remove(&price)),
-            Some((price, size)) => drop(levels.insert(price, Offered { size, orders: 0 })),
+            Some((price, 0)) => levels.remove(price),
+            Some((price, size)) => levels.set(price, size),
         }
         Ok(())
     }
@@ -272,14 +252,17 @@ impl Book {
         self.has_orders = true;
         // Unlike a bid or ask without a price, such an order has a size.
         let price = price_of(&Tick { size: 0, ..*tick });
-        let given = Order { side, price, size: tick.size };
+        let given = Order { side, has_price: price.is_some(), price: tick.price, size: tick.size };
         if action == Action::Top {
-            let offered = Offered { size: given.size.into(), orders: 0 };
-            self.sides[given.side as usize] =
-                given.price.map(|it| (it, offered)).into_iter().collect();
+            let levels = &mut self.sides[side as usize];
+            levels.clear();
+            price.into_iter().for_each(|price| levels.set(price, tick.size.into()));
             return Ok(());
         }
-        let (old, new) = match self.orders.entry(id_of(tick).ok_or(BookError::OrderWithoutId)?) {
+        let (old, new) = match self
+            .orders
+            .entry(order_id(tick.user[1]).ok_or(BookError::OrderWithoutId)?)
+        {
             Entry::Vacant(_) if action == Action::Cancel => {
                 self.is_cleared = false;
                 return Ok(());
@@ -301,31 +284,12 @@ impl Book {
             }
         };
         // In this order, a level that stays is never removed.
-        if let (Some(price), 1..) = (new.price, new.size) {
-            let offered = self.sides[new.side as usize].entry(price).or_default();
-            offered.size += u128::from(new.size);
-            offered.orders += 1;
+        if new.has_price && new.size > 0 {
+            self.sides[new.side as usize].add_order(new.price, new.size);
         }
-        old.into_iter().for_each(|old| self.withdraw(old));
+        if let Some(old) = old.filter(|old| old.has_price) {
+            self.sides[old.side as usize].remove_order(old.price, old.size);
+        }
         Ok(())
     }
-
-    #[inline]
-    fn withdraw(&mut self, Order { side, price, size }: Order) {
-        let place = price.map(|price| self.sides[side as usize].entry(price));
-        let Some(btree_map::Entry::Occupied(mut place)) = place else { return };
-        let offered = place.get_mut();
-        if offered.orders > 1 {
-            // A best price may have replaced the level meanwhile.
-            offered.size = offered.size.saturating_sub(size.into());
-            offered.orders -= 1;
-        } else {
-            place.remove();
-        }
-    }
-}
-
-fn level((price, offered): (&i64, &Offered)) -> Level {
-    let orders = Some(offered.orders).filter(|orders| *orders > 0);
-    Level { price: *price, size: offered.size, orders }
 }

@@ -40,7 +40,7 @@ pub(crate) enum Change {
 impl Change {
     /// The change, and the kind of its book if the tick says that. Trades and fills are none: a
     /// cancellation follows them.
-    #[inline]
+    #[inline(always)]
     pub fn of(tick: &Tick) -> Option<(Self, Option<BookKind>)> {
         let (mark, side, _) = word::parts(tick.user[1]);
         let of_prices = || match (mark, side) {
@@ -50,9 +50,12 @@ impl Change {
             (mark::LEVEL, 0) => Some(BookKind::Levels),
             _ => None,
         };
+        // Sides come at random, so none of them gets a branch of its own.
+        let side_of = |is_bid| core::hint::select_unpredictable(is_bid, Side::Bid, Side::Ask);
+        if matches!(tick.kind, Kind::BID | Kind::ASK) {
+            return Some((Self::Price(side_of(tick.kind == Kind::BID)), of_prices()));
+        }
         let action = match (tick.kind, mark) {
-            (Kind::BID, _) => return Some((Self::Price(Side::Bid), of_prices())),
-            (Kind::ASK, _) => return Some((Self::Price(Side::Ask), of_prices())),
             (Kind::CLEAR, mark::RESET) => return Some((Self::Clear, Some(BookKind::Orders))),
             (Kind::CLEAR, _) => return Some((Self::Clear, of_prices())),
             (Kind::OTHER, mark::ADD) if tick.flags & TOP_OF_BOOK != 0 => Action::Top,
@@ -60,17 +63,14 @@ impl Change {
             (Kind::OTHER, mark::CANCEL) => Action::Cancel,
             _ => return None,
         };
-        let side = match side {
-            side::BUY => Side::Bid,
-            side::SELL => Side::Ask,
-            _ => return None,
-        };
+        let side = matches!(side, side::BUY | side::SELL).then(|| side_of(side == side::BUY))?;
         Some((Self::Order(side, action), Some(BookKind::Orders)))
     }
 }
 
 impl BookKind {
     /// The kind of book that a tick says it changes.
+    #[inline]
     pub fn of(tick: &Tick) -> Option<Self> {
         Change::of(tick)?.1
     }

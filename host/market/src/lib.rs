@@ -11,9 +11,11 @@ mod book;
 mod builder;
 mod change;
 mod join;
+mod levels;
 pub mod word;
 
-pub use book::{Book, BookError, BookKind, Level, Quote};
+pub use book::{Book, BookError, BookKind, Quote};
 pub use builder::Builder;
 pub use change::{SnapshotCount, effective_ns, is_of_snapshot};
 pub use join::{Join, JoinOptions, TradePage};
+pub use levels::Level;

@@ -62,6 +62,12 @@ pub fn order_bits(id: u64) -> u64 {
     id.min(ID_MASK)
 }
 
+/// The id in the word of an order.
+#[inline]
+pub(crate) fn order_id(word: u64) -> Option<u64> {
+    Some(word & ID_MASK).filter(|id| !matches!(*id, 0 | ID_MASK))
+}
+
 /// The side and the id of a trade, a fill or an event of an order.
 #[inline]
 fn side_and_id(kind: u8, word: u64) -> Option<(u8, Option<u64>)> {
@@ -70,7 +76,7 @@ fn side_and_id(kind: u8, word: u64) -> Option<(u8, Option<u64>)> {
         (Kind::TRADE, mark::TRADE) => None,
         (Kind::TRADE, mark::TRADE_WITH_ID | mark::TRADE_WITH_TAG..) => Some(id),
         (Kind::OTHER, mark::ADD | mark::MODIFY | mark::CANCEL) | (Kind::FILL, mark::FILL) => {
-            Some(id).filter(|id| !matches!(*id, 0 | ID_MASK))
+            order_id(word)
         }
         _ => return None,
     };

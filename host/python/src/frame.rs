@@ -3,8 +3,8 @@
 use crate::unwritten::Unwritten;
 use std::thread;
 use zepto_client::sending::Gauges;
-use zepto_feed::{Fault, FeedError, Flag, Frame, Options, Origin as _};
-use zepto_load::inputs::{Input, Rows, check_whole};
+use zepto_feed::{Fault, FeedError, Flag, Frame, Options};
+use zepto_load::inputs::{Input, Rows, read_whole};
 
 /// The frame as an input, or why it cannot be read. With `once`, the cluster will remember it.
 pub(crate) fn input(
@@ -14,7 +14,7 @@ pub(crate) fn input(
     gauges: &Gauges,
 ) -> Result<Input, Unwritten> {
     let refusal = |error| Unwritten::input(advised(&error)).at(&error);
-    let check = |part: &Frame| check_whole(part, options, || gauges.is_stopped());
+    let check = |part: &Frame| read_whole(part, options, || gauges.is_stopped(), |_| ()).map(drop);
     let parts = frame.parts(options, thread::available_parallelism().map_or(1, usize::from));
     let is_right = parts.len() > 1
         && thread::scope(|scope| {
@@ -30,7 +30,7 @@ pub(crate) fn input(
     let (name, length) = (Frame::NAME.into(), Some(frame.rows()));
     let rows = match once {
         true => Rows::Remembered(Box::new(frame)),
-        false => Rows::Open(frame.open(options).map_err(refusal)?),
+        false => Rows::Unremembered(Box::new(frame)),
     };
     Ok(Input { name, length, rows })
 }

@@ -79,8 +79,8 @@ impl Shared {
 
     fn send(&self, client: &Client, mut plan: Plan, inputs: Vec<Input>) -> Result<(), Unwritten> {
         self.lengths.locked().1 = inputs.iter().map(|input| input.length).sum();
-        let (say, count) = (self.say(), inputs.len());
-        for (input, number) in inputs.into_iter().zip(1..) {
+        let (say, mut later) = (self.say(), inputs.into_iter());
+        while let Some(input) = later.next() {
             let length = input.length.unwrap_or(0);
             self.unless_stopped(async {
                 let waiting = client.wait_for_return(|gaps| {
@@ -88,8 +88,12 @@ impl Shared {
                 });
                 waiting.await.map_err(|error| Failure::from(&error))
             })?;
-            let sent =
-                plan.send(Blocking { client, gauges: &self.gauges }, input, number == count, &say)?;
+            let sent = plan.send(
+                Blocking { client, gauges: &self.gauges },
+                input,
+                later.as_slice(),
+                &say,
+            )?;
             self.report.locked().outcomes.push(sent.json().to_string());
             skipped(&*sent.feed).for_each(&say);
             let is_reversed = sent.feed.facts().iter().any(|(name, _)| *name == "order");

@@ -120,7 +120,9 @@ class _Quotes(_Source):
 
     def _batches(self, selected: Filter, columns: list[str]) -> Iterator[pa.RecordBatch]:
         connection = self.session.connection()
-        for symbol in connection.symbols("*") if selected.symbols is None else selected.symbols:
+        # A snapshot of orders may take effect long after its event times.
+        changes = selected._replace(start_ns=None, kinds="bid,ask,other")
+        for symbol in connection.last_ticks(changes)[0]["symbol"].to_pylist():
             one = selected._replace(symbols=[symbol])
             try:
                 rows = of_books(*_native.quotes(connection, one, None, self.book))

@@ -125,25 +125,28 @@ impl Block {
 
     /// The ticks one by one, each with the name of its symbol. Missing columns read as zero.
     pub fn ticks(&self) -> impl Iterator<Item = (&str, Tick)> {
+        let series = self.series.iter().flat_map(|it| core::iter::repeat_n(it, it.rows as usize));
+        series.enumerate().map(|(row, it)| (it.name.as_str(), self.tick(row, it.symbol)))
+    }
+
+    /// The tick in a row, which is one of this symbol.
+    #[inline(always)]
+    pub fn tick(&self, row: usize, symbol: u32) -> Tick {
         fn at<T: Copy + Default>(column: &[T], row: usize) -> T {
             column.get(row).copied().unwrap_or_default()
         }
-        let series = self.series.iter().flat_map(|it| std::iter::repeat_n(it, it.rows as usize));
-        series.enumerate().map(|(row, series)| {
-            let tick = Tick {
-                sequence: at(&self.sequences, row),
-                event_time_ns: at(&self.event_times_ns, row),
-                receive_time_ns: at(&self.receive_times_ns, row),
-                symbol: series.symbol,
-                table: self.table,
-                kind: at(&self.kinds, row),
-                flags: at(&self.flags, row),
-                price: at(&self.prices, row),
-                size: at(&self.sizes, row),
-                user: [at(&self.user[0], row), at(&self.user[1], row)],
-            };
-            (series.name.as_str(), tick)
-        })
+        Tick {
+            sequence: at(&self.sequences, row),
+            event_time_ns: at(&self.event_times_ns, row),
+            receive_time_ns: at(&self.receive_times_ns, row),
+            symbol,
+            table: self.table,
+            kind: at(&self.kinds, row),
+            flags: at(&self.flags, row),
+            price: at(&self.prices, row),
+            size: at(&self.sizes, row),
+            user: [at(&self.user[0], row), at(&self.user[1], row)],
+        }
     }
 
     /// About the bytes of the block on the wire, and no fewer.

@@ -164,8 +164,9 @@ async fn send_all(mut plan: Plan, inputs: Vec<Input>, args: &FeedArgs) -> Result
     let client = cluster::connect(("feed", &doing), (&args.to, &args.secret), &mut signals).await?;
     let client = args.transport.apply(client, &doing).await?;
     let (count, total) = (inputs.len(), inputs.iter().map(|input| input.length).sum());
-    let mut done = 0;
-    for (input, number) in inputs.into_iter().zip(1..) {
+    let (mut done, mut later) = (0, inputs.into_iter());
+    while let Some(input) = later.next() {
+        let number = count - later.len();
         cluster::wait_for_return(&client, &doing, &mut signals).await?;
         let bytes = input.length.unwrap_or(0);
         // The bar goes on where that of the last file has ended.
@@ -179,11 +180,12 @@ async fn send_all(mut plan: Plan, inputs: Vec<Input>, args: &FeedArgs) -> Result
         let send = move |gauges: &Gauges| {
             let cluster = Blocking { client: &sender, gauges };
             let sent =
-                plan.send(cluster, input, number == count, &|text| shown.suspend(|| say(text)));
-            sent.map(|sent| (plan, sent)).map_err(of_feed)
+                plan.send(cluster, input, later.as_slice(), &|text| shown.suspend(|| say(text)));
+            sent.map(|sent| (plan, later, sent)).map_err(of_feed)
         };
         let sent;
-        (plan, sent) = progress::while_sending((&bar, message), &mut signals, send).await??;
+        (plan, later, sent) =
+            progress::while_sending((&bar, message), &mut signals, send).await??;
         report_skipped(&*sent.feed);
         format::print(&match (args.json, count) {
             (true, _) => format!("{}\n", sent.json()),

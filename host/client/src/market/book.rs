@@ -73,11 +73,13 @@ impl Search<'_> {
     /// The time of the first tick that the book at a time needs.
     async fn first_ns(&self, to_ns: u64, kind: Option<BookKind>) -> Result<u64, ClientError> {
         if kind != Some(BookKind::Top)
-            && let Some(clear) = self.last_clear(to_ns).await?
+            && let Some(clear) = self.last(KindSet::of(Kind::CLEAR), to_ns).await?
         {
-            let is_own = kind.zip(BookKind::of(&clear)).is_none_or(|(kind, said)| kind == said);
-            let is_first = is_own && self.precedes_its_orders(clear).await?;
-            return Ok(if is_first { clear.event_time_ns } else { 0 });
+            return match (kind, BookKind::of(&clear)) {
+                (Some(kind), Some(said)) if kind != said => Ok(0),
+                (_, Some(BookKind::Orders)) => self.first_of_orders_ns(to_ns).await,
+                _ => Ok(clear.event_time_ns),
+            };
         }
         let last = async |kind| self.last(KindSet::of(kind), to_ns).await;
         let may_be_top = match kind {
@@ -90,16 +92,28 @@ impl Search<'_> {
         Ok(older_ns.filter(|_| may_be_top && both.iter().all(is_top)).unwrap_or(0))
     }
 
-    /// The last `clear` that has taken effect.
-    async fn last_clear(&self, to_ns: u64) -> Result<Option<Tick>, ClientError> {
-        let (times, mut before_ns) = (time_range(..to_ns), to_ns);
-        while let Some(clear) = self.last(KindSet::of(Kind::CLEAR), before_ns).await? {
-            if times.contains(effective_ns(&clear)) {
-                return Ok(Some(clear));
+    /// The same for orders. Their snapshots take effect in another order than that of their event
+    /// times, so it looks at each clear.
+    async fn first_of_orders_ns(&self, to_ns: u64) -> Result<u64, ClientError> {
+        let (times, mut last, mut pending_ns) = (time_range(..to_ns), None::<Tick>, u64::MAX);
+        let clears = self.selection(KindSet::of(Kind::CLEAR), times);
+        let mut scan = self.client.uncounted_scan(None, clears).await?;
+        while let Some(block) = scan.next_block().await? {
+            let all = block.ticks().map(|(_, clear)| clear);
+            for clear in all.filter(|it| BookKind::of(it) == Some(BookKind::Orders)) {
+                if !times.contains(effective_ns(&clear)) {
+                    pending_ns = pending_ns.min(clear.event_time_ns);
+                } else if last.is_none_or(|last| effective_ns(&last) <= effective_ns(&clear)) {
+                    last = Some(clear);
+                }
             }
-            before_ns = clear.event_time_ns;
         }
-        Ok(None)
+        Ok(match last {
+            Some(last) if self.precedes_its_orders(last).await? => {
+                pending_ns.min(last.event_time_ns)
+            }
+            _ => 0,
+        })
     }
 
     /// Whether no order of a snapshot is older than its clear, as in Databento's files.

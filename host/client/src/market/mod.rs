@@ -18,6 +18,7 @@ mod book;
 mod last;
 mod quotes;
 mod replay;
+mod sorted;
 mod trades;
 mod windows;
 
@@ -25,7 +26,9 @@ pub use bars::{BarOptions, BarReader, Fill, QuotePrice};
 pub use quotes::{QuoteOptions, Quotes};
 pub use replay::{Replay, Speed};
 pub use trades::{TradeOptions, Trades};
-pub use zepto_market::{Book, BookError, BookKind, JoinOptions, Level, Quote, TradePage, word};
+pub use zepto_market::{
+    Book, BookError, BookKind, JoinOptions, Level, Quote, TradePage, effective_ns, word,
+};
 
 use crate::ClientError;
 

@@ -1,7 +1,8 @@
 //! Replays: the stored ticks of many symbols, in the order of their times.
 
+use super::sorted::Sorted;
 use super::windows::{self, Window};
-use crate::scan::{Block, ColumnSet, Extent, Selection};
+use crate::scan::{ColumnSet, Extent, Selection};
 use crate::subscriber::{Event, TickSource};
 use crate::task::Task;
 use crate::{Client, ClientError, Tick};
@@ -11,9 +12,6 @@ use std::collections::BTreeMap;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 use zepto_core::symbols::for_programs;
-
-/// Most ticks that a call gives. They fit the second-level cache.
-const BATCH_TICKS: usize = 2048;
 
 /// How many times as fast as its event times a replay runs. It parses from a number such as `0.5`.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -166,49 +164,5 @@ impl TickSource for Replay {
 
     fn ticks(&self) -> &[Tick] {
         &self.ticks
-    }
-}
-
-/// The ticks of a window, and their order.
-#[derive(Debug, Default)]
-struct Sorted {
-    ticks: Vec<Tick>,
-    /// The event time and the index of each.
-    keys: Vec<(u64, u32)>,
-    taken: usize,
-}
-
-impl Sorted {
-    fn fill(&mut self, blocks: Vec<Block>) {
-        let mut runs = Vec::new();
-        self.ticks.clear();
-        for block in &blocks {
-            let mut from = self.ticks.len() as u32;
-            self.ticks.extend(block.ticks().map(|(_, tick)| tick));
-            for series in &block.series {
-                runs.push((&series.name, from..from + series.rows));
-                from += series.rows;
-            }
-        }
-        runs.sort_by_key(|(name, _)| *name);
-        self.keys.clear();
-        let indexes = runs.into_iter().flat_map(|(_, indexes)| indexes);
-        self.keys.extend(indexes.map(|index| (self.ticks[index as usize].event_time_ns, index)));
-        // It is stable, and merges the runs that are in order.
-        self.keys.sort_by_key(|(time_ns, _)| *time_ns);
-        self.taken = 0;
-        blocks.into_iter().for_each(Block::recycle);
-    }
-
-    fn next_ns(&self) -> Option<u64> {
-        self.keys.get(self.taken).map(|(time_ns, _)| *time_ns)
-    }
-
-    /// Appends the next ticks up to an event time.
-    fn take(&mut self, last_ns: u64, out: &mut Vec<Tick>) {
-        let keys = &self.keys[self.taken..self.keys.len().min(self.taken + BATCH_TICKS)];
-        let keys = &keys[..keys.partition_point(|(time_ns, _)| *time_ns <= last_ns)];
-        out.extend(keys.iter().map(|(_, index)| self.ticks[*index as usize]));
-        self.taken += keys.len();
     }
 }

@@ -11,8 +11,8 @@ use zepto_client::turn::Turn;
 use zepto_client::{Client, ClientError, Durability, FeedPosition, ProducerOptions, TickProducer};
 use zepto_core::limits::{FEED_POSITIONS_MAX, PRODUCERS_PER_SHARD_MAX};
 use zepto_feed::{Feed, FeedError, Flag};
-use zepto_load::inputs::{self, Input};
-use zepto_load::overlap::{Gate, Overlap, Replacement};
+use zepto_load::inputs::{self, Input, Rows};
+use zepto_load::overlap::{Gate, Overlap, Replacement, Scope};
 use zepto_load::pump::{self, BATCH_ROWS, Pumped, SendError, Target};
 use zepto_load::retention::Watch;
 use zepto_load::route::{Choices, Earlier, Route};
@@ -91,18 +91,19 @@ impl Plan {
         inputs::check(files, &self.choices.options, empty).map_err(unreadable)
     }
 
-    /// Sends an input, on a thread that may block, and goes on to the next one. With the last one,
-    /// a replacement deletes the old ticks. An error means that no row of this input was sent.
+    /// Sends an input, on a thread that may block, and goes on to the `later` ones. With the first
+    /// one, a replacement checks them all, and with the last one it deletes the old ticks. An error
+    /// means that no row of this input was sent.
     pub fn send(
         &mut self,
         cluster: Blocking<'_>,
         input: Input,
-        is_last: bool,
+        later: &[Input],
         say: &impl Fn(String),
     ) -> Result<Outcome, Failure> {
-        let sent = self.send_input(cluster, input, is_last, say);
+        let sent = self.send_input(cluster, input, later, say);
         let is_whole = |it: &Outcome| is_acknowledged(&it.pumped) && it.closed.is_ok();
-        let goes_on = !is_last
+        let goes_on = !later.is_empty()
             && self.choices.overlap != Overlap::Append
             && sent.as_ref().is_ok_and(is_whole);
         if !goes_on {
@@ -115,12 +116,12 @@ impl Plan {
         &mut self,
         cluster: Blocking<'_>,
         input: Input,
-        is_last: bool,
+        later: &[Input],
         say: &impl Fn(String),
     ) -> Result<Outcome, Failure> {
         let name = input.name.clone();
         let follows_another = self.replacement.is_some();
-        let begun = self.begin(cluster, input, say).map_err(|error| match error {
+        let begun = self.begin(cluster, input, later, say).map_err(|error| match error {
             _ if cluster.gauges.is_stopped() => Failure::Interrupted,
             _ if follows_another => Failure::Failed(format!("{error}; {HALF_REPLACED}")),
             StartError::Feed(error) => unreadable(error),
@@ -157,7 +158,7 @@ impl Plan {
         };
         let (mut closed, mut unread) = (Ok(()), 0);
         if is_acknowledged(&pumped) {
-            closed = self.close(cluster, &mut gate, feed.names(), is_last);
+            closed = self.close(cluster, &mut gate, feed.names(), later.is_empty());
         } else if self.counts_rest && !cluster.gauges.is_stopped() {
             let known = pumped.account.accepted + gate.counts.left_out();
             unread = (gate.rows_read + count_rest(&mut *feed)).saturating_sub(known);
@@ -193,6 +194,7 @@ impl Plan {
         &mut self,
         cluster: Blocking<'a>,
         Input { rows, length, .. }: Input,
+        later: &[Input],
         say: &impl Fn(String),
     ) -> Result<(Route<'a>, Option<TickProducer>), StartError> {
         match self.choices.overlap {
@@ -202,7 +204,15 @@ impl Plan {
             Overlap::Skip | Overlap::Replace => self.take_turn(cluster, say)?,
         }
         if self.choices.overlap == Overlap::Replace && self.replacement.is_none() {
-            self.replacement = Some(Replacement::begin(cluster)?);
+            let (replacement, mut scope) = (Replacement::begin(cluster)?, Scope::default());
+            for rows in [&rows].into_iter().chain(later.iter().map(|input| &input.rows)) {
+                if let Rows::Remembered(origin) | Rows::Unremembered(origin) = rows {
+                    scope.add(&**origin, &self.choices, || cluster.gauges.is_stopped())?;
+                }
+            }
+            scope
+                .check(cluster, |why| say(format!("some old ticks are replaced unread: {why}")))?;
+            self.replacement = Some(replacement);
         }
         let mut route = Route::find(cluster, rows, &self.choices)?;
         if matches!(route.earlier, Earlier::Changed | Earlier::Unsure | Earlier::Forgotten) {

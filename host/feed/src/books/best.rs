@@ -52,6 +52,7 @@ impl Best {
                 let (later, is_whole) = withheld.take_after(&mut side.withheld, time_ns);
                 out.extend(later);
                 is_exact &= is_whole;
+                side.given = None;
             }
             let is_needed = is_late || side.advance(time_ns, level, has_trade);
             if is_needed {

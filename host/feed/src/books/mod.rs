@@ -30,7 +30,7 @@ pub(crate) struct Entry {
     /// The times and the symbol, and the trade, order or level if there is one.
     pub(crate) row: Row,
     pub(crate) has_event: bool,
-    /// Whether the level is one of a snapshot.
+    /// Whether the level is one of a snapshot. If that is of one side, `sides` has it as empty.
     pub(crate) is_snapshot: bool,
     /// A bid and an ask; `None` if the record says nothing about a side.
     pub(crate) sides: [Option<Level>; 2],
@@ -58,8 +58,27 @@ struct Book {
     shown: Shown,
     /// The event and receive time of the last record, if that was of a snapshot.
     snapshot: Option<(u64, u64)>,
+    /// Those of the last snapshot's clear.
+    cleared: (u64, u64),
     /// The latest time of a quote, changed or not.
     last_ns: u64,
+}
+
+impl Book {
+    /// A level that was received after a snapshot must not precede it, though another clock may
+    /// have given its time.
+    #[inline(always)]
+    fn after_clear(&self, row: Row, notes: &mut Notes) -> Row {
+        let (event_time_ns, received_ns) = self.cleared;
+        let is_early = row.event_time_ns < event_time_ns
+            && (1..=row.receive_time_ns).contains(&received_ns)
+            && matches!(row.kind, Kind::BID | Kind::ASK);
+        if !is_early {
+            return row;
+        }
+        notes.count("level that is older than the snapshot before it, stored at that one's time");
+        Row { event_time_ns, ..row }
+    }
 }
 
 impl Books {
@@ -84,6 +103,13 @@ impl Books {
         self.all.iter().map(|book| book.last_ns).max()
     }
 
+    /// Whether a level outside a snapshot is its own tick, and changes nothing here.
+    #[inline]
+    pub(crate) fn is_past_snapshot(&self, row: &Row) -> bool {
+        let is_past = |book: &Book| book.snapshot.is_none() && book.cleared.0 <= row.event_time_ns;
+        self.all.get(row.symbol as usize).is_none_or(is_past)
+    }
+
     /// Appends the ticks of an entry.
     #[inline(always)]
     pub(crate) fn emit(&mut self, entry: &Entry, out: &mut Vec<Row>, notes: &mut Notes) {
@@ -92,8 +118,8 @@ impl Books {
         }
         if let Some(book) = self.all.get_mut(entry.book as usize) {
             book.snapshot = None;
-        }
-        if entry.has_event {
+            out.extend(entry.has_event.then(|| book.after_clear(entry.row, notes)));
+        } else if entry.has_event {
             out.push(entry.row);
         }
     }
@@ -110,9 +136,13 @@ impl Books {
             // The levels of one snapshot share at least one of their times.
             let goes_on = |before: (u64, u64)| before.0 == times.0 || before.1 == times.1.max(1);
             if !book.snapshot.replace(times).is_some_and(goes_on) {
-                out.push(clear(row));
+                book.cleared = times;
+                out.push(match entry.sides.iter().position(Option::is_some) {
+                    Some(side) => quote(row, side, None, row.word),
+                    None => clear(row),
+                });
             }
-            out.extend(entry.has_event.then_some(*row));
+            out.extend(entry.has_event.then(|| book.after_clear(*row, notes)));
             true
         } else if entry.parts > 0 {
             self.pictures.add(entry, &mut book.shown, out)

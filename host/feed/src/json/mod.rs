@@ -229,6 +229,12 @@ impl Json {
             return rows.account.refuse(place, Fault::NotJson, line).map(|()| Step::Taken);
         }
         self.find_parts(&rows.layout).map_err(|why| rows.account.unclear(place, why))?;
+        if self.parts.is_empty() && !self.values.all.is_empty() {
+            let prices = rows.prices_of_bare_quote();
+            let is_price = |column| prices.is_some_and(|both| both.contains(column));
+            let empty = self.values.nulls.iter().find(|(_, column)| is_price(column));
+            self.parts.extend(empty.map(|(part, _)| *part));
+        }
         if self.parts.is_empty() {
             rows.account.notes.count("line without a price or size, no tick");
         }

@@ -54,6 +54,8 @@ pub(super) struct Value {
 pub(super) struct Values {
     pub(super) text: String,
     pub(super) all: Vec<Value>,
+    /// The part and the column of each null.
+    pub(super) nulls: Vec<(usize, usize)>,
     /// For each part, the one that it is in. Part 0 is the line, and has itself.
     pub(super) parents: Vec<usize>,
     path: String,
@@ -69,6 +71,7 @@ impl Values {
     fn read_strict(&mut self, line: &str, keys: &mut Keys) -> Option<()> {
         self.text.clear();
         self.all.clear();
+        self.nulls.clear();
         self.path.clear();
         self.parents.clear();
         self.parents.push(0);
@@ -134,7 +137,10 @@ impl Walk<'_> {
         if is_container(value) && *depth < JSON_DEPTH_MAX {
             return Walk { values, keys, part, depth: *depth + 1 }.container(value.get());
         }
-        if let Some(column) = keys.column(&values.path).filter(|_| value.get() != "null") {
+        let Some(column) = keys.column(&values.path) else { return Ok(()) };
+        if value.get() == "null" {
+            values.nulls.push((part, column));
+        } else {
             let from = values.text.len();
             values.text.push_str(text_of(value)?.trim_ascii());
             values.all.push(Value { part, column, text: from..values.text.len() });

@@ -50,8 +50,6 @@ pub(crate) struct Batch {
     known: Vec<Known>,
     /// Rises when the texts of a column get other indexes.
     revision: u64,
-    /// Levels of snapshots so far. The next other record of their book must end them.
-    snapshots: u64,
 }
 
 fn slot(key: u64) -> usize {
@@ -93,7 +91,7 @@ impl Batch {
         self.keys.resize(self.rows, 0);
         self.known.resize(1 << KNOWN_BITS, Known::default());
         let revisions = layout.labels().map(|at| self.columns[at].texts.revision());
-        self.revision = 1 + self.snapshots + revisions.sum::<u64>();
+        self.revision = 1 + revisions.sum::<u64>();
         let mut possible = 1u64;
         for column in layout.labels().map(|index| &self.columns[index]) {
             let count =
@@ -124,9 +122,7 @@ impl Batch {
     pub(crate) fn step(&mut self, rows: &mut Rows, out: &mut Vec<Row>) -> Result<(), FeedError> {
         let record = Cells { columns: &self.columns, row: self.row, before: self.before };
         match rows.take(&record, out) {
-            Ok(Entry { is_snapshot: true, .. }) => {
-                (self.snapshots, self.revision) = (self.snapshots + 1, self.revision + 1);
-            }
+            Ok(Entry { is_snapshot: true, .. }) => {}
             Ok(entry) => self.remember(&entry.row, &rows.layout),
             Err(bad) => rows.refuse(&record, bad)?,
         }
@@ -161,6 +157,7 @@ impl Batch {
             while at < end
                 && let Some(mut row) = usual.get(at)
                 && let Some((price, size)) = amounts.get(at)
+                && (details.snapshot.is_none() || rows.books.is_past_snapshot(&row))
             {
                 if let Some([first, second]) = words {
                     let Some((first, second)) = first.word(at).zip(second.word(at)) else { break };

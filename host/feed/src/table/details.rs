@@ -48,6 +48,8 @@ pub(super) struct Details {
     /// That of a trade, or with Databento of an order.
     pub(super) id: Option<usize>,
     pub(super) snapshot: Option<usize>,
+    /// Whether its snapshots are of one side, so that another feed may have the other one.
+    is_one_sided: bool,
     pub(super) databento: Option<Databento>,
     /// What the bids and asks of events are; zero if that is unknown.
     pub(super) mark: u8,
@@ -110,7 +112,8 @@ impl Details {
         let mark = if snapshot.is_some() || is_of_tardis { mark::LEVEL } else { 0 };
         let may_have_id = !search.is_said(Role::Id) && kind.may_be_trade() && snapshot.is_none();
         let id = if may_have_id { search.unused(Role::Id, IDS, id_by_number) } else { id };
-        Self { taker, id, snapshot, databento: None, mark }
+        let is_one_sided = snapshot.is_some() && matches!(kind, Kinds::Constant(_));
+        Self { taker, id, snapshot, is_one_sided, databento: None, mark }
     }
 
     /// The columns that have few values.
@@ -143,6 +146,9 @@ impl Details {
                 if let Some(column) = self.snapshot {
                     let is_snapshot = truth(record.text(column));
                     entry.is_snapshot = is_snapshot.ok_or(Bad::Value(Fault::Snapshot, column))?;
+                    if entry.is_snapshot && self.is_one_sided {
+                        entry.sides[usize::from(row.kind == Kind::ASK)] = Some(None);
+                    }
                 }
             }
             _ => {}

@@ -7,9 +7,12 @@
 use std::collections::VecDeque;
 use std::io;
 
+use zepto_abi::Tick;
 use zepto_core::limits::FEED_SAMPLE_ROWS;
+use zepto_market::effective_ns;
 
 use super::spill::Spill;
+use crate::Row;
 use crate::books::Entry;
 use crate::options::Direction;
 
@@ -34,7 +37,10 @@ struct Steps {
 
 impl Steps {
     fn count(&mut self, entry: &Entry) {
-        let (symbol, time_ns) = (entry.row.symbol as usize, entry.row.event_time_ns);
+        let Row { event_time_ns, receive_time_ns, kind, flags, word, .. } = entry.row;
+        let user = [0, word];
+        let tick = Tick { event_time_ns, receive_time_ns, kind, flags, user, ..Tick::default() };
+        let (symbol, time_ns) = (entry.row.symbol as usize, effective_ns(&tick));
         self.last_ns.resize(self.last_ns.len().max(symbol + 1), None);
         let last_ns = self.last_ns[symbol].replace(time_ns);
         self.rises += u32::from(last_ns.is_some_and(|last_ns| last_ns < time_ns));

@@ -118,6 +118,12 @@ impl Rows {
         Ok(entry)
     }
 
+    /// The columns of the best prices, if a record without any number says that both are empty.
+    pub(crate) fn prices_of_bare_quote(&self) -> Option<[usize; 2]> {
+        let is_bare = self.layout.event.is_none() && !self.options.is_first_edition;
+        self.layout.best_prices().filter(|_| is_bare)
+    }
+
     /// Notes a further level of the next record, which has the columns of its quote.
     pub(crate) fn add_level(&mut self, record: &impl Record) -> Result<(), Bad> {
         self.layout.quote.map_or(Ok(()), |pairs| self.read_level(record, pairs))

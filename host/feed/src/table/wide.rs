@@ -44,7 +44,7 @@ pub(super) fn find(search: &mut Search<'_>, has_depth: bool) -> Result<Vec<[Pair
         }
     }
     let whole = |[a, b, c, d]: &[Option<usize>; 4]| Some([(*a)?, (*b)?, (*c)?, (*d)?]);
-    let is_wanted = if has_depth && levels.len() > 1 { true } else { !has_prices };
+    let is_wanted = has_depth && levels.len() > 1 || !has_prices;
     let is_said = ROLES.iter().any(|role| search.is_said(*role));
     let first = levels.values().next().and_then(whole).filter(|_| is_wanted && !is_said);
     let Some(first) = first else { return Ok(Vec::new()) };

@@ -86,12 +86,35 @@ fn each_snapshot_begins_a_new_book() {
     assert!(error.contains("neither true nor false"), "{error}");
 }
 
+#[test]
+fn level_that_is_received_after_a_snapshot_follows_it() {
+    let text = "timestamp,local_timestamp,is_snapshot,side,price,amount\n\
+                @5,@5,true,bid,9,2\n@4,@6,false,bid,9,0\n@1,@2,false,bid,7,1\n";
+    let found = short(text.replace('@', "172316160"), &named("", "A"));
+    assert_eq!(found, ["bid L 7 1", "clear L 0 0", "bid L 9 2", "bid L 9 0"]);
+}
+
+#[test]
+fn snapshot_of_one_side_leaves_the_other_one() {
+    let line = r#"{"time":1723161600,"is_snapshot":true,"bids":[[9,1]],"asks":[[10,1]]}"#;
+    assert_eq!(short(line, &named("price=asks.0,size=asks.1", "A")), ["ask L 0 0", "ask L 10 1"]);
+}
+
+#[test]
+fn quote_of_nulls_empties_both_sides() {
+    let line = |time, n| {
+        format!("{{\"time\":{time},\"bid\":{n},\"bid_size\":{n},\"ask\":{n},\"ask_size\":{n}}}\n")
+    };
+    let text = line(TIME_NS, "5") + "{\"time\":1723161600}\n" + &line(TIME_NS + 1, "null");
+    assert_eq!(short(text, &named("", "A")), ["bid Q 5 5", "ask Q 5 5", "bid Q 0 0", "ask Q 0 0"]);
+}
+
 /// Most rows of such a long file take the fast path.
 #[test]
 fn parquet_has_the_snapshots_and_ids_of_csv() {
     let row = |n: usize| {
         let side = ["bid", "ask", "buy", "sell"][n % 4].to_owned();
-        let (time, id) = (TIME_NS + n as u64 / 9, (n % 11 != 0).then(|| n.to_string()));
+        let (time, id) = (TIME_NS + n as u64 / 9, (!n.is_multiple_of(11)).then(|| n.to_string()));
         let numbers = [time, u64::from(n % 7 < 2), 5, 1].map(|number| number.to_string());
         [&numbers[..], &[side, id.unwrap_or_default()]].concat()
     };
@@ -147,6 +170,8 @@ const WIDE: &str = "time,price,size,bid_px_00,bid_sz_00,ask_px_00,ask_sz_00,bid_
                     ask_px_01,ask_sz_01\n";
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(2000))]
+
     /// Each row is a time, whether it has a trade, the best bid, and the size of the second ask.
     #[test]
     fn rows_in_any_order_give_their_books_and_quotes(

@@ -18,13 +18,18 @@ fn encoded(dbn: &[u8], encoding: Encoding, is_pretty: bool) -> String {
         while let Some(record) = decoder.decode_record_ref().expect("a record") {
             let id = record.header().instrument_id;
             let name = names.get_for_ts(record.raw_index_ts(), id).cloned();
-            encoder.encode_ref_with_sym(record, Some(&name.unwrap_or(id.to_string()))).unwrap();
+            encoder
+                .encode_ref_with_sym(record, Some(&name.unwrap_or(id.to_string())))
+                .expect("a line");
         }
     }
     let mut text = Vec::new();
     if encoding == Encoding::Csv {
         let builder = CsvEncoder::builder(&mut text).with_symbol(true);
-        write(dbn, builder.use_pretty_px(is_pretty).use_pretty_ts(is_pretty).build().unwrap());
+        write(
+            dbn,
+            builder.use_pretty_px(is_pretty).use_pretty_ts(is_pretty).build().expect("an encoder"),
+        );
     } else {
         write(dbn, JsonEncoder::new(&mut text, false, is_pretty, is_pretty));
     }

@@ -4,32 +4,45 @@
 //! would be stored behind the others of their time, and could undo these.
 
 use std::collections::{BTreeMap, VecDeque};
-use zepto_client::market::BookKind;
+use zepto_client::market::{BookKind, effective_ns, word};
+use zepto_client::query::price_of;
+use zepto_core::hash::mix;
 use zepto_core::{Kind, Tick};
 
 /// Rows within which a later tick of the same time is found.
 const WINDOW_TICKS: usize = 1 << 16;
 
-/// Whether an input has best prices, and whether it has levels.
+/// The kinds of book that some ticks change.
 #[derive(Clone, Copy, Default)]
-pub(super) struct BookKinds {
-    top: bool,
-    levels: bool,
-}
+pub(super) struct BookKinds(u8);
 
 impl BookKinds {
+    #[inline]
     pub fn add(&mut self, tick: &Tick) {
-        self.top |= BookKind::of(tick) == Some(BookKind::Top);
-        self.levels |= BookKind::of(tick) == Some(BookKind::Levels);
+        self.0 |= BookKind::of(tick).map_or(0, |kind| 1 << kind as u8);
     }
 
-    /// Whether a stored tick is of another book, so that it stands for no tick of the input.
-    pub fn excludes(self, stored: &Tick) -> bool {
-        match BookKind::of(stored) {
-            Some(BookKind::Top) => self.levels && !self.top,
-            Some(BookKind::Levels) => self.top && !self.levels,
-            _ => false,
-        }
+    pub fn merge(&mut self, other: Self) {
+        self.0 |= other.0;
+    }
+
+    pub fn has(self, kind: BookKind) -> bool {
+        self.0 & 1 << kind as u8 != 0
+    }
+
+    /// Whether they change only other books than one of this kind.
+    pub fn excludes(self, kind: BookKind) -> bool {
+        self.0 != 0 && !self.has(kind)
+    }
+}
+
+/// What tells two events of orders apart, beside their times, prices and sizes: the mark and the
+/// side, and the time of a snapshot. It is zero for other ticks.
+#[inline]
+pub(super) fn order_digest(tick: &Tick) -> u64 {
+    match BookKind::of(tick) {
+        Some(BookKind::Orders) => mix(effective_ns(tick)) ^ (tick.user[1] & !word::ID_MASK),
+        _ => 0,
     }
 }
 
@@ -38,7 +51,7 @@ type Place = (u64, u16, u32, u8, Option<i64>);
 
 fn place(tick: &Tick) -> Option<Place> {
     let book = BookKind::of(tick).filter(|book| *book != BookKind::Orders)?;
-    let price = (book == BookKind::Levels && tick.kind != Kind::CLEAR).then_some(tick.price);
+    let price = price_of(tick).filter(|_| book == BookKind::Levels && tick.kind != Kind::CLEAR);
     Some((tick.event_time_ns, tick.table, tick.symbol, tick.kind, price))
 }
 
@@ -56,8 +69,9 @@ impl Superseding {
     #[inline]
     pub fn push(&mut self, tick: Tick, is_stored: bool) -> Option<(Tick, bool)> {
         match place(&tick) {
-            Some(own @ (time_ns, table, symbol, ..)) if is_stored => {
-                for undoing in [own, (time_ns, table, symbol, Kind::CLEAR, None)] {
+            Some(own @ (time_ns, table, symbol, kind, _)) if is_stored => {
+                let all_of = |kind| (time_ns, table, symbol, kind, None);
+                for undoing in [own, all_of(kind), all_of(Kind::CLEAR)] {
                     self.places.entry(undoing).and_modify(|(_, stored)| *stored = tick.sequence);
                 }
             }

@@ -1,7 +1,7 @@
 //! Finds which ticks of an input the cluster has. Equal ticks are legitimate, so each stored tick
 //! stands for one of the input. Both sides are sorted in temporary files.
 
-use super::books::{BookKinds, Superseding};
+use super::books::{BookKinds, Superseding, order_digest};
 use super::checksums::Checksums;
 use super::extent::Extent;
 use super::sorter::{Sorted, Sorter};
@@ -9,6 +9,7 @@ use super::{Names, OverlapError, Passed, grown};
 use std::collections::BTreeMap;
 use zepto_client::ClientError;
 use zepto_client::blocking::Blocking;
+use zepto_client::market::BookKind;
 use zepto_client::query::Summary;
 use zepto_client::scan::Selection;
 use zepto_core::Tick;
@@ -22,8 +23,9 @@ pub(crate) enum Equality {
     Exact,
     /// The same but for flags and the second user word, which depend on the edition of a feed.
     Numbered,
-    /// Symbol, time, kind, price and size are equal: two downloads may differ in all else. Equal
-    /// ticks are paired first, and then those that differ only in the number of their row.
+    /// Symbol, time, kind, price and size are equal, and what happens to an order: two downloads
+    /// may differ in all else. Equal ticks are paired first, and then those that differ only in the
+    /// number of their row.
     Market,
 }
 
@@ -47,7 +49,8 @@ impl Equality {
             Self::Numbered => tick.receive_time_ns,
             _ => digest(&[tick.flags.into(), tick.receive_time_ns, tick.user[1]]),
         };
-        [tick.event_time_ns, market_digest(tick), rest, tick.user[0], row]
+        let order = if self == Self::Market { order_digest(tick) } else { 0 };
+        [tick.event_time_ns, market_digest(tick) ^ order, rest, tick.user[0], row]
     }
 
     /// The rows of the input that no stored tick stands for.
@@ -178,7 +181,8 @@ impl<'a> Comparison<'a> {
         };
         let mut others = 0;
         extent.scan(cluster, names.texts, |tick| {
-            if within.is_some_and(|sums| !sums.differ_at(tick)) || books.excludes(tick) {
+            let is_of_other_book = BookKind::of(tick).is_some_and(|kind| books.excludes(kind));
+            if is_of_other_book || within.is_some_and(|sums| !sums.differ_at(tick)) {
                 return Ok(());
             }
             others += u64::from(indexes.get(&tick.symbol).is_some_and(|at| is_between(tick, *at)));

@@ -15,10 +15,12 @@ pub(crate) mod record;
 mod replace;
 mod review;
 pub(crate) mod room;
+mod scope;
 mod sorter;
 
 pub use gate::Gate;
 pub use replace::Replacement;
+pub use scope::Scope;
 
 use core::str::FromStr;
 use zepto_client::ClientError;

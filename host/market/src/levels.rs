@@ -1,0 +1,101 @@
+//! The levels of one side of a book.
+
+use foldhash::fast::FixedState;
+use hashbrown::HashMap;
+use hashbrown::hash_map::Entry;
+use std::collections::BTreeSet;
+
+/// A price, and what is offered there.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Level {
+    /// The price in units of 1e-9.
+    pub price: i64,
+    /// The size in units of 1e-9.
+    pub size: u128,
+    /// The number of orders, if the book is one of orders.
+    pub orders: Option<u64>,
+}
+
+/// What is offered at a price. Without orders, it was given as a whole.
+#[derive(Clone, Copy, Debug, Default)]
+struct Offered {
+    size: u128,
+    orders: u64,
+}
+
+/// Most ticks change a level that stays. They find it by its hash, and leave the tree alone.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Levels {
+    offered: HashMap<i64, Offered, FixedState>,
+    prices: BTreeSet<i64>,
+}
+
+impl Levels {
+    /// The lowest first.
+    pub fn iter(&self) -> impl DoubleEndedIterator<Item = Level> + '_ {
+        self.prices.iter().map(|&price| {
+            let Offered { size, orders } = self.offered[&price];
+            Level { price, size, orders: Some(orders).filter(|orders| *orders > 0) }
+        })
+    }
+
+    /// The price and size of the lowest one.
+    #[inline]
+    pub fn lowest(&self) -> Option<(i64, u128)> {
+        self.prices.first().map(|price| (*price, self.offered[price].size))
+    }
+
+    /// Those of the highest one.
+    #[inline]
+    pub fn highest(&self) -> Option<(i64, u128)> {
+        self.prices.last().map(|price| (*price, self.offered[price].size))
+    }
+
+    #[inline]
+    pub fn clear(&mut self) {
+        if !self.prices.is_empty() {
+            *self = Self::default();
+        }
+    }
+
+    /// Gives a level as a whole.
+    #[inline]
+    pub fn set(&mut self, price: i64, size: u128) {
+        *self.at(price) = Offered { size, orders: 0 };
+    }
+
+    pub fn remove(&mut self, price: i64) {
+        self.offered.remove(&price);
+        self.prices.remove(&price);
+    }
+
+    #[inline(always)]
+    pub fn add_order(&mut self, price: i64, size: u64) {
+        let offered = self.at(price);
+        offered.size += u128::from(size);
+        offered.orders += 1;
+    }
+
+    #[inline(always)]
+    pub fn remove_order(&mut self, price: i64, size: u64) {
+        match self.offered.get_mut(&price) {
+            Some(offered) if offered.orders > 1 => {
+                // A best price may have replaced the level meanwhile.
+                offered.size = offered.size.saturating_sub(size.into());
+                offered.orders -= 1;
+            }
+            _ => self.remove(price),
+        }
+    }
+
+    #[inline(always)]
+    fn at(&mut self, price: i64) -> &mut Offered {
+        match self.offered.entry(price) {
+            Entry::Occupied(place) => place.into_mut(),
+            Entry::Vacant(place) => {
+                self.prices.insert(price);
+                place.insert(Offered::default())
+            }
+        }
+    }
+}
