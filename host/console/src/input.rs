@@ -19,8 +19,8 @@ pub struct InputArgs {
     #[arg(long)]
     pub skip_bad: bool,
     /// Columns by name or number, such as time=when,price=px,size=3; the others are recognised by
-    /// their names. Values: time, received, symbol, kind, side, price, size, bid-price, bid-size,
-    /// ask-price, ask-size, date, nanos, zone, prefix, suffix, exchange, correction. Also
+    /// their names. Values: time, received, symbol, kind, side, id, price, size, bid-price,
+    /// bid-size, ask-price, ask-size, date, nanos, zone, prefix, suffix, exchange, correction. Also
     /// time=DATE+TIME, symbol=exchange+symbol, size=none, and nested keys such as price=data.p
     #[arg(long, value_name = "VALUE=COLUMN", value_delimiter = ',', value_parser = parse_column)]
     pub columns: Vec<(Role, Column)>,

@@ -153,7 +153,7 @@ impl Book {
     }
 
     /// The best bid and ask since the last tick.
-    #[inline]
+    #[inline(always)]
     pub fn quote(&self) -> Quote {
         let [bids, asks] = &self.sides;
         let bid = self.best[Side::Bid as usize].or_else(|| bids.highest());
@@ -169,36 +169,37 @@ impl Book {
         self.is_cleared || self.prices.or(self.wanted) == Some(BookKind::Top)
     }
 
-    /// What a tick does to this book, and the kind of book that it stands for.
+    /// What a tick does to this book.
     #[inline(always)]
-    pub(crate) fn change(&self, tick: &Tick) -> Option<(Change, Option<BookKind>)> {
-        let (change, said) = Change::of(tick)?;
-        let is_taken = match (self.wanted, said) {
+    pub(crate) fn change(&self, tick: &Tick) -> Option<Change> {
+        let change = Change::of(tick)?;
+        let is_taken = match (self.wanted, change.said) {
             (None, _) => true,
-            (Some(wanted), None) => wanted != BookKind::Orders || matches!(change, Change::Clear),
+            (Some(wanted), None) => wanted != BookKind::Orders || change.action == Action::Clear,
             (Some(wanted), Some(said)) if wanted == said => true,
             (Some(BookKind::Orders), _) | (_, Some(BookKind::Orders)) => false,
             // Best prices stand in for levels and the reverse, until the wanted ones come.
             (wanted, _) => self.prices != wanted,
         };
-        is_taken.then_some((change, said))
+        is_taken.then_some(change)
     }
 
     /// Whether a tick is a best price of this book.
     pub(crate) fn is_changed_by_best(&self, tick: &Tick) -> bool {
-        matches!(self.change(tick), Some((Change::Price(_), Some(BookKind::Top))))
+        self.change(tick)
+            .is_some_and(|it| (it.action, it.said) == (Action::Price, Some(BookKind::Top)))
     }
 
     #[inline(always)]
     pub(crate) fn apply(
         &mut self,
-        (change, said): (Change, Option<BookKind>),
+        Change { action, side, said }: Change,
         tick: &Tick,
     ) -> Result<(), BookError> {
-        match change {
-            Change::Order(side, action) => self.change_order(side, action, tick)?,
-            Change::Price(side) => self.change_price(side, said.or(self.wanted), tick)?,
-            Change::Clear => self.clear(said),
+        match action {
+            Action::Clear => self.clear(said),
+            Action::Price => self.change_price(side, said.or(self.wanted), tick)?,
+            Action::Set | Action::Cancel | Action::Top => self.change_order(side, action, tick)?,
         }
         if self.has_prices && self.has_orders { Err(BookError::Mixed) } else { Ok(()) }
     }
@@ -247,7 +248,7 @@ impl Book {
         Ok(())
     }
 
-    #[inline]
+    #[inline(always)]
     fn change_order(&mut self, side: Side, action: Action, tick: &Tick) -> Result<(), BookError> {
         self.has_orders = true;
         // Unlike a bid or ask without a price, such an order has a size.

@@ -2,6 +2,7 @@
 
 use crate::BookKind;
 use crate::word::{self, mark, side};
+use core::hint::select_unpredictable;
 use zepto_abi::{Kind, Tick};
 
 /// The flag of an order that stands for a whole side.
@@ -18,30 +19,34 @@ pub(crate) enum Side {
     Ask,
 }
 
-/// What happens to an order.
+/// What happens to a book.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Action {
-    /// It has this price and size from now on.
+    /// Both sides become empty.
+    Clear,
+    /// It gets a bid or an ask.
+    Price,
+    /// An order has this price and size from now on.
     Set,
-    /// It loses this size.
+    /// An order loses this size.
     Cancel,
-    /// It is the best price of a venue that tells nothing else.
+    /// An order is the best price of a venue that tells nothing else.
     Top,
 }
 
 /// A change of a book.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Change {
-    Clear,
-    Price(Side),
-    Order(Side, Action),
+pub(crate) struct Change {
+    pub action: Action,
+    pub side: Side,
+    /// The kind of its book, if the tick says that.
+    pub said: Option<BookKind>,
 }
 
 impl Change {
-    /// The change, and the kind of its book if the tick says that. Trades and fills are none: a
-    /// cancellation follows them.
+    /// Trades and fills are none: a cancellation follows them.
     #[inline(always)]
-    pub fn of(tick: &Tick) -> Option<(Self, Option<BookKind>)> {
+    pub fn of(tick: &Tick) -> Option<Self> {
         let (mark, side, _) = word::parts(tick.user[1]);
         let of_prices = || match (mark, side) {
             (mark::BEST | mark::BEST_BEFORE_TRADES | mark::BEST_AMONG_TRADES, 0) => {
@@ -50,21 +55,23 @@ impl Change {
             (mark::LEVEL, 0) => Some(BookKind::Levels),
             _ => None,
         };
-        // Sides come at random, so none of them gets a branch of its own.
-        let side_of = |is_bid| core::hint::select_unpredictable(is_bid, Side::Bid, Side::Ask);
+        // Sides come at random, so neither gets a branch of its own.
+        let change = |action, is_bid, said| {
+            Some(Self { action, side: select_unpredictable(is_bid, Side::Bid, Side::Ask), said })
+        };
         if matches!(tick.kind, Kind::BID | Kind::ASK) {
-            return Some((Self::Price(side_of(tick.kind == Kind::BID)), of_prices()));
+            return change(Action::Price, tick.kind == Kind::BID, of_prices());
         }
         let action = match (tick.kind, mark) {
-            (Kind::CLEAR, mark::RESET) => return Some((Self::Clear, Some(BookKind::Orders))),
-            (Kind::CLEAR, _) => return Some((Self::Clear, of_prices())),
+            (Kind::CLEAR, mark::RESET) => Action::Clear,
+            (Kind::CLEAR, _) => return change(Action::Clear, false, of_prices()),
+            _ if !matches!(side, side::BUY | side::SELL) => return None,
             (Kind::OTHER, mark::ADD) if tick.flags & TOP_OF_BOOK != 0 => Action::Top,
             (Kind::OTHER, mark::ADD | mark::MODIFY) => Action::Set,
             (Kind::OTHER, mark::CANCEL) => Action::Cancel,
             _ => return None,
         };
-        let side = matches!(side, side::BUY | side::SELL).then(|| side_of(side == side::BUY))?;
-        Some((Self::Order(side, action), Some(BookKind::Orders)))
+        change(action, side == side::BUY, Some(BookKind::Orders))
     }
 }
 
@@ -72,7 +79,7 @@ impl BookKind {
     /// The kind of book that a tick says it changes.
     #[inline]
     pub fn of(tick: &Tick) -> Option<Self> {
-        Change::of(tick)?.1
+        Change::of(tick)?.said
     }
 }
 

@@ -225,7 +225,7 @@ impl Join {
         self.due = self.after_ns.iter().enumerate().filter_map(due).min();
     }
 
-    #[inline]
+    #[inline(always)]
     fn quote_at(&mut self, time_ns: u64) -> Result<(Quote, bool), BookError> {
         self.builder.release_before(time_ns, &mut |_| ())?;
         let book = self.builder.book();

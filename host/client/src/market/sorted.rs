@@ -61,11 +61,38 @@ impl Sorted {
     pub fn take(&mut self, last_ns: u64, out: &mut Vec<Tick>) {
         let keys = &self.keys[self.taken..self.keys.len().min(self.taken + BATCH_TICKS)];
         let keys = &keys[..keys.partition_point(|key| key.time_ns <= last_ns)];
+        let from = out.len();
         out.extend(keys.iter().map(|key| {
             let (index, symbol) = self.runs[key.run as usize];
-            Tick { event_time_ns: key.time_ns, ..self.blocks[index].tick(key.row as usize, symbol) }
+            let table = self.blocks[index].table;
+            Tick { event_time_ns: key.time_ns, symbol, table, ..Tick::default() }
         }));
+        let ticks = &mut out[from..];
+        self.gather(ticks, |block| &block.sequences, |tick| &mut tick.sequence);
+        self.gather(ticks, |block| &block.receive_times_ns, |tick| &mut tick.receive_time_ns);
+        self.gather(ticks, |block| &block.kinds, |tick| &mut tick.kind);
+        self.gather(ticks, |block| &block.flags, |tick| &mut tick.flags);
+        self.gather(ticks, |block| &block.prices, |tick| &mut tick.price);
+        self.gather(ticks, |block| &block.sizes, |tick| &mut tick.size);
+        self.gather(ticks, |block| &block.user[0], |tick| &mut tick.user[0]);
+        self.gather(ticks, |block| &block.user[1], |tick| &mut tick.user[1]);
         self.taken += keys.len();
+    }
+
+    /// Fills one field of the next ticks. In such a short loop, the cache misses overlap.
+    fn gather<T: Copy + Default>(
+        &self,
+        ticks: &mut [Tick],
+        column: impl Fn(&Block) -> &[T],
+        field: impl Fn(&mut Tick) -> &mut T,
+    ) {
+        if self.blocks.iter().all(|block| column(block).is_empty()) {
+            return;
+        }
+        for (tick, key) in ticks.iter_mut().zip(&self.keys[self.taken..]) {
+            let values = column(&self.blocks[self.runs[key.run as usize].0]);
+            *field(tick) = values.get(key.row as usize).copied().unwrap_or_default();
+        }
     }
 }
 

@@ -163,8 +163,11 @@ impl Batch {
                     let Some((first, second)) = first.word(at).zip(second.word(at)) else { break };
                     (row.first_word, row.word) = (keeps_word.then_some(first), second);
                 }
-                let record = Cells { columns, row: at, before: self.before };
-                details.identify(&record, &mut row, &mut rows.account.notes);
+                if details.id.is_some() {
+                    let (record, notes) =
+                        (Cells { columns, row: at, before: self.before }, &mut rows.account.notes);
+                    row.word = details.with_id(&record, (row.kind, row.word), notes);
+                }
                 out.push(Row { price, size, ..row });
                 at += 1;
             }

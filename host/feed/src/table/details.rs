@@ -9,11 +9,11 @@ use super::header::{Header, is_among};
 use super::kinds::{self, Kinds};
 use super::search::Search;
 use super::{Bad, Record, vendors};
+use crate::Notes;
 use crate::books::{Books, Entry};
 use crate::dbn::LARGE_ORDER_ID;
 use crate::error::Fault;
 use crate::options::{Role, Vendor};
-use crate::{Notes, Row};
 
 /// The names of a trade's id, best first.
 pub(super) const IDS: &str = "tradeid aggtradeid id";
@@ -153,29 +153,36 @@ impl Details {
             }
             _ => {}
         }
-        self.identify(record, row, notes);
+        row.word = self.with_id(record, (row.kind, row.word), notes);
         Ok(())
     }
 
-    /// Gives an event the id of a record, instead of any that it has.
+    /// The word of an event with the id of a record, instead of any that it has.
     #[inline]
-    pub(super) fn identify(&self, record: &impl Record, row: &mut Row, notes: &mut Notes) {
-        let Some(column) = self.id else { return };
-        let (mark, side, _) = word::parts(row.word);
+    pub(super) fn with_id(
+        &self,
+        record: &impl Record,
+        (kind, word): (u8, u64),
+        notes: &mut Notes,
+    ) -> u64 {
+        let Some(column) = self.id else { return word };
+        let (mark, side, _) = word::parts(word);
         if self.databento.is_some() {
             let id = record.whole(column).or(record.is_empty(column).then_some(0));
             let bits = word::order_bits(id.unwrap_or(u64::MAX));
             if bits == ID_MASK {
                 notes.count(LARGE_ORDER_ID);
             }
-            row.word = word::of(mark, side, bits);
-        } else if row.kind == Kind::TRADE {
+            word::of(mark, side, bits)
+        } else if kind == Kind::TRADE {
             let side = if side == 0 { side::UNKNOWN } else { side };
             let id = record.whole(column).filter(|id| *id <= ID_MASK);
             if id.is_none() && !record.is_empty(column) {
                 notes.count("trade whose id is no whole number below 2^48, kept without it");
             }
-            row.word = id.map_or(kinds::trade(side), |id| word::of(mark::TRADE_WITH_ID, side, id));
+            id.map_or(kinds::trade(side), |id| word::of(mark::TRADE_WITH_ID, side, id))
+        } else {
+            word
         }
     }
 }
