@@ -4,13 +4,15 @@ use crate::journal::{
     assert_rows, assert_summary, crash, cut_power, feed, file, found, journaled, kill_all,
     one_copy, small, stalled_feed, wait_checkpoint,
 };
+use crate::lanes::connect;
 use crate::overlap::{exported, rows};
 use core::ops::Range;
 use rustix::process::Signal;
 use serde_json::{Value, json};
+use zepto_client::ClientOptions;
 use zepto_core::time::DAY_NS;
 use zepto_tests::harness::data::{self, START_NS, SYMBOLS};
-use zepto_tests::harness::{LONG, SOON, Site};
+use zepto_tests::harness::{LONG, SOON, Site, eventually};
 
 const ROWS: u64 = 100_000;
 /// Rows that begin and end within segments, and have whole segments between them.
@@ -69,7 +71,14 @@ fn interrupted_feed_after_a_deletion_continues() {
     let mut site = journaled(1, "");
     feed(&site, ROWS);
     delete(&site, "--all-symbols --yes");
-    drop(stalled_feed(&site, 0, 25_001, (ROWS, &["--again"])));
+    let stalled = stalled_feed(&site, 0, 25_001, (ROWS, &["--again"]));
+    // A checkpoint of the earlier rows may stall the journal before the feed has begun.
+    let (runtime, client) = connect(ClientOptions::new([&site.nodes[0].address]));
+    eventually("the first position of the feed", SOON, || {
+        let all = runtime.block_on(client.feed_positions(SOON)).expect("positions");
+        all.into_iter().find(|position| position.bytes > 0 && position.rows < ROWS)
+    });
+    drop(stalled);
     kill_all(&mut site);
     site.start([0]);
     site.wait_calm();
