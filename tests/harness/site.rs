@@ -390,8 +390,9 @@ impl Site {
         }
     }
 
+    /// Checks that no node has ended by itself.
     #[track_caller]
-    fn assert_running(&mut self) {
+    pub fn assert_running(&mut self) {
         for Node { name, process, .. } in &mut self.nodes {
             if let Some(ended) = process.take_if(|process| !process.is_running()) {
                 panic!("{name} has ended by itself:\n{}", ended.stderr());

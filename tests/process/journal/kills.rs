@@ -9,7 +9,7 @@ use core::time::Duration;
 use rustix::process::Signal;
 use zepto_client::ClientOptions;
 use zepto_tests::harness::faults::Fault;
-use zepto_tests::harness::{LONG, SOON, Site, eventually, pause};
+use zepto_tests::harness::{Cluster, Host, LONG, SOON, Site, eventually, pause};
 
 #[test]
 fn killed_cluster_returns_with_a_majority_and_every_tick() {
@@ -202,18 +202,46 @@ fn new_cluster_fills_no_copy_and_outlasts_kills_before_its_first_tick() {
 }
 
 #[test]
+fn node_that_starts_slowly_is_not_declared_dead() {
+    let mut site = super::small(2);
+    site.add_disks();
+    site.start([0]);
+    site.own_state(0);
+    site.nodes[1].disk().faults.set(Fault::JournalSyncMillis, super::ENDLESS);
+    site.start([1]);
+    site.until("b has timed out", |site| {
+        let log = site.nodes[0].log();
+        (log.contains("starts slowly") || log.contains("proposing DEAD")).then_some(())
+    });
+    site.nodes[1].disk().faults.clear();
+    site.wait_calm();
+}
+
+/// The paused process stands for any that answers too late at the address of the member.
+#[test]
+fn node_asks_again_while_its_earlier_process_may_be_alive() {
+    let mut cluster = Cluster::pair(&[]);
+    let earlier = cluster.take("b");
+    earlier.process.signal(Signal::STOP);
+    let seeds = [cluster.get("a").address.as_str()];
+    let later = Host::start("b", &cluster.data_dir("other"), &seeds, &["--join-timeout-ms=60000"]);
+    assert_eq!(later.status()["name"], "b");
+}
+
+#[test]
 fn thirty_nodes_are_killed_and_have_every_tick() {
     const ROWS: u64 = 1_000_000;
     let mut site = Site::new(30, false);
     site.nodes.iter_mut().for_each(|node| node.config = "[idle]\nyield_us = 0\n".into());
-    let wait_calm = |site: &Site| {
+    let wait_calm = |site: &mut Site| {
         eventually("thirty nodes are calm", 3 * LONG, || {
             pause(Duration::from_secs(1));
+            site.assert_running();
             site.status(0).filter(|status| site.is_calm(status))
         })
     };
     site.found();
-    wait_calm(&site);
+    wait_calm(&mut site);
     // Enough symbols for every node.
     let line = |row| format!("{},S{},trade,{row},1", 1_723_075_200_000_000_000 + row, row % 5_000);
     let (rows, input) = (Vec::from_iter((1..=ROWS).map(line)), site.path().join("ticks.csv"));
@@ -222,7 +250,7 @@ fn thirty_nodes_are_killed_and_have_every_tick() {
     assert_eq!(site.feed(&input).wait(LONG).code(0).acknowledged(), ROWS);
     site.end(site.all(), Signal::KILL);
     site.start(site.all());
-    wait_calm(&site);
+    wait_calm(&mut site);
     let output = site.path().join("stored.csv");
     site.run(0, &["export", "-o", &output.to_string_lossy()]).code(0);
     let stored = std::fs::read_to_string(output).expect("a file");

@@ -53,9 +53,9 @@ pub(crate) async fn handle_join(
     let before = view.placement().member_named(&request.name);
     if let Some(member) = before
         && member.incarnation != request.incarnation
-        && let Some(text) = reason_in_use(me, peers, member).await
+        && let Some(refusal) = reason_in_use(me, peers, member).await
     {
-        return Err(refused(Refusal::LimitReached, &text));
+        return Err(refusal.into());
     }
     // Each step takes time, in which another node may take the name.
     let earlier = before.map(|member| member.incarnation);
@@ -118,7 +118,7 @@ async fn reason_in_use(
     me: Option<(NodeId, &Opinions)>,
     peers: &Peers,
     member: &Member,
-) -> Option<String> {
+) -> Option<(Refusal, String)> {
     if member.state == MemberState::Dead {
         return None;
     }
@@ -127,16 +127,21 @@ async fn reason_in_use(
         member.name, member.address
     );
     if me.is_some_and(|(node, _)| node == member.id) {
-        return Some(in_use);
+        return Some((Refusal::LimitReached, in_use));
     }
     match ask(peers, &member.address, &Request::Ping, PING_WITHIN).await {
-        Ok(Response::Pong { incarnation, .. }) if incarnation == member.incarnation => Some(in_use),
+        Ok(Response::Pong { incarnation, .. }) if incarnation == member.incarnation => {
+            Some((Refusal::LimitReached, in_use))
+        }
         // The earlier incarnation is over: another process answers, or none.
         Ok(_) | Err(AskError::Unreachable(_)) => None,
         Err(_) => {
             let seen = me?.1.of(member.id, member.incarnation);
             let heard = seen.is_some_and(|seen| seen.opinion == Opinion::Alive);
-            heard.then(|| format!("{in_use}, or wait until it is declared dead"))
+            // The node itself may have been too slow to answer at its old address. It asks again.
+            heard.then(|| {
+                (Refusal::NotReady, format!("{in_use}, or wait until it is declared dead"))
+            })
         }
     }
 }

@@ -8,20 +8,24 @@ use crate::heartbeat::opinions::Opinions;
 use crate::log::{Log, wait};
 use crate::tasks::{NodeFailure, Tasks};
 use core::time::Duration;
+use std::collections::BTreeMap;
 use tokio::sync::mpsc::Receiver;
+use tokio::time::Instant;
 use zepto_control::{Command, ControlLog, Outcome, Reason};
 use zepto_core::controllers::membership::{Effect, Inputs, clears};
 use zepto_core::detect::{Profile, Transition};
 use zepto_core::topology::MemberState;
 use zepto_core::{Incarnation, NodeId};
-use zepto_protocol::ask;
 use zepto_protocol::message::{Request, Response};
+use zepto_protocol::{AskError, ask};
 use zepto_rpc::Peers;
 
 /// Time for the log to decide a proposal about a member.
 const PROPOSE_WITHIN: Duration = Duration::from_secs(2);
 /// Longest time between two checks of the node's own membership.
 const CHECK_EVERY: Duration = Duration::from_secs(60);
+/// Further time for a joining member that has timed out, while it answers that it is starting.
+const START_WITHIN: Duration = Duration::from_secs(120);
 
 /// Starts the tasks that watch the members, their votes and their versions.
 pub(crate) fn start(
@@ -33,8 +37,9 @@ pub(crate) fn start(
     let (me, log, peers) = (joined.node, joined.log.clone(), local.peers.clone());
     tasks.spawn(watch_self(log.clone(), me, local.incarnation, tasks.failure()));
     tasks.spawn(upgrade::run(me, log.clone(), peers.clone()));
-    let opinions = joined.opinions.clone();
-    tasks.spawn(Membership { me, log: log.clone(), peers, profile, opinions }.run(transitions));
+    let (opinions, starting) = (joined.opinions.clone(), BTreeMap::new());
+    let membership = Membership { me, log: log.clone(), peers, profile, opinions, starting };
+    tasks.spawn(membership.run(transitions));
     tasks.spawn(async move { log.tend_voters().await });
 }
 
@@ -71,13 +76,15 @@ struct Membership {
     profile: Profile,
     /// The opinions of this node's failure detector.
     opinions: Opinions,
+    /// When silent members first and last answered that they are starting.
+    starting: BTreeMap<(NodeId, Incarnation), (Instant, Instant)>,
 }
 
 impl Membership {
     /// Turns transitions into proposals, until the failure detector ends.
-    async fn run(self, mut transitions: Receiver<Transition>) {
+    async fn run(mut self, mut transitions: Receiver<Transition>) {
         let every = self.profile.suspect_after;
-        let mut retry = tokio::time::interval_at(tokio::time::Instant::now() + every, every);
+        let mut retry = tokio::time::interval_at(Instant::now() + every, every);
         loop {
             tokio::select! {
                 change = transitions.recv() => match change {
@@ -93,7 +100,7 @@ impl Membership {
         }
     }
 
-    async fn react(&self, change: Transition) {
+    async fn react(&mut self, change: Transition) {
         match change {
             Transition::Heard(node, incarnation) => {
                 let name = self.name(node);
@@ -122,7 +129,7 @@ impl Membership {
 
     /// Carries out the effects that the controller decides.
     async fn carry_out<E: IntoIterator<Item = Effect>>(
-        &self,
+        &mut self,
         decide: impl FnOnce(&Inputs<'_>) -> E,
     ) {
         for effect in self.decide(decide) {
@@ -131,7 +138,9 @@ impl Membership {
                     self.propose(Command::Activate { node, incarnation }).await;
                 }
                 Effect::Ask(node, incarnation, witnesses) => {
-                    if self.is_heard(node, incarnation, &witnesses).await {
+                    if self.is_starting(node, incarnation).await
+                        || self.is_heard(node, incarnation, &witnesses).await
+                    {
                         continue;
                     }
                     if self.decide(|inputs| inputs.is_over(node, incarnation)) {
@@ -148,6 +157,39 @@ impl Membership {
         let (view, opinions) = (self.log.state().view(), self.opinions.0.load_full());
         let leads = self.log.is_leader() && self.log.status().leader.is_some();
         decide(&Inputs { me: self.me, placement: view.placement(), opinions: &opinions, leads })
+    }
+
+    /// Whether a joining member is alive, and has not come to its first heartbeat yet.
+    async fn is_starting(&mut self, node: NodeId, incarnation: Incarnation) -> bool {
+        let view = self.log.state().view();
+        let joining = |(node, incarnation)| {
+            let member = view.placement().member(node);
+            member.filter(|it| (it.incarnation, it.state) == (incarnation, MemberState::Joining))
+        };
+        self.starting.retain(|member, _| joining(*member).is_some());
+        let Some(member) = joining((node, incarnation)) else { return false };
+        let answer = ask(&self.peers, &member.address, &Request::Ping, PROPOSE_WITHIN).await;
+        let (may_run, is_early) = match answer {
+            // A node tells its number only once it is about to send heartbeats.
+            Ok(Response::Pong { node, incarnation: own }) => {
+                (own == incarnation, node == NodeId(0))
+            }
+            late => (matches!(late, Err(AskError::Unknown(_))), false),
+        };
+        if may_run {
+            let now = Instant::now();
+            let (_, last) = self.starting.entry((node, incarnation)).or_insert_with(|| {
+                tracing::warn!(name = member.name, %node, "starts slowly, and gets more time");
+                (now, now)
+            });
+            if is_early {
+                *last = now;
+            }
+        }
+        // Its first heartbeat may be on its way.
+        self.starting.get(&(node, incarnation)).is_some_and(|(first, last)| {
+            first.elapsed() < START_WITHIN && last.elapsed() < Profile::DEFAULT.dead_after
+        })
     }
 
     /// Whether a witness has heard a member recently.
