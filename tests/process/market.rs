@@ -7,13 +7,15 @@ use dbn::Mbp1Msg;
 use dbn::decode::{DbnDecoder, DecodeRecord};
 use serde_json::json;
 use std::fs;
+use std::io::Write;
 use tempfile::TempDir;
 use zepto_client::market::Speed;
 use zepto_client::scan::Selection;
 use zepto_client::subscriber::{Event, TickSource};
 use zepto_client::{ClientOptions, Kind, ProducerOptions, SubscriberOptions, Tick};
 use zepto_tests::harness::data::{self, START_NS};
-use zepto_tests::harness::{Cluster, Ended, Host, LONG, SOON, eventually, now};
+use zepto_tests::harness::process::zepto_host;
+use zepto_tests::harness::{Cluster, Ended, Host, LONG, Process, SOON, eventually, now};
 
 /// A node, and a directory for files.
 struct Desk(Host, TempDir);
@@ -260,6 +262,49 @@ fn best_prices_replace_no_levels() {
     assert_eq!(desk.rows("query book A").len(), 4);
 }
 
+#[test]
+fn pipes_and_restores_replace_no_levels() {
+    let text = csv(WIDE, "00:01,9,1,10,1,8,1,11,1");
+    let desk = Desk::with(&text);
+    desk.run(&format!("snapshot create --dir {}", desk.path("snap"))).code(0);
+    desk.feed(&desk.path("ticks.csv"), "--depth --overlap replace");
+    let mut made = fs::read_dir(desk.path("snap")).unwrap().map(|entry| entry.unwrap().path());
+    let snapshot = made.find(|path| path.is_dir()).unwrap();
+    let restore = format!("snapshot restore {} --overlap replace", snapshot.display());
+    desk.run(&restore).code(1).reports(&["levels of `A`"]);
+    assert_eq!(desk.rows("query book A").len(), 4);
+    let pipe = |more: &[&str]| {
+        let command = ["feed", "-", "--overlap=replace", "--to", &desk.0.address];
+        let mut feed = Process::spawn(zepto_host([&command, more].concat()));
+        feed.take_stdin().write_all(text.as_bytes()).expect("an open pipe");
+        feed.wait(LONG)
+    };
+    pipe(&[]).code(1).reports(&["levels of `A`", "beside the new ones"]);
+    assert_eq!(desk.rows("query book A --book levels").len(), 4);
+    pipe(&["--depth"]).code(0);
+    assert_eq!(desk.rows("query count A"), ["A,5"]);
+}
+
+#[test]
+fn books_behind_a_deleted_or_replaced_part_warn() {
+    let rows = "00:01,9,1,10,1,8,1,11,1 00:02,9,2,10,1,8,1,11,1 00:03,9,2,10,2,8,1,11,1";
+    let desk = Desk::with(&csv("price,size", "00:04,9,1"));
+    for replace in ["--overlap replace", "--overlap replace --depth"] {
+        for deletes in [true, false] {
+            desk.feed_text("whole.csv", &csv(WIDE, rows), replace);
+            assert_eq!(desk.rows("query quotes A").len(), 3);
+            match deletes {
+                true => drop(desk.run("delete A --from @00:02 --to @00:03 --yes").code(0)),
+                false => desk.feed_text("part.csv", &csv(WIDE, "00:02,9,7,10,1,8,1,11,1"), replace),
+            }
+            assert_eq!(desk.rows("query quotes A --to @00:03").len(), 1 + usize::from(!deletes));
+            for query in ["book A", "quotes A", "ohlcv A --price mid", "trades A --with-quotes"] {
+                desk.run(&format!("query {query}")).code(0).reports(&["a deleted part"]);
+            }
+        }
+    }
+}
+
 /// The second day begins with a snapshot of the first one's orders, whose times fall.
 #[test]
 fn days_of_orders_keep_each_others_ticks() {
@@ -289,6 +334,8 @@ fn days_of_orders_keep_each_others_ticks() {
     }
     desk.feed(&files[0], &format!("{} --overlap replace", files[1]));
     check();
+    desk.run("delete A --from @00:02 --to @00:03 --yes").code(0);
+    desk.run("query book A").code(0).reports(&["a deleted part"]);
 }
 
 /// A file that has grown is the same to the cluster as one whose feed was interrupted.

@@ -152,7 +152,7 @@ pub fn pump(
         Err(_) => pump.sending.settle(FAILED_SETTLES_WITHIN),
     };
     let Pump { mut sending, ids, rows, .. } = pump;
-    feed.last_quote_ns().into_iter().for_each(|time_ns| gate.extent.include(target.table, time_ns));
+    feed.last_quote_ns().into_iter().for_each(|time_ns| gate.include(target.table, time_ns));
     if let (Some(record), Some(Position { bytes, checksum })) = (&mut gate.record, feed.position())
     {
         *record = FeedPosition { bytes, checksum, rows, ..*record };

@@ -51,19 +51,6 @@ pub enum StartError {
         Flag::With("overlap", "replace")
     )]
     Replacing,
-    /// The inputs of a replacement lack the levels of this symbol.
-    #[error(
-        "the replacement would also delete the levels of `{0}`; name their file too, add {depth} \
-         if this one has them, or delete them first",
-        depth = Flag::On("depth")
-    )]
-    ReplacesLevels(String),
-    /// They lack ticks of this symbol among which the orders of a snapshot lie, or the reverse.
-    #[error(
-        "the replacement would also delete ticks of `{0}` from another day, because the orders of \
-         a snapshot have old times; name the files of all these days, or delete them first"
-    )]
-    ReplacesOtherDay(String),
     /// The input has changed since it was fed, and the caller refuses that.
     #[error(
         "it begins like an input that is stored, but is shorter or has other rows, so some would \

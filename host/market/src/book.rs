@@ -111,8 +111,10 @@ pub struct Book {
     /// Whether it has taken bids or asks, and whether it has taken orders, since it was cleared.
     has_prices: bool,
     has_orders: bool,
-    /// Whether it was cleared, and has known each order since.
-    is_cleared: bool,
+    /// Whether a tick has told all of a side, and none is missing since.
+    is_known: [bool; 2],
+    /// Whether it has only unmarked best prices, which may be those of one side.
+    may_lack_side: bool,
     pub(crate) changed_ns: Option<u64>,
 }
 
@@ -126,7 +128,8 @@ impl Book {
             orders: HashMap::default(),
             has_prices: false,
             has_orders: false,
-            is_cleared: false,
+            is_known: [false; 2],
+            may_lack_side: wanted == Some(BookKind::Top),
             changed_ns: None,
         }
     }
@@ -161,12 +164,16 @@ impl Book {
         Quote { time_ns: self.changed_ns.unwrap_or(0), bid, ask }
     }
 
-    /// Whether the ticks have the beginning of the book: a `clear`, and then each order that is
-    /// cancelled. Otherwise it lacks what has not changed since their first one. Best prices need
-    /// no beginning.
+    /// Whether the ticks have the beginning of the book, and all that followed it: a `clear` or both
+    /// best prices, each order that is cancelled, and no deletion between. Otherwise it may be wrong
+    /// in what has not changed since.
     #[inline]
     pub fn has_beginning(&self) -> bool {
-        self.is_cleared || self.prices.or(self.wanted) == Some(BookKind::Top)
+        self.is_known == [true; 2] || self.may_lack_side
+    }
+
+    pub(crate) fn lose_beginning(&mut self) {
+        (self.is_known, self.may_lack_side) = ([false; 2], false);
     }
 
     /// What a tick does to this book.
@@ -198,7 +205,10 @@ impl Book {
     ) -> Result<(), BookError> {
         match action {
             Action::Clear => self.clear(said),
-            Action::Price => self.change_price(side, said.or(self.wanted), tick)?,
+            Action::Price => {
+                self.change_price(side, said.or(self.wanted), tick)?;
+                self.may_lack_side &= said.is_none();
+            }
             Action::Set | Action::Cancel | Action::Top => self.change_order(side, action, tick)?,
         }
         if self.has_prices && self.has_orders { Err(BookError::Mixed) } else { Ok(()) }
@@ -208,7 +218,7 @@ impl Book {
         // Without a choice, a book depends on nothing before its clear.
         let kept = self.prices.filter(|_| self.wanted.is_some());
         let prices = said.filter(|kind| *kind != BookKind::Orders).or(kept);
-        *self = Self { is_cleared: true, prices, ..Self::new(self.wanted) };
+        *self = Self { is_known: [true; 2], prices, ..Self::new(self.wanted) };
     }
 
     #[inline]
@@ -235,6 +245,7 @@ impl Book {
                 return Err(BookError::TopOrLevels);
             }
         }
+        self.is_known[side as usize] |= given.is_none() || self.prices == Some(BookKind::Top);
         match given {
             _ if self.prices == Some(BookKind::Top) => {
                 *best = given;
@@ -265,7 +276,7 @@ impl Book {
             .entry(order_id(tick.user[1]).ok_or(BookError::OrderWithoutId)?)
         {
             Entry::Vacant(_) if action == Action::Cancel => {
-                self.is_cleared = false;
+                self.lose_beginning();
                 return Ok(());
             }
             Entry::Vacant(_) if given.size == 0 => return Ok(()),

@@ -1,6 +1,7 @@
 //! Gives ticks to a book at the times when they take effect.
 
 use crate::change::{effective_ns, is_of_snapshot};
+use crate::holes::{Hole, Holes};
 use crate::{Book, BookError, BookKind};
 use std::collections::BTreeMap;
 use zepto_abi::Tick;
@@ -14,12 +15,19 @@ pub struct Builder {
     book: Book,
     /// The ticks that take effect with a snapshot, by its time and their sequence.
     early: BTreeMap<(u64, u64), Tick>,
+    holes: Option<Holes>,
 }
 
 impl Builder {
     /// An empty book. Without a kind, ticks are refused where their book would depend on it.
     pub fn new(kind: Option<BookKind>) -> Self {
-        Self { book: Book::new(kind), early: BTreeMap::new() }
+        Self { book: Book::new(kind), early: BTreeMap::new(), holes: None }
+    }
+
+    /// Before the first tick: tells it of deletions, behind which a book lacks its beginning.
+    #[must_use]
+    pub fn with_holes(self, holes: Vec<Hole>) -> Self {
+        Self { holes: Holes::new(holes), ..self }
     }
 
     /// Takes the next tick, of any kind.
@@ -97,7 +105,13 @@ impl Builder {
         if self.book.changed_ns.is_some_and(|before_ns| before_ns != time_ns) {
             changed(&self.book);
         }
+        if self.holes.as_mut().is_some_and(|holes| holes.precede(time_ns, tick, change.said)) {
+            self.book.lose_beginning();
+        }
         self.book.apply(change, tick)?;
+        if self.holes.as_mut().is_some_and(|holes| holes.cut_snapshot(tick)) {
+            self.book.lose_beginning();
+        }
         self.book.changed_ns = Some(time_ns);
         Ok(())
     }

@@ -4,7 +4,7 @@
 //! does not matter. Only a best price that says so precedes a trade of its own time.
 
 use crate::word::{self, mark};
-use crate::{BookError, BookKind, Builder, Quote};
+use crate::{BookError, BookKind, Builder, Hole, Quote};
 use core::time::Duration;
 use zepto_abi::{Kind, Tick};
 use zepto_store::query::{TimeRange, price_of};
@@ -124,6 +124,12 @@ impl Join {
             due: None,
             has_beginning: true,
         })
+    }
+
+    /// As [`Builder::with_holes`].
+    #[must_use]
+    pub fn with_holes(self, holes: Vec<Hole>) -> Self {
+        Self { builder: self.builder.with_holes(holes), ..self }
     }
 
     /// Whether the book of each quote so far [had its beginning](crate::Book::has_beginning).

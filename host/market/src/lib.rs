@@ -10,6 +10,7 @@
 mod book;
 mod builder;
 mod change;
+mod holes;
 mod join;
 mod levels;
 pub mod word;
@@ -17,5 +18,6 @@ pub mod word;
 pub use book::{Book, BookError, BookKind, Quote};
 pub use builder::Builder;
 pub use change::{SnapshotCount, effective_ns, is_of_snapshot};
+pub use holes::Hole;
 pub use join::{Join, JoinOptions, TradePage};
 pub use levels::Level;

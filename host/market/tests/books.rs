@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use zepto_abi::{Kind, Tick};
 use zepto_market::word::{self, mark};
 use zepto_market::{Book, BookError, BookKind, Builder, Join, JoinOptions, Level, Quote};
-use zepto_market::{SnapshotCount, TradePage};
-use zepto_store::query::{NO_PRICE, TimeRange};
+use zepto_market::{Hole, SnapshotCount, TradePage};
+use zepto_store::query::{KindSet, NO_PRICE, TimeRange};
 
 type Sides = [Vec<Level>; 2];
 
@@ -251,9 +251,41 @@ fn book_knows_whether_it_has_its_beginning() {
     let (clear, bid) = (price(1, Kind::CLEAR, 0, 0), price(2, Kind::BID, 5, 1));
     assert!(has(BookKind::Top, &[bid]) && has(BookKind::Levels, &[clear, bid]));
     assert!(!has(BookKind::Levels, &[bid]));
+    assert!(!has(BookKind::Top, &[marked(mark::BEST, bid)]), "retention has dropped the ask");
     let (add, cancel) = (order(2, *b"AB", 7, 5, 1), order(3, *b"CB", 7, 5, 1));
     assert!(has(BookKind::Orders, &[clear, add, cancel]));
     assert!(!has(BookKind::Orders, &[clear, cancel]), "the order was deleted");
+}
+
+proptest! {
+    #[test]
+    fn book_that_claims_its_beginning_has_lost_nothing_to_deletions(
+        rows in prop::collection::vec((0..5usize, 1..4i64, 0..3u64), 1..30),
+        deleted in prop::collection::vec((0..30u64, 0..6u64), 0..3),
+        kind in prop::sample::select(&[BookKind::Top, BookKind::Levels][..]),
+    ) {
+        let kinds = [Kind::CLEAR, Kind::BID, Kind::ASK, Kind::BID, Kind::ASK];
+        let all = Vec::from_iter((0..).zip(rows).map(|(time, (of, at, size))| {
+            Tick { sequence: time, ..price(time, kinds[of], at, size) }
+        }));
+        let holes = Vec::from_iter(deleted.iter().map(|&(first_ns, length)| {
+            Hole { first_ns, last_ns: first_ns + length, kinds: KindSet::ALL, sequence: 30 }
+        }));
+        let is_gone = |time| holes.iter().any(|it| (it.first_ns..=it.last_ns).contains(&time));
+        let mut check = |book: &Book| {
+            let whole = &all[..=book.quote().time_ns as usize];
+            let mut kept = whole.iter().rev().take_while(|it| !is_gone(it.event_time_ns));
+            match book.has_beginning() {
+                true => assert_eq!(sides(book), model(kind, whole)),
+                false => assert!(kept.all(|tick| tick.kind != Kind::CLEAR)),
+            }
+        };
+        let mut builder = Builder::new(Some(kind)).with_holes(holes.clone());
+        for tick in all.iter().filter(|tick| !is_gone(tick.event_time_ns)) {
+            builder.add(tick, &mut check).unwrap();
+        }
+        builder.end(u64::MAX, &mut check).unwrap();
+    }
 }
 
 /// The second snapshot has older event times than the ticks of the first day.

@@ -105,8 +105,8 @@ def of_books(rows: pa.RecordBatch, late: Sequence[int], has_beginning: bool) -> 
     if not has_beginning:
         warn(
             GapWarning,
-            "the stored ticks lack the beginning of the book, so it may lack levels and orders "
-            "that have not changed since",
+            "the stored ticks lack the beginning of the book, or a deleted part of it, so prices "
+            "that have not changed since may be missing or outdated",
         )
     warn_of_late(late)
     return HeldRows(rows)

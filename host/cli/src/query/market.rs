@@ -132,8 +132,8 @@ pub(super) fn failure(args: &QueryArgs, error: &MarketError) -> Failure {
 pub(super) fn note_beginning(has_beginning: bool) {
     if !has_beginning {
         eprintln!(
-            "zepto-host: warning: the stored ticks lack the beginning of the book, so it may lack \
-             levels and orders that have not changed since"
+            "zepto-host: warning: the stored ticks lack the beginning of the book, or a deleted \
+             part of it, so prices that have not changed since may be missing or outdated"
         );
     }
 }

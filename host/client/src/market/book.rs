@@ -1,11 +1,14 @@
 //! The book at a time, and the search for the first tick that it needs.
 
 use super::{Book, BookKind, MarketError};
+use crate::ask::{answer, if_supported};
 use crate::query::{KindSet, Series, time_range};
 use crate::scan::{Scan, Selection, TimeRange};
 use crate::{Client, ClientError, Kind, Tick};
 use core::ops::RangeTo;
-use zepto_market::{Builder, SnapshotCount, effective_ns, is_of_snapshot};
+use zepto_core::topology::deletions::Deletion;
+use zepto_market::{Builder, Hole, SnapshotCount, effective_ns, is_of_snapshot};
+use zepto_protocol::message::{Request, Response};
 
 impl Client {
     /// The book from all ticks before a time; `..u64::MAX` takes all. It reads them from the last
@@ -21,8 +24,8 @@ impl Client {
     ) -> Result<Book, MarketError> {
         let (series, times) = (series.into(), time_range(before));
         let (ticks, end_ns) = ((&series, KindSet::NONE), before.end);
-        let mut scan = self.scan_book(ticks, (end_ns, end_ns), &mut kind).await?;
-        let mut builder = Builder::new(kind);
+        let (mut scan, holes) = self.scan_book(ticks, (end_ns, end_ns), &mut kind).await?;
+        let mut builder = Builder::new(kind).with_holes(holes);
         while let Some(block) = scan.next_block().await? {
             block.ticks().try_for_each(|(_, tick)| builder.add(&tick, &mut |_| ()))?;
             block.recycle();
@@ -30,14 +33,14 @@ impl Client {
         Ok(builder.end(times.last_ns().unwrap_or(0), &mut |_| ())?)
     }
 
-    /// The ticks that give the books from one time to another, with those of some more kinds. It
-    /// drops a choice of book for which the symbol has no ticks.
+    /// The ticks that give the books from one time to another, with those of some more kinds, and
+    /// the deletions among them. It drops a choice of book for which the symbol has no ticks.
     pub(super) async fn scan_book(
         &self,
         (series, more): (&Series, KindSet),
         (from_ns, to_ns): (u64, u64),
         kind: &mut Option<BookKind>,
-    ) -> Result<Scan, ClientError> {
+    ) -> Result<(Scan, Vec<Hole>), ClientError> {
         let search = Search { client: self, series };
         if let Some(chosen) = *kind
             && search.last(BookKind::changes(Some(chosen)), TimeRange::NO_END).await?.is_none()
@@ -46,7 +49,32 @@ impl Client {
         }
         let from_ns = search.first_ns(from_ns, *kind).await?;
         let kinds = BookKind::changes(*kind).union(KindSet::of(Kind::CLEAR)).union(more);
-        self.uncounted_scan(None, search.selection(kinds, TimeRange { from_ns, to_ns })).await
+        let selection = search.selection(kinds, TimeRange { from_ns, to_ns });
+        let scan = self.uncounted_scan(None, selection).await?;
+        let holes = self.holes(series, &scan).await?;
+        Ok((scan, holes))
+    }
+
+    /// The deletions in the times of a scan. That of a single tick corrects a book, and is none.
+    async fn holes(&self, series: &Series, scan: &Scan) -> Result<Vec<Hole>, ClientError> {
+        let ((cut, view), times) = (scan.part_of(None)?, scan.selection().times);
+        let symbol = self.known_ids(core::slice::from_ref(&series.symbol)).await?.pop();
+        // A partial cut may be that of no owner.
+        let Some(symbol) = symbol.filter(|_| !cut.ends.is_empty()) else { return Ok(Vec::new()) };
+        let asked = self.ask(Request::DeletionsAfter { after: 0, applied: cut.index }).await;
+        let Some(response) = if_supported(asked)? else { return Ok(Vec::new()) };
+        let hole = |(_, deletion): &(u64, Deletion)| {
+            let of = &deletion.selector;
+            let is_near = deletion.ticks > 0
+                && of.single.is_none()
+                && of.has_series(series.table, symbol)
+                && of.last_ns >= times.from_ns
+                && of.first_ns < times.to_ns;
+            let sequence = deletion.sequences(view.partition(series.table, symbol))?.end;
+            let (first_ns, last_ns, kinds) = (of.first_ns, of.last_ns, of.kinds);
+            is_near.then_some(Hole { first_ns, last_ns, kinds, sequence })
+        };
+        answer!(response, Response::DeletionsAfter(all) => all.iter().filter_map(hole).collect())
     }
 }
 

@@ -111,8 +111,9 @@ impl Changes {
         mut kind: Option<BookKind>,
     ) -> Result<Self, MarketError> {
         let ticks = (series, KindSet::NONE);
-        let scan = client.scan_book(ticks, (times.from_ns, times.to_ns), &mut kind).await?;
-        let (builder, last) = (Ok(Some(Builder::new(kind))), Quote::default());
+        let (scan, holes) =
+            client.scan_book(ticks, (times.from_ns, times.to_ns), &mut kind).await?;
+        let (builder, last) = (Ok(Some(Builder::new(kind).with_holes(holes))), Quote::default());
         Ok(Self { scan, times, builder, last, before: None, has_beginning: true })
     }
 

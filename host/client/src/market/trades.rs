@@ -53,8 +53,8 @@ impl Client {
         let (series, times, kinds) = (series.into(), time_range(range), KindSet::TRADES);
         let (scan, join) = if let Some(mut options) = quotes {
             let needed = (times.from_ns, options.end_ns(times.to_ns));
-            let scan = self.scan_book((&series, kinds), needed, &mut options.book).await?;
-            (scan, Some(Join::new(times, &options)?))
+            let (scan, holes) = self.scan_book((&series, kinds), needed, &mut options.book).await?;
+            (scan, Some(Join::new(times, &options)?.with_holes(holes)))
         } else {
             let all = Selection { table: series.table, ..Selection::of(&*series.symbol) };
             (self.uncounted_scan(None, Selection { times, kinds, ..all }).await?, None)

@@ -11,8 +11,8 @@ use zepto_client::turn::Turn;
 use zepto_client::{Client, ClientError, Durability, FeedPosition, ProducerOptions, TickProducer};
 use zepto_core::limits::{FEED_POSITIONS_MAX, PRODUCERS_PER_SHARD_MAX};
 use zepto_feed::{Feed, FeedError, Flag};
-use zepto_load::inputs::{self, Input, Rows};
-use zepto_load::overlap::{Gate, Overlap, Replacement, Scope};
+use zepto_load::inputs::{self, Input};
+use zepto_load::overlap::{Gate, Overlap, Replacement};
 use zepto_load::pump::{self, BATCH_ROWS, Pumped, SendError, Target};
 use zepto_load::retention::Watch;
 use zepto_load::route::{Choices, Earlier, Route};
@@ -204,17 +204,11 @@ impl Plan {
             Overlap::Skip | Overlap::Replace => self.take_turn(cluster, say)?,
         }
         if self.choices.overlap == Overlap::Replace && self.replacement.is_none() {
-            let (replacement, mut scope) = (Replacement::begin(cluster)?, Scope::default());
-            for rows in [&rows].into_iter().chain(later.iter().map(|input| &input.rows)) {
-                if let Rows::Remembered(origin) | Rows::Unremembered(origin) = rows {
-                    scope.add(&**origin, &self.choices, || cluster.gauges.is_stopped())?;
-                }
-            }
-            scope
-                .check(cluster, |why| say(format!("some old ticks are replaced unread: {why}")))?;
-            self.replacement = Some(replacement);
+            let all = [&rows].into_iter().chain(later.iter().map(|input| &input.rows));
+            self.replacement = Some(Replacement::by_inputs(cluster, all, &self.choices)?);
         }
         let mut route = Route::find(cluster, rows, &self.choices)?;
+        self.replacement.iter().for_each(|replacement| route.gate.serve(replacement));
         if matches!(route.earlier, Earlier::Changed | Earlier::Unsure | Earlier::Forgotten) {
             self.take_turn(cluster, say)?;
             route.gate.begin_now(cluster);

@@ -13,7 +13,7 @@ use zepto_core::{Kind, Tick};
 const WINDOW_TICKS: usize = 1 << 16;
 
 /// The kinds of book that some ticks change.
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Copy, Debug, Default)]
 pub(super) struct BookKinds(u8);
 
 impl BookKinds {

@@ -3,6 +3,7 @@
 use super::compare::{Comparison, Equality};
 use super::extent::Extent;
 use super::room::Room;
+use super::scope::InputBooks;
 use super::{Counts, Names, OverlapError, Passed, Replacement, record, review};
 use crate::deleted::Deleted;
 use core::time::Duration;
@@ -56,7 +57,9 @@ pub struct Gate<'a> {
     cut: Option<Cut>,
     skips: bool,
     /// The ticks that were sent.
-    pub(crate) extent: Extent,
+    extent: Extent,
+    /// Their books, for a replacement that could not read them before.
+    books: Option<InputBooks>,
     sent: u64,
     passed_ns: Passed,
 }
@@ -86,6 +89,17 @@ impl<'a> Gate<'a> {
     /// Takes a new cut, after a wait for other commands.
     pub fn begin_now(&mut self, cluster: Blocking<'a>) {
         Self { view: self.view, cut: self.cut, counts: self.counts, .. } = Self::open(cluster);
+    }
+
+    /// Has it note what a replacement must know of the input.
+    pub fn serve(&mut self, replacement: &Replacement) {
+        self.books = replacement.unchecked.is_some().then(InputBooks::default);
+    }
+
+    /// Notes the time of a quote, which may have needed no tick.
+    pub(crate) fn include(&mut self, table: u16, time_ns: u64) {
+        self.extent.include(table, time_ns);
+        self.books.iter_mut().for_each(|books| books.include(time_ns));
     }
 
     /// Before the first row: checks that what was found out about stored rows still holds.
@@ -138,6 +152,9 @@ impl<'a> Gate<'a> {
         tick: &Tick,
     ) -> Result<(), OverlapError> {
         self.extent.add(tick);
+        if let Some(books) = &mut self.books {
+            books.add(tick);
+        }
         self.sent += 1;
         Ok(sending.take(&names.resolve(tick))?)
     }
@@ -208,7 +225,13 @@ impl<'a> Gate<'a> {
         let reviewed = cluster.wait(self.review(cluster, names, &selections, replaced));
         self.checked(reviewed);
         match (replacement, self.record) {
-            (Some(replacement), position) => replacement.add(selections, position),
+            (Some(replacement), position) => {
+                if let (Some(scope), Some(books)) = (&mut replacement.unchecked, self.books.take())
+                {
+                    scope.add(books, names, selections.clone());
+                }
+                replacement.add(selections, position);
+            }
             (None, Some(position)) => record::keep(cluster, &position)?,
             (None, None) => {}
         }

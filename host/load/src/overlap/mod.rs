@@ -20,7 +20,6 @@ mod sorter;
 
 pub use gate::Gate;
 pub use replace::Replacement;
-pub use scope::Scope;
 
 use core::str::FromStr;
 use zepto_client::ClientError;
@@ -28,6 +27,7 @@ use zepto_client::sending::SendError;
 use zepto_core::symbols::for_cluster;
 use zepto_core::view::View;
 use zepto_core::{PartitionId, Tick};
+use zepto_feed::Flag;
 
 /// What happens where the cluster has ticks of the same symbols, kinds and times.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -106,6 +106,19 @@ pub enum OverlapError {
     /// A tick was not taken.
     #[error(transparent)]
     Send(#[from] SendError),
+    /// The inputs of a replacement lack the levels of this symbol.
+    #[error(
+        "the replacement would also delete the levels of `{0}`; name their file too, add {depth} \
+         if this one has them, or delete them first",
+        depth = Flag::On("depth")
+    )]
+    ReplacesLevels(String),
+    /// They lack ticks of this symbol among which the orders of a snapshot lie, or the reverse.
+    #[error(
+        "the replacement would also delete ticks of `{0}` from another day, because the orders of \
+         a snapshot have old times; name the files of all these days, or delete them first"
+    )]
+    ReplacesOtherDay(String),
 }
 
 /// The symbols of an input so far.

@@ -1,116 +1,120 @@
-//! Checks the inputs of a replacement before their first row is sent.
+//! Keeps a replacement from deleting ticks that none of its inputs stands for.
 //!
 //! A replacement deletes by symbol, kind and event time. That would also take the levels beside a
 //! file of best prices. And the orders of a snapshot have the event times of earlier days, so the
 //! file of one day would take ticks of another one.
 
 use super::books::BookKinds;
-use super::extent::Extent;
-use super::grown;
-use crate::inputs::read_whole;
-use crate::pump::tick_of;
-use crate::route::Choices;
-use crate::start::StartError;
+use super::{OverlapError, grown};
 use core::ops::RangeInclusive;
 use std::collections::BTreeMap;
 use zepto_client::ClientError;
 use zepto_client::blocking::Blocking;
 use zepto_client::market::{BookKind, effective_ns};
-use zepto_client::scan::{Selection, Symbols};
-use zepto_core::Tick;
-use zepto_feed::{FeedError, Origin};
+use zepto_client::scan::{Cut, Selection, Symbols};
+use zepto_core::{Refusal, Tick};
+
+/// The books that one input changes, and when.
+#[derive(Default)]
+pub(crate) struct InputBooks {
+    /// By table and name.
+    kinds: Vec<Vec<BookKinds>>,
+    times: Option<(u64, u64)>,
+}
+
+impl InputBooks {
+    pub fn add(&mut self, tick: &Tick) {
+        grown(grown(&mut self.kinds, tick.table.into()), tick.symbol as usize).add(tick);
+        self.include(effective_ns(tick));
+    }
+
+    pub fn include(&mut self, time_ns: u64) {
+        let (first_ns, last_ns) = self.times.unwrap_or((time_ns, time_ns));
+        self.times = Some((first_ns.min(time_ns), last_ns.max(time_ns)));
+    }
+}
 
 /// What the inputs of a replacement stand for.
-#[derive(Default)]
-pub struct Scope {
-    books: BTreeMap<String, BookKinds>,
+#[derive(Debug, Default)]
+pub(super) struct Scope {
+    /// By table.
+    books: Vec<BTreeMap<String, BookKinds>>,
     /// For each input: when its ticks take effect.
     times: Vec<RangeInclusive<u64>>,
     deleted: Vec<Selection>,
 }
 
 impl Scope {
-    /// Reads all of an input. A malformed one would leave half a replacement, with ticks twice.
-    ///
-    /// # Errors
-    /// That which would end its feed.
-    pub fn add(
-        &mut self,
-        input: &dyn Origin,
-        choices: &Choices,
-        is_stopped: impl Fn() -> bool,
-    ) -> Result<(), FeedError> {
-        let (mut extent, mut books) = (Extent::default(), Vec::<BookKinds>::new());
-        let (mut first_ns, mut last_ns) = (u64::MAX, 0);
-        let feed = read_whole(input, &choices.options, is_stopped, |row| {
-            let tick = tick_of(row, choices.table, 0, 0);
-            extent.add(&tick);
-            grown(&mut books, tick.symbol as usize).add(&tick);
-            let time_ns = effective_ns(&tick);
-            (first_ns, last_ns) = (first_ns.min(time_ns), last_ns.max(time_ns));
-        })?;
-        if let Some(time_ns) = feed.last_quote_ns() {
-            extent.include(choices.table, time_ns);
-            last_ns = last_ns.max(time_ns);
-        }
-        for (name, kinds) in feed.names().iter().zip(books) {
-            self.books.entry(name.clone()).or_default().merge(kinds);
-        }
-        self.times.push(first_ns..=last_ns);
-        self.deleted.extend(extent.selections(feed.names()));
-        Ok(())
-    }
-
-    /// Looks at the ticks that would be deleted. `unread` is told why some cannot be read: a
-    /// replacement also mends damage.
-    ///
-    /// # Errors
-    /// No input stands for one of them.
-    pub fn check(
-        &self,
-        cluster: Blocking<'_>,
-        unread: impl Fn(ClientError),
-    ) -> Result<(), StartError> {
-        for selection in &self.deleted {
-            match self.check_selection(cluster, selection) {
-                Err(StartError::Cluster(error)) if !cluster.gauges.is_stopped() => unread(error),
-                checked => checked?,
+    /// Adds an input, with what is deleted for it.
+    pub fn add(&mut self, input: InputBooks, names: &[String], deleted: Vec<Selection>) {
+        for (table, all) in input.kinds.into_iter().enumerate() {
+            for (name, kinds) in names.iter().zip(all) {
+                grown(&mut self.books, table).entry(name.clone()).or_default().merge(kinds);
             }
         }
+        self.times.extend(input.times.map(|(first_ns, last_ns)| first_ns..=last_ns));
+        self.deleted.extend(deleted);
+    }
+
+    /// Looks at the ticks of a cut that would be deleted. It passes over those that a disk cannot
+    /// read: a replacement also mends damage, and its deletion reports that.
+    pub fn check(&self, cluster: Blocking<'_>, cut: &Cut) -> Result<(), OverlapError> {
+        for all in &self.deleted {
+            let Symbols::Named(names) = &all.symbols else { continue };
+            let is_at_risk = |name: &&String| {
+                let kinds = self.kinds(all.table, name);
+                kinds.has(BookKind::Orders) || kinds.excludes(BookKind::Levels)
+            };
+            let names = Vec::from_iter(names.iter().filter(is_at_risk).cloned());
+            let ids = cluster.persist(|| cluster.client.find_symbols(&names))?;
+            let known = names.into_iter().zip(ids).filter_map(|(name, id)| id.and(Some(name)));
+            self.check_symbols(cluster, (cut, all), &Vec::from_iter(known))?;
+        }
         Ok(())
     }
 
-    fn check_selection(&self, cluster: Blocking<'_>, all: &Selection) -> Result<(), StartError> {
-        let Symbols::Named(names) = &all.symbols else { return Ok(()) };
-        let is_at_risk = |it: &BookKinds| it.has(BookKind::Orders) || it.excludes(BookKind::Levels);
-        let names = names.iter().filter(|name| self.books.get(*name).is_some_and(is_at_risk));
-        let names = Vec::from_iter(names.cloned());
+    fn check_symbols(
+        &self,
+        cluster: Blocking<'_>,
+        deleted @ (cut, all): (&Cut, &Selection),
+        names: &[String],
+    ) -> Result<(), OverlapError> {
         if names.is_empty() {
             return Ok(());
         }
-        let ids = cluster.persist(|| cluster.client.find_symbols(&names))?;
-        let known = names.into_iter().zip(ids).filter_map(|(name, id)| id.and(Some(name)));
-        let selection = Selection { symbols: Symbols::Named(known.collect()), ..all.clone() };
+        let selection = Selection { symbols: Symbols::Named(names.into()), ..all.clone() };
         let mut scan =
-            cluster.persist(|| cluster.client.uncounted_scan(None, selection.clone()))?;
-        while let Some(block) = cluster.wait(scan.next_block())? {
-            block.ticks().try_for_each(|(name, tick)| self.check_tick(name, &tick))?;
+            cluster.persist(|| cluster.client.uncounted_scan(Some(cut), selection.clone()))?;
+        loop {
+            match cluster.wait(scan.next_block()) {
+                Ok(Some(block)) => {
+                    block.ticks().try_for_each(|(name, tick)| self.check_tick(name, &tick))?;
+                }
+                Ok(None) => return Ok(()),
+                Err(ClientError::Refused { reason: Refusal::LimitReached, .. }) => break,
+                Err(error) => return Err(error.into()),
+            }
         }
-        Ok(())
+        // The damage of one symbol must not hide the ticks of the others.
+        let mut halves = names.chunks(names.len().div_ceil(2)).filter(|_| names.len() > 1);
+        halves.try_for_each(|half| self.check_symbols(cluster, deleted, half))
     }
 
-    fn check_tick(&self, name: &str, stored: &Tick) -> Result<(), StartError> {
+    fn kinds(&self, table: u16, name: &str) -> BookKinds {
+        self.books.get(usize::from(table)).and_then(|it| it.get(name)).copied().unwrap_or_default()
+    }
+
+    fn check_tick(&self, name: &str, stored: &Tick) -> Result<(), OverlapError> {
         let has_time = |time_ns| self.times.iter().any(|times| times.contains(&time_ns));
-        let lacks_levels = |kinds: &BookKinds| kinds.excludes(BookKind::Levels);
         if BookKind::of(stored) == Some(BookKind::Levels)
-            && self.books.get(name).is_some_and(lacks_levels)
+            && self.kinds(stored.table, name).excludes(BookKind::Levels)
         {
-            return Err(StartError::ReplacesLevels(name.into()));
+            return Err(OverlapError::ReplacesLevels(name.into()));
         }
         // In the first edition, only the receive time may tell the day of a snapshot.
         match has_time(effective_ns(stored)) || has_time(stored.receive_time_ns) {
             true => Ok(()),
-            false => Err(StartError::ReplacesOtherDay(name.into())),
+            false => Err(OverlapError::ReplacesOtherDay(name.into())),
         }
     }
 }

@@ -105,9 +105,13 @@ impl Import {
         Ok(Self { choice, restore, totals, attempt })
     }
 
+    pub(super) fn ticks(&self) -> Result<Ticks, SnapshotError> {
+        Ticks::new(&self.restore.sources, self.restore.selection.clone())
+    }
+
     /// Reads all files, and counts the selected ticks and their symbols.
     pub fn count(&self) -> Result<(u64, u64), SnapshotError> {
-        let mut all = Ticks::new(&self.restore.sources, self.restore.selection.clone())?;
+        let mut all = self.ticks()?;
         let (mut batch, mut ticks) = (Vec::new(), 0);
         while all.next_batch(&mut batch)? {
             ticks += batch.len() as u64;
@@ -182,8 +186,8 @@ impl Import {
         begin: &mut Begin,
         turn: Option<&Turn>,
     ) -> Result<(Restored, Counts), ImportError> {
-        let mut replacement =
-            (begin.overlap == Overlap::Replace).then(|| Replacement::begin(cluster)).transpose()?;
+        let replace = || Replacement::by_snapshot(cluster, self.ticks()?);
+        let mut replacement = (begin.overlap == Overlap::Replace).then(replace).transpose()?;
         let mut gate = Gate::open(cluster);
         if let (Some(from), Some(risk)) = (begin.from, begin.risk) {
             match risk {

@@ -13,7 +13,6 @@ use std::collections::BTreeMap;
 use zepto_client::blocking::Blocking;
 use zepto_core::kinds::KindSet;
 use zepto_core::view::View;
-use zepto_snapshot::read::Ticks;
 
 /// The stored ticks of a series in the times of a snapshot, less those that were read from it.
 struct Unmatched {
@@ -41,7 +40,7 @@ impl Import {
     ) -> Result<Option<Vec<u64>>, ImportError> {
         let mut all = self.sum_stored(cluster)?;
         let mut unmatched = all.values().filter(|it| !it.is_none()).count();
-        let mut ticks = Ticks::new(&self.restore.sources, self.restore.selection.clone())?;
+        let mut ticks = self.ticks()?;
         let (mut batch, mut ids, mut row, mut has_more) = (Vec::new(), Vec::new(), 0, true);
         let (mut found, mut has_gap) = (vec![0; view.partitions()], vec![false; view.partitions()]);
         while has_more && (row < rows || unmatched > 0) {

@@ -1,0 +1,96 @@
+//! Finds the ticks that continue a book whose earlier ticks are deleted.
+//!
+//! A tick is only a change, so it needs those before it. A book loses its beginning where it runs
+//! from old ticks into the times of a deletion, and where old ticks follow these times. A file that
+//! fills them brings its own beginning.
+
+use crate::BookKind;
+use crate::change::{effective_ns, is_of_snapshot};
+use core::cmp::Reverse;
+use zepto_abi::{Kind, Tick};
+use zepto_store::query::KindSet;
+
+/// What a deletion has taken from one symbol.
+#[derive(Clone, Copy, Debug)]
+pub struct Hole {
+    /// The first event time.
+    pub first_ns: u64,
+    /// The last event time, which is included.
+    pub last_ns: u64,
+    /// The kinds.
+    pub kinds: KindSet,
+    /// Ticks with lower sequences are *old*: they were stored before it.
+    pub sequence: u64,
+}
+
+impl Hole {
+    fn concerns(&self, book: Option<BookKind>) -> bool {
+        self.kinds.intersects(BookKind::changes(book).union(KindSet::of(Kind::CLEAR)))
+    }
+}
+
+/// Follows the ticks of a book through its holes.
+#[derive(Debug)]
+pub(crate) struct Holes {
+    /// The latest first. The book has reached all from the place `ahead` on.
+    all: Vec<Hole>,
+    ahead: usize,
+    /// Those that the book has reached and not left, and the highest of their sequences.
+    open: Vec<Hole>,
+    open_sequence: u64,
+    /// The time and the sequence of the last tick.
+    last: (u64, u64),
+    /// No order of the last snapshot is known to be older.
+    snapshot_from_ns: u64,
+}
+
+impl Holes {
+    /// `None` if there are none.
+    pub fn new(mut all: Vec<Hole>) -> Option<Self> {
+        all.sort_unstable_by_key(|hole| Reverse(hole.first_ns));
+        let (ahead, open, last) = (all.len(), Vec::new(), (0, u64::MAX));
+        (ahead > 0).then_some(Self {
+            all,
+            ahead,
+            open,
+            open_sequence: 0,
+            last,
+            snapshot_from_ns: 0,
+        })
+    }
+
+    /// Takes the next tick. Returns whether ticks between it and the one before may be deleted.
+    pub fn precede(&mut self, time_ns: u64, tick: &Tick, book: Option<BookKind>) -> bool {
+        let (before_ns, before) = core::mem::replace(&mut self.last, (time_ns, tick.sequence));
+        let mut is_broken = false;
+        while let Some(&hole) = self.all[..self.ahead].last().filter(|it| it.first_ns <= time_ns) {
+            is_broken |= before < hole.sequence && hole.concerns(book);
+            self.ahead -= 1;
+            self.open.push(hole);
+            self.open_sequence = self.open_sequence.max(hole.sequence);
+        }
+        if tick.sequence < self.open_sequence {
+            self.open.retain(|hole| before_ns <= hole.last_ns);
+            self.open_sequence = self.open.iter().map(|hole| hole.sequence).max().unwrap_or(0);
+            is_broken |=
+                self.open.iter().any(|it| tick.sequence < it.sequence && it.concerns(book));
+        }
+        is_broken
+    }
+
+    /// Whether a tick shows that its snapshot may have lost orders, which keep their old times.
+    pub fn cut_snapshot(&mut self, tick: &Tick) -> bool {
+        self.snapshot_from_ns = match tick.kind {
+            _ if !is_of_snapshot(tick) => return false,
+            Kind::CLEAR => tick.event_time_ns,
+            _ if tick.event_time_ns < self.snapshot_from_ns => 0,
+            _ => return false,
+        };
+        self.all.iter().any(|hole| {
+            tick.sequence < hole.sequence
+                && hole.kinds.contains(Kind::OTHER)
+                && hole.first_ns <= effective_ns(tick)
+                && self.snapshot_from_ns <= hole.last_ns
+        })
+    }
+}
